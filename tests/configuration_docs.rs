@@ -3,7 +3,7 @@
 //! `make docs-generate` (or `LOGDRIVE_DOCS_WRITE=1`) rewrites the file; otherwise a difference
 //! fails.
 
-#![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -83,7 +83,7 @@ fn every_option_is_in_the_list_with_default_and_range() {
 }
 
 #[test]
-fn the_examples_of_deployments_are_configurations_that_keep_records_on_a_volume() {
+fn deployment_examples_put_the_spool_on_a_volume() {
     for (file, volume) in [("pod.yaml", "mountPath: "), ("app.service", "StateDirectory=")] {
         let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("examples/deployment").join(file);
         let text = std::fs::read_to_string(&path).unwrap();

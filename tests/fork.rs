@@ -1,6 +1,6 @@
 //! Fork while logging: each process logs under its own instance, and every record arrives once.
-#![allow(unsafe_code, reason = "a fork is unsafe by nature; the children here are ours")]
-#![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
+#![allow(unsafe_code, reason = "forks and calls libc directly")]
+#![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod support;
 
@@ -12,9 +12,9 @@ use std::time::Duration;
 use logdrive::{Client, Config, Event, Severity};
 use support::ReceiverProcess;
 use support::process::{fork, status_of, wait_for};
-use support::site::slots_below;
+use support::test_env::slots_below;
 
-const DEADLINE: Duration = support::wait::PATIENCE;
+const DEADLINE: Duration = support::wait::TIMEOUT;
 const RECORDS: u32 = 2_000;
 
 fn client(receiver: &ReceiverProcess, dir: &Path) -> Client {
@@ -57,7 +57,7 @@ fn check(dir: &Path, expected: &[&str]) {
 }
 
 #[test]
-fn parent_child_and_grandchild_log_on_and_every_record_is_there_once() {
+fn parent_child_and_grandchild_deliver_each_record_once() {
     let dir = tempfile::tempdir().unwrap();
     let store = dir.path().join("store");
     let receiver = ReceiverProcess::start(&store, &[]);
@@ -109,7 +109,7 @@ fn parent_child_and_grandchild_log_on_and_every_record_is_there_once() {
 
 /// A starting or exiting thread holds a standard library lock, which a child can never acquire.
 #[test]
-fn children_of_a_parent_whose_threads_come_and_go_deliver_and_end() {
+fn fork_during_thread_creation_does_not_hang_the_child() {
     const FORKS: u32 = 300;
     let dir = tempfile::tempdir().unwrap();
     let store = dir.path().join("store");
@@ -262,12 +262,12 @@ fn a_start_that_fails_leaves_nothing_behind() {
 
 /// This happens in a container whose shared memory is full.
 #[test]
-fn a_process_without_room_for_its_rings_is_told_so() {
+fn lack_of_space_for_rings_raises_an_event() {
     let dir = tempfile::tempdir().unwrap();
     let url = format!("receivers://127.0.0.1:1/forked?ring.dir={}/ring", dir.path().display());
     wait_for(fork(|| {
         set_limit(libc::RLIMIT_FSIZE, 0);
-        let (sender, told) = std::sync::mpsc::channel();
+        let (sender, messages) = std::sync::mpsc::channel();
         let mut config = Config::from_url(&url).unwrap();
         config.on_event(move |event| {
             if let Event::PromiseWeaker { text } = event {
@@ -276,7 +276,7 @@ fn a_process_without_room_for_its_rings_is_told_so() {
         });
         let client = Client::start(&config).unwrap();
         client.info("one");
-        let mut texts = std::iter::from_fn(|| told.recv_timeout(DEADLINE).ok());
+        let mut texts = std::iter::from_fn(|| messages.recv_timeout(DEADLINE).ok());
         texts.any(|text| text.contains("no space for the rings")) && client.stats().arena_is_private
     }));
 }
@@ -302,13 +302,13 @@ fn refusals_just_before_a_crash_are_reported_once_by_the_next_process() {
         }));
         let (mut config, sender) = (Config::from_url(&url).unwrap(), sender.clone());
         config.on_warning(move |warning| sender.send((warning.kind, warning.count)).unwrap());
-        let heir = Client::start(&config).unwrap();
-        support::wait::until("it is recovered", || heir.stats().adopted_refused > 0);
+        let adopter = Client::start(&config).unwrap();
+        support::wait::until("it is recovered", || adopter.stats().adopted_refused > 0);
         support::wait::until("it is delivered", || {
-            let sender = heir.stats().sender;
+            let sender = adopter.stats().sender;
             sender.adoption_done && sender.adopted_slots == 0
         });
-        heir.close(DEADLINE).unwrap();
+        adopter.close(DEADLINE).unwrap();
     }
     assert_eq!(Vec::from_iter(warnings.try_iter()), [(logdrive::WarningKind::Refused, 3)]);
     let lines = support::cat(&[store.to_str().unwrap(), "--format", "json"]);
@@ -320,7 +320,7 @@ fn refusals_just_before_a_crash_are_reported_once_by_the_next_process() {
 
 /// If threads cannot be started, the record is refused and counted. Later ones are delivered.
 #[test]
-fn threads_that_are_refused_are_tried_again() {
+fn failed_thread_start_is_retried() {
     use std::os::unix::fs::PermissionsExt;
     let dir = tempfile::tempdir().unwrap();
     let store = dir.path().join("store");
@@ -345,7 +345,7 @@ fn threads_that_are_refused_are_tried_again() {
 }
 
 #[test]
-fn credentials_are_read_again_after_a_thread_was_refused() {
+fn credential_reload_resumes_after_a_failed_thread_start() {
     use std::os::unix::fs::PermissionsExt;
     let dir = tempfile::tempdir().unwrap();
     std::fs::set_permissions(dir.path(), std::fs::Permissions::from_mode(0o777)).unwrap();
@@ -385,7 +385,7 @@ fn a_forked_child_does_not_keep_a_dead_parents_slot_alive() {
     let dir = tempfile::tempdir().unwrap();
     let store = dir.path().join("store");
     let path = dir.path();
-    let address = support::lasting_address();
+    let address = support::reserved_address();
     let (reader, writer) = std::io::pipe().unwrap();
     let child = fork(|| {
         let mut config = Config::from_url(&format!("receivers://{address}/forked")).unwrap();
@@ -405,11 +405,11 @@ fn a_forked_child_does_not_keep_a_dead_parents_slot_alive() {
     });
     wait_for(child);
     let receiver = ReceiverProcess::start_at(address, &store, &[]);
-    let heir = client(&receiver, path);
+    let adopter = client(&receiver, path);
     support::wait::until("the slot is adopted and drained", || {
-        heir.stats().sender.adopted_delivered == u64::from(RECORDS) && slots_in(path).len() == 1
+        adopter.stats().sender.adopted_delivered == u64::from(RECORDS) && slots_in(path).len() == 1
     });
-    heir.close(DEADLINE).unwrap();
+    adopter.close(DEADLINE).unwrap();
     drop(writer);
     check(&store, &["dead"]);
 }
@@ -447,7 +447,7 @@ fn leave_record_of_a_pipe(dir: &Path) {
 }
 
 #[test]
-fn records_go_to_the_stream_of_the_open_and_leave_its_locks_alone() {
+fn stdout_is_pinned_at_open_and_its_locks_are_preserved() {
     let dir = tempfile::tempdir().unwrap();
     let [first, second] = ["first", "second"].map(|name| dir.path().join(name));
     wait_for(fork(|| {

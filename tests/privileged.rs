@@ -11,7 +11,7 @@ use logdrive::internals::sys::file::create_private_directory;
 use logdrive::{Client, Config, Severity};
 use support::ReceiverProcess;
 use support::process::{fork, status_of, wait_for};
-use support::site::slots_below;
+use support::test_env::slots_below;
 
 const RECORDS: u32 = 2_000;
 
@@ -22,11 +22,11 @@ fn lines(writer: &str) -> impl Iterator<Item = String> {
 /// A server starts as root, logs, and drops its privileges. After `kill -9`, the new user's next
 /// process delivers all of its records.
 #[test]
-fn what_a_process_logs_before_and_after_it_became_another_user_survives_it() {
+fn records_logged_before_and_after_setuid_survive_a_kill() {
     const USER: u32 = 65_534;
     let dir = tempfile::tempdir().unwrap();
     std::os::unix::fs::chown(dir.path(), Some(USER), Some(USER)).expect("this test needs root");
-    let (path, address) = (dir.path(), support::lasting_address());
+    let (path, address) = (dir.path(), support::reserved_address());
     let url =
         format!("receivers://{address}/forked?ring.full=block&ring.dir={}/ring", path.display());
     let start = || Client::start(&Config::from_url(&url).unwrap()).unwrap();
@@ -60,12 +60,12 @@ fn what_a_process_logs_before_and_after_it_became_another_user_survives_it() {
             let sender = client.stats().sender;
             sender.adoption_done && sender.adopted_slots == 0
         });
-        client.close(support::wait::PATIENCE).unwrap().sender.adopted_delivered
+        client.close(support::wait::TIMEOUT).unwrap().sender.adopted_delivered
             == 2 * u64::from(RECORDS)
     }));
     let found = support::cat(&[store.path().to_str().unwrap()]);
     assert_eq!(found, lines("as-root").chain(lines("as-user")).collect::<Vec<_>>());
-    support::site::verify(&[store.path().to_owned()]);
+    support::test_env::verify(&[store.path().to_owned()]);
 }
 
 #[test]
@@ -80,7 +80,7 @@ fn parent_directories_created_by_root_inherit_the_owner() {
 #[test]
 fn a_root_sidecar_tails_with_a_spool_directory_of_another_user() {
     let mut host = support::sidecar::Host::new();
-    let spool = host.site.spool_dir();
+    let spool = host.env.spool_dir();
     std::fs::create_dir_all(&spool).unwrap();
     std::os::unix::fs::chown(&spool, Some(12345), Some(12345)).expect("this test needs root");
     std::fs::write(host.log("a.log"), "line\n").unwrap();

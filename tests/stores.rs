@@ -16,8 +16,8 @@ use serde_json::Value;
 use peers::Peer;
 use support::peers::{peer_dir, scripts_dir, spark_submit};
 use support::process::Running;
-use support::site::{Site, assert_same_lines};
-use support::{lasting_address, lines, wait};
+use support::test_env::{TestEnv, assert_same_lines};
+use support::{lines, reserved_address, wait};
 
 const MANUAL: &str = include_str!("../docs/stores.md");
 
@@ -32,14 +32,14 @@ fn serve(command: &mut Command, address: SocketAddr) -> Running {
     server
 }
 
-fn logdrive(site: &Site) -> Command {
+fn logdrive(env: &TestEnv) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
-    command.env("LOGDRIVE_RING_DIR", site.ring_dir());
+    command.env("LOGDRIVE_RING_DIR", env.ring_dir());
     command
 }
 
-fn assert_doctor(site: &Site, url: &str, code: i32) {
-    let output = logdrive(site).args(["doctor", url]).output().unwrap();
+fn assert_doctor(env: &TestEnv, url: &str, code: i32) {
+    let output = logdrive(env).args(["doctor", url]).output().unwrap();
     assert_eq!(output.status.code(), Some(code), "{output:?}");
 }
 
@@ -59,24 +59,29 @@ fn query(url: &str, arguments: &[&str], field: &str) -> Vec<Value> {
     json_lines(&String::from_utf8_lossy(&output.stdout)).map(|mut row| row[field].take()).collect()
 }
 
-fn corpus(site: &Site) -> Vec<Vec<u8>> {
-    let files = lines::files(site.disk());
+fn corpus(env: &TestEnv) -> Vec<Vec<u8>> {
+    let files = lines::files(env.disk());
     let lines = files.iter().flat_map(|it| lines::lines_of(&fs::read(it).unwrap()));
     // JSON has no invalid UTF-8, and VictoriaLogs replaces an empty message.
     lines.filter(|line| !line.is_empty() && str::from_utf8(line).is_ok()).collect()
 }
 
-fn ship(site: &Site, command: &mut Command, url: &str, lines: &[Vec<u8>]) {
-    fs::write(site.file("input"), lines.join(&b'\n')).unwrap();
+fn ship(env: &TestEnv, command: &mut Command, url: &str, lines: &[Vec<u8>]) {
+    fs::write(env.file("input"), lines.join(&b'\n')).unwrap();
     command.args(["ship", "--to", url, "--deadline", "60s"]);
-    let output = command.stdin(File::open(site.file("input")).unwrap()).output().unwrap();
+    let output = command.stdin(File::open(env.file("input")).unwrap()).output().unwrap();
     assert!(output.status.success(), "{output:?}");
 }
 
 /// Ships the corpus, and compares it with the messages that `read` returns.
-fn assert_round_trip(site: &Site, command: &mut Command, url: &str, read: impl Fn() -> Vec<Value>) {
-    let mut sent = corpus(site);
-    ship(site, command, url, &sent);
+fn assert_round_trip(
+    env: &TestEnv,
+    command: &mut Command,
+    url: &str,
+    read: impl Fn() -> Vec<Value>,
+) {
+    let mut sent = corpus(env);
+    ship(env, command, url, &sent);
     let mut stored: Vec<Vec<u8>> = Vec::new();
     wait::until("all lines are readable", || {
         stored = read().iter().map(|message| message.as_str().unwrap().into()).collect();
@@ -90,11 +95,11 @@ fn assert_round_trip(site: &Site, command: &mut Command, url: &str, read: impl F
 
 #[test]
 fn victorialogs_stores_every_line_through_each_http_output() {
-    let (site, address) = (Site::new(), lasting_address());
+    let (env, address) = (TestEnv::new(), reserved_address());
     let mut command = Command::new(peer_dir("victorialogs").join("victorialogs/victorialogs"));
     let _server =
-        serve(command.arg(format!("-httpListenAddr={address}")).current_dir(site.disk()), address);
-    assert_doctor(&site, &format!("http://{address}/insert/typo"), 1);
+        serve(command.arg(format!("-httpListenAddr={address}")).current_dir(env.disk()), address);
+    assert_doctor(&env, &format!("http://{address}/insert/typo"), 1);
     for (tenant, url) in [
         (1, recipe("victorialogs:9428", address)),
         (2, format!("http://{address}/insert/opentelemetry/v1/logs?topic=shop")),
@@ -102,8 +107,8 @@ fn victorialogs_stores_every_line_through_each_http_output() {
     ] {
         let header = format!("AccountID:{tenant}");
         let url = format!("{url}&http.headers={header}");
-        assert_doctor(&site, &url, 0);
-        assert_round_trip(&site, &mut logdrive(&site), &url, || {
+        assert_doctor(&env, &url, 0);
+        assert_round_trip(&env, &mut logdrive(&env), &url, || {
             let arguments = ["-H", &header, "-d", "query=* | fields _msg"];
             query(&format!("http://{address}/select/logsql/query"), &arguments, "_msg")
         });
@@ -112,8 +117,8 @@ fn victorialogs_stores_every_line_through_each_http_output() {
 
 #[test]
 fn clickhouse_stores_every_line() {
-    let (site, address) = (Site::new(), lasting_address());
-    let (host, port, dir) = (address.ip(), address.port(), site.disk().display());
+    let (env, address) = (TestEnv::new(), reserved_address());
+    let (host, port, dir) = (address.ip(), address.port(), env.disk().display());
     let config = format!(
         "<yandex><logger/><listen_host>{host}</listen_host><http_port>{port}</http_port>\
          <path>{dir}/data/</path><mark_cache_size>5368709120</mark_cache_size>\
@@ -121,22 +126,22 @@ fn clickhouse_stores_every_line() {
          <users><default><password/><profile>default</profile><quota>default</quota>\
          <networks><ip>127.0.0.0/8</ip></networks></default></users></yandex>"
     );
-    fs::write(site.file("config.xml"), config).unwrap();
+    fs::write(env.file("config.xml"), config).unwrap();
     let root = peer_dir("clickhouse").join("clickhouse");
     let libraries = ["lib", "usr/lib"]
         .map(|dir| root.join(format!("{dir}/{}-linux-gnu", std::env::consts::ARCH)));
     let mut command = Command::new(root.join("usr/sbin/clickhouse-server"));
     command.env("LD_LIBRARY_PATH", std::env::join_paths(libraries).unwrap());
     let _server =
-        serve(command.arg("-C").arg(site.file("config.xml")).current_dir(site.disk()), address);
+        serve(command.arg("-C").arg(env.file("config.xml")).current_dir(env.disk()), address);
     let sql =
         |text: &str| query(&format!("http://{address}/"), &["--data-binary", text], "message");
 
     let url = recipe("clickhouse:8123", address);
-    assert_doctor(&site, &url, 1);
+    assert_doctor(&env, &url, 1);
     sql(MANUAL.split("```").find_map(|block| block.strip_prefix("sql")).unwrap());
-    assert_doctor(&site, &url, 0);
-    assert_round_trip(&site, &mut logdrive(&site), &url, || {
+    assert_doctor(&env, &url, 0);
+    assert_round_trip(&env, &mut logdrive(&env), &url, || {
         sql("SELECT message FROM logs WHERE `@timestamp` > now() - 3600 AND `log.level` != '' \
              FORMAT JSONEachRow")
     });
@@ -145,24 +150,24 @@ fn clickhouse_stores_every_line() {
 #[test]
 fn the_collector_receives_every_line_by_url_and_by_otel_variables() {
     for service in ["shop", "cart"] {
-        let (site, address) = (Site::new(), lasting_address());
+        let (env, address) = (TestEnv::new(), reserved_address());
         let mut command = Command::new(peer_dir("collector").join("collector/collector"));
         command
             .args(["otlp", &format!(r#"{{"protocols":{{"http":{{"endpoint":"{address}"}}}}}}"#)]);
-        let _server = serve(command.stdout(File::create(site.file("out")).unwrap()), address);
+        let _server = serve(command.stdout(File::create(env.file("out")).unwrap()), address);
         let url = recipe("collector:4318", address);
-        assert_doctor(&site, &url, 0);
-        assert_doctor(&site, &format!("http://{address}/shop"), 1);
-        let mut ship = logdrive(&site);
+        assert_doctor(&env, &url, 0);
+        assert_doctor(&env, &format!("http://{address}/shop"), 1);
+        let mut ship = logdrive(&env);
         ship.env("OTEL_EXPORTER_OTLP_ENDPOINT", format!("http://{address}"))
             .envs([("OTEL_SERVICE_NAME", "cart"), ("OTEL_RESOURCE_ATTRIBUTES", "zone=eu%2C1")]);
         assert_round_trip(
-            &site,
+            &env,
             &mut ship,
             if service == "shop" { &url } else { "otlp://" },
             || {
                 let items = |value: &mut Value| std::mem::take(value.as_array_mut().unwrap());
-                json_lines(&fs::read_to_string(site.file("out")).unwrap())
+                json_lines(&fs::read_to_string(env.file("out")).unwrap())
                     .flat_map(|mut request| items(&mut request["resourceLogs"]))
                     .flat_map(|mut logs| {
                         let resource = logs["resource"].to_string();
@@ -188,11 +193,11 @@ fn succeed(command: &mut Command) -> String {
 
 #[test]
 fn hdfs_gets_every_line_once_through_kafka_and_a_killed_spark_job() {
-    let (site, mut kafka) = (Site::new(), Peer::kafka("kafka-4", 1, &[]));
-    kafka.tell("create shop 3 1");
+    let (env, mut kafka) = (TestEnv::new(), Peer::kafka("kafka-4", 1, &[]));
+    kafka.execute("create shop 3 1");
     let mut java = Command::new("java");
     java.arg("-cp").arg(peer_dir("hdfs").join("hdfs/libs/*"));
-    let mut hdfs = Peer::start(java.arg(scripts_dir().join("Hdfs.java")).arg(site.file("hdfs")));
+    let mut hdfs = Peer::start(java.arg(scripts_dir().join("Hdfs.java")).arg(env.file("hdfs")));
     let url = recipe("broker:9092", kafka.bootstrap.parse().unwrap());
     let to = format!("hdfs://{}/logs/shop", hdfs.bootstrap);
     let job = || {
@@ -200,14 +205,14 @@ fn hdfs_gets_every_line_once_through_kafka_and_a_killed_spark_job() {
         job.args(["--servers", &kafka.bootstrap, "--topic", "shop", "--to", &to, "--once"]);
         job
     };
-    let mut count = |suffix: &str| hdfs.tell(&format!("count /logs/shop/records {suffix}"));
-    let mut sent = corpus(&site);
+    let mut count = |suffix: &str| hdfs.execute(&format!("count /logs/shop/records {suffix}"));
+    let mut sent = corpus(&env);
     let (early, late) = sent.split_at(sent.len() / 3);
-    ship(&site, &mut logdrive(&site), &url, early);
+    ship(&env, &mut logdrive(&env), &url, early);
     succeed(&mut job());
     let committed = count(".parquet");
 
-    ship(&site, &mut logdrive(&site), &url, late);
+    ship(&env, &mut logdrive(&env), &url, late);
     let mut killed = job().stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     // Not `wait::until`, since Spark can take longer than its limit to start.
     while count(".parquet") == committed {
@@ -221,8 +226,8 @@ fn hdfs_gets_every_line_once_through_kafka_and_a_killed_spark_job() {
     let summary = succeed(&mut job());
     assert!(summary.contains(&format!("{} records, 0 missing", sent.len())), "{summary}");
     let mut read = spark_submit("tests/peers/read_parquet.py");
-    succeed(read.arg(format!("{to}/records")).arg(site.file("stored")));
-    let stored = fs::read_to_string(site.file("stored")).unwrap();
+    succeed(read.arg(format!("{to}/records")).arg(env.file("stored")));
+    let stored = fs::read_to_string(env.file("stored")).unwrap();
     let mut stored: Vec<Vec<u8>> =
         json_lines(&stored).map(|text| text.as_str().unwrap().into()).collect();
     stored.sort();

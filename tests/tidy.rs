@@ -67,7 +67,7 @@ const UNSAFE_IN: &[&str] = &[
     "tests/fork.rs",
     "tests/privileged.rs",
     "tests/support/process.rs",
-    "tests/support/witness.rs",
+    "tests/support/counters.rs",
     "tests/faults/exit.rs",
     "tests/faults/fork.rs",
     "tests/faults/lifetimes.rs",

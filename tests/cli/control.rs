@@ -8,11 +8,11 @@ use std::sync::{Arc, Mutex};
 use logdrive::{Client, Config, Severity};
 use serde_json::{Value, json};
 
-use crate::support::site::Site;
+use crate::support::test_env::TestEnv;
 use crate::support::{logdrive, process, wait};
 
 /// An application named `shop` that logs to a file.
-struct Shop(Site);
+struct Shop(TestEnv);
 
 impl Shop {
     fn config(&self, options: &str) -> Config {
@@ -51,8 +51,8 @@ impl Shop {
 }
 
 #[test]
-fn a_change_applies_on_top_of_the_own_levels_and_reaches_later_processes() {
-    let shop = Shop(Site::new());
+fn level_change_overrides_configured_levels_and_applies_to_later_processes() {
+    let shop = Shop(TestEnv::new());
     let client = shop.open("level=info,net=error");
     client.info("started");
     shop.level(&["--rate-max", "50/s"]);
@@ -70,12 +70,12 @@ fn a_change_applies_on_top_of_the_own_levels_and_reaches_later_processes() {
         log.named("web").debug("hidden");
     }
     client.named("net").warn("hidden");
-    later.close(wait::PATIENCE).unwrap();
+    later.close(wait::TIMEOUT).unwrap();
     let expected = "shop: no temporary changes\n  - level=warn,net=error site.rate_max=off\n";
     assert_eq!(shop.level(&["--reset"]), expected);
     assert_eq!(shop.level(&[]), expected);
     client.named("db").debug("hidden");
-    client.close(wait::PATIENCE).unwrap();
+    client.close(wait::TIMEOUT).unwrap();
     let log = shop.log();
     for text in [
         "WARN logdrive: set site.rate_max=50/s for 600 s",
@@ -90,8 +90,8 @@ fn a_change_applies_on_top_of_the_own_levels_and_reaches_later_processes() {
 }
 
 #[test]
-fn a_restriction_expires_also_in_a_forked_child_that_it_has_silenced() {
-    let shop = Shop(Site::new());
+fn level_change_expires_in_a_silenced_forked_child() {
+    let shop = Shop(TestEnv::new());
     let client = shop.open("level=info&control=eager");
     wait::until("it publishes", || shop.run("level", &[]).1.contains("level=info"));
     shop.level(&["fatal", "--for", "3s"]);
@@ -101,7 +101,7 @@ fn a_restriction_expires_also_in_a_forked_child_that_it_has_silenced() {
             client.info("from the child");
             shop.log().contains("from the child")
         });
-        client.clone().close(wait::PATIENCE).is_ok()
+        client.clone().close(wait::TIMEOUT).is_ok()
     });
     process::wait_for(child);
     wait::until("the parent reverts", || shop.log().contains("reverted level; now level=info"));
@@ -109,8 +109,8 @@ fn a_restriction_expires_also_in_a_forked_child_that_it_has_silenced() {
 }
 
 #[test]
-fn processes_that_do_not_apply_a_change_are_named() {
-    let shop = Shop(Site::new());
+fn level_reports_processes_that_do_not_apply_a_change() {
+    let shop = Shop(TestEnv::new());
     fs::create_dir(shop.0.ring_dir()).unwrap();
     let outcome = |expected: &str| {
         let (code, output) = shop.run("level", &["debug"]);
@@ -122,7 +122,7 @@ fn processes_that_do_not_apply_a_change_are_named() {
     outcome("- not confirmed: it has not logged yet");
     idle.info("first");
     wait::until("its first record applies the change", || idle.is_enabled(Severity::Debug));
-    idle.close(wait::PATIENCE).unwrap();
+    idle.close(wait::TIMEOUT).unwrap();
     let disabled = shop.open("level=info&control=off");
     disabled.info("started");
     outcome("- not applied: it has control=off");
@@ -136,7 +136,7 @@ fn processes_that_do_not_apply_a_change_are_named() {
 
 #[test]
 fn a_damaged_or_invalid_file_changes_nothing_and_gives_a_warning() {
-    let (shop, warnings) = (Shop(Site::new()), Arc::new(Mutex::new(Vec::new())));
+    let (shop, warnings) = (Shop(TestEnv::new()), Arc::new(Mutex::new(Vec::new())));
     let (mut config, seen) = (shop.config("level=info"), warnings.clone());
     config.on_warning(move |warning| seen.lock().unwrap().push(warning.message.clone()));
     let client = Client::start(&config).unwrap();
@@ -155,7 +155,7 @@ fn a_damaged_or_invalid_file_changes_nothing_and_gives_a_warning() {
 
 #[test]
 fn links_are_not_followed_and_the_file_belongs_to_the_service() {
-    let shop = Shop(Site::new());
+    let shop = Shop(TestEnv::new());
     let (dir, other) = (shop.0.ring_dir().join("shop"), shop.0.file("other"));
     fs::create_dir(shop.0.ring_dir()).unwrap();
     fs::create_dir(&other).unwrap();
@@ -175,7 +175,7 @@ fn links_are_not_followed_and_the_file_belongs_to_the_service() {
 
 #[test]
 fn sites_are_merged_over_clients_and_escaped() {
-    let shop = Shop(Site::new());
+    let shop = Shop(TestEnv::new());
     let clients = [shop.open(""), shop.open("")];
     let line = line!() + 2;
     for client in &clients {
@@ -207,7 +207,7 @@ fn sites_are_merged_over_clients_and_escaped() {
 
 #[test]
 fn the_recorder_ships_for_a_fatal_after_an_error_storm_but_never_a_logger_that_is_off() {
-    let shop = Shop(Site::new());
+    let shop = Shop(TestEnv::new());
     let client = shop.open("level=info,wire=off&recorder=debug");
     for _ in 0..30 {
         client.debug("context");
@@ -219,15 +219,15 @@ fn the_recorder_ships_for_a_fatal_after_an_error_storm_but_never_a_logger_that_i
     }
     client.debug("the cause");
     client.fatal("giving up");
-    client.close(wait::PATIENCE).unwrap();
+    client.close(wait::TIMEOUT).unwrap();
     let log = shop.log();
     assert!(log.contains("DEBUG the cause") && !log.contains("card"), "{log}");
 }
 
 #[test]
 fn a_change_fails_while_another_command_holds_the_lock() {
-    let shop = Shop(Site::new());
-    shop.open("").close(wait::PATIENCE).unwrap();
+    let shop = Shop(TestEnv::new());
+    shop.open("").close(wait::TIMEOUT).unwrap();
     assert_eq!(shop.run("level", &["--reset"]).0, 1, "no process has the name");
     let _client = shop.open("control=eager");
     let directory = fs::File::open(shop.control_file().parent().unwrap()).unwrap();
@@ -239,8 +239,8 @@ fn a_change_fails_while_another_command_holds_the_lock() {
 
 #[test]
 fn dump_ships_the_flight_recorder_once_to_the_destinations_that_follow_the_level() {
-    let shop = Shop(Site::new());
-    assert_eq!(shop.open("").close(wait::PATIENCE).map(|_| shop.run("dump", &[]).0), Ok(1));
+    let shop = Shop(TestEnv::new());
+    assert_eq!(shop.open("").close(wait::TIMEOUT).map(|_| shop.run("dump", &[]).0), Ok(1));
     let warnings = shop.0.file("warnings.log");
     let other = format!("destination.w=file://{}?level=warn", warnings.display());
     let client = shop.open(&format!("level=info&recorder=debug&{other}"));
@@ -249,7 +249,7 @@ fn dump_ships_the_flight_recorder_once_to_the_destinations_that_follow_the_level
         assert_eq!(shop.run("dump", &[]), (0, "- shipping its records\n".to_owned()));
     }
     client.debug("never shipped");
-    client.close(wait::PATIENCE).unwrap();
+    client.close(wait::TIMEOUT).unwrap();
     let log = shop.log();
     let lines = Vec::from_iter(log.lines().map(|line| line.split_once(' ').unwrap().1));
     assert_eq!(lines, ["DEBUG first flight_recorder=dump", "DEBUG second flight_recorder=dump"]);

@@ -3,26 +3,26 @@
 use std::net::{SocketAddr, TcpListener};
 
 use crate::support::endpoint::Endpoint;
-use crate::support::site::Site;
-use crate::support::{ReceiverProcess, lasting_address, logdrive};
+use crate::support::test_env::TestEnv;
+use crate::support::{ReceiverProcess, logdrive, reserved_address};
 
 /// Asserts the exit code and a part of the output, and that no file remains.
 fn check(scheme: &str, hosts: &[SocketAddr], arguments: &[&str], code: i32, expected: &str) {
-    let site = Site::new();
-    let spool = site.file("new");
-    let url = site.url_with_scheme(scheme, hosts, &format!("spool.dir={}/spool", spool.display()));
+    let env = TestEnv::new();
+    let spool = env.file("new");
+    let url = env.url_with_scheme(scheme, hosts, &format!("spool.dir={}/spool", spool.display()));
     let output = logdrive(&[&["doctor", &url], arguments].concat());
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.code() == Some(code) && text.contains(expected), "{url}: {output:?}");
     assert!(!spool.exists());
-    assert_eq!(std::fs::read_dir(site.ring_dir()).into_iter().flatten().count(), 0);
+    assert_eq!(std::fs::read_dir(env.ring_dir()).into_iter().flatten().count(), 0);
 }
 
 #[test]
 fn every_host_must_speak_the_protocol() {
-    let site = Site::new();
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
-    let (good, silent) = (receiver.address, lasting_address());
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+    let (good, silent) = (receiver.address, reserved_address());
     let _listener = TcpListener::bind(silent).unwrap();
     let (timeout, standby) =
         (format!("BAD   {silent}: timed out"), format!("--set=standby={silent}"));

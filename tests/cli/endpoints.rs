@@ -8,12 +8,12 @@ use std::time::Duration;
 use logdrive::{Client, Config};
 
 use crate::support::endpoint::Endpoint;
-use crate::support::site::{Site, cat_lines};
-use crate::support::wait::{self, PATIENCE};
-use crate::support::{ReceiverProcess, certificates, lasting_address, logdrive};
+use crate::support::test_env::{TestEnv, cat_lines};
+use crate::support::wait::{self, TIMEOUT};
+use crate::support::{ReceiverProcess, certificates, logdrive, reserved_address};
 
-fn url(site: &Site, server: &Endpoint, options: &str) -> String {
-    site.url_with_scheme("http", &[server.address], &format!("codec=none&{options}"))
+fn url(env: &TestEnv, server: &Endpoint, options: &str) -> String {
+    env.url_with_scheme("http", &[server.address], &format!("codec=none&{options}"))
 }
 
 fn open(url: &str) -> Client {
@@ -28,7 +28,7 @@ fn with_status(status: u16) -> (Endpoint, Arc<AtomicU16>) {
 
 fn deliver(client: &Client) {
     client.info("record");
-    client.flush(PATIENCE).unwrap();
+    client.flush(TIMEOUT).unwrap();
 }
 
 #[test]
@@ -37,24 +37,24 @@ fn a_secret_header_is_reloaded_and_never_shown_or_stored() {
         true => (200, String::new()),
         false => (401, "invalid token hunter-old".to_owned()),
     });
-    let site = Site::new();
-    let token = site.file("token");
+    let env = TestEnv::new();
+    let token = env.file("token");
     certificates::write(&token, "hunter-old\n");
     let options = format!(
         "http.path=/a/b&q=x y&sasl.insecure_cleartext=true&credentials.reload_interval=100ms\
          &http.headers=Authorization:Splunk ${{file:{}}},Content-Type:text/x",
         token.display()
     );
-    let client = open(&url(&site, &server, &options));
+    let client = open(&url(&env, &server, &options));
     client.info("record");
     wait::until("the 401", || format!("{:?}", client.stats()).contains("invalid token [REDACTED]"));
     certificates::write(&token, "hunter-new\r\nInjected: 1");
     wait::until("the refusal", || client.stats().sender.credentials_failure.contains("one line"));
-    let grep = Command::new("grep").args(["-rq", "hunter-"]).arg(site.ring_dir()).status();
+    let grep = Command::new("grep").args(["-rq", "hunter-"]).arg(env.ring_dir()).status();
     assert_eq!(grep.unwrap().code(), Some(1));
 
     certificates::write(&token, "hunter-new\r\n");
-    assert_eq!(client.close(PATIENCE).unwrap().sender.delivered, 1);
+    assert_eq!(client.close(TIMEOUT).unwrap().sender.delivered, 1);
     for request in server.requests() {
         assert!(request.starts_with("POST /a/b?q=x%20y\n"), "{request}");
         assert!(request.contains("text/x") && !request.contains("ndjson"), "{request}");
@@ -64,9 +64,9 @@ fn a_secret_header_is_reloaded_and_never_shown_or_stored() {
 
 #[test]
 fn drain_sends_to_another_tenant_only_on_request() {
-    let (site, (server, status)) = (Site::new(), with_status(503));
-    let tenant = |name| url(&site, &server, &format!("http.headers=X-Tenant:{name}"));
-    let spool = site.spool_dir().display().to_string();
+    let (env, (server, status)) = (TestEnv::new(), with_status(503));
+    let tenant = |name| url(&env, &server, &format!("http.headers=X-Tenant:{name}"));
+    let spool = env.spool_dir().display().to_string();
     let client = open(&format!("{}&spool.dir={spool}", tenant("a")));
     client.info("record");
     wait::until("the first attempt", || !server.requests().is_empty());
@@ -88,14 +88,14 @@ fn drain_sends_to_another_tenant_only_on_request() {
 }
 
 #[test]
-fn standbys_take_over_in_order_and_the_primary_takes_back() {
+fn standbys_take_over_in_order_and_fail_back_to_the_primary() {
     for lanes in [0, 1] {
-        let (site, hosts) = (Site::new(), [(); 3].map(|()| lasting_address()));
-        let start = |at: usize| ReceiverProcess::start_at(hosts[at], &site.receiver_dir(at), &[]);
+        let (env, hosts) = (TestEnv::new(), [(); 3].map(|()| reserved_address()));
+        let start = |at: usize| ReceiverProcess::start_at(hosts[at], &env.receiver_dir(at), &[]);
         let [primary, first, _second] = [0, 1, 2].map(start);
         let options = format!("standby={},{}&lanes={lanes}&connect.timeout=1m", hosts[1], hosts[2]);
-        let client = site.client(&hosts[..1], &options);
-        let counts = || [0, 1, 2].map(|at| cat_lines(&[site.receiver_dir(at)]).len());
+        let client = env.client(&hosts[..1], &options);
+        let counts = || [0, 1, 2].map(|at| cat_lines(&[env.receiver_dir(at)]).len());
         let after_five = || {
             (0..5).for_each(|_| deliver(&client));
             counts()
@@ -118,14 +118,14 @@ fn a_primary_that_responds_with_errors_fails_over() {
 }
 
 fn assert_failover_and_failback(error: u16) {
-    let (site, (primary, status), (standby, _)) =
-        (Site::new(), with_status(error), with_status(200));
-    let client = open(&url(&site, &primary, &format!("standby={}", standby.address)));
+    let (env, (primary, status), (standby, _)) =
+        (TestEnv::new(), with_status(error), with_status(200));
+    let client = open(&url(&env, &primary, &format!("standby={}", standby.address)));
     wait::until("the standby gets a request", || {
         client.info("record");
         !standby.requests().is_empty()
     });
-    client.flush(PATIENCE).unwrap();
+    client.flush(TIMEOUT).unwrap();
     assert_eq!(client.stats().dropped_total(), 0, "{error}");
     status.store(200, Ordering::SeqCst);
     wait::until("the standby is disconnected", || {

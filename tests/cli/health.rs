@@ -10,10 +10,10 @@ use serde_json::Value;
 
 use crate::support::endpoint::Endpoint;
 use crate::support::process::Running;
-use crate::support::site::Site;
-use crate::support::wait::{self, PATIENCE};
+use crate::support::test_env::TestEnv;
+use crate::support::wait::{self, TIMEOUT};
 use crate::support::{
-    Client as Producer, ReceiverProcess, Spec, http_get, lasting_address, logdrive,
+    BatchSpec, Client as Producer, ReceiverProcess, http_get, logdrive, reserved_address,
 };
 
 const REASON: &str = "tenant is over its quota";
@@ -57,17 +57,17 @@ fn every_tool_reports_error_responses_until_they_end() {
             false => (200, String::new()),
         }
     });
-    let (site, listen, (sender, warnings)) = (Site::new(), lasting_address(), mpsc::channel());
+    let (env, listen, (sender, warnings)) = (TestEnv::new(), reserved_address(), mpsc::channel());
     let options = "name=shop&codec=none&warnings=true";
-    let url = site.url_with_scheme("http", &[server.address], options);
+    let url = env.url_with_scheme("http", &[server.address], options);
     let mut config = Config::from_url(&url).unwrap();
     config.on_warning(move |warning| drop(sender.send(warning.clone())));
     let client = Client::start(&config).unwrap();
     client.info("a record");
-    let rings = site.ring_dir().display().to_string();
+    let rings = env.ring_dir().display().to_string();
     let _exporter = start(&["metrics", "--listen", &listen.to_string(), "--dir", &rings]);
 
-    let warning = warnings.recv_timeout(PATIENCE).unwrap();
+    let warning = warnings.recv_timeout(TIMEOUT).unwrap();
     assert!(warning.kind == WarningKind::Outage && warning.message.contains(REASON), "{warning}");
     let table = stdout(&["top", "--dir", &rings]);
     assert!(table.contains(REASON) && !table.ends_with(" ok\n"), "{table}");
@@ -80,7 +80,7 @@ fn every_tool_reports_error_responses_until_they_end() {
     assert!(doctor.lines().any(is_verdict), "{doctor}");
 
     is_limited.store(false, Ordering::Relaxed);
-    client.flush(PATIENCE).unwrap();
+    client.flush(TIMEOUT).unwrap();
     wait::until("the banner is gone", || banners(listen).is_empty());
     assert_eq!((kinds(listen), top_kinds(&rings)), (vec![], vec![]));
     assert!(logdrive(&["doctor", &url]).status.success());
@@ -91,10 +91,10 @@ fn every_tool_reports_error_responses_until_they_end() {
 
 #[test]
 fn a_failed_source_shows_in_top_and_on_the_page() {
-    let (site, listen) = (Site::new(), lasting_address());
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
-    let (url, taken) = (site.url(&[receiver.address], ""), receiver.address.to_string());
-    let (spool, metrics) = (site.spool_dir().display().to_string(), listen.to_string());
+    let (env, listen) = (TestEnv::new(), reserved_address());
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+    let (url, taken) = (env.url(&[receiver.address], ""), receiver.address.to_string());
+    let (spool, metrics) = (env.spool_dir().display().to_string(), listen.to_string());
     let _sidecar = start(&[
         "sidecar",
         "--to",
@@ -108,24 +108,24 @@ fn a_failed_source_shows_in_top_and_on_the_page() {
     ]);
     wait::until("the page has a banner", || banners(listen).iter().any(|it| it.contains(&taken)));
     assert_eq!(kinds(listen), ["source"]);
-    assert_eq!(top_kinds(&site.ring_dir().display().to_string()), ["source"]);
+    assert_eq!(top_kinds(&env.ring_dir().display().to_string()), ["source"]);
 }
 
 #[test]
 fn a_receiver_shows_refused_batches_and_a_relay_its_next_hop() {
-    let (site, nowhere) = (Site::new(), lasting_address());
-    let next_hop = site.url(&[nowhere], "");
+    let (env, nowhere) = (TestEnv::new(), reserved_address());
+    let next_hop = env.url(&[nowhere], "");
     let cases = [
         (["--reserve", "1000TiB"], "errors", "storage".to_owned()),
         (["--forward", &next_hop], "offline", nowhere.to_string()),
     ];
     for (number, (flags, kind, cause)) in cases.into_iter().enumerate() {
-        let listen = lasting_address();
+        let listen = reserved_address();
         let metrics = listen.to_string();
         let arguments = [&flags[..], &["--metrics", &metrics]].concat();
-        let receiver = ReceiverProcess::start(&site.receiver_dir(number), &arguments);
+        let receiver = ReceiverProcess::start(&env.receiver_dir(number), &arguments);
         let mut producer = Producer::connect(receiver.address);
-        producer.send("lines", &Spec::of(0, 1).batch(), 1).unwrap();
+        producer.send("lines", &BatchSpec::of(0, 1).batch(), 1).unwrap();
         wait::until(&cause, || banners(listen).iter().any(|it| it.contains(&cause)));
         assert_eq!(kinds(listen), [kind]);
     }

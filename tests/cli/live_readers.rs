@@ -11,8 +11,8 @@ use std::time::Duration;
 use crate::support::process::Running;
 use crate::support::random::Random;
 use crate::support::scale::scaled;
-use crate::support::site::Site;
-use crate::support::{Client, ReceiverProcess, Spec, logdrive, wait};
+use crate::support::test_env::TestEnv;
+use crate::support::{BatchSpec, Client, ReceiverProcess, logdrive, wait};
 
 const SKIPPED: &str = "logdrive: some records were deleted before they could be read";
 /// Keeps the data small enough for many reads between two deletions.
@@ -30,12 +30,12 @@ fn numbers(stdout: &str) -> BTreeSet<u64> {
     lines.map(|line| line.split(' ').nth(1).unwrap().parse().unwrap()).collect()
 }
 
-/// Checks that each of the `owed` records was printed once, and that no damage was reported.
-fn check(stdout: &str, stderr: &str, mut owed: Range<u64>) {
+/// Checks that each of the `required` records was printed once, and that no damage was reported.
+fn check(stdout: &str, stderr: &str, mut required: Range<u64>) {
     assert!(stderr.lines().all(|line| line == SKIPPED), "{stderr}");
     let numbers = numbers(stdout);
     assert_eq!(numbers.len(), stdout.matches('\n').count(), "duplicates");
-    assert_eq!(owed.find(|number| !numbers.contains(number)), None, "skipped");
+    assert_eq!(required.find(|number| !numbers.contains(number)), None, "skipped");
 }
 
 /// Stops the writer when the test ends or fails.
@@ -49,8 +49,8 @@ impl Drop for Stop<'_> {
 
 #[test]
 fn readers_skip_nothing_and_find_no_damage() {
-    let site = Site::new();
-    let dirs = [site.receiver_dir(0), site.receiver_dir(1)];
+    let env = TestEnv::new();
+    let dirs = [env.receiver_dir(0), env.receiver_dir(1)];
     // This also rotates every second.
     let flags = ["--keep", "3s"];
     let receivers = dirs.each_ref().map(|dir| ReceiverProcess::start(dir, &flags));
@@ -61,7 +61,7 @@ fn readers_skip_nothing_and_find_no_damage() {
         let mut clients = receivers.each_ref().map(|receiver| Client::connect(receiver.address));
         while !stop.load(Ordering::SeqCst) {
             let (first, count) = (acknowledged.load(Ordering::SeqCst), 1 + random.below(20));
-            let (batch, topic) = (Spec::of(first, count as u32).batch(), random.below(3));
+            let (batch, topic) = (BatchSpec::of(first, count as u32).batch(), random.below(3));
             // Sometimes both receivers get the batch, as after a failover.
             for client in &mut clients[[0..1, 1..2, 0..2][random.below(3) as usize].clone()] {
                 assert_eq!(client.produce(&format!("topic{topic}"), &batch).unwrap().0, 0);
@@ -70,7 +70,7 @@ fn readers_skip_nothing_and_find_no_damage() {
             std::thread::sleep(WRITE_INTERVAL);
         }
     };
-    let (out, err) = (site.file("follow.out"), site.file("follow.err"));
+    let (out, err) = (env.file("follow.out"), env.file("follow.err"));
     let mut follow = Command::new(env!("CARGO_BIN_EXE_logdrive"));
     follow.args(["cat", "--follow"]).args(names);
     follow.stdout(File::create(&out).unwrap()).stderr(File::create(&err).unwrap());
@@ -100,11 +100,11 @@ fn readers_skip_nothing_and_find_no_damage() {
         (follow, start)
     });
     let end = acknowledged.into_inner();
-    let owed = || (if read(&err).contains(SKIPPED) { deleted_end(&dirs) } else { start })..end;
+    let required = || (if read(&err).contains(SKIPPED) { deleted_end(&dirs) } else { start })..end;
     // On an overloaded machine, retention can overtake the reader.
     wait::until("it has caught up", || {
         let printed = numbers(&read(&out));
-        owed().all(|number| printed.contains(&number))
+        required().all(|number| printed.contains(&number))
     });
-    check(&read(&out), &read(&err), owed());
+    check(&read(&out), &read(&err), required());
 }

@@ -5,18 +5,18 @@
 #[path = "../support/mod.rs"]
 mod support;
 
+mod cat_verify;
 mod control;
 mod doctor;
+mod documentation;
 mod endpoints;
 mod health;
 mod live_readers;
-mod local;
-mod manual;
+mod local_outputs;
 mod messages;
 mod monitoring;
 mod receiver;
-mod receiver_tools;
 mod relay;
 mod server_errors;
-mod tools;
+mod spool_drain;
 mod topic_limit;

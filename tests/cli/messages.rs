@@ -6,8 +6,8 @@ use std::process::{Command, Output};
 use std::{fs, thread};
 
 use crate::support::endpoint::Endpoint;
-use crate::support::site::Site;
-use crate::support::{ReceiverProcess, lasting_address, logdrive, wait};
+use crate::support::test_env::TestEnv;
+use crate::support::{ReceiverProcess, logdrive, reserved_address, wait};
 
 #[track_caller]
 fn assert_prints(output: &Output, code: i32, expected: &str) {
@@ -18,8 +18,8 @@ fn assert_prints(output: &Output, code: i32, expected: &str) {
     );
 }
 
-fn doctor(site: &Site, scheme: &str, address: SocketAddr) -> Output {
-    logdrive(&["doctor", "--within=1m", &site.url_with_scheme(scheme, &[address], "")])
+fn doctor(env: &TestEnv, scheme: &str, address: SocketAddr) -> Output {
+    logdrive(&["doctor", "--within=1m", &env.url_with_scheme(scheme, &[address], "")])
 }
 
 #[test]
@@ -33,8 +33,8 @@ fn retention_is_logged_and_surprising_values_get_a_warning() {
         ("--keep-bytes=200", true, "below 1MiB"),
         ("--keep-bytes=1MiB", false, "beyond a total of 1048576 bytes"),
     ] {
-        let site = Site::new();
-        let (code, log) = ReceiverProcess::start(&site.receiver_dir(0), &[flag]).terminate();
+        let env = TestEnv::new();
+        let (code, log) = ReceiverProcess::start(&env.receiver_dir(0), &[flag]).terminate();
         assert!(code == Some(0) && log.contains(expected), "{flag}: {log}");
         assert_eq!(log.contains(" WARN "), warns, "{flag}: {log}");
     }
@@ -42,12 +42,12 @@ fn retention_is_logged_and_surprising_values_get_a_warning() {
 
 #[test]
 fn deletion_by_retention_is_logged_and_explained_by_verify() {
-    let site = Site::new();
-    let dir = site.receiver_dir(0);
+    let env = TestEnv::new();
+    let dir = env.receiver_dir(0);
     let receiver = ReceiverProcess::start(&dir, &[]);
-    let client = site.client(&[receiver.address], "");
+    let client = env.client(&[receiver.address], "");
     client.info("old");
-    client.close(wait::PATIENCE).unwrap();
+    client.close(wait::TIMEOUT).unwrap();
     receiver.terminate();
     let segment = dir.join("lines-0/00000000000000000000.log");
     let bytes = fs::metadata(&segment).unwrap().len();
@@ -60,10 +60,10 @@ fn deletion_by_retention_is_logged_and_explained_by_verify() {
 
 #[test]
 fn doctor_names_the_source_of_an_unreachable_broker_address() {
-    let (site, closed) = (Site::new(), lasting_address());
+    let (env, closed) = (TestEnv::new(), reserved_address());
     let receiver =
-        ReceiverProcess::start(&site.receiver_dir(0), &["--advertise", &closed.to_string()]);
-    let output = doctor(&site, "kafka", receiver.address);
+        ReceiverProcess::start(&env.receiver_dir(0), &["--advertise", &closed.to_string()]);
+    let output = doctor(&env, "kafka", receiver.address);
     assert_prints(&output, 1, "check the address and that the server is running");
     assert_prints(&output, 1, &format!("{closed} is advertised by {}", receiver.address));
 }
@@ -74,14 +74,14 @@ fn doctor_recognizes_tls_and_grpc_ports_and_gives_one_fix() {
         (&b"\x15\x03\x03\0\x02\x02\x32"[..], "use https or +tls in the URL scheme\n"),
         (b"\0\0\0\x04\0\0\0\0\0", "usually 4318 for OTLP\n"),
     ] {
-        let address = lasting_address();
+        let address = reserved_address();
         let listener = TcpListener::bind(address).unwrap();
         let server = thread::Builder::new().spawn(move || {
             let (mut stream, _) = listener.accept().unwrap();
             stream.write_all(greeting).unwrap();
             let _reset = io::copy(&mut stream, &mut io::sink());
         });
-        assert_prints(&doctor(&Site::new(), "otlp", address), 1, expected);
+        assert_prints(&doctor(&TestEnv::new(), "otlp", address), 1, expected);
         server.unwrap().join().unwrap();
     }
 }
@@ -92,14 +92,14 @@ fn ship_and_spool_point_to_dead_letters() {
         true => (413, "too large".to_owned()),
         false => (200, String::new()),
     });
-    let site = Site::new();
-    let (input, spool) = (site.file("input"), site.spool_dir());
+    let env = TestEnv::new();
+    let (input, spool) = (env.file("input"), env.spool_dir());
     fs::write(&input, format!("one\n{}\ntwo\n", "poison".repeat(20_000))).unwrap();
     let options = format!("codec=none&spool.dir={}", spool.display());
-    let url = site.url_with_scheme("http", &[server.address], &options);
+    let url = env.url_with_scheme("http", &[server.address], &options);
     let shipped = logdrive(&["ship", "--deadline=1m", "--to", &url, input.to_str().unwrap()]);
     assert_prints(&shipped, 1, "--dead-letters");
-    for (spool_dir, ring_dir) in [(&*spool, &*site.ring_dir()), ("".as_ref(), &*spool)] {
+    for (spool_dir, ring_dir) in [(&*spool, &*env.ring_dir()), ("".as_ref(), &*spool)] {
         let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
         command.env("LOGDRIVE_SPOOL_DIR", spool_dir).env("LOGDRIVE_RING_DIR", ring_dir);
         let output = command.arg("spool").output().unwrap();
@@ -110,7 +110,7 @@ fn ship_and_spool_point_to_dead_letters() {
 
 #[test]
 fn usage_errors_suggest_the_fix() {
-    let url = format!("kafka://{}/app", lasting_address());
+    let url = format!("kafka://{}/app", reserved_address());
     for (arguments, expected) in [
         (&["receive", "--retention", "3d"][..], "'--keep'"),
         (&["sidecar", "--tail", "a.log", "b.log"], "quote the glob"),

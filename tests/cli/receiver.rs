@@ -10,31 +10,31 @@ use std::time::Duration;
 
 use logdrive::receiver::{Options, Receiver, ReceiverError, Refusal, StoreError, Sync};
 
-use crate::support::{Client, DEADLINE, ReceiverProcess, Spec, cat, logdrive};
+use crate::support::{BatchSpec, Client, DEADLINE, ReceiverProcess, cat, logdrive};
 
 fn options(dir: &Path) -> Options {
     Options::new("127.0.0.1:0".parse().unwrap(), dir.join("r"))
 }
 
 #[test]
-fn a_receiver_has_more_connections_than_its_shell_allows_descriptors() {
+fn receiver_raises_its_descriptor_limit() {
     let dir = tempfile::tempdir().unwrap();
     let receiver = ReceiverProcess::start_with_limit("-Sn 32", &dir.path().join("r"), &[]);
     let mut clients = Vec::new();
     for offset in 0i64..64 {
         let mut client = Client::connect(receiver.address);
-        let batch = Spec::of(offset.unsigned_abs(), 1).batch();
+        let batch = BatchSpec::of(offset.unsigned_abs(), 1).batch();
         assert_eq!(client.produce("t", &batch).unwrap(), (0, offset));
         clients.push(client);
     }
 }
 
 #[test]
-fn hostile_bytes_close_their_connection_and_a_good_client_goes_on() {
+fn malformed_request_closes_only_its_own_connection() {
     let dir = tempfile::tempdir().unwrap();
     let receiver = Receiver::start(options(dir.path())).unwrap();
     let mut good = Client::connect(receiver.local_addr());
-    assert_eq!(good.produce("t", &Spec::of(0, 3).batch()).unwrap(), (0, 0));
+    assert_eq!(good.produce("t", &BatchSpec::of(0, 3).batch()).unwrap(), (0, 0));
     let unknown_api = b"\x00\x00\x00\x0a\x00\x63\x00\x00\x00\x00\x00\x01\xff\xff";
     let unsupported_version = b"\x00\x00\x00\x0a\x00\x00\x00\x02\x00\x00\x00\x01\xff\xff";
     let truncated_body = b"\x00\x00\x00\x0c\x00\x00\x00\x08\x00\x00\x00\x01\xff\xff\xff\xff";
@@ -54,16 +54,16 @@ fn hostile_bytes_close_their_connection_and_a_good_client_goes_on() {
         assert_eq!(receiver.stats().refused_for(reason), before + 1, "{bytes:?}");
         let sequence = receiver.stats().records;
         let offset = i64::try_from(sequence).unwrap();
-        assert_eq!(good.produce("t", &Spec::of(sequence, 1).batch()).unwrap(), (0, offset));
+        assert_eq!(good.produce("t", &BatchSpec::of(sequence, 1).batch()).unwrap(), (0, offset));
     }
 }
 
 #[test]
-fn refused_batches_are_answered_with_kafka_s_codes_and_never_written() {
+fn invalid_batches_get_kafka_error_codes_and_are_not_stored() {
     let dir = tempfile::tempdir().unwrap();
     let receiver = Receiver::start(options(dir.path())).unwrap();
     let mut client = Client::connect(receiver.local_addr());
-    let good = Spec::of(0, 3).batch();
+    let good = BatchSpec::of(0, 3).batch();
     let changed = |at: usize, to: u8| {
         let mut batch = good.clone();
         batch[at] = to;
@@ -86,7 +86,7 @@ fn refused_batches_are_answered_with_kafka_s_codes_and_never_written() {
 }
 
 #[test]
-fn announced_lengths_cost_no_memory_and_slow_bytes_no_place() {
+fn frame_sizes_are_not_preallocated_and_slow_clients_time_out() {
     let dir = tempfile::tempdir().unwrap();
     let receiver = Receiver::start(Options {
         first_frame_timeout: Duration::from_secs(1),
@@ -96,13 +96,13 @@ fn announced_lengths_cost_no_memory_and_slow_bytes_no_place() {
     .unwrap();
     let resident_before = resident_bytes();
     let announcement = [&((4u32 << 20) - 4).to_be_bytes()[..], &[0; 10]].concat();
-    let mut bombs = [(); 200].map(|()| {
-        let mut bomb = Client::connect(receiver.local_addr());
-        bomb.stream.write_all(&announcement).unwrap();
-        bomb
+    let mut oversized_clients = [(); 200].map(|()| {
+        let mut oversized = Client::connect(receiver.local_addr());
+        oversized.stream.write_all(&announcement).unwrap();
+        oversized
     });
     let mut good = Client::connect(receiver.local_addr());
-    assert_eq!(good.produce("t", &Spec::of(0, 1).batch()).unwrap().0, 0);
+    assert_eq!(good.produce("t", &BatchSpec::of(0, 1).batch()).unwrap().0, 0);
     let grown = resident_bytes().saturating_sub(resident_before);
     assert!(
         grown < 200 * (64 << 10) + (64 << 20),
@@ -110,7 +110,7 @@ fn announced_lengths_cost_no_memory_and_slow_bytes_no_place() {
     );
     // This client completes one request and then sends a frame byte by byte.
     let mut slow = Client::connect(receiver.local_addr());
-    slow.produce("t", &Spec::of(1, 1).batch()).unwrap();
+    slow.produce("t", &BatchSpec::of(1, 1).batch()).unwrap();
     slow.stream.write_all(&1000u32.to_be_bytes()).unwrap();
     slow.stream.set_read_timeout(Some(Duration::from_millis(100))).unwrap();
     let mut sent = 0;
@@ -122,45 +122,48 @@ fn announced_lengths_cost_no_memory_and_slow_bytes_no_place() {
             break;
         }
     }
-    bombs.iter_mut().for_each(Client::wait_for_close);
+    oversized_clients.iter_mut().for_each(Client::wait_for_close);
     let stats = receiver.stats();
     assert_eq!(stats.refused_for(Refusal::FirstFrameTimeout), 200);
     assert_eq!(stats.refused_for(Refusal::TooSlow), 1);
-    assert_eq!(good.produce("t", &Spec::of(2, 1).batch()).unwrap().0, 0);
+    assert_eq!(good.produce("t", &BatchSpec::of(2, 1).batch()).unwrap().0, 0);
 }
 
 #[test]
-fn silent_strangers_give_way_to_those_who_work() {
+fn idle_connections_are_evicted_at_the_connection_limit() {
     let dir = tempfile::tempdir().unwrap();
-    let (reports, told) = mpsc::sync_channel(9);
+    let (reports, reported) = mpsc::sync_channel(9);
     let reports = Some(reports);
     let limited = Options { connections_max: 4, reports, ..options(dir.path()) };
     let receiver = Receiver::start(limited).unwrap();
     let mut good = Client::connect(receiver.local_addr());
-    good.produce("t", &Spec::of(0, 1).batch()).unwrap();
-    let strangers: Vec<_> = (0..20).map(|_| Client::connect(receiver.local_addr())).collect();
+    good.produce("t", &BatchSpec::of(0, 1).batch()).unwrap();
+    let idle_clients: Vec<_> = (0..20).map(|_| Client::connect(receiver.local_addr())).collect();
     let mut late = Client::connect(receiver.local_addr());
-    assert_eq!(late.produce("t", &Spec::of(1, 1).batch()).unwrap().0, 0);
-    assert_eq!(good.produce("t", &Spec::of(2, 1).batch()).unwrap().0, 0);
+    assert_eq!(late.produce("t", &BatchSpec::of(1, 1).batch()).unwrap().0, 0);
+    assert_eq!(good.produce("t", &BatchSpec::of(2, 1).batch()).unwrap().0, 0);
     let stats = receiver.stats();
     assert_eq!(stats.connections, 22);
     assert_eq!(stats.connections_open, 4);
     assert_eq!(stats.refused_for(Refusal::TooManyConnections), 18);
-    let told: Vec<_> = told.try_iter().collect();
-    assert!(told.len() == 1 && told[0].contains("limit of 4; raise --connections-max"), "{told:?}");
-    drop(strangers);
+    let reported: Vec<_> = reported.try_iter().collect();
+    assert!(
+        reported.len() == 1 && reported[0].contains("limit of 4; raise --connections-max"),
+        "{reported:?}"
+    );
+    drop(idle_clients);
 }
 
 #[test]
-fn answers_come_in_order_whatever_they_wait_for() {
+fn responses_are_ordered_in_every_sync_mode() {
     for sync in [Sync::None, Sync::Batch, Sync::Interval(Duration::from_millis(20))] {
         let dir = tempfile::tempdir().unwrap();
         let receiver = Receiver::start(Options { sync, ..options(dir.path()) }).unwrap();
         let mut client = Client::connect(receiver.local_addr());
         for n in 0..50 {
-            client.send("t", &Spec::of(n, 1).batch(), 1).unwrap();
-            client.send("t", &Spec::of(n, 1).batch(), -1).unwrap();
-            client.send("bad/topic", &Spec::of(n, 1).batch(), 1).unwrap();
+            client.send("t", &BatchSpec::of(n, 1).batch(), 1).unwrap();
+            client.send("t", &BatchSpec::of(n, 1).batch(), -1).unwrap();
+            client.send("bad/topic", &BatchSpec::of(n, 1).batch(), 1).unwrap();
         }
         for n in 0..50 {
             let offset = i64::from(n);
@@ -174,12 +177,12 @@ fn answers_come_in_order_whatever_they_wait_for() {
 }
 
 #[test]
-fn a_client_that_has_said_all_still_gets_the_answers_that_wait_for_a_sync() {
+fn half_closed_client_gets_responses_pending_a_sync() {
     let dir = tempfile::tempdir().unwrap();
     let sync = Sync::Interval(Duration::from_millis(20));
     let receiver = Receiver::start(Options { sync, ..options(dir.path()) }).unwrap();
     let mut client = Client::connect(receiver.local_addr());
-    client.send("t", &Spec::of(0, 1).batch(), 1).unwrap();
+    client.send("t", &BatchSpec::of(0, 1).batch(), 1).unwrap();
     client.stream.shutdown(std::net::Shutdown::Write).unwrap();
     assert_eq!(client.receive().unwrap(), (0, 0, 0));
     client.wait_for_close();
@@ -190,15 +193,15 @@ fn acks_0_gets_no_answer_and_an_error_closes_the_connection() {
     let dir = tempfile::tempdir().unwrap();
     let receiver = Receiver::start(options(dir.path())).unwrap();
     let mut client = Client::connect(receiver.local_addr());
-    client.send("t", &Spec::of(0, 1).batch(), 0).unwrap();
-    let second = client.send("t", &Spec::of(1, 1).batch(), 1).unwrap();
+    client.send("t", &BatchSpec::of(0, 1).batch(), 0).unwrap();
+    let second = client.send("t", &BatchSpec::of(1, 1).batch(), 1).unwrap();
     assert_eq!(client.receive().unwrap(), (second, 0, 1), "the only answer");
-    client.send("bad/topic", &Spec::of(2, 1).batch(), 0).unwrap();
+    client.send("bad/topic", &BatchSpec::of(2, 1).batch(), 0).unwrap();
     client.wait_for_close();
 }
 
 #[test]
-fn a_client_that_only_writes_is_not_served_for_ever() {
+fn client_that_never_reads_is_disconnected() {
     let dir = tempfile::tempdir().unwrap();
     let receiver = Receiver::start(Options {
         progress_timeout: Duration::from_secs(1),
@@ -206,7 +209,7 @@ fn a_client_that_only_writes_is_not_served_for_ever() {
     })
     .unwrap();
     let mut client = Client::connect(receiver.local_addr());
-    let frame = long_answer_request();
+    let frame = large_response_request();
     client.stream.set_write_timeout(Some(DEADLINE)).unwrap();
     let mut sent = 0;
     while client.stream.write_all(&frame).is_ok() {
@@ -217,7 +220,7 @@ fn a_client_that_only_writes_is_not_served_for_ever() {
 }
 
 #[test]
-fn answers_that_back_up_are_all_sent() {
+fn backlogged_responses_are_all_sent() {
     let dir = tempfile::tempdir().unwrap();
     let receiver = Receiver::start(options(dir.path())).unwrap();
     let mut client = Client::connect(receiver.local_addr());
@@ -225,7 +228,7 @@ fn answers_that_back_up_are_all_sent() {
     let mut writer = client.stream.try_clone().unwrap();
     let writing = std::thread::Builder::new()
         .spawn(move || {
-            writer.write_all(&long_answer_request().repeat(requests)).unwrap();
+            writer.write_all(&large_response_request().repeat(requests)).unwrap();
             // The receiver must still send all responses after the client's half-close.
             writer.shutdown(std::net::Shutdown::Write).unwrap();
         })
@@ -238,7 +241,7 @@ fn answers_that_back_up_are_all_sent() {
 }
 
 /// Returns a small request with a large response: Metadata v1 for 4000 topics.
-fn long_answer_request() -> Vec<u8> {
+fn large_response_request() -> Vec<u8> {
     let mut body = b"\x00\x03\x00\x01\x00\x00\x00\x00\xff\xff\x00\x00\x0f\xa0".to_vec();
     body.extend(b"\x00\x01t".repeat(4000));
     let mut frame = u32::try_from(body.len()).unwrap().to_be_bytes().to_vec();
@@ -247,7 +250,7 @@ fn long_answer_request() -> Vec<u8> {
 }
 
 #[test]
-fn a_full_disk_is_answered_and_what_follows_is_stored_elsewhere() {
+fn write_failure_returns_storage_error_and_starts_a_new_segment() {
     let dir = tempfile::tempdir().unwrap();
     for sync in ["none", "batch"] {
         let dir = dir.path().join(sync);
@@ -255,7 +258,7 @@ fn a_full_disk_is_answered_and_what_follows_is_stored_elsewhere() {
         let mut client = Client::connect(process.address);
         let mut refused = 0;
         for n in 0..50 {
-            let batch = Spec::of(n * 100, 100).batch();
+            let batch = BatchSpec::of(n * 100, 100).batch();
             for attempt in 0.. {
                 match client.produce("t", &batch).unwrap().0 {
                     0 => break,
@@ -268,51 +271,52 @@ fn a_full_disk_is_answered_and_what_follows_is_stored_elsewhere() {
         assert!(refused > 0, "the limit was met");
         let (_, summary) = process.terminate();
         assert!(summary.contains(&format!("refused storage: {refused}")), "{summary}");
-        let said: Vec<_> = summary.lines().filter(|line| line.contains("cannot store")).collect();
-        assert_eq!(said.len(), 1, "once a minute: {summary}");
-        assert!(said[0].contains("topic t: File too large"), "{summary}");
+        let printed: Vec<_> =
+            summary.lines().filter(|line| line.contains("cannot store")).collect();
+        assert_eq!(printed.len(), 1, "once a minute: {summary}");
+        assert!(printed[0].contains("topic t: File too large"), "{summary}");
         let dir = dir.to_str().unwrap();
         let verified = logdrive(&["verify", dir]);
         assert!(verified.status.success(), "{verified:?}");
-        let expected: Vec<_> = (0..5000).map(|n| Spec::of(0, 0).value(n)).collect();
+        let expected: Vec<_> = (0..5000).map(|n| BatchSpec::of(0, 0).value(n)).collect();
         assert_eq!(cat(&[dir]), expected);
     }
 }
 
 #[test]
-fn a_directory_that_is_removed_is_said_with_what_helps() {
+fn removed_data_directory_is_reported_with_a_fix() {
     let dir = tempfile::tempdir().unwrap();
-    let (reports, told) = mpsc::sync_channel(9);
+    let (reports, reported) = mpsc::sync_channel(9);
     let options = Options { reports: Some(reports), ..options(dir.path()) };
     let receiver = Receiver::start(options).unwrap();
     let mut client = Client::connect(receiver.local_addr());
     std::fs::remove_dir_all(dir.path().join("r")).unwrap();
-    assert_eq!(client.produce("t", &Spec::of(0, 1).batch()).unwrap().0, 56);
-    let text = told.recv_timeout(DEADLINE).unwrap();
+    assert_eq!(client.produce("t", &BatchSpec::of(0, 1).batch()).unwrap().0, 56);
+    let text = reported.recv_timeout(DEADLINE).unwrap();
     assert!(text.starts_with("cannot store topic t: No such file or directory"), "{text}");
     assert!(text.contains("recreate the data directory"), "{text}");
     std::fs::create_dir(dir.path().join("r")).unwrap();
-    assert_eq!(client.produce("t", &Spec::of(0, 1).batch()).unwrap(), (0, 0));
+    assert_eq!(client.produce("t", &BatchSpec::of(0, 1).batch()).unwrap(), (0, 0));
 }
 
 #[test]
-fn users_are_read_again_when_asked_for_and_stay_where_they_cannot_be_used() {
+fn reloading_an_invalid_users_file_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let users = dir.path().join("users");
     std::fs::write(&users, "alice:wonder\n").unwrap();
     std::fs::set_permissions(&users, PermissionsExt::from_mode(0o600)).unwrap();
-    let (reports, told) = mpsc::sync_channel(9);
+    let (reports, reported) = mpsc::sync_channel(9);
     let (sasl_users, reports) = (Some(users.clone()), Some(reports));
     let receiver = Receiver::start(Options { sasl_users, reports, ..options(dir.path()) }).unwrap();
     std::fs::write(&users, "nobody\n").unwrap();
     receiver.stopper().read_again();
-    let text = told.recv_timeout(DEADLINE).unwrap();
+    let text = reported.recv_timeout(DEADLINE).unwrap();
     assert!(text.starts_with("cannot reload certificates and users"), "{text}");
     assert!(text.contains(users.to_str().unwrap()), "{text}");
 }
 
 #[test]
-fn start_errors_say_what_to_do() {
+fn startup_errors_identify_the_cause() {
     let dir = tempfile::tempdir().unwrap();
     let first = Receiver::start(options(dir.path())).unwrap();
     let second = Receiver::start(options(dir.path()));
@@ -337,7 +341,7 @@ fn sigterm_stops_cleanly_with_a_summary() {
     let mut client = Client::connect(process.address);
     // `systemctl reload` and closing a terminal both send SIGHUP.
     crate::support::process::signal(process.id(), "HUP");
-    assert_eq!(client.produce("t", &Spec::of(0, 3).batch()).unwrap(), (0, 0));
+    assert_eq!(client.produce("t", &BatchSpec::of(0, 3).batch()).unwrap(), (0, 0));
     let (code, summary) = process.terminate();
     assert_eq!(code, Some(0));
     assert!(summary.starts_with("received 3 records in 1 batches"), "{summary}");
@@ -346,7 +350,7 @@ fn sigterm_stops_cleanly_with_a_summary() {
 }
 
 #[test]
-fn what_was_acknowledged_survives_sigkill_under_load() {
+fn acknowledged_batches_survive_sigkill_under_load() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().to_str().unwrap();
     let mut acknowledged = BTreeSet::new();
@@ -363,7 +367,7 @@ fn what_was_acknowledged_survives_sigkill_under_load() {
                 let mut acks = Vec::new();
                 loop {
                     // An idempotent producer has at most 5 batches in flight.
-                    let send = client.send("t", &Spec::of(sent * 10, 10).batch(), -1);
+                    let send = client.send("t", &BatchSpec::of(sent * 10, 10).batch(), -1);
                     sent += 1;
                     if send.is_err() {
                         break;
@@ -396,7 +400,7 @@ fn what_was_acknowledged_survives_sigkill_under_load() {
     let lines: BTreeSet<_> = cat(&[path]).into_iter().collect();
     for batch in &acknowledged {
         for number in batch * 10..batch * 10 + 10 {
-            let line = Spec::of(0, 0).value(number);
+            let line = BatchSpec::of(0, 0).value(number);
             assert!(lines.contains(&line), "{line} was acknowledged and is not there");
         }
     }
@@ -409,7 +413,7 @@ fn what_was_acknowledged_survives_sigkill_under_load() {
 fn stored_batches(dir: &str) -> usize {
     let segment = Path::new(dir).join("t-0/00000000000000000000.log");
     let bytes = std::fs::metadata(segment).map_or(0, |metadata| metadata.len());
-    usize::try_from(bytes).unwrap() / Spec::of(1_000_000, 10).batch().len()
+    usize::try_from(bytes).unwrap() / BatchSpec::of(1_000_000, 10).batch().len()
 }
 
 fn wait_until(condition: impl Fn() -> bool) {

@@ -11,29 +11,31 @@ use logdrive::receiver::{Acknowledge, Forward, Options, Receiver};
 use logdrive::{Config, Severity};
 
 use crate::support::random::Random;
-use crate::support::scripted::{INVALID_RECORD, LATER, MISSING_TOPIC, ScriptedReceiver};
-use crate::support::site::{Site, assert_same_lines, cat_lines, verify};
-use crate::support::{Client, ReceiverProcess, Spec, lasting_address, wait};
+use crate::support::scripted::{
+    INVALID_RECORD, MISSING_TOPIC, REQUEST_TIMED_OUT, ScriptedReceiver,
+};
+use crate::support::test_env::{TestEnv, assert_same_lines, cat_lines, verify};
+use crate::support::{BatchSpec, Client, ReceiverProcess, reserved_address, wait};
 
 /// Options that make producers block instead of dropping records.
-const WAITING: &str = "batch.bytes=8KiB&linger=2ms&ring.full=block&ring.full_deadline=1m\
+const BLOCKING_OPTIONS: &str = "batch.bytes=8KiB&linger=2ms&ring.full=block&ring.full_deadline=1m\
                        &spool.full=block&acknowledgement.deadline=3s";
 const SHORT: Duration = Duration::from_millis(300);
 
 struct Chain {
-    site: Site,
+    env: TestEnv,
     last: std::net::SocketAddr,
     relay: std::net::SocketAddr,
 }
 
 impl Chain {
     fn new() -> Self {
-        let (last, relay) = (lasting_address(), lasting_address());
-        Self { site: Site::new(), last, relay }
+        let (last, relay) = (reserved_address(), reserved_address());
+        Self { env: TestEnv::new(), last, relay }
     }
 
     fn dir(&self) -> PathBuf {
-        self.site.receiver_dir(0)
+        self.env.receiver_dir(0)
     }
 
     fn start_last(&self) -> ReceiverProcess {
@@ -49,10 +51,10 @@ impl Chain {
     }
 
     fn start_relay_to(&self, next: &str, arguments: &[&str]) -> ReceiverProcess {
-        let rings = self.site.file("relay-rings");
+        let rings = self.env.file("relay-rings");
         let next = format!("{next}&backoff.min=5ms&ring.dir={}", rings.display());
         let arguments = [&["--forward", &next], arguments].concat();
-        ReceiverProcess::start_at(self.relay, &self.site.file("relay"), &arguments)
+        ReceiverProcess::start_at(self.relay, &self.env.file("relay"), &arguments)
     }
 }
 
@@ -68,15 +70,15 @@ fn expected(count: u64) -> Vec<Vec<u8>> {
 fn a_record_is_acknowledged_when_the_next_hop_has_it() {
     let chain = Chain::new();
     let relay = chain.start_relay(&[]);
-    let client = chain.site.client(&[chain.relay], WAITING);
+    let client = chain.env.client(&[chain.relay], BLOCKING_OPTIONS);
     for number in 0..1000 {
         client.log(Severity::Info, line(number)).unwrap();
     }
     assert!(client.flush(SHORT).is_err(), "acknowledged by a relay whose next hop is away");
     assert_eq!(client.stats().sender.delivered, 0);
     let _last = chain.start_last();
-    client.flush(wait::PATIENCE).unwrap();
-    let stats = client.close(wait::PATIENCE).unwrap();
+    client.flush(wait::TIMEOUT).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
     assert_eq!((stats.sender.delivered, stats.dropped_total()), (1000, 0));
     verify(&[chain.dir()]);
     assert_same_lines(&cat_lines(&[chain.dir()]), &expected(1000));
@@ -84,28 +86,28 @@ fn a_record_is_acknowledged_when_the_next_hop_has_it() {
     let (code, summary) = relay.terminate();
     assert_eq!(code, Some(0), "{summary}");
     assert!(summary.contains("forwarded 1000, waiting 0, given up 0"), "{summary}");
-    let left = chain.site.slots(&chain.site.file("relay"));
-    assert!(left.is_empty(), "{left:?}");
+    let remaining = chain.env.slots(&chain.env.file("relay"));
+    assert!(remaining.is_empty(), "{remaining:?}");
 }
 
 /// Otherwise connections would accumulate as producers retry during a long outage.
 #[test]
-fn a_client_that_leaves_before_its_answer_takes_its_connection_with_it() {
+fn relay_closes_connection_of_a_client_that_disconnects_before_its_response() {
     let chain = Chain::new();
-    let config = Config::from_url(&chain.site.url(&[chain.last], "")).unwrap();
+    let config = Config::from_url(&chain.env.url(&[chain.last], "")).unwrap();
     let forward = Forward { config, acknowledge: Acknowledge::Delivered };
-    let options = Options::new(chain.relay, chain.site.file("relay"));
-    let (reports, told) = mpsc::sync_channel(9);
+    let options = Options::new(chain.relay, chain.env.file("relay"));
+    let (reports, reported) = mpsc::sync_channel(9);
     let options = Options { forward: Some(forward), reports: Some(reports), ..options };
     let relay = Receiver::start(options).unwrap();
     let mut client = Client::connect(chain.relay);
-    client.send("lines", &Spec::of(0, 1).batch(), 1).unwrap();
+    client.send("lines", &BatchSpec::of(0, 1).batch(), 1).unwrap();
     drop(client);
     wait::until("its batch is taken and its connection closed", || {
         let stats = relay.stats();
         (stats.batches, stats.connections_open) == (1, 0)
     });
-    let text = told.recv_timeout(wait::PATIENCE).unwrap();
+    let text = reported.recv_timeout(wait::TIMEOUT).unwrap();
     assert!(text.contains("cannot forward to the next hop, 1 records pending"), "{text}");
     assert!(text.contains(&format!("{} (Connection refused", chain.last)), "{text}");
     let _last = chain.start_last();
@@ -115,23 +117,23 @@ fn a_client_that_leaves_before_its_answer_takes_its_connection_with_it() {
 #[test]
 fn a_relay_to_itself_does_not_start() {
     let chain = Chain::new();
-    let config = Config::from_url(&chain.site.url(&[chain.relay], "")).unwrap();
+    let config = Config::from_url(&chain.env.url(&[chain.relay], "")).unwrap();
     let forward = Some(Forward { config, acknowledge: Acknowledge::Delivered });
-    let options = Options::new(chain.relay, chain.site.file("relay"));
+    let options = Options::new(chain.relay, chain.env.file("relay"));
     let refused = Receiver::start(Options { forward, ..options }).err().unwrap().to_string();
     assert!(refused.contains("that is this receiver"), "{refused}");
 }
 
 #[test]
-fn with_stored_acknowledgements_the_next_hop_may_be_away() {
+fn stored_acknowledgements_work_while_the_next_hop_is_down() {
     let chain = Chain::new();
     let relay = chain.start_relay(&["--forward-ack", "stored"]);
-    let client = chain.site.client(&[chain.relay], WAITING);
+    let client = chain.env.client(&[chain.relay], BLOCKING_OPTIONS);
     for number in 0..1000 {
         client.log(Severity::Info, line(number)).unwrap();
     }
-    client.flush(wait::PATIENCE).unwrap();
-    client.close(wait::PATIENCE).unwrap();
+    client.flush(wait::TIMEOUT).unwrap();
+    client.close(wait::TIMEOUT).unwrap();
     // The next relay in the same directory delivers the stored records.
     relay.kill();
     let _last = chain.start_last();
@@ -143,7 +145,7 @@ fn with_stored_acknowledgements_the_next_hop_may_be_away() {
 
 /// The quota applies to the name, so it includes orphaned spools.
 #[test]
-fn what_a_dead_relay_left_takes_its_part_of_the_quota() {
+fn orphaned_relay_spool_counts_against_the_quota() {
     const QUOTA: &str = "spool.bytes_max=32MiB";
     let chain = Chain::new();
     let mut producer_id = 0;
@@ -153,7 +155,7 @@ fn what_a_dead_relay_left_takes_its_part_of_the_quota() {
         let before = producer_id;
         loop {
             producer_id += 1;
-            let batch = Spec { producer_id, ..Spec::of(0, 2_000) }.batch();
+            let batch = BatchSpec { producer_id, ..BatchSpec::of(0, 2_000) }.batch();
             if client.produce("lines", &batch).unwrap().0 != 0 {
                 relay.kill();
                 return producer_id - before;
@@ -173,7 +175,7 @@ fn a_relay_that_is_killed_loses_nothing() {
     let mut random = Random::seeded("a_relay_that_is_killed_loses_nothing");
     let _last = chain.start_last();
     let mut relay = chain.start_relay(&[]);
-    let client = chain.site.client(&[chain.relay], WAITING);
+    let client = chain.env.client(&[chain.relay], BLOCKING_OPTIONS);
     let mut count = 0;
     for _ in 0..KILLS {
         let until = client.stats().sender.delivered + 1 + random.below(3_000);
@@ -187,28 +189,28 @@ fn a_relay_that_is_killed_loses_nothing() {
         relay.kill();
         relay = chain.start_relay(&[]);
     }
-    client.flush(wait::PATIENCE).unwrap();
-    let stats = client.close(wait::PATIENCE).unwrap();
+    client.flush(wait::TIMEOUT).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
     assert_eq!((stats.accepted, stats.sender.delivered), (count, count));
     // The last relay delivers the orphaned spools, possibly with duplicates.
     wait::until("nothing is left in the relay's spool", || {
-        chain.site.slots(&chain.site.file("relay")).len() == 1
+        chain.env.slots(&chain.env.file("relay")).len() == 1
     });
     println!("{}", verify(&[chain.dir()]));
     assert_same_lines(&cat_lines(&[chain.dir()]), &expected(count));
 }
 
 #[test]
-fn a_repeat_within_the_window_goes_on_once() {
+fn duplicate_batch_is_forwarded_once() {
     let chain = Chain::new();
     let _last = chain.start_last();
     let _relay = chain.start_relay(&[]);
     let mut client = Client::connect(chain.relay);
-    let spec = Spec { codec: Codec::Lz4, ..Spec::of(0, 10) };
+    let spec = BatchSpec { codec: Codec::Lz4, ..BatchSpec::of(0, 10) };
     for _ in 0..3 {
         assert_eq!(client.produce("lines", &spec.batch()).unwrap().0, 0);
     }
-    assert_eq!(client.produce("lines", &Spec::of(10, 5).batch()).unwrap().0, 0);
+    assert_eq!(client.produce("lines", &BatchSpec::of(10, 5).batch()).unwrap().0, 0);
     let report = verify(&[chain.dir()]);
     assert!(
         report.contains("\"duplicates\": 0") || report.contains("\"duplicates\":0"),
@@ -223,44 +225,44 @@ fn relays_may_be_chained() {
     let chain = Chain::new();
     let _last = chain.start_last();
     let _second = chain.start_relay(&[]);
-    let first = lasting_address();
+    let first = reserved_address();
     let next = format!(
         "receivers://{}/?ring.dir={}",
         chain.relay,
-        chain.site.file("first-rings").display()
+        chain.env.file("first-rings").display()
     );
     let _first = ReceiverProcess::start_at(
         first,
-        &chain.site.file("first"),
+        &chain.env.file("first"),
         &["--forward", next.replace("/?", "?").as_str()],
     );
-    let client = chain.site.client(&[first], WAITING);
+    let client = chain.env.client(&[first], BLOCKING_OPTIONS);
     for number in 0..5000 {
         client.log(Severity::Info, line(number)).unwrap();
     }
-    client.close(wait::PATIENCE).unwrap();
+    client.close(wait::TIMEOUT).unwrap();
     verify(&[chain.dir()]);
     assert_same_lines(&cat_lines(&[chain.dir()]), &expected(5000));
 }
 
 /// A response cannot report partial delivery, so the producer must split the batch.
 #[test]
-fn what_the_next_hop_refuses_for_good_is_refused_as_a_whole() {
+fn next_hop_rejection_rejects_the_whole_batch() {
     let mut chain = Chain::new();
     let last = ScriptedReceiver::start(&[87, 87], 0);
     chain.last = last.address;
     let relay = chain.start_relay(&[]);
     let mut client = Client::connect(chain.relay);
     // Rejected batches are not cached, because the producer reuses their sequences.
-    for questions in 1..=2 {
-        let (code, _) = client.produce("lines", &Spec::of(0, 10).batch()).unwrap();
-        assert_eq!((code, last.seen().len()), (87, questions), "INVALID_RECORD");
+    for attempts in 1..=2 {
+        let (code, _) = client.produce("lines", &BatchSpec::of(0, 10).batch()).unwrap();
+        assert_eq!((code, last.seen().len()), (87, attempts), "INVALID_RECORD");
     }
     for (first_record, record_count) in [(0, 5), (5, 5)] {
-        let part = Spec { producer_id: 2, ..Spec::of(first_record, record_count) };
+        let part = BatchSpec { producer_id: 2, ..BatchSpec::of(first_record, record_count) };
         assert_eq!(client.produce("lines", &part.batch()).unwrap().0, 0);
     }
-    let lines: Vec<Vec<u8>> = (0..10).map(|n| Spec::of(0, 10).value(n).into_bytes()).collect();
+    let lines: Vec<Vec<u8>> = (0..10).map(|n| BatchSpec::of(0, 10).value(n).into_bytes()).collect();
     assert_same_lines(&last.stored(), &lines);
     let (_, summary) = relay.terminate();
     assert!(summary.contains("forwarded 10, waiting 0, given up 20"), "{summary}");
@@ -268,58 +270,58 @@ fn what_the_next_hop_refuses_for_good_is_refused_as_a_whole() {
 
 /// One rejection does not reveal the limit, so the relay tries a smaller batch without splitting.
 #[test]
-fn what_is_smaller_than_a_batch_that_was_too_large_goes_on_whole() {
+fn batch_smaller_than_an_oversized_one_is_forwarded_unsplit() {
     let mut chain = Chain::new();
     let last = ScriptedReceiver::start(&[10], 0);
     chain.last = last.address;
     let _relay = chain.start_relay(&[]);
     let mut client = Client::connect(chain.relay);
-    let (code, _) = client.produce("lines", &Spec::of(0, 100).batch()).unwrap();
+    let (code, _) = client.produce("lines", &BatchSpec::of(0, 100).batch()).unwrap();
     assert_eq!((code, last.seen().len()), (10, 1), "MESSAGE_TOO_LARGE");
-    let smaller = Spec { producer_id: 2, ..Spec::of(0, 80) };
+    let smaller = BatchSpec { producer_id: 2, ..BatchSpec::of(0, 80) };
     assert_eq!(client.produce("lines", &smaller.batch()).unwrap().0, 0);
-    assert_eq!(last.seen().len(), 2, "one question more: it went on in one piece");
+    assert_eq!(last.seen().len(), 2, "forwarded in one request");
     let lines: Vec<Vec<u8>> = (0..80).map(|n| smaller.value(n).into_bytes()).collect();
     assert_same_lines(&last.stored(), &lines);
 }
 
 /// Only the producer whose topic is missing waits.
 #[test]
-fn a_batch_that_nobody_takes_withholds_no_others_answer() {
+fn blocked_topic_does_not_delay_other_producers() {
     let mut chain = Chain::new();
     let last = ScriptedReceiver::start(&[], 0);
     chain.last = last.address;
     let relay = chain.start_relay_to(&format!("kafka://{}/any?lanes=1", chain.last), &[]);
     let (mut first, mut second) = (Client::connect(chain.relay), Client::connect(chain.relay));
-    let stuck = Spec { instance: 2, producer_id: 2, ..Spec::of(0, 10) };
+    let stuck = BatchSpec { instance: 2, producer_id: 2, ..BatchSpec::of(0, 10) };
     first.send(MISSING_TOPIC, &stuck.batch(), 1).unwrap();
     let text = stuck.value(4).into_bytes();
-    wait::until("the batch is in the relay's spool", || is_below(&chain.site.file("relay"), &text));
+    wait::until("the batch is in the relay's spool", || is_below(&chain.env.file("relay"), &text));
     for first_record in [0, 10, 20] {
-        let batch = Spec::of(first_record, 10).batch();
+        let batch = BatchSpec::of(first_record, 10).batch();
         assert_eq!(second.produce("lines", &batch).unwrap().0, 0);
     }
-    let lines: Vec<Vec<u8>> = (0..30).map(|n| Spec::of(0, 30).value(n).into_bytes()).collect();
+    let lines: Vec<Vec<u8>> = (0..30).map(|n| BatchSpec::of(0, 30).value(n).into_bytes()).collect();
     assert_same_lines(&last.stored(), &lines);
     first.stream.set_nonblocking(true).unwrap();
-    assert!(first.receive().is_err(), "nobody has taken that one");
+    assert!(first.receive().is_err(), "the blocked batch has no response");
     relay.kill();
 }
 
 /// The producer already has its acknowledgement, so the relay delivers the valid records and counts
 /// the rest.
 #[test]
-fn with_stored_acknowledgements_the_relay_divides() {
+fn relay_splits_rejected_batches_with_stored_acknowledgements() {
     let mut chain = Chain::new();
     let last = ScriptedReceiver::start(&[], 0);
-    last.refuse(Spec::of(0, 10).value(5).as_bytes());
+    last.refuse(BatchSpec::of(0, 10).value(5).as_bytes());
     chain.last = last.address;
     let relay = chain.start_relay(&["--forward-ack", "stored"]);
     let mut client = Client::connect(chain.relay);
-    assert_eq!(client.produce("lines", &Spec::of(0, 10).batch()).unwrap().0, 0);
+    assert_eq!(client.produce("lines", &BatchSpec::of(0, 10).batch()).unwrap().0, 0);
     wait::until("nine records are forwarded", || last.stored().len() == 9);
     let lines: Vec<Vec<u8>> =
-        (0..10).filter(|n| *n != 5).map(|n| Spec::of(0, 10).value(n).into_bytes()).collect();
+        (0..10).filter(|n| *n != 5).map(|n| BatchSpec::of(0, 10).value(n).into_bytes()).collect();
     let mut stored = last.stored();
     stored.sort();
     assert_same_lines(&stored, &lines);
@@ -341,19 +343,19 @@ fn files_below(dir: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     files
 }
 
-fn place_in(bytes: &[u8], text: &[u8]) -> Option<usize> {
+fn position_in(bytes: &[u8], text: &[u8]) -> Option<usize> {
     bytes.windows(text.len()).position(|window| window == text)
 }
 
 fn is_below(dir: &Path, text: &[u8]) -> bool {
-    files_below(dir).iter().any(|(_, bytes)| place_in(bytes, text).is_some())
+    files_below(dir).iter().any(|(_, bytes)| position_in(bytes, text).is_some())
 }
 
 /// Corrupts `text` in each file below `dir`. Returns whether any file contained it.
 fn damage(dir: &Path, text: &[u8]) -> bool {
     let mut is_found = false;
     for (path, bytes) in files_below(dir) {
-        if let Some(at) = place_in(&bytes, text) {
+        if let Some(at) = position_in(&bytes, text) {
             let file = File::options().write(true).open(&path).unwrap();
             file.write_all_at(b"X", at as u64).unwrap();
             is_found = true;
@@ -364,15 +366,15 @@ fn damage(dir: &Path, text: &[u8]) -> bool {
 
 /// The producer resends the batch, and the relay must not treat it as a duplicate.
 #[test]
-fn what_the_relays_disk_spoils_is_taken_again() {
+fn batch_corrupted_in_the_relay_spool_is_accepted_again() {
     let chain = Chain::new();
     let _relay = chain.start_relay(&[]);
     let mut client = Client::connect(chain.relay);
-    let spec = Spec::of(0, 10);
+    let spec = BatchSpec::of(0, 10);
     let text = spec.value(4).into_bytes();
     client.send("lines", &spec.batch(), 1).unwrap();
-    wait::until("the batch is in the relay's spool, and spoilt there", || {
-        damage(&chain.site.file("relay"), &text)
+    wait::until("the batch is in the relay's spool, and corrupted there", || {
+        damage(&chain.env.file("relay"), &text)
     });
     let _last = chain.start_last();
     let (_, code, _) = client.receive().unwrap();
@@ -384,7 +386,7 @@ fn what_the_relays_disk_spoils_is_taken_again() {
 }
 
 /// Returns a third-party batch, which has no logdrive identity and cannot be split.
-fn foreign(spec: Spec) -> Vec<u8> {
+fn foreign(spec: BatchSpec) -> Vec<u8> {
     let mut batch = spec.batch();
     let name = b"logdrive.id";
     let at = batch.windows(name.len()).position(|window| window == name).unwrap();
@@ -397,16 +399,16 @@ fn foreign(spec: Spec) -> Vec<u8> {
 
 /// The learned size limit is only an estimate, so a batch that cannot be split is still sent.
 #[test]
-fn with_stored_acknowledgements_what_cannot_be_divided_goes_on_whole() {
+fn unsplittable_batch_is_forwarded_whole_with_stored_acknowledgements() {
     let mut chain = Chain::new();
     let last = ScriptedReceiver::start(&[10], 0);
     chain.last = last.address;
     let relay = chain.start_relay(&["--forward-ack", "stored"]);
     let mut client = Client::connect(chain.relay);
     // The batch is rejected and then accepted in two parts, which halves the size limit.
-    assert_eq!(client.produce("lines", &Spec::of(0, 100).batch()).unwrap().0, 0);
+    assert_eq!(client.produce("lines", &BatchSpec::of(0, 100).batch()).unwrap().0, 0);
     wait::until("both parts are forwarded", || last.stored().len() == 100);
-    let smaller = Spec { producer_id: 2, ..Spec::of(0, 80) };
+    let smaller = BatchSpec { producer_id: 2, ..BatchSpec::of(0, 80) };
     assert_eq!(client.produce("lines", &foreign(smaller)).unwrap().0, 0);
     wait::until("what is smaller is forwarded too", || last.stored().len() == 180);
     let lines: Vec<Vec<u8>> = (0..80).map(|n| smaller.value(n).into_bytes()).collect();
@@ -418,41 +420,43 @@ fn with_stored_acknowledgements_what_cannot_be_divided_goes_on_whole() {
 
 /// A dead relay's losses cannot be reported to any producer, so they must not keep its slot.
 #[test]
-fn the_slot_of_a_dead_relay_that_gave_something_up_goes_when_it_is_delivered() {
+fn orphaned_relay_slot_with_losses_is_removed_after_delivery() {
     let mut chain = Chain::new();
-    let last = ScriptedReceiver::start(&[INVALID_RECORD], LATER);
+    let last = ScriptedReceiver::start(&[INVALID_RECORD], REQUEST_TIMED_OUT);
     chain.last = last.address;
     let relay = chain.start_relay(&["--forward-ack", "stored"]);
     let mut client = Client::connect(chain.relay);
-    assert_eq!(client.produce("lines", &foreign(Spec::of(0, 10))).unwrap().0, 0);
-    let next = Spec { producer_id: 2, ..Spec::of(0, 10) };
+    assert_eq!(client.produce("lines", &foreign(BatchSpec::of(0, 10))).unwrap().0, 0);
+    let next = BatchSpec { producer_id: 2, ..BatchSpec::of(0, 10) };
     assert_eq!(client.produce("lines", &next.batch()).unwrap().0, 0);
-    wait::until("the next batch waits", || last.seen().iter().any(|seen| seen.code == LATER));
+    wait::until("the next batch waits", || {
+        last.seen().iter().any(|seen| seen.code == REQUEST_TIMED_OUT)
+    });
     relay.kill();
     let moved = format!("adoption.former_hosts={}", chain.last);
-    chain.last = lasting_address();
+    chain.last = reserved_address();
     let _last = chain.start_last();
-    let _heir = chain.start_relay_with(&moved, &["--forward-ack", "stored"]);
+    let _adopter = chain.start_relay_with(&moved, &["--forward-ack", "stored"]);
     wait::until("the rest is forwarded", || cat_lines(&[chain.dir()]).len() == 10);
     let is_slot = |path: &PathBuf| !path.ends_with("dead-letters");
-    let slots = || chain.site.slots(&chain.site.file("relay")).into_iter().filter(is_slot).count();
-    wait::until("the heir's own slot is the only one", || slots() == 1);
+    let slots = || chain.env.slots(&chain.env.file("relay")).into_iter().filter(is_slot).count();
+    wait::until("the adopter's slot is the only one", || slots() == 1);
 }
 
 /// The invalid record cannot be isolated, so the whole batch becomes a dead letter.
 #[test]
-fn with_stored_acknowledgements_what_is_refused_and_cannot_be_divided_is_a_dead_letter() {
+fn rejected_unsplittable_batch_becomes_a_dead_letter() {
     let mut chain = Chain::new();
     let last = ScriptedReceiver::start(&[87], 0);
     chain.last = last.address;
     let relay = chain.start_relay(&["--forward-ack", "stored"]);
     let mut client = Client::connect(chain.relay);
-    let spec = Spec::of(0, 10);
+    let spec = BatchSpec::of(0, 10);
     assert_eq!(client.produce("lines", &foreign(spec)).unwrap().0, 0);
     wait::until("it was refused", || !last.seen().is_empty());
     let (_, summary) = relay.terminate();
     assert!(summary.contains("forwarded 0, waiting 0, given up 10"), "{summary}");
-    let names = std::fs::read_dir(chain.site.file("relay")).unwrap().flatten();
+    let names = std::fs::read_dir(chain.env.file("relay")).unwrap().flatten();
     let letters = names.map(|name| name.path().join("dead-letters")).find(|dir| dir.is_dir());
     let instance = std::fs::read_dir(letters.unwrap()).unwrap().flatten().next().unwrap().path();
     let lines: Vec<Vec<u8>> = (0..10).map(|n| spec.value(n).into_bytes()).collect();

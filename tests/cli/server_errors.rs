@@ -11,8 +11,8 @@ use logdrive::{Client, Config, Event, WarningKind};
 use crate::support::endpoint::Endpoint;
 use crate::support::logdrive;
 use crate::support::process::Running;
-use crate::support::site::Site;
-use crate::support::wait::{self, PATIENCE};
+use crate::support::test_env::TestEnv;
+use crate::support::wait::{self, TIMEOUT};
 
 #[test]
 fn the_reason_reaches_events_top_and_each_dead_letter() {
@@ -20,10 +20,10 @@ fn the_reason_reaches_events_top_and_each_dead_letter() {
         let bad = ["bad-1", "bad-2"].into_iter().find(|text| request.contains(text));
         bad.map_or((200, String::new()), |text| (400, format!("cannot\nparse {text}")))
     });
-    let (site, (sender, events)) = (Site::new(), mpsc::channel());
-    let spool = site.spool_dir().display().to_string();
+    let (env, (sender, events)) = (TestEnv::new(), mpsc::channel());
+    let spool = env.spool_dir().display().to_string();
     let url =
-        site.url_with_scheme("http", &[server.address], &format!("codec=none&spool.dir={spool}"));
+        env.url_with_scheme("http", &[server.address], &format!("codec=none&spool.dir={spool}"));
     let mut config = Config::from_url(&url).unwrap();
     config.on_event(move |event| drop(sender.send(event.clone())));
     let client = Client::start(&config).unwrap();
@@ -34,12 +34,12 @@ fn the_reason_reaches_events_top_and_each_dead_letter() {
         client.stats().dropped_total() == 2
     });
     let output = |arguments: &[&str]| String::from_utf8(logdrive(arguments).stdout).unwrap();
-    let rings = site.ring_dir().display().to_string();
+    let rings = env.ring_dir().display().to_string();
     wait::until("top shows it", || {
         let table = output(&["top", "--dir", &rings, "--dir", &spool]);
         table.contains(&format!("LAST ERROR {}: topic lines: HTTP 400", server.address))
     });
-    client.close(PATIENCE).unwrap();
+    client.close(TIMEOUT).unwrap();
     let letters = output(&["spool", &spool, "--dead-letters"]);
     assert!(letters.contains("parse bad-1") && letters.contains("parse bad-2"), "{letters}");
     let (address, reason) = (server.address.to_string(), "HTTP 400: cannot parse bad-1".into());
@@ -50,9 +50,9 @@ fn the_reason_reaches_events_top_and_each_dead_letter() {
 #[test]
 fn ship_outlasts_its_deadline_while_a_slow_http_1_0_server_responds() {
     const LINES: usize = 70;
-    let (site, listener) = (Site::new(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let (env, listener) = (TestEnv::new(), TcpListener::bind("127.0.0.1:0").unwrap());
     let options = "codec=none&lanes=1&batch.records_max=1";
-    let url = site.url_with_scheme("http", &[listener.local_addr().unwrap()], options);
+    let url = env.url_with_scheme("http", &[listener.local_addr().unwrap()], options);
     let serve = move || {
         for mut socket in listener.incoming().flatten() {
             let mut lines = BufReader::new(&socket).lines().map_while(Result::ok);
@@ -69,7 +69,7 @@ fn ship_outlasts_its_deadline_while_a_slow_http_1_0_server_responds() {
         }
     };
     std::thread::Builder::new().spawn(serve).unwrap();
-    let input = site.file("input.log");
+    let input = env.file("input.log");
     std::fs::write(&input, "line\n".repeat(LINES)).unwrap();
     let ship = ["ship", "--to", &url, "--deadline", "5s", input.to_str().unwrap()];
     // A backoff after any close would exceed the deadline.
@@ -87,9 +87,9 @@ fn ship_warns_of_a_web_page_but_not_of_a_short_reply() {
         (r#"{"echo":"<html>"}"#, 0),
         ("\u{feff}\n<!DOCTYPE html><style>input[type=password]{}</style>", 1),
     ] {
-        let (site, server) = (Site::new(), Endpoint::start(move |_| (200, body.to_owned())));
-        let url = site.url_with_scheme("http", &[server.address], "codec=none");
-        let input = site.file("input.log");
+        let (env, server) = (TestEnv::new(), Endpoint::start(move |_| (200, body.to_owned())));
+        let url = env.url_with_scheme("http", &[server.address], "codec=none");
+        let input = env.file("input.log");
         std::fs::write(&input, "line\n").unwrap();
         let output = logdrive(&["ship", "--to", &url, "--deadline=1m", input.to_str().unwrap()]);
         let found = String::from_utf8_lossy(&output.stderr).matches("is a web page").count();
@@ -102,13 +102,13 @@ fn a_sign_in_form_is_retried_and_another_page_causes_a_warning() {
     let forms = std::sync::Mutex::new(vec!["<html><INPUT name=p type=\"Password\">"; 2]);
     let server =
         Endpoint::start(move |_| (200, forms.lock().unwrap().pop().unwrap_or("<html>").to_owned()));
-    let (site, (sender, warnings)) = (Site::new(), mpsc::channel());
-    let url = site.url_with_scheme("http", &[server.address], "codec=none&warnings=true");
+    let (env, (sender, warnings)) = (TestEnv::new(), mpsc::channel());
+    let url = env.url_with_scheme("http", &[server.address], "codec=none&warnings=true");
     let mut config = Config::from_url(&url).unwrap();
     config.on_warning(move |warning| drop(sender.send(warning.clone())));
     let client = Client::start(&config).unwrap();
     client.info("record");
-    client.flush(PATIENCE).unwrap();
+    client.flush(TIMEOUT).unwrap();
     assert_eq!((server.requests().len(), client.stats().sender.delivered), (3, 1));
     wait::until("the client warns", || {
         let mut warnings = warnings.try_iter();
@@ -117,10 +117,10 @@ fn a_sign_in_form_is_retried_and_another_page_causes_a_warning() {
 }
 
 #[test]
-fn ship_explains_why_it_waits_for_a_lone_suspect() {
-    let (site, server) = (Site::new(), Endpoint::start(|_| (400, "cannot parse".to_owned())));
-    let url = site.url_with_scheme("http", &[server.address], "codec=none");
-    let (input, log) = (site.file("input.log"), site.file("stderr"));
+fn ship_explains_why_it_retries_a_single_rejected_record() {
+    let (env, server) = (TestEnv::new(), Endpoint::start(|_| (400, "cannot parse".to_owned())));
+    let url = env.url_with_scheme("http", &[server.address], "codec=none");
+    let (input, log) = (env.file("input.log"), env.file("stderr"));
     std::fs::write(&input, "line\n").unwrap();
     let mut ship = Command::new(env!("CARGO_BIN_EXE_logdrive"));
     ship.args(["ship", "--to", &url]).arg(input).stderr(std::fs::File::create(&log).unwrap());

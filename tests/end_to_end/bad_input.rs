@@ -8,12 +8,12 @@ use std::path::{Path, PathBuf};
 use logdrive::{Client, Code, Config, Severity};
 
 use crate::support::application::Application;
-use crate::support::site::{Site, cat, cat_lines, verify};
-use crate::support::{ReceiverProcess, lasting_address, wait};
+use crate::support::test_env::{TestEnv, cat, cat_lines, verify};
+use crate::support::{ReceiverProcess, reserved_address, wait};
 
 #[test]
-fn a_wrong_option_is_named_with_its_value_and_range_and_nothing_starts() {
-    let site = Site::new();
+fn invalid_option_is_reported_with_its_value_and_range() {
+    let env = TestEnv::new();
     let cases: &[(&str, &[&str])] = &[
         ("linger=soon", &["linger", "soon", "10s"]),
         ("linger=11s", &["linger", "11s", "10s"]),
@@ -27,7 +27,7 @@ fn a_wrong_option_is_named_with_its_value_and_range_and_nothing_starts() {
         ("name=..", &["name", ".."]),
     ];
     for (options, parts) in cases {
-        let url = site.url(&["127.0.0.1:9"], options);
+        let url = env.url(&["127.0.0.1:9"], options);
         // An invalid value fails parsing; conflicting options fail when the client starts.
         let error = match Config::from_url(&url) {
             Ok(config) => Client::start(&config).unwrap_err(),
@@ -38,7 +38,7 @@ fn a_wrong_option_is_named_with_its_value_and_range_and_nothing_starts() {
         for part in *parts {
             assert!(message.contains(part), "{options}: '{part}' is not in '{message}'");
         }
-        assert!(!site.ring_dir().exists(), "{options} started something");
+        assert!(!env.ring_dir().exists(), "{options} started something");
     }
     for url in ["receivers://", "gopher://a/b", "receivers://a:b/c", "receivers://a:1", "a", ""] {
         let error = Client::open(url).unwrap_err();
@@ -49,9 +49,9 @@ fn a_wrong_option_is_named_with_its_value_and_range_and_nothing_starts() {
 
 #[test]
 fn each_refusal_has_its_own_code_and_counter() {
-    let site = Site::new();
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
-    let client = site.client(&[receiver.address], "record.bytes_max=1KiB");
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+    let client = env.client(&[receiver.address], "record.bytes_max=1KiB");
     client.log(Severity::Info, "before").unwrap();
     assert_eq!(client.log(Severity::Info, "x".repeat(1100)), Err(Code::RecordTooLarge));
     let reserved = client.log_with(Severity::Info, "x", &[("logdrive.id", b"mine")]);
@@ -62,24 +62,24 @@ fn each_refusal_has_its_own_code_and_counter() {
         let refused = other.stats().refused;
         refused.iter().find(|(reason, _)| *reason == name).map_or(0, |(_, count)| *count)
     };
-    let stats = client.close(wait::PATIENCE).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
     assert_eq!(other.log(Severity::Info, "too late"), Err(Code::Closed));
     assert_eq!((stats.accepted, stats.sender.delivered), (2, 2));
     for name in ["record_too_large", "invalid", "closed"] {
         assert_eq!(refused(name), 1, "{name}");
     }
-    assert_eq!(cat_lines(&[site.receiver_dir(0)]), [&b"before"[..], b"after"]);
+    assert_eq!(cat_lines(&[env.receiver_dir(0)]), [&b"before"[..], b"after"]);
 }
 
 /// With no receiver, INFO is refused above 90 % of the spool and WARN is not. Then the spool and
 /// the arena fill up, and the statistics include the arena. A receiver finally gets exactly the
 /// accepted records.
 #[test]
-fn a_full_spool_keeps_a_share_for_warn_and_a_full_arena_refuses_all() {
-    let site = Site::new();
-    let address = lasting_address();
+fn full_spool_reserves_space_for_warn_and_full_arena_refuses_all() {
+    let env = TestEnv::new();
+    let address = reserved_address();
     let options = "ring.bytes_max=1MiB&spool.bytes_max=16MiB&spool.full=block&codec=none";
-    let client = site.client(&[address], options);
+    let client = env.client(&[address], options);
     let mut expected = Vec::new();
     let text = |number: usize| format!("{number} {}", "z".repeat(500));
     let mut log_until_refused = |severity, code| {
@@ -114,24 +114,24 @@ fn a_full_spool_keeps_a_share_for_warn_and_a_full_arena_refuses_all() {
     let refused = stats.refused_total();
     assert!(stats.sender.receivers.iter().all(|receiver| !receiver.is_connected), "{stats:?}");
 
-    let _receiver = ReceiverProcess::start_at(address, &site.receiver_dir(0), &[]);
-    client.flush(wait::PATIENCE).unwrap();
+    let _receiver = ReceiverProcess::start_at(address, &env.receiver_dir(0), &[]);
+    client.flush(wait::TIMEOUT).unwrap();
     wait::until("INFO is admitted again", || client.log(Severity::Info, "after").is_ok());
     let refused_before = refused;
-    let stats = client.close(wait::PATIENCE).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
     expected.push("after".to_owned());
     assert_eq!((stats.accepted, stats.sender.delivered), (all + 1, all + 1));
     assert!(stats.refused_total() >= refused_before && stats.dropped_total() == 0);
     let expected: Vec<&[u8]> = expected.iter().map(|line| line.as_bytes()).collect();
-    assert!(cat_lines(&[site.receiver_dir(0)]) == expected);
-    verify(&[site.receiver_dir(0)]);
+    assert!(cat_lines(&[env.receiver_dir(0)]) == expected);
+    verify(&[env.receiver_dir(0)]);
 }
 
 #[test]
 fn the_sixty_fifth_stream_is_refused_and_the_others_work() {
-    let site = Site::new();
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
-    let client = site.client(&[receiver.address], "");
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+    let client = env.client(&[receiver.address], "");
     // The URL's topic is the first.
     for number in 1..64 {
         let stream = client.stream(&format!("stream-{number}")).unwrap();
@@ -140,8 +140,8 @@ fn the_sixty_fifth_stream_is_refused_and_the_others_work() {
     assert_eq!(client.stream("one-too-many").unwrap_err().code(), Code::TooManyStreams);
     assert_eq!(client.stream("no/path").unwrap_err().code(), Code::InvalidArgument);
     client.stream("stream-7").unwrap().log(Severity::Info, "again of 7").unwrap();
-    client.close(wait::PATIENCE).unwrap();
-    let dirs = [site.receiver_dir(0)];
+    client.close(wait::TIMEOUT).unwrap();
+    let dirs = [env.receiver_dir(0)];
     assert_eq!(cat(&dirs, &["--topic", "stream-7"]), b"of 7\nagain of 7\n");
     assert_eq!(cat(&dirs, &["--topic", "stream-63"]), b"of 63\n");
     assert_eq!(cat_lines(&dirs).len(), 64);
@@ -149,17 +149,17 @@ fn the_sixty_fifth_stream_is_refused_and_the_others_work() {
 }
 
 #[test]
-fn what_a_consumer_sees_of_a_record() {
-    let site = Site::new();
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
+fn consumer_sees_all_record_fields() {
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
     let log = |options: &str| {
-        let client = site.client(&[receiver.address], options);
+        let client = env.client(&[receiver.address], options);
         let attributes: [(&str, &[u8]); 2] = [("user", b"\"me\""), ("raw", b"\xff")];
         client.log_keyed(Severity::Error, "the key", "line\r\n\u{20ac}", &attributes).unwrap();
         client.log(Severity::Trace, b"\xff\xfe").unwrap();
-        client.close(wait::PATIENCE).unwrap();
+        client.close(wait::TIMEOUT).unwrap();
     };
-    let dirs = [site.receiver_dir(0)];
+    let dirs = [env.receiver_dir(0)];
     log("topic=text");
     let text = String::from_utf8(cat(&dirs, &["--topic", "text", "--format", "json"])).unwrap();
     let [first, second] = text.lines().collect::<Vec<_>>()[..] else { panic!("{text}") };
@@ -177,8 +177,8 @@ fn what_a_consumer_sees_of_a_record() {
 
     log("topic=nanos&timestamps=ns");
     let nanos = String::from_utf8(cat(&dirs, &["--topic", "nanos", "--format", "json"])).unwrap();
-    let milliseconds = number_behind(&nanos, "\"timestamp\":");
-    let nanoseconds = number_behind(&nanos, "\"time_ns\":\"");
+    let milliseconds = number_after(&nanos, "\"timestamp\":");
+    let nanoseconds = number_after(&nanos, "\"time_ns\":\"");
     assert_eq!(nanoseconds / 1_000_000, milliseconds, "{nanos}");
 
     log("topic=objects&format=json");
@@ -189,27 +189,27 @@ fn what_a_consumer_sees_of_a_record() {
 }
 
 #[test]
-fn an_attribute_may_be_named_as_the_severity() {
-    let site = Site::new();
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
-    let client = site.client(&[receiver.address], "");
+fn attribute_may_be_named_severity() {
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+    let client = env.client(&[receiver.address], "");
     client.log_with(Severity::Warn, "x", &[("severity", b"mine")]).unwrap();
-    client.close(wait::PATIENCE).unwrap();
-    let text = String::from_utf8(cat(&[site.receiver_dir(0)], &["--format", "json"])).unwrap();
+    client.close(wait::TIMEOUT).unwrap();
+    let text = String::from_utf8(cat(&[env.receiver_dir(0)], &["--format", "json"])).unwrap();
     let expected = "\"severity\":\"WARN\",\"attributes\":{\"severity\":\"mine\"}";
     assert!(text.contains(expected), "{text}");
 }
 
-fn number_behind(text: &str, name: &str) -> u64 {
+fn number_after(text: &str, name: &str) -> u64 {
     let (_, rest) = text.split_once(name).unwrap_or_else(|| panic!("no {name} in {text}"));
     rest.chars().take_while(char::is_ascii_digit).collect::<String>().parse().unwrap()
 }
 
 /// A named way to damage a file.
-type Spoil = (&'static str, fn(&Path));
+type Corruption = (&'static str, fn(&Path));
 
 /// Ways to damage a file of an orphaned spool.
-const SPOILS: &[Spoil] = &[
+const CORRUPTIONS: &[Corruption] = &[
     ("truncated", |path| {
         let bytes = fs::metadata(path).unwrap().len();
         fs::File::options().write(true).open(path).unwrap().set_len(bytes / 2).unwrap();
@@ -230,25 +230,25 @@ const SPOILS: &[Spoil] = &[
 /// delivers its records. The damaged bytes are kept, unless every accepted record was readable: a
 /// ledger stores its state twice, and a segment's unused tail holds nothing.
 #[test]
-fn spoiled_files_are_kept_and_a_fresh_slot_is_used() {
+fn corrupt_files_are_kept_and_a_new_slot_is_used() {
     const OPTIONS: &str = "name=application&ring.bytes_max=1MiB";
-    let mut spoiled = 0;
-    for (how, spoil) in SPOILS {
+    let mut corrupted = 0;
+    for (how, corrupt) in CORRUPTIONS {
         for number in 0.. {
-            let site = Site::new();
-            let url = site.url(&["127.0.0.1:9"], OPTIONS);
-            let mut application = Application::start(0, &url, &site.file("witness"), None);
+            let env = TestEnv::new();
+            let url = env.url(&["127.0.0.1:9"], OPTIONS);
+            let mut application = Application::start(0, &url, &env.file("counters"), None);
             application.wait_for(2_000);
             let accepted = application.kill();
-            let Some(path) = files_with_bytes(&site.ring_dir()).into_iter().nth(number) else {
+            let Some(path) = files_with_bytes(&env.ring_dir()).into_iter().nth(number) else {
                 break;
             };
-            spoil(&path);
+            corrupt(&path);
             let bytes = fs::read(&path).unwrap();
-            let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
-            let client = site.client(&[receiver.address], OPTIONS);
+            let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+            let client = env.client(&[receiver.address], OPTIONS);
             client.log(Severity::Info, "a fresh record").unwrap();
-            client.flush(wait::PATIENCE).unwrap();
+            client.flush(wait::TIMEOUT).unwrap();
             wait::until("the dead slot was looked at", || {
                 let sender = client.stats().sender;
                 sender.adoption_done && sender.stored == 0
@@ -262,12 +262,12 @@ fn spoiled_files_are_kept_and_a_fresh_slot_is_used() {
                 (expected, expected, 0),
                 "{context}"
             );
-            let is_reported = client.close(wait::PATIENCE).unwrap().loss_reports > 0;
+            let is_reported = client.close(wait::TIMEOUT).unwrap().loss_reports > 0;
             // The truncated part of a segment cannot be kept.
             let is_cut = *how == "truncated" && path.extension().is_some_and(|it| it == "seg");
-            let kept = files_with_bytes(&site.ring_dir());
+            let kept = files_with_bytes(&env.ring_dir());
             let kept = kept.iter().any(|path| fs::read(path).unwrap() == bytes);
-            let found = cat_lines(&[site.receiver_dir(0)]);
+            let found = cat_lines(&[env.receiver_dir(0)]);
             assert!(found.contains(&b"a fresh record".to_vec()), "{context}");
             let all = accepted.by_thread.iter().sum::<u64>() < found.len() as u64;
             assert!(
@@ -275,11 +275,11 @@ fn spoiled_files_are_kept_and_a_fresh_slot_is_used() {
                 "{context} was deleted, {} of {accepted:?}",
                 found.len()
             );
-            spoiled += 1;
+            corrupted += 1;
         }
     }
-    println!("{spoiled} files were spoiled");
-    assert!(spoiled >= 3 * SPOILS.len());
+    println!("{corrupted} files were corrupted");
+    assert!(corrupted >= 3 * CORRUPTIONS.len());
 }
 
 /// Returns the non-empty files below `dir` in name order, except the marker files of orphan scans.
@@ -302,36 +302,36 @@ fn files_with_bytes(dir: &Path) -> Vec<PathBuf> {
 
 /// If an orphaned spool's files are deleted, the records in its rings are still delivered.
 #[test]
-fn rings_outlive_their_spool() {
-    let site = Site::new();
-    let url = site.url(&["127.0.0.1:9"], "name=application&linger=10s&batch.bytes=1000000");
-    let mut application = Application::start(0, &url, &site.file("witness"), None);
+fn rings_are_recovered_after_their_spool_is_deleted() {
+    let env = TestEnv::new();
+    let url = env.url(&["127.0.0.1:9"], "name=application&linger=10s&batch.bytes=1000000");
+    let mut application = Application::start(0, &url, &env.file("counters"), None);
     application.wait_for(100);
     drop(application.kill());
-    for path in files_with_bytes(&site.ring_dir()) {
+    for path in files_with_bytes(&env.ring_dir()) {
         if path.file_name().is_none_or(|name| name != "arena" && name != "slot") {
             fs::remove_file(path).unwrap();
         }
     }
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
-    let stats = site.drain(&site.url(&[receiver.address], "name=application"));
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+    let stats = env.drain(&env.url(&[receiver.address], "name=application"));
     assert_eq!((stats.spool_errors, stats.panics), (0, 0), "{stats:?}");
-    assert!(!cat_lines(&[site.receiver_dir(0)]).is_empty());
-    assert!(site.slots(&site.ring_dir()).is_empty());
+    assert!(!cat_lines(&[env.receiver_dir(0)]).is_empty());
+    assert!(env.slots(&env.ring_dir()).is_empty());
 }
 
 /// A process that died while creating its slot causes no error.
 #[test]
-fn a_slot_that_was_never_finished_is_no_error() {
-    let site = Site::new();
-    let dir = site.ring_dir().join("default");
+fn partially_created_slot_causes_no_error() {
+    let env = TestEnv::new();
+    let dir = env.ring_dir().join("default");
     let unfinished = [&[][..], &["lock"], &["lock", "quarantine"], &["lock", "slot"]];
     for (number, files) in unfinished.into_iter().enumerate() {
         let slot = dir.join(format!("{number:032x}"));
         fs::DirBuilder::new().recursive(true).mode(0o700).create(&slot).unwrap();
         files.iter().for_each(|name| fs::write(slot.join(name), b"").unwrap());
     }
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
-    let stats = site.drain(&site.url(&[receiver.address], ""));
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+    let stats = env.drain(&env.url(&[receiver.address], ""));
     assert_eq!((stats.spool_errors, stats.panics), (0, 0), "{stats:?}");
 }

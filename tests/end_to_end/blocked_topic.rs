@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use logdrive::{Client, Code, Config, Logger, Severity, Snapshot, WarningKind};
 
-use crate::support::site::{self, Site};
-use crate::support::wait::{self, PATIENCE};
-use crate::support::{ReceiverProcess, lasting_address, logdrive};
+use crate::support::test_env::{self, TestEnv};
+use crate::support::wait::{self, TIMEOUT};
+use crate::support::{ReceiverProcess, logdrive, reserved_address};
 
 const HEALTHY: &str = "lines";
 const BLOCKED: &str = "audit";
@@ -24,27 +24,27 @@ const DROP_NEWEST: &str = "spool.full=drop_newest";
 const BLOCK: &str = "spool.full=block&ring.full=block&ring.full_deadline=1s";
 
 /// A receiver that cannot store the blocked topic, because a file occupies its directory name.
-struct Scene {
+struct Fixture {
     receiver: ReceiverProcess,
-    site: Site,
+    env: TestEnv,
     options: String,
 }
 
-impl Scene {
+impl Fixture {
     fn new(policy: &str, quota_mib: u64) -> Self {
-        let site = Site::new();
-        let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
+        let env = TestEnv::new();
+        let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
         let options = format!(
             "{policy}&codec=none&linger=1ms&poll.idle=5ms&ring.bytes_max=4MiB\
              &spool.segment_bytes=4MiB&spool.bytes_max={quota_mib}MiB"
         );
-        let scene = Self { receiver, site, options };
-        fs::write(scene.obstacle(), "not a directory").unwrap();
-        scene
+        let fixture = Self { receiver, env, options };
+        fs::write(fixture.obstacle(), "not a directory").unwrap();
+        fixture
     }
 
     fn obstacle(&self) -> PathBuf {
-        self.site.receiver_dir(0).join(format!("{BLOCKED}-0"))
+        self.env.receiver_dir(0).join(format!("{BLOCKED}-0"))
     }
 
     fn unblock(&self) {
@@ -52,16 +52,16 @@ impl Scene {
     }
 
     fn url(&self) -> String {
-        self.site.url(&[self.receiver.address], &self.options)
+        self.env.url(&[self.receiver.address], &self.options)
     }
 
     fn client(&self) -> Client {
-        self.site.client(&[self.receiver.address], &self.options)
+        self.env.client(&[self.receiver.address], &self.options)
     }
 
     /// The numbers of a topic's stored records, sorted. Loss reports have none.
     fn stored(&self, topic: &str) -> Vec<u64> {
-        let text = site::cat(&[self.site.receiver_dir(0)], &["--topic", topic]);
+        let text = test_env::cat(&[self.env.receiver_dir(0)], &["--topic", topic]);
         let text = String::from_utf8(text).unwrap();
         let number = |line: &str| line.strip_prefix('#')?.split_once(' ')?.0.parse().ok();
         let mut numbers = Vec::from_iter(text.lines().filter_map(number));
@@ -116,9 +116,9 @@ fn losses(stats: &Snapshot) -> (u64, u64) {
 
 fn small_topic_loses_nothing(policy: &str) {
     const QUOTA_MIB: u64 = 16;
-    let scene = Scene::new(policy, QUOTA_MIB);
+    let fixture = Fixture::new(policy, QUOTA_MIB);
     let run = |first: (u64, u64)| {
-        let client = scene.client();
+        let client = fixture.client();
         let mut healthy = Source::new(&client, HEALTHY);
         let mut blocked = Source { accepted: first.1, ..Source::new(&client, BLOCKED) };
         // Every segment gets a blocked record.
@@ -132,12 +132,12 @@ fn small_topic_loses_nothing(policy: &str) {
     let (first, healthy, blocked) = run((0, 0));
     first.close(Duration::ZERO).unwrap_err();
     let (second, healthy, blocked) = run((healthy, blocked));
-    scene.unblock();
+    fixture.unblock();
     wait::until("both runs' records are delivered", || second.stats().sender.stored == 0);
-    let stats = second.close(PATIENCE).unwrap();
+    let stats = second.close(TIMEOUT).unwrap();
     assert_eq!((losses(&stats), stats.sender.adopted_dropped), ((0, 0), 0));
-    assert_eq!(scene.stored(BLOCKED), Vec::from_iter(0..blocked));
-    assert_eq!(scene.stored(HEALTHY).len() as u64, healthy);
+    assert_eq!(fixture.stored(BLOCKED), Vec::from_iter(0..blocked));
+    assert_eq!(fixture.stored(HEALTHY).len() as u64, healthy);
 }
 
 #[test]
@@ -156,10 +156,10 @@ fn a_small_blocked_topic_loses_nothing_under_block() {
 }
 
 /// Offers twice the quota to each topic. Returns the blocked topic's refused and dropped records.
-fn busy_topic_bears_the_loss(policy: &str) -> (u64, u64) {
+fn overflow_blocked_topic(policy: &str) -> (u64, u64) {
     const QUOTA_MIB: u64 = 32;
-    let scene = Scene::new(policy, QUOTA_MIB);
-    let client = scene.client();
+    let fixture = Fixture::new(policy, QUOTA_MIB);
+    let client = fixture.client();
     let (mut healthy, mut blocked) = (Source::new(&client, HEALTHY), Source::new(&client, BLOCKED));
     for _ in 0..2 * QUOTA_MIB * MIB_RECORDS / BURST {
         // Under `block`, each refusal takes the whole deadline.
@@ -171,16 +171,16 @@ fn busy_topic_bears_the_loss(policy: &str) -> (u64, u64) {
     let refused = blocked.refused;
     blocked.log(Severity::Warn, 1);
     assert_eq!(blocked.refused, refused, "WARN is still accepted");
-    scene.unblock();
+    fixture.unblock();
     wait::until("the backlog is delivered", || client.stats().sender.stored == 0);
     wait::until("the topic is accepted again", || {
         let accepted = blocked.accepted;
         blocked.log(Severity::Info, 1);
         blocked.accepted > accepted
     });
-    let stats = client.close(PATIENCE).unwrap();
-    assert_eq!(scene.stored(HEALTHY), healthy.numbers());
-    let stored = scene.stored(BLOCKED);
+    let stats = client.close(TIMEOUT).unwrap();
+    assert_eq!(fixture.stored(HEALTHY), healthy.numbers());
+    let stored = fixture.stored(BLOCKED);
     assert!(stored.is_sorted_by(|a, b| a < b), "a record is stored twice");
     assert!(stored.len() as u64 >= QUOTA_MIB * MIB_RECORDS / 4, "only {} kept", stored.len());
     assert_eq!(losses(&stats), (blocked.refused, blocked.accepted - stored.len() as u64));
@@ -189,27 +189,27 @@ fn busy_topic_bears_the_loss(policy: &str) -> (u64, u64) {
 }
 
 #[test]
-fn a_busy_blocked_topic_bears_every_drop_under_drop_oldest() {
-    assert!(matches!(busy_topic_bears_the_loss(DROP_OLDEST), (0, 1..)));
+fn only_the_blocked_topic_is_dropped_under_drop_oldest() {
+    assert!(matches!(overflow_blocked_topic(DROP_OLDEST), (0, 1..)));
 }
 
 #[test]
-fn a_busy_blocked_topic_bears_every_refusal_under_drop_newest() {
-    assert!(matches!(busy_topic_bears_the_loss(DROP_NEWEST), (1.., 0)));
+fn only_the_blocked_topic_is_refused_under_drop_newest() {
+    assert!(matches!(overflow_blocked_topic(DROP_NEWEST), (1.., 0)));
 }
 
 #[test]
-fn a_busy_blocked_topic_bears_every_refusal_under_block() {
-    assert!(matches!(busy_topic_bears_the_loss(BLOCK), (1.., 0)));
+fn only_the_blocked_topic_is_refused_under_block() {
+    assert!(matches!(overflow_blocked_topic(BLOCK), (1.., 0)));
 }
 
 #[test]
 fn a_single_topic_and_an_outage_may_use_the_spool_up_to_its_reserve() {
     const QUOTA_MIB: u64 = 32;
-    let scene = Scene::new(DROP_NEWEST, QUOTA_MIB);
-    let options = format!("{}&name=single", scene.options);
-    let single = scene.site.url_of_topic(BLOCKED, &[scene.receiver.address], &options);
-    for url in [single, scene.site.url(&[lasting_address()], &scene.options)] {
+    let fixture = Fixture::new(DROP_NEWEST, QUOTA_MIB);
+    let options = format!("{}&name=single", fixture.options);
+    let single = fixture.env.url_of_topic(BLOCKED, &[fixture.receiver.address], &options);
+    for url in [single, fixture.env.url(&[reserved_address()], &fixture.options)] {
         let client = Client::start(&Config::from_url(&url).unwrap()).unwrap();
         let mut source = Source::new(&client, BLOCKED);
         while source.refused == 0 {
@@ -222,16 +222,16 @@ fn a_single_topic_and_an_outage_may_use_the_spool_up_to_its_reserve() {
 }
 
 #[test]
-fn a_blocked_topic_is_named_with_its_cause_until_it_is_delivered() {
+fn blocked_topic_is_reported_with_its_cause_until_delivered() {
     const CAUSE: &str = "KAFKA_STORAGE_ERROR";
-    let scene = Scene::new("warnings=true", 16);
+    let fixture = Fixture::new("warnings=true", 16);
     let (sender, warnings) = mpsc::channel();
-    let mut config = Config::from_url(&scene.url()).unwrap();
+    let mut config = Config::from_url(&fixture.url()).unwrap();
     config.on_warning(move |warning| drop(sender.send(warning.clone())));
     let client = Client::start(&config).unwrap();
     Source::new(&client, BLOCKED).log(Severity::Info, 1);
     deliver_burst(&client, &mut Source::new(&client, HEALTHY));
-    let rings = scene.site.ring_dir().display().to_string();
+    let rings = fixture.env.ring_dir().display().to_string();
     let line_of = |command: &str, marker: &str| {
         let text = String::from_utf8(logdrive(&[command, "--dir", &rings]).stdout).unwrap();
         assert!(!text.is_empty(), "{command} prints nothing");
@@ -253,9 +253,9 @@ fn a_blocked_topic_is_named_with_its_cause_until_it_is_delivered() {
     wait::until("the tools name it", || {
         lines().iter().all(|it| it.as_deref().is_some_and(is_named))
     });
-    scene.unblock();
+    fixture.unblock();
     await_warning(WarningKind::Resumed, &|message| message.contains(BLOCKED));
     wait::until("the tools no longer show it", || lines() == [None, None]);
-    client.close(PATIENCE).unwrap();
-    assert_eq!(scene.stored(BLOCKED), [0]);
+    client.close(TIMEOUT).unwrap();
+    assert_eq!(fixture.stored(BLOCKED), [0]);
 }

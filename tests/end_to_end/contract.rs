@@ -10,8 +10,8 @@ use logdrive::config::ConfigError;
 use logdrive::{Client, Code, Severity, Warning, WarningKind};
 
 use crate::support::scripted::ScriptedReceiver;
-use crate::support::site::{self, Site};
-use crate::support::{ReceiverProcess, lasting_address};
+use crate::support::test_env::{self, TestEnv};
+use crate::support::{ReceiverProcess, reserved_address};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const CHILD: &str = "CONTRACT_CHILD";
@@ -50,8 +50,8 @@ fn run_child(url: &str) -> String {
 
 #[test]
 fn an_outage_is_reported_and_a_closed_client_does_not_wait() {
-    let (site, address) = (Site::new(), lasting_address());
-    let (client, warnings) = open(&site.url(&[address], ""));
+    let (env, address) = (TestEnv::new(), reserved_address());
+    let (client, warnings) = open(&env.url(&[address], ""));
     client.info("waits");
     let outage = warnings.recv_timeout(TIMEOUT).unwrap();
     assert_eq!((outage.kind, outage.count), (WarningKind::Outage, 1));
@@ -66,9 +66,9 @@ fn an_outage_is_reported_and_a_closed_client_does_not_wait() {
 
 #[test]
 fn a_rejection_is_reported_by_a_warning_and_by_one_flush() {
-    let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[], 0));
+    let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[], 0));
     receiver.refuse(b"invalid");
-    let (client, warnings) = open(&site.url(&[receiver.address], ""));
+    let (client, warnings) = open(&env.url(&[receiver.address], ""));
     client.info("valid");
     client.info("invalid");
     assert_eq!(block_on(client.flush_async(TIMEOUT)).unwrap().dropped, 1);
@@ -80,12 +80,12 @@ fn a_rejection_is_reported_by_a_warning_and_by_one_flush() {
 
 #[test]
 fn close_unmaps_the_arena_while_a_logger_is_still_held() {
-    let site = Site::new();
-    let client = site.client(&[lasting_address()], "warnings=false");
+    let env = TestEnv::new();
+    let client = env.client(&[reserved_address()], "warnings=false");
     let is_mapped = || {
         std::fs::read_to_string("/proc/self/maps")
             .unwrap()
-            .contains(site.ring_dir().to_str().unwrap())
+            .contains(env.ring_dir().to_str().unwrap())
     };
     client.info("waits");
     client.info("x".repeat(300_000));
@@ -103,10 +103,10 @@ fn a_static_client_delivers_at_exit_or_warns() {
     if std::env::var_os(CHILD).is_some() {
         return LOG.info("last");
     }
-    let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[], 0));
-    run_child(&site.url(&[receiver.address], "linger=10s"));
+    let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[], 0));
+    run_child(&env.url(&[receiver.address], "linger=10s"));
     assert_eq!(receiver.stored(), [b"last"]);
-    let stderr = run_child(&site.url(&[lasting_address()], "close.deadline=1s"));
+    let stderr = run_child(&env.url(&[reserved_address()], "close.deadline=1s"));
     assert!(stderr.contains("logdrive: left 1 record in the spool"), "{stderr}");
 }
 
@@ -125,19 +125,19 @@ fn redaction_covers_the_console_and_records_that_another_process_recovers() {
         signal_hook::low_level::exit(0);
     }
     for format in ["text", "ecs"] {
-        let site = Site::new();
-        let dirs = [site.receiver_dir(0)];
+        let env = TestEnv::new();
+        let dirs = [env.receiver_dir(0)];
         let receiver = ReceiverProcess::start(&dirs[0], &[]);
-        let url = site.url(&[receiver.address], &format!("format={format}"));
+        let url = env.url(&[receiver.address], &format!("format={format}"));
         let console = run_child(&format!("{url}&redact=password,pin&console=stderr&linger=10s"));
-        assert!(site.drain(&url).sender.adopted_delivered >= 3);
-        let received = String::from_utf8(site::cat(&dirs, &["--format", "json"])).unwrap();
+        assert!(env.drain(&url).sender.adopted_delivered >= 3);
+        let received = String::from_utf8(test_env::cat(&dirs, &["--format", "json"])).unwrap();
         for expected in ["round 1: [REDACTED] and [REDACTED]", "debug [REDACTED], round 1"] {
             assert!(received.contains(expected), "{received}");
         }
         let all = console + &received;
         assert!(!all.contains("sesame") && !all.contains("918273645"), "{all}");
-        for line in site::cat_lines(&dirs).iter().filter(|_| format == "ecs") {
+        for line in test_env::cat_lines(&dirs).iter().filter(|_| format == "ecs") {
             serde_json::from_slice::<serde_json::Value>(line).unwrap();
         }
     }
@@ -175,8 +175,8 @@ fn a_loss_report_is_a_json_object_in_every_format() {
     for (format, member) in
         [("text", "message"), ("json", "message"), ("otel", "body"), ("ecs", "message")]
     {
-        let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[87], 0));
-        let client = site.client(&[receiver.address], &format!("format={format}&warnings=false"));
+        let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[87], 0));
+        let client = env.client(&[receiver.address], &format!("format={format}&warnings=false"));
         client.info(r#"{"order":1}"#);
         client.flush(TIMEOUT).unwrap();
         client.close(TIMEOUT).unwrap();

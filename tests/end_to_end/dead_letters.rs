@@ -5,16 +5,16 @@ use std::process::{Child, Command, Output, Stdio};
 
 use serde_json::json;
 
-use crate::ship::Shipping;
+use crate::ship::ShipProcess;
 use crate::support::endpoint::Endpoint;
-use crate::support::scripted::{INVALID_RECORD, LATER, ScriptedReceiver};
-use crate::support::site::Site;
-use crate::support::{LOSS_REPORT, ReceiverProcess, inspect_spool, lasting_address, wait};
+use crate::support::scripted::{INVALID_RECORD, REQUEST_TIMED_OUT, ScriptedReceiver};
+use crate::support::test_env::TestEnv;
+use crate::support::{LOSS_REPORT, ReceiverProcess, inspect_spool, reserved_address, wait};
 
 /// Leaves the letters `one`, `two` and `three` of an ended application, beside loss reports.
-fn refuse_three(site: &Site, arguments: &[&str]) {
+fn create_dead_letters(env: &TestEnv, arguments: &[&str]) {
     let receiver = ScriptedReceiver::start(&[], INVALID_RECORD);
-    let mut shipping = Shipping::start(&site.url(&[receiver.address], ""), arguments, &[]);
+    let mut shipping = ShipProcess::start(&env.url(&[receiver.address], ""), arguments, &[]);
     shipping.send(b"one\ntwo\nthree\n");
     let (code, summary) = shipping.finish();
     assert_eq!(code, Some(1), "{summary}");
@@ -26,8 +26,8 @@ fn tool(root: &Path, arguments: &[&str]) -> Command {
     command
 }
 
-fn try_again(site: &Site, root: &Path, receiver: impl ToString) -> Output {
-    tool(root, &["--json", "--to", &site.url(&[receiver], "")]).output().unwrap()
+fn replay(env: &TestEnv, root: &Path, receiver: impl ToString) -> Output {
+    tool(root, &["--json", "--to", &env.url(&[receiver], "")]).output().unwrap()
 }
 
 fn list(root: &Path) -> String {
@@ -43,20 +43,20 @@ fn stored(receiver: &ScriptedReceiver) -> Vec<String> {
 }
 
 #[test]
-fn what_was_acknowledged_is_not_logged_again_because_another_one_was_refused() {
-    let site = Site::new();
-    let root = site.ring_dir();
-    refuse_three(&site, &[]);
+fn replay_does_not_repeat_acknowledged_records_after_a_rejection() {
+    let env = TestEnv::new();
+    let root = env.ring_dir();
+    create_dead_letters(&env, &[]);
     let receiver = ScriptedReceiver::start(&[], 0);
     receiver.refuse(b"two");
-    let output = try_again(&site, &root, receiver.address);
+    let output = replay(&env, &root, receiver.address);
     assert_eq!(output.status.code(), Some(1), "{output:?}");
     assert_eq!(stored(&receiver), ["one", "three"]);
     let listed = list(&root);
     assert!(listed.contains("dead-letters/") && !listed.contains("ship/"), "{listed}");
     for expected in [&["two"][..], &[]] {
         let receiver = ScriptedReceiver::start(&[], 0);
-        let output = try_again(&site, &root, receiver.address);
+        let output = replay(&env, &root, receiver.address);
         assert_eq!(output.status.code(), Some(0), "{output:?}");
         assert_eq!(stored(&receiver), expected);
         assert!(list(&root).contains("no dead letters"));
@@ -65,21 +65,21 @@ fn what_was_acknowledged_is_not_logged_again_because_another_one_was_refused() {
 
 #[test]
 fn a_failed_replay_can_be_repeated_with_another_destination_and_topic() {
-    let site = Site::new();
-    let root = site.spool_dir();
-    refuse_three(&site, &["--spool", root.to_str().unwrap(), "--set", "timestamps=ns"]);
+    let env = TestEnv::new();
+    let root = env.spool_dir();
+    create_dead_letters(&env, &["--spool", root.to_str().unwrap(), "--set", "timestamps=ns"]);
     let instance = root.join("ship/dead-letters").read_dir().unwrap().next().unwrap();
     let before = records(&instance.unwrap().path(), None);
-    let busy = ScriptedReceiver::start(&[], LATER);
-    let arguments = ["--deadline", "100ms", "--to", &site.url(&[busy.address], "")];
+    let busy = ScriptedReceiver::start(&[], REQUEST_TIMED_OUT);
+    let arguments = ["--deadline", "100ms", "--to", &env.url(&[busy.address], "")];
     assert_eq!(tool(&root, &arguments).output().unwrap().status.code(), Some(1));
     assert!(!inspect_spool(&root).contains("dead-letters/"), "the replay left its spool");
-    let address = lasting_address();
-    let _receiver = ReceiverProcess::start_at(address, &site.receiver_dir(0), &[]);
-    let output = tool(&root, &["--topic", "other", "--to", &site.url(&[address], "")]).output();
+    let address = reserved_address();
+    let _receiver = ReceiverProcess::start_at(address, &env.receiver_dir(0), &[]);
+    let output = tool(&root, &["--topic", "other", "--to", &env.url(&[address], "")]).output();
     assert!(output.as_ref().unwrap().status.success(), "{output:?}");
     assert_eq!(before.len(), 3);
-    assert_eq!(records(&site.receiver_dir(0), Some("other")), before);
+    assert_eq!(records(&env.receiver_dir(0), Some("other")), before);
 }
 
 /// The records of a directory with their time and ID, but without their place and error.
@@ -98,38 +98,38 @@ fn records(dir: &Path, topic: Option<&str>) -> Vec<serde_json::Value> {
 
 #[test]
 fn a_replay_frees_the_quota_of_a_running_owner() {
-    let site = Site::new();
+    let env = TestEnv::new();
     let [strict, lenient] = [(); 2].map(|()| ScriptedReceiver::start(&[], 0));
-    let url = site.url(&[strict.address], "dead_letters.bytes_max=3000");
+    let url = env.url(&[strict.address], "dead_letters.bytes_max=3000");
     let client = logdrive::Client::open(&url).unwrap();
     let texts = ["a", "b", "c"].map(|letter| letter.repeat(2_000));
     for text in &texts {
         strict.refuse(text.as_bytes());
         client.info(text);
-        client.flush(wait::PATIENCE).unwrap();
-        let output = try_again(&site, &site.ring_dir(), lenient.address);
+        client.flush(wait::TIMEOUT).unwrap();
+        let output = replay(&env, &env.ring_dir(), lenient.address);
         assert!(output.status.success(), "{output:?}");
     }
     assert_eq!(stored(&lenient), texts);
-    assert!(list(&site.ring_dir()).contains("no dead letters"));
+    assert!(list(&env.ring_dir()).contains("no dead letters"));
 }
 
 #[test]
 fn an_interrupted_replay_keeps_only_the_unacknowledged_records() {
-    let site = Site::new();
-    refuse_three(&site, &["--set", "batch.records_max=1"]);
+    let env = TestEnv::new();
+    create_dead_letters(&env, &["--set", "batch.records_max=1"]);
     let receiver = ScriptedReceiver::start(&[], 0);
-    receiver.put_off(Some(b"three"));
-    let url = site.url(&[receiver.address], "");
-    let mut child = Killed(tool(&site.ring_dir(), &["--to", &url]).spawn().unwrap());
+    receiver.defer(Some(b"three"));
+    let url = env.url(&[receiver.address], "");
+    let mut child = KillOnDrop(tool(&env.ring_dir(), &["--to", &url]).spawn().unwrap());
     wait::until("one record is left", || {
-        stored(&receiver).len() == 2 && inspect_spool(&site.ring_dir()).contains("waiting  1 rec")
+        stored(&receiver).len() == 2 && inspect_spool(&env.ring_dir()).contains("waiting  1 rec")
     });
-    assert_eq!(try_again(&site, &site.ring_dir(), receiver.address).status.code(), Some(2));
+    assert_eq!(replay(&env, &env.ring_dir(), receiver.address).status.code(), Some(2));
     crate::support::process::signal(child.0.id(), "TERM");
     assert_eq!(child.0.wait().unwrap().code(), Some(1));
     let receiver = ScriptedReceiver::start(&[], 0);
-    assert!(try_again(&site, &site.ring_dir(), receiver.address).status.success());
+    assert!(replay(&env, &env.ring_dir(), receiver.address).status.success());
     assert_eq!(stored(&receiver), ["three"]);
 }
 
@@ -147,56 +147,57 @@ fn failing_index(word: &'static str, status: u16, error: &'static str) -> Endpoi
 
 #[test]
 fn the_acknowledged_records_of_an_unfinished_batch_are_removed() {
-    let site = Site::new();
+    let env = TestEnv::new();
     let url = |index: &Endpoint| {
-        site.url_with_scheme("elasticsearch", &[index.address], "codec=none&linger=1s")
+        env.url_with_scheme("elasticsearch", &[index.address], "codec=none&linger=1s")
     };
     let strict = failing_index("bad ", 400, "mapper_parsing_exception");
-    let mut shipping = Shipping::start(&url(&strict), &[], &[]);
+    let mut shipping = ShipProcess::start(&url(&strict), &[], &[]);
     shipping.send(b"good\nbad 1\nbad busy 2\nbad 3\nbad busy 4\n");
     assert_eq!(shipping.finish().0, Some(1));
     let busy = failing_index("busy ", 429, "es_rejected_execution_exception");
-    let mut child = Killed(tool(&site.ring_dir(), &["--to", &url(&busy)]).spawn().unwrap());
+    let mut child = KillOnDrop(tool(&env.ring_dir(), &["--to", &url(&busy)]).spawn().unwrap());
     wait::until("it retries", || busy.requests().concat().matches("busy 4").count() > 1);
     crate::support::process::signal(child.0.id(), "TERM");
     assert_eq!(child.0.wait().unwrap().code(), Some(1));
     let receiver = ScriptedReceiver::start(&[], 0);
-    assert!(try_again(&site, &site.ring_dir(), receiver.address).status.success());
+    assert!(replay(&env, &env.ring_dir(), receiver.address).status.success());
     assert_eq!(stored(&receiver), ["bad busy 2", "bad busy 4"]);
 }
 
 /// No file can be created, so unacknowledged records are lost from the replay's spool when it
 /// stops.
 #[test]
-fn letters_whose_records_are_in_memory_alone_are_kept() {
-    let site = Site::new();
-    let root = site.spool_dir();
-    refuse_three(&site, &["--spool", root.to_str().unwrap()]);
-    let receiver = ScriptedReceiver::start(&[], LATER);
-    let tool = tool(&root, &["--to", &site.url(&[receiver.address], "")]);
+fn dead_letters_are_kept_if_the_replay_spool_is_in_memory() {
+    let env = TestEnv::new();
+    let root = env.spool_dir();
+    create_dead_letters(&env, &["--spool", root.to_str().unwrap()]);
+    let receiver = ScriptedReceiver::start(&[], REQUEST_TIMED_OUT);
+    let tool = tool(&root, &["--to", &env.url(&[receiver.address], "")]);
     let mut limited = Command::new("bash");
     limited.args(["-c", "ulimit -f 0; exec \"$0\" \"$@\""]).arg(tool.get_program());
-    let mut child = Killed(limited.args(tool.get_args()).stderr(Stdio::null()).spawn().unwrap());
+    let mut child =
+        KillOnDrop(limited.args(tool.get_args()).stderr(Stdio::null()).spawn().unwrap());
     // The other records may be in later batches, which wait for this response.
     wait::until("it sends the first", || !receiver.seen().is_empty());
     crate::support::process::signal(child.0.id(), "TERM");
     wait::until("it ends", || child.0.try_wait().unwrap().is_some());
     assert_eq!(child.0.wait().unwrap().code(), Some(1));
     // Its last request may still be in flight, and must not be accepted.
-    wait::until("the receiver has read it", || receiver.is_alone());
-    receiver.relent();
+    wait::until("the receiver has read it", || receiver.has_no_connections());
+    receiver.accept_again();
     // The second replay finds no dead letters.
     for _ in 0..2 {
-        let output = try_again(&site, &root, receiver.address);
+        let output = replay(&env, &root, receiver.address);
         assert_eq!(stored(&receiver), ["one", "two", "three"], "{output:?}");
         assert!(list(&root).contains("no dead letters"));
     }
 }
 
 /// A child process that is killed when dropped.
-struct Killed(Child);
+struct KillOnDrop(Child);
 
-impl Drop for Killed {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         // Both calls fail if the process has already exited.
         let _killed = self.0.kill();
@@ -206,17 +207,17 @@ impl Drop for Killed {
 
 /// A closed output pipe does not cause duplicates.
 #[test]
-fn a_reader_that_leaves_changes_nothing() {
-    let site = Site::new();
-    refuse_three(&site, &[]);
+fn closed_output_pipe_causes_no_duplicates() {
+    let env = TestEnv::new();
+    create_dead_letters(&env, &[]);
     let receiver = ScriptedReceiver::start(&[], 0);
-    let url = site.url(&[receiver.address], "");
+    let url = env.url(&[receiver.address], "");
     for arguments in [&[][..], &["--json"], &["--json", "--to", &url], &["--to", &url], &[]] {
         let (reader, writer) = std::io::pipe().unwrap();
         drop(reader);
         let error = writer.try_clone().unwrap();
         let status =
-            tool(&site.ring_dir(), arguments).stdout(writer).stderr(error).status().unwrap();
+            tool(&env.ring_dir(), arguments).stdout(writer).stderr(error).status().unwrap();
         assert_eq!(status.code(), Some(0), "{arguments:?}");
     }
     assert_eq!(stored(&receiver), ["one", "two", "three"]);

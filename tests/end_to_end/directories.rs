@@ -7,21 +7,21 @@ use std::sync::mpsc;
 
 use logdrive::{Client, Config, Event};
 
-use crate::ship::Shipping;
-use crate::support::site::{Site, assert_same_lines, cat_lines, run};
-use crate::support::{ReceiverProcess, lasting_address, wait};
+use crate::ship::ShipProcess;
+use crate::support::test_env::{TestEnv, assert_same_lines, cat_lines, run};
+use crate::support::{ReceiverProcess, reserved_address, wait};
 
 const LINES: usize = 1_500;
 
 /// systemd-logind removes such directories when the service's user logs out.
 #[test]
-fn a_state_directory_that_is_removed_in_use_is_made_anew_with_all_that_waits() {
-    let site = Site::new();
-    let address = lasting_address();
-    let url = site.url(&[address], "name=removed");
+fn removed_state_directory_is_recreated_with_pending_records() {
+    let env = TestEnv::new();
+    let address = reserved_address();
+    let url = env.url(&[address], "name=removed");
     let lines: Vec<Vec<u8>> = (0..LINES).map(|n| format!("line {n}").into_bytes()).collect();
-    let mut shipping = Shipping::start(&url, &[], &[]);
-    let ring_dir = site.ring_dir();
+    let mut shipping = ShipProcess::start(&url, &[], &[]);
+    let ring_dir = env.ring_dir();
     for part in lines.chunks(LINES / 3) {
         part.iter().for_each(|line| shipping.send(&[line, &b"\n"[..]].concat()));
         let sent = lines.iter().position(|line| Some(line) == part.last()).unwrap() + 1;
@@ -34,25 +34,25 @@ fn a_state_directory_that_is_removed_in_use_is_made_anew_with_all_that_waits() {
         }
     }
     wait::until("there are rings again", || {
-        site.slots(&ring_dir).iter().any(|slot| slot.join("arena").exists())
+        env.slots(&ring_dir).iter().any(|slot| slot.join("arena").exists())
     });
     drop(shipping);
-    let dirs = [site.receiver_dir(0)];
+    let dirs = [env.receiver_dir(0)];
     let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
-    site.drain(&url);
+    env.drain(&url);
     assert_same_lines(&cat_lines(&dirs), &lines);
 }
 
 #[test]
 fn deleted_segments_are_restored_while_running_and_at_close() {
     for closes_at_once in [false, true] {
-        let (site, address) = (Site::new(), lasting_address());
-        let url = site.url(&[address], "name=cleaned&warnings=false");
+        let (env, address) = (TestEnv::new(), reserved_address());
+        let url = env.url(&[address], "name=cleaned&warnings=false");
         let client = Client::open(&url).unwrap();
         client.info("kept");
         wait::until("it is in a file", || client.stats().sender.stored_bytes > 0);
         let segments = || {
-            let files = site.files_left().into_iter();
+            let files = env.remaining_files().into_iter();
             Vec::from_iter(files.filter(|path| path.extension().is_some_and(|it| it == "seg")))
         };
         segments().iter().for_each(|path| fs::remove_file(path).unwrap());
@@ -60,18 +60,18 @@ fn deleted_segments_are_restored_while_running_and_at_close() {
             wait::until("it is restored", || client.stats().spool_segments_rehomed > 0);
         }
         assert!(client.close(std::time::Duration::ZERO).is_err());
-        let dirs = [site.receiver_dir(0)];
+        let dirs = [env.receiver_dir(0)];
         let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
-        site.drain(&url);
+        env.drain(&url);
         assert_same_lines(&cat_lines(&dirs), &[b"kept".to_vec()]);
     }
 }
 
 #[test]
-fn the_application_is_told_when_less_survives_and_the_figures_when_it_is_over() {
-    let site = Site::new();
-    let (sender, told) = mpsc::channel();
-    let url = site.url(&[lasting_address()], "close.deadline=0s");
+fn removed_directory_raises_an_event_and_stats_show_recovery() {
+    let env = TestEnv::new();
+    let (sender, messages) = mpsc::channel();
+    let url = env.url(&[reserved_address()], "close.deadline=0s");
     let mut config = Config::from_url(&url).unwrap();
     config.on_event(move |event| {
         if let Event::PromiseWeaker { text } = event {
@@ -81,8 +81,8 @@ fn the_application_is_told_when_less_survives_and_the_figures_when_it_is_over() 
     let client = Client::start(&config).unwrap();
     client.info("one");
     wait::until("it is in a file", || client.stats().sender.stored_bytes > 0);
-    fs::remove_dir_all(site.ring_dir()).unwrap();
-    let text = told.recv_timeout(wait::PATIENCE).unwrap();
+    fs::remove_dir_all(env.ring_dir()).unwrap();
+    let text = messages.recv_timeout(wait::TIMEOUT).unwrap();
     assert!(text.contains("kill -9") && text.contains("was removed"), "{text}");
     wait::until("files are made again", || {
         let stats = client.stats();
@@ -91,9 +91,9 @@ fn the_application_is_told_when_less_survives_and_the_figures_when_it_is_over() 
 }
 
 #[test]
-fn a_directory_that_can_never_be_had_is_refused_and_what_no_file_takes_is_not_called_stored() {
-    let site = Site::new();
-    let url = site.url(&[lasting_address()], "");
+fn unusable_directory_is_rejected_and_memory_only_records_count_as_lost() {
+    let env = TestEnv::new();
+    let url = env.url(&[reserved_address()], "");
     let ship = |before: &str, arguments: &[&str]| {
         let script = format!("{before} printf 'a\\nb\\n' | \"$0\" \"$@\"");
         let mut command = Command::new("bash");

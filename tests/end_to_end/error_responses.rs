@@ -6,13 +6,13 @@ use std::time::Duration;
 use logdrive::{Client, Code, Config, Severity, Snapshot};
 
 use crate::support::scale::scaled;
-use crate::support::scripted::{Lie, ScriptedReceiver};
-use crate::support::site::Site;
+use crate::support::scripted::{Fault, ScriptedReceiver};
+use crate::support::test_env::TestEnv;
 use crate::support::wait;
 
 const RECORDS: u64 = 10;
 /// The number of consecutive invalid responses.
-const LIES: usize = 5;
+const FAULT_COUNT: usize = 5;
 
 /// Logs exactly one batch, given a `linger` that outlasts any preemption.
 fn log_ten(client: &Client, from: u64) -> Vec<Vec<u8>> {
@@ -36,21 +36,21 @@ fn assert_reported(stats: &Snapshot, failures: u64) {
     assert!(receiver.failures >= failures && !receiver.last_failure.is_empty(), "{receiver:?}");
 }
 
-fn open(site: &Site, scheme: &str, receiver: &ScriptedReceiver) -> Client {
-    let url = site.url_with_scheme(scheme, &[receiver.address], "linger=10s");
+fn open(env: &TestEnv, scheme: &str, receiver: &ScriptedReceiver) -> Client {
+    let url = env.url_with_scheme(scheme, &[receiver.address], "linger=10s");
     Client::start(&Config::from_url(&url).unwrap()).unwrap()
 }
 
 /// A batch that gets a retriable error is resent byte for byte.
 #[test]
-fn an_error_that_passes_is_answered_with_the_same_bytes() {
+fn retriable_error_resends_identical_bytes() {
     for scheme in ["receivers", "kafka"] {
         for code in [-1, 2, 7, 56] {
-            let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[code], 0));
-            let client = open(&site, scheme, &receiver);
+            let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[code], 0));
+            let client = open(&env, scheme, &receiver);
             let lines = log_ten(&client, 0);
-            client.flush(wait::PATIENCE).unwrap();
-            let stats = client.close(wait::PATIENCE).unwrap();
+            client.flush(wait::TIMEOUT).unwrap();
+            let stats = client.close(wait::TIMEOUT).unwrap();
             let seen = receiver.seen();
             let context = format!("{scheme}, code {code}: {stats:?}");
             assert_eq!(seen[0].code, code, "{context}");
@@ -66,19 +66,19 @@ fn an_error_that_passes_is_answered_with_the_same_bytes() {
 /// checks sequences. A second topic first gets NOT_LEADER on a healthy connection, as a newly
 /// created topic does.
 #[test]
-fn the_first_batch_that_is_refused_keeps_its_place_in_the_partition() {
-    let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[0, 6], 0));
+fn retried_first_batch_keeps_partition_order() {
+    let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[0, 6], 0));
     let options = "linger=50ms&batch.bytes=4KiB&codec=none";
-    let url = site.url_with_scheme("kafka", &[receiver.address], options);
+    let url = env.url_with_scheme("kafka", &[receiver.address], options);
     let client = Client::start(&Config::from_url(&url).unwrap()).unwrap();
     client.log(Severity::Info, "of the first topic").unwrap();
-    client.flush(wait::PATIENCE).unwrap();
-    receiver.lie(&[Lie::Slow]);
+    client.flush(wait::TIMEOUT).unwrap();
+    receiver.inject_faults(&[Fault::Slow]);
     let stream = client.stream("new").unwrap();
     let lines: Vec<String> = (0..100).map(|number| format!("{number:0>1000}")).collect();
     lines.iter().for_each(|line| stream.log(Severity::Info, line).unwrap());
-    client.flush(wait::PATIENCE).unwrap();
-    let stats = client.close(wait::PATIENCE).unwrap();
+    client.flush(wait::TIMEOUT).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
     let stored = receiver.stored();
     assert!(receiver.seen().len() > 10, "many batches: {stats:?}");
     assert!(stored[1..].iter().eq(lines.iter().map(String::as_bytes)), "out of order: {stats:?}");
@@ -88,13 +88,13 @@ fn the_first_batch_that_is_refused_keeps_its_place_in_the_partition() {
 /// After a sequence gap, the epoch is bumped and sequences restart at 0.
 #[test]
 fn a_gap_in_the_sequence_bumps_the_epoch_of_a_partition() {
-    let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[0, 45], 0));
-    let client = open(&site, "kafka", &receiver);
+    let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[0, 45], 0));
+    let client = open(&env, "kafka", &receiver);
     let mut lines = log_ten(&client, 0);
-    client.flush(wait::PATIENCE).unwrap();
+    client.flush(wait::TIMEOUT).unwrap();
     lines.extend(log_ten(&client, RECORDS));
-    client.flush(wait::PATIENCE).unwrap();
-    let stats = client.close(wait::PATIENCE).unwrap();
+    client.flush(wait::TIMEOUT).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
     let numbers: Vec<_> = receiver
         .seen()
         .iter()
@@ -108,12 +108,12 @@ fn a_gap_in_the_sequence_bumps_the_epoch_of_a_partition() {
 /// logdrive receivers do not check sequence gaps, but Kafka behind a `receivers://` URL does. The
 /// batch is retried, never dropped.
 #[test]
-fn a_gap_at_a_receiver_is_tried_again() {
-    let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[45, 45, 45], 0));
-    let client = open(&site, "receivers", &receiver);
+fn sequence_gap_at_a_receiver_is_retried() {
+    let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[45, 45, 45], 0));
+    let client = open(&env, "receivers", &receiver);
     let lines = log_ten(&client, 0);
-    client.flush(wait::PATIENCE).unwrap();
-    let stats = client.close(wait::PATIENCE).unwrap();
+    client.flush(wait::TIMEOUT).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
     assert_eq!(receiver.stored(), lines);
     assert_conserved(&stats);
 }
@@ -121,11 +121,11 @@ fn a_gap_at_a_receiver_is_tried_again() {
 /// Errors that are not about the batch never drop it, however long they last. Nor do unknown errors
 /// while no batch is accepted.
 #[test]
-fn an_error_that_stays_keeps_the_records_until_it_ends() {
+fn persistent_retriable_error_keeps_the_records() {
     for scheme in ["receivers", "kafka"] {
         for code in [7, 56, -1, 999] {
-            let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[], code));
-            let client = open(&site, scheme, &receiver);
+            let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[], code));
+            let client = open(&env, scheme, &receiver);
             let lines = log_ten(&client, 0);
             wait::until("some attempts", || receiver.seen().len() > 4);
             let late = client.flush(Duration::from_millis(10)).unwrap_err();
@@ -137,9 +137,9 @@ fn an_error_that_stays_keeps_the_records_until_it_ends() {
                 "{scheme} {code}"
             );
             assert_conserved(&stats);
-            receiver.relent();
-            client.flush(wait::PATIENCE).unwrap();
-            assert_conserved(&client.close(wait::PATIENCE).unwrap());
+            receiver.accept_again();
+            client.flush(wait::TIMEOUT).unwrap();
+            assert_conserved(&client.close(wait::TIMEOUT).unwrap());
             assert_eq!(receiver.stored(), lines, "{scheme} {code}");
         }
     }
@@ -147,18 +147,18 @@ fn an_error_that_stays_keeps_the_records_until_it_ends() {
 
 /// Errors about the batch drop and count it after the documented attempts. Later batches continue.
 #[test]
-fn a_batch_that_is_never_taken_is_given_up_and_counted() {
+fn permanently_rejected_batch_is_dropped_and_counted() {
     for scheme in ["receivers", "kafka"] {
         // The first of ten records is sent in five parts. With code 2 the whole is sent twice.
         for (code, attempts) in [(87, 5), (2, 6)] {
-            let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[], code));
-            let client = open(&site, scheme, &receiver);
+            let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[], code));
+            let client = open(&env, scheme, &receiver);
             log_ten(&client, 0);
-            client.flush(wait::PATIENCE).unwrap();
-            receiver.relent();
+            client.flush(wait::TIMEOUT).unwrap();
+            receiver.accept_again();
             let lines = log_ten(&client, RECORDS);
-            client.flush(wait::PATIENCE).unwrap();
-            let stats = client.close(wait::PATIENCE).unwrap();
+            client.flush(wait::TIMEOUT).unwrap();
+            let stats = client.close(wait::TIMEOUT).unwrap();
             let context = format!("{scheme}, code {code}: {stats:?}");
             let seen = receiver.seen();
             let of_first = seen.iter().filter(|seen| seen.values[0] == b"line 0").count();
@@ -180,21 +180,21 @@ fn a_batch_that_is_never_taken_is_given_up_and_counted() {
 /// The error could be the broker's or the batch's. The broker accepts other batches, so this one is
 /// dropped, but only after minutes, which only a soak run waits for.
 #[test]
-fn a_batch_that_its_broker_stumbles_over_is_given_up_late_and_stops_no_other_topic() {
-    const STUMBLING_BLOCK: &[u8] = b"stumbling block";
+fn unknown_server_error_drops_the_batch_late_and_blocks_no_other_topic() {
+    const FAILING_RECORD: &[u8] = b"stumbling block";
     let answers = scaled(5, 40);
-    let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[], 0));
-    receiver.refuse_with(-1, STUMBLING_BLOCK);
-    let url = site.url_with_scheme("kafka", &[receiver.address], "linger=1ms&close.deadline=0s");
+    let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[], 0));
+    receiver.reject_with(-1, FAILING_RECORD);
+    let url = env.url_with_scheme("kafka", &[receiver.address], "linger=1ms&close.deadline=0s");
     let client = Client::start(&Config::from_url(&url).unwrap()).unwrap();
-    client.log(Severity::Info, STUMBLING_BLOCK).unwrap();
+    client.log(Severity::Info, FAILING_RECORD).unwrap();
     let other = client.stream("other").unwrap();
     let refusals = || receiver.seen().iter().filter(|seen| seen.code == -1).count() as u64;
     for line in 1..=answers {
         other.log(Severity::Info, "taken").unwrap();
-        let is_given_up = || client.stats().dropped_total() > 0;
-        wait::until("another answer", || refusals() >= line || is_given_up());
-        if is_given_up() {
+        let is_dropped = || client.stats().dropped_total() > 0;
+        wait::until("another answer", || refusals() >= line || is_dropped());
+        if is_dropped() {
             break;
         }
     }
@@ -205,52 +205,52 @@ fn a_batch_that_its_broker_stumbles_over_is_given_up_late_and_stops_no_other_top
 
 /// Azure Event Hubs returns POLICY_VIOLATION when it is overloaded. The records are valid.
 #[test]
-fn a_service_that_asks_for_less_gets_the_same_bytes_after_a_pause() {
-    let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[44], 0));
-    let client = open(&site, "kafka", &receiver);
+fn policy_violation_is_retried_after_a_pause() {
+    let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[44], 0));
+    let client = open(&env, "kafka", &receiver);
     let lines = log_ten(&client, 0);
-    client.flush(wait::PATIENCE).unwrap();
-    let stats = client.close(wait::PATIENCE).unwrap();
+    client.flush(wait::TIMEOUT).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
     let seen = receiver.seen();
     assert_eq!(seen[0].bytes, seen[1].bytes);
     assert_eq!(receiver.stored(), lines);
     assert_eq!(stats.sender.throttled_ms, 1_000, "{stats:?}");
-    let told = &stats.sender.receivers[0].last_failure;
-    assert!(told.contains("POLICY_VIOLATION (44)"), "{told}");
+    let failure = &stats.sender.receivers[0].last_failure;
+    assert!(failure.contains("POLICY_VIOLATION (44)"), "{failure}");
     assert_conserved(&stats);
 }
 
 #[test]
-fn a_receiver_that_cannot_store_is_told_in_words() {
-    let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[], 56));
-    let client = open(&site, "receivers", &receiver);
+fn storage_error_is_explained() {
+    let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[], 56));
+    let client = open(&env, "receivers", &receiver);
     log_ten(&client, 0);
-    let words = "KAFKA_STORAGE_ERROR (56): the server cannot store";
-    wait::until("it is told", || {
-        client.stats().sender.receivers.iter().any(|it| it.last_failure.contains(words))
+    let reason = "KAFKA_STORAGE_ERROR (56): the server cannot store";
+    wait::until("the error is reported", || {
+        client.stats().sender.receivers.iter().any(|it| it.last_failure.contains(reason))
     });
     let late = client.flush(Duration::ZERO).unwrap_err();
     assert_eq!(late.code(), Code::DeadlineExceeded);
     let late = late.to_string();
     assert!(late.starts_with("the deadline passed; the records are still stored: 127."), "{late}");
-    assert!(late.contains(words), "{late}");
+    assert!(late.contains(reason), "{late}");
     client.close(Duration::ZERO).unwrap_err();
 }
 
 /// An unsupported format may mean the codec, as at Azure Event Hubs, or idempotence, as in a topic
 /// with the old format. Other topics keep both.
 #[test]
-fn a_refused_format_means_another_codec_first_then_no_numbers_in_that_topic() {
-    let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[43, 43, 43], 0));
-    let client = open(&site, "kafka", &receiver);
+fn unsupported_format_falls_back_on_codec_then_idempotence_per_topic() {
+    let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[43, 43, 43], 0));
+    let client = open(&env, "kafka", &receiver);
     log_ten(&client, 0);
-    client.flush(wait::PATIENCE).unwrap();
+    client.flush(wait::TIMEOUT).unwrap();
     log_ten(&client, RECORDS);
-    client.flush(wait::PATIENCE).unwrap();
+    client.flush(wait::TIMEOUT).unwrap();
     let other = client.stream("other").unwrap();
     (0..RECORDS).for_each(|_| other.log(Severity::Info, "of another topic").unwrap());
-    client.flush(wait::PATIENCE).unwrap();
-    assert_conserved(&client.close(wait::PATIENCE).unwrap());
+    client.flush(wait::TIMEOUT).unwrap();
+    assert_conserved(&client.close(wait::TIMEOUT).unwrap());
     let seen = receiver.seen();
     let formats: Vec<_> =
         seen.iter().map(|seen| (seen.header.codec, seen.header.producer_id >= 0)).collect();
@@ -262,13 +262,13 @@ fn a_refused_format_means_another_codec_first_then_no_numbers_in_that_topic() {
 /// A batch without compression or idempotence that is still rejected is kept, and the statistics
 /// say why.
 #[test]
-fn a_topic_that_takes_no_format_of_ours_is_told() {
-    let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[], 43));
+fn unsupported_format_without_a_fallback_is_reported() {
+    let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[], 43));
     let options = "codec=none&idempotence=false&close.deadline=0s";
-    let url = site.url_with_scheme("kafka", &[receiver.address], options);
+    let url = env.url_with_scheme("kafka", &[receiver.address], options);
     let client = Client::start(&Config::from_url(&url).unwrap()).unwrap();
     log_ten(&client, 0);
-    wait::until("it is told", || {
+    wait::until("the error is reported", || {
         let receivers = client.stats().sender.receivers;
         receivers.iter().any(|it| it.last_failure.contains("UNSUPPORTED_FOR_MESSAGE_FORMAT"))
     });
@@ -278,14 +278,14 @@ fn a_topic_that_takes_no_format_of_ours_is_told() {
 /// If the client's clock is ahead of the broker's, records are sent without a timestamp and keep
 /// their time in a header.
 #[test]
-fn records_of_a_clock_that_is_ahead_go_without_a_time() {
+fn rejected_timestamps_are_omitted_on_retry() {
     for scheme in ["receivers", "kafka"] {
-        let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[], 0));
-        receiver.fall_behind();
-        let client = open(&site, scheme, &receiver);
+        let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[], 0));
+        receiver.reject_timestamps();
+        let client = open(&env, scheme, &receiver);
         let lines = log_ten(&client, 0);
-        client.flush(wait::PATIENCE).unwrap();
-        assert_conserved(&client.close(wait::PATIENCE).unwrap());
+        client.flush(wait::TIMEOUT).unwrap();
+        assert_conserved(&client.close(wait::TIMEOUT).unwrap());
         assert_eq!(receiver.stored(), lines);
     }
 }
@@ -293,12 +293,12 @@ fn records_of_a_clock_that_is_ahead_go_without_a_time() {
 /// Another receiver may have stored the rejected record, and would treat the next one as a
 /// duplicate if it reused the sequence. Each record therefore keeps its original sequence.
 #[test]
-fn among_receivers_the_number_of_a_refused_record_is_not_used_again() {
-    let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[], 0));
+fn sequence_of_a_rejected_record_is_not_reused_with_receivers() {
+    let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[], 0));
     receiver.refuse(b"line 3");
-    let client = open(&site, "receivers", &receiver);
+    let client = open(&env, "receivers", &receiver);
     log_ten(&client, 0);
-    client.flush(wait::PATIENCE).unwrap();
+    client.flush(wait::TIMEOUT).unwrap();
     let seen = receiver.seen();
     let parts: Vec<_> = seen.iter().filter(|seen| seen.values[0].starts_with(b"line ")).collect();
     assert!(parts.len() > 3, "it was divided");
@@ -306,21 +306,21 @@ fn among_receivers_the_number_of_a_refused_record_is_not_used_again() {
         let expected = format!("line {}", part.header.base_sequence);
         assert_eq!(part.values[0].escape_ascii().to_string(), expected);
     }
-    assert_conserved(&client.close(wait::PATIENCE).unwrap());
+    assert_conserved(&client.close(wait::TIMEOUT).unwrap());
 }
 
 /// A permanent rejection by one receiver does not affect the others, even while batches are
 /// unanswered at a frozen one.
 #[test]
-fn a_batch_that_is_given_up_stops_no_healthy_receiver() {
-    let (site, frozen) = (Site::new(), ScriptedReceiver::start(&[], 0));
+fn dropped_batch_does_not_block_a_healthy_receiver() {
+    let (env, frozen) = (TestEnv::new(), ScriptedReceiver::start(&[], 0));
     // Each answer waits for the next one.
-    frozen.lie(&[Lie::Late; 1_000]);
+    frozen.inject_faults(&[Fault::Late; 1_000]);
     let healthy = ScriptedReceiver::start(&[], 0);
     // These timeouts all exceed the test's own.
     let options = "linger=1ms&acknowledgement.deadline=5m&request.timeout=5m&tcp.user_timeout=5m&\
                    heartbeat.interval=5m&close.deadline=0s";
-    let client = site.client(&[frozen.address, healthy.address], options);
+    let client = env.client(&[frozen.address, healthy.address], options);
     let mut count = 0;
     let mut log_one = || {
         let line = format!("line {count}");
@@ -334,11 +334,11 @@ fn a_batch_that_is_given_up_stops_no_healthy_receiver() {
     while frozen.seen().is_empty() || healthy.seen().is_empty() {
         log_one();
     }
-    healthy.answer(87);
+    healthy.respond_with(87);
     while client.stats().dropped_total() == 0 {
         log_one();
     }
-    healthy.relent();
+    healthy.accept_again();
     let before = healthy.seen().len();
     while healthy.seen().len() < before + 10 {
         log_one();
@@ -347,27 +347,30 @@ fn a_batch_that_is_given_up_stops_no_healthy_receiver() {
 
 /// An invalid response is ignored: the connection is closed and the batch is resent unchanged.
 #[test]
-fn an_answer_that_cannot_be_believed_releases_nothing() {
+fn invalid_response_does_not_acknowledge_the_batch() {
     for scheme in ["receivers", "kafka"] {
-        for lie in [Lie::Future, Lie::Garbage, Lie::Torn] {
-            let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[], 0));
-            receiver.lie(&[lie; LIES]);
-            let client = open(&site, scheme, &receiver);
+        for fault in [Fault::Future, Fault::Garbage, Fault::Torn] {
+            let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[], 0));
+            receiver.inject_faults(&[fault; FAULT_COUNT]);
+            let client = open(&env, scheme, &receiver);
             let lines = log_ten(&client, 0);
-            wait::until("every lie was told", || {
+            wait::until("every fault was injected", || {
                 let stats = client.stats();
-                assert!(stats.sender.delivered == 0 || receiver.seen().len() > LIES, "{stats:?}");
-                receiver.seen().len() > LIES
+                assert!(
+                    stats.sender.delivered == 0 || receiver.seen().len() > FAULT_COUNT,
+                    "{stats:?}"
+                );
+                receiver.seen().len() > FAULT_COUNT
             });
-            client.flush(wait::PATIENCE).unwrap();
-            let stats = client.close(wait::PATIENCE).unwrap();
-            let context = format!("{scheme}, {lie:?}: {stats:?}");
+            client.flush(wait::TIMEOUT).unwrap();
+            let stats = client.close(wait::TIMEOUT).unwrap();
+            let context = format!("{scheme}, {fault:?}: {stats:?}");
             assert_eq!(stats.sender.delivered, RECORDS, "{context}");
-            assert_eq!(stats.sender.retries, LIES as u64, "{context}");
-            assert_reported(&stats, LIES as u64);
+            assert_eq!(stats.sender.retries, FAULT_COUNT as u64, "{context}");
+            assert_reported(&stats, FAULT_COUNT as u64);
             let seen = receiver.seen();
             assert!(seen.iter().all(|one| one.bytes == seen[0].bytes), "{context}");
-            assert_eq!(seen[LIES].values, lines, "{context}");
+            assert_eq!(seen[FAULT_COUNT].values, lines, "{context}");
             assert_conserved(&stats);
         }
     }
@@ -375,18 +378,18 @@ fn an_answer_that_cannot_be_believed_releases_nothing() {
 
 /// A duplicate response counts once, and a reordered one not at all.
 #[test]
-fn answers_that_come_twice_or_out_of_order_end_the_connection() {
+fn duplicate_or_reordered_response_closes_the_connection() {
     for scheme in ["receivers", "kafka"] {
-        for lie in [Lie::Twice, Lie::Late] {
-            let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[], 0));
-            receiver.lie(&[lie]);
-            let client = open(&site, scheme, &receiver);
+        for fault in [Fault::Twice, Fault::Late] {
+            let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[], 0));
+            receiver.inject_faults(&[fault]);
+            let client = open(&env, scheme, &receiver);
             let mut lines = log_ten(&client, 0);
             wait::until("the first batch is there", || !receiver.seen().is_empty());
             lines.extend(log_ten(&client, RECORDS));
-            client.flush(wait::PATIENCE).unwrap();
-            let stats = client.close(wait::PATIENCE).unwrap();
-            let context = format!("{scheme}, {lie:?}: {stats:?}");
+            client.flush(wait::TIMEOUT).unwrap();
+            let stats = client.close(wait::TIMEOUT).unwrap();
+            let context = format!("{scheme}, {fault:?}: {stats:?}");
             assert_eq!(stats.sender.delivered, 2 * RECORDS, "{context}");
             assert_reported(&stats, 1);
             let mut stored = receiver.stored();
@@ -401,33 +404,33 @@ fn answers_that_come_twice_or_out_of_order_end_the_connection() {
 
 /// A broker that reuses acknowledged offsets has lost data, which is reported.
 #[test]
-fn an_offset_that_goes_back_is_reported() {
-    let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[], 0));
-    let client = open(&site, "kafka", &receiver);
+fn offset_regression_is_reported() {
+    let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[], 0));
+    let client = open(&env, "kafka", &receiver);
     for batch in 0..3 {
         // The scripted receiver reports offset 0 for every batch.
         log_ten(&client, batch * RECORDS);
-        client.flush(wait::PATIENCE).unwrap();
+        client.flush(wait::TIMEOUT).unwrap();
         assert_eq!(client.stats().sender.acknowledgement_regressions, batch);
     }
-    assert_conserved(&client.close(wait::PATIENCE).unwrap());
+    assert_conserved(&client.close(wait::TIMEOUT).unwrap());
 }
 
 /// Without InitProducerId, batches are sent without sequences, and the statistics say so.
 #[test]
-fn a_cluster_without_producer_ids_gets_batches_without_numbers() {
+fn batches_have_no_sequences_without_init_producer_id() {
     for scheme in ["receivers", "kafka"] {
-        let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[], 0));
+        let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[], 0));
         receiver.hide_producer_ids();
-        let client = open(&site, scheme, &receiver);
+        let client = open(&env, scheme, &receiver);
         let lines = log_ten(&client, 0);
-        client.flush(wait::PATIENCE).unwrap();
-        let stats = client.close(wait::PATIENCE).unwrap();
+        client.flush(wait::TIMEOUT).unwrap();
+        let stats = client.close(wait::TIMEOUT).unwrap();
         assert_eq!(receiver.stored(), lines, "{scheme}: {stats:?}");
         let seen = receiver.seen();
         assert!(seen.iter().all(|one| one.header.producer_id == -1), "{scheme}: {seen:?}");
-        let told = &stats.sender.receivers[0].last_failure;
-        assert!(told.contains("InitProducerId"), "{scheme}: {told}");
+        let failure = &stats.sender.receivers[0].last_failure;
+        assert!(failure.contains("InitProducerId"), "{scheme}: {failure}");
         assert_conserved(&stats);
     }
 }
@@ -435,20 +438,20 @@ fn a_cluster_without_producer_ids_gets_batches_without_numbers() {
 /// A permission may be granted after the application starts. Idempotence is enabled once batches
 /// are accepted.
 #[test]
-fn refused_idempotence_is_asked_for_again_once_a_batch_was_taken() {
-    let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[31], 0));
-    let client = open(&site, "kafka", &receiver);
+fn denied_idempotence_is_retried_after_a_batch_is_accepted() {
+    let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[31], 0));
+    let client = open(&env, "kafka", &receiver);
     log_ten(&client, 0);
-    client.flush(wait::PATIENCE).unwrap();
+    client.flush(wait::TIMEOUT).unwrap();
     assert_eq!(receiver.seen()[1].header.producer_id, -1);
     let mut lines = RECORDS;
     wait::until("batches are numbered again", || {
         log_ten(&client, lines);
         lines += RECORDS;
-        client.flush(wait::PATIENCE).unwrap();
+        client.flush(wait::TIMEOUT).unwrap();
         receiver.seen().last().is_some_and(|seen| seen.header.producer_id >= 0)
     });
-    assert_conserved(&client.close(wait::PATIENCE).unwrap());
+    assert_conserved(&client.close(wait::TIMEOUT).unwrap());
     assert_eq!(receiver.stored().len() as u64, lines);
 }
 
@@ -456,11 +459,11 @@ fn refused_idempotence_is_asked_for_again_once_a_batch_was_taken() {
 #[test]
 fn lost_connections_do_not_count_as_refusals() {
     for code in [2, -1] {
-        let (site, receiver) = (Site::new(), ScriptedReceiver::start(&[7, 7, 7, 7, 7, code], 0));
-        let client = open(&site, "receivers", &receiver);
+        let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[7, 7, 7, 7, 7, code], 0));
+        let client = open(&env, "receivers", &receiver);
         let lines = log_ten(&client, 0);
-        client.flush(wait::PATIENCE).unwrap();
-        let stats = client.close(wait::PATIENCE).unwrap();
+        client.flush(wait::TIMEOUT).unwrap();
+        let stats = client.close(wait::TIMEOUT).unwrap();
         assert_eq!(receiver.stored(), lines, "code {code}: {stats:?}");
         assert_conserved(&stats);
     }

@@ -9,8 +9,8 @@ use logdrive::inspect::source;
 use logdrive::internals::log_files::Found;
 use logdrive::{Client, Severity};
 
-use crate::support::site::{Site, assert_same_lines, cat_lines, verify};
-use crate::support::{ReceiverProcess, lasting_address, wait};
+use crate::support::test_env::{TestEnv, assert_same_lines, cat_lines, verify};
+use crate::support::{ReceiverProcess, reserved_address, wait};
 
 /// Sends one 32 KiB batch at a time, so that a backlog drains slowly.
 const ONE_BY_ONE: &str = "codec=none&batch.bytes=32KiB&linger=1ms&lanes=1\
@@ -75,9 +75,9 @@ fn log_through_an_outage(client: &Client, mut end_outage: impl FnMut()) -> (u64,
 }
 
 /// Numbers of the records in the order in which the receiver stored them.
-fn stored_order(site: &Site) -> Vec<u64> {
+fn stored_order(env: &TestEnv) -> Vec<u64> {
     let mut numbers = Vec::new();
-    for file in source::files(&[site.receiver_dir(0)], None).unwrap() {
+    for file in source::files(&[env.receiver_dir(0)], None).unwrap() {
         source::walk(&file, |found| {
             let Found::Batch(batch) = found else { panic!("damage") };
             let records = RecordIter::new(&batch.header, batch.body);
@@ -106,31 +106,31 @@ fn median_delay(stored: &[u64], fresh: &[Fresh]) -> u64 {
 }
 
 fn outage(order: &str, scheme: &str) -> u64 {
-    let site = Site::new();
-    let address = lasting_address();
-    let url = site.url_with_scheme(scheme, &[address], &format!("{ONE_BY_ONE}&{order}"));
+    let env = TestEnv::new();
+    let address = reserved_address();
+    let url = env.url_with_scheme(scheme, &[address], &format!("{ONE_BY_ONE}&{order}"));
     let client = Client::open(&url).unwrap();
     // Start the receiver once before the outage, so that the topic's metadata is known.
-    let dir = site.receiver_dir(0);
+    let dir = env.receiver_dir(0);
     let receiver = ReceiverProcess::start_at(address, &dir, &[]);
     client.log(Severity::Info, line(0)).unwrap();
-    client.flush(wait::PATIENCE).unwrap();
+    client.flush(wait::TIMEOUT).unwrap();
     receiver.kill();
     let mut receiver = None;
     let (logged, fresh) = log_through_an_outage(&client, || {
         receiver = Some(ReceiverProcess::start_at(address, &dir, &["--sync", "5"]));
     });
-    client.flush(wait::PATIENCE).unwrap();
+    client.flush(wait::TIMEOUT).unwrap();
     let stats = client.stats().sender;
     assert_eq!((stats.delivered, stats.stored, stats.stored_bytes), (logged, 0, 0));
-    client.close(wait::PATIENCE).unwrap();
+    client.close(wait::TIMEOUT).unwrap();
     let expected: Vec<_> = (0..logged).map(line).collect();
     // `cat` restores the order only within its read-ahead window, which a slow machine exceeds.
-    let mut found = cat_lines(&[site.receiver_dir(0)]);
+    let mut found = cat_lines(&[env.receiver_dir(0)]);
     found.sort();
     assert_same_lines(&found, &expected);
-    verify(&[site.receiver_dir(0)]);
-    let stored = stored_order(&site);
+    verify(&[env.receiver_dir(0)]);
+    let stored = stored_order(&env);
     assert!(fresh.len() > 5, "too fast to be an outage: {} fresh records", fresh.len());
     let delay = median_delay(&stored, &fresh);
     println!("{order} {scheme}: {} fresh records, delayed by {delay} of {logged}", fresh.len());
@@ -148,19 +148,19 @@ fn fresh_records_overtake_the_backlog_of_a_partition() {
 }
 
 #[test]
-fn without_that_option_the_oldest_goes_first() {
+fn strict_order_delivers_the_backlog_first() {
     assert!(outage("spool.order=strict", "receivers") > BACKLOG / 3);
 }
 
 /// The spool is full throughout the outage. The oldest segments are evicted, so log calls do not
 /// block for long, and the newest records are delivered without a gap.
 #[test]
-fn the_oldest_gives_way_though_fresh_records_go_first() {
+fn fresh_first_still_evicts_the_oldest_records() {
     const OPTIONS: &str = "spool.order=fresh_first&codec=none&batch.bytes=32KiB&linger=1ms&lanes=1\
         &spool.full=drop_oldest&ring.full=block&ring.full_deadline=10s&ring.bytes_max=1MiB&spool.bytes_max=16MiB";
-    let site = Site::new();
-    let address = lasting_address();
-    let client = Client::open(&site.url(&[address], OPTIONS)).unwrap();
+    let env = TestEnv::new();
+    let address = reserved_address();
+    let client = Client::open(&env.url(&[address], OPTIONS)).unwrap();
     let mut logged = 0;
     let mut log = |records: u64| {
         for _ in 0..records {
@@ -177,14 +177,14 @@ fn the_oldest_gives_way_though_fresh_records_go_first() {
         log(100);
         std::thread::sleep(PACE);
     }
-    let _receiver = ReceiverProcess::start_at(address, &site.receiver_dir(0), &[]);
-    client.flush(wait::PATIENCE).unwrap();
-    let stats = client.close(wait::PATIENCE).unwrap();
+    let _receiver = ReceiverProcess::start_at(address, &env.receiver_dir(0), &[]);
+    client.flush(wait::TIMEOUT).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
     let number = |line: &Vec<u8>| std::str::from_utf8(line.get(..8)?).ok()?.parse::<u64>().ok();
     let mut stored: Vec<u64> =
-        cat_lines(&[site.receiver_dir(0)]).iter().filter_map(number).collect();
+        cat_lines(&[env.receiver_dir(0)]).iter().filter_map(number).collect();
     stored.sort_unstable();
     let kept: Vec<u64> = (stored[0]..logged).collect();
     assert!(stored == kept, "{} of the newest {}: {stats:?}", stored.len(), kept.len());
-    verify(&[site.receiver_dir(0)]);
+    verify(&[env.receiver_dir(0)]);
 }

@@ -6,8 +6,8 @@ use std::os::unix::fs::symlink;
 
 use logdrive::{Client, Severity};
 
-use crate::support::site::{Site, verify};
-use crate::support::{ReceiverProcess, lasting_address, wait};
+use crate::support::test_env::{TestEnv, verify};
+use crate::support::{ReceiverProcess, reserved_address, wait};
 
 const OPTIONS: &str = "codec=none&spool.segment_bytes=4MiB&spool.memory_bytes_max=8MiB&poll.idle=5ms\
     &ring.bytes_max=1MiB&ring.full=block&ring.full_deadline=500ms";
@@ -22,13 +22,13 @@ fn log(client: &Client, records: u64) -> u64 {
 }
 
 #[test]
-fn a_disk_that_takes_no_account_costs_no_backlog() {
-    let site = Site::new();
-    let address = lasting_address();
-    let options = format!("{OPTIONS}&spool.dir={}", site.spool_dir().display());
-    let client = site.client(&[address], &options);
+fn unwritable_ledger_does_not_evict_the_backlog() {
+    let env = TestEnv::new();
+    let address = reserved_address();
+    let options = format!("{OPTIONS}&spool.dir={}", env.spool_dir().display());
+    let client = env.client(&[address], &options);
     let mut accepted = log(&client, BACKLOG_SEGMENTS * SEGMENT_RECORDS);
-    let slot = site.slots(&site.spool_dir()).remove(0);
+    let slot = env.slots(&env.spool_dir()).remove(0);
     // The segment that is allocated ahead has this name until it is used.
     let next = slot.join("next.new");
     wait::until("the next segment is not allocated yet", || {
@@ -50,9 +50,9 @@ fn a_disk_that_takes_no_account_costs_no_backlog() {
 
     fs::remove_file(&ledger).unwrap();
     fs::remove_dir(&next).unwrap();
-    let dir = site.receiver_dir(0);
+    let dir = env.receiver_dir(0);
     let _receiver = ReceiverProcess::start_at(address, &dir, &[]);
-    let stats = client.close(wait::PATIENCE).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
     let ended = stats.sender.delivered + stats.dropped_total();
     assert_eq!((stats.accepted, stats.sender.stored), (ended, 0), "{stats:?}");
     verify(&[dir]);

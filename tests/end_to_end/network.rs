@@ -8,9 +8,9 @@ use logdrive::{Client, Config, Severity};
 
 use crate::support::proxy::Proxy;
 use crate::support::random::Random;
-use crate::support::scripted::{Lie, ScriptedReceiver};
-use crate::support::site::{Site, assert_same_lines, cat_lines, verify};
-use crate::support::{ReceiverProcess, lasting_address, wait};
+use crate::support::scripted::{Fault, ScriptedReceiver};
+use crate::support::test_env::{TestEnv, assert_same_lines, cat_lines, verify};
+use crate::support::{ReceiverProcess, reserved_address, wait};
 
 const OPTIONS: &str =
     "batch.bytes=8KiB&linger=2ms&ring.full=block&ring.full_deadline=1m&spool.full=block";
@@ -27,13 +27,13 @@ fn line(number: u64) -> String {
 
 /// An HTTP server behaves like this while it waits for the end of a line.
 #[test]
-fn a_peer_that_takes_connections_and_says_nothing_is_named() {
-    let site = Site::new();
+fn unresponsive_peer_is_reported() {
+    let env = TestEnv::new();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap();
-    let client = site.client(&[address], "connect.timeout=50ms&close.deadline=0");
-    client.log(Severity::Info, "to nobody").unwrap();
-    wait::until("the reason is told", || {
+    let client = env.client(&[address], "connect.timeout=50ms&close.deadline=0");
+    client.log(Severity::Info, "undeliverable").unwrap();
+    wait::until("the reason is reported", || {
         let receivers = client.stats().sender.receivers;
         receivers.iter().any(|one| one.last_failure.contains("check that it speaks Kafka's"))
     });
@@ -42,16 +42,16 @@ fn a_peer_that_takes_connections_and_says_nothing_is_named() {
 /// The proxies cut connections at any byte, discard responses and delay data.
 #[test]
 fn a_hostile_network_loses_nothing() {
-    let site = Site::new();
+    let env = TestEnv::new();
     let mut random = Random::seeded("a_hostile_network_loses_nothing");
-    let dirs: Vec<PathBuf> = (0..3).map(|number| site.receiver_dir(number)).collect();
+    let dirs: Vec<PathBuf> = (0..3).map(|number| env.receiver_dir(number)).collect();
     let receivers: Vec<_> = dirs.iter().map(|dir| ReceiverProcess::start(dir, &[])).collect();
     let proxies: Vec<_> = receivers
         .iter()
         .map(|receiver| Proxy::start(receiver.address, Random::new(random.next())))
         .collect();
     let addresses: Vec<_> = proxies.iter().map(|proxy| proxy.address).collect();
-    let client = site.client(&addresses, OPTIONS);
+    let client = env.client(&addresses, OPTIONS);
     let mut count = 0;
     wait::until("the network has been hostile for long enough", || {
         for _ in 0..500 {
@@ -59,12 +59,12 @@ fn a_hostile_network_loses_nothing() {
             count += 1;
         }
         let cuts: u64 = proxies.iter().map(Proxy::cuts).sum();
-        let swallowed: u64 = proxies.iter().map(Proxy::swallowed).sum();
-        cuts >= CUTS_MIN && swallowed > 0
+        let discarded_bytes: u64 = proxies.iter().map(Proxy::discarded_bytes).sum();
+        cuts >= CUTS_MIN && discarded_bytes > 0
     });
-    proxies.iter().for_each(Proxy::calm_down);
-    client.flush(wait::PATIENCE).unwrap();
-    let stats = client.close(wait::PATIENCE).unwrap();
+    proxies.iter().for_each(Proxy::stop_faults);
+    client.flush(wait::TIMEOUT).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
     assert!(stats.sender.retries > 0, "{stats:?}");
     assert_eq!((stats.accepted, stats.sender.delivered, stats.sender.stored), (count, count, 0));
     assert_eq!((stats.dropped_total(), stats.panics, stats.spool_errors), (0, 0, 0));
@@ -76,13 +76,13 @@ fn a_hostile_network_loses_nothing() {
 #[test]
 fn killed_receivers_keep_what_they_acknowledged() {
     const KILLS: usize = 12;
-    let site = Site::new();
+    let env = TestEnv::new();
     let mut random = Random::seeded("killed_receivers_keep_what_they_acknowledged");
-    let dirs: Vec<PathBuf> = (0..3).map(|number| site.receiver_dir(number)).collect();
-    let addresses: Vec<_> = dirs.iter().map(|_| lasting_address()).collect();
+    let dirs: Vec<PathBuf> = (0..3).map(|number| env.receiver_dir(number)).collect();
+    let addresses: Vec<_> = dirs.iter().map(|_| reserved_address()).collect();
     let start = |index: usize| ReceiverProcess::start_at(addresses[index], &dirs[index], &[]);
     let mut receivers: Vec<_> = (0..3).map(start).collect();
-    let client = site.client(&addresses, OPTIONS);
+    let client = env.client(&addresses, OPTIONS);
     let mut count = 0;
     for _ in 0..KILLS {
         let victim = random.below(3) as usize;
@@ -97,8 +97,8 @@ fn killed_receivers_keep_what_they_acknowledged() {
         receivers.remove(victim).kill();
         receivers.insert(victim, start(victim));
     }
-    client.flush(wait::PATIENCE).unwrap();
-    let stats = client.close(wait::PATIENCE).unwrap();
+    client.flush(wait::TIMEOUT).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
     assert_eq!((stats.accepted, stats.sender.delivered, stats.sender.stored), (count, count, 0));
     assert_eq!((stats.dropped_total(), stats.panics, stats.spool_errors), (0, 0, 0));
     println!("{}", verify(&dirs));
@@ -108,40 +108,40 @@ fn killed_receivers_keep_what_they_acknowledged() {
 /// After a cluster moves, its old bootstrap hosts are being retried when discovery returns new
 /// ones, which take over their indices.
 #[test]
-fn hosts_that_a_discovery_finds_after_a_cluster_is_gone_are_tried() {
-    let (site, former) = (Site::new(), ScriptedReceiver::start(&[], 0));
+fn newly_discovered_hosts_are_tried_after_the_cluster_moves() {
+    let (env, former) = (TestEnv::new(), ScriptedReceiver::start(&[], 0));
     // This listener shows when bootstrap hosts are tried.
-    let witness = TcpListener::bind("127.0.0.1:0").unwrap();
-    witness.set_nonblocking(true).unwrap();
-    let file = site.file("hosts");
-    let text = format!("{}\n{}\n", former.address, witness.local_addr().unwrap());
+    let probe = TcpListener::bind("127.0.0.1:0").unwrap();
+    probe.set_nonblocking(true).unwrap();
+    let file = env.file("hosts");
+    let text = format!("{}\n{}\n", former.address, probe.local_addr().unwrap());
     fs::write(&file, text).unwrap();
     let options = format!(
         "discovery=file&discovery.file={}&discovery.interval=100ms&linger=5ms",
         file.display()
     );
-    let url = site.url_with_scheme("kafka", &[former.address], &options);
+    let url = env.url_with_scheme("kafka", &[former.address], &options);
     let client = Client::start(&Config::from_url(&url).unwrap()).unwrap();
     client.log(Severity::Info, "to the former").unwrap();
-    client.flush(wait::PATIENCE).unwrap();
-    while witness.accept().is_ok() {}
-    former.lie(&[Lie::Torn]);
+    client.flush(wait::TIMEOUT).unwrap();
+    while probe.accept().is_ok() {}
+    former.inject_faults(&[Fault::Torn]);
     drop(former);
     client.log(Severity::Info, "to the present").unwrap();
-    wait::until("the former hosts are tried again", || witness.accept().is_ok());
+    wait::until("the former hosts are tried again", || probe.accept().is_ok());
     let present = ScriptedReceiver::start(&[], 0);
     fs::write(&file, format!("{}\n", present.address)).unwrap();
     wait::until("the present host has it", || !present.stored().is_empty());
-    let stats = client.close(wait::PATIENCE).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
     assert_eq!((stats.sender.delivered, stats.sender.stored), (2, 0), "{stats:?}");
 }
 
 #[test]
 fn a_request_without_a_response_does_not_keep_new_records_out_of_a_full_spool() {
-    let (site, silent) = (Site::new(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let (env, silent) = (TestEnv::new(), TcpListener::bind("127.0.0.1:0").unwrap());
     let options = "spool.bytes_max=16MiB&codec=none&ring.bytes_max=1MiB&ring.full=block\
         &ring.full_deadline=20s";
-    let url = site.url_with_scheme("http", &[silent.local_addr().unwrap()], options);
+    let url = env.url_with_scheme("http", &[silent.local_addr().unwrap()], options);
     let (client, text) = (Client::open(&url).unwrap(), "z".repeat(50_000));
     (0..400).for_each(|_| client.log(Severity::Info, &text).unwrap());
     wait::until("the oldest are dropped", || client.stats().dropped_total() > 0);

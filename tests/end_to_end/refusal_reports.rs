@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use logdrive::{Code, Severity};
 
-use crate::support::site::{Site, cat, cat_lines, refusal_reports, run, verify};
-use crate::support::{Client, ReceiverProcess, Spec, lasting_address, wait};
+use crate::support::test_env::{TestEnv, cat, cat_lines, refusal_reports, run, verify};
+use crate::support::{BatchSpec, Client, ReceiverProcess, reserved_address, wait};
 
 fn verify_text(dirs: &[PathBuf], arguments: &[&str]) -> (Option<i32>, String) {
     let (code, out) = run("verify", dirs, arguments);
@@ -22,10 +22,10 @@ fn refuse(client: &logdrive::Client) {
 
 #[test]
 fn refusals_are_reported_by_reason_and_change_no_other_count() {
-    let site = Site::new();
-    let dirs = [site.receiver_dir(0)];
+    let env = TestEnv::new();
+    let dirs = [env.receiver_dir(0)];
     let receiver = ReceiverProcess::start(&dirs[0], &[]);
-    let client = site.client(&[receiver.address], "ring.threads_max=1");
+    let client = env.client(&[receiver.address], "ring.threads_max=1");
     let (clock, mut refused) = (logdrive::clock::Clock::start(), 0);
     let start = clock.moment();
     client.info("accepted");
@@ -36,7 +36,7 @@ fn refusals_are_reported_by_reason_and_change_no_other_count() {
     });
     assert!(refusal_reports(&dirs) <= 1 + clock.moment().since(start).as_secs());
     client.log_with(Severity::Info, "x", &[("logdrive.id", b"")]).unwrap_err();
-    let stats = client.close(wait::PATIENCE).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
     assert_eq!((stats.accepted, stats.sender.delivered, stats.sender.stored), (1, 1, 0));
     assert_eq!(cat_lines(&dirs), [b"accepted"]);
 
@@ -50,9 +50,9 @@ fn refusals_are_reported_by_reason_and_change_no_other_count() {
 
 #[test]
 fn an_evicted_refusal_report_is_repeated() {
-    let (site, address) = (Site::new(), lasting_address());
+    let (env, address) = (TestEnv::new(), reserved_address());
     let options = "spool.bytes_max=16MiB&codec=none&ring.full=block&ring.full_deadline=1m";
-    let client = site.client(&[address], &format!("{options}&ring.threads_max=1"));
+    let client = env.client(&[address], &format!("{options}&ring.threads_max=1"));
     client.info("first");
     refuse(&client);
     client.flush(Duration::from_millis(10)).unwrap_err();
@@ -60,9 +60,9 @@ fn an_evicted_refusal_report_is_repeated() {
     while client.stats().dropped_total() == 0 {
         client.log(Severity::Info, vec![b'x'; 100_000]).unwrap();
     }
-    let dirs = [site.receiver_dir(0)];
+    let dirs = [env.receiver_dir(0)];
     let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
-    let stats = client.close(wait::PATIENCE).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
     assert_eq!(stats.accepted, stats.sender.delivered + stats.dropped_total());
     let expected = format!("{}:{}", stats.instance, stats.accepted);
     let (code, text) = verify_text(&dirs, &["--expect", &expected]);
@@ -72,9 +72,8 @@ fn an_evicted_refusal_report_is_repeated() {
 #[test]
 fn a_debug_storm_evicts_no_error() {
     for has_error in [true, false] {
-        let (site, address) = (Site::new(), lasting_address());
-        let client =
-            site.client(&[address], "spool.bytes_max=32MiB&ring.bytes_max=4MiB&codec=none");
+        let (env, address) = (TestEnv::new(), reserved_address());
+        let client = env.client(&[address], "spool.bytes_max=32MiB&ring.bytes_max=4MiB&codec=none");
         client.set_level(Severity::Trace);
         client.log(if has_error { Severity::Error } else { Severity::Debug }, "first").unwrap();
         let (filler, mut offered, mut shed) = (vec![b'x'; 50_000], 0, 0);
@@ -88,11 +87,11 @@ fn a_debug_storm_evicts_no_error() {
             }
         }
         wait::until("INFO is accepted", || client.log(Severity::Info, "last").is_ok());
-        let dirs = [site.receiver_dir(0)];
+        let dirs = [env.receiver_dir(0)];
         let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
-        client.flush(wait::PATIENCE).unwrap();
+        client.flush(wait::TIMEOUT).unwrap();
         wait::until("DEBUG is accepted again", || client.log(Severity::Debug, "after").is_ok());
-        let stats = client.close(wait::PATIENCE).unwrap();
+        let stats = client.close(wait::TIMEOUT).unwrap();
         assert_eq!((shed > 0, stats.dropped_total() == 0), (has_error, has_error), "{stats:?}");
         assert_eq!(cat_lines(&dirs)[0] == b"first", has_error);
     }
@@ -100,10 +99,10 @@ fn a_debug_storm_evicts_no_error() {
 
 #[test]
 fn a_renewed_identity_keeps_loggers_and_earlier_records() {
-    let site = Site::new();
-    let dirs = [site.receiver_dir(0)];
+    let env = TestEnv::new();
+    let dirs = [env.receiver_dir(0)];
     let receiver = ReceiverProcess::start(&dirs[0], &[]);
-    let client = site.client(&[receiver.address], "");
+    let client = env.client(&[receiver.address], "");
     let (audit, mut instances) = (client.stream("audit").unwrap(), Vec::new());
     for round in 0..3 {
         if round > 0 {
@@ -114,22 +113,26 @@ fn a_renewed_identity_keeps_loggers_and_earlier_records() {
         instances.push(format!("--expect={}:2", client.stats().instance));
     }
     let clone = client.clone();
-    client.close(wait::PATIENCE).unwrap();
+    client.close(wait::TIMEOUT).unwrap();
     assert_eq!(clone.renew_identity().unwrap_err().code(), Code::Closed);
     let (code, text) = verify_text(&dirs, &Vec::from_iter(instances.iter().map(String::as_str)));
     assert_eq!((code, text.matches("end known: 2 records").count()), (Some(0), 3), "{text}");
     assert_eq!(cat(&dirs, &["--topic", "audit"]), b"audit 0\naudit 1\naudit 2\n");
-    site.assert_no_slots(&site.ring_dir());
+    env.assert_no_slots(&env.ring_dir());
 }
 
 #[test]
-fn verify_tells_reused_numbers_from_duplicates() {
-    let site = Site::new();
-    let dirs = [0, 1, 2].map(|number| site.receiver_dir(number));
+fn verify_distinguishes_reused_numbers_from_duplicates() {
+    let env = TestEnv::new();
+    let dirs = [0, 1, 2].map(|number| env.receiver_dir(number));
     let mut other = logdrive::batch::Builder::with_capacity(0);
     let (value, headers) = (Some(&b"from a copy"[..]), std::iter::empty());
     other.push(&logdrive::batch::Record { timestamp_ms: 1, key: None, value, headers });
-    let batches = [Spec::of(0, 10).batch(), Spec::of(5, 10).batch(), Spec::of(7, 1).seal(other)];
+    let batches = [
+        BatchSpec::of(0, 10).batch(),
+        BatchSpec::of(5, 10).batch(),
+        BatchSpec::of(7, 1).seal(other),
+    ];
     for (dir, batch) in dirs.iter().zip(batches) {
         let receiver = ReceiverProcess::start(dir, &[]);
         assert_eq!(Client::connect(receiver.address).produce("lines", &batch).unwrap().0, 0);

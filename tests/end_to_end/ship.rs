@@ -9,13 +9,13 @@ use std::process::{Child, Command, Stdio};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
-use crate::support::site::{Site, assert_same_lines, bytes_below, cat_lines, run, verify};
-use crate::support::{ReceiverProcess, lasting_address, lines, wait};
+use crate::support::test_env::{TestEnv, assert_same_lines, bytes_below, cat_lines, run, verify};
+use crate::support::{ReceiverProcess, lines, reserved_address, wait};
 
 /// A `logdrive ship`; killed when dropped.
-pub struct Shipping(pub Child);
+pub struct ShipProcess(pub Child);
 
-impl Shipping {
+impl ShipProcess {
     pub fn start(url: &str, arguments: &[&str], files: &[PathBuf]) -> Self {
         let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
         command.args(["ship", "--json", "--to", url]).args(arguments).args(files);
@@ -51,7 +51,7 @@ impl Shipping {
     }
 }
 
-impl Drop for Shipping {
+impl Drop for ShipProcess {
     fn drop(&mut self) {
         // Both calls fail if the process has already exited.
         let _killed = self.0.kill();
@@ -74,23 +74,23 @@ pub fn named_pipe(path: &Path) {
 /// a pipe that the test holds open, so that the kill precedes the end on any machine.
 #[test]
 fn files_survive_the_kill_of_a_receiver() {
-    let site = Site::new();
-    let files = lines::files(site.disk());
+    let env = TestEnv::new();
+    let files = lines::files(env.disk());
     let mut files: Vec<_> = files.iter().cycle().take(files.len() * 3).cloned().collect();
     let mut expected = Vec::new();
     for file in &files {
         expected.extend(lines::lines_of(&fs::read(file).unwrap()));
     }
-    let pipe_path = site.file("pipe");
+    let pipe_path = env.file("pipe");
     named_pipe(&pipe_path);
     files.push(pipe_path.clone());
-    let dirs = [site.receiver_dir(0), site.receiver_dir(1)];
-    let addresses = [lasting_address(), lasting_address()];
+    let dirs = [env.receiver_dir(0), env.receiver_dir(1)];
+    let addresses = [reserved_address(), reserved_address()];
     let first = ReceiverProcess::start_at(addresses[0], &dirs[0], &[]);
     let _second = ReceiverProcess::start_at(addresses[1], &dirs[1], &[]);
 
-    let url = site.url(&addresses, "batch.bytes=16KiB&spool.bytes_max=16MiB&linger=5ms");
-    let mut shipping = Shipping::start(&url, &[], &files);
+    let url = env.url(&addresses, "batch.bytes=16KiB&spool.bytes_max=16MiB&linger=5ms");
+    let mut shipping = ShipProcess::start(&url, &[], &files);
     let mut pipe = File::options().write(true).open(&pipe_path).unwrap();
     wait::until("both receivers store", || {
         dirs.iter().all(|dir| bytes_below(&dir.join("lines-0")) > 0)
@@ -127,20 +127,20 @@ fn files_survive_the_kill_of_a_receiver() {
     // One process logged them all, so `cat` gives them back in the order in which they were read.
     assert_same_lines(&cat_lines(&dirs), &expected);
     println!("{}", verify(&dirs));
-    assert!(site.slots(&site.ring_dir()).is_empty(), "nothing is left behind");
+    assert!(env.slots(&env.ring_dir()).is_empty(), "nothing is left behind");
 }
 
 #[test]
-fn odd_bytes_are_kept_and_counted() {
-    let site = Site::new();
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
-    let mut shipping = Shipping::start(&site.url(&[receiver.address], ""), &[], &[]);
+fn unusual_bytes_are_preserved_and_counted() {
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+    let mut shipping = ShipProcess::start(&env.url(&[receiver.address], ""), &[], &[]);
     shipping.send(lines::ODD);
     let (code, summary) = shipping.finish();
     let expected = lines::lines_of(lines::ODD);
     let bytes: usize = expected.iter().map(Vec::len).sum();
     assert_eq!(code, Some(0), "{summary}");
-    assert_eq!(cat_lines(&[site.receiver_dir(0)]), expected);
+    assert_eq!(cat_lines(&[env.receiver_dir(0)]), expected);
     for (name, value) in [
         ("accepted", expected.len() as u64),
         ("delivered", expected.len() as u64),
@@ -158,30 +158,30 @@ fn odd_bytes_are_kept_and_counted() {
 }
 
 #[test]
-fn a_line_that_is_too_large_is_counted_and_the_others_go_on() {
-    let site = Site::new();
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
-    let mut shipping = Shipping::start(&site.url(&[receiver.address], ""), &[], &[]);
+fn oversized_line_is_counted_and_skipped() {
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+    let mut shipping = ShipProcess::start(&env.url(&[receiver.address], ""), &[], &[]);
     shipping.send(b"before\n");
     shipping.send(&vec![b'x'; 40 << 20]);
     shipping.send(b"\nafter\n");
     let (code, summary) = shipping.finish();
     assert_eq!(code, Some(1), "{summary}");
     assert!(summary.contains("\"refused\":{\"record_too_large\":1}"), "{summary}");
-    assert_eq!(cat_lines(&[site.receiver_dir(0)]), [&b"before"[..], b"after"]);
+    assert_eq!(cat_lines(&[env.receiver_dir(0)]), [&b"before"[..], b"after"]);
 }
 
 /// Reading `/proc/self/mem` from offset 0 fails.
 #[test]
-fn what_cannot_be_shipped_is_named_by_its_place_and_the_rest_goes_on() {
-    let site = Site::new();
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
+fn bad_inputs_are_reported_by_location_and_skipped() {
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
     let [first, absent, packed, last] =
-        ["first.log", "absent.log", "packed.log.xz", "last.log"].map(|name| site.file(name));
+        ["first.log", "absent.log", "packed.log.xz", "last.log"].map(|name| env.file(name));
     fs::write(&first, format!("one\n{}\nthree\n", "x".repeat(2000))).unwrap();
     fs::write(&packed, b"\xfd7zXZ\0 and what it holds").unwrap();
     fs::write(&last, "six").unwrap();
-    let url = site.url(&[receiver.address], "record.bytes_max=1KiB");
+    let url = env.url(&[receiver.address], "record.bytes_max=1KiB");
     let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
     command.args(["ship", "--to", &url]).args([first.as_path(), Path::new("/proc/self/mem")]);
     command.args([&absent, &packed]);
@@ -201,46 +201,46 @@ fn what_cannot_be_shipped_is_named_by_its_place_and_the_rest_goes_on() {
     ] {
         assert!(text.contains(part), "{part} in {text}");
     }
-    let lines = cat_lines(&[site.receiver_dir(0)]);
+    let lines = cat_lines(&[env.receiver_dir(0)]);
     assert_eq!(lines, [&b"one"[..], b"three", b"four", b"five", b"six"]);
 }
 
 #[test]
-fn a_file_is_shipped_as_its_text_however_it_was_saved() {
-    let site = Site::new();
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
-    let files = [site.file("utf16.log"), site.file("rotated.log.1.gz")];
+fn utf16_and_gzip_files_are_decoded() {
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+    let files = [env.file("utf16.log"), env.file("rotated.log.1.gz")];
     let utf16 = "\u{feff}one\ntwo \u{20ac}\n".encode_utf16().flat_map(u16::to_le_bytes);
     fs::write(&files[0], utf16.collect::<Vec<u8>>()).unwrap();
     let mut packed = GzEncoder::new(File::create(&files[1]).unwrap(), Compression::fast());
     packed.write_all(b"three\nfour").unwrap();
     packed.finish().unwrap();
-    let url = site.url(&[receiver.address], "");
-    let (code, summary) = Shipping::start(&url, &[], &files).finish();
+    let url = env.url(&[receiver.address], "");
+    let (code, summary) = ShipProcess::start(&url, &[], &files).finish();
     assert_eq!(code, Some(0), "{summary}");
-    let lines = cat_lines(&[site.receiver_dir(0)]);
+    let lines = cat_lines(&[env.receiver_dir(0)]);
     assert_eq!(lines, [&b"one"[..], "two \u{20ac}".as_bytes(), b"three", b"four"]);
 }
 
 /// Otherwise it would share its spool name with other runs, which may have other receivers.
 #[test]
-fn the_environment_gives_the_name() {
-    let site = Site::new();
+fn name_is_read_from_the_environment() {
+    let env = TestEnv::new();
     let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
-    command.args(["ship", "--deadline", "50ms", "--to", &site.url(&["127.0.0.1:1"], "")]);
+    command.args(["ship", "--deadline", "50ms", "--to", &env.url(&["127.0.0.1:1"], "")]);
     let mut child = command.env("LOGDRIVE_NAME", "mine").stdin(Stdio::piped()).spawn().unwrap();
     child.stdin.take().unwrap().write_all(b"one\n").unwrap();
     assert_eq!(child.wait().unwrap().code(), Some(1));
-    assert!(!site.slots(&site.ring_dir()).is_empty(), "what was not delivered is kept");
-    let names: Vec<_> = fs::read_dir(site.ring_dir()).unwrap().flatten().collect();
+    assert!(!env.slots(&env.ring_dir()).is_empty(), "what was not delivered is kept");
+    let names: Vec<_> = fs::read_dir(env.ring_dir()).unwrap().flatten().collect();
     assert!(names.iter().all(|name| name.file_name() == "mine"), "{names:?}");
 }
 
 #[test]
-fn wrong_arguments_end_with_two_and_start_nothing() {
-    let site = Site::new();
-    let url = site.url(&["127.0.0.1:1"], "");
-    let missing = site.file("missing.log");
+fn invalid_arguments_exit_with_code_2_and_create_no_slot() {
+    let env = TestEnv::new();
+    let url = env.url(&["127.0.0.1:1"], "");
+    let missing = env.file("missing.log");
     let cases: &[(&[&str], &[PathBuf], &str)] = &[
         (&["--set", "linger=soon"], &[], "linger"),
         (&["--set", "lingr=5ms"], &[], "linger"),
@@ -255,24 +255,24 @@ fn wrong_arguments_end_with_two_and_start_nothing() {
         let message = String::from_utf8(output.stderr).unwrap();
         assert_eq!(output.status.code(), Some(2), "{arguments:?}: {message}");
         assert!(message.contains(named), "{arguments:?}: {message}");
-        assert!(site.slots(&site.ring_dir()).is_empty(), "{arguments:?} started something");
+        assert!(env.slots(&env.ring_dir()).is_empty(), "{arguments:?} started something");
     }
 }
 
 /// Nothing is dropped during an outage: reading blocks, SIGTERM leaves the rest in the spool, and
 /// the next run of the same name delivers it.
 #[test]
-fn a_terminated_ship_is_finished_by_the_next() {
-    let site = Site::new();
-    let address = lasting_address();
-    let url = site.url(&[address], "ring.bytes_max=1MiB&spool.bytes_max=16MiB&codec=none");
-    let files = [site.file("input.log")];
+fn next_run_delivers_the_spool_of_a_terminated_ship() {
+    let env = TestEnv::new();
+    let address = reserved_address();
+    let url = env.url(&[address], "ring.bytes_max=1MiB&spool.bytes_max=16MiB&codec=none");
+    let files = [env.file("input.log")];
     let lines: Vec<String> = (0..400_000).map(|n| format!("line {n} {}", "y".repeat(80))).collect();
     fs::write(&files[0], lines.join("\n")).unwrap();
-    let mut shipping = Shipping::start(&url, &[], &files);
-    let spool = site.ring_dir();
+    let mut shipping = ShipProcess::start(&url, &[], &files);
+    let spool = env.ring_dir();
     wait::until("the spool is full", || {
-        let segments = site.slots(&spool);
+        let segments = env.slots(&spool);
         segments.iter().map(|slot| bytes_below(slot)).sum::<u64>() >= 16 << 20
     });
     assert!(shipping.is_running());
@@ -286,44 +286,42 @@ fn a_terminated_ship_is_finished_by_the_next() {
     assert!(stopped > 0 && accepted + stopped <= lines.len() as u64, "{summary}");
     assert!(summary.contains(&format!("\"refused\":{{\"stopped\":{stopped}}}")), "{summary}");
 
-    let _receiver = ReceiverProcess::start_at(address, &site.receiver_dir(0), &[]);
-    let (code, summary) = Shipping::start(&url, &[], &[]).finish();
+    let _receiver = ReceiverProcess::start_at(address, &env.receiver_dir(0), &[]);
+    let (code, summary) = ShipProcess::start(&url, &[], &[]).finish();
     assert_eq!(code, Some(0), "{summary}");
     assert_eq!(field(&summary, "adopted_delivered"), accepted, "{summary}");
-    let found = cat_lines(&[site.receiver_dir(0)]);
+    let found = cat_lines(&[env.receiver_dir(0)]);
     let expected: Vec<&[u8]> = lines.iter().map(|line| line.as_bytes()).collect();
     assert_eq!(found, expected[..accepted as usize]);
-    verify(&[site.receiver_dir(0)]);
-    assert!(site.slots(&spool).is_empty());
+    verify(&[env.receiver_dir(0)]);
+    assert!(env.slots(&spool).is_empty());
 }
 
 #[test]
 fn a_deadline_leaves_the_rest_stored() {
-    let site = Site::new();
-    let address = lasting_address();
-    let url = site.url(&[address], "");
-    let mut shipping = Shipping::start(&url, &["--deadline", "50ms"], &[]);
+    let env = TestEnv::new();
+    let address = reserved_address();
+    let url = env.url(&[address], "");
+    let mut shipping = ShipProcess::start(&url, &["--deadline", "50ms"], &[]);
     shipping.send(b"one\ntwo\n");
     let (code, summary) = shipping.finish();
     assert_eq!(code, Some(1), "{summary}");
     assert_eq!((field(&summary, "accepted"), field(&summary, "stored")), (2, 2), "{summary}");
-    let _receiver = ReceiverProcess::start_at(address, &site.receiver_dir(0), &[]);
-    let (code, summary) = Shipping::start(&url, &[], &[]).finish();
+    let _receiver = ReceiverProcess::start_at(address, &env.receiver_dir(0), &[]);
+    let (code, summary) = ShipProcess::start(&url, &[], &[]).finish();
     assert_eq!(code, Some(0), "{summary}");
-    assert_eq!(cat_lines(&[site.receiver_dir(0)]), [&b"one"[..], b"two"]);
+    assert_eq!(cat_lines(&[env.receiver_dir(0)]), [&b"one"[..], b"two"]);
 }
 
 /// An idle pipe must not block the shutdown.
 #[test]
-fn sigterm_ends_a_ship_whose_input_is_silent() {
-    let site = Site::new();
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
-    let url = site.url(&[receiver.address], "");
-    let mut shipping = Shipping::start(&url, &[], &[]);
+fn sigterm_stops_ship_while_its_input_is_idle() {
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+    let url = env.url(&[receiver.address], "");
+    let mut shipping = ShipProcess::start(&url, &[], &[]);
     shipping.send(b"complete\nincomplete");
-    wait::until("the first line arrives", || {
-        bytes_below(&site.receiver_dir(0).join("lines-0")) > 0
-    });
+    wait::until("the first line arrives", || bytes_below(&env.receiver_dir(0).join("lines-0")) > 0);
     let input = shipping.0.stdin.take();
     shipping.terminate();
     // The acknowledgement may or may not precede the signal. The next run delivers any rest.
@@ -331,7 +329,7 @@ fn sigterm_ends_a_ship_whose_input_is_silent() {
     drop(input);
     assert_eq!(code, Some(1), "the begin of a line was read: {summary}");
     assert_eq!((field(&summary, "accepted"), field(&summary, "stopped")), (1, 1), "{summary}");
-    let (code, summary) = Shipping::start(&url, &[], &[]).finish();
+    let (code, summary) = ShipProcess::start(&url, &[], &[]).finish();
     assert_eq!(code, Some(0), "{summary}");
-    assert_eq!(cat_lines(&[site.receiver_dir(0)]), [b"complete"]);
+    assert_eq!(cat_lines(&[env.receiver_dir(0)]), [b"complete"]);
 }

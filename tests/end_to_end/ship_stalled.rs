@@ -5,15 +5,15 @@ use std::fs::File;
 use std::io::{Read, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::ship::{Shipping, field, named_pipe};
+use crate::ship::{ShipProcess, field, named_pipe};
 use crate::support::scripted::ScriptedReceiver;
-use crate::support::site::{Site, assert_same_lines, cat_lines, run};
-use crate::support::{LOSS_REPORT, ReceiverProcess, lasting_address, wait};
+use crate::support::test_env::{TestEnv, assert_same_lines, cat_lines, run};
+use crate::support::{LOSS_REPORT, ReceiverProcess, reserved_address, wait};
 
 /// More bytes than the spool and the rings hold, so that the command blocks.
-const MUCH: usize = 24 << 20;
+const INPUT_BYTES: usize = 24 << 20;
 /// Options for a small spool without compression.
-const SMALL: &str = "ring.bytes_max=1MiB&spool.bytes_max=16MiB&codec=none";
+const SMALL_SPOOL: &str = "ring.bytes_max=1MiB&spool.bytes_max=16MiB&codec=none";
 
 /// Line `number`, of `bytes` bytes with its newline.
 fn line_of(number: usize, bytes: usize) -> Vec<u8> {
@@ -30,16 +30,16 @@ const LINE_BYTES: usize = 128;
 /// because the writer blocks on it.
 struct Unread<'a> {
     pipe: &'a File,
-    is_over: bool,
+    is_done: bool,
 }
 
 impl Unread<'_> {
     /// Drains the pipe and returns the number of lines.
     fn count(&mut self) -> u64 {
         let (mut count, mut bytes) = (0, [0; LINE_BYTES]);
-        while !self.is_over {
-            self.is_over = self.pipe.read(&mut bytes).unwrap() < LINE_BYTES;
-            count += u64::from(!self.is_over);
+        while !self.is_done {
+            self.is_done = self.pipe.read(&mut bytes).unwrap() < LINE_BYTES;
+            count += u64::from(!self.is_done);
         }
         count
     }
@@ -53,13 +53,13 @@ impl Drop for Unread<'_> {
 
 /// Waits until the pipe has not been read for many retries.
 fn wait_until_stuck(written: &AtomicU64) {
-    const LOOKS: u32 = 100;
+    const IDLE_POLLS: u32 = 100;
     let (mut last, mut same) = (0, 0);
     wait::until("the pipe is stuck", || {
         let now = written.load(Ordering::Relaxed);
         same = if now == last && now > 0 { same + 1 } else { 0 };
         last = now;
-        same >= LOOKS
+        same >= IDLE_POLLS
     });
 }
 
@@ -68,11 +68,11 @@ fn wait_until_stuck(written: &AtomicU64) {
 #[test]
 fn a_nearly_full_spool_drops_nothing() {
     const LONG: usize = 8 << 10;
-    let site = Site::new();
-    let address = lasting_address();
-    let url = site.url(&[address], SMALL);
-    let mut shipping = Shipping::start(&url, &["--set", "ring.full_deadline=1ms"], &[]);
-    let lines: Vec<_> = (0..MUCH / LONG).map(|n| line_of(n, LONG)).collect();
+    let env = TestEnv::new();
+    let address = reserved_address();
+    let url = env.url(&[address], SMALL_SPOOL);
+    let mut shipping = ShipProcess::start(&url, &["--set", "ring.full_deadline=1ms"], &[]);
+    let lines: Vec<_> = (0..INPUT_BYTES / LONG).map(|n| line_of(n, LONG)).collect();
     let mut input = shipping.0.stdin.take().unwrap();
     let written = AtomicU64::new(0);
     let _receiver = std::thread::scope(|scope| {
@@ -83,30 +83,30 @@ fn a_nearly_full_spool_drops_nothing() {
             }
         });
         wait_until_stuck(&written);
-        ReceiverProcess::start_at(address, &site.receiver_dir(0), &[])
+        ReceiverProcess::start_at(address, &env.receiver_dir(0), &[])
     });
     drop(input);
     let (code, summary) = shipping.finish();
     assert_eq!(code, Some(0), "{summary}");
     assert!(summary.contains("\"dropped\":{},\"refused\":{}"), "{summary}");
     let expected: Vec<_> = lines.iter().map(|line| line[..line.len() - 1].to_vec()).collect();
-    assert_same_lines(&cat_lines(&[site.receiver_dir(0)]), &expected);
+    assert_same_lines(&cat_lines(&[env.receiver_dir(0)]), &expected);
 }
 
 /// Thousands of lines were read and none is accepted. They share one grace period, and each is
 /// counted.
 #[test]
 fn a_terminated_ship_counts_what_it_read_and_could_not_log() {
-    let site = Site::new();
-    let address = lasting_address();
-    let url = site.url(&[address], SMALL);
-    let pipe_path = site.file("pipe");
+    let env = TestEnv::new();
+    let address = reserved_address();
+    let url = env.url(&[address], SMALL_SPOOL);
+    let pipe_path = env.file("pipe");
     named_pipe(&pipe_path);
-    let shipping = Shipping::start(&url, &[], std::slice::from_ref(&pipe_path));
+    let shipping = ShipProcess::start(&url, &[], std::slice::from_ref(&pipe_path));
     // Opened for reading and writing, the pipe never ends, and the test can read what the command
     // did not.
     let pipe = File::options().read(true).write(true).open(&pipe_path).unwrap();
-    let lines: Vec<_> = (0..MUCH / LINE_BYTES).map(|n| line_of(n, LINE_BYTES)).collect();
+    let lines: Vec<_> = (0..INPUT_BYTES / LINE_BYTES).map(|n| line_of(n, LINE_BYTES)).collect();
     let written = AtomicU64::new(0);
     let (code, summary, unread) = std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -116,7 +116,7 @@ fn a_terminated_ship_counts_what_it_read_and_could_not_log() {
             }
             (&pipe).write_all(&[0]).unwrap();
         });
-        let mut unread = Unread { pipe: &pipe, is_over: false };
+        let mut unread = Unread { pipe: &pipe, is_done: false };
         wait_until_stuck(&written);
         shipping.terminate();
         let (code, summary) = shipping.wait();
@@ -129,40 +129,40 @@ fn a_terminated_ship_counts_what_it_read_and_could_not_log() {
     assert_eq!(accepted + stopped + unread, lines.len() as u64, "{summary}");
     assert_eq!(field(&summary, "stored"), accepted, "{summary}");
 
-    let _receiver = ReceiverProcess::start_at(address, &site.receiver_dir(0), &[]);
-    let (code, summary) = Shipping::start(&url, &[], &[]).finish();
+    let _receiver = ReceiverProcess::start_at(address, &env.receiver_dir(0), &[]);
+    let (code, summary) = ShipProcess::start(&url, &[], &[]).finish();
     assert_eq!(code, Some(0), "{summary}");
     let accepted = &lines[..accepted as usize];
     let expected: Vec<_> = accepted.iter().map(|line| line[..line.len() - 1].to_vec()).collect();
-    assert_same_lines(&cat_lines(&[site.receiver_dir(0)]), &expected);
+    assert_same_lines(&cat_lines(&[env.receiver_dir(0)]), &expected);
 }
 
 /// With no receiver and more input than fits, the command reports the unread bytes and exits.
 #[test]
-fn a_deadline_ends_a_ship_that_finds_no_room() {
-    let site = Site::new();
-    let url = site.url(&[lasting_address()], SMALL);
-    let input = site.file("much.log");
-    let lines: Vec<_> = (0..MUCH / LINE_BYTES).map(|n| line_of(n, LINE_BYTES)).collect();
+fn deadline_stops_ship_when_the_spool_is_full() {
+    let env = TestEnv::new();
+    let url = env.url(&[reserved_address()], SMALL_SPOOL);
+    let input = env.file("much.log");
+    let lines: Vec<_> = (0..INPUT_BYTES / LINE_BYTES).map(|n| line_of(n, LINE_BYTES)).collect();
     std::fs::write(&input, lines.concat()).unwrap();
     let arguments = ["--deadline", "200ms", "--set", "ring.full_deadline=10ms"];
-    let (code, summary) = Shipping::start(&url, &arguments, &[input]).wait();
+    let (code, summary) = ShipProcess::start(&url, &arguments, &[input]).wait();
     assert_eq!(code, Some(1), "{summary}");
     let (accepted, stopped) = (field(&summary, "accepted"), field(&summary, "stopped"));
     let unread = field(&summary, "unread_bytes");
     assert!(accepted > 0 && unread > 0, "{summary}");
     // A partly read line counts as stopped.
     let read = (accepted + stopped) * LINE_BYTES as u64;
-    let all = MUCH as u64;
+    let all = INPUT_BYTES as u64;
     assert!((all..all + LINE_BYTES as u64).contains(&(read + unread)), "{summary}");
 }
 
 /// A loss report is a numbered record, so the summary includes it.
 #[test]
-fn the_figures_include_the_reports_of_losses() {
-    let site = Site::new();
+fn summary_includes_loss_reports() {
+    let env = TestEnv::new();
     let receiver = ScriptedReceiver::start(&[87], 0);
-    let mut shipping = Shipping::start(&site.url(&[receiver.address], ""), &[], &[]);
+    let mut shipping = ShipProcess::start(&env.url(&[receiver.address], ""), &[], &[]);
     shipping.send(b"refused\n");
     wait::until("it was refused", || !receiver.seen().is_empty());
     shipping.send(b"taken\n");
@@ -179,7 +179,7 @@ fn the_figures_include_the_reports_of_losses() {
     assert!(summary.contains("\"dropped\":{\"rejected\":1}"), "{summary}");
 
     // Write the batches as a receiver would, so that `verify` can read them.
-    let dir = site.receiver_dir(0);
+    let dir = env.receiver_dir(0);
     std::fs::create_dir_all(dir.join("lines-0")).unwrap();
     let mut segment = File::create(dir.join("lines-0/00000000000000000000.log")).unwrap();
     let mut offset = 0i64;

@@ -1,13 +1,13 @@
 //! Logging from a signal handler, which is refused only if it interrupted a log call.
 
-#![allow(unsafe_code, reason = "a signal handler is C's")]
+#![allow(unsafe_code, reason = "the standard library has no signal handlers")]
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use logdrive::{Code, Logger, Severity};
 
-use crate::support::site::{Site, cat_lines, verify};
+use crate::support::test_env::{TestEnv, cat_lines, verify};
 use crate::support::{ReceiverProcess, wait};
 
 static LOGGER: OnceLock<Logger> = OnceLock::new();
@@ -27,10 +27,10 @@ extern "C" fn log_from_handler(_: libc::c_int) {
 }
 
 #[test]
-fn a_handler_that_interrupts_a_log_call_is_refused_and_any_other_is_not() {
-    let site = Site::new();
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
-    let client = site.client(&[receiver.address], "ring.full=block&ring.full_deadline=1m");
+fn signal_handler_is_refused_only_if_it_interrupts_a_log_call() {
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+    let client = env.client(&[receiver.address], "ring.full=block&ring.full_deadline=1m");
     assert!(LOGGER.set(client.stream("lines").unwrap()).is_ok());
     // SAFETY: the handler calls nothing but the log call, which is what is tested, and atomics.
     let before = unsafe {
@@ -69,12 +69,12 @@ fn a_handler_that_interrupts_a_log_call_is_refused_and_any_other_is_not() {
     let (from_handlers, reentrant) =
         (LOGGED.load(Ordering::SeqCst), REENTRANT.load(Ordering::SeqCst));
     assert_eq!(OTHERWISE.load(Ordering::SeqCst), 0);
-    let stats = client.close(wait::PATIENCE).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
     assert_eq!(stats.refused, [("reentrant", reentrant)]);
     assert_eq!(stats.accepted, logged + from_handlers);
     assert_eq!(LOGGER.get().unwrap().log(Severity::Info, "after close"), Err(Code::Closed));
-    let lines = cat_lines(&[site.receiver_dir(0)]);
+    let lines = cat_lines(&[env.receiver_dir(0)]);
     let found = lines.iter().filter(|line| *line == b"from a handler").count() as u64;
     assert_eq!((found, lines.len() as u64), (from_handlers, logged + from_handlers));
-    verify(&[site.receiver_dir(0)]);
+    verify(&[env.receiver_dir(0)]);
 }

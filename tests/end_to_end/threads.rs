@@ -6,16 +6,16 @@ use std::sync::Barrier;
 
 use logdrive::{Logger, Severity};
 
-use crate::support::site::{Site, cat_lines, verify};
+use crate::support::test_env::{TestEnv, cat_lines, verify};
 use crate::support::{ReceiverProcess, wait};
 
 #[test]
 fn two_thousand_short_threads_lose_nothing() {
     const THREADS: usize = 2_000;
     const RECORDS: usize = 5;
-    let site = Site::new();
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
-    let client = site.client(&[receiver.address], "ring.full=block&ring.full_deadline=1m");
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+    let client = env.client(&[receiver.address], "ring.full=block&ring.full_deadline=1m");
     for threads in (0..THREADS).collect::<Vec<_>>().chunks(50) {
         std::thread::scope(|scope| {
             for thread in threads {
@@ -28,9 +28,9 @@ fn two_thousand_short_threads_lose_nothing() {
             }
         });
     }
-    let stats = client.close(wait::PATIENCE).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
     assert_eq!((stats.accepted, stats.refused_total()), ((THREADS * RECORDS) as u64, 0));
-    let found = cat_lines(&[site.receiver_dir(0)]);
+    let found = cat_lines(&[env.receiver_dir(0)]);
     let unique: BTreeSet<_> = found.iter().cloned().collect();
     let expected: BTreeSet<_> = (0..THREADS)
         .flat_map(|thread| {
@@ -39,18 +39,18 @@ fn two_thousand_short_threads_lose_nothing() {
         .collect();
     assert_eq!(found.len(), THREADS * RECORDS);
     assert!(unique == expected);
-    verify(&[site.receiver_dir(0)]);
+    verify(&[env.receiver_dir(0)]);
 }
 
 /// Each thread fills more than one ring chunk, there are more threads than chunks, and none ends.
 #[test]
-fn more_threads_than_the_rings_have_room_for_lose_nothing_either() {
+fn more_threads_than_ring_chunks_lose_nothing() {
     const THREADS: usize = 400;
     const RECORDS: usize = 100;
-    let site = Site::new();
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
     let options = "ring.bytes_max=1MiB&ring.full=block&ring.full_deadline=1m";
-    let client = site.client(&[receiver.address], options);
+    let client = env.client(&[receiver.address], options);
     let logger = client.stream("lines").unwrap();
     let all_logged = Barrier::new(THREADS);
     let line = |thread: usize, record: usize| format!("{thread:03} {record:03}{:200}", "");
@@ -70,36 +70,36 @@ fn more_threads_than_the_rings_have_room_for_lose_nothing_either() {
             });
         }
     });
-    let stats = client.close(wait::PATIENCE).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
     assert_eq!((stats.accepted, stats.refused_total()), ((THREADS * RECORDS) as u64, 0));
-    let mut found = cat_lines(&[site.receiver_dir(0)]);
+    let mut found = cat_lines(&[env.receiver_dir(0)]);
     // The stable sort by thread preserves each thread's order.
     found.sort_by_key(|line| line[..3].to_vec());
     let expected = (0..THREADS * RECORDS).map(|n| line(n / RECORDS, n % RECORDS).into_bytes());
     assert!(found.into_iter().eq(expected));
-    verify(&[site.receiver_dir(0)]);
+    verify(&[env.receiver_dir(0)]);
 }
 
 /// The maximum number of threads log and end after their records are committed, so no later commit
 /// frees their rings.
 #[test]
-fn threads_that_end_behind_the_last_commit_make_room_for_others() {
+fn rings_of_threads_that_exit_after_the_last_commit_are_reused() {
     const THREADS: usize = 2;
-    let site = Site::new();
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
-    let client = site.client(&[receiver.address], &format!("ring.threads_max={THREADS}"));
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+    let client = env.client(&[receiver.address], &format!("ring.threads_max={THREADS}"));
     let flushed = Barrier::new(THREADS);
     std::thread::scope(|scope| {
         for _ in 0..THREADS {
             scope.spawn(|| {
                 client.log(Severity::Info, "first").unwrap();
-                client.flush(wait::PATIENCE).unwrap();
+                client.flush(wait::TIMEOUT).unwrap();
                 flushed.wait();
             });
         }
     });
     wait::until("another thread may log", || client.log(Severity::Info, "next").is_ok());
-    client.close(wait::PATIENCE).unwrap();
+    client.close(wait::TIMEOUT).unwrap();
 }
 
 /// Logs when its thread's locals are destroyed.
@@ -120,9 +120,9 @@ thread_local! {
 /// after the ring in either order of destruction.
 #[test]
 fn a_destructor_of_a_thread_local_may_log() {
-    let site = Site::new();
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
-    let client = site.client(&[receiver.address], "");
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+    let client = env.client(&[receiver.address], "");
     std::thread::scope(|scope| {
         let thread = scope.spawn(|| {
             EARLY.set(Some(LogsWhenDropped(client.stream("lines").unwrap(), "early")));
@@ -132,8 +132,8 @@ fn a_destructor_of_a_thread_local_may_log() {
         // The scope would wait only for the closure, and not for the destructors.
         thread.join().unwrap();
     });
-    client.close(wait::PATIENCE).unwrap();
-    let mut found = cat_lines(&[site.receiver_dir(0)]);
+    client.close(wait::TIMEOUT).unwrap();
+    let mut found = cat_lines(&[env.receiver_dir(0)]);
     found.sort();
     assert_eq!(found, [&b"alive"[..], b"early", b"late"]);
 }

@@ -10,14 +10,14 @@ use logdrive::{Client, Config, facade};
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-use crate::support::site::{Site, cat_lines, verify};
-use crate::support::{ReceiverProcess, lasting_address, wait};
+use crate::support::test_env::{TestEnv, cat_lines, verify};
+use crate::support::{ReceiverProcess, reserved_address, wait};
 
 const THREADS: u64 = 4;
 /// Options that make log calls block instead of refusing or dropping records.
 const NEVER_DROP: &str = "name=facades&spool.full=block&ring.full=block&ring.full_deadline=1m";
 const URL: &str = "FACADES_URL";
-const WITNESS: &str = "FACADES_WITNESS";
+const COUNTERS: &str = "FACADES_COUNTERS";
 
 /// Counts each thread's lines, and asserts that they are numbered consecutively from 0.
 fn counts(lines: &[Vec<u8>]) -> [u64; THREADS as usize] {
@@ -33,12 +33,12 @@ fn counts(lines: &[Vec<u8>]) -> [u64; THREADS as usize] {
 }
 
 #[test]
-fn four_threads_and_a_receiver_that_restarts_lose_and_repeat_nothing() {
+fn receiver_restart_causes_no_loss_or_duplicates() {
     const RECORDS: u64 = 5_000;
-    let site = Site::new();
-    let address = lasting_address();
-    let dir = site.receiver_dir(0);
-    let client = site.client(&[address], NEVER_DROP);
+    let env = TestEnv::new();
+    let address = reserved_address();
+    let dir = env.receiver_dir(0);
+    let client = env.client(&[address], NEVER_DROP);
     let subscriber = tracing_subscriber::registry().with(facade::tracing::layer(&client));
     let dispatch = tracing::Dispatch::new(subscriber);
     let first = ReceiverProcess::start_at(address, &dir, &[]);
@@ -57,46 +57,46 @@ fn four_threads_and_a_receiver_that_restarts_lose_and_repeat_nothing() {
         first.kill();
         ReceiverProcess::start_at(address, &dir, &[])
     });
-    client.flush(wait::PATIENCE).unwrap();
-    let stats = client.close(wait::PATIENCE).unwrap();
+    client.flush(wait::TIMEOUT).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
     assert_eq!((stats.accepted, stats.sender.delivered), (THREADS * RECORDS, THREADS * RECORDS));
     verify(std::slice::from_ref(&dir));
     assert_eq!(counts(&cat_lines(&[dir])), [RECORDS; THREADS as usize]);
 }
 
 #[test]
-fn a_killed_program_loses_nothing_that_its_macros_returned_from() {
-    let site = Site::new();
-    let address = lasting_address();
-    let dir = site.receiver_dir(0);
-    let url = site.url(&[address], NEVER_DROP);
+fn logged_events_survive_a_kill() {
+    let env = TestEnv::new();
+    let address = reserved_address();
+    let dir = env.receiver_dir(0);
+    let url = env.url(&[address], NEVER_DROP);
     let receiver = ReceiverProcess::start_at(address, &dir, &[]);
-    let witness = site.file("witness");
-    fs::write(&witness, [0; 8 * THREADS as usize]).unwrap();
+    let counters = env.file("counters");
+    fs::write(&counters, [0; 8 * THREADS as usize]).unwrap();
     let mut program = Command::new(std::env::current_exe().unwrap())
         .args(["conservation::child_process", "--exact"])
         .env(URL, &url)
-        .env(WITNESS, &witness)
+        .env(COUNTERS, &counters)
         .stdout(Stdio::null())
         .spawn()
         .unwrap();
     wait::until("each thread has logged", || {
-        witnessed(&witness).iter().all(|count| *count > 1_000)
+        read_counters(&counters).iter().all(|count| *count > 1_000)
     });
     program.kill().unwrap();
     program.wait().unwrap();
-    let witnessed = witnessed(&witness);
-    site.drain(&url);
+    let read_counters = read_counters(&counters);
+    env.drain(&url);
     verify(std::slice::from_ref(&dir));
     let counts = counts(&cat_lines(&[dir]));
-    for (count, witnessed) in counts.into_iter().zip(witnessed) {
+    for (count, read_counters) in counts.into_iter().zip(read_counters) {
         // The kill can come between accepting a record and counting it.
-        assert!((witnessed..=witnessed + 1).contains(&count), "{count} of {witnessed}");
+        assert!((read_counters..=read_counters + 1).contains(&count), "{count} of {read_counters}");
     }
     drop(receiver);
 }
 
-fn witnessed(path: &Path) -> Vec<u64> {
+fn read_counters(path: &Path) -> Vec<u64> {
     let bytes = fs::read(path).unwrap();
     bytes.chunks_exact(8).map(|word| u64::from_le_bytes(word.try_into().unwrap())).collect()
 }
@@ -107,14 +107,14 @@ fn child_process() {
     let Ok(url) = std::env::var(URL) else { return };
     let client = Client::start(&Config::from_url(&url).unwrap()).unwrap();
     tracing_subscriber::registry().with(facade::tracing::layer(&client)).init();
-    let witness = File::options().write(true).open(std::env::var(WITNESS).unwrap()).unwrap();
+    let counters = File::options().write(true).open(std::env::var(COUNTERS).unwrap()).unwrap();
     std::thread::scope(|scope| {
         for thread in 0..THREADS {
-            let witness = &witness;
+            let counters = &counters;
             scope.spawn(move || {
                 for number in 0_u64.. {
                     tracing::info!(number, "{thread} {number}");
-                    witness.write_all_at(&(number + 1).to_le_bytes(), thread * 8).unwrap();
+                    counters.write_all_at(&(number + 1).to_le_bytes(), thread * 8).unwrap();
                 }
             });
         }

@@ -5,7 +5,7 @@ use logdrive::{Client, Severity, facade};
 use slog::o;
 use tracing_subscriber::layer::SubscriberExt;
 
-use crate::support::site::{Site, cat};
+use crate::support::test_env::{TestEnv, cat};
 use crate::support::{ReceiverProcess, wait};
 
 /// Runs `log`, and returns the delivered records as JSON lines.
@@ -14,19 +14,19 @@ fn logged(log: impl FnOnce(&Client)) -> Vec<String> {
 }
 
 pub fn logged_with(options: &str, log: impl FnOnce(&Client)) -> Vec<String> {
-    let site = Site::new();
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
-    let client = site.client(&[receiver.address], options);
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+    let client = env.client(&[receiver.address], options);
     log(&client);
-    client.flush(wait::PATIENCE).unwrap();
-    client.close(wait::PATIENCE).unwrap();
-    let out = cat(&[site.receiver_dir(0)], &["--format", "json"]);
+    client.flush(wait::TIMEOUT).unwrap();
+    client.close(wait::TIMEOUT).unwrap();
+    let out = cat(&[env.receiver_dir(0)], &["--format", "json"]);
     let out = String::from_utf8(out).unwrap();
     out.lines().filter(|line| !line.contains("logdrive.refused")).map(str::to_owned).collect()
 }
 
 #[test]
-fn values_keep_their_types_in_objects_of_open_telemetry() {
+fn values_keep_their_types_in_otel_format() {
     let log = |client: &Client| {
         let subscriber = tracing_subscriber::registry().with(facade::tracing::layer(client));
         tracing::subscriber::with_default(subscriber, || {
@@ -72,7 +72,7 @@ fn assert_holds(line: &str, parts: &[&str]) {
 }
 
 #[test]
-fn records_of_log_travel_with_target_and_key_values() {
+fn log_records_include_target_and_key_values() {
     let lines = logged(|client| {
         let bridge = facade::log::Bridge::new(client);
         let values = [("path", log::kv::Value::from("/cart")), ("status", 200.into())];
@@ -102,7 +102,7 @@ fn records_of_log_travel_with_target_and_key_values() {
 }
 
 #[test]
-fn records_of_slog_travel_with_the_values_of_their_logger() {
+fn slog_records_include_logger_values() {
     let lines = logged(|client| {
         let root = slog::Logger::root(facade::slog::Drain::new(client), o!("service" => "shop"));
         let log = root.new(o!("order" => 17));
@@ -116,7 +116,7 @@ fn records_of_slog_travel_with_the_values_of_their_logger() {
 }
 
 #[test]
-fn events_of_tracing_travel_with_their_fields_and_those_of_their_spans() {
+fn tracing_events_include_event_and_span_fields() {
     let lines = logged(|client| {
         let subscriber = tracing_subscriber::registry().with(facade::tracing::layer(client));
         tracing::subscriber::with_default(subscriber, || {
@@ -148,7 +148,7 @@ fn events_of_tracing_travel_with_their_fields_and_those_of_their_spans() {
 }
 
 #[test]
-fn each_name_stands_once_and_what_comes_by_way_of_log_keeps_its_target() {
+fn attribute_names_are_unique_and_bridged_events_keep_their_target() {
     let log = Client::for_tests().unwrap();
     let subscriber = tracing_subscriber::registry().with(facade::tracing::layer(&log));
     tracing::subscriber::with_default(subscriber, || {
@@ -182,7 +182,7 @@ fn each_name_stands_once_and_what_comes_by_way_of_log_keeps_its_target() {
 }
 
 #[test]
-fn a_level_holds_for_callsites_that_were_met_before_and_for_no_other_layer() {
+fn level_change_applies_to_cached_callsites_but_not_other_layers() {
     let lines = logged(|client| {
         let (other, seen) = Counting::new();
         let subscriber =
@@ -216,7 +216,7 @@ impl<S: tracing::Subscriber> tracing_subscriber::Layer<S> for Counting {
 }
 
 #[test]
-fn more_values_than_fit_without_memory_travel_all() {
+fn values_beyond_the_inline_capacity_are_delivered() {
     let lines = logged(|client| {
         let bridge = facade::log::Bridge::new(client);
         let names: Vec<String> = (0..100).map(|number| format!("name-{number}")).collect();

@@ -13,8 +13,8 @@ use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::fmt;
 use tracing_subscriber::prelude::*;
 
-use crate::support::site::{Site, cat};
-use crate::support::{ReceiverProcess, lasting_address};
+use crate::support::test_env::{TestEnv, cat};
+use crate::support::{ReceiverProcess, reserved_address};
 
 const URL: &str = "FACADES_DIFFERENTIAL_URL";
 const FILE: &str = "FACADES_DIFFERENTIAL_FILE";
@@ -59,12 +59,12 @@ fn child_process() {
 }
 
 /// Runs the scenario, and returns its file.
-fn file_of(site: &Site, url: Option<&str>) -> String {
+fn file_of(env: &TestEnv, url: Option<&str>) -> String {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["differential::child_process", "--exact"]).env(FILE, site.file("own.log"));
+    command.args(["differential::child_process", "--exact"]).env(FILE, env.file("own.log"));
     let output = command.envs(url.map(|url| (URL, url))).output().unwrap();
     assert!(output.status.success(), "{output:?}");
-    fs::read_to_string(site.file("own.log")).unwrap()
+    fs::read_to_string(env.file("own.log")).unwrap()
 }
 
 /// Writes a record of the layer as `fmt` would, with all of its attributes.
@@ -82,8 +82,8 @@ fn render(record: &serde_json::Value) -> String {
     [head].into_iter().chain(pairs).collect()
 }
 
-fn assert_delivered(site: &Site, file: &str) {
-    let output = String::from_utf8(cat(&[site.receiver_dir(0)], &["--format", "json"])).unwrap();
+fn assert_delivered(env: &TestEnv, file: &str) {
+    let output = String::from_utf8(cat(&[env.receiver_dir(0)], &["--format", "json"])).unwrap();
     let records = output.lines().map(|line| serde_json::from_str(line).unwrap());
     let (formatted, structured): (Vec<_>, _) =
         records.partition(|record: &serde_json::Value| record["topic"] == "formatted");
@@ -96,18 +96,18 @@ fn assert_delivered(site: &Site, file: &str) {
 
 #[test]
 fn the_layer_and_the_writer_deliver_what_the_file_shows_and_leave_it_unchanged() {
-    let site = Site::new();
-    let alone = file_of(&site, None);
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
-    assert_eq!(file_of(&site, Some(&site.url(&[receiver.address], "level=info"))), alone);
-    assert_delivered(&site, &alone);
+    let env = TestEnv::new();
+    let alone = file_of(&env, None);
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+    assert_eq!(file_of(&env, Some(&env.url(&[receiver.address], "level=info"))), alone);
+    assert_delivered(&env, &alone);
 
-    let (site, address) = (Site::new(), lasting_address());
-    let url = site.url(&[address], "level=info");
+    let (env, address) = (TestEnv::new(), reserved_address());
+    let url = env.url(&[address], "level=info");
     let stalled = TcpListener::bind(address).unwrap();
-    assert_eq!(file_of(&site, Some(&url)), alone);
+    assert_eq!(file_of(&env, Some(&url)), alone);
     drop(stalled);
-    let _receiver = ReceiverProcess::start_at(address, &site.receiver_dir(0), &[]);
-    site.drain(&url);
-    assert_delivered(&site, &alone);
+    let _receiver = ReceiverProcess::start_at(address, &env.receiver_dir(0), &[]);
+    env.drain(&url);
+    assert_delivered(&env, &alone);
 }

@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use crate::support::ReceiverProcess;
 use crate::support::build::{build, profile_dir};
-use crate::support::site::{Site, cat, verify};
+use crate::support::test_env::{TestEnv, cat, verify};
 
 const REQUESTS: usize = 40;
 
@@ -28,10 +28,10 @@ fn request(address: &str, head: &str) -> String {
 
 #[test]
 fn each_request_of_the_example_server_arrives_with_its_span() {
-    let site = Site::new();
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
     let mut server = Command::new(httpd())
-        .args([&site.url(&[receiver.address], ""), "0"])
+        .args([&env.url(&[receiver.address], ""), "0"])
         .stdout(Stdio::piped())
         .spawn()
         .unwrap();
@@ -53,8 +53,8 @@ fn each_request_of_the_example_server_arrives_with_its_span() {
     });
     request(&address, "POST /stop");
     assert!(server.wait().unwrap().success());
-    verify(&[site.receiver_dir(0)]);
-    let out = String::from_utf8(cat(&[site.receiver_dir(0)], &["--format", "json"])).unwrap();
+    verify(&[env.receiver_dir(0)]);
+    let out = String::from_utf8(cat(&[env.receiver_dir(0)], &["--format", "json"])).unwrap();
     // There is a record for each request, one for the stop request and one for the shutdown.
     assert_eq!(out.lines().count(), REQUESTS + 2, "{out}");
     let absent = out.lines().find(|line| line.contains("\"status\":\"404\"")).unwrap();

@@ -13,7 +13,7 @@ use tracing_subscriber::layer::Context;
 use tracing_subscriber::prelude::*;
 use tracing_subscriber::registry::LookupSpan;
 
-use crate::support::site::{Site, cat_lines};
+use crate::support::test_env::{TestEnv, cat_lines};
 use crate::support::{ReceiverProcess, logdrive, wait};
 
 const URL: &str = "FACADES_GLOBAL_URL";
@@ -28,17 +28,17 @@ fn delivered(scenario: &str, options: &str) -> Vec<String> {
 
 /// Also returns standard error.
 fn run(scenario: &str, options: &str) -> (Vec<String>, String) {
-    let site = Site::new();
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
     let output = Command::new(std::env::current_exe().unwrap())
         .args(["global::child_process", "--exact", "--nocapture"])
-        .env(URL, site.url(&[receiver.address], options))
+        .env(URL, env.url(&[receiver.address], options))
         .env(SCENARIO, scenario)
         .output()
         .unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{stderr}");
-    let lines = cat_lines(&[site.receiver_dir(0)]);
+    let lines = cat_lines(&[env.receiver_dir(0)]);
     (lines.into_iter().map(|line| String::from_utf8(line).unwrap()).collect(), stderr.into())
 }
 
@@ -246,12 +246,12 @@ fn child_process() {
             log::set_boxed_logger(Box::new(Spy(facade::log::Bridge::new(&client)))).unwrap();
             log::set_max_level(log::LevelFilter::Trace);
             log::info!("paid");
-            client.flush(wait::PATIENCE).unwrap();
+            client.flush(wait::TIMEOUT).unwrap();
             assert!(MIO_RECORDS.load(Ordering::Relaxed) > 0, "no dependency has logged");
         }
     }
-    assert!(client.flush_checked(wait::PATIENCE).unwrap().is_complete());
-    client.close(wait::PATIENCE).unwrap();
+    assert!(client.flush_checked(wait::TIMEOUT).unwrap().is_complete());
+    client.close(wait::TIMEOUT).unwrap();
 }
 
 /// Asks whether DEBUG is enabled and logs nothing, as `log_enabled!` does through `tracing-log`.

@@ -81,7 +81,7 @@ fn attributes_have_the_syntax_of_tracing_and_log() {
 }
 
 #[test]
-fn named_numbers_are_typed_whatever_else_the_call_has() {
+fn named_numeric_arguments_keep_their_types() {
     fn generic(log: &Client, id: impl std::fmt::Display) {
         info!(log, "order {id}");
     }

@@ -10,13 +10,13 @@ use tracing_subscriber::layer::SubscriberExt;
 
 use crate::contents::logged_with;
 use crate::differential::checkout_error;
-use crate::support::site::Site;
+use crate::support::test_env::TestEnv;
 
 #[test]
-fn a_flush_of_log_gives_up_in_a_stall_unless_it_has_a_deadline() {
+fn log_flush_returns_early_in_a_stall_unless_it_has_a_deadline() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let site = Site::new();
-    let client = site.client(&[silent.local_addr().unwrap()], "");
+    let env = TestEnv::new();
+    let client = env.client(&[silent.local_addr().unwrap()], "");
     let flush_time = |bridge: &facade::log::Bridge| {
         bridge.log(&log::Record::builder().build());
         let clock = logdrive::clock::Clock::start();

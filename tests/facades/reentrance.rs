@@ -7,7 +7,7 @@ use logdrive::facade;
 use slog::o;
 use tracing_subscriber::layer::SubscriberExt;
 
-use crate::support::site::{Site, cat_lines};
+use crate::support::test_env::{TestEnv, cat_lines};
 use crate::support::{ReceiverProcess, wait};
 
 /// A value that logs through every facade while it is formatted.
@@ -26,10 +26,10 @@ impl fmt::Display for Nested {
 }
 
 #[test]
-fn what_a_value_logs_while_it_is_formatted_is_refused_and_counted() {
-    let site = Site::new();
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
-    let client = site.client(&[receiver.address], "");
+fn logging_during_formatting_is_refused_and_counted() {
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+    let client = env.client(&[receiver.address], "");
     let nested = Nested {
         bridge: facade::log::Bridge::new(&client),
         slog: slog::Logger::root(facade::slog::Drain::new(&client), o!()),
@@ -41,24 +41,24 @@ fn what_a_value_logs_while_it_is_formatted_is_refused_and_counted() {
         // `tracing` itself discards the nested event, so only two calls are refused here.
         tracing::info!("{nested}");
     });
-    client.flush(wait::PATIENCE).unwrap();
-    let stats = client.close(wait::PATIENCE).unwrap();
+    client.flush(wait::TIMEOUT).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
     assert_eq!(stats.refused, [("reentrant", 8)]);
-    assert_eq!(cat_lines(&[site.receiver_dir(0)]), [b"whole"; 3]);
+    assert_eq!(cat_lines(&[env.receiver_dir(0)]), [b"whole"; 3]);
 }
 
 #[test]
 fn the_guard_closes_the_client_that_facades_still_hold() {
-    let site = Site::new();
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &[]);
-    let client = site.client(&[receiver.address], "");
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+    let client = env.client(&[receiver.address], "");
     let guard = facade::log::install(&client, log::LevelFilter::Info).unwrap();
     assert!(facade::log::install(&client, log::LevelFilter::Info).is_err(), "a process has one");
     log::info!(number = 7; "installed");
     log::debug!("below the level");
     assert_eq!(guard.client().stats().refused_total(), 0);
     drop(guard);
-    assert_eq!(cat_lines(&[site.receiver_dir(0)]), [b"installed"]);
+    assert_eq!(cat_lines(&[env.receiver_dir(0)]), [b"installed"]);
     log::info!("too late");
     assert_eq!(client.stats().refused, [("closed", 1)]);
 }

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::Path;
 
 use crate::support::payload::Id;
-use crate::support::site::slots_below;
+use crate::support::test_env::slots_below;
 
 const STREAMS_END: usize = 4096 + 64 * 256;
 const RING_BYTES: usize = 256;

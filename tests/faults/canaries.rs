@@ -6,10 +6,10 @@ use logdrive::internals::sys::faults::Canary;
 
 use crate::host;
 use crate::row::Row;
-use crate::support::oracle::Tally;
+use crate::support::oracle::OutcomeCounts;
 
 /// Printed when the oracle finds a difference.
-const ORACLE: &str = "Tally { accepted";
+const ORACLE: &str = "OutcomeCounts { accepted";
 
 /// The test that must fail with this canary, and the messages of which it must print one.
 fn detected_by(canary: Canary) -> (&'static str, &'static [&'static str]) {
@@ -21,13 +21,19 @@ fn detected_by(canary: Canary) -> (&'static str, &'static [&'static str]) {
         ),
         // A child shares its parent's rings, and waits for threads that it does not have until it
         // or the host is killed.
-        Canary::ForkCheck => {
-            ("fork::forks_while_logging", &["unix_wait_status(9)", "status 0x", ORACLE])
+        Canary::ForkCheck => (
+            "fork::fork_while_logging_loses_nothing",
+            &["unix_wait_status(9)", "status 0x", ORACLE],
+        ),
+        Canary::Checksum => (
+            "damage::intact_batches_are_recovered_from_damaged_spools",
+            &[ORACLE, "totals do not add up"],
+        ),
+        Canary::Counter => {
+            ("damage::intact_batches_are_recovered_from_damaged_spools", &["totals do not add up"])
         }
-        Canary::Checksum => ("damage::damaged_spools", &[ORACLE, "totals do not add up"]),
-        Canary::Counter => ("damage::damaged_spools", &["totals do not add up"]),
         Canary::BindBeforeSend => (
-            "crash_points::a_binding_is_stored_before_its_batch_is_sent",
+            "crash_points::sequence_is_stored_before_its_batch_is_sent",
             &["the sequence was not stored"],
         ),
         Canary::DirectorySync => (
@@ -54,5 +60,5 @@ fn the_suite_fails_for_each_canary() {
         assert!(is_expected, "{test} failed, but not because of {canary:?}: {text}");
         row.complete(1);
     }
-    row.finish("each for the expected reason", &Tally::default());
+    row.finish("each for the expected reason", &OutcomeCounts::default());
 }

@@ -11,8 +11,8 @@ use crate::delivered;
 use crate::delivered::Delivered;
 use crate::row::Row;
 use crate::support::application::Application;
-use crate::support::oracle::Tally;
-use crate::support::site::Site;
+use crate::support::oracle::OutcomeCounts;
+use crate::support::test_env::TestEnv;
 use crate::support::{ReceiverProcess, wait};
 
 const OPTIONS: &str =
@@ -29,22 +29,22 @@ const CLOCKS: [&str; 9] = [
     "2026-12-31 23:59:59",
     "+0",
 ];
-const JUMPS_PER_SITE: u64 = 20;
+const JUMPS_PER_ENV: u64 = 20;
 /// 2100-01-01 in Unix milliseconds. A later timestamp indicates a miscalculation.
 const LATEST_MS: i64 = 4_102_444_800_000;
 
 #[test]
-fn the_wall_clock_jumps() {
+fn wall_clock_jumps_lose_nothing() {
     let row = Row::begin("24", "jumps of the wall clock", 40, 1_000);
     let library = library().expect("libfaketime is not installed; run `make setup`");
-    let (mut tally, mut jumps, mut years) = (Tally::default(), 0, 0);
-    for group in 0..row.runs().div_ceil(JUMPS_PER_SITE) {
+    let (mut counts, mut jumps, mut years) = (OutcomeCounts::default(), 0, 0);
+    for group in 0..row.runs().div_ceil(JUMPS_PER_ENV) {
         let mut random = row.random(group);
-        let site = Site::new();
-        let dirs = [site.receiver_dir(0)];
+        let env = TestEnv::new();
+        let dirs = [env.receiver_dir(0)];
         let receiver = ReceiverProcess::start(&dirs[0], &[]);
-        let url = site.url_of_topic("jumps", &[receiver.address], OPTIONS);
-        let clock = site.memory_file("clock");
+        let url = env.url_of_topic("jumps", &[receiver.address], OPTIONS);
+        let clock = env.memory_file("clock");
         set(&clock, "+0");
         let environment = [
             ("LD_PRELOAD", library.to_str().unwrap()),
@@ -52,31 +52,31 @@ fn the_wall_clock_jumps() {
             ("FAKETIME_NO_CACHE", "1"),
             ("DONT_FAKE_MONOTONIC", "1"),
         ];
-        let witness = site.memory_file("witness");
-        let mut application = Application::start_with(1, &url, &witness, None, &environment);
-        let last = row.runs().min((group + 1) * JUMPS_PER_SITE);
+        let counters = env.memory_file("counters");
+        let mut application = Application::start_with(1, &url, &counters, None, &environment);
+        let last = row.runs().min((group + 1) * JUMPS_PER_ENV);
         while jumps < last {
             // Logging and delivery must progress under each clock.
             let logged = application.accepted();
             application.wait_for(logged + 50);
-            let stored = crate::support::site::bytes_below(&dirs[0]);
+            let stored = crate::support::test_env::bytes_below(&dirs[0]);
             wait::until("records arrive under this clock", || {
-                crate::support::site::bytes_below(&dirs[0]) > stored
+                crate::support::test_env::bytes_below(&dirs[0]) > stored
             });
             set(&clock, CLOCKS[random.below(CLOCKS.len() as u64) as usize]);
             jumps += 1;
             row.complete(1);
         }
         let accepted = application.stop();
-        let verdict = Delivered::read(&dirs, "jumps").judge(&[accepted], 0);
+        let verdict = Delivered::read(&dirs, "jumps").check(&[accepted], 0);
         verdict.assert_clean(&format!("group {group}"));
         delivered::assert_accounted(&dirs);
         years = years.max(years_between_times(&dirs));
-        tally += verdict;
+        counts += verdict;
     }
     assert!(years >= 5, "the clock did not jump: {years} years between records");
-    let figures = format!("records arrive under each clock, times up to {years} years apart");
-    row.finish(&figures, &tally);
+    let summary = format!("records arrive under each clock, times up to {years} years apart");
+    row.finish(&summary, &counts);
 }
 
 /// Locates the multithreaded build of libfaketime.

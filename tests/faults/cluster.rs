@@ -19,19 +19,19 @@ use logdrive::internals::outputs::kafka::broker;
 use logdrive::internals::outputs::kafka::broker::{Broker, Handled, PartitionReply};
 use logdrive::internals::outputs::kafka::errors::ErrorCode;
 
-use crate::support::scripted::{name_cluster, read_frame, start_thread};
+use crate::support::scripted::{read_frame, set_response_cluster_id, start_thread};
 
 /// The number of batches remembered for each producer.
-const REMEMBERED: usize = 5;
+const CACHED_BATCHES: usize = 5;
 
 /// A running mock cluster.
 pub struct Cluster {
     pub address: SocketAddr,
-    present: Arc<Mutex<Arc<Era>>>,
+    current: Arc<Mutex<Arc<Incarnation>>>,
 }
 
 /// One incarnation of the cluster. A connection belongs to the one that accepted it.
-struct Era {
+struct Incarnation {
     name: String,
     producer_ids: AtomicI64,
     is_silent: AtomicBool,
@@ -45,12 +45,12 @@ struct Log {
     file: File,
     next_offset: u64,
     /// The last batches, by producer id and epoch.
-    producers: HashMap<(i64, i16), VecDeque<Remembered>>,
+    producers: HashMap<(i64, i16), VecDeque<BatchMetadata>>,
     out_of_order: u64,
 }
 
 /// The sequences and offset of an appended batch.
-struct Remembered {
+struct BatchMetadata {
     first_sequence: i32,
     last_sequence: i32,
     offset: u64,
@@ -61,31 +61,31 @@ impl Cluster {
     pub fn start(dir: &Path, topic: &str) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
-        let present = Arc::new(Mutex::new(Arc::new(Era::begin(dir, topic))));
-        let shared = present.clone();
+        let current = Arc::new(Mutex::new(Arc::new(Incarnation::begin(dir, topic))));
+        let shared = current.clone();
         start_thread(move || {
             for stream in listener.incoming() {
                 let stream = stream.unwrap();
                 // Hold the lock, so that recreating the cluster cannot miss this connection.
-                let present = shared.lock().unwrap();
-                present.connections.lock().unwrap().push(stream.try_clone().unwrap());
-                let era = present.clone();
+                let current = shared.lock().unwrap();
+                current.connections.lock().unwrap().push(stream.try_clone().unwrap());
+                let incarnation = current.clone();
                 // The client may close the connection at any time.
-                start_thread(move || drop(era.serve(stream, address)));
+                start_thread(move || drop(incarnation.serve(stream, address)));
             }
         });
-        Self { address, present }
+        Self { address, current }
     }
 
     /// Keeps storing requests but stops responding, until the cluster is recreated.
-    pub fn fall_silent(&self) {
-        self.present.lock().unwrap().is_silent.store(true, Ordering::Release);
+    pub fn stop_responding(&self) {
+        self.current.lock().unwrap().is_silent.store(true, Ordering::Release);
     }
 
     /// Replaces the cluster with an empty one that has no producer state.
-    pub fn make_anew(&self, dir: &Path, topic: &str) {
-        let mut present = self.present.lock().unwrap();
-        let former = std::mem::replace(&mut *present, Arc::new(Era::begin(dir, topic)));
+    pub fn recreate(&self, dir: &Path, topic: &str) {
+        let mut current = self.current.lock().unwrap();
+        let former = std::mem::replace(&mut *current, Arc::new(Incarnation::begin(dir, topic)));
         for connection in former.connections.lock().unwrap().drain(..) {
             // The client may already have closed it.
             let _ended = connection.shutdown(Shutdown::Both);
@@ -94,16 +94,16 @@ impl Cluster {
 
     /// Returns the number of connections that are waiting for a withheld response.
     pub fn hanging(&self) -> u64 {
-        self.present.lock().unwrap().hanging.load(Ordering::Acquire)
+        self.current.lock().unwrap().hanging.load(Ordering::Acquire)
     }
 
     /// Returns the number of batches rejected as out of order.
     pub fn out_of_order(&self) -> u64 {
-        self.present.lock().unwrap().log.lock().unwrap().out_of_order
+        self.current.lock().unwrap().log.lock().unwrap().out_of_order
     }
 }
 
-impl Era {
+impl Incarnation {
     fn begin(dir: &Path, topic: &str) -> Self {
         let partition = layout::TopicPartition { topic: topic.to_owned(), partition: 0 };
         let partition_dir = dir.join(partition.directory_name());
@@ -146,7 +146,7 @@ impl Era {
                 // Like a hung broker, send no further responses on this connection.
                 return io::copy(&mut stream, &mut io::sink()).map(drop);
             }
-            name_cluster(&frame, &mut out, &self.name);
+            set_response_cluster_id(&frame, &mut out, &self.name);
             stream.write_all(&out)?;
         }
     }
@@ -159,10 +159,10 @@ impl Log {
         let last_sequence = first_sequence + header.record_count - 1;
         let producer = (header.producer_id, header.producer_epoch);
         let known = self.producers.entry(producer).or_default();
-        let is_it = |known: &&Remembered| {
+        let is_same_batch = |known: &&BatchMetadata| {
             (known.first_sequence, known.last_sequence) == (first_sequence, last_sequence)
         };
-        if let Some(repeated) = known.iter().find(is_it) {
+        if let Some(repeated) = known.iter().find(is_same_batch) {
             return Ok(repeated.offset);
         }
         if known.back().is_some_and(|before| before.last_sequence + 1 != first_sequence) {
@@ -170,8 +170,8 @@ impl Log {
             return Err(ErrorCode::OutOfOrderSequenceNumber);
         }
         let offset = self.next_offset;
-        known.push_back(Remembered { first_sequence, last_sequence, offset });
-        known.drain(..known.len().saturating_sub(REMEMBERED));
+        known.push_back(BatchMetadata { first_sequence, last_sequence, offset });
+        known.drain(..known.len().saturating_sub(CACHED_BATCHES));
         self.next_offset += header.record_count as u64;
         // The broker fills in the offset and the leader epoch.
         let head = [&offset.to_be_bytes()[..], &batch[8..12], &[0; 4]].concat();

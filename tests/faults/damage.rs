@@ -14,7 +14,7 @@ use logdrive::internals::spool::{Batch, Group, Options, Resolution, StoreKind};
 use tempfile::TempDir;
 
 use crate::row::Row;
-use crate::support::oracle::Tally;
+use crate::support::oracle::OutcomeCounts;
 use crate::support::random::Random;
 
 const SEGMENT_BYTES: u64 = 64 << 10;
@@ -24,11 +24,11 @@ const SPARSE_BATCHES: u64 = 24;
 const RECORDS: u32 = 3;
 
 /// An intact orphaned spool, and the locations of its undelivered batches.
-struct Pristine {
+struct IntactSpool {
     dir: TempDir,
     files: BTreeMap<PathBuf, Vec<u8>>,
     /// The file and byte range of each batch, by its first record.
-    places: BTreeMap<u64, (PathBuf, Range<usize>)>,
+    locations: BTreeMap<u64, (PathBuf, Range<usize>)>,
 }
 
 fn options(kind: StoreKind) -> Options {
@@ -45,7 +45,7 @@ fn is_waiting(number: u64) -> bool {
     number >= SPARSE_BATCHES || number.is_multiple_of(4)
 }
 
-impl Pristine {
+impl IntactSpool {
     fn new() -> Self {
         let dir = TempDir::with_prefix_in("logdrive-damage-", "/dev/shm").unwrap();
         private(dir.path());
@@ -84,15 +84,16 @@ impl Pristine {
         let place = |number: u64| {
             let first_record = number * u64::from(RECORDS);
             let frame_bytes = (192 + 6 + 61 + body(first_record).len()).next_multiple_of(64);
-            let is_it = |it: &[u8]| it.starts_with(b"LDF1") && it[24..32] == number.to_le_bytes();
+            let is_frame =
+                |it: &[u8]| it.starts_with(b"LDF1") && it[24..32] == number.to_le_bytes();
             let found = files.iter().find_map(|(file, bytes)| {
-                let start = 64 * bytes.chunks_exact(64).position(is_it)?;
+                let start = 64 * bytes.chunks_exact(64).position(is_frame)?;
                 Some((file.clone(), start..start + frame_bytes))
             });
             (first_record, found.unwrap())
         };
-        let places = (0..BATCHES).filter(|number| is_waiting(*number)).map(place).collect();
-        Self { dir, files, places }
+        let locations = (0..BATCHES).filter(|number| is_waiting(*number)).map(place).collect();
+        Self { dir, files, locations }
     }
 }
 
@@ -152,8 +153,8 @@ fn mutate(files: &mut BTreeMap<PathBuf, Vec<u8>>, random: &mut Random) -> Mutati
         }
         6 => {
             let name = format!("{:020}.seg", random.below(12));
-            let stranger = (0..random.below(90_000)).map(|_| random.next() as u8).collect();
-            let is_new = files.insert(PathBuf::from(&name), stranger).is_none();
+            let foreign_bytes = (0..random.below(90_000)).map(|_| random.next() as u8).collect();
+            let is_new = files.insert(PathBuf::from(&name), foreign_bytes).is_none();
             let touched = if is_new { vec![] } else { vec![(PathBuf::from(name), 0..usize::MAX)] };
             Mutation { what: "foreign file", touched }
         }
@@ -173,15 +174,15 @@ fn mutate(files: &mut BTreeMap<PathBuf, Vec<u8>>, random: &mut Random) -> Mutati
 }
 
 #[test]
-fn damaged_spools() {
+fn intact_batches_are_recovered_from_damaged_spools() {
     let row = Row::begin("7", "damaged spools", 2_000, 100_000);
-    let pristine = Pristine::new();
-    let (mut tally, mut aside) = (Tally::default(), 0);
+    let intact = IntactSpool::new();
+    let (mut counts, mut aside) = (OutcomeCounts::default(), 0);
     for run in 0..row.runs() {
         let mut random = row.random(run);
-        let mut files = pristine.files.clone();
+        let mut files = intact.files.clone();
         let mutation = mutate(&mut files, &mut random);
-        let dir = TempDir::new_in(pristine.dir.path()).unwrap();
+        let dir = TempDir::new_in(intact.dir.path()).unwrap();
         private(dir.path());
         for (name, bytes) in &files {
             fs::write(dir.path().join(name), bytes).unwrap();
@@ -192,8 +193,8 @@ fn damaged_spools() {
         aside += recovered.report.set_aside.len();
         let mut found = Vec::new();
         while let Some(frame) = recovered.reader.next() {
-            let is_true = frame.body() == body(frame.first_record());
-            tally.garbage += u64::from(!is_true);
+            let is_intact = frame.body() == body(frame.first_record());
+            counts.corrupted += u64::from(!is_intact);
             found.push(frame.first_record());
             recovered.reader.resolve(&frame, Resolution::Delivered);
         }
@@ -204,21 +205,21 @@ fn damaged_spools() {
             "totals do not add up: {} {run}: {totals:?}",
             mutation.what
         );
-        let earlier = (BATCHES - pristine.places.len() as u64) * u64::from(RECORDS);
+        let earlier = (BATCHES - intact.locations.len() as u64) * u64::from(RECORDS);
         let delivered = earlier + found.len() as u64 * u64::from(RECORDS);
         assert!(totals.delivered <= delivered, "{} {run}: {totals:?}", mutation.what);
-        for (first_record, (file, range)) in &pristine.places {
+        for (first_record, (file, range)) in &intact.locations {
             let hit = mutation.touched.iter().any(|(touched, bytes)| {
                 touched == file && bytes.start < range.end && range.start < bytes.end
             });
-            tally.accepted += u64::from(!hit);
+            counts.accepted += u64::from(!hit);
             let times = found.iter().filter(|found| *found == first_record).count() as u64;
-            tally.delivered += times;
-            tally.missing += u64::from(!hit && times == 0);
-            tally.duplicates += times.saturating_sub(1);
+            counts.delivered += times;
+            counts.missing += u64::from(!hit && times == 0);
+            counts.duplicates += times.saturating_sub(1);
         }
-        tally.assert_clean(&format!("{} in run {run}", mutation.what));
+        counts.assert_clean(&format!("{} in run {run}", mutation.what));
         row.complete(1);
     }
-    row.finish(&format!("0 panics, {aside} files set aside"), &tally);
+    row.finish(&format!("0 panics, {aside} files set aside"), &counts);
 }

@@ -13,7 +13,7 @@ use logdrive::inspect::survey::Owner;
 use logdrive::inspect::{records, source, survey};
 use logdrive::internals::log_files::Found;
 
-use crate::support::oracle::{Accepted, Oracle, Tally};
+use crate::support::oracle::{Accepted, Oracle, OutcomeCounts};
 use crate::support::payload::Id;
 
 /// The delivered records and loss reports of one topic.
@@ -47,7 +47,7 @@ impl Delivered {
             }
             let losses = survey::losses(&record.view, instance);
             if losses.is_empty() {
-                found.oracle.see(record.view.value.unwrap_or_default());
+                found.oracle.observe(record.view.value.unwrap_or_default());
             }
             for loss in losses {
                 let ranges = found.losses.entry(loss.instance.0).or_default();
@@ -60,13 +60,13 @@ impl Delivered {
     }
 
     /// Returns the number of distinct records reported as lost.
-    pub fn named(&self) -> u64 {
+    pub fn reported_lost(&self) -> u64 {
         self.losses.values().cloned().map(covered).sum()
     }
 
-    /// Returns the oracle's result, given that `named` records were reported as lost.
-    pub fn judge(self, runs: &[Accepted], named: u64) -> Tally {
-        self.oracle.judge(runs, named)
+    /// Returns the oracle's result, given that `reported_lost` records were reported as lost.
+    pub fn check(self, runs: &[Accepted], reported_lost: u64) -> OutcomeCounts {
+        self.oracle.check(runs, reported_lost)
     }
 }
 
@@ -89,7 +89,7 @@ pub fn texts(dirs: &[PathBuf], topic: &str) -> BTreeMap<u64, Option<Vec<u8>>> {
 }
 
 /// Returns the number of stored duplicates, which readers remove.
-pub fn repeats(dirs: &[PathBuf]) -> u64 {
+pub fn duplicates(dirs: &[PathBuf]) -> u64 {
     account(dirs).instances.iter().map(|instance| instance.duplicates).sum()
 }
 

@@ -11,10 +11,10 @@ use crate::delivered::Delivered;
 use crate::mount::{Kind, Mount, run};
 use crate::row::Row;
 use crate::support::application::Application;
-use crate::support::oracle::Tally;
+use crate::support::oracle::OutcomeCounts;
 use crate::support::random::Random;
-use crate::support::site::{Site, slots_below};
-use crate::support::{ReceiverProcess, lasting_address, wait};
+use crate::support::test_env::{TestEnv, slots_below};
+use crate::support::{ReceiverProcess, reserved_address, wait};
 
 const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.bytes_max=4MiB&codec=none\
     &poll.idle=5ms";
@@ -24,71 +24,71 @@ const KINDS: [Kind; 4] = [Kind::Tmpfs, Kind::Ext4, Kind::Xfs, Kind::Btrfs];
 const RESUMES_WITHIN: Duration = Duration::from_secs(10);
 
 #[test]
-fn the_disk_fills_and_has_room_again() {
+fn logging_resumes_after_a_full_disk() {
     let row = Row::begin("2", "disk full", 20, 350);
-    let (mut tally, mut resumed_max, mut fills) = (Tally::default(), Duration::ZERO, 0);
+    let (mut counts, mut resumed_max, mut fills) = (OutcomeCounts::default(), Duration::ZERO, 0);
     for run in 0..row.runs() {
         let mount = Mount::new(KINDS[run as usize % KINDS.len()]);
         let (verdict, resumed) = fill_once(&mount, &mut row.random(run), run);
-        tally += verdict;
+        counts += verdict;
         resumed_max = resumed_max.max(resumed);
         fills += 1;
         row.complete(1);
     }
-    let figures =
+    let summary =
         format!("{fills} fills, 0 signals, resumed within {} ms", resumed_max.as_millis());
-    row.finish(&figures, &tally);
+    row.finish(&summary, &counts);
     assert!(resumed_max <= RESUMES_WITHIN, "resumed after {resumed_max:?}");
 }
 
 /// Recovering an orphan's rings needs spool space, but the disk is full. btrfs is excluded because
 /// it needs a free block even to overwrite a byte.
 #[test]
-fn an_heir_needs_no_room_on_the_disk() {
+fn recovery_needs_no_free_disk_space() {
     const KINDS: [Kind; 3] = [Kind::Tmpfs, Kind::Ext4, Kind::Xfs];
     const QUOTA: &str = "spool.bytes_max=16MiB";
-    let row = Row::begin("2", "disk full when the heir comes", 9, 200);
-    let mut tally = Tally::default();
+    let row = Row::begin("2", "disk full during recovery", 9, 200);
+    let mut counts = OutcomeCounts::default();
     for run in 0..row.runs() {
         let mount = Mount::new(KINDS[run as usize % KINDS.len()]);
-        let site = Site::new();
-        let dirs = [site.receiver_dir(0)];
-        let address = lasting_address();
+        let env = TestEnv::new();
+        let dirs = [env.receiver_dir(0)];
+        let address = reserved_address();
         let dir = mount.dir().join("spool");
         let options = format!("{OPTIONS}&{QUOTA}&spool.dir={}", dir.display());
-        let url = site.url_of_topic("full", &[address], &options);
-        let mut application = Application::start(0, &url, &site.memory_file("witness"), None);
+        let url = env.url_of_topic("full", &[address], &options);
+        let mut application = Application::start(0, &url, &env.memory_file("counters"), None);
         // Wait until no segment can be reused and the rings are full.
-        wait_until_it_stands(&mut application);
+        wait_until_blocked(&mut application);
         let mut accepted = vec![application.kill()];
         fill(&mount.dir().join("filler"));
         // These processes log, and are killed during recovery.
         let mut random = row.random(run);
-        for heir in 1..=random.below(3) as u32 {
-            let mut heir = Application::start(heir, &url, &site.memory_file("witness"), None);
-            heir.wait_for(1 + random.below(1_000));
-            accepted.push(heir.kill());
+        for adopter in 1..=random.below(3) as u32 {
+            let mut adopter = Application::start(adopter, &url, &env.memory_file("counters"), None);
+            adopter.wait_for(1 + random.below(1_000));
+            accepted.push(adopter.kill());
             // It may have trimmed the orphaned spool.
             fill(&mount.dir().join("filler"));
         }
         let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
-        site.drain(&url);
+        env.drain(&url);
         let delivered = Delivered::read(&dirs, "full");
         // The killed recovering processes lost the records that they held only in memory.
-        let named = delivered.named();
-        let mut verdict = delivered.judge(&accepted, named);
+        let reported_lost = delivered.reported_lost();
+        let mut verdict = delivered.check(&accepted, reported_lost);
         // The second recovering process's report on the first is a record too, and may also be
         // lost.
-        if accepted.len() == 3 && verdict.named == verdict.missing + 1 {
-            verdict.named -= 1;
+        if accepted.len() == 3 && verdict.reported_lost == verdict.missing + 1 {
+            verdict.reported_lost -= 1;
         }
-        let left = site.slots_left(&dir);
-        verdict.assert_clean(&format!("{} run {run}, left behind: {left:?}", mount.name()));
-        assert!(left.is_empty(), "left behind on {}: {left:?}", mount.name());
-        tally += verdict;
+        let remaining = env.remaining_slots(&dir);
+        verdict.assert_clean(&format!("{} run {run}, left behind: {remaining:?}", mount.name()));
+        assert!(remaining.is_empty(), "left behind on {}: {remaining:?}", mount.name());
+        counts += verdict;
         row.complete(1);
     }
-    row.finish("all delivered while it was full", &tally);
+    row.finish("all delivered while it was full", &counts);
 }
 
 /// The disk fills while a slot is being created, after each of its files in turn. The process dies
@@ -97,53 +97,53 @@ fn an_heir_needs_no_room_on_the_disk() {
 fn a_partly_created_slot_is_recovered_on_a_full_disk() {
     const QUOTA: &str = "spool.bytes_max=16MiB";
     for free_blocks in 0..8 {
-        let (mount, site, address) = (Mount::new(Kind::Tmpfs), Site::new(), lasting_address());
-        let (dirs, dir) = ([site.receiver_dir(0)], mount.dir().join("spool"));
+        let (mount, env, address) = (Mount::new(Kind::Tmpfs), TestEnv::new(), reserved_address());
+        let (dirs, dir) = ([env.receiver_dir(0)], mount.dir().join("spool"));
         let options = format!("{OPTIONS}&{QUOTA}&spool.dir={}", dir.display());
-        let url = site.url_of_topic("full", &[address], &options);
+        let url = env.url_of_topic("full", &[address], &options);
         let reserve = mount.dir().join("reserve");
         fs::write(&reserve, vec![1; free_blocks * 4096]).unwrap();
         fill(&mount.dir().join("filler"));
         fs::remove_file(&reserve).unwrap();
-        let mut application = Application::start(0, &url, &site.memory_file("witness"), None);
+        let mut application = Application::start(0, &url, &env.memory_file("counters"), None);
         application.wait_for(100);
-        let arena = site.slots(&site.ring_dir()).remove(0).join("arena");
+        let arena = env.slots(&env.ring_dir()).remove(0).join("arena");
         // The arena's header counts the records that were committed.
         wait::until("a commit", || fs::read(&arena).unwrap()[448..456] != [0; 8]);
         let mut accepted = vec![application.kill()];
         fill(&mount.dir().join("second filler"));
-        let mut successor = Application::start(1, &url, &site.memory_file("witness"), None);
+        let mut successor = Application::start(1, &url, &env.memory_file("counters"), None);
         successor.wait_for(1);
         wait::until("the arena is recovered", || !arena.exists());
         accepted.push(successor.kill());
         fill(&mount.dir().join("third filler"));
         let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
-        site.drain(&url);
+        env.drain(&url);
         let delivered = Delivered::read(&dirs, "full");
-        let (named, left) = (delivered.named(), site.slots_left(&dir));
-        let case = format!("{free_blocks} free blocks, left behind: {left:?}");
-        let mut verdict = delivered.judge(&accepted, named);
+        let (reported_lost, remaining) = (delivered.reported_lost(), env.remaining_slots(&dir));
+        let case = format!("{free_blocks} free blocks, left behind: {remaining:?}");
+        let mut verdict = delivered.check(&accepted, reported_lost);
         // The successor's reports are records too, and may be lost with the rest.
-        verdict.named = verdict.named.min(verdict.missing);
+        verdict.reported_lost = verdict.reported_lost.min(verdict.missing);
         verdict.assert_clean(&case);
-        assert!(left.is_empty(), "{case}");
+        assert!(remaining.is_empty(), "{case}");
     }
 }
 
-fn fill_once(mount: &Mount, random: &mut Random, number: u64) -> (Tally, Duration) {
+fn fill_once(mount: &Mount, random: &mut Random, number: u64) -> (OutcomeCounts, Duration) {
     let dir = mount.dir().join("spool");
     // On tmpfs the rings are affected too. They are in a separate directory or, by default, in the
     // spool's.
     let is_below_rings = mount.name() == Kind::Tmpfs.name();
     let is_default = is_below_rings && random.below(2) == 0;
-    let site = match is_below_rings {
-        true => Site::with_rings_in(mount.dir().join(if is_default { "spool" } else { "ring" })),
-        false => Site::new(),
+    let env = match is_below_rings {
+        true => TestEnv::with_rings_in(mount.dir().join(if is_default { "spool" } else { "ring" })),
+        false => TestEnv::new(),
     };
-    let dirs = [site.receiver_dir(0)];
-    let address = lasting_address();
+    let dirs = [env.receiver_dir(0)];
+    let address = reserved_address();
     let place = if is_default { String::new() } else { format!("&spool.dir={}", dir.display()) };
-    let url = site.url_of_topic("full", &[address], &format!("{OPTIONS}&{QUOTA}{place}"));
+    let url = env.url_of_topic("full", &[address], &format!("{OPTIONS}&{QUOTA}{place}"));
     let filler = mount.dir().join("filler");
     // The application may fill the disk before the filler does, so reserve space to free later.
     let reserve = mount.dir().join("reserve");
@@ -153,32 +153,32 @@ fn fill_once(mount: &Mount, random: &mut Random, number: u64) -> (Tally, Duratio
     if is_full_at_start {
         fill(&filler);
     }
-    let mut application = Application::start(0, &url, &site.memory_file("witness"), None);
+    let mut application = Application::start(0, &url, &env.memory_file("counters"), None);
     application.wait_for(1 + random.below(400));
     if !is_full_at_start {
         fill(&filler);
     }
     // Without a receiver, the spool, memory and rings fill in turn, and then log calls block.
-    wait_until_it_stands(&mut application);
-    let stood_at = application.accepted();
+    wait_until_blocked(&mut application);
+    let blocked_at = application.accepted();
     // An allocation attempt may be in progress.
-    wait::until("no half file is left", || !has_half_files(&dir));
+    wait::until("no half file is left", || !has_partial_segments(&dir));
     fs::remove_file(&filler).unwrap();
     fs::remove_file(&reserve).unwrap();
     let clock = Clock::start();
     let freed = clock.moment();
     wait::until(&format!("{} goes on, run {number}", mount.name()), || {
         assert!(application.is_running(), "the application has ended on {}", mount.name());
-        application.accepted() > stood_at
+        application.accepted() > blocked_at
     });
     let resumed = clock.moment().since(freed);
     let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
-    application.wait_for(stood_at + 1_000);
+    application.wait_for(blocked_at + 1_000);
     let accepted = application.stop();
-    let verdict = Delivered::read(&dirs, "full").judge(&[accepted], 0);
-    let left = site.slots_left(&dir);
-    verdict.assert_clean(&format!("{} run {number}, left behind: {left:?}", mount.name()));
-    assert!(left.is_empty(), "left behind on {}: {left:?}", mount.name());
+    let verdict = Delivered::read(&dirs, "full").check(&[accepted], 0);
+    let remaining = env.remaining_slots(&dir);
+    verdict.assert_clean(&format!("{} run {number}, left behind: {remaining:?}", mount.name()));
+    assert!(remaining.is_empty(), "left behind on {}: {remaining:?}", mount.name());
     (verdict, resumed)
 }
 
@@ -192,7 +192,7 @@ pub fn fill(path: &Path) {
 }
 
 /// Waits until nothing was accepted for a while.
-fn wait_until_it_stands(application: &mut Application) {
+fn wait_until_blocked(application: &mut Application) {
     application.wait_for(1);
     let clock = Clock::start();
     let mut last = (0, clock.moment());
@@ -207,7 +207,7 @@ fn wait_until_it_stands(application: &mut Application) {
 }
 
 /// Returns whether a failed allocation has left a partial segment.
-fn has_half_files(dir: &Path) -> bool {
+fn has_partial_segments(dir: &Path) -> bool {
     slots_below(dir).iter().any(|slot| {
         let bytes = fs::metadata(slot.join("next.new")).map_or(0, |metadata| metadata.len());
         bytes != 0 && bytes != 4 << 20

@@ -1,7 +1,7 @@
 //! Faults 15 and 16: processes that exit while their threads log, and short-lived threads. Accepted
 //! records are delivered by the process or by the next one with its name.
 
-#![allow(unsafe_code, reason = "atexit and _exit are C's")]
+#![allow(unsafe_code, reason = "the standard library has no atexit or _exit")]
 
 use std::cell::RefCell;
 use std::sync::{Arc, OnceLock};
@@ -11,66 +11,67 @@ use logdrive::clock::Clock;
 use logdrive::{Client, Code};
 
 use crate::delivered::Delivered;
-use crate::host::{Orders, Voice};
+use crate::host::{HostArgs, PayloadLogger};
 use crate::row::Row;
-use crate::support::oracle::{Accepted, Tally};
+use crate::support::counters::SharedCounters;
+use crate::support::oracle::{Accepted, OutcomeCounts};
 use crate::support::random::Random;
-use crate::support::site::Site;
-use crate::support::witness::Witness;
-use crate::support::{ReceiverProcess, lasting_address, wait};
+use crate::support::test_env::TestEnv;
+use crate::support::{ReceiverProcess, reserved_address, wait};
 use crate::{c_program, delivered, host};
 
 const OPTIONS: &str =
     "name=exits&spool.full=block&ring.full=block&ring.bytes_max=2MiB&close.deadline=100ms";
 /// The exit modes. The first three run exit handlers.
-const WAYS: [&str; 6] = ["exit", "exit-elsewhere", "atexit", "_exit", "destructor", "drop"];
+const MODES: [&str; 6] = ["exit", "exit-elsewhere", "atexit", "_exit", "destructor", "drop"];
 /// The number of processes that run before a final one drains their spools.
-const RUNS_PER_SITE: u64 = 20;
+const RUNS_PER_ENV: u64 = 20;
 
 #[test]
-fn processes_that_end_while_their_threads_log() {
+fn exit_while_threads_log_loses_nothing() {
     let row = Row::begin("15", "exit races", 100, 10_000);
-    let (mut tally, mut left) = (Tally::default(), 0);
-    for group in 0..row.runs().div_ceil(RUNS_PER_SITE) {
+    let (mut counts, mut remaining) = (OutcomeCounts::default(), 0);
+    for group in 0..row.runs().div_ceil(RUNS_PER_ENV) {
         let mut random = row.random(group);
-        let site = Site::new();
-        let dirs = [site.receiver_dir(0)];
+        let env = TestEnv::new();
+        let dirs = [env.receiver_dir(0)];
         let receiver = ReceiverProcess::start(&dirs[0], &[]);
-        let url = site.url_of_topic("exits", &[receiver.address], OPTIONS);
-        let path = site.memory_file("witness");
-        let witness = Witness::create(&path, host::THREADS_MAX * RUNS_PER_SITE as usize);
-        let runs = RUNS_PER_SITE.min(row.runs() - group * RUNS_PER_SITE) as u32;
+        let url = env.url_of_topic("exits", &[receiver.address], OPTIONS);
+        let path = env.memory_file("counters");
+        let counters = SharedCounters::create(&path, host::THREADS_MAX * RUNS_PER_ENV as usize);
+        let runs = RUNS_PER_ENV.min(row.runs() - group * RUNS_PER_ENV) as u32;
         for run in 0..runs {
-            let kind = format!("{run} {}", WAYS[random.below(WAYS.len() as u64) as usize]);
+            let kind = format!("{run} {}", MODES[random.below(MODES.len() as u64) as usize]);
             host::run(host::command("exit::child_process", &url, &path, random.next(), &kind), 0);
             row.complete(1);
         }
-        let stats = site.drain(&url);
+        let stats = env.drain(&url);
         assert_eq!(stats.panics, 0);
-        left += stats.sender.adopted_delivered;
-        let accepted = host::promised(&witness, runs, true);
-        let verdict = Delivered::read(&dirs, "exits").judge(&accepted, 0);
+        remaining += stats.sender.adopted_delivered;
+        let accepted = host::accepted_records(&counters, runs, true);
+        let verdict = Delivered::read(&dirs, "exits").check(&accepted, 0);
         // List the remaining files, to distinguish undelivered records from lost ones.
-        verdict.assert_clean(&format!("group {group}, left {:?}, {stats:?}", site.files_left()));
+        verdict
+            .assert_clean(&format!("group {group}, left {:?}, {stats:?}", env.remaining_files()));
         delivered::assert_accounted(&dirs);
-        tally += verdict;
+        counts += verdict;
     }
-    row.finish(&format!("0 hangs, {left} records left to the last process"), &tally);
+    row.finish(&format!("0 hangs, {remaining} records left to the last process"), &counts);
 }
 
 /// Not a test: the child process of the test above.
 #[test]
 fn child_process() {
-    let Some(Orders { url, witness, seed, kind }) = host::orders() else { return };
-    let (run, way) = kind.split_once(' ').unwrap();
+    let Some(HostArgs { url, counters, seed, kind }) = host::args() else { return };
+    let (run, mode) = kind.split_once(' ').unwrap();
     let run = run.parse().unwrap();
-    let (client, witness) = (host::client(&url), Arc::new(witness));
+    let (client, counters) = (host::client(&url), Arc::new(counters));
     for thread in 0..3 {
-        let (client, witness) = (client.clone(), witness.clone());
+        let (client, counters) = (client.clone(), counters.clone());
         start(move || {
-            let mut voice = Voice::new(&witness, run, thread);
+            let mut logger = PayloadLogger::new(&counters, run, thread);
             // Log until the client is closed or the process exits.
-            while voice.log(&client).is_ok() {}
+            while logger.log(&client).is_ok() {}
         });
     }
     let mut random = Random::new(seed);
@@ -78,59 +79,59 @@ fn child_process() {
     let until = random.below(2) * random.below(2_000);
     let first = run as usize * host::THREADS_MAX;
     wait::until("the host logs", || {
-        (0..3).map(|thread| witness.read(first + thread)).sum::<u64>() >= until
+        (0..3).map(|thread| counters.read(first + thread)).sum::<u64>() >= until
     });
-    go(way, run, client, witness);
+    terminate(mode, run, client, counters);
 }
 
-fn go(way: &str, run: u32, client: Client, witness: Arc<Witness>) {
-    match way {
+fn terminate(mode: &str, run: u32, client: Client, counters: Arc<SharedCounters>) {
+    match mode {
         "exit" => std::process::exit(0),
         "exit-elsewhere" => {
             start(|| std::process::exit(0));
-            let mut voice = Voice::new(&witness, run, 3);
-            while voice.log(&client).is_ok() {}
+            let mut logger = PayloadLogger::new(&counters, run, 3);
+            while logger.log(&client).is_ok() {}
             // The client was closed before the other thread finished exiting.
             wait::until("the process ends", || false);
         }
         "atexit" => {
-            assert!(LAST_WORDS.set((client, run, witness)).is_ok());
+            assert!(ATEXIT_STATE.set((client, run, counters)).is_ok());
             // SAFETY: the handler stays loaded and does not unwind.
-            assert_eq!(unsafe { libc::atexit(log_last_words) }, 0);
+            assert_eq!(unsafe { libc::atexit(log_at_exit) }, 0);
             std::process::exit(0);
         }
         // SAFETY: ends the process at once.
         "_exit" => unsafe { libc::_exit(0) },
         "destructor" => {
             start(move || {
-                LAST.with_borrow_mut(|last| *last = Some(LogsWhenDropped(client, run, witness)));
+                LAST.with_borrow_mut(|last| *last = Some(LogsWhenDropped(client, run, counters)));
             })
             .join()
             .unwrap();
         }
         "drop" => drop(client),
-        unknown => panic!("{unknown} is no way to go"),
+        unknown => panic!("{unknown} is not an exit mode"),
     }
 }
 
-static LAST_WORDS: OnceLock<(Client, u32, Arc<Witness>)> = OnceLock::new();
+static ATEXIT_STATE: OnceLock<(Client, u32, Arc<SharedCounters>)> = OnceLock::new();
 
-extern "C" fn log_last_words() {
-    let Some((client, run, witness)) = LAST_WORDS.get() else { return };
-    let mut voice = Voice::new(witness, *run, 4);
-    (0..10).for_each(|_| assert_eq!(voice.log(client), Ok(())));
+extern "C" fn log_at_exit() {
+    let Some((client, run, counters)) = ATEXIT_STATE.get() else { return };
+    let mut logger = PayloadLogger::new(counters, *run, 4);
+    (0..10).for_each(|_| assert_eq!(logger.log(client), Ok(())));
 }
 
 thread_local! {
     static LAST: RefCell<Option<LogsWhenDropped>> = const { RefCell::new(None) };
 }
 
-struct LogsWhenDropped(Client, u32, Arc<Witness>);
+struct LogsWhenDropped(Client, u32, Arc<SharedCounters>);
 
 impl Drop for LogsWhenDropped {
     fn drop(&mut self) {
-        let mut voice = Voice::new(&self.2, self.1, 5);
-        (0..10).for_each(|_| assert_eq!(voice.log(&self.0), Ok(())));
+        let mut logger = PayloadLogger::new(&self.2, self.1, 5);
+        (0..10).for_each(|_| assert_eq!(logger.log(&self.0), Ok(())));
     }
 }
 
@@ -143,67 +144,68 @@ const THREADS: usize = 10_000;
 const AT_ONCE: usize = 50;
 
 #[test]
-fn ten_thousand_threads_come_and_go() {
+fn short_lived_threads_leak_no_resources() {
     let row = Row::begin("16", "10,000 short-lived threads", 1, 10);
-    let mut tally = Tally::default();
+    let mut counts = OutcomeCounts::default();
     for run in 0..row.runs() {
-        let site = Site::new();
-        let dirs = [site.receiver_dir(0)];
+        let env = TestEnv::new();
+        let dirs = [env.receiver_dir(0)];
         let receiver = ReceiverProcess::start(&dirs[0], &[]);
-        let url = site.url_of_topic("threads", &[receiver.address], OPTIONS);
-        let path = site.memory_file("witness");
-        let witness = Witness::create(&path, THREADS);
+        let url = env.url_of_topic("threads", &[receiver.address], OPTIONS);
+        let path = env.memory_file("counters");
+        let counters = SharedCounters::create(&path, THREADS);
         host::run(host::command("exit::child_process_with_threads", &url, &path, run, ""), 0);
-        let accepted = Accepted { run: 0, by_thread: witness.read_all(), may_be_one_more: false };
-        let verdict = Delivered::read(&dirs, "threads").judge(&[accepted], 0);
+        let accepted =
+            Accepted { run: 0, by_thread: counters.read_all(), may_have_uncounted: false };
+        let verdict = Delivered::read(&dirs, "threads").check(&[accepted], 0);
         verdict.assert_clean(&format!("run {run}"));
         delivered::assert_accounted(&dirs);
-        tally += verdict;
+        counts += verdict;
         row.complete(1);
     }
-    row.finish("rings, descriptors and threads back to where they were", &tally);
+    row.finish("rings, descriptors and threads back to where they were", &counts);
 }
 
 /// Not a test: the child process of the test above.
 #[test]
 fn child_process_with_threads() {
-    let Some(Orders { url, witness, .. }) = host::orders() else { return };
+    let Some(HostArgs { url, counters, .. }) = host::args() else { return };
     let client = host::client(&url);
     // The first record starts the background threads and connections.
     client.stream("first").unwrap().info("first");
-    client.flush(wait::PATIENCE).unwrap();
+    client.flush(wait::TIMEOUT).unwrap();
     let count = |of: &str| std::fs::read_dir(format!("/proc/self/{of}")).unwrap().count();
     let before = (count("fd"), count("task"));
     for first in (0..THREADS).step_by(AT_ONCE) {
         std::thread::scope(|scope| {
             for thread in first..first + AT_ONCE {
-                let (client, witness) = (&client, &witness);
+                let (client, counters) = (&client, &counters);
                 scope.spawn(move || {
-                    let mut voice = Voice::new(witness, 0, thread as u16);
-                    (0..3).for_each(|_| assert_eq!(voice.log(client), Ok(())));
+                    let mut logger = PayloadLogger::new(counters, 0, thread as u16);
+                    (0..3).for_each(|_| assert_eq!(logger.log(client), Ok(())));
                 });
             }
         });
     }
-    client.flush(wait::PATIENCE).unwrap();
+    client.flush(wait::TIMEOUT).unwrap();
     let stats = client.stats();
     assert_eq!((stats.refused_total(), stats.panics), (0, 0), "{stats:?}");
     wait::until("the threads' last traces are gone", || {
         let are_rings_back = client.stats().arena_used_percent <= 5;
         are_rings_back && count("task") <= before.1 && count("fd") <= before.0 + 2
     });
-    client.close(wait::PATIENCE).unwrap();
+    client.close(wait::TIMEOUT).unwrap();
 }
 
 #[test]
 fn a_flush_without_a_receiver_ends_at_its_deadline() {
     let row = Row::begin("15", "flush and close at their deadlines", 20, 1_000);
-    let (site, address) = (Site::new(), lasting_address());
+    let (env, address) = (TestEnv::new(), reserved_address());
     let clock = Clock::start();
     let mut over = Vec::new();
     for run in 0..row.runs() {
-        let client = site.client(&[address], OPTIONS);
-        client.info("nobody will have it soon");
+        let client = env.client(&[address], OPTIONS);
+        client.info("undeliverable");
         let deadline = Duration::from_millis(50 + row.random(run).below(100));
         let start = clock.moment();
         let flushed = client.flush(deadline).map_err(|error| error.code());
@@ -216,17 +218,20 @@ fn a_flush_without_a_receiver_ends_at_its_deadline() {
     }
     over.sort_unstable();
     let (median, most) = (over[over.len() / 2], over[over.len() - 1]);
-    row.finish(&format!("overshoot {median} % (median), {most} % (most)"), &Tally::default());
+    row.finish(
+        &format!("overshoot {median} % (median), {most} % (most)"),
+        &OutcomeCounts::default(),
+    );
 }
 
 #[test]
-fn the_c_library_is_unloaded_while_threads_live() {
+fn dlclose_with_live_threads_is_safe() {
     let row = Row::begin("15", "dlclose with live threads", 100, 1_000);
-    let site = Site::new();
-    let dirs = [site.receiver_dir(0)];
+    let env = TestEnv::new();
+    let dirs = [env.receiver_dir(0)];
     let receiver = ReceiverProcess::start(&dirs[0], &[]);
-    let url = site.url_of_topic("unload", &[receiver.address], "");
-    let program = c_program::compile("bindings/c/tests/c/unload.c", site.disk());
+    let url = env.url_of_topic("unload", &[receiver.address], "");
+    let program = c_program::compile("bindings/c/tests/c/unload.c", env.disk());
     let mut command = std::process::Command::new(program);
     command.arg(c_program::library()).arg(&url).arg(row.runs().to_string());
     host::run(command, 0);
@@ -235,11 +240,11 @@ fn the_c_library_is_unloaded_while_threads_live() {
     assert_eq!(account.instances.len() as u64, row.runs());
     let records = account.instances.iter().map(|instance| instance.records).sum();
     row.complete(account.instances.len() as u64);
-    let tally = Tally {
+    let counts = OutcomeCounts {
         accepted: row.runs(),
         delivered: records,
         missing: row.runs() - records,
-        ..Tally::default()
+        ..OutcomeCounts::default()
     };
-    row.finish("0 crashes, the library stays mapped (nodelete)", &tally);
+    row.finish("0 crashes, the library stays mapped (nodelete)", &counts);
 }

@@ -7,15 +7,15 @@ use std::path::{Path, PathBuf};
 use crate::mount::{Kind, Mount};
 use crate::row::Row;
 use crate::support::application::{Application, THREADS};
-use crate::support::oracle::{Accepted, Oracle, Tally};
-use crate::support::site::Site;
+use crate::support::oracle::{Accepted, Oracle, OutcomeCounts};
+use crate::support::test_env::TestEnv;
 use crate::support::wait;
 
 const OPTIONS: &str = "name=shop&spool.full=block&ring.full=block&ring.bytes_max=1MiB\
     &spool.bytes_max=16MiB&codec=none&linger=1ms&warnings=false";
 
-fn url(site: &Site, dir: &Path, options: &str) -> String {
-    let (dir, rings) = (dir.display(), site.ring_dir());
+fn url(env: &TestEnv, dir: &Path, options: &str) -> String {
+    let (dir, rings) = (dir.display(), env.ring_dir());
     format!("file://{dir}/app.log?ring.dir={}&{OPTIONS}&{options}", rings.display())
 }
 
@@ -30,7 +30,7 @@ fn files(dir: &Path) -> Vec<PathBuf> {
     paths
 }
 
-pub fn judge(dir: &Path, accepted: &[Accepted]) -> Tally {
+pub fn check(dir: &Path, accepted: &[Accepted]) -> OutcomeCounts {
     let mut oracle = Oracle::default();
     for path in files(dir) {
         let mut bytes = fs::read(&path).unwrap();
@@ -41,21 +41,21 @@ pub fn judge(dir: &Path, accepted: &[Accepted]) -> Tally {
         let text = String::from_utf8(bytes).unwrap();
         assert!(text.is_empty() || text.ends_with('\n'), "{path:?} ends within a line");
         for line in text.lines() {
-            oracle.see(line.splitn(3, ' ').nth(2).unwrap_or_default().as_bytes());
+            oracle.observe(line.splitn(3, ' ').nth(2).unwrap_or_default().as_bytes());
         }
     }
-    oracle.judge(accepted, 0)
+    oracle.check(accepted, 0)
 }
 
 /// Kills `writers` applications that share a file, each as soon as the file has been rotated again.
 fn kill_writers(row: Row, writers: u32, options: &str) {
-    let (mut tally, mut rotations) = (Tally::default(), 0);
+    let (mut counts, mut rotations) = (OutcomeCounts::default(), 0);
     for run in 0..row.runs() {
-        let (site, mut random) = (Site::new(), row.random(run));
-        let dir = site.memory_file("logs");
-        let url = url(&site, &dir, options);
+        let (env, mut random) = (TestEnv::new(), row.random(run));
+        let dir = env.memory_file("logs");
+        let url = url(&env, &dir, options);
         let start =
-            |it: u32| Application::start(it, &url, &site.memory_file(&format!("w{it}")), None);
+            |it: u32| Application::start(it, &url, &env.memory_file(&format!("w{it}")), None);
         let mut accepted = Vec::new();
         for application in Vec::from_iter((0..writers).map(start)) {
             let wanted = files(&dir).len() + 1 + random.below(4) as usize;
@@ -63,53 +63,53 @@ fn kill_writers(row: Row, writers: u32, options: &str) {
             accepted.push(application.kill());
         }
         // Recover without compression, so that no file changes while it is checked.
-        site.drain(&url.replace("rotate.compress=true", ""));
-        tally += judge(&dir, &accepted);
+        env.drain(&url.replace("rotate.compress=true", ""));
+        counts += check(&dir, &accepted);
         rotations += files(&dir).len() - 1;
         row.complete(1);
     }
-    row.finish(&format!("{rotations} rotations"), &tally);
+    row.finish(&format!("{rotations} rotations"), &counts);
 }
 
 #[test]
-fn killed_during_rotation() {
+fn kill_during_rotation_loses_nothing() {
     let row = Row::begin("35", "file output killed during rotation", 6, 1_000);
     kill_writers(row, 1, "rotate.bytes=128KiB&rotate.compress=true");
 }
 
 #[test]
-fn three_writers_killed_in_turn() {
+fn killing_writers_of_a_shared_file_loses_nothing() {
     let row = Row::begin("36", "three writers of one file killed in turn", 2, 500);
     kill_writers(row, 3, "rotate.bytes=1MiB");
 }
 
 #[test]
-fn full_disk() {
+fn full_disk_leaves_whole_lines_and_writing_resumes() {
     const RECORDS: u64 = 100;
     let row = Row::begin("37", "file output on a full disk", 2, 50);
-    let mut tally = Tally::default();
+    let mut counts = OutcomeCounts::default();
     for run in 0..row.runs() {
         let mount = Mount::new([Kind::Tmpfs, Kind::Ext4][run as usize % 2]);
-        let (site, dir, ballast) =
-            (Site::new(), mount.dir().join("logs"), mount.dir().join("ballast"));
+        let (env, dir, ballast) =
+            (TestEnv::new(), mount.dir().join("logs"), mount.dir().join("ballast"));
         let mut file = fs::File::create(&ballast).unwrap();
         while file.write_all(&[0; 1 << 16]).is_ok() {}
         let room = (1 << 20) + row.random(run).below(1 << 19);
         file.set_len(file.metadata().unwrap().len() - room).unwrap();
         drop(file);
-        let url = url(&site, &dir, "");
-        let mut application = Application::start(0, &url, &site.memory_file("w"), Some(RECORDS));
+        let url = url(&env, &dir, "");
+        let mut application = Application::start(0, &url, &env.memory_file("w"), Some(RECORDS));
         application.wait_for(THREADS as u64 * RECORDS);
         let accepted = [application.kill()];
-        let heir = logdrive::Client::open(&url).unwrap();
-        wait::until("the disk is full", || heir.stats().sender.obstacles().contains("No space"));
-        let partial = judge(&dir, &accepted);
-        assert!(partial.missing > 0 && partial.garbage == 0, "{partial:?}");
+        let adopter = logdrive::Client::open(&url).unwrap();
+        wait::until("the disk is full", || adopter.stats().sender.obstacles().contains("No space"));
+        let partial = check(&dir, &accepted);
+        assert!(partial.missing > 0 && partial.corrupted == 0, "{partial:?}");
         fs::remove_file(ballast).unwrap();
-        wait::until("writing resumes", || heir.stats().sender.stored == 0);
-        heir.close(wait::PATIENCE).unwrap();
-        tally += judge(&dir, &accepted);
+        wait::until("writing resumes", || adopter.stats().sender.stored == 0);
+        adopter.close(wait::TIMEOUT).unwrap();
+        counts += check(&dir, &accepted);
         row.complete(1);
     }
-    row.finish("whole lines while it was full", &tally);
+    row.finish("whole lines while it was full", &counts);
 }

@@ -2,7 +2,7 @@
 //! grandchildren log and then call `exit` or `_exit`, with or without closing. The last child logs
 //! while its parent is stopped, so any traffic on the parent's sockets would be the child's.
 
-#![allow(unsafe_code, reason = "a fork is unsafe by nature; the children here are ours")]
+#![allow(unsafe_code, reason = "forks and calls libc directly")]
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -10,12 +10,12 @@ use std::time::Duration;
 use logdrive::Client;
 
 use crate::delivered::Delivered;
-use crate::host::{Orders, Voice};
+use crate::host::{HostArgs, PayloadLogger};
 use crate::row::Row;
-use crate::support::oracle::Tally;
+use crate::support::counters::SharedCounters;
+use crate::support::oracle::OutcomeCounts;
 use crate::support::random::Random;
-use crate::support::site::Site;
-use crate::support::witness::Witness;
+use crate::support::test_env::TestEnv;
 use crate::support::{ReceiverProcess, wait};
 use crate::{delivered, host};
 
@@ -40,28 +40,31 @@ const PAUSE: Duration = Duration::from_micros(200);
 const BURSTS_MAX: u32 = 1_000;
 
 #[test]
-fn forks_while_logging() {
+fn fork_while_logging_loses_nothing() {
     let row = Row::begin("4", "fork without exec while logging", 20, 1_000);
-    let (mut tally, mut hung) = (Tally::default(), 0);
+    let (mut counts, mut hung) = (OutcomeCounts::default(), 0);
     for group in 0..row.runs().div_ceil(FORKS.into()) {
-        let site = Site::new();
-        let dirs = [site.receiver_dir(0)];
+        let env = TestEnv::new();
+        let dirs = [env.receiver_dir(0)];
         let receiver = ReceiverProcess::start(&dirs[0], &[]);
-        let url = site.url_of_topic("forked", &[receiver.address], OPTIONS);
-        let path = site.memory_file("witness");
-        let witness = Witness::create(&path, HUNG + RUNS as usize);
+        let url = env.url_of_topic("forked", &[receiver.address], OPTIONS);
+        let path = env.memory_file("counters");
+        let counters = SharedCounters::create(&path, HUNG + RUNS as usize);
         host::run(
             host::command("fork::child_process", &url, &path, row.random(group).next(), ""),
             0,
         );
-        let stats = site.drain(&url);
+        let stats = env.drain(&url);
         assert_eq!(stats.panics, 0);
-        let hung_here: u64 = (0..RUNS as usize).map(|run| witness.read(HUNG + run)).sum();
+        let hung_here: u64 = (0..RUNS as usize).map(|run| counters.read(HUNG + run)).sum();
         hung += hung_here;
-        let promised = host::promised(&witness, RUNS, hung_here > 0);
-        let verdict = Delivered::read(&dirs, "forked").judge(&promised, 0);
-        let left = site.files_left();
-        assert!(verdict.difference() == 0 && left.is_empty(), "{verdict:?}, left {left:?}");
+        let expected_records = host::accepted_records(&counters, RUNS, hung_here > 0);
+        let verdict = Delivered::read(&dirs, "forked").check(&expected_records, 0);
+        let remaining = env.remaining_files();
+        assert!(
+            verdict.difference() == 0 && remaining.is_empty(),
+            "{verdict:?}, left {remaining:?}"
+        );
         delivered::assert_accounted(&dirs);
         let (runs, reused) = delivered::numbers(&dirs);
         assert!(runs.values().all(|runs| runs.len() == 1), "an instance of two processes");
@@ -69,92 +72,92 @@ fn forks_while_logging() {
         let least = RUNS as usize - 2 * hung_here as usize;
         assert!(runs.len() >= least && runs.len() <= RUNS as usize, "{} instances", runs.len());
         assert_eq!(reused, 0, "numbers used twice");
-        tally += verdict;
+        counts += verdict;
         row.complete(FORKS.into());
     }
     assert!(hung <= 1 + row.runs() / HUNG_DIVISOR, "{hung} children hung");
-    let figures = format!(
+    let summary = format!(
         "as many grandchildren, 0 bytes of a child on its parent's sockets, {hung} ended in a lock of malloc"
     );
-    row.finish(&figures, &tally);
+    row.finish(&summary, &counts);
 }
 
 /// Not a test: the child process of the test above.
 #[test]
 fn child_process() {
-    let Some(Orders { url, witness, seed, .. }) = host::orders() else { return };
+    let Some(HostArgs { url, counters, seed, .. }) = host::args() else { return };
     let mut random = Random::new(seed);
     let client = host::client(&url);
-    let is_over = AtomicBool::new(false);
+    let is_done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         for thread in 1..4 {
-            let (client, witness, is_over) = (&client, &witness, &is_over);
+            let (client, counters, is_done) = (&client, &counters, &is_done);
             scope.spawn(move || {
-                let mut voice = Voice::new(witness, 0, thread);
+                let mut logger = PayloadLogger::new(counters, 0, thread);
                 for burst in 0_u32.. {
-                    if is_over.load(Ordering::Relaxed) {
+                    if is_done.load(Ordering::Relaxed) {
                         break;
                     }
                     if burst < BURSTS_MAX {
-                        (0..BURST).for_each(|_| voice.log(client).unwrap());
+                        (0..BURST).for_each(|_| logger.log(client).unwrap());
                     }
                     std::thread::sleep(PAUSE);
                 }
             });
         }
-        let mut voice = Voice::new(&witness, 0, 0);
+        let mut logger = PayloadLogger::new(&counters, 0, 0);
         let mut children = Vec::new();
         for number in 0..FORKS {
             let run = 1 + 2 * number;
-            let ways = random.next();
-            let child = fork(ways, HANG_SECONDS[0], || descend(&client, &witness, run, ways));
-            children.push((child, ways, run));
-            (0..RECORDS).for_each(|_| voice.log(&client).unwrap());
+            let modes = random.next();
+            let child = fork(modes, HANG_SECONDS[0], || run_child(&client, &counters, run, modes));
+            children.push((child, modes, run));
+            (0..RECORDS).for_each(|_| logger.log(&client).unwrap());
         }
-        for (child, ways, run) in children {
-            wait_for(child, ways, &witness, run);
+        for (child, modes, run) in children {
+            wait_for(child, modes, &counters, run);
         }
-        is_over.store(true, Ordering::Relaxed);
+        is_done.store(true, Ordering::Relaxed);
     });
-    client.flush(wait::PATIENCE).unwrap();
-    log_beside_a_stopped_parent(&client, &witness);
-    client.close(wait::PATIENCE).unwrap();
+    client.flush(wait::TIMEOUT).unwrap();
+    log_beside_a_stopped_parent(&client, &counters);
+    client.close(wait::TIMEOUT).unwrap();
 }
 
 /// The body of a child: logs, forks a grandchild, and may close the client.
-fn descend(client: &Client, witness: &Witness, run: u32, ways: u64) {
-    let mut voice = Voice::new(witness, run, 0);
-    let mut log = |count| (0..count).for_each(|_| voice.log(client).unwrap());
-    log(ways >> 8 & 1);
-    let next_ways = ways_of_grandchild(ways);
-    let grandchild = fork(next_ways, HANG_SECONDS[1], || {
-        let mut voice = Voice::new(witness, run + 1, 0);
-        (0..RECORDS).for_each(|_| voice.log(client).unwrap());
+fn run_child(client: &Client, counters: &SharedCounters, run: u32, modes: u64) {
+    let mut logger = PayloadLogger::new(counters, run, 0);
+    let mut log = |count| (0..count).for_each(|_| logger.log(client).unwrap());
+    log(modes >> 8 & 1);
+    let next_modes = grandchild_modes(modes);
+    let grandchild = fork(next_modes, HANG_SECONDS[1], || {
+        let mut logger = PayloadLogger::new(counters, run + 1, 0);
+        (0..RECORDS).for_each(|_| logger.log(client).unwrap());
     });
     log(RECORDS);
-    if ways & 16 == 0 {
-        client.clone().close(wait::PATIENCE).unwrap();
+    if modes & 16 == 0 {
+        client.clone().close(wait::TIMEOUT).unwrap();
     }
-    wait_for(grandchild, next_ways, witness, run + 1);
+    wait_for(grandchild, next_modes, counters, run + 1);
 }
 
 /// A child forked without handlers must also fork without them. glibc's `fork` takes all `malloc`
 /// locks, and one may be held forever in that child.
-fn ways_of_grandchild(ways: u64) -> u64 {
-    let next = ways >> 2;
-    if has_handlers(next) && !has_handlers(ways) { next + 1 } else { next }
+fn grandchild_modes(modes: u64) -> u64 {
+    let next = modes >> 2;
+    if has_handlers(next) && !has_handlers(modes) { next + 1 } else { next }
 }
 
-fn has_handlers(ways: u64) -> bool {
-    ways.is_multiple_of(3)
+fn has_handlers(modes: u64) -> bool {
+    modes.is_multiple_of(3)
 }
 
 /// Forks in one of three ways. The child runs `body` and calls `exit` or `_exit`, unless it hangs.
-fn fork(ways: u64, hang_seconds: u32, body: impl FnOnce()) -> libc::pid_t {
-    let seconds_max = if has_handlers(ways) { host::seconds_max() } else { hang_seconds };
+fn fork(modes: u64, hang_seconds: u32, body: impl FnOnce()) -> libc::pid_t {
+    let seconds_max = if has_handlers(modes) { host::seconds_max() } else { hang_seconds };
     // SAFETY: the child only runs `body` and exits. With glibc, malloc and threads work in it.
     let child = unsafe {
-        match ways % 3 {
+        match modes % 3 {
             0 => libc::fork(),
             1 => _Fork(),
             _raw => libc::syscall(libc::SYS_clone, libc::SIGCHLD, 0, 0, 0, 0) as libc::pid_t,
@@ -166,7 +169,7 @@ fn fork(ways: u64, hang_seconds: u32, body: impl FnOnce()) -> libc::pid_t {
         unsafe { libc::alarm(seconds_max) };
         let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(body));
         let code = i32::from(outcome.is_err());
-        if ways.is_multiple_of(3) && ways & 32 == 0 {
+        if modes.is_multiple_of(3) && modes & 32 == 0 {
             std::process::exit(code);
         }
         // SAFETY: ends the child at once.
@@ -180,19 +183,19 @@ unsafe extern "C" {
     fn _Fork() -> libc::pid_t;
 }
 
-fn wait_for(child: libc::pid_t, ways: u64, witness: &Witness, run: u32) {
+fn wait_for(child: libc::pid_t, modes: u64, counters: &SharedCounters, run: u32) {
     let mut status = 0;
     // SAFETY: `status` is valid for writing.
     unsafe { libc::waitpid(child, &raw mut status, 0) };
     let was_ended = libc::WIFSIGNALED(status) && libc::WTERMSIG(status) == libc::SIGALRM;
-    if was_ended && !has_handlers(ways) {
-        witness.store(HUNG + run as usize, 1);
+    if was_ended && !has_handlers(modes) {
+        counters.store(HUNG + run as usize, 1);
         return;
     }
     assert!(libc::WIFEXITED(status) && libc::WEXITSTATUS(status) == 0, "status {status:#x}");
 }
 
-fn log_beside_a_stopped_parent(client: &Client, witness: &Witness) {
+fn log_beside_a_stopped_parent(client: &Client, counters: &SharedCounters) {
     let sockets = sockets();
     assert!(!sockets.is_empty(), "the parent is connected");
     let parent = std::process::id();
@@ -206,9 +209,9 @@ fn log_beside_a_stopped_parent(client: &Client, witness: &Witness) {
             sent().iter().all(|(_, packets_under_way)| *packets_under_way == 0)
         });
         let before = sent();
-        let mut voice = Voice::new(witness, RUNS - 1, 0);
-        (0..RECORDS).for_each(|_| voice.log(client).unwrap());
-        let closed = client.clone().close(wait::PATIENCE);
+        let mut logger = PayloadLogger::new(counters, RUNS - 1, 0);
+        (0..RECORDS).for_each(|_| logger.log(client).unwrap());
+        let closed = client.clone().close(wait::TIMEOUT);
         let after = sent();
         // SAFETY: kill takes two integers and accesses no memory.
         unsafe { libc::kill(parent as libc::pid_t, libc::SIGCONT) };
@@ -217,7 +220,7 @@ fn log_beside_a_stopped_parent(client: &Client, witness: &Witness) {
     });
     // SAFETY: stops this process, until the child wakes it.
     unsafe { libc::raise(libc::SIGSTOP) };
-    wait_for(child, 0, witness, RUNS - 1);
+    wait_for(child, 0, counters, RUNS - 1);
 }
 
 /// The connected TCP sockets of this process.

@@ -6,12 +6,12 @@ use std::process::{Command, Output, Stdio};
 
 use logdrive::{Client, Code, Config, Severity};
 
+use crate::support::counters::SharedCounters;
 use crate::support::oracle::Accepted;
-use crate::support::payload::Texts;
-use crate::support::witness::Witness;
+use crate::support::payload::Payloads;
 
 const URL: &str = "FAULTS_HOST_URL";
-const WITNESS: &str = "FAULTS_HOST_WITNESS";
+const COUNTERS: &str = "FAULTS_HOST_COUNTERS";
 const SEED: &str = "FAULTS_HOST_SEED";
 const KIND: &str = "FAULTS_HOST_KIND";
 /// The variable that overrides [`seconds_max`].
@@ -21,21 +21,21 @@ pub const SECONDS_MAX: &str = "FAULTS_HOST_SECONDS_MAX";
 pub const THREADS_MAX: usize = 8;
 
 /// The arguments of a host process.
-pub struct Orders {
+pub struct HostArgs {
     pub url: String,
-    pub witness: Witness,
+    pub counters: SharedCounters,
     pub seed: u64,
     /// A test-specific mode.
     pub kind: String,
 }
 
 /// Returns the command that runs the test at path `test` as a host.
-pub fn command(test: &str, url: &str, witness: &Path, seed: u64, kind: &str) -> Command {
+pub fn command(test: &str, url: &str, counters: &Path, seed: u64, kind: &str) -> Command {
     let mut command = Command::new("timeout");
     let seconds = seconds_max().to_string();
     command.args(["--signal=KILL", &seconds]).arg(std::env::current_exe().unwrap());
     command.args([test, "--exact", "--nocapture", "--test-threads=1"]);
-    command.env(URL, url).env(WITNESS, witness).env(KIND, kind).env(SEED, seed.to_string());
+    command.env(URL, url).env(COUNTERS, counters).env(KIND, kind).env(SEED, seed.to_string());
     command.stdout(Stdio::null());
     command
 }
@@ -54,10 +54,10 @@ pub fn run(mut command: Command, expected: i32) -> Output {
 }
 
 /// Returns this process's arguments, or `None` if it is not a host.
-pub fn orders() -> Option<Orders> {
-    Some(Orders {
+pub fn args() -> Option<HostArgs> {
+    Some(HostArgs {
         url: std::env::var(URL).ok()?,
-        witness: Witness::open(&PathBuf::from(std::env::var_os(WITNESS)?)),
+        counters: SharedCounters::open(&PathBuf::from(std::env::var_os(COUNTERS)?)),
         seed: std::env::var(SEED).ok()?.parse().ok()?,
         kind: std::env::var(KIND).ok()?,
     })
@@ -69,17 +69,17 @@ pub fn client(url: &str) -> Client {
 }
 
 /// Logs the payloads of one thread, and counts those that are accepted.
-pub struct Voice<'a> {
-    witness: &'a Witness,
+pub struct PayloadLogger<'a> {
+    counters: &'a SharedCounters,
     slot: usize,
-    texts: Texts,
+    texts: Payloads,
     sequence: u64,
 }
 
-impl<'a> Voice<'a> {
-    pub fn new(witness: &'a Witness, run: u32, thread: u16) -> Self {
+impl<'a> PayloadLogger<'a> {
+    pub fn new(counters: &'a SharedCounters, run: u32, thread: u16) -> Self {
         let slot = run as usize * THREADS_MAX + thread as usize;
-        Self { witness, slot, texts: Texts::new(run, thread), sequence: 0 }
+        Self { counters, slot, texts: Payloads::new(run, thread), sequence: 0 }
     }
 
     /// Logs the next record, every second one as a statement. Retries while the buffers are full or
@@ -99,16 +99,20 @@ impl<'a> Voice<'a> {
             }
         }
         self.sequence += 1;
-        self.witness.store(self.slot, self.sequence);
+        self.counters.store(self.slot, self.sequence);
         Ok(())
     }
 }
 
 /// Returns the accepted records of runs `0..runs`.
-pub fn promised(witness: &Witness, runs: u32, may_be_one_more: bool) -> Vec<Accepted> {
+pub fn accepted_records(
+    counters: &SharedCounters,
+    runs: u32,
+    may_have_uncounted: bool,
+) -> Vec<Accepted> {
     let by_thread = |run: u32| {
         let first = run as usize * THREADS_MAX;
-        (first..first + THREADS_MAX).map(|slot| witness.read(slot)).collect()
+        (first..first + THREADS_MAX).map(|slot| counters.read(slot)).collect()
     };
-    (0..runs).map(|run| Accepted { run, by_thread: by_thread(run), may_be_one_more }).collect()
+    (0..runs).map(|run| Accepted { run, by_thread: by_thread(run), may_have_uncounted }).collect()
 }

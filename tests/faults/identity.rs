@@ -10,59 +10,59 @@ use crate::delivered;
 use crate::delivered::Delivered;
 use crate::row::Row;
 use crate::support::application::Application;
-use crate::support::oracle::Tally;
-use crate::support::site::Site;
-use crate::support::{ReceiverProcess, lasting_address};
+use crate::support::oracle::OutcomeCounts;
+use crate::support::test_env::TestEnv;
+use crate::support::{ReceiverProcess, reserved_address};
 
 const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.bytes_max=2MiB";
 const STARTERS: u32 = 8;
 
 #[test]
-fn eight_at_once_share_a_name_and_nothing_else() {
+fn concurrent_starts_get_distinct_instances() {
     let row = Row::begin("29", "8 processes of one name start at once", 10, 125);
-    let mut tally = Tally::default();
+    let mut counts = OutcomeCounts::default();
     for run in 0..row.runs() {
-        let site = Site::new();
-        let dirs = [site.receiver_dir(0)];
+        let env = TestEnv::new();
+        let dirs = [env.receiver_dir(0)];
         let receiver = ReceiverProcess::start(&dirs[0], &[]);
-        let url = site.url_of_topic("starters", &[receiver.address], OPTIONS);
+        let url = env.url_of_topic("starters", &[receiver.address], OPTIONS);
         let start = |starter: u32| {
-            let witness = site.memory_file(&format!("witness-{starter}"));
-            Application::start(starter, &url, &witness, Some(100))
+            let counters = env.memory_file(&format!("counters-{starter}"));
+            Application::start(starter, &url, &counters, Some(100))
         };
         let starters: Vec<_> = (0..STARTERS).map(start).collect();
         let accepted: Vec<_> = starters.into_iter().map(Application::finish).collect();
-        let verdict = Delivered::read(&dirs, "starters").judge(&accepted, 0);
+        let verdict = Delivered::read(&dirs, "starters").check(&accepted, 0);
         verdict.assert_clean(&format!("run {run}"));
         delivered::assert_accounted(&dirs);
         let (runs, reused) = delivered::numbers(&dirs);
         assert_eq!(runs.len(), STARTERS as usize, "instances");
         assert!(runs.values().all(|runs| runs.len() == 1), "an instance of two processes");
         assert_eq!(reused, 0, "record numbers that stand for two records");
-        site.assert_no_slots(&site.ring_dir());
-        tally += verdict;
+        env.assert_no_slots(&env.ring_dir());
+        counts += verdict;
         row.complete(1);
     }
-    row.finish("8 instances each time, 0 numbers reused", &tally);
+    row.finish("8 instances each time, 0 numbers reused", &counts);
 }
 
 #[test]
-fn a_copied_state_directory_that_comes_back_loses_and_replaces_nothing() {
+fn restored_state_directory_loses_nothing_and_reuses_no_numbers() {
     let row = Row::begin("29", "a copied state directory comes back", 20, 1_000);
-    let (mut tally, mut repeats, mut again) = (Tally::default(), 0, 0);
+    let (mut counts, mut duplicates, mut again) = (OutcomeCounts::default(), 0, 0);
     for run in 0..row.runs() {
         let mut random = row.random(run);
-        let site = Site::new();
-        let dirs = [site.receiver_dir(0)];
-        let address = lasting_address();
-        let url = site.url_of_topic("copied", &[address], OPTIONS);
-        let mut owner = Application::start(0, &url, &site.memory_file("owner"), None);
+        let env = TestEnv::new();
+        let dirs = [env.receiver_dir(0)];
+        let address = reserved_address();
+        let url = env.url_of_topic("copied", &[address], OPTIONS);
+        let mut owner = Application::start(0, &url, &env.memory_file("owner"), None);
         owner.wait_for(50 + random.below(500));
         owner.signal("STOP");
-        let slot = site.slots(&site.ring_dir()).pop().unwrap();
+        let slot = env.slots(&env.ring_dir()).pop().unwrap();
         let original = InstanceId::parse(slot.file_name().unwrap().to_str().unwrap()).unwrap();
-        let copy = site.memory_file("copy");
-        copy_all(&site.ring_dir(), &copy);
+        let copy = env.memory_file("copy");
+        copy_all(&env.ring_dir(), &copy);
         let stopped_at = owner.accepted();
         let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
         // The owner either dies after the copy, or continues and numbers records that the copy also
@@ -74,12 +74,12 @@ fn a_copied_state_directory_that_comes_back_loses_and_replaces_nothing() {
             owner.wait_for(stopped_at + 100 + random.below(1_000));
             vec![owner.stop()]
         };
-        site.drain(&url);
-        copy_all(&copy, &site.ring_dir());
+        env.drain(&url);
+        copy_all(&copy, &env.ring_dir());
         // The process that recovers the copy logs under its own instance.
-        let heir = site.memory_file("heir");
-        accepted.push(Application::start(1, &url, &heir, Some(50)).finish());
-        site.drain(&url);
+        let adopter = env.memory_file("adopter");
+        accepted.push(Application::start(1, &url, &adopter, Some(50)).finish());
+        env.drain(&url);
         let (runs, reused) = delivered::numbers(&dirs);
         assert_eq!(reused, 0, "record numbers that stand for two records, run {run}");
         assert!(runs.values().all(|runs| runs.len() == 1), "an instance of two processes");
@@ -89,22 +89,22 @@ fn a_copied_state_directory_that_comes_back_loses_and_replaces_nothing() {
         let is_of_the_copy = |instance: InstanceId| {
             instance != original && runs.get(&instance.0).is_some_and(|runs| runs.contains(&0))
         };
-        let all = Delivered::read(&dirs, "copied").judge(&accepted, 0);
-        assert_eq!((all.missing, all.phantoms, all.garbage), (0, 0, 0), "run {run}");
+        let all = Delivered::read(&dirs, "copied").check(&accepted, 0);
+        assert_eq!((all.missing, all.phantoms, all.corrupted), (0, 0, 0), "run {run}");
         again += all.duplicates;
         let of_the_others =
             Delivered::read_of(&dirs, "copied", |instance| !is_of_the_copy(instance));
-        let verdict = of_the_others.judge(&accepted, 0);
+        let verdict = of_the_others.check(&accepted, 0);
         verdict.assert_clean(&format!("run {run}"));
-        repeats += delivered::repeats(&dirs);
-        tally += verdict;
-        site.assert_no_slots(&site.ring_dir());
+        duplicates += delivered::duplicates(&dirs);
+        counts += verdict;
+        env.assert_no_slots(&env.ring_dir());
         row.complete(1);
     }
-    let figures = format!(
-        "{repeats} repeats recognised, 0 numbers reused; {again} records of copied rings came again"
+    let summary = format!(
+        "{duplicates} duplicates detected, 0 numbers reused; {again} resent from copied rings"
     );
-    row.finish(&figures, &tally);
+    row.finish(&summary, &counts);
 }
 
 fn copy_all(from: &Path, to: &Path) {

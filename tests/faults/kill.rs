@@ -8,13 +8,13 @@ use crate::delivered;
 use crate::delivered::Delivered;
 use crate::row::Row;
 use crate::support::application::Application;
-use crate::support::oracle::{Accepted, Tally};
+use crate::support::oracle::{Accepted, OutcomeCounts};
 use crate::support::random::Random;
-use crate::support::site::Site;
-use crate::support::{ReceiverProcess, lasting_address};
+use crate::support::test_env::TestEnv;
+use crate::support::{ReceiverProcess, reserved_address};
 
 /// The number of kills before the directories are replaced, which bounds their size.
-const KILLS_PER_SITE: u64 = 25;
+const KILLS_PER_ENV: u64 = 25;
 
 /// These options block instead of dropping, so a kill may interrupt a blocked call.
 const OPTIONS: [&str; 4] = [
@@ -25,38 +25,38 @@ const OPTIONS: [&str; 4] = [
 ];
 
 /// The state of one group of kills.
-struct Scene {
-    site: Site,
+struct Fixture {
+    env: TestEnv,
     options: &'static str,
     address: std::net::SocketAddr,
     receiver: Option<ReceiverProcess>,
     dirs: [PathBuf; 1],
     /// Runs that have not been checked yet.
     open: Vec<Accepted>,
-    tally: Tally,
+    counts: OutcomeCounts,
     torn: u64,
 }
 
-impl Scene {
+impl Fixture {
     fn new(options: &'static str) -> Self {
-        let site = Site::new();
-        let dirs = [site.receiver_dir(0)];
+        let env = TestEnv::new();
+        let dirs = [env.receiver_dir(0)];
         Self {
-            address: lasting_address(),
-            site,
+            address: reserved_address(),
+            env,
             options,
             receiver: None,
             dirs,
             open: Vec::new(),
-            tally: Tally::default(),
+            counts: OutcomeCounts::default(),
             torn: 0,
         }
     }
 
     fn url(&self, topic: &str) -> String {
-        let spool = self.site.spool_dir();
+        let spool = self.env.spool_dir();
         let options = self.options.replace("SPOOL", &spool.to_string_lossy());
-        self.site.url_of_topic(topic, &[self.address], &format!("name=application&{options}"))
+        self.env.url_of_topic(topic, &[self.address], &format!("name=application&{options}"))
     }
 
     /// Starts an application, kills it, and checks its arena for a torn record.
@@ -66,15 +66,15 @@ impl Scene {
             1 | 2 => self.receive(),
             _as_it_is => {}
         }
-        let witness = self.site.memory_file("witness");
-        let mut application = Application::start(run, &self.url(&topic(run)), &witness, None);
+        let counters = self.env.memory_file("counters");
+        let mut application = Application::start(run, &self.url(&topic(run)), &counters, None);
         // Spin, because the write that the kill should interrupt takes microseconds.
         let kill_at = 1 + random.below(1_500);
         while application.accepted() < kill_at && application.is_running() {
             std::hint::spin_loop();
         }
         let accepted = application.kill();
-        let arenas = ArenaFile::below(&self.site.ring_dir());
+        let arenas = ArenaFile::below(&self.env.ring_dir());
         let is_torn = arenas.iter().any(|arena| arena.torn(run, &accepted.by_thread) > 0);
         self.torn += u64::from(is_torn);
         self.open.push(accepted);
@@ -86,21 +86,21 @@ impl Scene {
     }
 
     /// Drains all spools, and checks each run separately.
-    fn settle(&mut self) {
+    fn drain_all(&mut self) {
         self.receive();
-        let stats = self.site.drain(&self.url("drain"));
+        let stats = self.env.drain(&self.url("drain"));
         assert_eq!((stats.panics, stats.spool_errors), (0, 0), "{stats:?}");
         for accepted in self.open.drain(..) {
             let found = Delivered::read(&self.dirs, &topic(accepted.run));
-            assert_eq!(found.named(), 0, "nothing is ever dropped here");
-            let tally = found.judge(std::slice::from_ref(&accepted), 0);
+            assert_eq!(found.reported_lost(), 0, "nothing is ever dropped here");
+            let counts = found.check(std::slice::from_ref(&accepted), 0);
             // List the remaining files, to distinguish undelivered records from lost ones.
-            let left = self.site.slots_left(&self.site.spool_dir());
-            tally.assert_clean(&format!("run {}, left {left:?}, {stats:?}", accepted.run));
-            self.tally += tally;
+            let remaining = self.env.remaining_slots(&self.env.spool_dir());
+            counts.assert_clean(&format!("run {}, left {remaining:?}, {stats:?}", accepted.run));
+            self.counts += counts;
         }
-        let left = self.site.slots_left(&self.site.spool_dir());
-        assert!(left.is_empty(), "left behind: {left:?}, {stats:?}");
+        let remaining = self.env.remaining_slots(&self.env.spool_dir());
+        assert!(remaining.is_empty(), "left behind: {remaining:?}, {stats:?}");
     }
 }
 
@@ -111,28 +111,28 @@ fn topic(run: u32) -> String {
 #[test]
 fn kill_9_of_the_application() {
     let row = Row::begin("1+14", "kill -9 of the application", 150, 10_000);
-    let (mut tally, mut torn, mut settled) = (Tally::default(), 0, 0);
+    let (mut counts, mut torn, mut settled) = (OutcomeCounts::default(), 0, 0);
     let mut kills = 0u32;
-    for group in 0..row.runs().div_ceil(KILLS_PER_SITE) {
+    for group in 0..row.runs().div_ceil(KILLS_PER_ENV) {
         let mut random = row.random(group);
         let options = OPTIONS[group as usize % OPTIONS.len()];
-        let mut scene = Scene::new(options);
-        let last = row.runs().min((group + 1) * KILLS_PER_SITE) as u32;
+        let mut fixture = Fixture::new(options);
+        let last = row.runs().min((group + 1) * KILLS_PER_ENV) as u32;
         while kills < last {
-            scene.kill_once(kills, &mut random);
+            fixture.kill_once(kills, &mut random);
             kills += 1;
             if kills == last || random.below(2) == 0 {
-                scene.settle();
+                fixture.drain_all();
                 settled += 1;
             }
             row.complete(1);
         }
-        delivered::assert_accounted(&scene.dirs);
-        tally += scene.tally;
-        torn += scene.torn;
+        delivered::assert_accounted(&fixture.dirs);
+        counts += fixture.counts;
+        torn += fixture.torn;
     }
     let percent = 100 * torn / u64::from(kills);
-    let figures = format!("{percent} % with a torn record, {settled} restarts to the end");
-    row.finish(&figures, &tally);
+    let summary = format!("{percent} % with a torn record, {settled} restarts to the end");
+    row.finish(&summary, &counts);
     assert!(kills < 100 || percent >= 30, "only {torn} of {kills} kills tore a record");
 }

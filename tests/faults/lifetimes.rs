@@ -1,7 +1,7 @@
 //! Processes that live for a millisecond or for the whole test, in the shared memory of a
 //! container. Every record arrives, and the dead take little more space than their records.
 
-#![allow(unsafe_code, reason = "_exit, raise and destructors are C's")]
+#![allow(unsafe_code, reason = "uses raise and ELF destructors")]
 
 use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
@@ -13,14 +13,14 @@ use std::time::Duration;
 use logdrive::{Client, Code, Severity};
 
 use crate::delivered::{self, Delivered};
-use crate::host::{self, Orders, Voice};
+use crate::host::{self, HostArgs, PayloadLogger};
 use crate::mount::{Kind, Mount};
 use crate::row::Row;
-use crate::support::oracle::Tally;
+use crate::support::counters::SharedCounters;
+use crate::support::oracle::OutcomeCounts;
 use crate::support::random::Random;
-use crate::support::site::Site;
-use crate::support::witness::Witness;
-use crate::support::{ReceiverProcess, lasting_address, process, wait};
+use crate::support::test_env::TestEnv;
+use crate::support::{ReceiverProcess, process, reserved_address, wait};
 
 const TOPIC: &str = "lifetimes";
 const OPTIONS: &str = "name=lifetimes&close.deadline=50ms";
@@ -31,25 +31,26 @@ const BULK_RECORDS: u64 = 22;
 
 /// A container's shared memory, and a receiver that starts and stops.
 struct Container {
-    site: Site,
+    env: TestEnv,
     url: String,
     address: std::net::SocketAddr,
-    witness: Witness,
+    counters: SharedCounters,
     _mount: Mount,
 }
 
 impl Container {
     fn new(runs: u32, options: &str) -> Self {
         let mount = Mount::new(Kind::Tmpfs);
-        let (site, address) = (Site::with_rings_in(mount.dir().join("rings")), lasting_address());
-        let url = site.url_of_topic(TOPIC, &[address], options);
+        let (env, address) =
+            (TestEnv::with_rings_in(mount.dir().join("rings")), reserved_address());
+        let url = env.url_of_topic(TOPIC, &[address], options);
         let slots = runs as usize * host::THREADS_MAX;
-        let witness = Witness::create(&site.memory_file("witness"), slots);
-        Self { site, url, address, witness, _mount: mount }
+        let counters = SharedCounters::create(&env.memory_file("counters"), slots);
+        Self { env, url, address, counters, _mount: mount }
     }
 
     fn dirs(&self) -> [PathBuf; 1] {
-        [self.site.receiver_dir(0)]
+        [self.env.receiver_dir(0)]
     }
 
     fn receiver(&self) -> ReceiverProcess {
@@ -58,55 +59,55 @@ impl Container {
 
     /// Runs a host, and returns its standard error.
     fn run(&self, seed: u64, kind: &str) -> String {
-        let witness = self.site.memory_file("witness");
-        let command = host::command("lifetimes::child_process", &self.url, &witness, seed, kind);
+        let counters = self.env.memory_file("counters");
+        let command = host::command("lifetimes::child_process", &self.url, &counters, seed, kind);
         String::from_utf8(host::run(command, 0).stderr).unwrap()
     }
 
     fn used_bytes(&self) -> u64 {
-        let files = self.site.files_left().into_iter().filter_map(|path| path.metadata().ok());
+        let files = self.env.remaining_files().into_iter().filter_map(|path| path.metadata().ok());
         files.map(|file| file.blocks() * 512).sum()
     }
 
-    fn judge(&self, runs: u32) -> Tally {
+    fn check(&self, runs: u32) -> OutcomeCounts {
         delivered::assert_accounted(&self.dirs());
-        let promised = host::promised(&self.witness, runs, false);
-        Delivered::read(&self.dirs(), TOPIC).judge(&promised, 0)
+        let expected_records = host::accepted_records(&self.counters, runs, false);
+        Delivered::read(&self.dirs(), TOPIC).check(&expected_records, 0)
     }
 }
 
 #[test]
 fn mixed_lifetimes_lose_nothing_and_stay_within_the_quota() {
     let row = Row::begin("34", "mixed lifetimes in 64 MiB", 160, 16_000);
-    let (mut tally, mut peak) = (Tally::default(), 0);
+    let (mut counts, mut peak) = (OutcomeCounts::default(), 0);
     for group in 0..row.runs().div_ceil(4 * u64::from(PHASE_RUNS)) {
         let (mut random, runs) = (row.random(group), 1 + 4 * PHASE_RUNS);
         let container = Container::new(runs, OPTIONS);
         let survivor = host::client(&container.url);
-        let mut voice = Voice::new(&container.witness, 0, 0);
+        let mut logger = PayloadLogger::new(&container.counters, 0, 0);
         let first_outage = random.below(2) as u32;
         for phase in 0..4 {
             let _receiver = (phase % 2 != first_outage).then(|| container.receiver());
             for first in (1 + phase * PHASE_RUNS..).step_by(10).take(PHASE_RUNS as usize / 10) {
-                voice.log(&survivor).unwrap();
+                logger.log(&survivor).unwrap();
                 container.run(random.next(), &format!("mixed {first} {}", first + 10));
                 peak = peak.max(container.used_bytes());
             }
         }
         let _receiver = container.receiver();
-        survivor.close(wait::PATIENCE).unwrap();
-        container.site.drain(&container.url);
-        container.site.assert_no_slots(&container.site.ring_dir());
-        tally += container.judge(runs);
+        survivor.close(wait::TIMEOUT).unwrap();
+        container.env.drain(&container.url);
+        container.env.assert_no_slots(&container.env.ring_dir());
+        counts += container.check(runs);
         row.complete(4 * u64::from(PHASE_RUNS));
     }
     // This is the default limit for all processes of one user.
     assert!(peak <= 48 * MIB, "{peak} bytes");
-    row.finish(&format!("at most {} MiB", peak / MIB), &tally);
+    row.finish(&format!("at most {} MiB", peak / MIB), &counts);
 }
 
 #[test]
-fn a_crash_loop_in_an_outage_costs_only_its_records() {
+fn crash_loop_in_an_outage_uses_bounded_space() {
     let row = Row::begin("34", "one-line crashes in an outage", 100, 1_000);
     let runs = row.runs() as u32;
     // With arenas of a fixed size, the ones that await sealing can be told from the rest.
@@ -115,13 +116,13 @@ fn a_crash_loop_in_an_outage_costs_only_its_records() {
     let used = container.used_bytes();
     assert!(used <= 14 * MIB + u64::from(runs) * (32 << 10), "{used} bytes");
     let _receiver = container.receiver();
-    container.site.drain(&container.url);
+    container.env.drain(&container.url);
     row.complete(runs.into());
-    row.finish(&format!("{} KiB left", used >> 10), &container.judge(runs));
+    row.finish(&format!("{} KiB left", used >> 10), &container.check(runs));
 }
 
 #[test]
-fn jobs_that_never_live_to_send_share_one_quota_and_report_what_it_costs() {
+fn short_jobs_share_one_quota_and_report_their_losses() {
     const JOBS: u64 = 130;
     let container = Container::new(1, &format!("{OPTIONS}&codec=none&spool.bytes_max=16MiB"));
     container.run(0, &format!("bulk 0 {JOBS}"));
@@ -129,12 +130,12 @@ fn jobs_that_never_live_to_send_share_one_quota_and_report_what_it_costs() {
     let used = container.used_bytes();
     assert!(used <= 24 * MIB, "{used} bytes");
     // About 50 jobs were evicted, and one slot holds the losses of all of them.
-    let slots = crate::support::site::slots_below(&container.site.ring_dir()).len();
+    let slots = crate::support::test_env::slots_below(&container.env.ring_dir()).len();
     assert!(slots <= 95, "{slots} slots");
     let _receiver = container.receiver();
-    let delivered = container.site.drain(&container.url).sender.adopted_delivered;
-    container.site.assert_no_slots(&container.site.ring_dir());
-    let lost = Delivered::read(&container.dirs(), TOPIC).named();
+    let delivered = container.env.drain(&container.url).sender.adopted_delivered;
+    container.env.assert_no_slots(&container.env.ring_dir());
+    let lost = Delivered::read(&container.dirs(), TOPIC).reported_lost();
     assert!(lost > 0 && delivered + lost >= JOBS * BULK_RECORDS, "{delivered} and {lost}");
     delivered::assert_accounted(&container.dirs());
 }
@@ -147,10 +148,10 @@ fn losses_outlive_the_eviction_of_their_reports() {
     let container = Container::new(1, options);
     (0..RUNS).for_each(|_| drop(container.run(0, "evicting 0 0")));
     let _receiver = container.receiver();
-    let delivered = container.site.drain(&container.url).sender.adopted_delivered;
-    container.site.assert_no_slots(&container.site.ring_dir());
+    let delivered = container.env.drain(&container.url).sender.adopted_delivered;
+    container.env.assert_no_slots(&container.env.ring_dir());
     delivered::assert_accounted(&container.dirs());
-    let lost = Delivered::read(&container.dirs(), TOPIC).named();
+    let lost = Delivered::read(&container.dirs(), TOPIC).reported_lost();
     assert!(lost > 0 && delivered + lost >= RUNS * 1_400, "{delivered} and {lost}");
 }
 
@@ -161,13 +162,13 @@ fn a_parent_delivers_for_a_fork_per_job() {
     let container = Container::new(runs, "name=lifetimes");
     let _receiver = container.receiver();
     assert_eq!(container.run(0, &format!("jobs 0 {runs}")), "");
-    container.site.assert_no_slots(&container.site.ring_dir());
+    container.env.assert_no_slots(&container.env.ring_dir());
     row.complete(row.runs());
-    row.finish("nothing left after the parent's exit", &container.judge(runs));
+    row.finish("nothing left after the parent's exit", &container.check(runs));
 }
 
 #[test]
-fn a_normal_exit_delivers_what_earlier_runs_left_and_leaves_nothing() {
+fn normal_exit_delivers_orphaned_spools_and_removes_all_files() {
     let container = Container::new(4, "name=lifetimes&adoption.slots_max=2");
     container.run(0, "crashes 0 3");
     let stderr = container.run(0, "quiet 0 0");
@@ -175,19 +176,19 @@ fn a_normal_exit_delivers_what_earlier_runs_left_and_leaves_nothing() {
     let _receiver = container.receiver();
     let stderr = container.run(0, "late 3 4");
     assert_eq!(stderr.matches("logged after the exit flush").count(), 1, "{stderr}");
-    assert_eq!(container.site.files_left(), [""; 0].map(PathBuf::from));
-    let tally = container.judge(4);
-    tally.assert_clean("after the exit");
-    assert_eq!(tally.delivered, 5);
+    assert_eq!(container.env.remaining_files(), [""; 0].map(PathBuf::from));
+    let counts = container.check(4);
+    counts.assert_clean("after the exit");
+    assert_eq!(counts.delivered, 5);
 }
 
 #[test]
-fn short_runs_share_one_quota_and_lose_before_a_live_process() {
+fn orphaned_spools_are_evicted_before_live_records() {
     let options = "name=lifetimes&codec=none&ring.full=block&spool.bytes_max=16MiB\
         &adoption.slots_max=4&warnings=false";
-    let (site, address) = (Site::new(), lasting_address());
+    let (env, address) = (TestEnv::new(), reserved_address());
     let run = |topic: &str, records: u64| {
-        let client = host::client(&site.url_of_topic(topic, &[address], options));
+        let client = host::client(&env.url_of_topic(topic, &[address], options));
         wait::until("the earlier runs are known", || client.stats().sender.adoption_done);
         (0..records).for_each(|_| client.log(Severity::Info, "x".repeat(1_000)).unwrap());
         wait::until("the rings are empty", || client.stats().bytes_in >= records * 1_000);
@@ -197,8 +198,8 @@ fn short_runs_share_one_quota_and_lose_before_a_live_process() {
     for _ in 0..16 {
         run("old", 3_000);
     }
-    let used = crate::support::site::bytes_below(&site.ring_dir().join("lifetimes"));
-    let arena_bytes = arena_bytes(&site.files_left());
+    let used = crate::support::test_env::bytes_below(&env.ring_dir().join("lifetimes"));
+    let arena_bytes = arena_bytes(&env.remaining_files());
     // The quota, two segments beyond it, and what the last runs had no time to evict.
     assert!(used - arena_bytes <= (16 + 8 + 12) * MIB, "{used} bytes, {arena_bytes} in arenas");
     let stats = run("live", 9_000);
@@ -214,16 +215,18 @@ fn arena_bytes(files: &[PathBuf]) -> u64 {
 /// Not a test: the child process of the tests above.
 #[test]
 fn child_process() {
-    let Some(Orders { url, witness, seed, kind }) = host::orders() else { return };
+    let Some(HostArgs { url, counters, seed, kind }) = host::args() else { return };
     let words = Vec::from_iter(kind.split(' '));
     let runs = words[1].parse::<u32>().unwrap()..words[2].parse().unwrap();
-    let log = |client: &Client, run| Voice::new(&witness, run, 0).log(client).unwrap();
+    let log = |client: &Client, run| PayloadLogger::new(&counters, run, 0).log(client).unwrap();
     match words[0] {
         "mixed" => {
             let (client, mut random) = (host::client(&url), Random::new(seed));
             let children = runs.map(|run| {
                 let random = Random::new(random.next());
-                process::fork(|| live(&client, Voice::new(&witness, run, 0), random))
+                process::fork(|| {
+                    log_then_exit(&client, PayloadLogger::new(&counters, run, 0), random)
+                })
             });
             for child in Vec::from_iter(children) {
                 let status = process::status_of(child);
@@ -269,19 +272,19 @@ fn child_process() {
         "quiet" => drop(CLIENT.set(host::client(&url))),
         "late" => {
             log(CLIENT.get_or_init(|| host::client(&url)), runs.start);
-            assert!(LATE.set((witness, runs.start)).is_ok());
+            assert!(LATE.set((counters, runs.start)).is_ok());
         }
         unknown => panic!("unknown kind {unknown}"),
     }
 }
 
 /// Logs for up to 100 ms, and ends in one of five ways.
-fn live(client: &Client, mut voice: Voice<'_>, mut random: Random) -> bool {
+fn log_then_exit(client: &Client, mut logger: PayloadLogger<'_>, mut random: Random) -> bool {
     for _ in 0..[0, 0, 1, 10][random.below(4) as usize] {
-        (0..random.below(30)).for_each(|_| voice.log(client).unwrap());
+        (0..random.below(30)).for_each(|_| logger.log(client).unwrap());
         std::thread::sleep(Duration::from_millis(10));
     }
-    voice.log(client).unwrap();
+    logger.log(client).unwrap();
     match random.below(5) {
         0 => std::process::exit(0),
         1 => panic!("{}", Command::new("true").exec()),
@@ -294,7 +297,7 @@ fn live(client: &Client, mut voice: Voice<'_>, mut random: Random) -> bool {
 }
 
 static CLIENT: OnceLock<Client> = OnceLock::new();
-static LATE: OnceLock<(Witness, u32)> = OnceLock::new();
+static LATE: OnceLock<(SharedCounters, u32)> = OnceLock::new();
 
 /// An application's destructor, which runs after the exit flush.
 #[used]
@@ -306,8 +309,8 @@ static DESTRUCTOR: extern "C" fn() = log_in_a_destructor;
 static LAST_DESTRUCTOR: extern "C" fn() = log_too_late;
 
 extern "C" fn log_in_a_destructor() {
-    if let Some((client, (witness, run))) = CLIENT.get().zip(LATE.get()) {
-        Voice::new(witness, *run, 1).log(client).unwrap();
+    if let Some((client, (counters, run))) = CLIENT.get().zip(LATE.get()) {
+        PayloadLogger::new(counters, *run, 1).log(client).unwrap();
     }
 }
 

@@ -5,12 +5,12 @@ use std::process::Command;
 
 use crate::row::Row;
 use crate::support::ReceiverProcess;
-use crate::support::oracle::Tally;
+use crate::support::oracle::OutcomeCounts;
 use crate::support::proxy::Proxy;
-use crate::support::site::Site;
+use crate::support::test_env::TestEnv;
 use crate::{c_program, delivered, host};
 
-const WAYS: [&str; 9] = [
+const MODES: [&str; 9] = [
     "resets",
     "fsize",
     "fsize-later",
@@ -25,39 +25,39 @@ const RECORDS: u64 = 4_000;
 const OPTIONS: &str = "linger=1ms&ring.bytes_max=2MiB&codec=none";
 
 #[test]
-fn resets_and_limits_of_a_host_with_default_dispositions() {
+fn c_host_survives_connection_resets_and_resource_limits() {
     let row = Row::begin("11", "signals and limits of a C host", 50, 1_000);
-    let place = Site::new();
+    let place = TestEnv::new();
     let program = c_program::compile("tests/faults/c/limits.c", place.disk());
-    let (mut tally, mut resets) = (Tally::default(), 0);
+    let (mut counts, mut resets) = (OutcomeCounts::default(), 0);
     for run in 0..row.runs() {
-        let site = Site::new();
-        let dirs = [site.receiver_dir(0)];
+        let env = TestEnv::new();
+        let dirs = [env.receiver_dir(0)];
         let receiver = ReceiverProcess::start(&dirs[0], &[]);
-        let way = WAYS[run as usize % WAYS.len()];
+        let mode = MODES[run as usize % MODES.len()];
         // The proxy resets connections at any byte.
         let proxy = Proxy::start(receiver.address, row.random(run));
-        let host = if way == "resets" { proxy.address } else { receiver.address };
-        let url = site.url_of_topic("limits", &[host], OPTIONS);
+        let host = if mode == "resets" { proxy.address } else { receiver.address };
+        let url = env.url_of_topic("limits", &[host], OPTIONS);
         let mut command = Command::new("timeout");
         command.args(["--signal=KILL", "100"]).arg(&program);
-        command.args([&url, way, &RECORDS.to_string()]);
+        command.args([&url, mode, &RECORDS.to_string()]);
         let output = host::run(command, 0);
         let accepted = String::from_utf8(output.stdout).unwrap().trim().parse().unwrap();
         let account = delivered::account(&dirs);
-        assert!(account.is_complete(), "{way}: {account:?}");
+        assert!(account.is_complete(), "{mode}: {account:?}");
         let delivered: u64 = account.instances.iter().map(|instance| instance.records).sum();
-        let verdict = Tally {
+        let verdict = OutcomeCounts {
             accepted,
             delivered,
             missing: accepted.saturating_sub(delivered),
             phantoms: delivered.saturating_sub(accepted),
-            ..Tally::default()
+            ..OutcomeCounts::default()
         };
-        verdict.assert_clean(way);
+        verdict.assert_clean(mode);
         resets += proxy.cuts();
-        tally += verdict;
+        counts += verdict;
         row.complete(1);
     }
-    row.finish(&format!("{resets} resets, 0 deaths, masks of all our threads whole"), &tally);
+    row.finish(&format!("{resets} resets, 0 deaths, masks of all our threads whole"), &counts);
 }

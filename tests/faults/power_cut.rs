@@ -18,7 +18,7 @@ use tempfile::TempDir;
 
 use crate::mount::{Image, Kind, Mount, run};
 use crate::row::Row;
-use crate::support::oracle::Tally;
+use crate::support::oracle::OutcomeCounts;
 use crate::support::wait;
 
 const MODES: [(&str, Sync); 3] = [
@@ -41,11 +41,11 @@ fn is_delivered(number: u64) -> bool {
 }
 
 #[test]
-fn power_cuts() {
+fn synced_batches_survive_a_power_cut() {
     // Each `spool.sync` mode gets 10 runs in CI and 500 in a soak.
     let row = Row::begin("6", "power cut", 30, 1_500);
     let outer = Mount::new(Kind::Xfs);
-    let (mut tally, mut invalid, mut lost) = (Tally::default(), 0, 0);
+    let (mut counts, mut invalid, mut lost) = (OutcomeCounts::default(), 0, 0);
     for cut in 0..row.runs() {
         let (mode, sync) = MODES[cut as usize % MODES.len()];
         let mut random = row.random(cut);
@@ -63,23 +63,23 @@ fn power_cuts() {
             "cut {cut}, sync {mode}: {durable} durable, {committed} committed, {} found",
             valid.len()
         );
-        let verdict = Tally {
+        let verdict = OutcomeCounts {
             accepted: (0..durable).filter(waits).count() as u64,
             delivered: valid.len() as u64,
             missing,
-            garbage: (found.len() - valid.len()) as u64,
-            ..Tally::default()
+            corrupted: (found.len() - valid.len()) as u64,
+            ..OutcomeCounts::default()
         };
         verdict.assert_clean(&format!("cut {cut}, sync {mode}"));
         lost += (0..committed).filter(waits).filter(|it| !valid.contains(it)).count() as u64;
-        tally += verdict;
+        counts += verdict;
         row.complete(1);
     }
-    let figures = format!(
+    let summary = format!(
         "invalid accepted {invalid}, synced missing {}, unsynced lost {lost}",
-        tally.missing
+        counts.missing
     );
-    row.finish(&figures, &tally);
+    row.finish(&summary, &counts);
 }
 
 /// Returns the count of durable batches before the cut, the count of committed ones after it, and

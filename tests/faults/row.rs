@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::fs::File;
 use std::io::Write;
 
-use crate::support::oracle::Tally;
+use crate::support::oracle::OutcomeCounts;
 use crate::support::random::{Random, seed};
 use crate::support::scale::scaled;
 
@@ -50,13 +50,13 @@ impl Row {
     }
 
     /// Prints the row. Fails unless all planned runs completed and the oracle found no difference.
-    pub fn finish(self, figures: &str, tally: &Tally) {
+    pub fn finish(self, summary: &str, counts: &OutcomeCounts) {
         let Self { number, name, runs: planned, completed, seed } = self;
         let runs = completed.get();
         let line = format!(
-            "fault {number} {name}: {runs} runs, {} records, {figures}, difference {}, seed {seed}\n",
-            tally.delivered,
-            tally.difference()
+            "fault {number} {name}: {runs} runs, {} records, {summary}, difference {}, seed {seed}\n",
+            counts.delivered,
+            counts.difference()
         );
         print!("{line}");
         if let Some(path) = std::env::var_os(REPORT) {
@@ -64,7 +64,7 @@ impl Row {
             // A single write keeps the lines of concurrent tests intact.
             report.write_all(line.as_bytes()).unwrap();
         }
-        tally.assert_clean(&line);
+        counts.assert_clean(&line);
         assert!(runs >= planned, "{planned} runs were planned: {line}");
     }
 }

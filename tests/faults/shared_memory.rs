@@ -12,28 +12,28 @@ use crate::disk_full::fill;
 use crate::mount::{Kind, Mount};
 use crate::row::Row;
 use crate::support::application::{Application, THREADS};
-use crate::support::oracle::Tally;
-use crate::support::site::{Site, assert_same_lines, cat_lines};
-use crate::support::{ReceiverProcess, lasting_address, wait};
+use crate::support::oracle::OutcomeCounts;
+use crate::support::test_env::{TestEnv, assert_same_lines, cat_lines};
+use crate::support::{ReceiverProcess, reserved_address, wait};
 
 const WORKERS: u32 = 16;
 const RECORDS: u64 = 1_000;
 
 /// The workers start concurrently, size their files independently, and are killed in an outage.
 #[test]
-fn sixteen_workers_in_the_shared_memory_of_a_container() {
+fn sixteen_workers_fit_in_container_shared_memory() {
     let row = Row::begin("1", "16 workers in 64 MiB killed", 2, 100);
-    let (mut tally, mut least_free) = (Tally::default(), 100);
+    let (mut counts, mut least_free) = (OutcomeCounts::default(), 100);
     for _ in 0..row.runs() {
         let mount = Mount::new(Kind::Tmpfs);
-        let site = Site::with_rings_in(mount.dir().join("rings"));
-        let dirs = [site.receiver_dir(0)];
-        let address = lasting_address();
+        let env = TestEnv::with_rings_in(mount.dir().join("rings"));
+        let dirs = [env.receiver_dir(0)];
+        let address = reserved_address();
         let url =
-            site.url_of_topic("workers", &[address], "name=application&ring.full=block&codec=zstd");
+            env.url_of_topic("workers", &[address], "name=application&ring.full=block&codec=zstd");
         let start = |run| {
-            let witness = site.memory_file(&format!("witness-{run}"));
-            Application::start(run, &url, &witness, Some(RECORDS / THREADS as u64))
+            let counters = env.memory_file(&format!("counters-{run}"));
+            Application::start(run, &url, &counters, Some(RECORDS / THREADS as u64))
         };
         let mut workers: Vec<Application> = (0..WORKERS).map(start).collect();
         workers.iter_mut().for_each(|worker| worker.wait_for(RECORDS));
@@ -42,27 +42,27 @@ fn sixteen_workers_in_the_shared_memory_of_a_container() {
         workers.iter().for_each(|worker| worker.signal("STOP"));
         let accepted: Vec<_> = workers.into_iter().map(Application::kill).collect();
         let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
-        site.drain(&url);
-        tally += Delivered::read(&dirs, "workers").judge(&accepted, 0);
+        env.drain(&url);
+        counts += Delivered::read(&dirs, "workers").check(&accepted, 0);
         delivered::assert_accounted(&dirs);
         row.complete(1);
     }
     assert!(least_free >= 25, "only {least_free} % were left to others");
-    row.finish(&format!("{least_free} % left to others"), &tally);
+    row.finish(&format!("{least_free} % left to others"), &counts);
 }
 
 /// The threads outnumber the allocated chunks and ring entries, and all stay alive.
 #[test]
-fn new_threads_log_on_when_tmpfs_is_full_before_the_rings_have_grown() {
+fn new_threads_can_log_when_tmpfs_fills_before_the_rings_grow() {
     const NEW_THREADS: usize = 40;
     const LINES: usize = 300;
     let mount = Mount::new(Kind::Tmpfs);
-    let site = Site::with_rings_in(mount.dir().join("rings"));
-    let dirs = [site.receiver_dir(0)];
+    let env = TestEnv::with_rings_in(mount.dir().join("rings"));
+    let dirs = [env.receiver_dir(0)];
     let receiver = ReceiverProcess::start(&dirs[0], &[]);
-    let spool = site.spool_dir();
+    let spool = env.spool_dir();
     let options = format!("ring.full=block&ring.full_deadline=1m&spool.dir={}", spool.display());
-    let client = site.client(&[receiver.address], &options);
+    let client = env.client(&[receiver.address], &options);
     fill(&mount.dir().join("filler"));
     let line = |number: usize| format!("{number:0200}").into_bytes();
     let all_logged = Barrier::new(NEW_THREADS);
@@ -77,7 +77,7 @@ fn new_threads_log_on_when_tmpfs_is_full_before_the_rings_have_grown() {
             });
         }
     });
-    let stats = client.close(wait::PATIENCE).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
     assert!(!stats.arena_is_lost && !stats.arena_is_private, "{stats:?}");
     let mut found = cat_lines(&dirs);
     found.sort();

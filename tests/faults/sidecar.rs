@@ -16,13 +16,13 @@ use logdrive::ids::Moment;
 
 use crate::mount::{Image, Kind, Mount};
 use crate::row::Row;
-use crate::support::oracle::{Accepted, Tally, judge_lines};
-use crate::support::payload::{Id, Texts};
+use crate::support::oracle::{Accepted, OutcomeCounts, check_lines};
+use crate::support::payload::{Id, Payloads};
 use crate::support::random::Random;
-use crate::support::site::Site;
-use crate::support::{ReceiverProcess, lasting_address, site, wait};
+use crate::support::test_env::TestEnv;
+use crate::support::{ReceiverProcess, reserved_address, test_env, wait};
 
-const KILLS_PER_SITE: u64 = 20;
+const KILLS_PER_ENV: u64 = 20;
 const FILES: u16 = 3;
 /// Lines written to a file at once.
 const LINES_MAX: u64 = 150;
@@ -33,7 +33,7 @@ const COPIED_AFTER: Duration = Duration::from_millis(200);
 /// A log file and what was written to it, under all its names.
 struct Log {
     path: PathBuf,
-    texts: Texts,
+    texts: Payloads,
     lines: u64,
     begun: Moment,
 }
@@ -100,48 +100,48 @@ fn compress(from: &Path, to: &Path) {
     fs::remove_file(from).unwrap();
 }
 
-struct Scene {
-    site: Site,
+struct Fixture {
+    env: TestEnv,
     address: SocketAddr,
     receiver: Option<ReceiverProcess>,
     logs: Vec<Log>,
     clock: Clock,
 }
 
-impl Scene {
+impl Fixture {
     fn new(run: u32) -> Self {
-        let (site, clock) = (Site::new(), Clock::start());
-        fs::create_dir(site.file("logs")).unwrap();
+        let (env, clock) = (TestEnv::new(), Clock::start());
+        fs::create_dir(env.file("logs")).unwrap();
         let log = |number| Log {
-            path: site.file("logs").join(format!("{number}.log")),
-            texts: Texts::new(run, number),
+            path: env.file("logs").join(format!("{number}.log")),
+            texts: Payloads::new(run, number),
             lines: 0,
             begun: clock.moment(),
         };
         let logs = (0..FILES).map(log).collect();
-        Self { site, address: lasting_address(), receiver: None, logs, clock }
+        Self { env, address: reserved_address(), receiver: None, logs, clock }
     }
 
     fn sidecar(&self) -> Child {
-        let url = self.site.url_of_topic("files", &[self.address], "");
+        let url = self.env.url_of_topic("files", &[self.address], "");
         Command::new(env!("CARGO_BIN_EXE_logdrive"))
             .args(["sidecar", "--start", "beginning", "--to", &url])
             .arg("--tail")
-            .arg(self.site.file("logs").join("*.log"))
+            .arg(self.env.file("logs").join("*.log"))
             .arg("--spool")
-            .arg(self.site.spool_dir())
+            .arg(self.env.spool_dir())
             .stderr(Stdio::null())
             .spawn()
             .unwrap()
     }
 
     fn receive(&mut self) {
-        let dir = self.site.receiver_dir(0);
+        let dir = self.env.receiver_dir(0);
         self.receiver.get_or_insert_with(|| ReceiverProcess::start_at(self.address, &dir, &[]));
     }
 
     /// Writes lines, and may rotate a file or stop or start the receiver.
-    fn go_on(&mut self, random: &mut Random) {
+    fn step(&mut self, random: &mut Random) {
         let rotation = match random.below(10) {
             0 => Some(Rotation::Rename),
             1 => Some(Rotation::CopyTruncate),
@@ -168,25 +168,25 @@ impl Scene {
     }
 
     /// Lets a sidecar deliver everything.
-    fn settle(&mut self) {
+    fn drain_all(&mut self) {
         self.receive();
         let mut sidecar = self.sidecar();
         let lines: u64 = self.logs.iter().map(|log| log.lines).sum();
-        let is_there = || self.lines().len() as u64 >= lines;
-        wait::until(&format!("{lines} lines arrive"), is_there);
+        let has_arrived = || self.lines().len() as u64 >= lines;
+        wait::until(&format!("{lines} lines arrive"), has_arrived);
         crate::support::process::terminate(sidecar.id());
         assert!(sidecar.wait().unwrap().success(), "something is still stored");
     }
 
     fn lines(&self) -> Vec<Vec<u8>> {
-        site::cat_lines(&[self.site.receiver_dir(0)])
+        test_env::cat_lines(&[self.env.receiver_dir(0)])
     }
 
-    fn judge(&self, run: u32) -> Tally {
+    fn check(&self, run: u32) -> OutcomeCounts {
         let by_thread = self.logs.iter().map(|log| log.lines).collect();
-        let accepted = Accepted { run, by_thread, may_be_one_more: false };
+        let accepted = Accepted { run, by_thread, may_have_uncounted: false };
         let lines = self.lines();
-        let verdict = judge_lines(&[accepted], &lines);
+        let verdict = check_lines(&[accepted], &lines);
         if verdict.difference() > 0 {
             self.print_gaps(&lines);
         }
@@ -202,7 +202,7 @@ impl Scene {
                 println!("{}.log: line {} instead of {expected}", id.thread, id.sequence);
             }
         }
-        for file in fs::read_dir(self.site.file("logs")).unwrap().flatten() {
+        for file in fs::read_dir(self.env.file("logs")).unwrap().flatten() {
             let (bytes, metadata) = (fs::read(file.path()).unwrap(), file.metadata().unwrap());
             let first = Id::of(bytes.split(|byte| *byte == b'\n').next().unwrap(), &mut texts);
             let (first, modified) = (first.map(|id| id.sequence), metadata.modified().unwrap());
@@ -214,50 +214,50 @@ impl Scene {
 #[test]
 fn kill_9_of_a_sidecar_while_files_are_rotated() {
     let row = Row::begin("33", "kill -9 of a sidecar, files rotated", 40, 1_000);
-    let (mut tally, mut kills) = (Tally::default(), 0);
-    for group in 0..row.runs().div_ceil(KILLS_PER_SITE) {
+    let (mut counts, mut kills) = (OutcomeCounts::default(), 0);
+    for group in 0..row.runs().div_ceil(KILLS_PER_ENV) {
         let (mut random, run) = (row.random(group), group as u32);
-        let mut scene = Scene::new(run);
+        let mut fixture = Fixture::new(run);
         // Files rotated before the first scan are not read, so let the sidecar find them first.
-        scene.logs.iter_mut().for_each(|log| log.write(1));
-        scene.settle();
-        let last = row.runs().min((group + 1) * KILLS_PER_SITE);
+        fixture.logs.iter_mut().for_each(|log| log.write(1));
+        fixture.drain_all();
+        let last = row.runs().min((group + 1) * KILLS_PER_ENV);
         while kills < last {
-            let mut sidecar = scene.sidecar();
+            let mut sidecar = fixture.sidecar();
             for _ in 0..1 + random.below(6) {
-                scene.go_on(&mut random);
+                fixture.step(&mut random);
             }
             sidecar.kill().unwrap();
             sidecar.wait().unwrap();
             kills += 1;
             for _ in 0..random.below(3) {
-                scene.go_on(&mut random);
+                fixture.step(&mut random);
             }
             row.complete(1);
         }
-        scene.settle();
-        let verdict = scene.judge(run);
+        fixture.drain_all();
+        let verdict = fixture.check(run);
         verdict.assert_clean(&format!("group {group}"));
-        tally += verdict;
+        counts += verdict;
     }
-    row.finish("by rename, copytruncate and gzip", &tally);
+    row.finish("by rename, copytruncate and gzip", &counts);
 }
 
 #[test]
-fn power_cuts_below_a_sidecar() {
+fn sidecar_delivers_each_line_once_after_a_power_cut() {
     let row = Row::begin("6", "power cut below a sidecar", 6, 300);
     let outer = Mount::new(Kind::Xfs);
-    let mut tally = Tally::default();
+    let mut counts = OutcomeCounts::default();
     for cut in 0..row.runs() {
         let (mut random, run) = (row.random(cut), cut as u32);
-        let mut scene = Scene::new(run);
-        fs::create_dir(scene.site.spool_dir()).unwrap();
-        let image = Image::new(&outer, &scene.site.spool_dir());
-        scene.logs.iter_mut().for_each(|log| log.write(1));
-        scene.settle();
-        let mut sidecar = scene.sidecar();
+        let mut fixture = Fixture::new(run);
+        fs::create_dir(fixture.env.spool_dir()).unwrap();
+        let image = Image::new(&outer, &fixture.env.spool_dir());
+        fixture.logs.iter_mut().for_each(|log| log.write(1));
+        fixture.drain_all();
+        let mut sidecar = fixture.sidecar();
         for _ in 0..5 + random.below(20) {
-            scene.go_on(&mut random);
+            fixture.step(&mut random);
         }
         // Stop the sidecar first, so that it sends nothing after the cut.
         crate::support::process::signal(sidecar.id(), "STOP");
@@ -265,13 +265,13 @@ fn power_cuts_below_a_sidecar() {
         sidecar.kill().unwrap();
         sidecar.wait().unwrap();
         image.restore();
-        let _never_made = fs::remove_dir_all(scene.site.ring_dir());
-        scene.go_on(&mut random);
-        scene.settle();
-        let verdict = scene.judge(run);
+        let _never_made = fs::remove_dir_all(fixture.env.ring_dir());
+        fixture.step(&mut random);
+        fixture.drain_all();
+        let verdict = fixture.check(run);
         verdict.assert_clean(&format!("cut {cut}"));
-        tally += verdict;
+        counts += verdict;
         row.complete(1);
     }
-    row.finish("positions and lines of one instant", &tally);
+    row.finish("positions and lines of one instant", &counts);
 }

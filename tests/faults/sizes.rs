@@ -15,13 +15,13 @@ use logdrive::receiver::{Options, Receiver};
 use logdrive::{Client, Code, Config, Severity};
 
 use crate::delivered::Delivered;
-use crate::host::Orders;
+use crate::host::HostArgs;
 use crate::row::Row;
-use crate::support::oracle::Tally;
+use crate::support::counters::SharedCounters;
+use crate::support::oracle::OutcomeCounts;
 use crate::support::random::Random;
-use crate::support::site::{Site, refusal_reports};
-use crate::support::witness::Witness;
-use crate::support::{ReceiverProcess, lasting_address, wait};
+use crate::support::test_env::{TestEnv, refusal_reports};
+use crate::support::{ReceiverProcess, reserved_address, wait};
 use crate::{delivered, host};
 
 const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&codec=none&poll.idle=5ms";
@@ -81,32 +81,35 @@ fn text(sequence: u64, bytes: u64) -> Vec<u8> {
 }
 
 #[test]
-fn exact_fits_and_one_byte_more() {
+fn sizes_at_and_above_each_limit_are_accounted_for() {
     let row = Row::begin("22", "exact fits and one byte more", 40, 10_000);
-    let (mut tally, mut refused) = (Tally::default(), 0);
+    let (mut counts, mut refused) = (OutcomeCounts::default(), 0);
     for run in 0..row.runs() {
         let limits = limits(run, &mut row.random(run));
         let (verdict, too_large) = fit(&limits);
         verdict.assert_clean(&format!("run {run}, {}, {:?}", limits.options, limits.sizes));
-        tally += verdict;
+        counts += verdict;
         refused += too_large;
         row.complete(1);
     }
-    let figures = format!("{refused} refused, {} too large for the receiver", tally.named);
-    assert!(refused > 0 && (row.runs() < 5 || tally.named > 0), "no limit was met: {figures}");
-    row.finish(&figures, &tally);
+    let summary = format!("{refused} refused, {} too large for the receiver", counts.reported_lost);
+    assert!(
+        refused > 0 && (row.runs() < 5 || counts.reported_lost > 0),
+        "no limit was met: {summary}"
+    );
+    row.finish(&summary, &counts);
 }
 
 /// Logs every size once. Returns the oracle's result and the number of refused records.
-fn fit(limits: &Limits) -> (Tally, u64) {
-    let site = Site::new();
-    let dirs = [site.receiver_dir(0)];
+fn fit(limits: &Limits) -> (OutcomeCounts, u64) {
+    let env = TestEnv::new();
+    let dirs = [env.receiver_dir(0)];
     let batch_bytes_max = limits.batch_bytes_max as usize;
     let any_port = "127.0.0.1:0".parse().unwrap();
     let options = Options { batch_bytes_max, ..Options::new(any_port, &dirs[0]) };
     let receiver = Receiver::start(options).unwrap();
     let options = format!("{OPTIONS}{}", limits.options);
-    let url = site.url_of_topic("sizes", &[receiver.local_addr()], &options);
+    let url = env.url_of_topic("sizes", &[receiver.local_addr()], &options);
     let client = Client::start(&Config::from_url(&url).unwrap()).unwrap();
     let (mut accepted, mut refused) = (Vec::new(), 0);
     for (sequence, bytes) in (0u64..).zip(limits.sizes.clone()) {
@@ -124,17 +127,17 @@ fn fit(limits: &Limits) -> (Tally, u64) {
             break;
         }
         if limits.alone {
-            client.flush(wait::PATIENCE).unwrap();
+            client.flush(wait::TIMEOUT).unwrap();
         }
     }
-    let stats = client.close(wait::PATIENCE).unwrap();
-    receiver.shutdown(wait::PATIENCE).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
+    receiver.shutdown(wait::TIMEOUT).unwrap();
     let too_large = limits.sizes.clone().filter(|bytes| *bytes > limits.record_bytes_max).count();
     assert_eq!(refused, too_large as u64, "refused by the limit on records");
     assert_eq!(stats.refused_total() - refused, refusals_at_the_start(&stats.refused));
     assert_eq!((stats.panics, stats.malformed, stats.sender.damaged), (0, 0, 0), "{stats:?}");
     delivered::assert_accounted(&dirs);
-    (judge(&dirs, &accepted, stats.accepted + refusal_reports(&dirs)), refused)
+    (check(&dirs, &accepted, stats.accepted + refusal_reports(&dirs)), refused)
 }
 
 fn refusals_at_the_start(refused: &[(&str, u64)]) -> u64 {
@@ -142,25 +145,25 @@ fn refusals_at_the_start(refused: &[(&str, u64)]) -> u64 {
 }
 
 /// Checks that each record number is an accepted record, a loss report, or reported as lost.
-fn judge(dirs: &[PathBuf], accepted: &[Vec<u8>], numbered: u64) -> Tally {
-    let mut tally = Tally { accepted: accepted.len() as u64, ..Tally::default() };
+fn check(dirs: &[PathBuf], accepted: &[Vec<u8>], numbered: u64) -> OutcomeCounts {
+    let mut counts = OutcomeCounts { accepted: accepted.len() as u64, ..OutcomeCounts::default() };
     let mut expected = accepted.iter();
     let mut arrived: BTreeMap<u64, Option<Vec<u8>>> = delivered::texts(dirs, "sizes");
     for number in 0..numbered {
         match arrived.remove(&number) {
             Some(None) => {}
-            Some(Some(text)) if expected.next() == Some(&text) => tally.delivered += 1,
-            Some(Some(_other)) => tally.garbage += 1,
+            Some(Some(text)) if expected.next() == Some(&text) => counts.delivered += 1,
+            Some(Some(_other)) => counts.corrupted += 1,
             None => {
                 expected.next();
-                tally.missing += 1;
+                counts.missing += 1;
             }
         }
     }
-    tally.missing += expected.count() as u64;
-    tally.phantoms = arrived.len() as u64;
-    tally.named = Delivered::read(dirs, "sizes").named();
-    tally
+    counts.missing += expected.count() as u64;
+    counts.phantoms = arrived.len() as u64;
+    counts.reported_lost = Delivered::read(dirs, "sizes").reported_lost();
+    counts
 }
 
 /// Each control character becomes six bytes of JSON, so that one group exceeds a segment.
@@ -178,45 +181,45 @@ fn control_characters(sequence: u64) -> u64 {
 #[test]
 fn a_group_larger_than_a_segment_is_whole_or_absent() {
     let row = Row::begin("22", "a group larger than a segment, killed in its commit", 8, 200);
-    let (mut tally, mut larger) = (Tally::default(), 0);
+    let (mut counts, mut larger) = (OutcomeCounts::default(), 0);
     for run in 0..row.runs() {
         let mut random = row.random(run);
-        let site = Site::new();
-        let dirs = [site.receiver_dir(0)];
-        let address = lasting_address();
-        let url = site.url_of_topic("large", &[address], LARGE_OPTIONS);
-        let path = site.memory_file("witness");
-        let witness = Witness::create(&path, 1);
+        let env = TestEnv::new();
+        let dirs = [env.receiver_dir(0)];
+        let address = reserved_address();
+        let url = env.url_of_topic("large", &[address], LARGE_OPTIONS);
+        let path = env.memory_file("counters");
+        let counters = SharedCounters::create(&path, 1);
         let point = STEPS[run as usize % STEPS.len()];
         let order = format!("{}:{}", point.name(), 1 + random.below(2));
         let mut command = host::command("sizes::child_process", &url, &path, 0, "");
         command.env("LOGDRIVE_CRASH_AT", &order);
         // `timeout` dies of the signal that its child died of.
         assert_eq!(command.status().unwrap().signal(), Some(9), "at {order}");
-        let mut segments = site.slots(&site.ring_dir()).into_iter().flat_map(|slot| {
+        let mut segments = env.slots(&env.ring_dir()).into_iter().flat_map(|slot| {
             let files = fs::read_dir(slot).unwrap().flatten();
             files.filter(|file| file.path().extension().is_some_and(|e| e == "seg"))
         });
         let is_larger = |file: fs::DirEntry| file.metadata().unwrap().len() > SEGMENT_BYTES;
         larger += u64::from(segments.any(is_larger));
         let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
-        let stats = site.drain(&url);
+        let stats = env.drain(&url);
         assert_eq!((stats.panics, stats.spool_errors), (0, 0), "{stats:?}");
-        let verdict = judge_large(&dirs, witness.read(0));
+        let verdict = check_large(&dirs, counters.read(0));
         verdict.assert_clean(&format!("run {run}, killed at {order}"));
         delivered::assert_accounted(&dirs);
-        site.assert_no_slots(&site.ring_dir());
-        tally += verdict;
+        env.assert_no_slots(&env.ring_dir());
+        counts += verdict;
         row.complete(1);
     }
     assert!(larger > 0, "no group was larger than a segment");
-    row.finish(&format!("{larger} of them left such a group"), &tally);
+    row.finish(&format!("{larger} of them left such a group"), &counts);
 }
 
 /// Not a test: the child process of the test above.
 #[test]
 fn child_process() {
-    let Some(Orders { url, witness, .. }) = host::orders() else { return };
+    let Some(HostArgs { url, counters, .. }) = host::args() else { return };
     let client = host::client(&url);
     for sequence in 0..LARGE_RECORDS {
         let mut text = format!("{sequence:08} ").into_bytes();
@@ -224,14 +227,14 @@ fn child_process() {
         while let Err(code) = client.log(Severity::Info, &text) {
             assert_eq!(code, Code::Starting);
         }
-        witness.store(0, sequence + 1);
+        counters.store(0, sequence + 1);
     }
     // Without a receiver, the flush blocks until the crash point is reached.
-    let _never = client.flush(wait::PATIENCE);
+    let _never = client.flush(wait::TIMEOUT);
 }
 
-fn judge_large(dirs: &[PathBuf], accepted: u64) -> Tally {
-    let mut tally = Tally::default();
+fn check_large(dirs: &[PathBuf], accepted: u64) -> OutcomeCounts {
+    let mut counts = OutcomeCounts::default();
     let mut next = 0;
     let mut seen = vec![0u64; LARGE_RECORDS as usize];
     for text in delivered::texts(dirs, "large").into_values().flatten() {
@@ -240,18 +243,18 @@ fn judge_large(dirs: &[PathBuf], accepted: u64) -> Tally {
         let sequence: u64 = message.split(' ').next().unwrap().parse().unwrap();
         let characters = control_characters(sequence) as usize;
         let expected = format!("{sequence:08} {}\"}}", "\\u0001".repeat(characters));
-        tally.garbage += u64::from(message != expected);
+        counts.corrupted += u64::from(message != expected);
         seen[sequence as usize] += 1;
-        tally.disorder += u64::from(sequence < next);
+        counts.reordered += u64::from(sequence < next);
         next = sequence + 1;
     }
     let holes = |range: &[u64]| range.iter().filter(|count| **count == 0).count() as u64;
     // The crash can come between publishing a record and counting it.
-    let promised = accepted.max(next.min(accepted + 1));
-    tally.accepted = promised;
-    tally.delivered = seen.len() as u64 - holes(&seen);
-    tally.missing = holes(&seen[..promised as usize]);
-    tally.phantoms = next.saturating_sub(promised);
-    tally.duplicates = seen.iter().map(|count| count.saturating_sub(1)).sum();
-    tally
+    let expected_records = accepted.max(next.min(accepted + 1));
+    counts.accepted = expected_records;
+    counts.delivered = seen.len() as u64 - holes(&seen);
+    counts.missing = holes(&seen[..expected_records as usize]);
+    counts.phantoms = next.saturating_sub(expected_records);
+    counts.duplicates = seen.iter().map(|count| count.saturating_sub(1)).sum();
+    counts
 }

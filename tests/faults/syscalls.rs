@@ -9,11 +9,11 @@ use std::sync::OnceLock;
 use crate::delivered::Delivered;
 use crate::row::Row;
 use crate::support::application::{Application, CLOSE_SECONDS};
-use crate::support::oracle::Tally;
+use crate::support::oracle::OutcomeCounts;
 use crate::support::random::Random;
 use crate::support::scale::scaled;
-use crate::support::site::Site;
-use crate::support::{ReceiverProcess, lasting_address, wait};
+use crate::support::test_env::TestEnv;
+use crate::support::{ReceiverProcess, reserved_address, wait};
 
 const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.bytes_max=4MiB&codec=none\
     &poll.idle=5ms";
@@ -45,7 +45,7 @@ fn interceptor() -> &'static str {
         let library = Path::new(env!("CARGO_TARGET_TMPDIR")).join("fail_calls.so");
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/faults/fail_calls.c");
         let mut compiler = Command::new("cc");
-        // Without optimisation: it would take libc at its word that nobody passes a null pointer.
+        // If optimized, the compiler would assume that libc's arguments are not null.
         compiler.args(["-shared", "-fPIC", "-O0", "-o"]).arg(&library).arg(source);
         assert!(compiler.status().unwrap().success(), "cc");
         library.display().to_string()
@@ -53,15 +53,15 @@ fn interceptor() -> &'static str {
 }
 
 /// The failure to inject.
-struct Order {
+struct Failure {
     at: u64,
     errno: i32,
-    is_forever: bool,
+    is_permanent: bool,
 }
 
 /// The result of a run.
 struct Outcome {
-    verdict: Tally,
+    verdict: OutcomeCounts,
     /// All calls, if a trace was asked for.
     calls: Vec<String>,
     /// Whether the run reached the call that was to fail.
@@ -72,32 +72,31 @@ struct Outcome {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Start {
     Fresh,
-    Heir,
+    Adopter,
 }
 
 /// Runs the application with the injected failure.
-fn run(order: &Order, (sync, store): (&str, &str), start: Start, trace: bool) -> Outcome {
-    let site = Site::new();
-    let dirs = [site.receiver_dir(0)];
-    let address = lasting_address();
-    let dir = site.spool_dir();
+fn run(injected: &Failure, (sync, store): (&str, &str), start: Start, trace: bool) -> Outcome {
+    let env = TestEnv::new();
+    let dirs = [env.receiver_dir(0)];
+    let address = reserved_address();
+    let dir = env.spool_dir();
     let options =
         format!("{OPTIONS}&spool.dir={}&spool.sync={sync}&spool.store={store}", dir.display());
-    let url = site.url_of_topic("calls", &[address], &options);
+    let url = env.url_of_topic("calls", &[address], &options);
     let (mut prefix, mut accepted) = (dir.display().to_string(), Vec::new());
-    if start == Start::Heir {
+    if start == Start::Adopter {
         // There is no receiver yet, so this process leaves segments and rings.
-        let witness = site.memory_file("dead");
-        let mut dead = Application::start(1, &url, &witness, None);
+        let counters = env.memory_file("dead");
+        let mut dead = Application::start(1, &url, &counters, None);
         dead.wait_for(4 * RECORDS);
         accepted.push(dead.kill());
-        prefix
-            .extend(site.slots(&site.ring_dir()).iter().map(|slot| format!(":{}", slot.display())));
+        prefix.extend(env.slots(&env.ring_dir()).iter().map(|slot| format!(":{}", slot.display())));
     }
     let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
-    let (traced, note) = (site.file("trace"), site.file("note"));
+    let (traced, note) = (env.file("trace"), env.file("note"));
     let (traced, note) = (traced.display().to_string(), note.display().to_string());
-    let (at, errno) = (order.at.to_string(), order.errno.to_string());
+    let (at, errno) = (injected.at.to_string(), injected.errno.to_string());
     let mut environment = vec![
         ("LD_PRELOAD", interceptor()),
         ("FAIL_PREFIX", &prefix),
@@ -105,7 +104,7 @@ fn run(order: &Order, (sync, store): (&str, &str), start: Start, trace: bool) ->
         ("FAIL_ERRNO", &errno),
         ("FAIL_NOTE", &note),
     ];
-    if order.is_forever {
+    if injected.is_permanent {
         environment.push(("FAIL_FOREVER", "1"));
         // The next process delivers the records that this one cannot read back.
         environment.push((CLOSE_SECONDS, "5"));
@@ -113,41 +112,47 @@ fn run(order: &Order, (sync, store): (&str, &str), start: Start, trace: bool) ->
     if trace {
         environment.push(("FAIL_TRACE", &traced));
     }
-    let witness = site.memory_file("witness");
-    let application = Application::start_with(0, &url, &witness, Some(RECORDS), &environment);
-    eprintln!("call {at}, {errno}, for ever {}, sync {sync}, store {store}", order.is_forever);
+    let counters = env.memory_file("counters");
+    let application = Application::start_with(0, &url, &counters, Some(RECORDS), &environment);
+    eprintln!(
+        "call {at}, {errno}, permanent {}, sync {sync}, store {store}",
+        injected.is_permanent
+    );
     accepted.push(application.finish());
-    site.drain(&url);
+    env.drain(&url);
     let found = Delivered::read(&dirs, "calls");
-    let named = found.named();
-    let mut verdict = found.judge(&accepted, named);
-    if start == Start::Heir && order.is_forever {
+    let reported_lost = found.reported_lost();
+    let mut verdict = found.check(&accepted, reported_lost);
+    if start == Start::Adopter && injected.is_permanent {
         // A process reports unreadable records as lost, but the next one may still deliver them.
-        verdict.named = verdict.named.min(verdict.missing);
+        verdict.reported_lost = verdict.reported_lost.min(verdict.missing);
     }
     let failed = std::fs::read_to_string(&note).unwrap_or_default();
-    let how = if order.is_forever { "for ever" } else { "once" };
+    let how = if injected.is_permanent { "permanently" } else { "once" };
     let what =
         format!("{failed:?}, call {at}, fails {how} with {errno}, sync {sync}, store {store}");
-    assert!(named == 0 || order.is_forever, "{named} records were given up: {what}");
+    assert!(
+        reported_lost == 0 || injected.is_permanent,
+        "{reported_lost} records were dropped: {what}"
+    );
     verdict.assert_clean(&what);
     let calls = std::fs::read_to_string(&traced).unwrap_or_default();
     let calls = calls.lines().map(str::to_owned).collect();
     Outcome { verdict, calls, has_failed: !failed.is_empty() }
 }
 
-const NOTHING: Order = Order { at: 0, errno: 0, is_forever: false };
+const NO_FAILURE: Failure = Failure { at: 0, errno: 0, is_permanent: false };
 
 #[test]
-fn the_nth_call_fails() {
+fn failure_of_any_system_call_is_survived() {
     fail_calls(Row::begin("8+10", "the n-th system call fails", 120, 2_000), Start::Fresh);
 }
 
 #[test]
-fn the_nth_call_of_an_heir_fails() {
+fn failure_of_any_system_call_during_recovery_is_survived() {
     fail_calls(
-        Row::begin("8+10", "the n-th system call of an heir fails", 120, 2_000),
-        Start::Heir,
+        Row::begin("8+10", "the n-th system call fails during recovery", 120, 2_000),
+        Start::Adopter,
     );
 }
 
@@ -155,24 +160,24 @@ fn fail_calls(row: Row, start: Start) {
     // Inject one error per call in CI, and all of them in `make soak`.
     let failures_each = scaled(1, FAILURES.len() as u64).min(FAILURES.len() as u64);
     let sites_planned = row.runs().div_ceil(failures_each);
-    let counts = KINDS.map(|kind| run(&NOTHING, kind, start, true).calls.len() as u64);
-    let (mut tally, mut sites, mut failures) = (Tally::default(), 0, BTreeSet::new());
+    let call_counts = KINDS.map(|kind| run(&NO_FAILURE, kind, start, true).calls.len() as u64);
+    let (mut counts, mut sites, mut failures) = (OutcomeCounts::default(), 0, BTreeSet::new());
     for number in 0..sites_planned {
         let mut random = row.random(number);
         let kind = number as usize % KINDS.len();
         let part = number / KINDS.len() as u64;
         let parts = sites_planned.div_ceil(KINDS.len() as u64);
-        let at = place(part, parts, counts[kind], &mut random);
+        let at = failing_call(part, parts, call_counts[kind], &mut random);
         let first = random.below(FAILURES.len() as u64);
         let mut failed = 0;
         for failure in (first..first + failures_each).map(|at| at as usize % FAILURES.len()) {
-            let (errno, is_forever) = FAILURES[failure];
+            let (errno, is_permanent) = FAILURES[failure];
             // EACCES on its directories prevents a client from opening, whereas EROFS may be
             // temporary.
             let is_denied = errno == libc::EACCES && at <= FIRST_CALLS;
             let errno = if is_denied { libc::EROFS } else { errno };
-            let outcome = run(&Order { at, errno, is_forever }, KINDS[kind], start, false);
-            tally += outcome.verdict;
+            let outcome = run(&Failure { at, errno, is_permanent }, KINDS[kind], start, false);
+            counts += outcome.verdict;
             row.complete(1);
             if outcome.has_failed {
                 failed += 1;
@@ -181,17 +186,17 @@ fn fail_calls(row: Row, start: Start) {
         }
         sites += u64::from(failed == failures_each);
     }
-    let (calls, kinds): (u64, _) = (counts.iter().sum(), failures.len());
-    let figures =
+    let (calls, kinds): (u64, _) = (call_counts.iter().sum(), failures.len());
+    let summary =
         format!("{sites} sites of {calls} calls, {failures_each} of {kinds} failures at each");
-    row.finish(&figures, &tally);
+    row.finish(&summary, &counts);
     // A run can make fewer calls than the traced one and miss its failure. At least 100 of 120 must
     // hit.
     assert!(sites >= sites_planned * 5 / 6, "only {sites} sites of {sites_planned}");
 }
 
 /// Selects the call that fails, a different one for each part.
-fn place(part: u64, parts: u64, calls: u64, random: &mut Random) -> u64 {
+fn failing_call(part: u64, parts: u64, calls: u64, random: &mut Random) -> u64 {
     if part < FIRST_CALLS {
         return part + 1;
     }
@@ -206,12 +211,12 @@ fn place(part: u64, parts: u64, calls: u64, random: &mut Random) -> u64 {
 #[test]
 fn a_segments_name_is_durable_before_its_first_group() {
     let row = Row::begin("6", "directory entries are synced", 1, 10);
-    let (mut tally, mut names) = (Tally::default(), 0);
+    let (mut counts, mut names) = (OutcomeCounts::default(), 0);
     for _ in 0..row.runs() {
         for store in ["mmap", "file"] {
             let Outcome { verdict, calls, .. } =
-                run(&NOTHING, ("batch", store), Start::Fresh, true);
-            tally += verdict;
+                run(&NO_FAILURE, ("batch", store), Start::Fresh, true);
+            counts += verdict;
             let made = calls.iter().filter_map(|call| call.strip_prefix("mkdir "));
             let root = made.min_by_key(|path| path.len()).unwrap();
             for (at, call) in calls.iter().enumerate() {
@@ -228,7 +233,7 @@ fn a_segments_name_is_durable_before_its_first_group() {
         }
         row.complete(1);
     }
-    row.finish(&format!("{names} names"), &tally);
+    row.finish(&format!("{names} names"), &counts);
 }
 
 /// Fails unless the directory of `path` is synced before a group is.
@@ -249,31 +254,31 @@ fn assert_is_synced(path: &str, calls: &[String]) {
 
 /// With a `spool.sync` interval, the last commit is synced both at close and after adoption.
 #[test]
-fn the_tail_is_synced_when_nobody_commits_any_more() {
-    let site = Site::new();
-    let address = lasting_address();
-    let dir = site.spool_dir();
+fn last_commit_is_synced_at_close_and_after_adoption() {
+    let env = TestEnv::new();
+    let address = reserved_address();
+    let dir = env.spool_dir();
     let options = format!(
         "{OPTIONS}&linger=10s&spool.dir={}&spool.sync=1h&spool.store=file&close.deadline=1s",
         dir.display()
     );
-    let url = site.url_of_topic("tail", &[address], &options);
-    let mut killed = Application::start(0, &url, &site.memory_file("witness-0"), None);
+    let url = env.url_of_topic("tail", &[address], &options);
+    let mut killed = Application::start(0, &url, &env.memory_file("counters-0"), None);
     killed.wait_for(10);
     killed.kill();
-    let arena = site.slots(&site.ring_dir()).remove(0).join("arena");
-    let (prefix, traced) = (dir.display().to_string(), site.file("trace").display().to_string());
+    let arena = env.slots(&env.ring_dir()).remove(0).join("arena");
+    let (prefix, traced) = (dir.display().to_string(), env.file("trace").display().to_string());
     let environment = [
         ("LD_PRELOAD", interceptor()),
         ("FAIL_PREFIX", &prefix),
         ("FAIL_TRACE", &traced),
         (CLOSE_SECONDS, "1"),
     ];
-    let witness = site.memory_file("witness-1");
-    let mut heir = Application::start_with(1, &url, &witness, None, &environment);
-    heir.wait_for(10);
+    let counters = env.memory_file("counters-1");
+    let mut adopter = Application::start_with(1, &url, &counters, None, &environment);
+    adopter.wait_for(10);
     wait::until("the dead one's slot is adopted", || !arena.exists());
-    heir.stop();
+    adopter.stop();
     let trace = std::fs::read_to_string(&traced).unwrap();
     let of_segments = |name: &str| {
         let calls = trace.lines().enumerate().filter_map(|(at, call)| {

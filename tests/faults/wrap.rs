@@ -13,9 +13,9 @@ use logdrive::internals::sys::mapping::Mapping;
 use logdrive::record::{Record, RecordView, Severity};
 
 use crate::row::Row;
-use crate::support::oracle::{Accepted, Oracle, Tally};
-use crate::support::payload::Texts;
-use crate::support::site::Site;
+use crate::support::oracle::{Accepted, Oracle, OutcomeCounts};
+use crate::support::payload::Payloads;
+use crate::support::test_env::TestEnv;
 
 const RECORDS: u64 = 10_000;
 /// Offsets of the tail and released positions of a ring in the arena (docs/file-formats.md).
@@ -26,7 +26,7 @@ const CHUNK_BYTES: u64 = 16_320;
 const LIMITS: Limits = Limits { bytes: 1 << 20, records: u32::MAX };
 
 #[test]
-fn positions_and_sequences_at_their_limits() {
+fn ring_positions_and_sequences_cross_their_limits() {
     // Start a few chunks below each limit, since a ring always begins at a chunk boundary.
     let starts: Vec<u64> = [1u64 << 31, 1 << 32, 1 << 63]
         .iter()
@@ -35,22 +35,22 @@ fn positions_and_sequences_at_their_limits() {
         })
         .collect();
     let row = Row::begin("23", "counters at their limits", starts.len() as u64, 1_000);
-    let mut tally = Tally::default();
+    let mut counts = OutcomeCounts::default();
     for run in 0..row.runs() {
         let start = starts[run as usize % starts.len()];
         let verdict = log_from(start, row.random(run).below(RECORDS));
         verdict.assert_clean(&format!("positions from {start}"));
-        tally += verdict;
+        counts += verdict;
         row.complete(1);
     }
     let epochs = sequences_never_wrap();
-    row.finish(&format!("positions from 2^31, 2^32, 2^63; {epochs} epochs, no wrap"), &tally);
+    row.finish(&format!("positions from 2^31, 2^32, 2^63; {epochs} epochs, no wrap"), &counts);
 }
 
 /// Logs through a ring whose positions begin at `start`, with an extra drain at `adopted_at`.
-fn log_from(start: u64, adopted_at: u64) -> Tally {
-    let site = Site::new();
-    let path = site.memory_file("arena");
+fn log_from(start: u64, adopted_at: u64) -> OutcomeCounts {
+    let env = TestEnv::new();
+    let path = env.memory_file("arena");
     let options = Options {
         bytes: 2 << 20,
         threads_max: 4,
@@ -64,7 +64,7 @@ fn log_from(start: u64, adopted_at: u64) -> Tally {
     file.write_all_at(&start.to_le_bytes(), RELEASED_AT).unwrap();
     let mut producer = Producer::claim(arena.clone()).unwrap();
     let mut consumer = Consumer::adopt(arena, &[]);
-    let (mut texts, mut oracle) = (Texts::new(1, 0), Oracle::default());
+    let (mut texts, mut oracle) = (Payloads::new(1, 0), Oracle::default());
     for sequence in 0..RECORDS {
         while !push(&mut producer, texts.text(sequence)) {
             drain(&mut consumer, &mut oracle);
@@ -74,9 +74,9 @@ fn log_from(start: u64, adopted_at: u64) -> Tally {
         }
     }
     // Read the rest from the file, as recovery does.
-    let left = Arena::open(Mapping::open(&path).unwrap(), &options).unwrap();
-    drain(&mut Consumer::adopt(Arc::new(left), &[]), &mut oracle);
-    oracle.judge(&[Accepted { run: 1, by_thread: vec![RECORDS], may_be_one_more: false }], 0)
+    let remaining = Arena::open(Mapping::open(&path).unwrap(), &options).unwrap();
+    drain(&mut Consumer::adopt(Arc::new(remaining), &[]), &mut oracle);
+    oracle.check(&[Accepted { run: 1, by_thread: vec![RECORDS], may_have_uncounted: false }], 0)
 }
 
 fn push(producer: &mut Producer, body: &[u8]) -> bool {
@@ -93,7 +93,7 @@ fn drain(consumer: &mut Consumer, oracle: &mut Oracle) {
         assert_eq!(slice.damaged_bytes(), 0);
         slice
             .encoded_records()
-            .for_each(|bytes| oracle.see(RecordView::parse(bytes).unwrap().body));
+            .for_each(|bytes| oracle.observe(RecordView::parse(bytes).unwrap().body));
         consumer.release(slice.positions());
         if !more {
             return;

@@ -4,18 +4,18 @@ use std::process::Command;
 
 use crate::support::peers::peer_dir;
 use crate::support::process::Running;
-use crate::support::site::Site;
-use crate::support::{http_get, lasting_address, wait};
+use crate::support::test_env::TestEnv;
+use crate::support::{http_get, reserved_address, wait};
 
 #[test]
-fn a_browser_shows_the_page_and_nothing_from_elsewhere() {
+fn browser_renders_the_page_without_external_resources() {
     peer_dir("browser");
-    let (site, address) = (Site::new(), lasting_address());
-    let client = site.client(&[address], "name=shop&close.deadline=0s");
+    let (env, address) = (TestEnv::new(), reserved_address());
+    let client = env.client(&[address], "name=shop&close.deadline=0s");
     client.info("one");
-    let listen = lasting_address();
+    let listen = reserved_address();
     let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
-    command.args(["metrics", "--listen", &listen.to_string(), "--dir"]).arg(site.ring_dir());
+    command.args(["metrics", "--listen", &listen.to_string(), "--dir"]).arg(env.ring_dir());
     let _exporter = Running::start(&mut command);
     wait::until("the exporter reports the record", || {
         let metrics = http_get(listen, "/metrics", "*/*").unwrap_or_default();
@@ -24,7 +24,7 @@ fn a_browser_shows_the_page_and_nothing_from_elsewhere() {
     // Keep the browser from contacting the network.
     let silent =
         ["--disable-background-networking", "--disable-component-update", "--disable-sync"];
-    let profile = format!("--user-data-dir={}", site.file("browser").display());
+    let profile = format!("--user-data-dir={}", env.file("browser").display());
     let mut browser = Command::new("chromium");
     browser.args(["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", &profile]);
     if logdrive::internals::sys::file::effective_user() == 0 {

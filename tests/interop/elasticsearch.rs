@@ -14,8 +14,8 @@ use serde_json::{Value, json};
 use crate::support::build::{build, profile_dir};
 use crate::support::peers::peer_dir;
 use crate::support::scale::scaled;
-use crate::support::site::Site;
-use crate::support::{lasting_address, lines, wait};
+use crate::support::test_env::TestEnv;
+use crate::support::{lines, reserved_address, wait};
 
 /// A node of OpenSearch; killed when dropped.
 struct Node {
@@ -72,9 +72,9 @@ impl Drop for Node {
     }
 }
 
-fn sidecar(site: &Site, url: &str, arguments: &[&str]) -> Child {
+fn sidecar(env: &TestEnv, url: &str, arguments: &[&str]) -> Child {
     let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
-    command.args(["sidecar", "--to", url, "--spool"]).arg(site.spool_dir()).args(arguments);
+    command.args(["sidecar", "--to", url, "--spool"]).arg(env.spool_dir()).args(arguments);
     command.spawn().unwrap()
 }
 
@@ -84,15 +84,15 @@ fn stop(mut sidecar: Child) {
 }
 
 #[test]
-fn each_line_is_one_document_whoever_is_killed() {
+fn each_line_is_indexed_once_across_sidecar_and_node_kills() {
     const LINES: usize = 1_500;
-    let (site, address) = (Site::new(), lasting_address());
-    let url = site.url_with_scheme("elasticsearch", &[address], "batch.records_max=50");
-    let log = site.file("app.log");
+    let (env, address) = (TestEnv::new(), reserved_address());
+    let url = env.url_with_scheme("elasticsearch", &[address], "batch.records_max=50");
+    let log = env.file("app.log");
     let mut file = File::create(&log).unwrap();
     let arguments = ["--start", "beginning", "--tail", log.to_str().unwrap()];
-    let mut node = Node::start(address, site.disk());
-    let mut running = sidecar(&site, &url, &arguments);
+    let mut node = Node::start(address, env.disk());
+    let mut running = sidecar(&env, &url, &arguments);
     for round in 0..4 {
         for number in 0..LINES {
             writeln!(file, "line {}", round * LINES + number).unwrap();
@@ -102,10 +102,10 @@ fn each_line_is_one_document_whoever_is_killed() {
         if round % 2 == 0 {
             running.kill().unwrap();
             running.wait().unwrap();
-            running = sidecar(&site, &url, &arguments);
+            running = sidecar(&env, &url, &arguments);
         } else {
             node.kill();
-            node = Node::start(address, site.disk());
+            node = Node::start(address, env.disk());
         }
     }
     wait::until("all lines are there", || node.documents().len() >= 4 * LINES);
@@ -118,38 +118,37 @@ fn each_line_is_one_document_whoever_is_killed() {
 }
 
 #[test]
-fn errors_of_a_document_or_an_index_cost_no_other_record() {
-    let site = Site::new();
-    let node = Node::start(lasting_address(), site.disk());
-    mapping_conflicts(&site, &node);
-    unavailable_indices(&Site::new(), &node);
+fn document_and_index_errors_do_not_affect_other_records() {
+    let env = TestEnv::new();
+    let node = Node::start(reserved_address(), env.disk());
+    mapping_conflicts(&env, &node);
+    unavailable_indices(&TestEnv::new(), &node);
 }
 
 /// A conflicting attribute is indexed in a string. A conflicting message becomes a dead letter.
-fn mapping_conflicts(site: &Site, node: &Node) {
+fn mapping_conflicts(env: &TestEnv, node: &Node) {
     let mapping =
         r#"{"mappings":{"properties":{"message":{"type":"long"},"size":{"type":"long"}}}}"#;
     assert_eq!(node.ask("PUT /lines", mapping)["acknowledged"], true);
-    let options = format!("linger=200ms&spool.dir={}", site.spool_dir().display());
-    let url = site.url_with_scheme("elasticsearch", &[node.address], &options);
+    let options = format!("linger=200ms&spool.dir={}", env.spool_dir().display());
+    let url = env.url_with_scheme("elasticsearch", &[node.address], &options);
     let client = Client::start(&Config::from_url(&url).unwrap()).unwrap();
     for (message, size) in [("1", "44"), ("two", "44"), ("3", "large"), ("four", "44")] {
         client.log_with(Severity::Info, message, &[("size", size.as_bytes())]).unwrap();
     }
-    client.close(wait::PATIENCE).unwrap();
+    client.close(wait::TIMEOUT).unwrap();
     let mut documents = node.documents();
     documents.sort_by_key(|document| document["message"].to_string());
     assert_eq!((documents.len(), &documents[0]["size"]), (2, &"44".into()));
     assert!(documents[1]["attributes_json"].as_str().unwrap().contains(r#""size":"large""#));
     let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
-    let letters =
-        command.arg("spool").arg(site.spool_dir()).arg("--dead-letters").output().unwrap();
+    let letters = command.arg("spool").arg(env.spool_dir()).arg("--dead-letters").output().unwrap();
     let letters = String::from_utf8(letters.stdout).unwrap();
     assert!(letters.contains("'two'") && letters.contains("'four'"), "{letters}");
 }
 
 /// A third of the lines each meets a shard limit, a closed index and a write block.
-fn unavailable_indices(site: &Site, node: &Node) {
+fn unavailable_indices(env: &TestEnv, node: &Node) {
     let shards = |limit: u32| {
         ("PUT /_cluster/settings", json!({"transient": {"cluster.max_shards_per_node": limit}}))
     };
@@ -163,10 +162,10 @@ fn unavailable_indices(site: &Site, node: &Node) {
         let body = if body.is_null() { String::new() } else { body.to_string() };
         assert_eq!(node.ask(request, &body)["acknowledged"], true, "{request}");
     };
-    let url = site.url_with_scheme("elasticsearch", &[node.address], "");
+    let url = env.url_with_scheme("elasticsearch", &[node.address], "");
     let client = Client::start(&Config::from_url(&url).unwrap()).unwrap();
     let hub = client.stream("hub").unwrap();
-    let files = lines::files(site.disk());
+    let files = lines::files(env.disk());
     let texts: Vec<_> = files.iter().filter_map(|it| std::fs::read_to_string(it).ok()).collect();
     let lines = texts.iter().flat_map(|text| text.lines());
     let mut lines: Vec<&str> = lines.take(scaled(3_000, 100_000) as usize).collect();
@@ -185,9 +184,9 @@ fn unavailable_indices(site: &Site, node: &Node) {
         let is_fault = |line: &str| line.starts_with("BAD") && !line.contains("(PID ");
         assert_eq!(text.lines().any(is_fault), !reason.contains("shards"), "{doctor:?}");
         apply(repair);
-        client.flush(wait::PATIENCE).unwrap();
+        client.flush(wait::TIMEOUT).unwrap();
     }
-    assert_eq!(client.close(wait::PATIENCE).unwrap().dropped_total(), 0);
+    assert_eq!(client.close(wait::TIMEOUT).unwrap().dropped_total(), 0);
     node.ask("POST /hub/_refresh", "");
     let mut page = node.ask("GET /hub/_search?scroll=5m&size=5000&_source=message&sort=_doc", "");
     let mut found = Vec::new();
@@ -202,9 +201,9 @@ fn unavailable_indices(site: &Site, node: &Node) {
 }
 
 #[test]
-fn the_example_finds_what_belongs_to_one_order() {
-    let (site, address) = (Site::new(), lasting_address());
-    let _node = Node::start(address, site.disk());
+fn example_finds_the_records_of_one_order() {
+    let (env, address) = (TestEnv::new(), reserved_address());
+    let _node = Node::start(address, env.disk());
     let profile = profile_dir();
     build(&profile, &["--example", "orders"]);
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -212,10 +211,10 @@ fn the_example_finds_what_belongs_to_one_order() {
     command.env("LOGDRIVE", env!("CARGO_BIN_EXE_logdrive"));
     command.env("ORDERS", profile.join("examples/orders"));
     let output = command.arg(address.to_string()).output().unwrap();
-    let said = String::from_utf8(output.stdout).unwrap();
-    assert!(output.status.success(), "{said}{}", String::from_utf8_lossy(&output.stderr));
+    let printed = String::from_utf8(output.stdout).unwrap();
+    assert!(output.status.success(), "{printed}{}", String::from_utf8_lossy(&output.stderr));
     for expected in ["\"order\":4712", "\"euros\":19.9", "has no stock", "POST /orders/4712"] {
-        assert!(said.contains(expected), "{expected} in {said}");
+        assert!(printed.contains(expected), "{expected} in {printed}");
     }
-    assert!(!said.contains("4711"), "{said}");
+    assert!(!printed.contains("4711"), "{printed}");
 }

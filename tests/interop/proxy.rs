@@ -9,24 +9,24 @@ use crate::support::certificates::{self, Authority};
 use crate::support::endpoint::Endpoint;
 use crate::support::peers::peer_dir;
 use crate::support::process::Running;
-use crate::support::site::{Site, cat_lines};
-use crate::support::{lasting_address, logdrive, tls, wait};
+use crate::support::test_env::{TestEnv, cat_lines};
+use crate::support::{logdrive, reserved_address, tls, wait};
 
 #[test]
 fn tls_and_plain_connections_are_tunnelled_once_the_password_is_right() {
-    let (site, proxy) = (Site::new(), lasting_address());
+    let (env, proxy) = (TestEnv::new(), reserved_address());
     let config = format!("Listen {}\nPort {}\nBasicAuth alice wonder\n", proxy.ip(), proxy.port());
-    std::fs::write(site.file("proxy.conf"), config).unwrap();
+    std::fs::write(env.file("proxy.conf"), config).unwrap();
     let mut command = Command::new(peer_dir("tinyproxy").join("tinyproxy/usr/bin/tinyproxy"));
     let _proxy =
-        Running::start(command.arg("-dc").arg(site.file("proxy.conf")).stdout(Stdio::null()));
+        Running::start(command.arg("-dc").arg(env.file("proxy.conf")).stdout(Stdio::null()));
     wait::until("the proxy listens", || TcpStream::connect(proxy).is_ok());
 
     let authority = Authority::new("authority");
     let receiver =
-        tls::start(&site.receiver_dir(0), &tls::encrypted(&authority, site.disk(), "server"));
-    let trust = format!("tls.ca_file={}", tls::bundle(&[&authority], site.file("ca")).display());
-    let (http, password) = (Endpoint::start(|_| (200, String::new())), site.file("password"));
+        tls::start(&env.receiver_dir(0), &tls::tls_arguments(&authority, env.disk(), "server"));
+    let trust = format!("tls.ca_file={}", tls::bundle(&[&authority], env.file("ca")).display());
+    let (http, password) = (Endpoint::start(|_| (200, String::new())), env.file("password"));
     for (scheme, server, options) in
         [("kafka+tls", receiver.address, &*trust), ("http", http.address, "")]
     {
@@ -36,7 +36,7 @@ fn tls_and_plain_connections_are_tunnelled_once_the_password_is_right() {
              &credentials.reload_interval=100ms&{options}",
             password.display()
         );
-        let url = site.url_with_scheme(scheme, &[server], &options);
+        let url = env.url_with_scheme(scheme, &[server], &options);
         let client = Client::start(&Config::from_url(&url).unwrap()).unwrap();
         client.info("record");
         wait::until("the proxy refuses", || {
@@ -46,11 +46,11 @@ fn tls_and_plain_connections_are_tunnelled_once_the_password_is_right() {
             })
         });
         certificates::write(&password, "wonder\n");
-        assert_eq!(client.close(wait::PATIENCE).unwrap().sender.delivered, 1);
+        assert_eq!(client.close(wait::TIMEOUT).unwrap().sender.delivered, 1);
         let doctor = logdrive(&["doctor", &url]);
         assert!(doctor.status.success(), "{doctor:?}");
     }
-    assert_eq!(cat_lines(&[site.receiver_dir(0)]), [b"record"]);
+    assert_eq!(cat_lines(&[env.receiver_dir(0)]), [b"record"]);
     let request = &http.requests()[0];
     assert!(request.contains(&format!("Host: {}\n", http.address)) && !request.contains("Basic"));
 }

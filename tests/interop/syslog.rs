@@ -7,8 +7,8 @@ use std::process::{Child, Command};
 use logdrive::{Client, Severity};
 
 use crate::support::peers::peer_dir;
-use crate::support::site::Site;
-use crate::support::{lasting_address, wait};
+use crate::support::test_env::TestEnv;
+use crate::support::{reserved_address, wait};
 
 /// Separators in the servers' output files.
 const FIELD: &str = "<FIELD>";
@@ -22,29 +22,29 @@ impl Drop for Server {
     }
 }
 
-fn rsyslog(site: &Site, address: SocketAddr) -> Server {
+fn rsyslog(env: &TestEnv, address: SocketAddr) -> Server {
     peer_dir("rsyslog");
-    let (ip, port, out) = (address.ip(), address.port(), site.file("out"));
+    let (ip, port, out) = (address.ip(), address.port(), env.file("out"));
     let template = ["%app-name%", "%structured-data%", "%msg%"].join(FIELD) + END;
     let config = format!(
         "module(load=\"imtcp\")\ninput(type=\"imtcp\" address=\"{ip}\" port=\"{port}\" ruleset=\"r\")\n\
          template(name=\"t\" type=\"string\" string={template:?})\n\
          ruleset(name=\"r\") {{ action(type=\"omfile\" file={out:?} template=\"t\") }}\n"
     );
-    fs::write(site.memory_file("config"), config).unwrap();
+    fs::write(env.memory_file("config"), config).unwrap();
     let mut command = Command::new("rsyslogd");
-    Server(command.args(["-n", "-iNONE", "-f"]).arg(site.memory_file("config")).spawn().unwrap())
+    Server(command.args(["-n", "-iNONE", "-f"]).arg(env.memory_file("config")).spawn().unwrap())
 }
 
-fn syslog_ng(site: &Site, address: SocketAddr, driver: &str, flags: &str) -> Server {
+fn syslog_ng(env: &TestEnv, address: SocketAddr, driver: &str, flags: &str) -> Server {
     let root = peer_dir("syslog-ng").join("syslog-ng");
-    let (ip, port, out) = (address.ip(), address.port(), site.file("out"));
+    let (ip, port, out) = (address.ip(), address.port(), env.file("out"));
     let template = ["${PROGRAM}", "${SDATA}", "${MESSAGE}"].join(FIELD) + END;
     let config = format!(
         "@version: current\nlog {{ source {{ {driver}(ip(\"{ip}\") port({port}) use-dns(no) {flags}); }};\n\
          destination {{ file({out:?} template({template:?})); }}; }};\n"
     );
-    fs::write(site.memory_file("config"), config).unwrap();
+    fs::write(env.memory_file("config"), config).unwrap();
     let arch = format!("lib/{}-linux-gnu", std::env::consts::ARCH);
     let libraries = [root.join("usr/lib/syslog-ng"), root.join("usr").join(&arch), root.join(arch)];
     let mut entries = libraries[0].read_dir().unwrap().map(|entry| entry.unwrap().path());
@@ -53,7 +53,7 @@ fn syslog_ng(site: &Site, address: SocketAddr, driver: &str, flags: &str) -> Ser
     command.env("LD_LIBRARY_PATH", std::env::join_paths(&libraries).unwrap());
     command.args(["--foreground", "--no-caps", "--module-path"]).arg(modules);
     for (flag, name) in [("-f", "config"), ("-R", "persist"), ("-p", "pid"), ("-c", "control")] {
-        command.arg(flag).arg(site.memory_file(name));
+        command.arg(flag).arg(env.memory_file(name));
     }
     Server(command.spawn().unwrap())
 }
@@ -70,8 +70,8 @@ fn texts() -> Vec<String> {
 }
 
 /// Reassembles the complete records, each as its text followed by its `stack` attribute.
-fn read_back(site: &Site) -> Vec<String> {
-    let out = fs::read(site.file("out")).unwrap_or_default();
+fn read_back(env: &TestEnv) -> Vec<String> {
+    let out = fs::read(env.file("out")).unwrap_or_default();
     let out = String::from_utf8_lossy(&out).replace("#012", "\n").replace("#011", "\t");
     let (mut records, mut parts) = (Vec::new(), std::collections::HashMap::<_, Vec<_>>::new());
     for message in out.split_inclusive(END).filter_map(|message| message.strip_suffix(END)) {
@@ -92,21 +92,21 @@ fn read_back(site: &Site) -> Vec<String> {
     records
 }
 
-fn round_trip(options: &str, start: impl Fn(&Site, SocketAddr) -> Server) {
-    let (site, address) = (Site::new(), lasting_address());
-    let _server = start(&site, address);
+fn round_trip(options: &str, start: impl Fn(&TestEnv, SocketAddr) -> Server) {
+    let (env, address) = (TestEnv::new(), reserved_address());
+    let _server = start(&env, address);
     wait::until("the server listens", || TcpStream::connect(address).is_ok());
     let options = format!("ring.full=block&ring.full_deadline=30s&{options}");
-    let client = Client::open(&site.url_with_scheme("syslog", &[address], &options)).unwrap();
+    let client = Client::open(&env.url_with_scheme("syslog", &[address], &options)).unwrap();
     let (logger, mut expected) = (client.stream("shop").unwrap(), texts());
     expected.iter().for_each(|text| logger.log(Severity::Info, text).unwrap());
     let stack = "\tat shop.Cart.pay(Cart.java:191)\n".repeat(3_000);
     let attributes: &[(&str, &[u8])] = &[("stack", stack.as_bytes()), ("", b"\xff")];
     logger.log_with(Severity::Error, "payment failed", attributes).unwrap();
     expected.push(format!("payment failed{stack}"));
-    client.close(wait::PATIENCE).unwrap();
-    wait::until("all records are written", || read_back(&site).len() >= expected.len());
-    let mut found = read_back(&site);
+    client.close(wait::TIMEOUT).unwrap();
+    wait::until("all records are written", || read_back(&env).len() >= expected.len());
+    let mut found = read_back(&env);
     found.sort();
     expected.sort();
     found.iter().zip(&expected).for_each(|(found, expected)| assert_eq!(found, expected));
@@ -120,12 +120,12 @@ fn rsyslog_stores_every_record_complete() {
 
 #[test]
 fn syslog_ng_stores_every_record_complete() {
-    round_trip("", |site, address| syslog_ng(site, address, "syslog", ""));
+    round_trip("", |env, address| syslog_ng(env, address, "syslog", ""));
 }
 
 #[test]
 fn the_network_source_of_syslog_ng_stores_every_record_complete() {
-    round_trip("syslog.framing=lines", |site, address| {
-        syslog_ng(site, address, "network", "flags(syslog-protocol)")
+    round_trip("syslog.framing=lines", |env, address| {
+        syslog_ng(env, address, "network", "flags(syslog-protocol)")
     });
 }

@@ -5,28 +5,28 @@ use std::process::Command;
 use crate::support::certificates;
 use crate::support::certificates::Authority;
 use crate::support::peers::{python, scripts_dir};
-use crate::support::site::{Site, cat_lines};
-use crate::support::tls::{bundle, encrypted, shown, start};
+use crate::support::test_env::{TestEnv, cat_lines};
+use crate::support::tls::{bundle, path_string, start, tls_arguments};
 
 const RECORDS: usize = 1_000;
 
 #[test]
-fn librdkafka_writes_to_a_guarded_receiver() {
-    let site = Site::new();
+fn librdkafka_produces_with_tls_and_sasl() {
+    let env = TestEnv::new();
     let authority = Authority::new("authority");
-    let trusted = bundle(&[&authority], site.file("ca.pem"));
-    certificates::write(&site.file("users"), "alice:wonder\n");
-    let (certificate, key) = authority.issue("alice").write(site.disk(), "alice");
-    let dir = site.receiver_dir(0);
-    let mut arguments = encrypted(&authority, site.disk(), "receiver");
-    arguments.extend(["--sasl-users".to_owned(), shown(&site.file("users"))]);
-    arguments.extend(["--tls-client-ca".to_owned(), shown(&trusted)]);
+    let trusted = bundle(&[&authority], env.file("ca.pem"));
+    certificates::write(&env.file("users"), "alice:wonder\n");
+    let (certificate, key) = authority.issue("alice").write(env.disk(), "alice");
+    let dir = env.receiver_dir(0);
+    let mut arguments = tls_arguments(&authority, env.disk(), "receiver");
+    arguments.extend(["--sasl-users".to_owned(), path_string(&env.file("users"))]);
+    arguments.extend(["--tls-client-ca".to_owned(), path_string(&trusted)]);
     let receiver = start(&dir, &arguments);
     let send = |password: &str| {
         Command::new(python())
             .arg(scripts_dir().join("confluent_secured.py"))
-            .args([&receiver.address.to_string(), &RECORDS.to_string(), &shown(&trusted)])
-            .args([&shown(&certificate), &shown(&key), "alice", password])
+            .args([&receiver.address.to_string(), &RECORDS.to_string(), &path_string(&trusted)])
+            .args([&path_string(&certificate), &path_string(&key), "alice", password])
             .output()
             .unwrap()
     };

@@ -5,11 +5,11 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::namespace::{Namespace, Peer, place, receiver, slack};
+use crate::namespace::{Namespace, Peer, host_port, receiver, slack};
 use crate::producer::{Producer, check};
 use crate::support::ReceiverProcess;
 use crate::support::peers::peer_dir;
-use crate::support::site::{Site, bytes_below, cat_lines, verify};
+use crate::support::test_env::{TestEnv, bytes_below, cat_lines, verify};
 
 const PRODUCERS: u64 = 4;
 /// The last receiver joins later.
@@ -21,14 +21,14 @@ const OPTIONS: &str = "batch.bytes=8KiB&linger=5ms&codec=none&discovery.interval
 const PERIOD: Duration = Duration::from_millis(2 * 1_150 + 1_000);
 const REBINDING: &str = "rebind.interval=2s&lanes=12";
 /// Options for one long-lived connection that never rebinds.
-const STAYING: &str = "rebind.interval=0&rebind.bytes=0&lanes=1";
+const NO_REBINDING: &str = "rebind.interval=0&rebind.bytes=0&lanes=1";
 /// How long shares are measured.
 const SPAN: Duration = Duration::from_secs(4);
 const RATIO_MAX: f64 = 1.2;
 const BALANCER_PORT: u16 = 9000;
 
 struct Fleet {
-    site: Site,
+    env: TestEnv,
     namespace: Namespace,
     receivers: Vec<Option<ReceiverProcess>>,
     producers: Vec<Producer>,
@@ -37,34 +37,34 @@ struct Fleet {
 
 /// How producers reach the receivers.
 #[derive(Clone, Copy, Debug)]
-enum Way {
+enum Topology {
     /// Producers discover all receivers from a file.
     Direct,
     /// Producers connect to HAProxy, which uses this algorithm.
-    Behind(&'static str),
+    Haproxy(&'static str),
 }
 
 impl Fleet {
-    fn start(way: Way, options: &str) -> Self {
-        let (site, namespace) = (Site::new(), Namespace::new());
+    fn start(topology: Topology, options: &str) -> Self {
+        let (env, namespace) = (TestEnv::new(), Namespace::new());
         let receivers = (0..RECEIVERS)
-            .map(|n| (n + 1 < RECEIVERS).then(|| receiver(&namespace, n, &site.receiver_dir(n))))
+            .map(|n| (n + 1 < RECEIVERS).then(|| receiver(&namespace, n, &env.receiver_dir(n))))
             .collect();
-        let mut fleet = Self { site, namespace, receivers, producers: Vec::new(), _balancer: None };
-        let (host, more) = match way {
-            Way::Direct => {
+        let mut fleet = Self { env, namespace, receivers, producers: Vec::new(), _balancer: None };
+        let (host, more) = match topology {
+            Topology::Direct => {
                 fleet.list(RECEIVERS - 1);
-                let file = fleet.site.file("receivers");
-                (place(0), format!("&discovery=file&discovery.file={}", file.display()))
+                let file = fleet.env.file("receivers");
+                (host_port(0), format!("&discovery=file&discovery.file={}", file.display()))
             }
-            Way::Behind(algorithm) => {
+            Topology::Haproxy(algorithm) => {
                 fleet._balancer = Some(haproxy(&fleet, algorithm));
                 (format!("127.0.0.1:{BALANCER_PORT}"), String::new())
             }
         };
         for run in 0..PRODUCERS {
             let options = format!("{OPTIONS}&{options}{more}");
-            let url = fleet.site.url(&[&host], &options);
+            let url = fleet.env.url(&[&host], &options);
             fleet.producers.push(Producer::start(&fleet.namespace, run, &url, RATE));
         }
         fleet
@@ -72,14 +72,14 @@ impl Fleet {
 
     /// Lists the first receivers in the file that producers watch.
     fn list(&self, count: usize) {
-        let lines: String = (0..count).map(|number| place(number) + "\n").collect();
-        let (file, fresh) = (self.site.file("receivers"), self.site.file("receivers.new"));
+        let lines: String = (0..count).map(|number| host_port(number) + "\n").collect();
+        let (file, fresh) = (self.env.file("receivers"), self.env.file("receivers.new"));
         fs::write(&fresh, lines).unwrap();
         fs::rename(fresh, file).unwrap();
     }
 
     fn dirs(&self) -> Vec<PathBuf> {
-        (0..RECEIVERS).map(|number| self.site.receiver_dir(number)).collect()
+        (0..RECEIVERS).map(|number| self.env.receiver_dir(number)).collect()
     }
 
     /// Returns the KiB that each running receiver stores during [`SPAN`], after one period. Uneven
@@ -110,7 +110,7 @@ impl Fleet {
         if let Some(old) = self.receivers[number].take() {
             old.kill();
         }
-        let dir = self.site.receiver_dir(number);
+        let dir = self.env.receiver_dir(number);
         self.receivers[number] = Some(receiver(&self.namespace, number, &dir));
     }
 
@@ -127,7 +127,7 @@ impl Fleet {
 fn haproxy(fleet: &Fleet, algorithm: &str) -> Peer {
     let servers: String = (0..RECEIVERS)
         .map(|number| {
-            format!("  server r{number} {} check inter 200ms fall 1 rise 1\n", place(number))
+            format!("  server r{number} {} check inter 200ms fall 1 rise 1\n", host_port(number))
         })
         .collect();
     let text = format!(
@@ -135,7 +135,7 @@ fn haproxy(fleet: &Fleet, algorithm: &str) -> Peer {
          frontend in\n  bind 127.0.0.1:{BALANCER_PORT}\n  default_backend receivers\n\
          backend receivers\n  balance {algorithm}\n{servers}"
     );
-    let file = fleet.site.file("haproxy.cfg");
+    let file = fleet.env.file("haproxy.cfg");
     fs::write(&file, text).unwrap();
     peer_dir("haproxy");
     let mut command = fleet.namespace.command("haproxy");
@@ -148,8 +148,8 @@ fn ratio(shares: &[u64]) -> f64 {
 }
 
 /// Returns the shares at the start, after a restart, and after a receiver is added.
-fn shares_of(way: Way, options: &str, periods_max: u32) -> Vec<Vec<u64>> {
-    let mut fleet = Fleet::start(way, options);
+fn shares_of(topology: Topology, options: &str, periods_max: u32) -> Vec<Vec<u64>> {
+    let mut fleet = Fleet::start(topology, options);
     let mut shares = vec![fleet.shares(periods_max)];
     fleet.restart(1);
     shares.push(fleet.shares(periods_max));
@@ -159,38 +159,38 @@ fn shares_of(way: Way, options: &str, periods_max: u32) -> Vec<Vec<u64>> {
     fleet.end();
     for (what, shares) in ["at first", "one restarted", "one added"].iter().zip(&shares) {
         let ratio = ratio(shares);
-        println!("{way:?}, {options}, {what}: {shares:?} KiB in {SPAN:?}, max/min {ratio:.2}");
+        println!("{topology:?}, {options}, {what}: {shares:?} KiB in {SPAN:?}, max/min {ratio:.2}");
     }
     shares
 }
 
 #[test]
 fn receivers_known_directly_get_equal_shares_after_each_change() {
-    let shares = shares_of(Way::Direct, "rebind.interval=2s", slack());
+    let shares = shares_of(Topology::Direct, "rebind.interval=2s", slack());
     assert!(shares.iter().all(|shares| ratio(shares) <= RATIO_MAX), "{shares:?}");
 }
 
 /// The baseline: without rebinding, a load balancer keeps long-lived connections where they are.
 #[test]
 fn without_rebinding_a_balancer_leaves_receivers_idle() {
-    let shares = shares_of(Way::Behind("roundrobin"), STAYING, 1);
+    let shares = shares_of(Topology::Haproxy("roundrobin"), NO_REBINDING, 1);
     assert!(shares.iter().all(|shares| ratio(shares).is_infinite()), "{shares:?}");
 }
 
 #[test]
 fn rebinding_behind_haproxy_gives_equal_shares_after_each_change() {
     for algorithm in ["roundrobin", "leastconn"] {
-        let shares = shares_of(Way::Behind(algorithm), REBINDING, slack());
+        let shares = shares_of(Topology::Haproxy(algorithm), REBINDING, slack());
         assert!(shares.iter().all(|shares| ratio(shares) <= RATIO_MAX), "{shares:?}");
     }
 }
 
 #[test]
 fn the_example_behind_haproxy_runs() {
-    let (site, namespace) = (Site::new(), Namespace::new());
+    let (env, namespace) = (TestEnv::new(), Namespace::new());
     peer_dir("haproxy");
     let example = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/haproxy/run.py");
-    let plot = site.file("plot.svg");
+    let plot = env.file("plot.svg");
     let output = namespace
         .command("python3")
         .args([example, "--rebind", "on", "--seconds", "9", "--rate", "500"])

@@ -5,12 +5,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::namespace::{Namespace, Peer, address, limit, place, receiver};
+use crate::namespace::{Namespace, Peer, address, host_port, limit, receiver};
 use crate::producer::{Producer, check};
 use crate::support::peers::peer_dir;
 use crate::support::random::Random;
 use crate::support::scale::scaled;
-use crate::support::site::{Site, cat_lines, verify};
+use crate::support::test_env::{TestEnv, cat_lines, verify};
 use crate::support::{ReceiverProcess, wait};
 
 const RECEIVERS: usize = 3;
@@ -27,29 +27,29 @@ const PERIOD: Duration = Duration::from_secs(3);
 const STALL_MAX: Duration = Duration::from_millis(100);
 
 struct Fleet {
-    site: Site,
+    env: TestEnv,
     namespace: Namespace,
     receivers: Vec<ReceiverProcess>,
 }
 
 impl Fleet {
     fn start() -> Self {
-        let (site, namespace) = (Site::new(), Namespace::new());
-        let start = |number| receiver(&namespace, number, &site.receiver_dir(number));
+        let (env, namespace) = (TestEnv::new(), Namespace::new());
+        let start = |number| receiver(&namespace, number, &env.receiver_dir(number));
         let receivers = (0..RECEIVERS).map(start).collect();
-        Self { site, namespace, receivers }
+        Self { env, namespace, receivers }
     }
 
     fn producer(&self, host: &str, options: &str) -> Producer {
-        let url = self.site.url(&[host], &format!("{OPTIONS}{options}"));
+        let url = self.env.url(&[host], &format!("{OPTIONS}{options}"));
         Producer::start(&self.namespace, 1, &url, RATE)
     }
 
     /// Asserts that only the `listed` receivers get records within one period.
     fn follows(&self, producer: &mut Producer, listed: &[usize]) {
         let bytes = |producer: &mut Producer| {
-            let figures = producer.figures();
-            (0..RECEIVERS).map(|number| figures.bytes(&place(number))).collect::<Vec<_>>()
+            let report = producer.report();
+            (0..RECEIVERS).map(|number| report.bytes(&host_port(number))).collect::<Vec<_>>()
         };
         let mut before = bytes(producer);
         let is_listed = |number: usize| listed.contains(&number);
@@ -72,7 +72,7 @@ impl Fleet {
         let count = producer.finish().value("logged");
         drop(self.receivers);
         let dirs: Vec<PathBuf> =
-            (0..RECEIVERS).map(|number| self.site.receiver_dir(number)).collect();
+            (0..RECEIVERS).map(|number| self.env.receiver_dir(number)).collect();
         verify(&dirs);
         check(&[(1, count)], &cat_lines(&dirs));
     }
@@ -98,15 +98,15 @@ fn addresses(numbers: &[usize]) -> String {
 }
 
 #[test]
-fn names_change_a_hundred_times_and_a_name_server_hangs() {
-    let mut random = Random::seeded("names_change_a_hundred_times_and_a_name_server_hangs");
+fn dns_changes_and_a_hung_name_server_do_not_stall_delivery() {
+    let mut random = Random::seeded("dns_changes");
     let fleet = Fleet::start();
-    let zone = fleet.site.file("zone");
+    let zone = fleet.env.file("zone");
     replace(&zone, &addresses(&[0, 1, 2]));
     let _name_server = name_server(&fleet.namespace, &zone);
     let mut producer = fleet.producer("receivers.test", "");
     fleet.follows(&mut producer, &[0, 1, 2]);
-    producer.figures();
+    producer.report();
     for _ in 0..CHANGES {
         let first = random.below(3) as usize;
         let listed = [first, (first + 1) % 3, (first + 2) % 3];
@@ -114,7 +114,7 @@ fn names_change_a_hundred_times_and_a_name_server_hangs() {
         // Pace the changes without waiting for them to take effect.
         std::thread::sleep(Duration::from_millis(100));
     }
-    let stall = Duration::from_millis(producer.figures().value("stall_ms"));
+    let stall = Duration::from_millis(producer.report().value("stall_ms"));
     println!("{CHANGES} changed answers: longest stall of all lanes {stall:?}");
     assert!(stall <= limit(STALL_MAX), "{stall:?}");
     replace(&zone, &addresses(&[2]));
@@ -124,10 +124,10 @@ fn names_change_a_hundred_times_and_a_name_server_hangs() {
 
     let seconds = scaled(8, 30);
     fleet.namespace.silence_name_servers();
-    producer.figures();
+    producer.report();
     std::thread::sleep(Duration::from_secs(seconds));
-    let figures = producer.figures();
-    let stall = Duration::from_millis(figures.value("stall_ms"));
+    let report = producer.report();
+    let stall = Duration::from_millis(report.value("stall_ms"));
     println!("name server hangs for {seconds} s: longest stall of all lanes {stall:?}");
     assert!(stall <= limit(STALL_MAX), "{stall:?}");
     fleet.namespace.heal();
@@ -137,7 +137,7 @@ fn names_change_a_hundred_times_and_a_name_server_hangs() {
 #[test]
 fn srv_records_are_followed() {
     let fleet = Fleet::start();
-    let zone = fleet.site.file("zone");
+    let zone = fleet.env.file("zone");
     let hosts: String =
         (0..RECEIVERS).map(|n| format!("r{n}.test. 0 IN A {}\n", address(n))).collect();
     let listed = |priorities: &[(usize, u16)]| {
@@ -156,9 +156,9 @@ fn srv_records_are_followed() {
     fleet.follows(&mut producer, &[0, 2]);
     // After an empty answer, the previous receivers stay in use.
     listed(&[]);
-    let failures = producer.figures().value("discovery_failures");
+    let failures = producer.report().value("discovery_failures");
     wait::until("the empty answer is noticed", || {
-        producer.figures().value("discovery_failures") > failures
+        producer.report().value("discovery_failures") > failures
     });
     fleet.follows(&mut producer, &[0, 2]);
     fleet.end(producer);
@@ -167,13 +167,13 @@ fn srv_records_are_followed() {
 #[test]
 fn a_file_is_watched() {
     let fleet = Fleet::start();
-    let file = fleet.site.file("receivers");
+    let file = fleet.env.file("receivers");
     let list = |numbers: &[usize]| {
-        replace(&file, &numbers.iter().map(|n| place(*n) + "\n").collect::<String>());
+        replace(&file, &numbers.iter().map(|n| host_port(*n) + "\n").collect::<String>());
     };
     let option = format!("&discovery=file&discovery.file={}", file.display());
     // Until there is a file, the URL's host is used.
-    let mut producer = fleet.producer(&place(1), &option);
+    let mut producer = fleet.producer(&host_port(1), &option);
     fleet.follows(&mut producer, &[1]);
     list(&[0, 2]);
     fleet.follows(&mut producer, &[0, 2]);
@@ -186,30 +186,30 @@ fn a_file_is_watched() {
 #[test]
 fn nodes_of_zookeeper_are_followed() {
     let fleet = Fleet::start();
-    let mut server = zookeeper::Server::start(&fleet.namespace, &fleet.site.file("zookeeper"));
-    let node = |number: usize| format!("/logdrive/receivers/{}", place(number));
+    let mut server = zookeeper::Server::start(&fleet.namespace, &fleet.env.file("zookeeper"));
+    let node = |number: usize| format!("/logdrive/receivers/{}", host_port(number));
     // An address can be a node's name or its data.
-    server.tell(&format!("set {}", node(0)));
-    server.tell(&format!("set /logdrive/receivers/second {}", place(1)));
+    server.execute(&format!("set {}", node(0)));
+    server.execute(&format!("set /logdrive/receivers/second {}", host_port(1)));
     let mut producer = fleet.producer("127.0.0.1:2181", "&discovery=zookeeper");
     fleet.follows(&mut producer, &[0, 1]);
-    server.tell(&format!("set {}", node(2)));
+    server.execute(&format!("set {}", node(2)));
     fleet.follows(&mut producer, &[0, 1, 2]);
-    server.tell("delete /logdrive/receivers/second");
+    server.execute("delete /logdrive/receivers/second");
     fleet.follows(&mut producer, &[0, 2]);
     // The previous receivers stay in use while ZooKeeper is down, and updates resume afterwards.
-    server.tell("kill");
-    let failures = producer.figures().value("discovery_failures");
+    server.execute("kill");
+    let failures = producer.report().value("discovery_failures");
     wait::until("the missing server is noticed", || {
-        producer.figures().value("discovery_failures") > failures
+        producer.report().value("discovery_failures") > failures
     });
     fleet.follows(&mut producer, &[0, 2]);
-    server.tell("start");
-    server.tell(&format!("delete {}", node(0)));
+    server.execute("start");
+    server.execute(&format!("delete {}", node(0)));
     wait::until("a change is seen again", || {
-        let before = producer.figures().bytes(&place(0));
+        let before = producer.report().bytes(&host_port(0));
         std::thread::sleep(Duration::from_millis(500));
-        producer.figures().bytes(&place(0)) == before
+        producer.report().bytes(&host_port(0)) == before
     });
     fleet.end(producer);
 }
@@ -245,9 +245,9 @@ mod zookeeper {
             server
         }
 
-        pub fn tell(&mut self, order: &str) {
-            writeln!(self.child.stdin.as_mut().unwrap(), "{order}").unwrap();
-            assert_eq!(self.answer(), "ok", "{order}");
+        pub fn execute(&mut self, command_line: &str) {
+            writeln!(self.child.stdin.as_mut().unwrap(), "{command_line}").unwrap();
+            assert_eq!(self.answer(), "ok", "{command_line}");
         }
 
         fn answer(&mut self) -> String {

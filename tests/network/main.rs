@@ -12,7 +12,7 @@ mod discovery;
 mod namespace;
 mod outage;
 mod producer;
-mod storm;
+mod reconnect_storm;
 #[path = "../support/mod.rs"]
 mod support;
 mod syslog;

@@ -147,14 +147,14 @@ pub fn address(number: usize) -> Ipv4Addr {
 }
 
 /// `host:port` of receiver `number`.
-pub fn place(number: usize) -> String {
+pub fn host_port(number: usize) -> String {
     format!("{}:9092", address(number))
 }
 
 /// Starts receiver `number` in the namespace.
 pub fn receiver(namespace: &Namespace, number: usize, dir: &std::path::Path) -> ReceiverProcess {
     let command = namespace.command(env!("CARGO_BIN_EXE_logdrive"));
-    ReceiverProcess::start_as(command, place(number).parse().unwrap(), dir, &[])
+    ReceiverProcess::start_as(command, host_port(number).parse().unwrap(), dir, &[])
 }
 
 /// Returns the factor by which time limits are extended on this machine.

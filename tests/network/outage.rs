@@ -4,10 +4,10 @@ use std::net::Ipv4Addr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::namespace::{Namespace, address, limit, place, receiver};
-use crate::producer::{Figures, Producer, check};
+use crate::namespace::{Namespace, address, host_port, limit, receiver};
+use crate::producer::{Producer, ProducerStats, check};
 use crate::support::scale::scaled;
-use crate::support::site::{Site, cat_lines, verify};
+use crate::support::test_env::{TestEnv, cat_lines, verify};
 use crate::support::{ReceiverProcess, wait};
 
 const RECEIVERS: usize = 3;
@@ -23,7 +23,7 @@ const ANONYMOUS_KIB_MAX: u64 = 64 << 10;
 
 /// Three receivers and a producer at a steady pace.
 struct Fleet {
-    site: Site,
+    env: TestEnv,
     namespace: Namespace,
     receivers: Vec<ReceiverProcess>,
     producer: Producer,
@@ -31,33 +31,33 @@ struct Fleet {
 
 impl Fleet {
     fn start(records_per_second: u64) -> Self {
-        let site = Site::new();
+        let env = TestEnv::new();
         let namespace = Namespace::new();
         let receivers: Vec<_> = (0..RECEIVERS)
-            .map(|number| receiver(&namespace, number, &site.receiver_dir(number)))
+            .map(|number| receiver(&namespace, number, &env.receiver_dir(number)))
             .collect();
-        let places: Vec<String> = (0..RECEIVERS).map(place).collect();
-        let url = site.url(&places, OPTIONS);
+        let host_ports: Vec<String> = (0..RECEIVERS).map(host_port).collect();
+        let url = env.url(&host_ports, OPTIONS);
         let mut producer = Producer::start(&namespace, 1, &url, records_per_second);
         wait::until("every receiver takes part", || {
-            let figures = producer.figures();
-            places.iter().all(|place| figures.bytes(place) > 0)
+            let report = producer.report();
+            host_ports.iter().all(|host_port| report.bytes(host_port) > 0)
         });
-        Self { site, namespace, receivers, producer }
+        Self { env, namespace, receivers, producer }
     }
 
     /// Fails unless 90% of `rate` is delivered over at least `seconds`. A pause of the machine can
     /// extend the measurement, which always counts from its start.
-    fn assert_keeps_up(&mut self, rate: u64, seconds: u64) -> Figures {
-        let before = self.producer.figures().value("delivered");
+    fn assert_keeps_up(&mut self, rate: u64, seconds: u64) -> ProducerStats {
+        let before = self.producer.report().value("delivered");
         let mut totals = Vec::new();
         for elapsed in 1..=limit(Duration::from_secs(seconds)).as_secs() {
             std::thread::sleep(Duration::from_secs(1));
-            let figures = self.producer.figures();
-            let delivered = figures.value("delivered") - before;
+            let report = self.producer.report();
+            let delivered = report.value("delivered") - before;
             if elapsed >= seconds && delivered * 10 >= elapsed * rate * 9 {
                 println!("{delivered} of {} records delivered in {elapsed} s", elapsed * rate);
-                return figures;
+                return report;
             }
             totals.push(delivered);
         }
@@ -67,19 +67,19 @@ impl Fleet {
     /// Injects the fault. The victim's batches in flight must be acknowledged by the others within
     /// the deadline plus a second, and the others must then carry the load.
     fn others_take_over(&mut self, name: &str, victim: usize, fault: impl FnOnce(&Self)) {
-        self.producer.figures();
+        self.producer.report();
         fault(self);
         wait::until("batches on their way to the victim are missed", || {
-            let figures = self.producer.figures();
-            figures.receivers[&place(victim)].gap > MISSED
+            let report = self.producer.report();
+            report.receivers[&host_port(victim)].gap > MISSED
         });
         let took = MISSED + self.producer.flush();
         let bound = DEADLINE + limit(Duration::from_secs(1));
         assert!(took <= bound, "{name}: fail-over took {took:?}, at most {bound:?}");
-        let figures = self.assert_keeps_up(RATE, 3);
+        let report = self.assert_keeps_up(RATE, 3);
         let memory = self.producer.anonymous_kib();
         assert!(memory <= ANONYMOUS_KIB_MAX, "{name}: {memory} KiB of anonymous memory");
-        let failures = figures.receivers.get(&place(victim)).map_or(0, |victim| victim.failures);
+        let failures = report.receivers.get(&host_port(victim)).map_or(0, |victim| victim.failures);
         println!(
             "{name}: fail-over {took:?} (deadline {DEADLINE:?}), \
              {failures} failures of the lost one, {memory} KiB"
@@ -88,12 +88,12 @@ impl Fleet {
 
     /// Checks that every record was delivered once.
     fn end(self) {
-        let figures = self.producer.finish();
-        let count = figures.value("logged");
+        let report = self.producer.finish();
+        let count = report.value("logged");
         let dirs: Vec<PathBuf> =
-            (0..RECEIVERS).map(|number| self.site.receiver_dir(number)).collect();
+            (0..RECEIVERS).map(|number| self.env.receiver_dir(number)).collect();
         drop(self.receivers);
-        assert_eq!((figures.value("dropped"), figures.value("panics")), (0, 0));
+        assert_eq!((report.value("dropped"), report.value("panics")), (0, 0));
         verify(&dirs);
         check(&[(1, count)], &cat_lines(&dirs));
     }
@@ -104,33 +104,33 @@ fn signal(receiver: &ReceiverProcess, signal: &str) {
 }
 
 #[test]
-fn a_black_hole_swallows_one_of_three_and_nothing_is_lost() {
+fn black_holed_receiver_causes_no_loss() {
     let mut fleet = Fleet::start(RATE);
     let victim: Ipv4Addr = address(1);
     fleet.others_take_over("black hole", 1, |fleet| fleet.namespace.black_hole(victim));
     fleet.namespace.heal();
-    let before = fleet.producer.figures().bytes(&place(1));
+    let before = fleet.producer.report().bytes(&host_port(1));
     wait::until("the lost one gets its share again", || {
-        fleet.producer.figures().bytes(&place(1)) > before + (1 << 20)
+        fleet.producer.report().bytes(&host_port(1)) > before + (1 << 20)
     });
     fleet.end();
 }
 
 /// The peer's kernel acknowledges data but its process does not read, so the window closes.
 #[test]
-fn a_frozen_process_holds_nobody_up() {
+fn frozen_receiver_does_not_block_delivery() {
     let mut fleet = Fleet::start(RATE);
     fleet.others_take_over("frozen process", 2, |fleet| signal(&fleet.receivers[2], "-STOP"));
     signal(&fleet.receivers[2], "-CONT");
-    let before = fleet.producer.figures().bytes(&place(2));
+    let before = fleet.producer.report().bytes(&host_port(2));
     wait::until("the frozen one gets its share again", || {
-        fleet.producer.figures().bytes(&place(2)) > before + (1 << 20)
+        fleet.producer.report().bytes(&host_port(2)) > before + (1 << 20)
     });
     fleet.end();
 }
 
 #[test]
-fn a_slow_reader_gets_what_it_can_take() {
+fn slow_receiver_does_not_limit_throughput() {
     // The limit is below a third of the load, which is kept low for parallel tests.
     let kilobytes = scaled(100, 1_000) as u32;
     let rate = scaled(RATE, 3 * RATE);
@@ -138,9 +138,9 @@ fn a_slow_reader_gets_what_it_can_take() {
     fleet.namespace.slow_down(address(0), kilobytes);
     // Wait for the batches in flight, so that the load balancer notices the slow receiver.
     fleet.producer.flush();
-    let before = fleet.producer.figures().bytes(&place(0));
-    let figures = fleet.assert_keeps_up(rate, 5);
-    let slow = figures.bytes(&place(0)) - before;
+    let before = fleet.producer.report().bytes(&host_port(0));
+    let report = fleet.assert_keeps_up(rate, 5);
+    let slow = report.bytes(&host_port(0)) - before;
     let memory = fleet.producer.anonymous_kib();
     println!("slow reader, {kilobytes} kB/s: {slow} bytes by the slow one, {memory} KiB");
     assert!(memory <= ANONYMOUS_KIB_MAX, "{memory} KiB of anonymous memory");

@@ -27,7 +27,7 @@ const LINE_BYTES: usize = 200;
 
 /// The statistics that a producer reported.
 #[derive(Debug, Default)]
-pub struct Figures {
+pub struct ProducerStats {
     values: BTreeMap<String, u64>,
     /// By `host:port`.
     pub receivers: BTreeMap<String, Receiver>,
@@ -42,38 +42,38 @@ pub struct Receiver {
     pub gap: Duration,
 }
 
-impl Figures {
+impl ProducerStats {
     pub fn value(&self, name: &str) -> u64 {
         *self.values.get(name).unwrap_or_else(|| panic!("no {name} in {self:?}"))
     }
 
-    pub fn bytes(&self, place: &str) -> u64 {
-        self.receivers.get(place).map_or(0, |receiver| receiver.bytes)
+    pub fn bytes(&self, host_port: &str) -> u64 {
+        self.receivers.get(host_port).map_or(0, |receiver| receiver.bytes)
     }
 
     fn parse(line: &str) -> Self {
-        let mut figures = Self::default();
+        let mut report = Self::default();
         for pair in line.split_whitespace().filter(|word| *word != "@") {
             let (name, value) = pair.split_once('=').unwrap();
             match name.strip_prefix("receiver/") {
-                None => drop(figures.values.insert(name.to_owned(), value.parse().unwrap())),
-                Some(place) => {
+                None => drop(report.values.insert(name.to_owned(), value.parse().unwrap())),
+                Some(host_port) => {
                     let numbers: Vec<u64> =
                         value.split(',').map(|number| number.parse().unwrap()).collect();
                     let gap = Duration::from_millis(numbers[2]);
                     let receiver = Receiver { bytes: numbers[0], failures: numbers[1], gap };
-                    figures.receivers.insert(place.to_owned(), receiver);
+                    report.receivers.insert(host_port.to_owned(), receiver);
                 }
             }
         }
-        figures
+        report
     }
 }
 
 /// A running producer; killed when dropped.
 pub struct Producer {
     child: Child,
-    orders: ChildStdin,
+    commands: ChildStdin,
     answers: BufReader<ChildStdout>,
 }
 
@@ -97,14 +97,14 @@ impl Producer {
         command.env(URL, url).env(RUN, run.to_string()).env(RATE, records_per_second.to_string());
         command.env(CLIENTS, clients.to_string());
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
-        let orders = child.stdin.take().unwrap();
+        let commands = child.stdin.take().unwrap();
         let answers = BufReader::new(child.stdout.take().unwrap());
-        Self { child, orders, answers }
+        Self { child, commands, answers }
     }
 
     /// Returns the current statistics.
-    pub fn figures(&mut self) -> Figures {
-        self.ask("figures")
+    pub fn report(&mut self) -> ProducerStats {
+        self.ask("stats")
     }
 
     /// Flushes the producer, and returns the time that it took.
@@ -113,10 +113,10 @@ impl Producer {
     }
 
     /// Stops and flushes the producer, and returns its final statistics.
-    pub fn finish(mut self) -> Figures {
-        let figures = self.ask("close");
+    pub fn finish(mut self) -> ProducerStats {
+        let report = self.ask("close");
         wait::until("the producer ends", || self.child.try_wait().unwrap().is_some());
-        figures
+        report
     }
 
     /// Returns the resident anonymous memory in KiB.
@@ -127,14 +127,14 @@ impl Producer {
         line.trim().trim_end_matches(" kB").parse().unwrap()
     }
 
-    fn ask(&mut self, order: &str) -> Figures {
-        writeln!(self.orders, "{order}").unwrap();
+    fn ask(&mut self, command_line: &str) -> ProducerStats {
+        writeln!(self.commands, "{command_line}").unwrap();
         loop {
             let mut line = String::new();
-            assert!(self.answers.read_line(&mut line).unwrap() > 0, "{order}: it has ended");
+            assert!(self.answers.read_line(&mut line).unwrap() > 0, "{command_line}: it has ended");
             // Skip the output of the test harness.
             if let Some(answer) = line.find("@ ").map(|at| &line[at..]) {
-                return Figures::parse(answer);
+                return ProducerStats::parse(answer);
             }
         }
     }
@@ -190,23 +190,23 @@ fn child_process() {
         run: number(RUN),
         rate: std::sync::Mutex::new(number(RATE)),
         logged: AtomicU64::new(0),
-        is_over: AtomicBool::new(false),
+        is_done: AtomicBool::new(false),
         clock: Clock::start(),
     };
     let gaps = std::sync::Mutex::new(Gaps::default());
     std::thread::scope(|scope| {
         scope.spawn(|| application.log_all());
         scope.spawn(|| application.watch(&gaps));
-        let mut order = String::new();
-        while std::io::stdin().read_line(&mut order).unwrap() > 0 {
-            let answer = application.obey(order.trim(), &gaps);
+        let mut command_line = String::new();
+        while std::io::stdin().read_line(&mut command_line).unwrap() > 0 {
+            let answer = application.handle_command(command_line.trim(), &gaps);
             println!("@ {answer}");
-            if order.trim() == "close" {
+            if command_line.trim() == "close" {
                 break;
             }
-            order.clear();
+            command_line.clear();
         }
-        application.is_over.store(true, Ordering::Release);
+        application.is_done.store(true, Ordering::Release);
     });
 }
 
@@ -216,7 +216,7 @@ struct Application {
     /// Locked for each round of records.
     rate: std::sync::Mutex<u64>,
     logged: AtomicU64,
-    is_over: AtomicBool,
+    is_done: AtomicBool,
     clock: Clock,
 }
 
@@ -248,7 +248,7 @@ impl Application {
         let mut paced_at = self.clock.moment();
         let mut due = 0.0;
         // Acquire: pairs with the release in `child_process`.
-        while !self.is_over.load(Ordering::Acquire) {
+        while !self.is_done.load(Ordering::Acquire) {
             let now = self.clock.moment();
             let round = self.rate.lock().unwrap();
             let rate = *round as f64;
@@ -269,7 +269,7 @@ impl Application {
     }
 
     fn watch(&self, gaps: &std::sync::Mutex<Gaps>) {
-        while !self.is_over.load(Ordering::Acquire) {
+        while !self.is_done.load(Ordering::Acquire) {
             let now = self.clock.moment();
             let sender = self.clients[0].stats().sender;
             let mut gaps = gaps.lock().unwrap();
@@ -282,26 +282,26 @@ impl Application {
         }
     }
 
-    fn obey(&self, order: &str, gaps: &std::sync::Mutex<Gaps>) -> String {
-        match order {
+    fn handle_command(&self, command_line: &str, gaps: &std::sync::Mutex<Gaps>) -> String {
+        match command_line {
             "flush" => format!("took_ms={}", self.flush().as_millis()),
             "close" => {
                 *self.rate.lock().unwrap() = 0;
                 self.flush();
-                self.figures(gaps)
+                self.report(gaps)
             }
-            "figures" => self.figures(gaps),
-            other => panic!("{other:?}: no such order"),
+            "stats" => self.report(gaps),
+            other => panic!("{other:?}: unknown command"),
         }
     }
 
     fn flush(&self) -> Duration {
         let start = self.clock.moment();
-        self.clients.iter().for_each(|client| client.flush(wait::PATIENCE).unwrap());
+        self.clients.iter().for_each(|client| client.flush(wait::TIMEOUT).unwrap());
         self.clock.moment().since(start)
     }
 
-    fn figures(&self, gaps: &std::sync::Mutex<Gaps>) -> String {
+    fn report(&self, gaps: &std::sync::Mutex<Gaps>) -> String {
         let mut gaps = gaps.lock().unwrap();
         let stats: Vec<_> = self.clients.iter().map(Client::stats).collect();
         let sum = |figure: fn(&Snapshot) -> u64| stats.iter().map(figure).sum::<u64>();
@@ -324,9 +324,9 @@ impl Application {
             let known = receivers.entry(&receiver.address).or_default();
             (known.0, known.1) = (known.0 + receiver.bytes, known.1 + receiver.failures);
         }
-        for (place, (bytes, failures)) in receivers {
-            let gap = gaps.longest_ms(place);
-            text.push_str(&format!(" receiver/{place}={bytes},{failures},{gap}"));
+        for (host_port, (bytes, failures)) in receivers {
+            let gap = gaps.longest_ms(host_port);
+            text.push_str(&format!(" receiver/{host_port}={bytes},{failures},{gap}"));
         }
         gaps.0.values_mut().for_each(|known| known.2 = Duration::ZERO);
         text

@@ -15,8 +15,8 @@ use std::process::{Child, Command, Stdio};
 
 use crate::support::peers::peer_dir;
 use crate::support::scale::scaled;
-use crate::support::site::Site;
-use crate::support::{lasting_address, wait};
+use crate::support::test_env::TestEnv;
+use crate::support::{reserved_address, wait};
 
 /// The server software.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,7 +39,7 @@ impl Server {
         for folder in ["queue", "out", "checkpoint"] {
             fs::create_dir_all(dir.join(folder)).unwrap();
         }
-        let mut server = Self { kind, dir, address: lasting_address(), process: None };
+        let mut server = Self { kind, dir, address: reserved_address(), process: None };
         server.run();
         server
     }
@@ -126,12 +126,12 @@ fn counted(servers: &[Server]) -> HashMap<u64, u64> {
 
 /// Ships lines to two servers at `place`, and kills the first meanwhile if `kills` is set. Returns
 /// the number of duplicates.
-fn ship(site: &Site, servers: &mut [Server], place: &str, options: &str, kills: bool) -> u64 {
+fn ship(env: &TestEnv, servers: &mut [Server], place: &str, options: &str, kills: bool) -> u64 {
     let lines = match servers[0].kind {
         Kind::Rsyslog(_) => scaled(10_000, 1_000_000),
         Kind::Flume => scaled(1_000, 10_000),
     };
-    let ring_dir = site.ring_dir();
+    let ring_dir = env.ring_dir();
     let url = format!("syslog://{place}/shop?ring.dir={}&{options}", ring_dir.display());
     let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
     command
@@ -155,20 +155,20 @@ fn ship(site: &Site, servers: &mut [Server], place: &str, options: &str, kills: 
     }
     drop(input);
     let output = shipping.wait_with_output().unwrap();
-    let told = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{told}");
+    let stderr_text = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{stderr_text}");
     let mut counts = HashMap::new();
     wait::until("every line is written down", || {
         counts = counted(servers);
         counts.len() as u64 == lines
     });
     let repeated = counts.values().map(|count| count - 1).sum();
-    println!("{place}: {lines} lines, missing 0, repeated {repeated}; {}", told.trim());
+    println!("{place}: {lines} lines, missing 0, repeated {repeated}; {}", stderr_text.trim());
     repeated
 }
 
-fn pair(site: &Site, kind: Kind) -> Vec<Server> {
-    (0..2).map(|number| Server::start(kind, site.receiver_dir(number))).collect()
+fn pair(env: &TestEnv, kind: Kind) -> Vec<Server> {
+    (0..2).map(|number| Server::start(kind, env.receiver_dir(number))).collect()
 }
 
 fn places(servers: &[Server]) -> String {
@@ -178,25 +178,25 @@ fn places(servers: &[Server]) -> String {
 #[test]
 fn rsyslog_gets_every_line_while_one_of_two_is_killed() {
     for input in ["imtcp", "imptcp"] {
-        let site = Site::new();
-        let mut servers = pair(&site, Kind::Rsyslog(input));
+        let env = TestEnv::new();
+        let mut servers = pair(&env, Kind::Rsyslog(input));
         let place = places(&servers);
-        assert_eq!(ship(&site, &mut servers, &place, "", false), 0, "nobody was killed");
+        assert_eq!(ship(&env, &mut servers, &place, "", false), 0, "duplicates without a kill");
         servers.iter().for_each(|server| fs::remove_file(server.dir.join("out/lines")).unwrap());
         servers.iter_mut().for_each(|server| {
             server.kill();
             server.run();
         });
-        ship(&site, &mut servers, &place, "syslog.framing=lines", true);
+        ship(&env, &mut servers, &place, "syslog.framing=lines", true);
     }
 }
 
 /// HAProxy closes the client's connection normally even if the server has died.
 #[test]
 fn rsyslog_behind_haproxy_gets_every_line_while_one_of_two_is_killed() {
-    let site = Site::new();
-    let mut servers = pair(&site, Kind::Rsyslog("imtcp"));
-    let balancer = lasting_address();
+    let env = TestEnv::new();
+    let mut servers = pair(&env, Kind::Rsyslog("imtcp"));
+    let balancer = reserved_address();
     let backends: String = (0..).zip(&servers).fold(String::new(), |text, (number, server)| {
         format!("{text}  server r{number} {} check inter 200ms fall 1 rise 1\n", server.address)
     });
@@ -204,21 +204,21 @@ fn rsyslog_behind_haproxy_gets_every_line_while_one_of_two_is_killed() {
         "defaults\n  mode tcp\n  timeout connect 1s\n  timeout client 10m\n  timeout server 10m\n\
          listen syslog\n  bind {balancer}\n{backends}"
     );
-    let file = site.file("haproxy.cfg");
+    let file = env.file("haproxy.cfg");
     fs::write(&file, text).unwrap();
     peer_dir("haproxy");
     let _balancer = Balancer::start(&file, balancer);
-    ship(&site, &mut servers, &balancer.to_string(), "", true);
+    ship(&env, &mut servers, &balancer.to_string(), "", true);
 }
 
 #[test]
 fn flume_gets_every_line_while_one_of_two_is_killed() {
-    let site = Site::new();
-    let mut servers = pair(&site, Kind::Flume);
+    let env = TestEnv::new();
+    let mut servers = pair(&env, Kind::Flume);
     let place = places(&servers);
     // With a disk queue, Flume stores about 100 records per second.
     let options = "syslog.framing=lines&batch.records_max=500";
-    ship(&site, &mut servers, &place, options, true);
+    ship(&env, &mut servers, &place, options, true);
 }
 
 /// A running HAProxy; killed when dropped.

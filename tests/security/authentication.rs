@@ -8,30 +8,30 @@ use std::time::Duration;
 use logdrive::{Client, Config, Severity};
 
 use crate::support::certificates::Authority;
-use crate::support::site::{Site, assert_same_lines, cat_lines};
-use crate::support::{DEADLINE, Spec, certificates, logdrive, wait};
-use crate::{bundle, encrypted, expected, line, shown, start, support};
+use crate::support::test_env::{TestEnv, assert_same_lines, cat_lines};
+use crate::support::{BatchSpec, DEADLINE, certificates, logdrive, wait};
+use crate::{bundle, expected, line, path_string, start, support, tls_arguments};
 
 #[test]
-fn users_write_and_others_do_not() {
-    let site = Site::new();
+fn only_authenticated_users_can_produce() {
+    let env = TestEnv::new();
     let authority = Authority::new("authority");
-    let trusted = bundle(&[&authority], site.file("ca.pem"));
-    certificates::write(&site.file("users"), "alice:wonder\nbob:builder\n");
-    certificates::write(&site.file("right"), "wonder\n");
-    certificates::write(&site.file("wrong"), "wander\n");
-    let dir = site.receiver_dir(0);
-    let mut arguments = encrypted(&authority, site.disk(), "receiver");
-    arguments.extend(["--sasl-users".to_owned(), shown(&site.file("users"))]);
+    let trusted = bundle(&[&authority], env.file("ca.pem"));
+    certificates::write(&env.file("users"), "alice:wonder\nbob:builder\n");
+    certificates::write(&env.file("right"), "wonder\n");
+    certificates::write(&env.file("wrong"), "wander\n");
+    let dir = env.receiver_dir(0);
+    let mut arguments = tls_arguments(&authority, env.disk(), "receiver");
+    arguments.extend(["--sasl-users".to_owned(), path_string(&env.file("users"))]);
     let receiver = start(&dir, &arguments);
     let client = |scheme: &str, options: &str| {
         let options =
             format!("credentials.reload_interval=100ms&tls.ca_file={}{options}", trusted.display());
-        let url = site.url_with_scheme(scheme, &[receiver.address], &options);
+        let url = env.url_with_scheme(scheme, &[receiver.address], &options);
         Client::start(&Config::from_url(&url).unwrap()).unwrap()
     };
     let plain = |file: &str| {
-        let file = site.file(file);
+        let file = env.file(file);
         format!("&sasl.mechanism=PLAIN&sasl.username=alice&sasl.password_file={}", file.display())
     };
     let reason = |client: &Client| {
@@ -44,44 +44,44 @@ fn users_write_and_others_do_not() {
     late.log(Severity::Info, line(0)).unwrap();
     wait::until("it is refused", || reason(&late).contains("wrong user or password"));
     assert_eq!(late.stats().sender.delivered, 0);
-    certificates::write(&site.file("wrong"), "wonder\n");
-    late.flush(wait::PATIENCE).unwrap();
-    late.close(wait::PATIENCE).unwrap();
+    certificates::write(&env.file("wrong"), "wonder\n");
+    late.flush(wait::TIMEOUT).unwrap();
+    late.close(wait::TIMEOUT).unwrap();
 
     // A client without credentials is rejected too.
-    let nobody = client("receivers+tls", "");
-    nobody.log(Severity::Info, line(1)).unwrap();
-    wait::until("it is refused", || reason(&nobody).contains("authentication (sasl.mechanism)"));
-    assert_eq!(nobody.stats().sender.delivered, 0);
-    nobody.close(Duration::ZERO).unwrap_err();
+    let anonymous = client("receivers+tls", "");
+    anonymous.log(Severity::Info, line(1)).unwrap();
+    wait::until("it is refused", || reason(&anonymous).contains("authentication (sasl.mechanism)"));
+    assert_eq!(anonymous.stats().sender.delivered, 0);
+    anonymous.close(Duration::ZERO).unwrap_err();
 
     let right = client("receivers+tls", &plain("right"));
-    wait::until("what nobody could send is sent", || {
+    wait::until("the anonymous client's record is delivered", || {
         right.stats().sender.adopted_delivered + right.stats().sender.delivered == 1
     });
-    right.close(wait::PATIENCE).unwrap();
+    right.close(wait::TIMEOUT).unwrap();
     assert_same_lines(&cat_lines(&[dir]), &expected(2));
     let (code, summary) = receiver.terminate();
     assert_eq!(code, Some(0));
     for reason in ["authentication_failed", "unauthenticated"] {
         assert!(summary.contains(&format!("refused {reason}: ")), "{summary}");
     }
-    for said in [": wrong user or password\n", ": SASL authentication is required"] {
-        assert_eq!(summary.matches(said).count(), 1, "{summary}");
+    for printed in [": wrong user or password\n", ": SASL authentication is required"] {
+        assert_eq!(summary.matches(printed).count(), 1, "{summary}");
     }
 }
 
 #[test]
-fn strangers_are_closed_and_an_address_has_its_limit() {
-    let site = Site::new();
-    certificates::write(&site.file("users"), "alice:wonder\n");
-    let users = shown(&site.file("users"));
+fn unauthenticated_clients_are_closed_and_limited_per_address() {
+    let env = TestEnv::new();
+    certificates::write(&env.file("users"), "alice:wonder\n");
+    let users = path_string(&env.file("users"));
     let limits = ["--sasl-users", &users, "--connections-per-address-max", "2"];
     let limits = limits.map(str::to_owned);
-    let receiver = start(&site.receiver_dir(0), &limits);
+    let receiver = start(&env.receiver_dir(0), &limits);
     // Send a batch without authenticating.
     let mut eager = support::Client::connect(receiver.address);
-    eager.send("lines", &Spec::of(0, 3).batch(), 1).unwrap();
+    eager.send("lines", &BatchSpec::of(0, 3).batch(), 1).unwrap();
     eager.wait_for_close();
     // Two idle connections use up this address's limit until they time out.
     let mut silent =
@@ -96,10 +96,10 @@ fn strangers_are_closed_and_an_address_has_its_limit() {
 }
 
 #[test]
-fn half_a_handshake_is_closed_in_time_and_no_tls_at_once() {
-    let site = Site::new();
+fn partial_handshake_times_out_and_plaintext_is_closed_immediately() {
+    let env = TestEnv::new();
     let authority = Authority::new("authority");
-    let receiver = start(&site.receiver_dir(0), &encrypted(&authority, site.disk(), "receiver"));
+    let receiver = start(&env.receiver_dir(0), &tls_arguments(&authority, env.disk(), "receiver"));
     let connect = |bytes: &[u8]| {
         let mut stream = TcpStream::connect(receiver.address).unwrap();
         stream.set_read_timeout(Some(DEADLINE)).unwrap();
@@ -120,16 +120,16 @@ fn half_a_handshake_is_closed_in_time_and_no_tls_at_once() {
 }
 
 #[test]
-fn files_that_cannot_be_used_are_refused_at_the_start() {
-    let site = Site::new();
-    let dir = shown(&site.receiver_dir(0));
+fn invalid_credential_files_fail_at_startup() {
+    let env = TestEnv::new();
+    let dir = path_string(&env.receiver_dir(0));
     let authority = Authority::new("authority");
-    let (one, _) = authority.issue("127.0.0.1").write(site.disk(), "one");
-    let (_, other) = authority.issue("127.0.0.1").write(site.disk(), "other");
-    let users = site.file("users");
+    let (one, _) = authority.issue("127.0.0.1").write(env.disk(), "one");
+    let (_, other) = authority.issue("127.0.0.1").write(env.disk(), "other");
+    let users = env.file("users");
     certificates::write(&users, "alice:wonder\n");
     std::fs::set_permissions(&users, PermissionsExt::from_mode(0o644)).unwrap();
-    let (one, other, users) = (shown(&one), shown(&other), shown(&users));
+    let (one, other, users) = (path_string(&one), path_string(&other), path_string(&users));
     for (arguments, expected) in [
         (&["--tls-certificate", &one, "--tls-key", &other][..], "key"),
         (&["--tls-certificate", &one, "--tls-key", "/none"], "cannot read /none"),

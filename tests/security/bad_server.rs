@@ -14,15 +14,15 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ServerConfig, ServerConnection};
 
 use crate::support::certificates::{Authority, Issued, self_signed};
-use crate::support::own_host;
+use crate::support::process_loopback_ip;
 
 /// The interval between polls of the listener.
-const LOOK: Duration = Duration::from_millis(5);
-const SILENCE: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The defect of a server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Badness {
+pub enum Defect {
     WrongName,
     Expired,
     SelfSigned,
@@ -37,7 +37,7 @@ pub enum Badness {
     Downgrade,
 }
 
-impl Badness {
+impl Defect {
     pub const ALL: [Self; 8] = [
         Self::WrongName,
         Self::Expired,
@@ -53,13 +53,13 @@ impl Badness {
 /// A running defective server.
 pub struct BadServer {
     pub address: SocketAddr,
-    seen: Arc<Seen>,
+    seen: Arc<Observed>,
     thread: Option<JoinHandle<()>>,
 }
 
 #[derive(Default)]
-struct Seen {
-    is_over: AtomicBool,
+struct Observed {
+    is_done: AtomicBool,
     connections: AtomicU64,
     /// The number of completed handshakes.
     handshakes: AtomicU64,
@@ -70,22 +70,24 @@ struct Seen {
 
 impl BadServer {
     /// Starts a server at `address`. Port 0 selects a free port.
-    pub fn start(badness: Badness, authority: &Authority, address: SocketAddr) -> Self {
+    pub fn start(defect: Defect, authority: &Authority, address: SocketAddr) -> Self {
         let listener = TcpListener::bind(address).unwrap();
         listener.set_nonblocking(true).unwrap();
         let address = listener.local_addr().unwrap();
-        let seen = Arc::new(Seen::default());
+        let seen = Arc::new(Observed::default());
         let shared = seen.clone();
-        let config = Arc::new(config(badness, authority));
+        let config = Arc::new(config(defect, authority));
         let serve = move || {
-            while !shared.is_over.load(Ordering::Acquire) {
+            while !shared.is_done.load(Ordering::Acquire) {
                 match listener.accept() {
                     Ok((stream, _)) => {
                         shared.connections.fetch_add(1, Ordering::AcqRel);
                         let (shared, config) = (shared.clone(), config.clone());
-                        start_thread(move || shared.serve(badness, stream, config));
+                        start_thread(move || shared.serve(defect, stream, config));
                     }
-                    Err(error) if error.kind() == ErrorKind::WouldBlock => std::thread::sleep(LOOK),
+                    Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                        std::thread::sleep(POLL_INTERVAL)
+                    }
                     Err(error) => panic!("{error}"),
                 }
             }
@@ -101,37 +103,36 @@ impl BadServer {
     }
 
     /// Asserts that no handshake completed and no payload arrived.
-    pub fn assert_got_nothing(&self, badness: Badness) {
-        assert_eq!(self.seen.handshakes.load(Ordering::Acquire), 0, "{badness:?}: handshakes");
-        assert_eq!(self.seen.payload.load(Ordering::Acquire), 0, "{badness:?}: payload bytes");
+    pub fn assert_got_nothing(&self, defect: Defect) {
+        assert_eq!(self.seen.handshakes.load(Ordering::Acquire), 0, "{defect:?}: handshakes");
+        assert_eq!(self.seen.payload.load(Ordering::Acquire), 0, "{defect:?}: payload bytes");
         let raw = self.seen.raw.lock().unwrap();
         let found = raw.windows(7).any(|window| window == b"payload");
-        assert!(!found, "{badness:?}: a record in the clear");
+        assert!(!found, "{defect:?}: a record in the clear");
     }
 }
 
 impl Drop for BadServer {
     fn drop(&mut self) {
-        self.seen.is_over.store(true, Ordering::Release);
+        self.seen.is_done.store(true, Ordering::Release);
         if let Some(thread) = self.thread.take() {
             thread.join().unwrap();
         }
     }
 }
 
-impl Seen {
-    fn serve(&self, badness: Badness, stream: TcpStream, config: Arc<ServerConfig>) {
+impl Observed {
+    fn serve(&self, defect: Defect, stream: TcpStream, config: Arc<ServerConfig>) {
         stream.set_nonblocking(false).unwrap();
-        stream.set_read_timeout(Some(SILENCE)).unwrap();
-        match badness {
-            Badness::WrongName
-            | Badness::Expired
-            | Badness::SelfSigned
-            | Badness::UnknownAuthority => self.serve_tls(stream, config),
-            Badness::Truncated => self.serve_half(stream, config),
-            Badness::Plaintext => self.serve_raw(stream, b"\0\0\0\x0a\0\0\0\0\0\0\0\0\0\0"),
-            Badness::Stalled => self.serve_raw(stream, b""),
-            Badness::Downgrade => self.serve_raw(stream, &server_hello_of_tls_1_1()),
+        stream.set_read_timeout(Some(READ_TIMEOUT)).unwrap();
+        match defect {
+            Defect::WrongName | Defect::Expired | Defect::SelfSigned | Defect::UnknownAuthority => {
+                self.serve_tls(stream, config)
+            }
+            Defect::Truncated => self.serve_half(stream, config),
+            Defect::Plaintext => self.serve_raw(stream, b"\0\0\0\x0a\0\0\0\0\0\0\0\0\0\0"),
+            Defect::Stalled => self.serve_raw(stream, b""),
+            Defect::Downgrade => self.serve_raw(stream, &server_hello_of_tls_1_1()),
         }
     }
 
@@ -178,14 +179,14 @@ impl Seen {
     }
 }
 
-fn config(badness: Badness, authority: &Authority) -> ServerConfig {
-    let name = &own_host().to_string();
-    let issued = match badness {
-        Badness::WrongName => authority.issue("somebody-else.example"),
-        Badness::Expired => authority.issue_expired(name),
-        Badness::SelfSigned => self_signed(name),
-        Badness::UnknownAuthority => Authority::new("unknown").issue(name),
-        Badness::Truncated | Badness::Plaintext | Badness::Stalled | Badness::Downgrade => {
+fn config(defect: Defect, authority: &Authority) -> ServerConfig {
+    let name = &process_loopback_ip().to_string();
+    let issued = match defect {
+        Defect::WrongName => authority.issue("somebody-else.example"),
+        Defect::Expired => authority.issue_expired(name),
+        Defect::SelfSigned => self_signed(name),
+        Defect::UnknownAuthority => Authority::new("unknown").issue(name),
+        Defect::Truncated | Defect::Plaintext | Defect::Stalled | Defect::Downgrade => {
             authority.issue(name)
         }
     };

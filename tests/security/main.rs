@@ -14,7 +14,7 @@ mod bad_server;
 mod rotation;
 mod secrets;
 
-use support::tls::{bundle, encrypted, shown, start};
+use support::tls::{bundle, path_string, start, tls_arguments};
 
 /// Returns a record's text. Each contains `payload`, which tests search for in raw bytes.
 fn line(number: u64) -> String {

@@ -3,20 +3,20 @@
 use logdrive::{Client, Config, Severity};
 
 use crate::support::certificates::Authority;
-use crate::support::site::{Site, assert_same_lines, cat_lines, verify};
+use crate::support::test_env::{TestEnv, assert_same_lines, cat_lines, verify};
 use crate::support::{certificates, wait};
-use crate::{bundle, encrypted, expected, line, shown, start};
+use crate::{bundle, expected, line, path_string, start, tls_arguments};
 
 #[test]
 fn certificates_are_changed_under_load_and_nothing_is_lost() {
-    let site = Site::new();
+    let env = TestEnv::new();
     let (old, new) = (Authority::new("old"), Authority::new("new"));
-    let trusted = bundle(&[&old], site.file("ca.pem"));
-    let clients = bundle(&[&old, &new], site.file("clients.pem"));
-    let (certificate, key) = old.issue("writer").write(site.disk(), "writer");
-    let dir = site.receiver_dir(0);
-    let mut arguments = encrypted(&old, site.disk(), "receiver");
-    arguments.extend(["--tls-client-ca".to_owned(), shown(&clients)]);
+    let trusted = bundle(&[&old], env.file("ca.pem"));
+    let clients = bundle(&[&old, &new], env.file("clients.pem"));
+    let (certificate, key) = old.issue("writer").write(env.disk(), "writer");
+    let dir = env.receiver_dir(0);
+    let mut arguments = tls_arguments(&old, env.disk(), "receiver");
+    arguments.extend(["--tls-client-ca".to_owned(), path_string(&clients)]);
     let receiver = start(&dir, &arguments);
     let options = format!(
         "batch.bytes=16KiB&credentials.reload_interval=100ms&tls.ca_file={}\
@@ -25,7 +25,7 @@ fn certificates_are_changed_under_load_and_nothing_is_lost() {
         certificate.display(),
         key.display()
     );
-    let url = site.url_with_scheme("receivers+tls", &[receiver.address], &options);
+    let url = env.url_with_scheme("receivers+tls", &[receiver.address], &options);
     let client = Client::start(&Config::from_url(&url).unwrap()).unwrap();
     let mut count = 0;
     let mut log_until = |what: &str, is_met: &dyn Fn(&logdrive::Snapshot) -> bool| {
@@ -61,15 +61,15 @@ fn certificates_are_changed_under_load_and_nothing_is_lost() {
     let delivered = log_until("both authorities are trusted", &|stats| {
         stats.sender.credentials_reloads == 2 && stats.sender.delivered > delivered
     });
-    encrypted(&new, site.disk(), "receiver");
+    tls_arguments(&new, env.disk(), "receiver");
     bundle(&[&new], trusted);
     log_until("the server is known by its new certificate", &|stats| {
         stats.sender.credentials_reloads == 3 && stats.sender.delivered > delivered
     });
     let alone = client.stats().sender.delivered;
     log_until("and goes on being known", &|stats| stats.sender.delivered > alone + 1_000);
-    client.flush(wait::PATIENCE).unwrap();
-    let stats = client.close(wait::PATIENCE).unwrap();
+    client.flush(wait::TIMEOUT).unwrap();
+    let stats = client.close(wait::TIMEOUT).unwrap();
     let sender = &stats.sender;
     assert_eq!((stats.accepted, sender.delivered, sender.stored), (count, count, 0));
     assert_eq!((stats.dropped_total(), stats.refused_total(), stats.panics), (0, 0, 0));

@@ -8,21 +8,21 @@ use std::time::Duration;
 use logdrive::{Client, Config, Severity};
 
 use crate::line;
-use crate::support::site::Site;
-use crate::support::{certificates, lasting_address, wait};
+use crate::support::test_env::TestEnv;
+use crate::support::{certificates, reserved_address, wait};
 
 const CANARY: &str = "Zq7canary9secretX";
 
 #[test]
 fn no_secret_is_ever_printed_or_stored() {
-    let site = Site::new();
-    certificates::write(&site.file("secret"), &format!("{CANARY}\n"));
-    certificates::write(&site.file("users"), &format!("alice:{CANARY}\nbroken {CANARY}\n"));
-    certificates::write(&site.file("key"), &format!("-----BEGIN PRIVATE KEY-----\n{CANARY}"));
+    let env = TestEnv::new();
+    certificates::write(&env.file("secret"), &format!("{CANARY}\n"));
+    certificates::write(&env.file("users"), &format!("alice:{CANARY}\nbroken {CANARY}\n"));
+    certificates::write(&env.file("key"), &format!("-----BEGIN PRIVATE KEY-----\n{CANARY}"));
     let mut printed = String::new();
-    let secret = site.file("secret").display().to_string();
+    let secret = env.file("secret").display().to_string();
     let command = format!("cat {secret}");
-    let address = lasting_address();
+    let address = reserved_address();
     for settings in [
         format!("sasl.mechanism=PLAIN&sasl.username=alice&sasl.password_file={secret}"),
         format!("sasl.mechanism=SCRAM-SHA-256&sasl.username=alice&sasl.password_file={secret}"),
@@ -30,15 +30,15 @@ fn no_secret_is_ever_printed_or_stored() {
         format!("sasl.mechanism=OAUTHBEARER&sasl.token_file={secret}"),
         format!("sasl.mechanism=OAUTHBEARER&sasl.token_command={command}"),
     ] {
-        printed.push_str(&ship(&site, address, &settings));
+        printed.push_str(&ship(&env, address, &settings));
         if !settings.contains("variable") {
-            printed.push_str(&in_process(&site, address, &settings));
+            printed.push_str(&in_process(&env, address, &settings));
         }
     }
     // Errors about invalid files must not quote their contents.
     for (name, path) in [("--sasl-users", "users"), ("--tls-key", "key")] {
-        let path = site.file(path).display().to_string();
-        let dir = site.receiver_dir(0).display().to_string();
+        let path = env.file(path).display().to_string();
+        let dir = env.receiver_dir(0).display().to_string();
         let tls = ["--tls-certificate", &path];
         let output = Command::new(env!("CARGO_BIN_EXE_logdrive"))
             .args(["receive", "--listen", "127.0.0.1:0", "--dir", &dir, name, &path])
@@ -51,16 +51,16 @@ fn no_secret_is_ever_printed_or_stored() {
     }
     assert!(printed.len() > 1_000 && printed.contains("sasl"), "{printed}");
     assert!(!printed.contains(CANARY), "{printed}");
-    for root in [site.ring_dir(), site.spool_dir()] {
+    for root in [env.ring_dir(), env.spool_dir()] {
         assert_not_below(&root);
     }
 }
 
 /// Returns all output of `logdrive ship` during an outage.
-fn ship(site: &Site, address: std::net::SocketAddr, settings: &str) -> String {
-    let spool = site.spool_dir().display().to_string();
+fn ship(env: &TestEnv, address: std::net::SocketAddr, settings: &str) -> String {
+    let spool = env.spool_dir().display().to_string();
     let url = format!("receivers://{address}/lines?sasl.insecure_cleartext=true&{settings}");
-    let lines = site.file("lines");
+    let lines = env.file("lines");
     fs::write(&lines, "one\n").unwrap();
     let output = Command::new(env!("CARGO_BIN_EXE_logdrive"))
         .args(["ship", "--json", "--deadline", "300ms", "--spool", &spool, "--to", &url])
@@ -73,9 +73,9 @@ fn ship(site: &Site, address: std::net::SocketAddr, settings: &str) -> String {
 }
 
 /// Everything that an application could print.
-fn in_process(site: &Site, address: std::net::SocketAddr, settings: &str) -> String {
+fn in_process(env: &TestEnv, address: std::net::SocketAddr, settings: &str) -> String {
     let options = format!("sasl.insecure_cleartext=true&{settings}");
-    let config = Config::from_url(&site.url(&[address], &options)).unwrap();
+    let config = Config::from_url(&env.url(&[address], &options)).unwrap();
     let client = Client::start(&config).unwrap();
     client.log(Severity::Info, line(0)).unwrap();
     wait::until("the failure is there", || {

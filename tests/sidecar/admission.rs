@@ -10,13 +10,13 @@ use serde_json::{Value, json};
 
 use crate::Host;
 use crate::http_input::post;
-use crate::support::{lasting_address, logdrive, wait};
+use crate::support::{logdrive, reserved_address, wait};
 
 const JSON: &str = "Content-Type: application/json\r\n";
 
 /// The number of records that `verify` reports as lost.
 fn reported_losses(host: &Host) -> usize {
-    let output = logdrive(&["verify", "--json", host.site.receiver_dir(0).to_str().unwrap()]);
+    let output = logdrive(&["verify", "--json", host.env.receiver_dir(0).to_str().unwrap()]);
     let account: Value = serde_json::from_slice(&output.stdout).unwrap();
     account["instances"]
         .as_array()
@@ -109,7 +109,7 @@ fn an_unconfirmed_connection_ends_with_a_reset() {
 fn datagrams_dropped_in_an_outage_are_reported_even_after_a_restart() {
     let mut host = Host::new();
     host.receiver = None;
-    let socket = host.site.memory_file("log.sock");
+    let socket = host.env.memory_file("log.sock");
     let listener = format!("[[syslog]]\nlisten = 'unix:{}'", socket.display());
     let options = "set = ['codec=none', 'spool.bytes_max=16MiB', 'close.deadline=100ms']";
     let metrics = host.start_configured(&format!("{options}\n{listener}"));
@@ -122,7 +122,7 @@ fn datagrams_dropped_in_an_outage_are_reported_even_after_a_restart() {
     host.start_configured(&listener);
     host.start_receiver();
     wait::until("each datagram is delivered or reported", || {
-        let lines = crate::support::cat(&[host.site.receiver_dir(0).to_str().unwrap()]);
+        let lines = crate::support::cat(&[host.env.receiver_dir(0).to_str().unwrap()]);
         lines.iter().filter(|line| line.starts_with('x')).count() + reported_losses(&host) == SENT
     });
 }
@@ -143,8 +143,8 @@ fn datagrams_dropped_by_the_kernel_are_counted() {
 
 #[test]
 fn occupied_addresses_are_left_alone_and_fail_readiness_until_they_are_free() {
-    let (mut host, address) = (Host::new(), lasting_address());
-    let [file, socket] = ["file", "socket"].map(|name| host.site.file(name));
+    let (mut host, address) = (Host::new(), reserved_address());
+    let [file, socket] = ["file", "socket"].map(|name| host.env.file(name));
     fs::write(&file, "data").unwrap();
     let owners = (TcpListener::bind(address).unwrap(), UnixDatagram::bind(&socket).unwrap());
     let metrics = host.start_configured(&format!(
@@ -168,8 +168,8 @@ fn occupied_addresses_are_left_alone_and_fail_readiness_until_they_are_free() {
 fn a_reload_keeps_the_connections_of_unchanged_listeners() {
     let (host, address, metrics) = Host::with_listener("syslog", "raw = true");
     let mut socket = TcpStream::connect(address).unwrap();
-    let mut config = fs::File::options().append(true).open(host.site.file("sidecar.toml")).unwrap();
-    config.write_all(format!("\n[[http]]\nlisten = '{}'", lasting_address()).as_bytes()).unwrap();
+    let mut config = fs::File::options().append(true).open(host.env.file("sidecar.toml")).unwrap();
+    config.write_all(format!("\n[[http]]\nlisten = '{}'", reserved_address()).as_bytes()).unwrap();
     host.signal("-HUP");
     wait::until("the new listener is up", || metrics.sum("source_up") == 2);
     socket.write_all(b"<14>1 - h a - - - text\n").unwrap();

@@ -9,7 +9,7 @@ use logdrive::Client;
 use crate::Host;
 use crate::http_input::post;
 use crate::support::certificates::Authority;
-use crate::support::{lasting_address, wait};
+use crate::support::{reserved_address, wait};
 
 #[test]
 fn only_a_listed_token_is_accepted_and_tokens_can_be_rotated() {
@@ -30,24 +30,24 @@ fn only_a_listed_token_is_accepted_and_tokens_can_be_rotated() {
 #[test]
 fn mutual_tls_admits_only_clients_of_the_configured_authority() {
     for kind in ["otlp", "syslog"] {
-        let (mut host, address) = (Host::new(), lasting_address());
-        let (authority, ca) = (Authority::new("ours"), host.site.file("ca.pem"));
+        let (mut host, address) = (Host::new(), reserved_address());
+        let (authority, ca) = (Authority::new("ours"), host.env.file("ca.pem"));
         fs::write(&ca, authority.pem()).unwrap();
         let (certificate, key) =
-            authority.issue(&address.ip().to_string()).write(host.site.disk(), "server");
+            authority.issue(&address.ip().to_string()).write(host.env.disk(), "server");
         let metrics = host.start_configured(&format!(
             "[[{kind}]]\nlisten = '{address}'\ntls_certificate = {certificate:?}\n\
              tls_key = {key:?}\ntls_client_ca = {ca:?}"
         ));
         let log = |issuer: &Authority, name: &str| {
-            let (certificate, key) = issuer.issue(name).write(host.site.disk(), name);
+            let (certificate, key) = issuer.issue(name).write(host.env.disk(), name);
             let options = format!(
                 "name={name}&tls.ca_file={}&tls.certificate_file={}&tls.key_file={}",
                 ca.display(),
                 certificate.display(),
                 key.display()
             );
-            let client = Client::open(&host.site.url_with_scheme(
+            let client = Client::open(&host.env.url_with_scheme(
                 &format!("{kind}+tls"),
                 &[address],
                 &options,
@@ -59,7 +59,7 @@ fn mutual_tls_admits_only_clients_of_the_configured_authority() {
         let stranger = log(&Authority::new("other"), "stranger");
         wait::until("the stranger is refused", || metrics.sum("unauthenticated") > 0);
         drop(stranger.close(Duration::ZERO));
-        log(&authority, "member").close(wait::PATIENCE).unwrap();
+        log(&authority, "member").close(wait::TIMEOUT).unwrap();
         assert_eq!(host.texts(1), ["member"]);
         assert!(UdpSocket::bind(address).is_ok(), "UDP would bypass the client certificates");
     }

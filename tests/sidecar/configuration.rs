@@ -10,7 +10,7 @@ use crate::Host;
 
 /// Returns the exit code, standard output and standard error of `--check`.
 fn check(host: &Host, text: &str) -> (i32, String, String) {
-    let file = host.site.file("sidecar.toml");
+    let file = host.env.file("sidecar.toml");
     fs::write(&file, text).unwrap();
     let output = host.command(&["--check", "--config", file.to_str().unwrap()]).output().unwrap();
     let text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
@@ -18,7 +18,7 @@ fn check(host: &Host, text: &str) -> (i32, String, String) {
 }
 
 #[test]
-fn a_check_says_what_would_be_done_and_what_is_wrong() {
+fn check_prints_the_plan_and_explains_errors() {
     let host = Host::new();
     fs::write(host.log("a.log"), "x\n").unwrap();
     let tail = format!("[[tail]]\npath = '{}'\n", host.pattern());
@@ -52,7 +52,7 @@ fn a_check_says_what_would_be_done_and_what_is_wrong() {
 }
 
 #[test]
-fn the_spool_lies_where_the_service_has_its_state_unless_somebody_says_otherwise() {
+fn spool_defaults_to_the_systemd_state_directory() {
     let spool = |url: &str, variables: &[(&str, &str)], set: &[&str]| {
         let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
         command.args(["sidecar", "--to", url, "--http", "127.0.0.1:1", "--check"]);
@@ -71,11 +71,11 @@ fn the_spool_lies_where_the_service_has_its_state_unless_somebody_says_otherwise
 }
 
 #[test]
-fn sources_come_and_go_with_the_file_and_nothing_is_read_twice() {
+fn reload_adds_and_removes_sources_without_duplicates() {
     let mut host = Host::new();
     let (one, two) = (host.log("one.log"), host.log("two.log"));
     [&one, &two].into_iter().for_each(|path| fs::write(path, "first\n").unwrap());
-    let file = host.site.file("sidecar.toml");
+    let file = host.env.file("sidecar.toml");
     let configure = |paths: &[&Path]| {
         fs::write(&file, format!("[[tail]]\nstart = 'beginning'\ntopic = 'a'\npath = {paths:?}"))
             .unwrap();
@@ -120,7 +120,7 @@ fn two_destinations_tail_files_under_one_configured_name() {
     }
     host.start_configured(&config);
     assert_eq!(host.texts(2).len(), 2);
-    assert!(host.site.spool_dir().join("x-audit").is_dir());
+    assert!(host.env.spool_dir().join("x-audit").is_dir());
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::os::unix::fs::symlink;
 use crate::Host;
 
 #[test]
-fn a_line_that_a_rotation_cuts_is_whole() {
+fn line_split_by_a_rotation_is_reassembled() {
     const ROTATIONS: usize = 20;
     let mut host = Host::new();
     let log = host.log("pods/shop_web-0_1-2-3/nginx/0.log");
@@ -42,7 +42,7 @@ fn a_line_that_a_rotation_cuts_is_whole() {
 }
 
 #[test]
-fn lines_of_a_pod_are_whole_and_say_where_they_come_from() {
+fn pod_lines_are_reassembled_and_have_pod_attributes() {
     let mut host = Host::new();
     let dir = host.log("shop_web-0_1-2-3/nginx").parent().unwrap().parent().unwrap().join("pods");
     let container = dir.join("shop_web-0_1-2-3/nginx");
@@ -80,7 +80,7 @@ fn lines_of_a_pod_are_whole_and_say_where_they_come_from() {
 }
 
 #[test]
-fn a_pod_is_named_by_the_matched_path_and_by_every_link_on_the_way() {
+fn pod_attributes_come_from_the_path_and_its_symlinks() {
     let id = "ab".repeat(32);
     let (named, pod) =
         (format!("names/cart-7_shop_app-{id}.log"), "mount/shop_cart-7_0f-8c/app/2.log");

@@ -8,7 +8,7 @@ use crate::support::wait;
 #[test]
 fn the_syntax_of_other_shippers_is_explained() {
     let host = Host::new();
-    let config = host.site.file("sidecar.toml");
+    let config = host.env.file("sidecar.toml");
     for (header, line, code, expected) in [
         ("[[tail]]", "exclude = ['*.{gz,zip}', '.*', 'a.log.*']", 0, ""),
         ("[[tail]]", r"exclude = 'gc\.log$'", 0, "looks like a regex"),
@@ -30,7 +30,7 @@ fn the_syntax_of_other_shippers_is_explained() {
 fn the_start_position_is_logged() {
     let mut host = Host::new();
     fs::write(host.log("a.log"), "old\n").unwrap();
-    let log = host.site.file("stderr");
+    let log = host.env.file("stderr");
     for (start, expected) in [
         ("--start=end", "following 1 file from the end (4 bytes skipped"),
         ("--start=beginning", "following 1 file from the checkpoint (--start does not apply)"),

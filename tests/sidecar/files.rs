@@ -16,18 +16,18 @@ fn append(path: &Path, text: &str) {
 }
 
 /// Returns whether the sidecar has completed its first scan.
-fn has_looked(host: &Host) -> bool {
-    let positions = host.site.spool_dir().join("sidecar/@sources/files");
+fn has_scanned(host: &Host) -> bool {
+    let positions = host.env.spool_dir().join("sidecar/@sources/files");
     fs::metadata(positions).is_ok_and(|metadata| metadata.len() > 512)
 }
 
 #[test]
-fn only_news_are_read_at_the_first_start_and_nothing_twice_afterwards() {
+fn first_start_skips_existing_lines_and_restart_resumes() {
     let mut host = Host::new();
     let (old, new) = (host.log("old.log"), host.log("new.log"));
     append(&old, "before\n");
     host.start(&["--tail", &host.pattern()]);
-    wait::until("the sidecar has looked", || has_looked(&host));
+    wait::until("the sidecar has looked", || has_scanned(&host));
     append(&old, "one\n");
     append(&new, "two\n");
     assert_eq!(host.texts(2).len(), 2);
@@ -46,7 +46,7 @@ fn only_news_are_read_at_the_first_start_and_nothing_twice_afterwards() {
 }
 
 #[test]
-fn what_a_line_says_and_how_lines_belong_together() {
+fn severity_is_parsed_and_stack_traces_are_joined() {
     let mut host = Host::new();
     let log = host.log("app.log");
     append(&log, "2026-12-23 10:00:00 ERROR boom\n\tat A.b(A.java:1)\nCaused by: x\n");
@@ -60,7 +60,7 @@ fn what_a_line_says_and_how_lines_belong_together() {
 }
 
 #[test]
-fn utf_16_long_lines_and_zeros() {
+fn utf_16_long_lines_and_leading_zeros_are_handled() {
     let mut host = Host::new();
     let units = "\u{feff}grüße\r\n".encode_utf16().flat_map(u16::to_le_bytes);
     fs::write(host.log("windows.log"), units.collect::<Vec<u8>>()).unwrap();
@@ -76,7 +76,7 @@ fn utf_16_long_lines_and_zeros() {
 }
 
 #[test]
-fn files_of_one_moment_come_in_the_order_of_their_rotation() {
+fn files_with_equal_times_are_read_in_rotation_order() {
     let mut host = Host::new();
     let [log, first, second] = ["a.log", "a.log.1", "a.log.2"].map(|name| host.log(name));
     let pattern = host.pattern();

@@ -10,7 +10,7 @@ use opentelemetry_proto::tonic::collector::logs::v1::ExportLogsServiceRequest;
 use prost::Message;
 
 use crate::Host;
-use crate::support::{lasting_address, wait};
+use crate::support::{reserved_address, wait};
 
 /// Returns the status code and body of the response.
 pub fn post(address: SocketAddr, path: &str, headers: &str, body: &[u8]) -> (u16, String) {
@@ -33,14 +33,14 @@ pub fn post(address: SocketAddr, path: &str, headers: &str, body: &[u8]) -> (u16
 }
 
 fn started(flag: &str) -> (Host, SocketAddr) {
-    let (mut host, address) = (Host::new(), lasting_address());
+    let (mut host, address) = (Host::new(), reserved_address());
     host.start(&[flag, &address.to_string()]);
     wait::until("it listens", || TcpStream::connect(address).is_ok());
     (host, address)
 }
 
 #[test]
-fn posts_become_records_and_are_answered_when_they_are_stored() {
+fn posts_are_acknowledged_after_their_records_are_stored() {
     let (mut host, address) = started("--http");
     assert_eq!(post(address, "/", "", b"one WARN text\nof two lines").0, 204);
     assert_eq!(post(address, "/?split=lines", "", b"a\nb\n").0, 204);
@@ -64,7 +64,7 @@ fn posts_become_records_and_are_answered_when_they_are_stored() {
 }
 
 #[test]
-fn logs_of_open_telemetry_in_both_encodings() {
+fn otlp_logs_are_accepted_as_json_and_protobuf() {
     let (mut host, address) = started("--otlp");
     let request = br#"{"resourceLogs":[{
         "resource":{"attributes":[{"key":"service.name","value":{"stringValue":"shop"}}]},
@@ -98,18 +98,18 @@ fn logs_of_open_telemetry_in_both_encodings() {
 }
 
 #[test]
-fn what_a_program_sends_by_otlp_and_as_lines_is_what_a_sidecar_takes() {
-    let (mut host, [otlp, http]) = (Host::new(), [(); 2].map(|()| lasting_address()));
+fn sidecar_accepts_the_otlp_and_http_outputs() {
+    let (mut host, [otlp, http]) = (Host::new(), [(); 2].map(|()| reserved_address()));
     host.start(&["--otlp", &otlp.to_string(), "--http", &http.to_string()]);
     wait::until("it listens", || [otlp, http].iter().all(|at| TcpStream::connect(at).is_ok()));
     for (scheme, address) in [("otlp", otlp), ("http", http)] {
         let options = "attributes=user:ada,trace_id:000102030405060708090a0b0c0d0e0f";
-        let url = host.site.url_with_scheme(scheme, &[address], options);
+        let url = host.env.url_with_scheme(scheme, &[address], options);
         let client = Client::start(&Config::from_url(&url).unwrap()).unwrap();
         for number in 0..1_000 {
             client.log(Severity::Warn, format!("{scheme} {number}").as_bytes()).unwrap();
         }
-        client.close(wait::PATIENCE).unwrap();
+        client.close(wait::TIMEOUT).unwrap();
     }
     let texts = host.texts(2_000);
     assert!((0..1_000).all(|number| texts[number] == format!("otlp {number}")));
@@ -124,8 +124,8 @@ fn what_a_program_sends_by_otlp_and_as_lines_is_what_a_sidecar_takes() {
 }
 
 #[test]
-fn only_the_request_with_a_rejected_record_is_told_so() {
-    let (mut host, address) = (Host::new(), lasting_address());
+fn only_the_request_with_a_rejected_record_fails() {
+    let (mut host, address) = (Host::new(), reserved_address());
     let destination = crate::support::scripted::ScriptedReceiver::start(&[], 0);
     destination.refuse(b"bad");
     host.address = destination.address;

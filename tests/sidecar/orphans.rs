@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use crate::Host;
-use crate::support::{inspect_spool, lasting_address, wait};
+use crate::support::{inspect_spool, reserved_address, wait};
 
 /// Runs a program with this name that logs a line without a receiver, and kills it.
 fn log_and_die(host: &Host, name: &str, spool: Option<PathBuf>) {
@@ -16,27 +16,27 @@ fn log_and_die(host: &Host, name: &str, spool: Option<PathBuf>) {
     }
     let mut program = command.stdin(Stdio::piped()).stderr(Stdio::null()).spawn().unwrap();
     program.stdin.as_mut().unwrap().write_all(format!("of {name}\n").as_bytes()).unwrap();
-    let spool = spool.unwrap_or(host.site.ring_dir());
+    let spool = spool.unwrap_or(host.env.ring_dir());
     wait::until("it is stored", || inspect_spool(&spool).contains("waiting  1 records"));
     program.kill().unwrap();
     program.wait().unwrap();
 }
 
 #[test]
-fn what_killed_programs_have_left_is_delivered_by_the_sidecar() {
+fn sidecar_delivers_orphaned_spools_of_other_programs() {
     let mut host = Host::new();
     host.receiver = None;
     log_and_die(&host, "shop", None);
     // This program has its own spool directory on disk.
-    log_and_die(&host, "orders", Some(host.site.file("orders")));
+    log_and_die(&host, "orders", Some(host.env.file("orders")));
     host.start_receiver();
-    host.start(&["--http", &lasting_address().to_string()]);
+    host.start(&["--http", &reserved_address().to_string()]);
     let mut texts = host.texts(2);
     texts.sort();
     assert_eq!(texts, ["of orders", "of shop"]);
     wait::until("nothing is left", || {
-        let sidecars = host.site.slots(&host.site.spool_dir()).len();
-        host.site.slots(&host.site.file("orders")).is_empty() && sidecars == 1
+        let sidecars = host.env.slots(&host.env.spool_dir()).len();
+        host.env.slots(&host.env.file("orders")).is_empty() && sidecars == 1
     });
     host.stop();
 }
@@ -45,10 +45,10 @@ fn what_killed_programs_have_left_is_delivered_by_the_sidecar() {
 fn records_spooled_for_a_previous_destination_are_reported() {
     let mut host = Host::new();
     host.receiver = None;
-    log_and_die(&host, "sidecar", Some(host.site.spool_dir()));
-    let previous = std::mem::replace(&mut host.address, lasting_address());
+    log_and_die(&host, "sidecar", Some(host.env.spool_dir()));
+    let previous = std::mem::replace(&mut host.address, reserved_address());
     host.start_receiver();
-    let (log, mut command) = (host.site.file("log"), host.command(&["--tail", &host.pattern()]));
+    let (log, mut command) = (host.env.file("log"), host.command(&["--tail", &host.pattern()]));
     host.sidecar = Some(command.stderr(std::fs::File::create(&log).unwrap()).spawn().unwrap());
     wait::until("the warning has the count, the address and the command", || {
         let text = std::fs::read_to_string(&log).unwrap();

@@ -13,8 +13,8 @@ use serde_json::{Value, json};
 use tiny_http::{Header, Response, Server};
 
 use crate::http_input::post;
-use crate::support::site::Site;
-use crate::support::{lasting_address, wait};
+use crate::support::test_env::TestEnv;
+use crate::support::{reserved_address, wait};
 
 const PROTOBUF: &str = "Content-Type: application/x-protobuf\r\n";
 const ID: &str = "log.record.uid";
@@ -26,13 +26,13 @@ struct Relay {
 }
 
 impl Relay {
-    fn start(site: &Site, options: &str, arguments: &[&str]) -> Self {
-        let (server, address) = (Server::http("127.0.0.1:0").unwrap(), lasting_address());
+    fn start(env: &TestEnv, options: &str, arguments: &[&str]) -> Self {
+        let (server, address) = (Server::http("127.0.0.1:0").unwrap(), reserved_address());
         let options = format!("lanes=1&{options}");
-        let url = site.url_with_scheme("otlp", &[server.server_addr()], &options);
+        let url = env.url_with_scheme("otlp", &[server.server_addr()], &options);
         let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
         command.args(["sidecar", "--to", &url, "--otlp", &address.to_string(), "--spool"]);
-        let sidecar = command.arg(site.spool_dir()).args(arguments).spawn().unwrap();
+        let sidecar = command.arg(env.spool_dir()).args(arguments).spawn().unwrap();
         let relay = Self { sidecar, address, server };
         wait::until("it listens", || TcpStream::connect(address).is_ok());
         relay
@@ -41,7 +41,7 @@ impl Relay {
     fn receive(&self, count: usize) -> Vec<ResourceLogs> {
         let mut records = Vec::new();
         while records.len() < count {
-            let mut request = self.server.recv_timeout(wait::PATIENCE).unwrap().unwrap();
+            let mut request = self.server.recv_timeout(wait::TIMEOUT).unwrap().unwrap();
             let mut body = Vec::new();
             GzDecoder::new(request.as_reader()).read_to_end(&mut body).unwrap();
             records.extend(one_by_one(ExportLogsServiceRequest::decode(&body[..]).unwrap()));
@@ -128,12 +128,12 @@ fn request(secret: &str) -> String {
 }
 
 #[test]
-fn otlp_leaves_as_it_came_except_for_redaction_and_missing_ids() {
+fn otlp_is_forwarded_unchanged_except_for_redaction_and_missing_ids() {
     let parse = |json: &str| serde_json::from_str::<ExportLogsServiceRequest>(json).unwrap();
     let json = request("hunter2");
     for (options, secret) in [("linger=1ms", "hunter2"), ("redact=password", "[REDACTED]")] {
-        let (site, expected) = (Site::new(), one_by_one(parse(&request(secret))));
-        let relay = Relay::start(&site, options, &[]);
+        let (env, expected) = (TestEnv::new(), one_by_one(parse(&request(secret))));
+        let relay = Relay::start(&env, options, &[]);
         for (headers, body) in [
             ("Content-Type: application/json\r\n", json.as_bytes()),
             (PROTOBUF, &parse(&json).encode_to_vec()),
@@ -154,14 +154,14 @@ fn otlp_leaves_as_it_came_except_for_redaction_and_missing_ids() {
 fn a_backlog_of_container_json_arrives_typed_with_the_pod_as_its_resource() {
     // Enough for requests that the encoder threads handle.
     const LINES: usize = 5_000;
-    let site = Site::new();
-    let log = site.file("pods/shop_web-0_1-2-3/nginx/0.log");
+    let env = TestEnv::new();
+    let log = env.file("pods/shop_web-0_1-2-3/nginx/0.log");
     fs::create_dir_all(log.parent().unwrap()).unwrap();
     let line = |n| json!({"msg": "m", "logger": "cart", "pod": "x", "user": {"n": [n, 0.5]}});
     let line = |n| format!("2026-12-23T10:00:00.123456789Z stdout F {}\n", line(n));
     fs::write(&log, (0..LINES).map(line).collect::<String>()).unwrap();
     let arguments = ["--tail", log.to_str().unwrap(), "--start", "beginning", "--parse", "json"];
-    let mut groups = Relay::start(&site, "workers=2", &arguments).receive(LINES);
+    let mut groups = Relay::start(&env, "workers=2", &arguments).receive(LINES);
     let typed = |object| serde_json::from_value::<Vec<_>>(pairs(&object)).unwrap();
     let resource = typed(json!({"service.name": "lines", "pod": "web-0", "k8s.pod.name": "web-0"}));
     for (n, group) in groups.iter_mut().enumerate() {

@@ -6,12 +6,12 @@ use std::net::{Shutdown, TcpListener, TcpStream, UdpSocket};
 use std::os::unix::net::UnixDatagram;
 
 use crate::Host;
-use crate::support::{http_get, lasting_address, wait};
+use crate::support::{http_get, reserved_address, wait};
 
 #[test]
-fn messages_of_each_kind_arrive_with_what_they_say() {
-    let (mut host, address) = (Host::new(), lasting_address());
-    let socket = host.site.memory_file("log.sock");
+fn every_format_and_transport_is_parsed() {
+    let (mut host, address) = (Host::new(), reserved_address());
+    let socket = host.env.memory_file("log.sock");
     let unix = format!("unix:{}", socket.display());
     host.start(&["--syslog", &address.to_string(), "--syslog", &unix]);
     wait::until("it listens", || TcpStream::connect(address).is_ok() && socket.exists());
@@ -56,11 +56,12 @@ fn messages_of_each_kind_arrive_with_what_they_say() {
 
 /// This happens after a restart while the previous process is still exiting.
 #[test]
-fn addresses_that_are_taken_keep_nobody_waiting_and_are_had_when_they_are_free() {
-    let (mut host, [syslog, figures]) = (Host::new(), [(); 2].map(|()| lasting_address()));
-    let others = [syslog, figures].map(|address| TcpListener::bind(address).unwrap());
+fn occupied_addresses_do_not_block_startup_and_are_bound_later() {
+    let (mut host, [syslog, metrics_address]) = (Host::new(), [(); 2].map(|()| reserved_address()));
+    let others = [syslog, metrics_address].map(|address| TcpListener::bind(address).unwrap());
     fs::write(host.log("a.log"), "from a file\n").unwrap();
-    let (address, metrics, files) = (syslog.to_string(), figures.to_string(), host.pattern());
+    let (address, metrics, files) =
+        (syslog.to_string(), metrics_address.to_string(), host.pattern());
     let tail = ["--tail", &files, "--start", "beginning"];
     host.start(&[&["--syslog", &address, "--metrics", &metrics][..], &tail].concat());
     host.record("from a file");
@@ -71,9 +72,9 @@ fn addresses_that_are_taken_keep_nobody_waiting_and_are_had_when_they_are_free()
     wait::until("it listens", || TcpStream::connect(syslog).is_ok());
     writeln!(TcpStream::connect(syslog).unwrap(), "<14>late").unwrap();
     host.record("late");
-    let figure = "logdrive_records_delivered_total{destination=\"\"} 2";
-    wait::until("its figures are there", || {
-        http_get(figures, "/metrics", "*/*").is_some_and(|text| text.contains(figure))
+    let sample = "logdrive_records_delivered_total{destination=\"\"} 2";
+    wait::until("its metrics are served", || {
+        http_get(metrics_address, "/metrics", "*/*").is_some_and(|text| text.contains(sample))
     });
     host.stop();
 }
@@ -81,8 +82,8 @@ fn addresses_that_are_taken_keep_nobody_waiting_and_are_had_when_they_are_free()
 #[test]
 fn a_relayed_message_keeps_its_header_and_structured_data() {
     let (server, next_hop, _) = Host::with_listener("syslog", "raw = true");
-    let (mut relay, address) = (Host::new(), lasting_address());
-    let url = relay.site.url_with_scheme("syslog", &[next_hop], "");
+    let (mut relay, address) = (Host::new(), reserved_address());
+    let url = relay.env.url_with_scheme("syslog", &[next_hop], "");
     relay.start_configured(&format!(
         "[destination.next]\nto = '{url}'\n[[syslog]]\nlisten = '{address}'\ndestination = 'next'"
     ));
@@ -100,8 +101,8 @@ fn a_relayed_message_keeps_its_header_and_structured_data() {
 #[test]
 fn each_listener_has_its_own_zone_or_uses_the_time_of_arrival() {
     let mut host = Host::new();
-    let [tokyo, none, metrics] = [(); 3].map(|()| lasting_address());
-    let config = host.site.file("sidecar.toml");
+    let [tokyo, none, metrics] = [(); 3].map(|()| reserved_address());
+    let config = host.env.file("sidecar.toml");
     let sections = format!(
         "[[syslog]]\nlisten = '{tokyo}'\ntimezone = 'Asia/Tokyo'\n\
          [[syslog]]\nlisten = '{none}'\ntimestamp = 'none'"

@@ -1,8 +1,8 @@
 //! A logging application in a separate process, so that tests can kill it.
 //!
 //! The test binary re-executes itself to run only `application::child_process`, with its settings
-//! in the environment. Payloads are a function of (run, thread, sequence). A [`Witness`] file holds
-//! each thread's count of accepted records, and survives the kill.
+//! in the environment. Payloads are a function of (run, thread, sequence). A [`SharedCounters`]
+//! file holds each thread's count of accepted records, and survives the kill.
 
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -10,27 +10,27 @@ use std::time::Duration;
 
 use logdrive::{Client, Code, Config, Severity};
 
+use crate::support::counters::SharedCounters;
 use crate::support::oracle::Accepted;
-use crate::support::payload::Texts;
+use crate::support::payload::Payloads;
 use crate::support::wait;
-use crate::support::witness::Witness;
 
 pub const THREADS: usize = 4;
 
 const RUN: &str = "APPLICATION_RUN";
 const URL: &str = "APPLICATION_URL";
-const WITNESS: &str = "APPLICATION_WITNESS";
+const COUNTERS: &str = "APPLICATION_COUNTERS";
 const RECORDS: &str = "APPLICATION_RECORDS_PER_THREAD";
 /// The variable for the close deadline in seconds, for tests that leave records to be recovered.
 pub const CLOSE_SECONDS: &str = "APPLICATION_CLOSE_SECONDS";
 /// The variable for a second topic, which gets a short record with every hundredth one of each
 /// thread.
 pub const SIDE_TOPIC: &str = "APPLICATION_SIDE_TOPIC";
-/// The witness slot that counts records refused because the buffers were full.
+/// The counter slot that counts records refused because the buffers were full.
 const REFUSED_SLOT: usize = THREADS;
-/// The witness slot that the test sets to make the application stop logging and close.
+/// The counter slot that the test sets to make the application stop logging and close.
 const STOP_SLOT: usize = THREADS + 1;
-/// The witness slot for the number of adopted records delivered, written after closing.
+/// The counter slot for the number of adopted records delivered, written after closing.
 const ADOPTED_SLOT: usize = THREADS + 2;
 /// The slot that counts panics in any thread, caught or not, however the process ends.
 const PANICS_SLOT: usize = THREADS + 3;
@@ -40,14 +40,14 @@ const SLOTS: usize = THREADS + 4;
 pub struct Application {
     child: Child,
     run: u32,
-    witness: Witness,
+    counters: SharedCounters,
 }
 
 impl Application {
     /// Starts an application that logs to `url` until it is killed, or logs `records` per thread
     /// and closes.
-    pub fn start(run: u32, url: &str, witness: &Path, records: Option<u64>) -> Self {
-        Self::start_with(run, url, witness, records, &[])
+    pub fn start(run: u32, url: &str, counters: &Path, records: Option<u64>) -> Self {
+        Self::start_with(run, url, counters, records, &[])
     }
 
     /// Like [`Application::start`], with additional environment variables.
@@ -60,20 +60,20 @@ impl Application {
     ) -> Self {
         // The file does not exist on the first run.
         let _removed = std::fs::remove_file(path);
-        let witness = Witness::create(path, SLOTS);
+        let counters = SharedCounters::create(path, SLOTS);
         let mut command = Command::new(std::env::current_exe().unwrap());
         command
             .args(["application::child_process", "--exact", "--nocapture"])
             .stdout(Stdio::null());
-        command.env(RUN, run.to_string()).env(URL, url).env(WITNESS, path);
+        command.env(RUN, run.to_string()).env(URL, url).env(COUNTERS, path);
         command.env(RECORDS, records.unwrap_or(u64::MAX).to_string());
         command.envs(environment.iter().copied());
-        Self { child: command.spawn().unwrap(), run, witness }
+        Self { child: command.spawn().unwrap(), run, counters }
     }
 
     /// Returns the number of records accepted so far.
     pub fn accepted(&self) -> u64 {
-        (0..THREADS).map(|thread| self.witness.read(thread)).sum()
+        (0..THREADS).map(|thread| self.counters.read(thread)).sum()
     }
 
     pub fn is_running(&mut self) -> bool {
@@ -88,7 +88,7 @@ impl Application {
 
     /// Reads the number in the line `name: value` of the process's `file` in /proc.
     #[allow(dead_code, reason = "each test binary uses its part")]
-    pub fn figure(&self, file: &str, name: &str) -> u64 {
+    pub fn proc_value(&self, file: &str, name: &str) -> u64 {
         let text = std::fs::read_to_string(format!("/proc/{}/{file}", self.child.id())).unwrap();
         let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
         line.unwrap().split_whitespace().next().unwrap().parse().unwrap()
@@ -111,7 +111,7 @@ impl Application {
     pub fn kill_and_count(mut self) -> (Accepted, u64) {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
-        (self.promised(true), self.witness.read(REFUSED_SLOT))
+        (self.accepted_records(true), self.counters.read(REFUSED_SLOT))
     }
 
     /// Makes the application close and exit, and returns the accepted records.
@@ -122,7 +122,7 @@ impl Application {
 
     /// Asks the application to stop logging, close and exit.
     pub fn ask_to_stop(&self) {
-        self.witness.store(STOP_SLOT, 1);
+        self.counters.store(STOP_SLOT, 1);
     }
 
     /// Waits for a successful exit, and returns the accepted records.
@@ -134,18 +134,18 @@ impl Application {
     pub fn finish_and_count(mut self) -> (Accepted, u64) {
         wait::until("the application ends", || !self.is_running());
         assert!(self.child.wait().unwrap().success());
-        (self.promised(false), self.witness.read(ADOPTED_SLOT))
+        (self.accepted_records(false), self.counters.read(ADOPTED_SLOT))
     }
 
     pub fn signal(&self, name: &str) {
         crate::support::process::signal(self.child.id(), name);
     }
 
-    fn promised(&self, may_be_one_more: bool) -> Accepted {
-        assert_eq!(self.witness.read(PANICS_SLOT), 0, "panics in the application");
-        let mut by_thread = self.witness.read_all();
+    fn accepted_records(&self, may_have_uncounted: bool) -> Accepted {
+        assert_eq!(self.counters.read(PANICS_SLOT), 0, "panics in the application");
+        let mut by_thread = self.counters.read_all();
         by_thread.truncate(THREADS);
-        Accepted { run: self.run, by_thread, may_be_one_more }
+        Accepted { run: self.run, by_thread, may_have_uncounted }
     }
 }
 
@@ -162,42 +162,43 @@ pub fn run() {
     let Ok(run) = std::env::var(RUN) else { return };
     let run = run.parse().unwrap();
     let records: u64 = std::env::var(RECORDS).unwrap().parse().unwrap();
-    let path = std::env::var_os(WITNESS).unwrap();
-    let witness = Witness::open(Path::new(&path));
-    count_panics(Witness::open(Path::new(&path)));
+    let path = std::env::var_os(COUNTERS).unwrap();
+    let counters = SharedCounters::open(Path::new(&path));
+    count_panics(SharedCounters::open(Path::new(&path)));
     let config = Config::from_url(&std::env::var(URL).unwrap()).unwrap();
     let client = Client::start(&config).unwrap();
     std::thread::scope(|scope| {
         for thread in 0..THREADS {
-            let (client, witness) = (&client, &witness);
-            scope.spawn(move || log_all(client, witness, run, thread, records));
+            let (client, counters) = (&client, &counters);
+            scope.spawn(move || log_all(client, counters, run, thread, records));
         }
     });
-    let hurry = std::env::var(CLOSE_SECONDS).map(|text| text.parse().unwrap());
-    let deadline = hurry.as_ref().map_or(wait::PATIENCE, |seconds| Duration::from_secs(*seconds));
+    let close_seconds = std::env::var(CLOSE_SECONDS).map(|text| text.parse().unwrap());
+    let deadline =
+        close_seconds.as_ref().map_or(wait::TIMEOUT, |seconds| Duration::from_secs(*seconds));
     let stats = match client.close(deadline) {
-        Err(error) if hurry.is_ok() && error.code() == Code::DeadlineExceeded => return,
+        Err(error) if close_seconds.is_ok() && error.code() == Code::DeadlineExceeded => return,
         closed => closed.unwrap(),
     };
     assert_eq!((stats.panics, stats.malformed), (0, 0), "{stats:?}");
-    witness.store(ADOPTED_SLOT, stats.sender.adopted_delivered);
+    counters.store(ADOPTED_SLOT, stats.sender.adopted_delivered);
 }
 
-/// Counts panics in the witness. The library catches those of its threads, and its own count is
+/// Counts panics in the shared file. The library catches those of its threads, and its own count is
 /// lost if the process exits early.
-fn count_panics(witness: Witness) {
+fn count_panics(counters: SharedCounters) {
     let print = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |panic| {
-        witness.add(PANICS_SLOT, 1);
+        counters.add(PANICS_SLOT, 1);
         print(panic);
     }));
 }
 
-fn log_all(client: &Client, witness: &Witness, run: u32, thread: usize, records: u64) {
-    let mut texts = Texts::new(run, thread as u16);
+fn log_all(client: &Client, counters: &SharedCounters, run: u32, thread: usize, records: u64) {
+    let mut texts = Payloads::new(run, thread as u16);
     let side = std::env::var(SIDE_TOPIC).ok().map(|topic| client.stream(&topic).unwrap());
     for sequence in 0..records {
-        if witness.read(STOP_SLOT) != 0 {
+        if counters.read(STOP_SLOT) != 0 {
             return;
         }
         let text = texts.text(sequence);
@@ -205,13 +206,13 @@ fn log_all(client: &Client, witness: &Witness, run: u32, thread: usize, records:
             match client.log(Severity::Info, text) {
                 Ok(()) => break,
                 Err(Code::RingFull | Code::SpoolFull) => {
-                    witness.add(REFUSED_SLOT, 1);
+                    counters.add(REFUSED_SLOT, 1);
                 }
                 Err(Code::Starting) => std::thread::yield_now(),
                 Err(code) => panic!("{code}"),
             }
         }
-        witness.store(thread, sequence + 1);
+        counters.store(thread, sequence + 1);
         if let Some(side) = side.as_ref().filter(|_| sequence % 100 == 0) {
             // Only accepted records get a number, and those are checked for gaps.
             let _refused = side.log(Severity::Info, "side");

@@ -14,7 +14,7 @@ pub struct Endpoint {
 impl Endpoint {
     /// `respond` gets a request as text, and returns a status and a body.
     pub fn start(respond: impl Fn(&str) -> (u16, String) + Send + 'static) -> Self {
-        let address = crate::support::lasting_address();
+        let address = crate::support::reserved_address();
         let server = Arc::new(Server::http(address).unwrap());
         let requests = Arc::new(Mutex::new(Vec::new()));
         let endpoint = Self { address, server: server.clone(), requests: requests.clone() };

@@ -5,7 +5,7 @@ use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 
 use crate::support::sidecar::Host;
-use crate::support::{http_get, lasting_address, wait};
+use crate::support::{http_get, reserved_address, wait};
 
 /// The metrics endpoint of a running sidecar.
 pub struct Metrics(SocketAddr);
@@ -13,7 +13,7 @@ pub struct Metrics(SocketAddr);
 impl Host {
     /// Starts the sidecar with `config` and waits until every source has tried to start.
     pub fn start_configured(&mut self, config: &str) -> Metrics {
-        let (path, address) = (self.site.file("sidecar.toml"), lasting_address());
+        let (path, address) = (self.env.file("sidecar.toml"), reserved_address());
         fs::write(&path, config).unwrap();
         self.start(&["--config", path.to_str().unwrap(), "--metrics", &address.to_string()]);
         wait::until("the sidecar has started", || TcpStream::connect(address).is_ok());
@@ -22,7 +22,7 @@ impl Host {
 
     /// Starts the sidecar with one listener of this kind and its further `keys`.
     pub fn with_listener(kind: &str, keys: &str) -> (Self, SocketAddr, Metrics) {
-        let (mut host, address) = (Self::new(), lasting_address());
+        let (mut host, address) = (Self::new(), reserved_address());
         let metrics = host.start_configured(&format!("[[{kind}]]\nlisten = '{address}'\n{keys}"));
         (host, address, metrics)
     }

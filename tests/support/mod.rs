@@ -18,6 +18,7 @@ use logdrive::internals::outputs::kafka::wire::{Reader, header, produce};
 pub mod application;
 pub mod build;
 pub mod certificates;
+pub mod counters;
 pub mod endpoint;
 pub mod lines;
 pub mod listeners;
@@ -30,13 +31,12 @@ pub mod random;
 pub mod scale;
 pub mod scripted;
 pub mod sidecar;
-pub mod site;
+pub mod test_env;
 pub mod tls;
 pub mod wait;
-pub mod witness;
 
 /// The timeout of every wait in this module.
-pub const DEADLINE: Duration = wait::PATIENCE;
+pub const DEADLINE: Duration = wait::TIMEOUT;
 
 /// How the value of a loss report begins with `format=text`.
 pub const LOSS_REPORT: &str = r#"{"message":"logdrive: "#;
@@ -121,7 +121,7 @@ impl Drop for ReceiverProcess {
 
 /// Returns a loopback address unique to this process, so that its tests never reach the receivers
 /// of another test process.
-pub fn own_host() -> IpAddr {
+pub fn process_loopback_ip() -> IpAddr {
     // A process ID has at most 22 bits (proc(5), pid_max), so it fits in 127.64.0.0/10.
     let [_, high, middle, low] = std::process::id().to_be_bytes();
     IpAddr::V4(Ipv4Addr::new(127, 64 | high, middle, low))
@@ -129,16 +129,16 @@ pub fn own_host() -> IpAddr {
 
 /// Returns this process's host with port 0, for which the kernel picks a free port.
 fn any_port() -> SocketAddr {
-    SocketAddr::new(own_host(), 0)
+    SocketAddr::new(process_loopback_ip(), 0)
 }
 
 /// Returns an address that no other test or outgoing connection takes, even while nothing listens
 /// on it.
-pub fn lasting_address() -> SocketAddr {
+pub fn reserved_address() -> SocketAddr {
     static COUNT: AtomicU16 = AtomicU16::new(0);
     // Below the range of ports that Linux gives to outgoing connections: 32768 to 60999.
     let port = 20_000 + COUNT.fetch_add(1, Ordering::Relaxed) % 12_000;
-    SocketAddr::new(own_host(), port)
+    SocketAddr::new(process_loopback_ip(), port)
 }
 
 /// Runs `logdrive` and waits for it to exit.
@@ -171,7 +171,7 @@ pub fn cat(arguments: &[&str]) -> Vec<String> {
 
 /// The instance, record numbers, producer ID and codec of a test batch.
 #[derive(Clone, Copy)]
-pub struct Spec {
+pub struct BatchSpec {
     pub instance: u8,
     pub first_record: u64,
     pub record_count: u32,
@@ -179,7 +179,7 @@ pub struct Spec {
     pub codec: Codec,
 }
 
-impl Spec {
+impl BatchSpec {
     /// Records of instance 1 without compression, under producer id 1.
     pub fn of(first_record: u64, record_count: u32) -> Self {
         Self { instance: 1, first_record, record_count, producer_id: 1, codec: Codec::None }

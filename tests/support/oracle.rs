@@ -2,11 +2,11 @@
 //!
 //! | letter | what must hold | field that must be 0 |
 //! |---|---|---|
-//! | C | accepted = delivered + reported as lost | `missing` beyond `named` |
+//! | C | accepted = delivered + reported as lost | `missing` beyond `reported_lost` |
 //! | P | all delivered records were accepted, except one per thread and kill | `phantoms` |
-//! | G | every payload is exactly the one that its ID determines | `garbage` |
+//! | G | every payload is exactly the one that its ID determines | `corrupted` |
 //! | U | after the readers' de-duplication no record is there twice | `duplicates` |
-//! | O | a thread's records come in their order, by record numbers | `disorder` |
+//! | O | a thread's records come in their order, by record numbers | `reordered` |
 //!
 //! The fault tests themselves check L (a probe logged after the fault arrives) and H (the host is
 //! unharmed).
@@ -14,38 +14,38 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::AddAssign;
 
-use crate::support::payload::{Id, Texts};
+use crate::support::payload::{Id, Payloads};
 
 /// The number of records that each thread of one run had accepted.
 #[derive(Clone, Debug)]
 pub struct Accepted {
     pub run: u32,
     pub by_thread: Vec<u64>,
-    /// Set after a kill, which can come between publishing a record and updating the witness.
-    pub may_be_one_more: bool,
+    /// Set after a kill, which can come between publishing a record and updating the counter.
+    pub may_have_uncounted: bool,
 }
 
 /// The result of the comparison, in records.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Tally {
+pub struct OutcomeCounts {
     pub accepted: u64,
     /// Distinct records found.
     pub delivered: u64,
     /// Records that were accepted but not found.
     pub missing: u64,
     /// Records reported as lost, by loss reports or, in some tests, by counters.
-    pub named: u64,
+    pub reported_lost: u64,
     pub phantoms: u64,
-    pub garbage: u64,
+    pub corrupted: u64,
     pub duplicates: u64,
-    pub disorder: u64,
+    pub reordered: u64,
 }
 
-impl Tally {
+impl OutcomeCounts {
     /// Returns the total number of violations, which must be 0.
     pub fn difference(&self) -> u64 {
-        let unexplained = self.missing.abs_diff(self.named);
-        unexplained + self.phantoms + self.garbage + self.duplicates + self.disorder
+        let unexplained = self.missing.abs_diff(self.reported_lost);
+        unexplained + self.phantoms + self.corrupted + self.duplicates + self.reordered
     }
 
     /// Asserts that there are no violations.
@@ -54,16 +54,16 @@ impl Tally {
     }
 }
 
-impl AddAssign for Tally {
+impl AddAssign for OutcomeCounts {
     fn add_assign(&mut self, other: Self) {
         self.accepted += other.accepted;
         self.delivered += other.delivered;
         self.missing += other.missing;
-        self.named += other.named;
+        self.reported_lost += other.reported_lost;
         self.phantoms += other.phantoms;
-        self.garbage += other.garbage;
+        self.corrupted += other.corrupted;
         self.duplicates += other.duplicates;
-        self.disorder += other.disorder;
+        self.reordered += other.reordered;
     }
 }
 
@@ -79,15 +79,15 @@ struct Thread {
 #[derive(Default)]
 pub struct Oracle {
     threads: BTreeMap<(u32, u16), Thread>,
-    tally: Tally,
-    texts: Option<Texts>,
+    counts: OutcomeCounts,
+    texts: Option<Payloads>,
 }
 
 impl Oracle {
     /// Checks the next record.
-    pub fn see(&mut self, payload: &[u8]) {
+    pub fn observe(&mut self, payload: &[u8]) {
         let Some(id) = Id::of(payload, &mut self.texts) else {
-            self.tally.garbage += u64::from(!is_refusal_report(payload));
+            self.counts.corrupted += u64::from(!is_refusal_report(payload));
             return;
         };
         let thread = self.threads.entry((id.run, id.thread)).or_default();
@@ -95,35 +95,35 @@ impl Oracle {
             thread.holes.extend(thread.next..id.sequence);
             thread.next = id.sequence + 1;
         } else if thread.holes.remove(&id.sequence) {
-            self.tally.disorder += 1;
+            self.counts.reordered += 1;
         } else {
-            self.tally.duplicates += 1;
+            self.counts.duplicates += 1;
             return;
         }
         thread.delivered += 1;
     }
 
-    /// Returns the result for `runs`, given that `named` records were reported as lost.
-    pub fn judge(mut self, runs: &[Accepted], named: u64) -> Tally {
-        let mut tally = self.tally;
-        tally.named = named;
+    /// Returns the result for `runs`, given that `reported_lost` records were reported as lost.
+    pub fn check(mut self, runs: &[Accepted], reported_lost: u64) -> OutcomeCounts {
+        let mut counts = self.counts;
+        counts.reported_lost = reported_lost;
         for accepted in runs {
-            let allowed = u64::from(accepted.may_be_one_more);
+            let allowed = u64::from(accepted.may_have_uncounted);
             for (thread, accepted_records) in (0u16..).zip(&accepted.by_thread) {
                 let found = self.threads.remove(&(accepted.run, thread)).unwrap_or_default();
                 let beyond = found.next.saturating_sub(*accepted_records);
                 // The one uncounted record counts as accepted, because it was published.
-                let promised = accepted_records + beyond.min(allowed);
-                let holes = found.holes.range(..promised).count() as u64;
-                tally.phantoms += beyond.saturating_sub(allowed);
-                tally.accepted += promised;
-                tally.delivered += found.delivered;
-                tally.missing += holes + promised.saturating_sub(found.next);
+                let expected_records = accepted_records + beyond.min(allowed);
+                let holes = found.holes.range(..expected_records).count() as u64;
+                counts.phantoms += beyond.saturating_sub(allowed);
+                counts.accepted += expected_records;
+                counts.delivered += found.delivered;
+                counts.missing += holes + expected_records.saturating_sub(found.next);
             }
         }
         // The remaining records are from unknown runs or threads.
-        tally.phantoms += self.threads.values().map(|thread| thread.delivered).sum::<u64>();
-        tally
+        counts.phantoms += self.threads.values().map(|thread| thread.delivered).sum::<u64>();
+        counts
     }
 }
 
@@ -136,8 +136,8 @@ fn is_refusal_report(payload: &[u8]) -> bool {
 }
 
 /// Checks the lines that `logdrive cat` printed.
-pub fn judge_lines(runs: &[Accepted], lines: &[Vec<u8>]) -> Tally {
+pub fn check_lines(runs: &[Accepted], lines: &[Vec<u8>]) -> OutcomeCounts {
     let mut oracle = Oracle::default();
-    lines.iter().for_each(|line| oracle.see(line));
-    oracle.judge(runs, 0)
+    lines.iter().for_each(|line| oracle.observe(line));
+    oracle.check(runs, 0)
 }

@@ -24,13 +24,13 @@ pub struct Id {
 }
 
 /// Generates the payloads of one thread.
-pub struct Texts {
+pub struct Payloads {
     run: u32,
     thread: u16,
     buffer: Vec<u8>,
 }
 
-impl Texts {
+impl Payloads {
     pub fn new(run: u32, thread: u16) -> Self {
         let mut random = Random::new(u64::from(run) << 16 | u64::from(thread));
         let most = HEAD_BYTES + LONG_BYTES_MAX as usize;
@@ -64,14 +64,14 @@ impl Id {
 
     /// Parses the ID, or returns `None` unless every byte of `text` is as expected. `texts` is a
     /// cache between calls.
-    pub fn of(text: &[u8], texts: &mut Option<Texts>) -> Option<Self> {
+    pub fn of(text: &[u8], texts: &mut Option<Payloads>) -> Option<Self> {
         let head = std::str::from_utf8(text.get(..HEAD_BYTES)?).ok()?;
         let mut words = head.split(' ');
         let mut number = || u64::from_str_radix(words.next()?, 16).ok();
         let (run, thread, sequence) = (number()?, number()?, number()?);
         let (run, thread) = (run.try_into().ok()?, thread.try_into().ok()?);
         if texts.as_ref().is_none_or(|texts| (texts.run, texts.thread) != (run, thread)) {
-            *texts = Some(Texts::new(run, thread));
+            *texts = Some(Payloads::new(run, thread));
         }
         let expected = texts.as_mut()?.text(sequence);
         (expected == text).then_some(Self { run, thread, sequence })

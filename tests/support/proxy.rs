@@ -1,7 +1,7 @@
 //! A TCP proxy that cuts connections at any byte, delays data and discards responses.
 //!
 //! It never changes or repeats a byte. Each connection's faults are drawn from a seed. After
-//! [`Proxy::calm_down`], faulty connections are cut and new ones have no faults.
+//! [`Proxy::stop_faults`], faulty connections are cut and new ones have no faults.
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -16,7 +16,7 @@ use crate::support::random::Random;
 /// How often an idle forwarding thread checks whether to stop.
 const POLL: Duration = Duration::from_millis(20);
 /// The number of such checks after which a connection whose responses are discarded is cut.
-const POLLS_WHILE_SWALLOWING: u32 = 10;
+const POLLS_WHILE_DISCARDING: u32 = 10;
 
 /// A running proxy. Dropping it stops it.
 pub struct Proxy {
@@ -27,10 +27,10 @@ pub struct Proxy {
 
 struct State {
     upstream: SocketAddr,
-    is_calm: AtomicBool,
-    is_over: AtomicBool,
+    faults_stopped: AtomicBool,
+    is_done: AtomicBool,
     cuts: AtomicU64,
-    swallowed: AtomicU64,
+    discarded_bytes: AtomicU64,
 }
 
 /// The faults of one connection.
@@ -39,25 +39,25 @@ struct Faults {
     /// Request bytes after which it is cut.
     request_bytes: u64,
     /// The number of response bytes after which responses are discarded. Requests still arrive.
-    answer_bytes: u64,
+    response_bytes: u64,
     /// The maximum delay before a chunk is forwarded.
     delay_ms_max: u64,
 }
 
 impl Faults {
-    const NONE: Self = Self { request_bytes: u64::MAX, answer_bytes: u64::MAX, delay_ms_max: 0 };
+    const NONE: Self = Self { request_bytes: u64::MAX, response_bytes: u64::MAX, delay_ms_max: 0 };
 
     fn draw(random: &mut Random) -> Self {
         match random.below(3) {
             0 => Self { request_bytes: random.below(200_000), ..Self::NONE },
             1 => Self {
                 request_bytes: 50_000 + random.below(300_000),
-                answer_bytes: 100 + random.below(400),
+                response_bytes: 100 + random.below(400),
                 delay_ms_max: 0,
             },
             _ => Self {
                 request_bytes: random.below(400_000),
-                answer_bytes: u64::MAX,
+                response_bytes: u64::MAX,
                 delay_ms_max: 1 + random.below(5),
             },
         }
@@ -71,19 +71,19 @@ impl Proxy {
         let address = listener.local_addr().unwrap();
         let state = Arc::new(State {
             upstream,
-            is_calm: AtomicBool::new(false),
-            is_over: AtomicBool::new(false),
+            faults_stopped: AtomicBool::new(false),
+            is_done: AtomicBool::new(false),
             cuts: AtomicU64::new(0),
-            swallowed: AtomicU64::new(0),
+            discarded_bytes: AtomicU64::new(0),
         });
         let proxy = Self { address, state: state.clone() };
         start_thread(move || {
             for client in listener.incoming() {
-                if state.is_over.load(Ordering::Acquire) {
+                if state.is_done.load(Ordering::Acquire) {
                     return;
                 }
-                let calm = state.is_calm.load(Ordering::Acquire);
-                let faults = if calm { Faults::NONE } else { Faults::draw(&mut random) };
+                let no_faults = state.faults_stopped.load(Ordering::Acquire);
+                let faults = if no_faults { Faults::NONE } else { Faults::draw(&mut random) };
                 state.connect(client.unwrap(), faults, Random::new(random.next()));
             }
         });
@@ -91,8 +91,8 @@ impl Proxy {
     }
 
     /// Stops injecting faults.
-    pub fn calm_down(&self) {
-        self.state.is_calm.store(true, Ordering::Release);
+    pub fn stop_faults(&self) {
+        self.state.faults_stopped.store(true, Ordering::Release);
     }
 
     /// Returns the number of connections that the proxy has cut.
@@ -101,14 +101,14 @@ impl Proxy {
     }
 
     /// Returns the number of response bytes discarded.
-    pub fn swallowed(&self) -> u64 {
-        self.state.swallowed.load(Ordering::Acquire)
+    pub fn discarded_bytes(&self) -> u64 {
+        self.state.discarded_bytes.load(Ordering::Acquire)
     }
 }
 
 impl Drop for Proxy {
     fn drop(&mut self) {
-        self.state.is_over.store(true, Ordering::Release);
+        self.state.is_done.store(true, Ordering::Release);
         // Wakes the accepting thread, if it is still running.
         let _woken = TcpStream::connect(self.address);
     }
@@ -122,16 +122,16 @@ impl State {
             stream.set_nodelay(true).unwrap();
             stream.set_read_timeout(Some(POLL)).unwrap();
         }
-        let answers = (server.try_clone().unwrap(), client.try_clone().unwrap());
+        let responses = (server.try_clone().unwrap(), client.try_clone().unwrap());
         let (requests, state) = ((client, server), self.clone());
         let random_too = random.clone();
-        start_thread(move || state.pump_requests(requests, faults, random));
+        start_thread(move || state.forward_requests(requests, faults, random));
         let state = self.clone();
-        start_thread(move || state.pump_answers(answers, faults, random_too));
+        start_thread(move || state.forward_responses(responses, faults, random_too));
     }
 
-    fn is_doomed_in_peace(&self, faults: Faults) -> bool {
-        faults.request_bytes != u64::MAX && self.is_calm.load(Ordering::Acquire)
+    fn must_cut_after_stop(&self, faults: Faults) -> bool {
+        faults.request_bytes != u64::MAX && self.faults_stopped.load(Ordering::Acquire)
     }
 
     fn cut(&self, streams: [&TcpStream; 2]) {
@@ -143,17 +143,22 @@ impl State {
         close(streams);
     }
 
-    fn pump_requests(&self, streams: (TcpStream, TcpStream), faults: Faults, mut random: Random) {
+    fn forward_requests(
+        &self,
+        streams: (TcpStream, TcpStream),
+        faults: Faults,
+        mut random: Random,
+    ) {
         let (mut from, mut to) = streams;
         let (mut passed, mut buffer) = (0, vec![0; 16 << 10]);
         loop {
-            let left = faults.request_bytes.saturating_sub(passed);
-            if left == 0 || self.is_doomed_in_peace(faults) {
+            let remaining = faults.request_bytes.saturating_sub(passed);
+            if remaining == 0 || self.must_cut_after_stop(faults) {
                 return self.cut([&from, &to]);
             }
             let Some(count) = read(&mut from, &mut buffer) else { return close([&from, &to]) };
             delay(faults, &mut random);
-            let pass = left.min(count as u64);
+            let pass = remaining.min(count as u64);
             if to.write_all(&buffer[..pass as usize]).is_err() {
                 return close([&from, &to]);
             }
@@ -161,22 +166,27 @@ impl State {
         }
     }
 
-    fn pump_answers(&self, streams: (TcpStream, TcpStream), faults: Faults, mut random: Random) {
+    fn forward_responses(
+        &self,
+        streams: (TcpStream, TcpStream),
+        faults: Faults,
+        mut random: Random,
+    ) {
         let (mut from, mut to) = streams;
-        let (mut passed, mut looks, mut buffer) = (0, 0, vec![0; 4 << 10]);
+        let (mut passed, mut polls, mut buffer) = (0, 0, vec![0; 4 << 10]);
         loop {
-            if looks > POLLS_WHILE_SWALLOWING {
+            if polls > POLLS_WHILE_DISCARDING {
                 return self.cut([&from, &to]);
             }
             let Some(count) = read(&mut from, &mut buffer) else { return close([&from, &to]) };
             delay(faults, &mut random);
-            let pass = (faults.answer_bytes - passed).min(count as u64);
+            let pass = (faults.response_bytes - passed).min(count as u64);
             if to.write_all(&buffer[..pass as usize]).is_err() {
                 return close([&from, &to]);
             }
             passed += pass;
-            self.swallowed.fetch_add(count as u64 - pass, Ordering::AcqRel);
-            looks += u32::from(passed == faults.answer_bytes);
+            self.discarded_bytes.fetch_add(count as u64 - pass, Ordering::AcqRel);
+            polls += u32::from(passed == faults.response_bytes);
         }
     }
 }

@@ -20,7 +20,7 @@ use logdrive::internals::outputs::kafka::wire::{ApiKey, Reader, Writer, metadata
 pub const MISSING_TOPIC: &str = "missing";
 
 /// REQUEST_TIMED_OUT, which the client retries indefinitely.
-pub const LATER: i16 = 7;
+pub const REQUEST_TIMED_OUT: i16 = 7;
 
 /// INVALID_RECORD, a permanent rejection of the batch as it is.
 pub const INVALID_RECORD: i16 = 87;
@@ -28,12 +28,12 @@ pub const INVALID_RECORD: i16 = 87;
 /// INVALID_TIMESTAMP: a timestamp in the batch is too far from the receiver's clock.
 const INVALID_TIMESTAMP: i16 = 32;
 
-/// The delay of [`Lie::Slow`].
+/// The delay of [`Fault::Slow`].
 const SLOW: Duration = Duration::from_millis(300);
 
 /// A batch that arrived.
 #[derive(Clone, Debug)]
-pub struct Seen {
+pub struct ReceivedBatch {
     /// The error code of the response.
     pub code: i16,
     pub header: Header,
@@ -46,7 +46,7 @@ pub struct Seen {
 /// A fault in a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[allow(dead_code, reason = "each test binary uses its part")]
-pub enum Lie {
+pub enum Fault {
     /// The response has the correlation ID of a future request.
     Future,
     /// The response is sent twice.
@@ -70,26 +70,26 @@ pub struct ScriptedReceiver {
 #[derive(Default)]
 struct State {
     script: Mutex<VecDeque<i16>>,
-    lies: Mutex<VecDeque<Lie>>,
-    afterwards: Mutex<i16>,
+    faults: Mutex<VecDeque<Fault>>,
+    default_code: Mutex<i16>,
     delayed_prefix: Mutex<Option<Vec<u8>>>,
     rejected: Mutex<Option<(Vec<u8>, i16)>>,
     hides_producer_ids: AtomicBool,
-    is_behind: AtomicBool,
-    is_blunt: AtomicBool,
+    rejects_timestamps: AtomicBool,
+    closes_on_unknown_version: AtomicBool,
     cluster: Mutex<Option<String>>,
     /// The number of producer IDs assigned, across all cluster names.
     producer_ids: AtomicI64,
     connections: Mutex<Vec<TcpStream>>,
-    seen: Mutex<Vec<Seen>>,
-    is_over: AtomicBool,
+    seen: Mutex<Vec<ReceivedBatch>>,
+    is_done: AtomicBool,
 }
 
 impl ScriptedReceiver {
-    /// Applies one of `lies` to each of the next Produce responses.
+    /// Applies one of `faults` to each of the next Produce responses.
     #[allow(dead_code, reason = "each test binary uses its part")]
-    pub fn lie(&self, lies: &[Lie]) {
-        self.state.lies.lock().unwrap().extend(lies);
+    pub fn inject_faults(&self, faults: &[Fault]) {
+        self.state.faults.lock().unwrap().extend(faults);
     }
 
     /// Stops offering InitProducerId, like some Kafka-compatible services.
@@ -101,20 +101,20 @@ impl ScriptedReceiver {
     /// Rejects every record with a timestamp, as if its clock were far behind. Overrides the
     /// script.
     #[allow(dead_code, reason = "each test binary uses its part")]
-    pub fn fall_behind(&self) {
-        self.state.is_behind.store(true, Ordering::Release);
+    pub fn reject_timestamps(&self) {
+        self.state.rejects_timestamps.store(true, Ordering::Release);
     }
 
     /// Closes connections that start with an unsupported request version, instead of returning the
     /// supported ones.
     #[allow(dead_code, reason = "each test binary uses its part")]
-    pub fn be_blunt(&self) {
-        self.state.is_blunt.store(true, Ordering::Release);
+    pub fn close_on_unknown_version(&self) {
+        self.state.closes_on_unknown_version.store(true, Ordering::Release);
     }
 
     /// Closes all connections, and reports `name` as its cluster ID from now on.
     #[allow(dead_code, reason = "each test binary uses its part")]
-    pub fn become_cluster(&self, name: &str) {
+    pub fn set_cluster_id(&self, name: &str) {
         *self.state.cluster.lock().unwrap() = Some(name.to_owned());
         for connection in self.state.connections.lock().unwrap().drain(..) {
             // The client may already have closed it.
@@ -122,35 +122,35 @@ impl ScriptedReceiver {
         }
     }
 
-    /// Answers [`LATER`] to batches whose first record starts with this prefix. `None` turns that
-    /// off.
+    /// Answers [`REQUEST_TIMED_OUT`] to batches whose first record starts with this prefix. `None`
+    /// turns that off.
     #[allow(dead_code, reason = "each test binary uses its part")]
-    pub fn put_off(&self, beginning: Option<&[u8]>) {
+    pub fn defer(&self, beginning: Option<&[u8]>) {
         *self.state.delayed_prefix.lock().unwrap() = beginning.map(<[u8]>::to_vec);
     }
 
     /// Rejects every batch that contains this value. Overrides the script.
     #[allow(dead_code, reason = "each test binary uses its part")]
     pub fn refuse(&self, value: &[u8]) {
-        self.refuse_with(INVALID_RECORD, value);
+        self.reject_with(INVALID_RECORD, value);
     }
 
     /// Like [`Self::refuse`], with the given error code.
-    pub fn refuse_with(&self, code: i16, value: &[u8]) {
+    pub fn reject_with(&self, code: i16, value: &[u8]) {
         *self.state.rejected.lock().unwrap() = Some((value.to_vec(), code));
     }
 
-    /// Answers the first batches with `script`, one code each, all others with `afterwards`.
-    pub fn start(script: &[i16], afterwards: i16) -> Self {
+    /// Answers the first batches with `script`, one code each, all others with `default_code`.
+    pub fn start(script: &[i16], default_code: i16) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let state = Arc::new(State::default());
         state.script.lock().unwrap().extend(script);
-        *state.afterwards.lock().unwrap() = afterwards;
+        *state.default_code.lock().unwrap() = default_code;
         let receiver = Self { address, state: state.clone() };
         start_thread(move || {
             for stream in listener.incoming() {
-                if state.is_over.load(Ordering::Acquire) {
+                if state.is_done.load(Ordering::Acquire) {
                     return;
                 }
                 let (stream, state) = (stream.unwrap(), state.clone());
@@ -166,31 +166,31 @@ impl ScriptedReceiver {
     }
 
     /// Answers everything with success from now on.
-    pub fn relent(&self) {
-        self.answer(0);
+    pub fn accept_again(&self) {
+        self.respond_with(0);
     }
 
     /// Answers everything with `code` from now on.
-    pub fn answer(&self, code: i16) {
-        self.follow(&[], code);
+    pub fn respond_with(&self, code: i16) {
+        self.set_script(&[], code);
     }
 
     /// Replaces the script, as in [`Self::start`]. Returns the number of batches received so far.
-    pub fn follow(&self, script: &[i16], afterwards: i16) -> usize {
+    pub fn set_script(&self, script: &[i16], default_code: i16) -> usize {
         let seen = self.state.seen.lock().unwrap();
         *self.state.script.lock().unwrap() = script.iter().copied().collect();
-        *self.state.afterwards.lock().unwrap() = afterwards;
+        *self.state.default_code.lock().unwrap() = default_code;
         seen.len()
     }
 
     /// Returns the received batches in order.
-    pub fn seen(&self) -> Vec<Seen> {
+    pub fn seen(&self) -> Vec<ReceivedBatch> {
         self.state.seen.lock().unwrap().clone()
     }
 
     /// Returns whether all clients have disconnected and their requests were handled.
     #[allow(dead_code, reason = "each test binary uses its part")]
-    pub fn is_alone(&self) -> bool {
+    pub fn has_no_connections(&self) -> bool {
         // Each connection holds a reference, as do `self` and the accepting thread.
         Arc::strong_count(&self.state) == 2
     }
@@ -204,7 +204,7 @@ impl ScriptedReceiver {
 
 impl Drop for ScriptedReceiver {
     fn drop(&mut self) {
-        self.state.is_over.store(true, Ordering::Release);
+        self.state.is_done.store(true, Ordering::Release);
         // Wakes the accepting thread, if it is still running.
         let _woken = TcpStream::connect(self.address);
     }
@@ -212,15 +212,15 @@ impl Drop for ScriptedReceiver {
 
 impl State {
     fn serve(&self, mut stream: TcpStream, address: SocketAddr) -> std::io::Result<()> {
-        let is_there = |topic: &str| topic != MISSING_TOPIC;
-        let mut broker = Broker::new(address.ip().to_string(), address.port(), is_there);
+        let topic_exists = |topic: &str| topic != MISSING_TOPIC;
+        let mut broker = Broker::new(address.ip().to_string(), address.port(), topic_exists);
         stream.set_nodelay(true)?;
         self.connections.lock().unwrap().push(stream.try_clone()?);
         let mut late = Vec::new();
         loop {
             let frame = read_frame(&mut stream)?;
             let is_newer = frame.starts_with(&[0, 18]) && frame[2..4] != [0, 0];
-            if is_newer && self.is_blunt.load(Ordering::Acquire) {
+            if is_newer && self.closes_on_unknown_version.load(Ordering::Acquire) {
                 return Ok(());
             }
             let mut out = Vec::new();
@@ -243,22 +243,22 @@ impl State {
                 let topics =
                     append.topics.iter().zip(&replies).map(|(it, all)| (it.name, &all[..]));
                 broker::encode_produce_response(append.reply_to, topics, &mut out).unwrap();
-                let lie = self.lies.lock().unwrap().pop_front();
-                match lie {
+                let fault = self.faults.lock().unwrap().pop_front();
+                match fault {
                     None => out.append(&mut late),
-                    Some(Lie::Future) => out[4..8].copy_from_slice(&1_000_000i32.to_be_bytes()),
-                    Some(Lie::Twice) => out.extend_from_within(..),
-                    Some(Lie::Late) => late.append(&mut out),
-                    Some(Lie::Slow) => std::thread::sleep(SLOW),
-                    Some(Lie::Garbage) => out[8..].fill(0xa5),
-                    Some(Lie::Torn) => return stream.write_all(&out[..out.len() / 2]),
+                    Some(Fault::Future) => out[4..8].copy_from_slice(&1_000_000i32.to_be_bytes()),
+                    Some(Fault::Twice) => out.extend_from_within(..),
+                    Some(Fault::Late) => late.append(&mut out),
+                    Some(Fault::Slow) => std::thread::sleep(SLOW),
+                    Some(Fault::Garbage) => out[8..].fill(0xa5),
+                    Some(Fault::Torn) => return stream.write_all(&out[..out.len() / 2]),
                 }
             }
             if self.hides_producer_ids.load(Ordering::Acquire) {
                 hide_producer_ids(&mut out);
             }
             if let Some(name) = &*self.cluster.lock().unwrap() {
-                name_cluster(&frame, &mut out, name);
+                set_response_cluster_id(&frame, &mut out, name);
             }
             stream.write_all(&out)?;
         }
@@ -273,20 +273,20 @@ impl State {
             .collect();
         // Hold both locks throughout, so that responses and recorded batches have the same order.
         let mut seen = self.seen.lock().unwrap();
-        let is_put_off = |beginning: &Vec<u8>| values[0].starts_with(beginning);
+        let is_deferred = |beginning: &Vec<u8>| values[0].starts_with(beginning);
         let rejected = self.rejected.lock().unwrap();
         let rejected = rejected.as_ref().filter(|(rejected, _)| values.contains(rejected));
         let code = if let Some((_, code)) = rejected {
             *code
-        } else if self.is_behind.load(Ordering::Acquire) && header.max_timestamp >= 0 {
+        } else if self.rejects_timestamps.load(Ordering::Acquire) && header.max_timestamp >= 0 {
             INVALID_TIMESTAMP
-        } else if self.delayed_prefix.lock().unwrap().as_ref().is_some_and(is_put_off) {
-            LATER
+        } else if self.delayed_prefix.lock().unwrap().as_ref().is_some_and(is_deferred) {
+            REQUEST_TIMED_OUT
         } else {
             let next = self.script.lock().unwrap().pop_front();
-            next.unwrap_or(*self.afterwards.lock().unwrap())
+            next.unwrap_or(*self.default_code.lock().unwrap())
         };
-        seen.push(Seen { code, header, bytes: bytes.to_vec(), values });
+        seen.push(ReceivedBatch { code, header, bytes: bytes.to_vec(), values });
         code
     }
 }
@@ -301,14 +301,14 @@ pub fn read_frame(stream: &mut TcpStream) -> std::io::Result<Vec<u8>> {
 }
 
 /// Sets the cluster ID in `answer` if it is a Metadata response.
-pub fn name_cluster(request: &[u8], answer: &mut Vec<u8>, name: &str) {
+pub fn set_response_cluster_id(request: &[u8], answer: &mut Vec<u8>, name: &str) {
     let number = |at: usize| i16::from_be_bytes([request[at], request[at + 1]]);
     let (api, version) = (number(0), number(2));
     if api != ApiKey::Metadata.number() {
         return;
     }
-    let nameless = std::mem::take(answer);
-    let mut reader = Reader::new(&nameless[4..]);
+    let original = std::mem::take(answer);
+    let mut reader = Reader::new(&original[4..]);
     let correlation_id = reader.i32().unwrap();
     let mut response = metadata::Response::decode(version, &mut reader).unwrap();
     response.cluster_id = Some(name);

@@ -4,12 +4,12 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
-use crate::support::site::Site;
-use crate::support::{ReceiverProcess, cat, lasting_address, wait};
+use crate::support::test_env::TestEnv;
+use crate::support::{ReceiverProcess, cat, reserved_address, wait};
 
 /// A host with a receiver, and a sidecar when it is started.
 pub struct Host {
-    pub site: Site,
+    pub env: TestEnv,
     pub address: SocketAddr,
     pub receiver: Option<ReceiverProcess>,
     pub sidecar: Option<Child>,
@@ -17,24 +17,24 @@ pub struct Host {
 
 impl Host {
     pub fn new() -> Self {
-        let (site, address) = (Site::new(), lasting_address());
-        let mut host = Self { site, address, receiver: None, sidecar: None };
+        let (env, address) = (TestEnv::new(), reserved_address());
+        let mut host = Self { env, address, receiver: None, sidecar: None };
         host.start_receiver();
         host
     }
 
     pub fn start_receiver(&mut self) {
-        let dir = self.site.receiver_dir(0);
+        let dir = self.env.receiver_dir(0);
         self.receiver = Some(ReceiverProcess::start_at(self.address, &dir, &[]));
     }
 
     pub fn url(&self) -> String {
-        self.site.url_of_topic("logs", &[self.address], "")
+        self.env.url_of_topic("logs", &[self.address], "")
     }
 
     pub fn command(&self, arguments: &[&str]) -> Command {
         let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
-        command.args(["sidecar", "--to", &self.url(), "--spool"]).arg(self.site.spool_dir());
+        command.args(["sidecar", "--to", &self.url(), "--spool"]).arg(self.env.spool_dir());
         command.args(arguments);
         command
     }
@@ -58,7 +58,7 @@ impl Host {
 
     /// Returns the delivered records as JSON objects.
     pub fn records(&self) -> Vec<serde_json::Value> {
-        let dir = self.site.receiver_dir(0);
+        let dir = self.env.receiver_dir(0);
         let lines = cat(&["--format", "json", dir.to_str().unwrap()]);
         lines.iter().map(|line| serde_json::from_str(line).unwrap()).collect()
     }
@@ -82,7 +82,7 @@ impl Host {
     }
 
     pub fn log(&self, name: &str) -> PathBuf {
-        let dir = self.site.file("logs");
+        let dir = self.env.file("logs");
         std::fs::create_dir_all(&dir).unwrap();
         dir.join(name)
     }

@@ -7,15 +7,15 @@ use crate::support::certificates::Authority;
 
 /// Returns the TLS arguments for a receiver with a certificate from `authority` for this process's
 /// host.
-pub fn encrypted(authority: &Authority, dir: &Path, name: &str) -> Vec<String> {
+pub fn tls_arguments(authority: &Authority, dir: &Path, name: &str) -> Vec<String> {
     std::fs::create_dir_all(dir).unwrap();
     let (certificate, key) =
-        authority.issue(&crate::support::own_host().to_string()).write(dir, name);
+        authority.issue(&crate::support::process_loopback_ip().to_string()).write(dir, name);
     let pair = [("--tls-certificate", certificate), ("--tls-key", key)];
-    pair.into_iter().flat_map(|(name, path)| [name.to_owned(), shown(&path)]).collect()
+    pair.into_iter().flat_map(|(name, path)| [name.to_owned(), path_string(&path)]).collect()
 }
 
-pub fn shown(path: &Path) -> String {
+pub fn path_string(path: &Path) -> String {
     path.to_str().unwrap().to_owned()
 }
 

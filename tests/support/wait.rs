@@ -5,16 +5,16 @@ use std::time::Duration;
 use logdrive::clock::Clock;
 
 /// The timeout of every wait in a test. It is generous enough for two busy cores.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval between checks of the condition.
 const POLL: Duration = Duration::from_millis(5);
 
-/// Waits until `is_met`. After [`PATIENCE`], fails the test with `what` in the message.
+/// Waits until `is_met`. After [`TIMEOUT`], fails the test with `what` in the message.
 pub fn until(what: &str, mut is_met: impl FnMut() -> bool) {
     let clock = Clock::start();
     let start = clock.moment();
     while !is_met() {
-        assert!(clock.moment().since(start) < PATIENCE, "not within {PATIENCE:?}: {what}");
+        assert!(clock.moment().since(start) < TIMEOUT, "not within {TIMEOUT:?}: {what}");
         std::thread::sleep(POLL);
     }
 }

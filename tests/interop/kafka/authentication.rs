@@ -14,7 +14,7 @@ use crate::support::certificates;
 use crate::support::certificates::Authority;
 use crate::support::scale::scaled;
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Renewal can leave only 5% of a session's lifetime, which must cover the pauses of a busy broker.
 const SESSION: Duration = Duration::from_secs(15);
 const MECHANISMS: [&str; 4] = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"];
@@ -55,14 +55,14 @@ fn secured(release: &str, dir: &Path, more: &[&str]) -> Peer {
     settings.extend(more.iter().map(|setting| (*setting).to_owned()));
     let settings: Vec<&str> = settings.iter().map(String::as_str).collect();
     let mut kafka = Peer::kafka(release, 1, &settings);
-    kafka.tell("scram alice wonder");
+    kafka.execute("scram alice wonder");
     certificates::write(&dir.join("password"), "wonder\n");
     certificates::write(&dir.join("token"), &token());
     kafka
 }
 
 /// Returns an unsigned token for Kafka's test handler, valid for an hour.
-#[allow(clippy::disallowed_methods, reason = "a token names the time until which it holds")]
+#[allow(clippy::disallowed_methods, reason = "a token's expiry is wall-clock time")]
 fn token() -> String {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs();
     let claims = format!("{{\"sub\":\"alice\",\"iat\":{now},\"exp\":{}}}", now + 3_600);
@@ -100,7 +100,7 @@ fn open(kafka: &mut Peer, dir: &Path, listener: &str, topic: &str, options: &str
 }
 
 fn url(kafka: &mut Peer, dir: &Path, listener: &str, topic: &str, options: &str) -> String {
-    let hosts = kafka.tell(&format!("where {listener}"));
+    let hosts = kafka.execute(&format!("where {listener}"));
     let ring = dir.join(format!("ring-{topic}"));
     let file = |name: &str| dir.join(name).display().to_string();
     let (scheme, more) = match listener {
@@ -128,47 +128,47 @@ fn check(kafka: &Peer, topic: &str, stats: &Snapshot, count: u64) {
 }
 
 #[test]
-fn every_mechanism_of_kafka_3() {
+fn every_sasl_mechanism_works_with_kafka_3() {
     let dir = tempfile::tempdir().unwrap();
     let mut kafka = secured("kafka-3.9", dir.path(), &[]);
-    every_mechanism(&mut kafka, dir.path(), "SASL_SSL");
-    a_wrong_password(&mut kafka, dir.path(), "PLAIN");
+    check_every_mechanism(&mut kafka, dir.path(), "SASL_SSL");
+    check_wrong_password(&mut kafka, dir.path(), "PLAIN");
 }
 
 #[test]
-fn every_mechanism_of_kafka_4_and_authentications_that_expire() {
+fn every_sasl_mechanism_and_session_renewal_work_with_kafka_4() {
     let dir = tempfile::tempdir().unwrap();
     // A broker closes a connection at the first request after its session expires.
     let reauthenticate = format!("connections.max.reauth.ms={}", SESSION.as_millis());
     let mut kafka = secured("kafka-4", dir.path(), &[&reauthenticate]);
-    every_mechanism(&mut kafka, dir.path(), "SASL_SSL");
-    every_mechanism(&mut kafka, dir.path(), "SASL_PLAINTEXT");
+    check_every_mechanism(&mut kafka, dir.path(), "SASL_SSL");
+    check_every_mechanism(&mut kafka, dir.path(), "SASL_PLAINTEXT");
     for mechanism in ["SCRAM-SHA-256", "SCRAM-SHA-512"] {
-        a_wrong_password(&mut kafka, dir.path(), mechanism);
+        check_wrong_password(&mut kafka, dir.path(), mechanism);
     }
     for mechanism in ["SCRAM-SHA-256", "OAUTHBEARER"] {
-        renewed_in_time(&mut kafka, dir.path(), mechanism);
+        check_session_renewal(&mut kafka, dir.path(), mechanism);
     }
 }
 
-fn every_mechanism(kafka: &mut Peer, dir: &Path, listener: &str) {
+fn check_every_mechanism(kafka: &mut Peer, dir: &Path, listener: &str) {
     let count = scaled(2_000, 10_000);
     for mechanism in MECHANISMS {
         let topic = format!("{listener}-{mechanism}");
-        kafka.tell(&format!("create {topic} 2 1"));
+        kafka.execute(&format!("create {topic} 2 1"));
         let client = open(kafka, dir, listener, &topic, &credentials(dir, mechanism, "password"));
         for number in 0..count {
             client.log(Severity::Info, text("secured", number)).unwrap();
         }
-        client.flush(PATIENCE).unwrap();
-        check(kafka, &topic, &client.close(PATIENCE).unwrap(), count);
+        client.flush(TIMEOUT).unwrap();
+        check(kafka, &topic, &client.close(TIMEOUT).unwrap(), count);
     }
 }
 
 /// Checks that a wrong password is reported, and that delivery resumes once it is corrected.
-fn a_wrong_password(kafka: &mut Peer, dir: &Path, mechanism: &str) {
+fn check_wrong_password(kafka: &mut Peer, dir: &Path, mechanism: &str) {
     let topic = format!("wrong-{mechanism}");
-    kafka.tell(&format!("create {topic} 1 1"));
+    kafka.execute(&format!("create {topic} 1 1"));
     certificates::write(&dir.join("wrong"), "wander\n");
     let options = credentials(dir, mechanism, "wrong");
     let options = format!("{options}&credentials.reload_interval=100ms");
@@ -183,7 +183,7 @@ fn a_wrong_password(kafka: &mut Peer, dir: &Path, mechanism: &str) {
         if reason.contains("refused the authentication") {
             break;
         }
-        assert!(clock.moment().since(start) < PATIENCE, "{mechanism}: {reason}");
+        assert!(clock.moment().since(start) < TIMEOUT, "{mechanism}: {reason}");
         std::thread::sleep(Duration::from_millis(10));
     }
     let url = url(kafka, dir, "SASL_SSL", &topic, &options);
@@ -197,16 +197,16 @@ fn a_wrong_password(kafka: &mut Peer, dir: &Path, mechanism: &str) {
     };
     doctor(1, "refused the authentication");
     certificates::write(&dir.join("wrong"), "wonder\n");
-    client.flush(PATIENCE).unwrap();
+    client.flush(TIMEOUT).unwrap();
     doctor(0, "connected to");
-    check(kafka, &topic, &client.close(PATIENCE).unwrap(), 1);
+    check(kafka, &topic, &client.close(TIMEOUT).unwrap(), 1);
 }
 
 /// Checks that busy connections are renewed before their sessions expire, without failures or
 /// retries.
-fn renewed_in_time(kafka: &mut Peer, dir: &Path, mechanism: &str) {
+fn check_session_renewal(kafka: &mut Peer, dir: &Path, mechanism: &str) {
     let topic = format!("renewed-{mechanism}");
-    kafka.tell(&format!("create {topic} 2 1"));
+    kafka.execute(&format!("create {topic} 2 1"));
     let options = credentials(dir, mechanism, "password");
     let client = open(kafka, dir, "SASL_SSL", &topic, &options);
     let mut count = 0;
@@ -217,11 +217,11 @@ fn renewed_in_time(kafka: &mut Peer, dir: &Path, mechanism: &str) {
             client.log(Severity::Info, text("secured", count)).unwrap();
             count += 1;
         }
-        client.flush(PATIENCE).unwrap();
+        client.flush(TIMEOUT).unwrap();
         // Limits the number of records.
         std::thread::sleep(Duration::from_millis(20));
     }
-    let stats = client.close(PATIENCE).unwrap();
+    let stats = client.close(TIMEOUT).unwrap();
     let failures: u64 = stats.sender.receivers.iter().map(|of| of.failures).sum();
     assert_eq!((failures, stats.sender.retries), (0, 0), "{:?}", stats.sender.receivers);
     check(kafka, &topic, &stats, count);

@@ -8,30 +8,30 @@ use logdrive::Severity;
 use crate::kafka::chaos::{DEADLINE, open, wait_until};
 use crate::kafka::peers::{Peer, consume};
 use crate::support::Client;
-use crate::support::scripted::{LATER, Lie, ScriptedReceiver};
+use crate::support::scripted::{Fault, REQUEST_TIMED_OUT, ScriptedReceiver};
 
 const TOPIC: &str = "restarted";
 const ACKS_ALL: i16 = -1;
 
 #[test]
-fn what_a_dead_process_had_sent_is_there_once_after_a_restart() {
+fn orphaned_batches_are_stored_once_after_a_broker_restart() {
     let mut kafka = Peer::kafka("kafka-4", 1, &[]);
-    kafka.tell(&format!("create {TOPIC} 1 1"));
+    kafka.execute(&format!("create {TOPIC} 1 1"));
     let dir = tempfile::tempdir().unwrap();
     // This receiver responds late, so that several batches are in flight, and then leaves them in
     // doubt.
-    let silent = ScriptedReceiver::start(&[0], LATER);
+    let silent = ScriptedReceiver::start(&[0], REQUEST_TIMED_OUT);
     let dead = open(&silent.address.to_string(), TOPIC, dir.path());
     dead.log(Severity::Info, "0").unwrap();
     dead.flush(DEADLINE).unwrap();
-    silent.lie(&[Lie::Slow]);
+    silent.inject_faults(&[Fault::Slow]);
     let mut lines = 1;
     while silent.seen().len() < 4 {
         dead.log(Severity::Info, lines.to_string()).unwrap();
         lines += 1;
         std::thread::sleep(Duration::from_millis(5));
     }
-    assert!(dead.close(Duration::from_millis(50)).is_err(), "nobody takes it");
+    assert!(dead.close(Duration::from_millis(50)).is_err(), "the close must time out");
 
     // Append the batches to the broker, as if only its responses had been lost.
     let mut producer = Client::connect(kafka.bootstrap.parse().unwrap());
@@ -43,8 +43,8 @@ fn what_a_dead_process_had_sent_is_there_once_after_a_restart() {
             assert_eq!(producer.receive().unwrap().1, 0, "appended");
         }
     }
-    kafka.tell("end 1");
-    kafka.tell("start 1");
+    kafka.execute("end 1");
+    kafka.execute("start 1");
     // The dead process used another address of the cluster, which no longer responds.
     let former = silent.address;
     drop(silent);

@@ -79,7 +79,7 @@ pub fn log_during(
 }
 
 #[test]
-fn brokers_are_killed_one_after_another() {
+fn broker_kills_cause_no_loss_or_duplicates() {
     let mut kafka = Peer::kafka("kafka-4", BROKERS as u32, &[]);
     for round in 0..scaled(1, 5) {
         kill_brokers_under_load(&mut kafka, &format!("killed{round}"));
@@ -87,7 +87,7 @@ fn brokers_are_killed_one_after_another() {
 }
 
 fn kill_brokers_under_load(kafka: &mut Peer, topic: &str) {
-    kafka.tell(&format!("create {topic} 6 3"));
+    kafka.execute(&format!("create {topic} 6 3"));
     let dir = tempfile::tempdir().unwrap();
     let bootstrap = kafka.bootstrap.clone();
     let client = open(&bootstrap, topic, dir.path());
@@ -101,9 +101,9 @@ fn kill_brokers_under_load(kafka: &mut Peer, topic: &str) {
         // Kill each broker at least once, even on a slow machine.
         while kills < BROKERS || clock.moment().since(start) < ROUND {
             let broker = kills % BROKERS + 1;
-            kafka.tell(&format!("kill {broker}"));
-            kafka.tell(&format!("start {broker}"));
-            kafka.tell(&format!("await {topic} 3"));
+            kafka.execute(&format!("kill {broker}"));
+            kafka.execute(&format!("start {broker}"));
+            kafka.execute(&format!("await {topic} 3"));
             kills += 1;
         }
     });
@@ -130,9 +130,9 @@ fn kill_brokers_under_load(kafka: &mut Peer, topic: &str) {
 const APPLICATION: &str = "CHAOS_APPLICATION";
 
 #[test]
-fn the_application_is_killed_ten_times() {
+fn application_kills_cause_no_loss_or_duplicates() {
     let mut kafka = Peer::kafka("kafka-4", 3, &[]);
-    kafka.tell("create restarted 6 3");
+    kafka.execute("create restarted 6 3");
     let dir = tempfile::tempdir().unwrap();
     let runs = scaled(10, 50);
     for run in 0..runs {
@@ -166,7 +166,7 @@ pub fn wait_until(condition: impl Fn() -> bool) {
     let clock = Clock::start();
     let start = clock.moment();
     while !condition() {
-        assert!(clock.moment().since(start) < DEADLINE, "waited in vain for {DEADLINE:?}");
+        assert!(clock.moment().since(start) < DEADLINE, "timed out after {DEADLINE:?}");
         std::thread::sleep(PACE);
     }
 }

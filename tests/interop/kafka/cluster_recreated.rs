@@ -34,25 +34,25 @@ fn log_in_doubt(client: &Client, who: &str) -> BTreeSet<String> {
 }
 
 #[test]
-fn a_cluster_made_anew_gets_each_record_once() {
+fn recreated_cluster_gets_each_record_once() {
     let mut kafka = Peer::kafka("kafka-4", 1, &[]);
-    kafka.tell(&format!("create {TOPIC} 2 1"));
-    let (living_dir, dead_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let living = open(&kafka.bootstrap, TOPIC, living_dir.path());
+    kafka.execute(&format!("create {TOPIC} 2 1"));
+    let (running_dir, dead_dir) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let running = open(&kafka.bootstrap, TOPIC, running_dir.path());
     // First with a new cluster ID, then with the same one, as clusters from Kafka's own image have.
     for name in ["2", "2"] {
         let dead = open(&kafka.bootstrap, TOPIC, dead_dir.path());
-        log(&living, "living, before", 3);
+        log(&running, "living, before", 3);
         log(&dead, "dead, before", 3);
-        kafka.tell("freeze 1");
-        let mut expected = log_in_doubt(&living, "living");
+        kafka.execute("freeze 1");
+        let mut expected = log_in_doubt(&running, "living");
         expected.extend(log_in_doubt(&dead, "dead"));
-        assert!(dead.close(Duration::from_millis(50)).is_err(), "nobody takes it");
-        kafka.tell(&format!("remake {name}"));
-        kafka.tell(&format!("create {TOPIC} 2 1"));
+        assert!(dead.close(Duration::from_millis(50)).is_err(), "the close must time out");
+        kafka.execute(&format!("remake {name}"));
+        kafka.execute(&format!("create {TOPIC} 2 1"));
         let adopter = open(&kafka.bootstrap, TOPIC, dead_dir.path());
         expected.extend(log(&adopter, "heir", 5));
-        expected.extend(log(&living, "living", 5));
+        expected.extend(log(&running, "living", 5));
         wait_until(|| adopter.adoption_done() && adopter.stats().sender.adopted_stored == 0);
         adopter.close(DEADLINE).unwrap();
         let consumed = consume(&kafka.bootstrap, TOPIC);
@@ -61,5 +61,5 @@ fn a_cluster_made_anew_gets_each_record_once() {
         assert_eq!(arrived, expected, "missing 0");
         assert_eq!(arrived.len(), consumed.len(), "duplicated 0");
     }
-    living.close(DEADLINE).unwrap();
+    running.close(DEADLINE).unwrap();
 }

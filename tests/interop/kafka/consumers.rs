@@ -8,8 +8,8 @@ use std::process::{Command, Stdio};
 
 use crate::kafka::peers::consume;
 use crate::support::peers::{python, spark_submit};
-use crate::support::site::Site;
-use crate::support::{ReceiverProcess, lasting_address};
+use crate::support::test_env::TestEnv;
+use crate::support::{ReceiverProcess, reserved_address};
 
 const ALLOWED: [&str; 3] = ["--consumers", "--segment-bytes", "1MiB"];
 
@@ -29,8 +29,8 @@ print(message.error().name() if message.error() else message.value().decode(), f
 ";
 
 /// Ships the numbers of a range as lines.
-fn ship(site: &Site, address: SocketAddr, numbers: std::ops::Range<u32>) {
-    let url = site.url_of_topic("lines", &[address], "batch.bytes=16KiB&codec=none");
+fn ship(env: &TestEnv, address: SocketAddr, numbers: std::ops::Range<u32>) {
+    let url = env.url_of_topic("lines", &[address], "batch.bytes=16KiB&codec=none");
     let mut ship = Command::new(env!("CARGO_BIN_EXE_logdrive"));
     let mut ship = ship.args(["ship", "--to", &url]).stdin(Stdio::piped()).spawn().unwrap();
     let lines: String = numbers.map(|number| format!("{number}\n")).collect();
@@ -41,12 +41,12 @@ fn ship(site: &Site, address: SocketAddr, numbers: std::ops::Range<u32>) {
 #[test]
 fn every_record_is_read_over_all_files_and_after_a_restart() {
     const RECORDS: u32 = 100_000;
-    let (site, address) = (Site::new(), lasting_address());
-    let dir = site.receiver_dir(0);
+    let (env, address) = (TestEnv::new(), reserved_address());
+    let dir = env.receiver_dir(0);
     for part in 0..2 {
         // Each iteration ends by killing its receiver.
         let _receiver = ReceiverProcess::start_at(address, &dir, &ALLOWED);
-        ship(&site, address, part * RECORDS / 2..(part + 1) * RECORDS / 2);
+        ship(&env, address, part * RECORDS / 2..(part + 1) * RECORDS / 2);
     }
     let _receiver = ReceiverProcess::start_at(address, &dir, &ALLOWED);
     let records = consume(&address.to_string(), "lines");
@@ -68,9 +68,9 @@ fn every_record_is_read_over_all_files_and_after_a_restart() {
 }
 
 /// Returns the output of a consumer that is waiting when a record arrives.
-fn told(site: &Site, arguments: &[&str]) -> String {
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), arguments);
-    ship(site, receiver.address, 0..3);
+fn consumer_output(env: &TestEnv, arguments: &[&str]) -> String {
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), arguments);
+    ship(env, receiver.address, 0..3);
     let mut command = Command::new(python());
     command.args(["-c", WAITING, &receiver.address.to_string()]).stdout(Stdio::piped());
     let mut consumer = command.spawn().unwrap();
@@ -82,31 +82,31 @@ fn told(site: &Site, arguments: &[&str]) -> String {
         return topics + &lines.next().unwrap_or_default();
     }
     assert_eq!((topics.as_str(), lines.next().as_deref()), ("lines", Some("waits")));
-    ship(site, receiver.address, 7..8);
-    let told = lines.next().unwrap();
+    ship(env, receiver.address, 7..8);
+    let consumer_output = lines.next().unwrap();
     consumer.wait().unwrap();
-    told
+    consumer_output
 }
 
 #[test]
-fn a_consumer_waits_for_what_comes_and_is_refused_where_nobody_may_read() {
-    assert_eq!(told(&Site::new(), &["--consumers"]), "7");
-    assert_eq!(told(&Site::new(), &["--consumers", "--sync", "batch"]), "7");
-    assert_eq!(told(&Site::new(), &[]), "");
+fn consumer_gets_new_records_only_if_consumers_are_enabled() {
+    assert_eq!(consumer_output(&TestEnv::new(), &["--consumers"]), "7");
+    assert_eq!(consumer_output(&TestEnv::new(), &["--consumers", "--sync", "batch"]), "7");
+    assert_eq!(consumer_output(&TestEnv::new(), &[]), "");
 }
 
 #[test]
 fn spark_reads_a_receiver_and_accounts_for_every_record() {
-    let site = Site::new();
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &["--consumers"]);
-    ship(&site, receiver.address, 0..20_000);
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &["--consumers"]);
+    ship(&env, receiver.address, 0..20_000);
     let mut command = spark_submit("examples/spark/job.py");
     command.args(["--topic", "lines", "--once", "--servers", &receiver.address.to_string()]);
-    let output = command.arg("--to").arg(site.file("parquet")).output().unwrap();
-    let said = String::from_utf8(output.stdout).unwrap();
-    let wrong = String::from_utf8_lossy(&output.stderr);
-    assert!(said.contains("20000 records, 0 missing"), "{said}{wrong}");
-    assert!(said.contains("|INFO    |20000|"), "{said}");
+    let output = command.arg("--to").arg(env.file("parquet")).output().unwrap();
+    let printed = String::from_utf8(output.stdout).unwrap();
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(printed.contains("20000 records, 0 missing"), "{printed}{errors}");
+    assert!(printed.contains("|INFO    |20000|"), "{printed}");
 }
 
 #[test]
@@ -121,8 +121,8 @@ try:
 except kafka.errors.KafkaError as error:
     print(type(error).__name__)
 ";
-    let site = Site::new();
-    let receiver = ReceiverProcess::start(&site.receiver_dir(0), &ALLOWED);
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &ALLOWED);
     let output = Command::new(python())
         .args(["-c", SUBSCRIBING, &receiver.address.to_string()])
         .output()

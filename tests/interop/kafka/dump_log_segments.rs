@@ -52,7 +52,7 @@ fn check(segment: &Path, codec: &str) {
     let payloads: Vec<_> = text.lines().filter_map(|line| line.split("payload: ").nth(1)).collect();
     let expected: Vec<_> = (0..RECORDS).map(|number| format!("record {number}")).collect();
     assert_eq!(payloads, expected, "{codec}");
-    for complaint in ["Non-consecutive", "Mismatches", "invalid bytes", "corrupt"] {
-        assert!(!text.contains(complaint), "{codec}: {complaint} in {text}");
+    for violation in ["Non-consecutive", "Mismatches", "invalid bytes", "corrupt"] {
+        assert!(!text.contains(violation), "{codec}: {violation} in {text}");
     }
 }

@@ -17,7 +17,7 @@ enum Effect {
     /// They are sent again, and arrive once.
     Delivered,
     /// The response claims that they are already stored, which is false here.
-    Believed,
+    AssumedStored,
 }
 use Effect::*;
 
@@ -56,7 +56,7 @@ const TABLE: &[(i16, u32, Effect)] = &[
     (43, 3, Delivered),
     (44, 1, Delivered),
     (45, 2, Delivered),
-    (46, 1, Believed),
+    (46, 1, AssumedStored),
     (47, 2, Delivered),
     (49, 1, Delivered),
     (54, 1, Delivered),
@@ -78,7 +78,7 @@ const TABLE: &[(i16, u32, Effect)] = &[
 ];
 
 #[test]
-fn every_error_code_has_the_effect_of_the_table() {
+fn every_error_code_has_its_expected_effect() {
     let mut kfake = Peer::kfake(1, &[]);
     let dir = tempfile::tempdir().unwrap();
     let lines = dir.path().join("lines");
@@ -90,27 +90,28 @@ fn every_error_code_has_the_effect_of_the_table() {
     let (mut hits, mut failures, mut shipped) = (0, Vec::new(), Vec::new());
     for (code, times, _) in TABLE {
         let topic = format!("code{code}x{times}");
-        kfake.tell(&format!("create {topic} 1"));
-        kfake.tell(&format!("fault {code} {times}"));
-        let told = ship(&kfake.bootstrap, &topic, &lines);
+        kfake.execute(&format!("create {topic} 1"));
+        kfake.execute(&format!("fault {code} {times}"));
+        let outcome = ship(&kfake.bootstrap, &topic, &lines);
         hits += u64::from(*times);
-        if kfake.tell("hits").parse() != Ok(hits) {
+        if kfake.execute("hits").parse() != Ok(hits) {
             failures.push(format!("{code} x {times}: was not met"));
         }
-        shipped.push((topic, told));
+        shipped.push((topic, outcome));
     }
     let topics: Vec<&str> = shipped.iter().map(|(topic, _)| topic.as_str()).collect();
     let consumed = consume_all(&kfake.bootstrap, &topics);
-    for (((code, times, effect), (_, told)), consumed) in TABLE.iter().zip(&shipped).zip(&consumed)
+    for (((code, times, effect), (_, outcome)), consumed) in
+        TABLE.iter().zip(&shipped).zip(&consumed)
     {
-        let [delivered, dropped, stored, reports] = *told;
+        let [delivered, dropped, stored, reports] = *outcome;
         let arrived = Arrived::new(consumed);
         let is_right = match effect {
             Delivered => {
-                failures.extend(arrived.complaint("ship", RECORDS));
+                failures.extend(arrived.violation("ship", RECORDS));
                 delivered == RECORDS && dropped == 0 && arrived.count() == delivered
             }
-            Believed => delivered == RECORDS && arrived.count() < delivered,
+            AssumedStored => delivered == RECORDS && arrived.count() < delivered,
         };
         if !is_right || delivered + dropped != RECORDS + reports || stored != 0 {
             failures.push(format!(

@@ -12,7 +12,7 @@ use crate::kafka::interceptor::{Fault, Interceptor};
 use crate::kafka::peers::{Peer, consume};
 use crate::kafka::records::{Arrived, text};
 use crate::support::wait;
-use crate::support::wait::PATIENCE;
+use crate::support::wait::TIMEOUT;
 
 const WRITER: &str = "app";
 /// Time in which a client sends a sealed batch, unless it holds the batch back.
@@ -37,14 +37,14 @@ fn log_batch(client: &Client, numbers: Range<u64>) {
 
 fn deliver(client: &Client, numbers: Range<u64>) {
     log(client, numbers);
-    assert!(client.flush(PATIENCE).is_ok(), "{:?}", client.stats());
+    assert!(client.flush(TIMEOUT).is_ok(), "{:?}", client.stats());
 }
 
 #[test]
 fn a_refused_batch_is_not_lost_when_the_broker_has_expired_the_producer() {
     let expiry = ["producer.id.expiration.ms=2000", "producer.id.expiration.check.interval.ms=100"];
     let mut kafka = Peer::kafka("kafka-4", 1, &expiry);
-    kafka.tell("create idle 1 1");
+    kafka.execute("create idle 1 1");
     let (proxy, dir) = (Interceptor::start(&kafka.bootstrap), tempfile::tempdir().unwrap());
     let client = open(&proxy, "idle", dir.path(), "");
     deliver(&client, 0..10);
@@ -59,7 +59,7 @@ fn a_refused_batch_is_not_lost_when_the_broker_has_expired_the_producer() {
     log_batch(&client, 20..30);
     release.send(()).unwrap();
 
-    assert_eq!(client.close(PATIENCE).unwrap().sender.delivered, 30);
+    assert_eq!(client.close(TIMEOUT).unwrap().sender.delivered, 30);
     // The order is not promised here.
     let (_, numbers) = Arrived::new(&consume(&kafka.bootstrap, "idle")).numbers(WRITER);
     assert_eq!(numbers, Vec::from_iter(0..30));
@@ -68,8 +68,8 @@ fn a_refused_batch_is_not_lost_when_the_broker_has_expired_the_producer() {
 #[test]
 fn a_batch_in_flight_to_a_hung_leader_is_not_overtaken() {
     let mut kafka = Peer::kafka("kafka-4", 2, &[]);
-    kafka.tell("create hung 1 2");
-    kafka.tell("move hung 1 2");
+    kafka.execute("create hung 1 2");
+    kafka.execute("move hung 1 2");
     let (proxy, dir) = (Interceptor::start(&kafka.bootstrap), tempfile::tempdir().unwrap());
     let options = "&metadata.age_max=1s&acknowledgement.deadline=60s&tcp.user_timeout=60s";
     let client = open(&proxy, "hung", dir.path(), options);
@@ -78,7 +78,7 @@ fn a_batch_in_flight_to_a_hung_leader_is_not_overtaken() {
     proxy.inject(Fault::LoseResponse);
     log(&client, 10..20);
     proxy.await_fault();
-    kafka.tell("move hung 2 1");
+    kafka.execute("move hung 2 1");
     proxy.await_metadata();
     // More batches than a broker remembers.
     for batch in 2..12 {
@@ -86,19 +86,19 @@ fn a_batch_in_flight_to_a_hung_leader_is_not_overtaken() {
     }
     proxy.cut(false);
 
-    client.close(PATIENCE).unwrap();
+    client.close(TIMEOUT).unwrap();
     Arrived::new(&consume(&kafka.bootstrap, "hung")).check(WRITER, 120);
 }
 
 #[test]
 fn a_stored_batch_is_not_duplicated_when_its_retry_fails_validation() {
     let mut kafka = Peer::kafka("kafka-4", 1, &[]);
-    let mut complaints = Vec::new();
+    let mut violations = Vec::new();
     let limits =
         [("size", "max.message.bytes=8000"), ("age", "message.timestamp.before.max.ms=3000")];
     for ((name, limit), restarts) in limits.into_iter().flat_map(|it| [(it, false), (it, true)]) {
         let topic = format!("{name}-{}", if restarts { "restarted" } else { "running" });
-        kafka.tell(&format!("create {topic} 1 1"));
+        kafka.execute(&format!("create {topic} 1 1"));
         let (proxy, dir) = (Interceptor::start(&kafka.bootstrap), tempfile::tempdir().unwrap());
         let mut client = open(&proxy, &topic, dir.path(), "&codec=none");
         deliver(&client, 0..10);
@@ -112,7 +112,7 @@ fn a_stored_batch_is_not_duplicated_when_its_retry_fails_validation() {
         proxy.cut(false);
         proxy.await_fault();
         proxy.cut(true);
-        kafka.tell(&format!("config {topic} {limit}"));
+        kafka.execute(&format!("config {topic} {limit}"));
         if name == "age" {
             sleep(Duration::from_secs(3));
         }
@@ -126,17 +126,17 @@ fn a_stored_batch_is_not_duplicated_when_its_retry_fails_validation() {
             let stats = client.stats().sender;
             stats.adoption_done && stats.stored == 0
         });
-        let complaint = Arrived::new(&consume(&kafka.bootstrap, &topic)).complaint(WRITER, 210);
-        complaints.extend(complaint.map(|complaint| format!("{topic}: {complaint}")));
+        let violation = Arrived::new(&consume(&kafka.bootstrap, &topic)).violation(WRITER, 210);
+        violations.extend(violation.map(|violation| format!("{topic}: {violation}")));
     }
-    assert!(complaints.is_empty(), "{complaints:?}");
+    assert!(violations.is_empty(), "{violations:?}");
 }
 
 #[test]
 fn nothing_goes_to_another_cluster_behind_an_advertised_address() {
     let mut own = Peer::kafka("kafka-4", 1, &[]);
     let mut foreign = Peer::kafka("kafka-4", 1, &["test.cluster=2"]);
-    own.tell("create shop 1 1");
+    own.execute("create shop 1 1");
     let (proxy, dir) = (Interceptor::start(&own.bootstrap), tempfile::tempdir().unwrap());
     let client = open(&proxy, "shop", dir.path(), "");
     deliver(&client, 0..10);
@@ -147,14 +147,14 @@ fn nothing_goes_to_another_cluster_behind_an_advertised_address() {
     deliver(&client, 20..30);
 
     Arrived::new(&consume(&own.bootstrap, "shop")).check(WRITER, 30);
-    assert_eq!(foreign.tell("partitions shop"), "0", "the topic was created there");
+    assert_eq!(foreign.execute("partitions shop"), "0", "the topic was created there");
 }
 
 #[test]
 fn a_connection_to_the_wrong_broker_is_replaced() {
     let mut kafka = Peer::kafka("kafka-4", 2, &[]);
-    kafka.tell("create routed 1 2");
-    kafka.tell("move routed 1 2");
+    kafka.execute("create routed 1 2");
+    kafka.execute("move routed 1 2");
     let (proxy, dir) = (Interceptor::start(&kafka.bootstrap), tempfile::tempdir().unwrap());
     let client = open(&proxy, "routed", dir.path(), "");
     deliver(&client, 0..10);

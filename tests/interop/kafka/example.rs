@@ -5,7 +5,7 @@ use std::process::Command;
 use crate::support::peers::peer_dir;
 
 #[test]
-fn the_example_of_a_cluster_runs() {
+fn kafka_example_runs() {
     // Otherwise the script would install them.
     peer_dir("python");
     peer_dir("kafka-4");

@@ -17,8 +17,8 @@ fn a_frozen_broker_gets_nothing_new_and_the_others_take_the_load() {
     // A long session timeout keeps the frozen broker as the leader of its partitions.
     let settings = ["broker.session.timeout.ms=600000", "min.insync.replicas=1"];
     let mut kafka = Peer::kafka("kafka-4", 3, &settings);
-    kafka.tell("create frozen 6 1");
-    assert_eq!(kafka.tell("leaders frozen 2"), "2");
+    kafka.execute("create frozen 6 1");
+    assert_eq!(kafka.execute("leaders frozen 2"), "2");
     let dir = tempfile::tempdir().unwrap();
     let client = open(&kafka.bootstrap, "frozen", dir.path());
     let mut number = 0;
@@ -32,7 +32,7 @@ fn a_frozen_broker_gets_nothing_new_and_the_others_take_the_load() {
     };
     log(2_000);
     client.flush(DEADLINE).unwrap();
-    kafka.tell("freeze 2");
+    kafka.execute("freeze 2");
     let accepted = log(10_000);
     let batches = 2 * WINDOW;
     // Only the windows of its two partitions wait, whatever was logged since.
@@ -46,7 +46,7 @@ fn a_frozen_broker_gets_nothing_new_and_the_others_take_the_load() {
     wait_until(|| {
         client.stats().sender.stored <= stored.max(500) && client.stats().accepted == accepted
     });
-    kafka.tell("thaw 2");
+    kafka.execute("thaw 2");
     client.flush(DEADLINE).unwrap();
     let stats = client.close(DEADLINE).unwrap();
     assert_eq!(stats.sender.delivered, accepted, "{stats:?}");
@@ -56,11 +56,11 @@ fn a_frozen_broker_gets_nothing_new_and_the_others_take_the_load() {
 }
 
 #[test]
-fn a_quota_slows_us_down_and_loses_nothing() {
+fn quota_throttles_without_loss() {
     for release in ["kafka-3.9", "kafka-4"] {
         let mut kafka = Peer::kafka(release, 1, &[]);
-        kafka.tell("create quota 2 1");
-        kafka.tell("quota 20000");
+        kafka.execute("create quota 2 1");
+        kafka.execute("quota 20000");
         let dir = tempfile::tempdir().unwrap();
         let client = open(&kafka.bootstrap, "quota", dir.path());
         let clock = Clock::start();
@@ -77,12 +77,12 @@ fn a_quota_slows_us_down_and_loses_nothing() {
         let elapsed = clock.moment().since(start);
         let stats = client.close(DEADLINE).unwrap();
         assert_eq!(stats.sender.delivered, count, "{release}: {stats:?}");
-        assert_eq!(stats.sender.retries, 0, "{release}: silence was kept: {stats:?}");
+        assert_eq!(stats.sender.retries, 0, "{release}: no retries while throttled: {stats:?}");
         assert_eq!(consume(&kafka.bootstrap, "quota").len() as u64, count);
         let bytes = stats.sender.bytes_wire;
-        assert!(stats.sender.throttled_ms > 0, "{release}: no broker asked for silence");
-        let silence = Duration::from_millis(stats.sender.throttled_ms);
-        eprintln!("{release}: {bytes} bytes in {elapsed:?}, {silence:?} of silence");
+        assert!(stats.sender.throttled_ms > 0, "{release}: no broker throttled the client");
+        let throttled = Duration::from_millis(stats.sender.throttled_ms);
+        eprintln!("{release}: {bytes} bytes in {elapsed:?}, {throttled:?} throttled");
     }
 }
 
@@ -91,9 +91,9 @@ fn hash(number: u64) -> String {
 }
 
 #[test]
-fn a_topic_that_takes_nothing_holds_up_no_other() {
+fn missing_topic_does_not_block_others() {
     let mut kafka = Peer::kafka("kafka-4", 1, &["auto.create.topics.enable=false"]);
-    kafka.tell("create there 2 1");
+    kafka.execute("create there 2 1");
     let dir = tempfile::tempdir().unwrap();
     let mut config = Config::new();
     config.set("url", &format!("kafka://{}/there", kafka.bootstrap)).unwrap();
@@ -114,7 +114,7 @@ fn a_topic_that_takes_nothing_holds_up_no_other() {
     let stats = client.stats();
     assert_eq!(stats.sender.stored, 2 * count, "{stats:?}");
     Arrived::new(&consume(&kafka.bootstrap, "there")).check("there", count);
-    kafka.tell("create missing 2 1");
+    kafka.execute("create missing 2 1");
     client.flush(DEADLINE).unwrap();
     client.close(DEADLINE).unwrap();
     let arrived = Arrived::new(&consume(&kafka.bootstrap, "missing"));

@@ -9,7 +9,7 @@ use crate::kafka::chaos::{DEADLINE, open};
 use crate::kafka::peers::{Peer, consume};
 use crate::support;
 use crate::support::scripted::{INVALID_RECORD, ScriptedReceiver};
-use crate::support::site::Site;
+use crate::support::test_env::TestEnv;
 
 const PARTITIONS: u32 = 5;
 const KEYS: u64 = 40;
@@ -18,7 +18,7 @@ const RECORDS: u64 = 4_000;
 #[test]
 fn records_of_one_key_keep_one_partition_and_their_order() {
     let mut kfake = Peer::kfake(2, &[]);
-    kfake.tell(&format!("create keyed {PARTITIONS}"));
+    kfake.execute(&format!("create keyed {PARTITIONS}"));
     let dir = tempfile::tempdir().unwrap();
     let client = open(&kfake.bootstrap, "keyed", dir.path());
     // The first half is sealed without metadata, and most of the second half with it.
@@ -50,12 +50,12 @@ fn records_of_one_key_keep_one_partition_and_their_order() {
 #[test]
 fn replayed_dead_letters_go_to_the_partition_of_their_key() {
     let mut kfake = Peer::kfake(1, &[]);
-    kfake.tell(&format!("create keyed {PARTITIONS}"));
-    let (site, strict) = (Site::new(), ScriptedReceiver::start(&[], INVALID_RECORD));
-    let client = logdrive::Client::open(&site.url(&[strict.address], "")).unwrap();
+    kfake.execute(&format!("create keyed {PARTITIONS}"));
+    let (env, strict) = (TestEnv::new(), ScriptedReceiver::start(&[], INVALID_RECORD));
+    let client = logdrive::Client::open(&env.url(&[strict.address], "")).unwrap();
     (0..KEYS).for_each(|key| client.log_keyed(Severity::Info, key.to_string(), "x", &[]).unwrap());
     client.close(DEADLINE).unwrap();
-    let (root, url) = (site.ring_dir(), site.url_with_scheme("kafka", &[&kfake.bootstrap], ""));
+    let (root, url) = (env.ring_dir(), env.url_with_scheme("kafka", &[&kfake.bootstrap], ""));
     let root = root.to_str().unwrap();
     let output =
         support::logdrive(&["spool", root, "--dead-letters", "--to", &url, "--topic", "keyed"]);

@@ -11,9 +11,9 @@ const BROKERS: u64 = 3;
 #[test]
 fn leaders_move_in_librdkafkas_mock_cluster() {
     let mut mock = Peer::mock(BROKERS as u32);
-    mock.tell(&format!("create moved {PARTITIONS}"));
+    mock.execute(&format!("create moved {PARTITIONS}"));
     // One slow broker must neither block the others nor lose records.
-    mock.tell("rtt 2 50");
+    mock.execute("rtt 2 50");
     // The stored records are not compared, because the mock does not check sequences.
     let command = |partition, broker| format!("leader moved {partition} {}", broker + 1);
     move_leaders(&mut mock, command);
@@ -22,7 +22,7 @@ fn leaders_move_in_librdkafkas_mock_cluster() {
 #[test]
 fn leaders_move_in_kfake() {
     let mut kfake = Peer::kfake(BROKERS as u32, &[]);
-    kfake.tell(&format!("create moved {PARTITIONS}"));
+    kfake.execute(&format!("create moved {PARTITIONS}"));
     let command = |partition, broker| format!("move moved {partition} {broker}");
     let accepted = move_leaders(&mut kfake, command);
     let arrived = Arrived::new(&consume(&kfake.bootstrap, "moved"));
@@ -47,7 +47,7 @@ fn move_leaders(peer: &mut Peer, command: impl Fn(u64, u64) -> String) -> u64 {
             for turn in 0..scaled(30, 150) {
                 // A flush with nothing pending would not prove progress.
                 let before = delivered();
-                peer.tell(&command(turn % PARTITIONS, turn % BROKERS));
+                peer.execute(&command(turn % PARTITIONS, turn % BROKERS));
                 wait_until(|| delivered() > before);
                 let flushed = client.flush(DEADLINE);
                 assert!(flushed.is_ok(), "turn {turn}: {:?}", client.stats());

@@ -14,7 +14,7 @@ use logdrive::{batch, checksum};
 
 use self::Step::*;
 use crate::kafka::peers::Peer;
-use crate::support::{Client, Spec, wait};
+use crate::support::{BatchSpec, Client, wait};
 
 const VERSION: i16 = 12;
 const EXPIRATION_MS: i64 = 600_000;
@@ -118,7 +118,7 @@ fn build(producer_id: i64, epoch: i16, base_sequence: i32, kinds: &str) -> (log:
         let (key, value, headers) = (key.as_deref(), Some(&value[..]), std::iter::empty());
         builder.push(&batch::Record { timestamp_ms: *timestamp_ms, key, value, headers });
     }
-    let mut bytes = Spec::of(0, records.len() as u32).seal(builder);
+    let mut bytes = BatchSpec::of(0, records.len() as u32).seal(builder);
     let (head, body) = bytes.split_first_chunk_mut().unwrap();
     batch::bind(head, checksum::crc32c(body), body.len() as u32, producer_id, epoch, base_sequence);
     (log::Batch { producer_id, epoch, base_sequence, bytes: bytes.len(), records }, bytes)
@@ -197,7 +197,7 @@ fn describe(
 
 /// Plays the steps on the model and on the broker. Returns their first difference.
 fn compare(kafka: &mut Peer, topic: &str, steps: &[Step]) -> Option<String> {
-    kafka.tell(&format!("create {topic} 1 1 retention.ms=-1"));
+    kafka.execute(&format!("create {topic} 1 1 retention.ms=-1"));
     let (mut model, mut limits) = (log::Log::default(), log::Limits::default());
     for step in steps {
         let ((batch, bytes), error) = match *step {
@@ -261,7 +261,7 @@ fn change(
         }
         Send(..) | SendOther(..) | SendAfterExpiry(_) => Vec::new(),
     };
-    commands.iter().for_each(|command| drop(kafka.tell(command)));
+    commands.iter().for_each(|command| drop(kafka.execute(command)));
 }
 
 #[test]
@@ -290,8 +290,8 @@ fn missing_recreated_and_forbidden_topics_are_reported_as_in_the_model() {
     wait::until("the topic is created", || describe(broker, "late", false).0 == 0);
 
     let (_, first_id, _) = describe(broker, "late", false);
-    kafka.tell("delete late");
-    kafka.tell("create late 1 1");
+    kafka.execute("delete late");
+    kafka.execute("create late 1 1");
     let (error, id, partition) = describe(broker, "late", false);
     assert_eq!((error, partition.unwrap().leader_epoch), (0, 0));
     assert_ne!(id, first_id);
@@ -299,7 +299,7 @@ fn missing_recreated_and_forbidden_topics_are_reported_as_in_the_model() {
     // Permission precedes both the search for duplicates and the topic's existence.
     assert_eq!(send_to_leader(broker, "late", &batch).error, 0);
     for topic in ["late", "absent"] {
-        kafka.tell(&format!("deny {topic}"));
+        kafka.execute(&format!("deny {topic}"));
         let is_denied = || describe(broker, topic, false).0 == TOPIC_AUTHORIZATION_FAILED;
         wait::until("the topic is forbidden", is_denied);
         assert_eq!(send(broker, topic, &batch).0, log::Outcome::error(TOPIC_AUTHORIZATION_FAILED));
@@ -315,15 +315,15 @@ fn leaders_change_as_in_the_model() {
         wait::until("the first broker knows the leader", || partition().leader_id == leader_id);
         partition()
     };
-    kafka.tell("create led 1 2 min.insync.replicas=1");
-    kafka.tell("move led 1 2");
+    kafka.execute("create led 1 2 min.insync.replicas=1");
+    kafka.execute("move led 1 2");
     let first = await_leader(1);
     let batches = [0, 1].map(|sequence| build(1, 0, sequence, "k").1);
     let appended = batches.each_ref().map(|batch| send_to_leader(&brokers[0], "led", batch));
     assert_eq!(appended.each_ref().map(|it| (it.error, it.base_offset)), [(0, 0), (0, 1)]);
 
     // The old leader names the new one, which recognises the batches that it has replicated.
-    kafka.tell("move led 2 1");
+    kafka.execute("move led 2 1");
     let leader_epoch = await_leader(2).leader_epoch;
     assert!(leader_epoch > first.leader_epoch);
     let hint = Some(produce::LeaderHint { leader_id: 2, leader_epoch });
@@ -331,9 +331,9 @@ fn leaders_change_as_in_the_model() {
     wait::until("the old leader redirects", || send(&brokers[0], "led", &batches[0]) == redirected);
     assert_eq!(batches.each_ref().map(|it| send_to_leader(&brokers[1], "led", it)), appended);
 
-    kafka.tell("move led 3");
+    kafka.execute("move led 3");
     let last = await_leader(3);
-    kafka.tell("end 3");
+    kafka.execute("end 3");
     let leaderless = await_leader(-1);
     assert_eq!(leaderless.error.number(), LEADER_NOT_AVAILABLE);
     assert!(leaderless.leader_epoch > last.leader_epoch);

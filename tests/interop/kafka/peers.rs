@@ -52,7 +52,7 @@ impl Peer {
     }
 
     /// Sends a command, and returns the peer's response.
-    pub fn tell(&mut self, command: &str) -> String {
+    pub fn execute(&mut self, command: &str) -> String {
         writeln!(self.commands.as_mut().unwrap(), "{command}").unwrap();
         let mut line = String::new();
         self.answers.read_line(&mut line).unwrap();

@@ -12,9 +12,9 @@ use crate::kafka::peers::{Peer, consume};
 use crate::kafka::records::{Arrived, text};
 use crate::support::scale::scaled;
 
-const GUILTY: &str = "GUILTY";
+const POISON: &str = "GUILTY";
 /// The interval between bad records.
-const GUILTY_EVERY: u64 = 41;
+const POISON_INTERVAL: u64 = 41;
 
 fn open(bootstrap: &str, topic: &str, dir: &Path, options: &[(&str, &str)]) -> Client {
     let mut config = Config::new();
@@ -28,13 +28,13 @@ fn open(bootstrap: &str, topic: &str, dir: &Path, options: &[(&str, &str)]) -> C
     Client::start(&config).unwrap()
 }
 
-fn is_guilty(number: u64) -> bool {
-    number % GUILTY_EVERY == 7
+fn is_poison(number: u64) -> bool {
+    number % POISON_INTERVAL == 7
 }
 
 /// Returns the text of a record. Bad records have their own writer name.
 fn line(number: u64) -> String {
-    text(if is_guilty(number) { GUILTY } else { "good" }, number)
+    text(if is_poison(number) { POISON } else { "good" }, number)
 }
 
 /// The bodies among the dead letters of all instances, each once.
@@ -59,23 +59,23 @@ fn dead_letters(dir: &Path) -> BTreeSet<String> {
 /// Checks that exactly the good records below `count` arrived, once and in order.
 fn check_good(bootstrap: &str, topic: &str, count: u64) {
     let arrived = Arrived::new(&consume(bootstrap, topic));
-    let good: Vec<u64> = (0..count).filter(|number| !is_guilty(*number)).collect();
-    let (complaint, numbers) = arrived.numbers("good");
-    assert_eq!(complaint, None, "{topic}");
+    let good: Vec<u64> = (0..count).filter(|number| !is_poison(*number)).collect();
+    let (violation, numbers) = arrived.numbers("good");
+    assert_eq!(violation, None, "{topic}");
     assert_eq!(numbers, good, "{topic}");
-    assert_eq!(arrived.count(), good.len() as u64, "{topic}: nothing guilty arrived");
+    assert_eq!(arrived.count(), good.len() as u64, "{topic}: no invalid record arrived");
 }
 
 #[test]
-fn guilty_records_are_found_and_the_rest_is_delivered() {
+fn invalid_records_are_isolated_and_the_rest_is_delivered() {
     let mut kfake = Peer::kfake(1, &[]);
     let count = scaled(2_000, 10_000);
     // Old brokers do not identify the invalid records. Code 32 is first retried with other
     // timestamps.
     for (code, named) in [(87, 1), (87, 0), (2, 0), (32, 0)] {
         let topic = format!("poison{code}named{named}");
-        kfake.tell(&format!("create {topic} 2"));
-        kfake.tell(&format!("poison {code} {named} {GUILTY}"));
+        kfake.execute(&format!("create {topic} 2"));
+        kfake.execute(&format!("poison {code} {named} {POISON}"));
         let dir = tempfile::tempdir().unwrap();
         let client = open(&kfake.bootstrap, &topic, dir.path(), &[("codec", "none")]);
         (0..count).for_each(|number| client.log(Severity::Info, line(number)).unwrap());
@@ -84,22 +84,22 @@ fn guilty_records_are_found_and_the_rest_is_delivered() {
         wait_until(|| client.stats().loss_reports > 0);
         client.flush(DEADLINE).unwrap();
         let stats = client.close(DEADLINE).unwrap();
-        let guilty: BTreeSet<String> =
-            (0..count).filter(|number| is_guilty(*number)).map(line).collect();
-        let rejected = guilty.len() as u64;
+        let poisoned: BTreeSet<String> =
+            (0..count).filter(|number| is_poison(*number)).map(line).collect();
+        let rejected = poisoned.len() as u64;
         assert_eq!(stats.sender.dropped, [("rejected", rejected)], "{code}: {stats:?}");
         assert_eq!(stats.sender.delivered, stats.accepted - rejected, "{code}: {stats:?}");
         assert_eq!(stats.dead_letters_lost, 0);
         check_good(&kfake.bootstrap, &topic, count);
-        assert_eq!(dead_letters(dir.path()), guilty, "{code}");
+        assert_eq!(dead_letters(dir.path()), poisoned, "{code}");
     }
 }
 
 #[test]
-fn a_smaller_limit_is_learned_and_what_is_larger_alone_is_given_up() {
+fn size_limit_is_learned_and_an_oversized_record_is_dropped() {
     let mut kfake = Peer::kfake(1, &[]);
-    kfake.tell("create small 1");
-    kfake.tell("limit 6000");
+    kfake.execute("create small 1");
+    kfake.execute("limit 6000");
     let dir = tempfile::tempdir().unwrap();
     let client = open(&kfake.bootstrap, "small", dir.path(), &[("codec", "none")]);
     let count = 3_000;
@@ -136,10 +136,10 @@ fn noise(bytes: usize) -> String {
 }
 
 #[test]
-fn a_real_broker_refuses_sizes_times_and_records_without_a_key() {
+fn broker_rejections_for_size_timestamp_and_missing_key_are_handled() {
     let mut kafka = Peer::kafka("kafka-4", 1, &[]);
-    kafka.tell("create small 2 1 max.message.bytes=5000");
-    kafka.tell("create compacted 1 1 cleanup.policy=compact");
+    kafka.execute("create small 2 1 max.message.bytes=5000");
+    kafka.execute("create compacted 1 1 cleanup.policy=compact");
     let dir = tempfile::tempdir().unwrap();
     let client = open(&kafka.bootstrap, "small", dir.path(), &[]);
     let count = scaled(5_000, 25_000);
@@ -157,7 +157,7 @@ fn a_real_broker_refuses_sizes_times_and_records_without_a_key() {
     Arrived::new(&consume(&kafka.bootstrap, "small")).check("good", count);
     assert_eq!(dead_letters(dir.path()), BTreeSet::from([large]));
 
-    take_no_time(&mut kafka);
+    check_rejected_timestamps(&mut kafka);
 
     let dir = tempfile::tempdir().unwrap();
     let options = [("topic.auto_create", "false")];
@@ -195,15 +195,15 @@ fn a_real_broker_refuses_sizes_times_and_records_without_a_key() {
     let expected = format!("{rejected} records of compacted: INVALID_RECORD (87)");
     assert!(listed.contains(&expected), "{listed}");
     assert!(tool(&["--json"]).contains(&format!("\"records\":{rejected}}}")));
-    kafka.tell("config compacted cleanup.policy=delete");
+    kafka.execute("config compacted cleanup.policy=delete");
     tool(&["--to", &to]);
     Arrived::new(&consume(&kafka.bootstrap, "compacted")).check("keyless", count);
     assert!(tool(&[]).contains("no dead letters"));
 }
 
 /// The topic rejects both the true timestamps and the rewritten ones, as with a wrong clock.
-fn take_no_time(kafka: &mut Peer) {
-    kafka.tell("create strict 1 1 message.timestamp.before.max.ms=0");
+fn check_rejected_timestamps(kafka: &mut Peer) {
+    kafka.execute("create strict 1 1 message.timestamp.before.max.ms=0");
     let dir = tempfile::tempdir().unwrap();
     let client = open(&kafka.bootstrap, "strict", dir.path(), &[]);
     (0..20).for_each(|number| client.log(Severity::Info, text("good", number)).unwrap());
@@ -218,18 +218,18 @@ const APPLICATION: &str = "POISONED_APPLICATION";
 const APPLICATION_RECORDS: u64 = 1_500;
 
 #[test]
-fn the_application_is_killed_while_it_finds_the_guilty() {
+fn kills_during_bisection_cause_no_loss_or_duplicates() {
     let mut kfake = Peer::kfake(1, &[]);
     for round in 0..scaled(1, 5) {
         let topic = format!("killed{round}");
-        kfake.tell(&format!("create {topic} 1"));
+        kfake.execute(&format!("create {topic} 1"));
         // The broker does not identify the invalid records, so the kills interrupt bisection.
-        kfake.tell(&format!("poison 87 0 {GUILTY}"));
+        kfake.execute(&format!("poison 87 0 {POISON}"));
         let dir = tempfile::tempdir().unwrap();
-        let guilty = (0..APPLICATION_RECORDS).filter(|number| is_guilty(*number)).count();
+        let poisoned = (0..APPLICATION_RECORDS).filter(|number| is_poison(*number)).count();
         for kill in 0..5 {
             let mut application = start(&kfake.bootstrap, &topic, dir.path(), kill);
-            let enough = (guilty * (2 * kill + 1)) / 12;
+            let enough = (poisoned * (2 * kill + 1)) / 12;
             wait_until(|| dead_letters(dir.path()).len() > enough);
             application.kill().unwrap();
             application.wait().unwrap();
@@ -238,7 +238,7 @@ fn the_application_is_killed_while_it_finds_the_guilty() {
         wait_until(|| client.adoption_done() && client.stats().sender.stored == 0);
         client.close(DEADLINE).unwrap();
         check_good(&kfake.bootstrap, &topic, APPLICATION_RECORDS);
-        assert_eq!(dead_letters(dir.path()).len(), guilty);
+        assert_eq!(dead_letters(dir.path()).len(), poisoned);
     }
 }
 

@@ -34,13 +34,13 @@ impl Arrived {
     /// Checks that the records form a gapless range that includes all below `accepted`, without
     /// duplicates and in order within each partition.
     pub fn check(&self, writer: &str, accepted: u64) {
-        if let Some(complaint) = self.complaint(writer, accepted) {
-            panic!("{complaint}");
+        if let Some(violation) = self.violation(writer, accepted) {
+            panic!("{violation}");
         }
     }
 
     /// Like [`Arrived::check`], but returns the failure.
-    pub fn complaint(&self, writer: &str, accepted: u64) -> Option<String> {
+    pub fn violation(&self, writer: &str, accepted: u64) -> Option<String> {
         let none = Vec::new();
         let arrived = self.by_writer.get(writer).unwrap_or(&none);
         let mut last_of: BTreeMap<u32, u64> = BTreeMap::new();
@@ -72,8 +72,8 @@ impl Arrived {
         let arrived = self.by_writer.get(writer).unwrap_or(&none);
         let mut numbers: Vec<u64> = arrived.iter().map(|(_, number)| *number).collect();
         numbers.sort_unstable();
-        let disorder = self.complaint(writer, 0);
-        (disorder.filter(|complaint| complaint.contains(" behind ")), numbers)
+        let disorder = self.violation(writer, 0);
+        (disorder.filter(|violation| violation.contains(" behind ")), numbers)
     }
 
     /// Returns the total number of records.

@@ -27,7 +27,7 @@ fn relay(bootstrap: &str, dir: &Path) -> (Receiver, String) {
 #[test]
 fn a_relay_into_a_cluster_delivers_each_record_once() {
     let mut kfake = Peer::kfake(2, &[]);
-    kfake.tell("create relayed 3");
+    kfake.execute("create relayed 3");
     let dir = tempfile::tempdir().unwrap();
     let (relay, options) = relay(&kfake.bootstrap, dir.path());
     let url = format!("receivers://{}/relayed?{options}", relay.local_addr());
@@ -48,30 +48,30 @@ fn a_relay_into_a_cluster_delivers_each_record_once() {
 /// The relay does not bisect, so the application isolates and counts the bad records. No good
 /// record is duplicated.
 #[test]
-fn what_the_cluster_refuses_is_found_by_the_application() {
+fn application_isolates_records_rejected_behind_a_relay() {
     let mut kfake = Peer::kfake(1, &[]);
-    kfake.tell("create refused 2");
-    kfake.tell("poison 87 0 GUILTY");
-    kfake.tell("limit 6000");
+    kfake.execute("create refused 2");
+    kfake.execute("poison 87 0 GUILTY");
+    kfake.execute("limit 6000");
     let dir = tempfile::tempdir().unwrap();
     let (relay, options) = relay(&kfake.bootstrap, dir.path());
     let url = format!("receivers://{}/refused?codec=none&{options}", relay.local_addr());
     let client = Client::open(&url).unwrap();
-    let is_guilty = |number: &u64| number % 97 == 5;
+    let is_poison = |number: &u64| number % 97 == 5;
     let count = scaled(2_000, 10_000);
     for number in 0..count {
         let text = text("good", number);
-        let guilt = if is_guilty(&number) { "GUILTY " } else { "" };
-        client.log(Severity::Info, format!("{guilt}{text}")).unwrap();
+        let marker = if is_poison(&number) { "GUILTY " } else { "" };
+        client.log(Severity::Info, format!("{marker}{text}")).unwrap();
     }
     client.flush(DEADLINE).unwrap();
     let stats = client.close(DEADLINE).unwrap();
-    let guilty = (0..count).filter(is_guilty).count() as u64;
-    assert_eq!(stats.sender.dropped, [("rejected", guilty)], "{stats:?}");
-    assert_eq!(stats.sender.delivered, stats.accepted - guilty, "{stats:?}");
+    let poisoned = (0..count).filter(is_poison).count() as u64;
+    assert_eq!(stats.sender.dropped, [("rejected", poisoned)], "{stats:?}");
+    assert_eq!(stats.sender.delivered, stats.accepted - poisoned, "{stats:?}");
     // Retried batches can be reordered across connections to a receiver.
     let (_disorder, numbers) = Arrived::new(&consume(&kfake.bootstrap, "refused")).numbers("good");
-    let good: Vec<u64> = (0..count).filter(|number| !is_guilty(number)).collect();
+    let good: Vec<u64> = (0..count).filter(|number| !is_poison(number)).collect();
     assert_eq!(numbers, good, "missing 0, duplicated 0");
     assert_eq!(relay.shutdown(DEADLINE).unwrap().panics, 0);
 }

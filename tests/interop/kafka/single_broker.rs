@@ -43,7 +43,7 @@ fn every_codec_arrives_unchanged_once_and_in_order() {
         let count = scaled(20_000, 100_000);
         write_lines(&lines, "ship", count);
         for codec in CODECS {
-            kafka.tell(&format!("create {codec} 4 1"));
+            kafka.execute(&format!("create {codec} 4 1"));
             let url = format!("kafka://{}/{codec}?codec={codec}", kafka.bootstrap);
             let small = ["batch.bytes=16KiB", "batch.records_max=4000"];
             let shipped = ship(&dir.path().join("spool"), &url, &small, &lines, "30s");
@@ -55,20 +55,20 @@ fn every_codec_arrives_unchanged_once_and_in_order() {
             let partitions = consumed.iter().map(|record| record.partition).max();
             assert_eq!(partitions, Some(3), "{release} {codec}: all partitions are used");
         }
-        weaker_acknowledgements(&mut kafka, dir.path());
-        a_topic_that_does_not_exist(&mut kafka, dir.path());
+        check_weaker_acks(&mut kafka, dir.path());
+        check_missing_topic(&mut kafka, dir.path());
     }
 }
 
 /// Without idempotence: with acks=leader all is delivered, with acks=none all is unconfirmed.
-fn weaker_acknowledgements(kafka: &mut Peer, dir: &Path) {
+fn check_weaker_acks(kafka: &mut Peer, dir: &Path) {
     let lines = dir.join("lines");
     let count = 2_000;
     write_lines(&lines, "weak", count);
     for (acks, outcome) in [("all", "delivered"), ("leader", "delivered"), ("none", "unconfirmed")]
     {
         let topic = format!("acks-{acks}");
-        kafka.tell(&format!("create {topic} 1 1"));
+        kafka.execute(&format!("create {topic} 1 1"));
         let url = format!("kafka://{}/{topic}", kafka.bootstrap);
         let acks = format!("acks={acks}");
         let settings = ["idempotence=false", &acks];
@@ -83,7 +83,7 @@ fn weaker_acknowledgements(kafka: &mut Peer, dir: &Path) {
 }
 
 /// Checks that a missing topic is created if allowed, and that its records wait otherwise.
-fn a_topic_that_does_not_exist(kafka: &mut Peer, dir: &Path) {
+fn check_missing_topic(kafka: &mut Peer, dir: &Path) {
     let lines = dir.join("lines");
     let none = dir.join("none");
     let spool = dir.join("spool");
@@ -99,8 +99,8 @@ fn a_topic_that_does_not_exist(kafka: &mut Peer, dir: &Path) {
     let shipped = ship(&spool, &missing, &["topic.auto_create=false"], &lines, "2s");
     assert_eq!(shipped.status.code(), Some(1), "{shipped:?}");
     assert!(stdout(&shipped).contains(&format!("\"stored\":{count},")), "{shipped:?}");
-    assert_eq!(kafka.tell("partitions missing"), "0");
-    kafka.tell("create missing 2 1");
+    assert_eq!(kafka.execute("partitions missing"), "0");
+    kafka.execute("create missing 2 1");
     let shipped = ship(&spool, &missing, &["topic.auto_create=false"], &none, "30s");
     assert!(shipped.status.success(), "{shipped:?}");
     assert!(stdout(&shipped).contains(&format!("\"adopted_delivered\":{count},")), "{shipped:?}");

@@ -26,11 +26,11 @@ fn log(client: &Client, numbers: std::ops::Range<u64>) -> BTreeSet<String> {
     logged
 }
 
-fn remake(kafka: &mut Peer) {
-    kafka.tell("delete remade");
-    kafka.tell(&format!("create remade {AFTER} 1"));
+fn recreate_topic(kafka: &mut Peer) {
+    kafka.execute("delete remade");
+    kafka.execute(&format!("create remade {AFTER} 1"));
     // A broker may list the new topic while it still appends to the old one's files.
-    kafka.tell("empty remade");
+    kafka.execute("empty remade");
 }
 
 /// Checks that each record arrived once, and in its key's partition.
@@ -55,29 +55,29 @@ fn check(kafka: &Peer, expected: &BTreeSet<String>) {
 #[test]
 fn a_topic_with_fewer_partitions_gets_everything() {
     let mut kafka = Peer::kafka("kafka-4", 1, &["auto.create.topics.enable=false"]);
-    kafka.tell(&format!("create remade {BEFORE} 1"));
+    kafka.execute(&format!("create remade {BEFORE} 1"));
     let dir = tempfile::tempdir().unwrap();
     let client = open(&kafka.bootstrap, "remade", dir.path());
     log(&client, 0..400);
     client.flush(DEADLINE).unwrap();
-    remake(&mut kafka);
+    recreate_topic(&mut kafka);
     let mut expected = log(&client, 400..800);
     client.flush(DEADLINE).unwrap();
     check(&kafka, &expected);
     client.close(DEADLINE).unwrap();
 
     // An orphaned spool has batches assigned to partitions that no longer exist.
-    kafka.tell("delete remade");
-    kafka.tell(&format!("create remade {BEFORE} 1"));
-    kafka.tell("empty remade");
+    kafka.execute("delete remade");
+    kafka.execute(&format!("create remade {BEFORE} 1"));
+    kafka.execute("empty remade");
     let dead = open(&kafka.bootstrap, "remade", dir.path());
     log(&dead, 800..1_200);
     dead.flush(DEADLINE).unwrap();
-    kafka.tell("freeze 1");
+    kafka.execute("freeze 1");
     expected = log(&dead, 1_200..1_600);
-    assert!(dead.close(Duration::from_millis(50)).is_err(), "nobody takes it");
-    kafka.tell("thaw 1");
-    remake(&mut kafka);
+    assert!(dead.close(Duration::from_millis(50)).is_err(), "the close must time out");
+    kafka.execute("thaw 1");
+    recreate_topic(&mut kafka);
     let adopter = open(&kafka.bootstrap, "remade", dir.path());
     expected.extend(log(&adopter, 1_600..1_700));
     wait_until(|| adopter.adoption_done());

@@ -11,7 +11,7 @@ use std::process::Command;
 use crate::support::peers::peer_dir;
 use crate::support::process::Running;
 use crate::support::sidecar::Host;
-use crate::support::{lasting_address, wait};
+use crate::support::{reserved_address, wait};
 
 /// The modes of logrotate, each for a file of this name.
 const MODES: [(&str, &str); 5] = [
@@ -40,19 +40,19 @@ pub fn libraries(root: &Path) -> String {
 
 fn rotate(host: &Host, round: &str) {
     let root = peer_dir("logrotate").join("logrotate");
-    let config = host.site.file("logrotate.conf");
+    let config = host.env.file("logrotate.conf");
     let section = |(name, mode): (&str, &str)| {
         format!("{} {{\nrotate 9\n{mode}\n}}\n", host.log(&format!("{name}.log")).display())
     };
     fs::write(&config, MODES.map(section).concat().replace("ROUND", round)).unwrap();
     let mut command = Command::new(root.join("usr/sbin/logrotate"));
     command.env("LD_LIBRARY_PATH", libraries(&root)).arg("--force").arg("--state");
-    command.arg(host.site.file("logrotate.state")).arg(config);
+    command.arg(host.env.file("logrotate.state")).arg(config);
     assert!(command.status().unwrap().success());
 }
 
 #[test]
-fn all_modes_of_logrotate_with_the_sidecar_running_and_away() {
+fn every_logrotate_mode_works_with_the_sidecar_running_or_down() {
     let mut host = Host::new();
     let pattern = host.pattern();
     let arguments = ["--tail", pattern.as_str(), "--start", "beginning"];
@@ -120,10 +120,10 @@ fn haproxy(dir: &Path, front: SocketAddr, behind: SocketAddr, syslog: SocketAddr
 }
 
 #[test]
-fn what_nginx_and_haproxy_log_and_let_through() {
+fn nginx_and_haproxy_logs_and_proxied_posts_arrive() {
     const REQUESTS: usize = 40;
     let mut host = Host::new();
-    let [front, behind, syslog, posts] = [(); 4].map(|()| lasting_address());
+    let [front, behind, syslog, posts] = [(); 4].map(|()| reserved_address());
     let (pattern, listen) = (host.pattern(), [syslog, posts].map(|address| address.to_string()));
     host.start(&[
         "--tail",
@@ -135,7 +135,7 @@ fn what_nginx_and_haproxy_log_and_let_through() {
         &listen[1],
     ]);
     wait::until("it listens", || [syslog, posts].iter().all(|it| TcpStream::connect(it).is_ok()));
-    let dir = host.site.disk().to_owned();
+    let dir = host.env.disk().to_owned();
     let _nginx = nginx(&dir, behind, syslog, posts);
     wait::until("nginx listens", || TcpStream::connect(behind).is_ok());
     let _haproxy = haproxy(&dir, front, behind, syslog);
@@ -181,7 +181,7 @@ fn the_open_telemetry_sdk_exports_over_http_and_grpc() {
 fn export_with_open_telemetry(protocol: &str) {
     const RECORDS: usize = 1_000;
     let python = peer_dir("python").join("python/bin/python");
-    let (mut host, address) = (Host::new(), lasting_address());
+    let (mut host, address) = (Host::new(), reserved_address());
     host.start(&["--otlp", &address.to_string()]);
     wait::until("it listens", || TcpStream::connect(address).is_ok());
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/peers/open_telemetry.py");

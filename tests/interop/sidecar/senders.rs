@@ -10,7 +10,7 @@ use crate::sidecar::peers::libraries;
 use crate::support::peers::peer_dir;
 use crate::support::process::Running;
 use crate::support::sidecar::Host;
-use crate::support::{lasting_address, wait};
+use crate::support::{reserved_address, wait};
 
 const LINES: usize = 5_000;
 
@@ -31,7 +31,7 @@ fn append(host: &Host, numbers: std::ops::Range<usize>) {
 /// rsyslog, which does `actions` with each line of [`FOLLOWED`].
 fn rsyslog(host: &Host, actions: &str) -> Running {
     peer_dir("rsyslog");
-    let dir = host.site.disk();
+    let dir = host.env.disk();
     let config = dir.join("rsyslog.conf");
     let text = format!(
         "global(workDirectory=\"{}\")\nmodule(load=\"imfile\")\n\
@@ -54,7 +54,7 @@ fn listening(flag: &str, address: SocketAddr) -> Host {
 
 #[test]
 fn rsyslog_forwards_in_both_framings() {
-    let address = lasting_address();
+    let address = reserved_address();
     let mut host = listening("--syslog", address);
     let actions = ["octet-counted", "traditional"].map(|framing| {
         format!(
@@ -84,7 +84,7 @@ fn rsyslog_forwards_in_both_framings() {
 
 #[test]
 fn rsyslog_loses_nothing_by_relp_when_the_sidecar_is_killed() {
-    let address = lasting_address();
+    let address = reserved_address();
     let mut host = listening("--syslog", address);
     append(&host, 0..LINES / 2);
     let module = libraries(&peer_dir("rsyslog-relp").join("rsyslog-relp"));
@@ -118,9 +118,9 @@ fn rsyslog_loses_nothing_by_relp_when_the_sidecar_is_killed() {
 #[test]
 fn flume_posts_its_events() {
     const EVENTS: usize = 200;
-    let address = lasting_address();
+    let address = reserved_address();
     let mut host = listening("--http", address);
-    let config = host.site.file("flume.conf");
+    let config = host.env.file("flume.conf");
     let text = format!(
         "a.sources = s\na.channels = c\na.sinks = k\n\
          a.sources.s.type = seq\na.sources.s.totalEvents = {EVENTS}\na.sources.s.channels = c\n\
@@ -140,13 +140,13 @@ fn flume_posts_its_events() {
 }
 
 #[test]
-fn curl_comes_again_when_the_spool_has_room() {
-    let (mut host, address) = (Host::new(), lasting_address());
+fn curl_retry_succeeds_once_the_spool_has_space() {
+    let (mut host, address) = (Host::new(), reserved_address());
     host.receiver = None;
     let listen = address.to_string();
     host.start(&["--http", &listen, "--set", "codec=none", "--set", "spool.bytes_max=16MiB"]);
     wait::until("it listens", || TcpStream::connect(address).is_ok());
-    let file = host.site.file("body");
+    let file = host.env.file("body");
     let post = |number: usize, arguments: &[&str]| {
         let mut curl = Command::new("curl");
         let body = format!("{number} {}", "x".repeat(250_000));

@@ -33,7 +33,7 @@ fn topic_name(name: &'static str) -> TopicName {
 }
 
 #[test]
-fn headers_are_the_same_and_that_of_api_versions_never_is_flexible() {
+fn headers_match_and_api_versions_header_is_never_flexible() {
     let expected = ResponseHeader::default().with_correlation_id(7);
     for (api, version, header_version) in [
         (ApiKey::Produce, 8, 0),
@@ -220,7 +220,7 @@ fn produce_is_the_same_with_its_leader_hints() {
 }
 
 #[test]
-fn consumers_get_the_same() {
+fn fetch_and_list_offsets_are_the_same() {
     let wanted = fetch::PartitionWanted { index: 4, offset: 7, bytes_max: 100 };
     let topics = vec![fetch::TopicWanted { name: "logs", partitions: vec![wanted] }];
     let request = fetch::Request { wait_ms_max: 1, bytes_max: 100, topics };

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use logdrive::clock::Clock;
 
-use crate::namespace::{Namespace, address, place, receiver};
+use crate::namespace::{Namespace, address, host_port, receiver};
 use crate::producer::{Producer, check};
-use crate::support::site::{Site, cat_lines, verify};
+use crate::support::test_env::{TestEnv, cat_lines, verify};
 use crate::support::wait;
 
 const CLIENTS: usize = 200;
@@ -31,20 +31,23 @@ fn connects_max(second: usize) -> u64 {
 }
 
 #[test]
-fn two_hundred_producers_come_back_in_good_order() {
-    let (site, namespace) = (Site::new(), Namespace::new());
-    let dirs: Vec<PathBuf> = (0..RECEIVERS).map(|number| site.receiver_dir(number)).collect();
+fn reconnecting_producers_back_off_and_rebalance() {
+    let (env, namespace) = (TestEnv::new(), Namespace::new());
+    let dirs: Vec<PathBuf> = (0..RECEIVERS).map(|number| env.receiver_dir(number)).collect();
     let start = || -> Vec<_> {
         (0..RECEIVERS).map(|number| receiver(&namespace, number, &dirs[number])).collect()
     };
     let receivers = start();
     (0..RECEIVERS).for_each(|number| namespace.count_connects(address(number)));
-    let places: Vec<String> = (0..RECEIVERS).map(place).collect();
-    let ring_dir = site.ring_dir();
-    let url =
-        format!("receivers://{}/lines?ring.dir={}&{OPTIONS}", places.join(","), ring_dir.display());
+    let host_ports: Vec<String> = (0..RECEIVERS).map(host_port).collect();
+    let ring_dir = env.ring_dir();
+    let url = format!(
+        "receivers://{}/lines?ring.dir={}&{OPTIONS}",
+        host_ports.join(","),
+        ring_dir.display()
+    );
     let mut producer = Producer::start_many(&namespace, 1, &url, RATE, CLIENTS);
-    wait::until("everybody delivers", || producer.figures().value("delivered") > 4 * RATE);
+    wait::until("all producers deliver", || producer.report().value("delivered") > 4 * RATE);
 
     drop(receivers);
     let connects = || -> Vec<u64> {
@@ -69,12 +72,12 @@ fn two_hundred_producers_come_back_in_good_order() {
     );
     let _receivers = start();
     wait::until("the backlog is delivered", || {
-        let figures = producer.figures();
-        figures.value("accepted") - figures.value("delivered") <= RATE
+        let report = producer.report();
+        report.value("accepted") - report.value("delivered") <= RATE
     });
     let shares = |producer: &mut Producer| {
-        let figures = producer.figures();
-        places.iter().map(|place| figures.bytes(place)).collect::<Vec<_>>()
+        let report = producer.report();
+        host_ports.iter().map(|host_port| report.bytes(host_port)).collect::<Vec<_>>()
     };
     // Measure over three rebind periods of ten seconds. On a busy machine a receiver can be slow
     // for a whole period, and correctly gets less.

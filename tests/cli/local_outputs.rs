@@ -10,16 +10,16 @@ use logdrive::Client;
 
 use crate::support::logdrive;
 use crate::support::process::{Running, logdrive_on_terminal};
-use crate::support::site::Site;
-use crate::support::wait::{self, PATIENCE};
+use crate::support::test_env::TestEnv;
+use crate::support::wait::{self, TIMEOUT};
 
-fn url(site: &Site, place: &str, options: &str) -> String {
-    let (rings, spool) = (site.ring_dir(), site.spool_dir());
+fn url(env: &TestEnv, place: &str, options: &str) -> String {
+    let (rings, spool) = (env.ring_dir(), env.spool_dir());
     format!("{place}?ring.dir={}&spool.dir={}&{options}", rings.display(), spool.display())
 }
 
-fn file_url(site: &Site, path: &Path, options: &str) -> String {
-    url(site, &format!("file://{}", path.display()), options)
+fn file_url(env: &TestEnv, path: &Path, options: &str) -> String {
+    url(env, &format!("file://{}", path.display()), options)
 }
 
 /// The lines without their timestamps.
@@ -31,19 +31,19 @@ fn read(path: &Path) -> String {
     fs::read_to_string(path).unwrap_or_default()
 }
 
-fn input(site: &Site, text: &str) -> String {
-    fs::write(site.file("input"), text).unwrap();
-    site.file("input").display().to_string()
+fn input(env: &TestEnv, text: &str) -> String {
+    fs::write(env.file("input"), text).unwrap();
+    env.file("input").display().to_string()
 }
 
 #[test]
 fn a_file_gets_one_line_per_record_in_each_format() {
-    let site = Site::new();
+    let env = TestEnv::new();
     for format in ["text", "ecs"] {
-        let path = site.file(&format!("new/dir/{format}.log"));
-        let log = Client::open(&file_url(&site, &path, &format!("format={format}"))).unwrap();
+        let path = env.file(&format!("new/dir/{format}.log"));
+        let log = Client::open(&file_url(&env, &path, &format!("format={format}"))).unwrap();
         logdrive::warn!(log, user = "a b", "order {}\nFATAL \u{1b}[2J\u{9b}", 7);
-        let stats = log.close(PATIENCE).unwrap();
+        let stats = log.close(TIMEOUT).unwrap();
         let text = read(&path);
         assert_eq!((stats.sender.delivered, stats.sender.bytes_wire), (1, text.len() as u64));
         if format == "text" {
@@ -58,13 +58,13 @@ fn a_file_gets_one_line_per_record_in_each_format() {
 
 #[test]
 fn clients_of_one_process_share_a_rotating_file() {
-    let site = Site::new();
-    let url = file_url(&site, &site.file("logs/app.log"), "rotate.bytes=1KiB&batch.records_max=7");
+    let env = TestEnv::new();
+    let url = file_url(&env, &env.file("logs/app.log"), "rotate.bytes=1KiB&batch.records_max=7");
     let clients = [0, 1, 2].map(|_| Client::open(&url).unwrap());
     (0..900).for_each(|number| clients[number % 3].info(format!("{number:03}")));
-    clients.into_iter().for_each(|client| drop(client.close(PATIENCE).unwrap()));
+    clients.into_iter().for_each(|client| drop(client.close(TIMEOUT).unwrap()));
     let mut text = String::new();
-    for entry in fs::read_dir(site.file("logs")).unwrap().map(Result::unwrap) {
+    for entry in fs::read_dir(env.file("logs")).unwrap().map(Result::unwrap) {
         if entry.file_name() != ".app.log.logdrive" {
             assert!(entry.metadata().unwrap().len() <= 1024);
             text += &read(&entry.path());
@@ -77,10 +77,10 @@ fn clients_of_one_process_share_a_rotating_file() {
 
 #[test]
 fn an_unwritable_file_keeps_records_in_the_spool_until_drain_can_write_them() {
-    let site = Site::new();
-    fs::write(site.file("logs"), "in the way").unwrap();
-    let path = site.file("logs/app.log");
-    let url = file_url(&site, &path, "name=shop&warnings=false");
+    let env = TestEnv::new();
+    fs::write(env.file("logs"), "in the way").unwrap();
+    let path = env.file("logs/app.log");
+    let url = file_url(&env, &path, "name=shop&warnings=false");
     let log = Client::open(&url).unwrap();
     log.info("kept");
     wait::until("the failure is reported", || {
@@ -88,24 +88,27 @@ fn an_unwritable_file_keeps_records_in_the_spool_until_drain_can_write_them() {
     });
     assert!(log.close(Duration::ZERO).is_err());
     let doctor = logdrive(&["doctor", &url]);
-    let said = String::from_utf8(doctor.stdout).unwrap();
-    assert!(doctor.status.code() == Some(1) && said.contains("app.log is not writable"), "{said}");
+    let printed = String::from_utf8(doctor.stdout).unwrap();
+    assert!(
+        doctor.status.code() == Some(1) && printed.contains("app.log is not writable"),
+        "{printed}"
+    );
 
-    fs::remove_file(site.file("logs")).unwrap();
-    assert!(logdrive(&["doctor", &url]).status.success() && !site.file("logs").exists());
-    let drain = logdrive(&["drain", site.spool_dir().to_str().unwrap(), "--to", &url]);
+    fs::remove_file(env.file("logs")).unwrap();
+    assert!(logdrive(&["doctor", &url]).status.success() && !env.file("logs").exists());
+    let drain = logdrive(&["drain", env.spool_dir().to_str().unwrap(), "--to", &url]);
     assert!(drain.status.success(), "{drain:?}");
     assert_eq!(untimed(&read(&path)), ["INFO kept"]);
 }
 
 #[test]
 fn a_file_follows_renaming_and_truncation_by_logrotate() {
-    let site = Site::new();
-    let (path, rotated) = (site.file("app.log"), site.file("app.log.1"));
-    let log = Client::open(&file_url(&site, &path, "")).unwrap();
+    let env = TestEnv::new();
+    let (path, rotated) = (env.file("app.log"), env.file("app.log.1"));
+    let log = Client::open(&file_url(&env, &path, "")).unwrap();
     let write = |text: &str| {
         log.info(text);
-        log.flush(PATIENCE).unwrap();
+        log.flush(TIMEOUT).unwrap();
         assert_eq!(untimed(&read(&path)), [format!("INFO {text}")]);
     };
     write("first");
@@ -119,11 +122,11 @@ fn a_file_follows_renaming_and_truncation_by_logrotate() {
 
 #[test]
 fn a_sidecar_follows_a_rotating_file_and_never_reads_its_own_output() {
-    let site = Site::new();
-    let (source, copy) = (site.file("logs/app.log"), site.file("logs/copy.log"));
+    let env = TestEnv::new();
+    let (source, copy) = (env.file("logs/app.log"), env.file("logs/copy.log"));
     let options = "rotate.bytes=4KiB&rotate.compress=true";
-    let log = Client::open(&file_url(&site, &source, options)).unwrap();
-    let (to, glob) = (file_url(&site, &copy, ""), site.file("logs/*.log"));
+    let log = Client::open(&file_url(&env, &source, options)).unwrap();
+    let (to, glob) = (file_url(&env, &copy, ""), env.file("logs/*.log"));
     let arguments =
         ["sidecar", "--start", "beginning", "--to", &to, "--tail", glob.to_str().unwrap()];
     let _sidecar = Running::start(
@@ -143,26 +146,25 @@ fn a_sidecar_follows_a_rotating_file_and_never_reads_its_own_output() {
 
 #[test]
 fn standard_streams_have_colour_only_on_a_terminal() {
-    let site = Site::new();
-    let input = input(&site, "hello\n");
-    let ship = |place| logdrive(&["ship", "--to", &url(&site, place, ""), &input]);
+    let env = TestEnv::new();
+    let input = input(&env, "hello\n");
+    let ship = |place| logdrive(&["ship", "--to", &url(&env, place, ""), &input]);
     assert_eq!(untimed(str::from_utf8(&ship("stdout://").stdout).unwrap()), ["INFO hello"]);
     let on_stderr = ship("stderr://");
     assert!(on_stderr.stdout.is_empty());
     assert!(String::from_utf8(on_stderr.stderr).unwrap().contains("Z INFO hello\n"));
     let (_, shown) =
-        logdrive_on_terminal(&["ship", "--to", &url(&site, "stdout://", ""), &input], "");
+        logdrive_on_terminal(&["ship", "--to", &url(&env, "stdout://", ""), &input], "");
     let is_allowed = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     assert_eq!(shown.contains("\x1b[32mINFO\x1b[0m hello"), is_allowed, "{shown}");
 }
 
 #[test]
-fn a_reader_that_stalls_or_leaves_costs_no_record() {
-    let site = Site::new();
+fn stalled_or_closed_stdout_loses_no_records() {
+    let env = TestEnv::new();
     let lines = Vec::from_iter((0..5000).map(|number| format!("line {number}")));
-    let (input, url) =
-        (input(&site, &(lines.join("\n") + "\n")), url(&site, "stdout://", "name=n"));
-    let spool = site.spool_dir().display().to_string();
+    let (input, url) = (input(&env, &(lines.join("\n") + "\n")), url(&env, "stdout://", "name=n"));
+    let spool = env.spool_dir().display().to_string();
     let run = |arguments: &[&str], has_reader: bool| {
         let (reader, writer) = std::io::pipe().unwrap();
         let reader = has_reader.then_some(reader);
@@ -184,50 +186,50 @@ fn a_reader_that_stalls_or_leaves_costs_no_record() {
 }
 
 /// Runs a shell script in which `$0` is the program and `$1` is `url`.
-fn shell(site: &Site, script: &str, url: &str) -> std::process::Output {
+fn shell(env: &TestEnv, script: &str, url: &str) -> std::process::Output {
     let mut command = Command::new("sh");
     command.args(["-c", script, env!("CARGO_BIN_EXE_logdrive"), url]);
-    command.current_dir(site.file(".")).output().unwrap()
+    command.current_dir(env.file(".")).output().unwrap()
 }
 
 #[test]
 fn a_path_to_standard_output_shares_the_offset_of_the_stream() {
-    let site = Site::new();
-    std::os::unix::fs::symlink("/dev/stdout", site.file("link")).unwrap();
-    for path in [Path::new("/dev/fd/1"), &site.file("link")] {
+    let env = TestEnv::new();
+    std::os::unix::fs::symlink("/dev/stdout", env.file("link")).unwrap();
+    for path in [Path::new("/dev/fd/1"), &env.file("link")] {
         let script = r#"{ echo one | "$0" ship --to "$1"; echo Z host; } >out"#;
-        shell(&site, script, &file_url(&site, path, ""));
-        assert_eq!(untimed(&read(&site.file("out"))), ["INFO one", "host"]);
+        shell(&env, script, &file_url(&env, path, ""));
+        assert_eq!(untimed(&read(&env.file("out"))), ["INFO one", "host"]);
     }
 }
 
 #[test]
 fn ship_refuses_a_closed_stream() {
-    let site = Site::new();
-    let ship = shell(&site, r#"echo one | "$0" ship --to "$1" >&-"#, &url(&site, "stdout://", ""));
+    let env = TestEnv::new();
+    let ship = shell(&env, r#"echo one | "$0" ship --to "$1" >&-"#, &url(&env, "stdout://", ""));
     assert_eq!(ship.status.code(), Some(2), "{ship:?}");
     assert!(String::from_utf8(ship.stderr).unwrap().contains("stdout is closed"));
 }
 
 #[test]
-fn ship_ends_with_its_reader_and_keeps_its_rest_from_the_next_run() {
-    let site = Site::new();
-    let url = url(&site, "stdout://", "");
-    let first = shell(&site, r#"seq 20000 | "$0" ship --to "$1" | head -n 1"#, &url);
+fn ship_exits_on_closed_stdout_and_next_run_does_not_adopt_its_records() {
+    let env = TestEnv::new();
+    let url = url(&env, "stdout://", "");
+    let first = shell(&env, r#"seq 20000 | "$0" ship --to "$1" | head -n 1"#, &url);
     assert_eq!(untimed(str::from_utf8(&first.stdout).unwrap()), ["INFO 1"]);
-    let second = shell(&site, r#"echo own | "$0" ship --to "$1""#, &url);
+    let second = shell(&env, r#"echo own | "$0" ship --to "$1""#, &url);
     assert_eq!(untimed(str::from_utf8(&second.stdout).unwrap()), ["INFO own"]);
-    let drain = logdrive(&["drain", site.spool_dir().to_str().unwrap(), "--to", &url]);
+    let drain = logdrive(&["drain", env.spool_dir().to_str().unwrap(), "--to", &url]);
     assert!(drain.stdout.ends_with(b"INFO 20000\n"));
 }
 
 #[test]
-fn a_full_pipe_tears_no_long_line() {
-    let site = Site::new();
-    let input = input(&site, &("x".repeat(10_000) + "\n").repeat(20));
+fn full_pipe_does_not_split_a_long_line() {
+    let env = TestEnv::new();
+    let input = input(&env, &("x".repeat(10_000) + "\n").repeat(20));
     let (mut reader, writer) = std::io::pipe().unwrap();
     let status = Command::new(env!("CARGO_BIN_EXE_logdrive"))
-        .args(["ship", &input, "--deadline", "1s", "--to", &url(&site, "stdout://", "")])
+        .args(["ship", &input, "--deadline", "1s", "--to", &url(&env, "stdout://", "")])
         .stdout(writer)
         .stderr(Stdio::null())
         .status();
@@ -240,22 +242,22 @@ fn a_full_pipe_tears_no_long_line() {
 #[test]
 fn companions_and_rotated_files_get_the_owner_and_mode_of_the_log() {
     use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
-    let site = Site::new();
-    let path = site.file("logs/app.log");
-    fs::create_dir(site.file("logs")).unwrap();
+    let env = TestEnv::new();
+    let path = env.file("logs/app.log");
+    fs::create_dir(env.file("logs")).unwrap();
     fs::write(&path, "").unwrap();
     fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).unwrap();
     let _only_as_root = chown(&path, Some(65_534), Some(65_534));
     let access = |it: fs::Metadata| (it.uid(), it.gid(), it.mode());
     let expected = access(path.metadata().unwrap());
-    let url = file_url(&site, &path, "rotate.bytes=1KiB&rotate.compress=true");
+    let url = file_url(&env, &path, "rotate.bytes=1KiB&rotate.compress=true");
     let log = Client::open(&url).unwrap();
     (0..3).for_each(|_| log.info("x".repeat(900)));
-    let entries = || fs::read_dir(site.file("logs")).unwrap().map(Result::unwrap);
+    let entries = || fs::read_dir(env.file("logs")).unwrap().map(Result::unwrap);
     wait::until("a file is compressed", || {
         entries().any(|entry| entry.path().extension().is_some_and(|it| it == "gz"))
     });
-    log.close(PATIENCE).unwrap();
+    log.close(TIMEOUT).unwrap();
     for entry in entries() {
         assert_eq!(access(entry.metadata().unwrap()), expected, "{entry:?}");
     }

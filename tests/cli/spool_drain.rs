@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use logdrive::clock::Clock;
 
-use crate::support::site::slots_below;
+use crate::support::test_env::slots_below;
 use crate::support::{DEADLINE, ReceiverProcess, logdrive};
 
 /// A `logdrive ship` that reads standard input; killed when dropped.
@@ -61,7 +61,7 @@ fn rings_of(spool: &Path) -> String {
 }
 
 fn unreachable_url() -> String {
-    format!("receivers://{}/app", crate::support::lasting_address())
+    format!("receivers://{}/app", crate::support::reserved_address())
 }
 
 fn text(bytes: &[u8]) -> String {
@@ -83,10 +83,10 @@ fn drain(dir: &Path, url: &str) -> Output {
 }
 
 /// Repeats the command until its output contains `fact`.
-fn wait_for(fact: &str, look: impl Fn() -> Output) -> String {
+fn wait_for(fact: &str, run_command: impl Fn() -> Output) -> String {
     let clock = Clock::start();
     loop {
-        let found = text(&look().stdout);
+        let found = text(&run_command().stdout);
         if found.contains(fact) {
             return found;
         }
@@ -119,7 +119,7 @@ fn contents(dir: &Path) -> Vec<(String, Vec<u8>)> {
 
 /// This happens with `logdrive verify DIR | head -1`.
 #[test]
-fn a_reader_that_leaves_changes_no_exit_code() {
+fn closed_output_pipe_does_not_change_the_exit_code() {
     let dir = tempfile::tempdir().unwrap();
     let empty = dir.path().join("empty");
     std::fs::create_dir(&empty).unwrap();
@@ -146,7 +146,7 @@ fn closed_pipe() -> Stdio {
 }
 
 #[test]
-fn what_a_killed_process_left_is_shown_and_drained() {
+fn orphaned_spools_are_listed_and_drained() {
     let dir = tempfile::tempdir().unwrap();
     let (spool_dir, received) = (dir.path().join("spool"), dir.path().join("received"));
     let mut first = Ship::start(&unreachable_url(), &spool_dir, "one");
@@ -187,7 +187,7 @@ fn what_a_killed_process_left_is_shown_and_drained() {
 }
 
 #[test]
-fn only_what_was_not_delivered_before_the_kill_counts_as_drained() {
+fn drain_counts_only_previously_undelivered_records() {
     let dir = tempfile::tempdir().unwrap();
     let (spool_dir, received) = (dir.path().join("spool"), dir.path().join("received"));
     let receiver = ReceiverProcess::start(&received, &[]);
@@ -209,7 +209,7 @@ fn only_what_was_not_delivered_before_the_kill_counts_as_drained() {
 }
 
 #[test]
-fn what_is_logged_is_a_line_on_the_console_too() {
+fn console_option_prints_records_to_stderr() {
     let dir = tempfile::tempdir().unwrap();
     let receiver = ReceiverProcess::start(&dir.path().join("received"), &[]);
     let url = format!("receivers://{}/app?console=stderr", receiver.address);
@@ -222,7 +222,7 @@ fn what_is_logged_is_a_line_on_the_console_too() {
 }
 
 #[test]
-fn a_living_owner_is_left_alone() {
+fn drain_skips_the_spool_of_a_running_process() {
     let dir = tempfile::tempdir().unwrap();
     let (spool_dir, received) = (dir.path().join("spool"), dir.path().join("received"));
     let mut dead = Ship::start(&unreachable_url(), &spool_dir, "app");
@@ -230,8 +230,8 @@ fn a_living_owner_is_left_alone() {
     wait_for("\"records\":5", || spool(&spool_dir));
     dead.kill();
     // It needs another name, or it would adopt the orphaned spool.
-    let mut living = Ship::start(&unreachable_url(), &spool_dir, "other");
-    living.write(&lines(5, 9));
+    let mut running = Ship::start(&unreachable_url(), &spool_dir, "other");
+    running.write(&lines(5, 9));
     wait_for("\"records\":4", || spool(&spool_dir));
     let receiver = ReceiverProcess::start(&received, &[]);
     let drained = drain(&spool_dir, &format!("receivers://{}/app", receiver.address));
@@ -244,7 +244,7 @@ fn a_living_owner_is_left_alone() {
 }
 
 #[test]
-fn what_cannot_be_delivered_in_time_stays_and_is_told() {
+fn drain_keeps_and_reports_records_after_its_deadline() {
     let dir = tempfile::tempdir().unwrap();
     let spool_dir = dir.path().join("spool");
     let mut ship = Ship::start(&unreachable_url(), &spool_dir, "app");
@@ -256,16 +256,25 @@ fn what_cannot_be_delivered_in_time_stays_and_is_told() {
     let drain = ["drain", path(&spool_dir), "--to", &url, "--set", &rings, "--deadline", "100ms"];
     let drained = logdrive(&drain);
     assert_eq!(drained.status.code(), Some(1), "{drained:?}");
-    let told = text(&drained.stderr);
-    assert!(told.contains("0 records delivered, 5 stored"), "{told}");
-    assert!(told.contains("; not connected: 127.") || told.contains("no address"), "{told}");
-    assert!(told.contains("not drained: ") && told.contains(": 5 records"), "{told}");
-    let left = text(&spool(&spool_dir).stdout);
-    assert!(left.contains("\"owner\":\"dead\"") && left.contains("\"records\":5"), "{left}");
+    let stderr_text = text(&drained.stderr);
+    assert!(stderr_text.contains("0 records delivered, 5 stored"), "{stderr_text}");
+    assert!(
+        stderr_text.contains("; not connected: 127.") || stderr_text.contains("no address"),
+        "{stderr_text}"
+    );
+    assert!(
+        stderr_text.contains("not drained: ") && stderr_text.contains(": 5 records"),
+        "{stderr_text}"
+    );
+    let remaining = text(&spool(&spool_dir).stdout);
+    assert!(
+        remaining.contains("\"owner\":\"dead\"") && remaining.contains("\"records\":5"),
+        "{remaining}"
+    );
 }
 
 #[test]
-fn what_was_meant_to_be_encrypted_goes_in_plain_text_only_on_an_explicit_word() {
+fn draining_a_tls_spool_in_cleartext_requires_an_option() {
     let dir = tempfile::tempdir().unwrap();
     let (spool_dir, received) = (dir.path().join("spool"), dir.path().join("received"));
     let url = unreachable_url().replace("receivers://", "receivers+tls://");
@@ -277,9 +286,9 @@ fn what_was_meant_to_be_encrypted_goes_in_plain_text_only_on_an_explicit_word() 
     let receiver = ReceiverProcess::start(&received, &[]);
     let url = format!("receivers://{}/app", receiver.address);
     let refused = drain(&spool_dir, &url);
-    let told = text(&refused.stderr);
+    let stderr_text = text(&refused.stderr);
     assert_eq!(refused.status.code(), Some(1), "{refused:?}");
-    assert!(told.contains("5 records for receivers+tls://127."), "{told}");
+    assert!(stderr_text.contains("5 records for receivers+tls://127."), "{stderr_text}");
     let allowed = drain(&spool_dir, &format!("{url}?adoption.insecure_cleartext=true"));
     assert_eq!(allowed.status.code(), Some(0), "{allowed:?}");
     assert_eq!(cat(&received), lines(0, 5));
@@ -287,7 +296,7 @@ fn what_was_meant_to_be_encrypted_goes_in_plain_text_only_on_an_explicit_word() 
 
 /// Another version of logdrive can leave such rings.
 #[test]
-fn rings_that_cannot_be_read_are_named() {
+fn unreadable_rings_are_reported() {
     let dir = tempfile::tempdir().unwrap();
     let (spool_dir, received) = (dir.path().join("spool"), dir.path().join("received"));
     let mut ship = Ship::start(&unreachable_url(), &spool_dir, "app");
@@ -311,7 +320,7 @@ fn rings_that_cannot_be_read_are_named() {
 }
 
 #[test]
-fn garbage_is_named_and_wrong_directories_are_explained() {
+fn invalid_files_and_wrong_directories_are_reported() {
     let dir = tempfile::tempdir().unwrap();
     let spool_dir = dir.path().join("spool");
     let slot = spool_dir.join("app").join("ab".repeat(16));
@@ -347,7 +356,7 @@ fn garbage_is_named_and_wrong_directories_are_explained() {
 }
 
 #[test]
-fn help_fits_a_terminal_and_shells_and_manuals_know_the_options() {
+fn help_fits_80_columns_and_completion_and_man_list_options() {
     for command in ["receive", "ship", "cat", "verify", "spool", "drain", "completion", "man"] {
         let help = text(&logdrive(&[command, "--help"]).stdout);
         assert!(help.contains("Usage: "), "{help}");

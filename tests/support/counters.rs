@@ -15,11 +15,11 @@ use memmap2::{MmapOptions, MmapRaw};
 const SLOT_BYTES: usize = 64;
 
 /// The mapped file, shared by the application and the test.
-pub struct Witness {
+pub struct SharedCounters {
     mapping: MmapRaw,
 }
 
-impl Witness {
+impl SharedCounters {
     /// Creates a file with `slots` zeroed slots.
     pub fn create(path: &Path, slots: usize) -> Self {
         let file = File::create_new(path).unwrap();

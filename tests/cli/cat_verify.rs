@@ -12,12 +12,12 @@ use logdrive::batch::{Builder, Codec, Record, RecordHeader};
 use logdrive::receiver::{Options, Receiver};
 
 use crate::support::process::logdrive_on_terminal;
-use crate::support::{Client, DEADLINE, Spec, cat, logdrive};
+use crate::support::{BatchSpec, Client, DEADLINE, cat, logdrive};
 
 /// A child process that is killed when dropped.
-struct Killed(Child);
+struct KillOnDrop(Child);
 
-impl Drop for Killed {
+impl Drop for KillOnDrop {
     fn drop(&mut self) {
         // Both calls fail if the process has already exited.
         let _killed = self.0.kill();
@@ -37,7 +37,8 @@ fn timed(instance: u8, first_record: u64, records: &[(i64, &str)]) -> Vec<u8> {
         builder.push(&Record { timestamp_ms, key: None, value, headers: headers.into_iter() });
     }
     let record_count = u32::try_from(records.len()).unwrap();
-    Spec { instance, codec: Codec::Zstd, ..Spec::of(first_record, record_count) }.seal(builder)
+    BatchSpec { instance, codec: Codec::Zstd, ..BatchSpec::of(first_record, record_count) }
+        .seal(builder)
 }
 
 /// Appends batches to a segment file, as a receiver does.
@@ -65,15 +66,15 @@ fn cat_joins_directories_in_order_and_without_duplicates() {
         }
         receiver.shutdown(DEADLINE).unwrap();
     };
-    let spec = |first_record, record_count| Spec {
+    let spec = |first_record, record_count| BatchSpec {
         codec: Codec::Lz4,
-        ..Spec::of(first_record, record_count)
+        ..BatchSpec::of(first_record, record_count)
     };
     // Records 10..20 reach both receivers, 25..30 are reported lost, and 32..34 are missing.
-    let lost = Spec::of(30, 1).loss_report(25, 5);
+    let lost = BatchSpec::of(30, 1).loss_report(25, 5);
     send(&left, &[spec(20, 5).batch(), spec(0, 10).batch(), spec(10, 10).batch(), lost]);
     send(&right, &[spec(31, 1).batch(), spec(15, 5).batch(), spec(10, 5).batch()]);
-    let value = |n: u64| Spec::of(0, 0).value(n);
+    let value = |n: u64| BatchSpec::of(0, 0).value(n);
     let expected: Vec<_> = (0..25).chain(31..32).map(value).collect();
     assert_eq!(cat(&[&left, &right]), expected);
     let verified = logdrive(&["verify", &left, &right]);
@@ -105,7 +106,7 @@ fn cat_joins_directories_in_order_and_without_duplicates() {
 /// process 1 twice. The clock of process 1 goes back by a millisecond between two batches: its
 /// records keep their order.
 #[test]
-fn cat_goes_by_time_across_all_there_is() {
+fn cat_merges_directories_by_time() {
     let dir = tempfile::tempdir().unwrap();
     let (left, right) = (dir.path().join("left"), dir.path().join("right"));
     let again = timed(1, 3, &[(19, "six"), (30, "nine")]);
@@ -123,7 +124,7 @@ fn cat_goes_by_time_across_all_there_is() {
 }
 
 #[test]
-fn cat_prints_what_a_night_shift_asks_for() {
+fn cat_filters_by_time_text_attribute_and_level() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().to_str().unwrap();
     let batches = [
@@ -167,7 +168,7 @@ fn cat_prints_what_a_night_shift_asks_for() {
 
 /// An async task logs like this when it moves between threads.
 #[test]
-fn lines_of_threads_that_take_turns_keep_their_order() {
+fn records_of_alternating_threads_keep_their_order() {
     const LINES: u32 = 20;
     let dir = tempfile::tempdir().unwrap();
     let options = Options::new("127.0.0.1:0".parse().unwrap(), dir.path().join("r"));
@@ -200,14 +201,14 @@ fn lines_of_threads_that_take_turns_keep_their_order() {
 }
 
 #[test]
-fn cat_follows_files_that_grow_and_are_made_anew() {
+fn cat_follows_growing_and_recreated_files() {
     let dir = tempfile::tempdir().unwrap();
     let partition = dir.path().join("a-0");
     store(&partition, 0, &[timed(1, 0, &[(1, "first")])]);
     let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
     command.args(["cat", "--follow"]).arg(dir.path());
     command.stdout(Stdio::piped()).stderr(Stdio::piped());
-    let mut child = Killed(command.spawn().unwrap());
+    let mut child = KillOnDrop(command.spawn().unwrap());
     let (sender, lines) = mpsc::channel();
     let out = BufReader::new(child.0.stdout.take().unwrap());
     std::thread::scope(move |scope| {
@@ -230,11 +231,11 @@ fn cat_follows_files_that_grow_and_are_made_anew() {
         fs::write(partition.join(format!("{:020}.log", 1 << 20)), "no batch").unwrap();
         store(&partition, 1 << 20, &[timed(2, 1, &[(6, "behind what is damaged")])]);
         expect("behind what is damaged");
-        let mut remarks = child.0.stderr.take().unwrap();
+        let mut stderr_pipe = child.0.stderr.take().unwrap();
         drop(child);
-        let mut said = String::new();
-        remarks.read_to_string(&mut said).unwrap();
-        assert!(said.starts_with("logdrive: 1 ranges could not be read"), "{said}");
+        let mut printed = String::new();
+        stderr_pipe.read_to_string(&mut printed).unwrap();
+        assert!(printed.starts_with("logdrive: 1 ranges could not be read"), "{printed}");
         assert!(lines.recv_timeout(DEADLINE).is_err(), "nothing comes twice");
     });
 }
@@ -257,7 +258,7 @@ fn cat_prints_log_lines_on_a_terminal() {
         let (value, headers) = (Some(text.as_bytes()), headers.iter().copied());
         builder.push(&Record { timestamp_ms: START_MS + 373, key: None, value, headers });
     }
-    store(&dir.path().join("a-0"), 0, &[Spec::of(0, 2).seal(builder)]);
+    store(&dir.path().join("a-0"), 0, &[BatchSpec::of(0, 2).seal(builder)]);
     let dir = dir.path().to_str().unwrap();
     let expected = [
         "2023-11-14T22:13:20.373Z WARN slow \\u{1b}[2J request path=/cart severity=high who=\"Ada L.\"",
@@ -270,7 +271,7 @@ fn cat_prints_log_lines_on_a_terminal() {
 }
 
 #[test]
-fn a_directory_that_was_not_meant_is_named_for_what_it_is() {
+fn wrong_directory_or_topic_is_explained() {
     let dir = tempfile::tempdir().unwrap();
     store(&dir.path().join("app-0"), 0, &[timed(1, 0, &[(1, "one")])]);
     let whole = dir.path().to_str().unwrap();
@@ -286,24 +287,24 @@ fn a_directory_that_was_not_meant_is_named_for_what_it_is() {
         (&["cat", whole, "--topic", "ap"], 0, "no topic ap in"),
         (&["cat", whole, "--follow", "--order", "process"], 2, "cannot be used with --order"),
     ];
-    for (arguments, code, remark) in cases {
+    for (arguments, code, message) in cases {
         let output = logdrive(arguments);
-        let said = String::from_utf8(output.stderr).unwrap();
-        assert_eq!(output.status.code(), Some(code), "{arguments:?}: {said}");
-        assert!(said.contains(remark), "{arguments:?}: {said}");
+        let printed = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(code), "{arguments:?}: {printed}");
+        assert!(printed.contains(message), "{arguments:?}: {printed}");
     }
 }
 
 #[test]
-fn nothing_is_never_called_complete() {
+fn verify_fails_for_an_empty_directory() {
     let dir = tempfile::tempdir().unwrap();
     let partition = dir.path().join("t-0");
     for expected in ["no receiver data", "nothing was verified"] {
         let verified = logdrive(&["verify", "--json", dir.path().to_str().unwrap()]);
         assert_eq!(verified.status.code(), Some(1));
         assert!(String::from_utf8(verified.stdout).unwrap().contains("\"complete\":false"));
-        let remark = String::from_utf8(verified.stderr).unwrap();
-        assert!(remark.contains(expected), "{remark}");
+        let message = String::from_utf8(verified.stderr).unwrap();
+        assert!(message.contains(expected), "{message}");
         std::fs::create_dir_all(&partition).unwrap();
         std::fs::write(partition.join("00000000000000000000.log"), "").unwrap();
     }
@@ -317,7 +318,7 @@ fn verify_reports_damage() {
             .unwrap();
     let mut client = Client::connect(receiver.local_addr());
     for n in 0..3 {
-        client.produce("t", &Spec::of(n, 1).batch()).unwrap();
+        client.produce("t", &BatchSpec::of(n, 1).batch()).unwrap();
     }
     receiver.shutdown(DEADLINE).unwrap();
     let segment = dir.path().join("r/t-0/00000000000000000000.log");

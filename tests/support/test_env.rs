@@ -13,13 +13,13 @@ use tempfile::TempDir;
 use crate::support::wait;
 
 /// The temporary directories of one test. They are removed on drop.
-pub struct Site {
+pub struct TestEnv {
     memory: TempDir,
     disk: TempDir,
     ring_dir: PathBuf,
 }
 
-impl Site {
+impl TestEnv {
     /// Puts rings and spools on a tmpfs if there is one, and receivers on disk.
     pub fn new() -> Self {
         let shared_memory = Path::new("/dev/shm");
@@ -33,7 +33,7 @@ impl Site {
         Self { memory, disk: disk.unwrap(), ring_dir }
     }
 
-    /// Like [`Site::new`], with the rings in `ring_dir`.
+    /// Like [`TestEnv::new`], with the rings in `ring_dir`.
     pub fn with_rings_in(ring_dir: PathBuf) -> Self {
         Self { ring_dir, ..Self::new() }
     }
@@ -73,12 +73,12 @@ impl Site {
         self.url_with_scheme("receivers", hosts, options)
     }
 
-    /// Like [`Site::url`], with another scheme.
+    /// Like [`TestEnv::url`], with another scheme.
     pub fn url_with_scheme(&self, scheme: &str, hosts: &[impl ToString], options: &str) -> String {
         self.url_of(scheme, "lines", hosts, options)
     }
 
-    /// Like [`Site::url`], with another topic.
+    /// Like [`TestEnv::url`], with another topic.
     pub fn url_of_topic(&self, topic: &str, hosts: &[impl ToString], options: &str) -> String {
         self.url_of("receivers", topic, hosts, options)
     }
@@ -104,7 +104,7 @@ impl Site {
     }
 
     /// Returns the slots in the ring directory and in `spool_dir`, and their contents.
-    pub fn slots_left(&self, spool_dir: &Path) -> Vec<PathBuf> {
+    pub fn remaining_slots(&self, spool_dir: &Path) -> Vec<PathBuf> {
         let slots = [self.slots(&self.ring_dir()), self.slots(spool_dir)].concat();
         let inside = entries_below(slots.clone());
         [slots, inside].concat()
@@ -118,7 +118,7 @@ impl Site {
     }
 
     /// Returns every file and directory below the ring and spool directories.
-    pub fn files_left(&self) -> Vec<PathBuf> {
+    pub fn remaining_files(&self) -> Vec<PathBuf> {
         entries_below(vec![self.ring_dir(), self.spool_dir()])
     }
 
@@ -129,8 +129,8 @@ impl Site {
             let sender = client.stats().sender;
             sender.adoption_done && sender.adopted_slots == 0 && sender.stored == 0
         });
-        let stats = client.close(wait::PATIENCE).unwrap();
-        assert_eq!(stats.panics, 0, "panics in the heir: {stats:?}");
+        let stats = client.close(wait::TIMEOUT).unwrap();
+        assert_eq!(stats.panics, 0, "panics during recovery: {stats:?}");
         stats
     }
 }
