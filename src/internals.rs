@@ -114,10 +114,8 @@ pub mod ring {
 }
 
 pub mod sender {
-    pub mod fleet {
-        pub use crate::sender::load_balancer::{
-            Action, Batch, Endpoint, LoadBalancer as Fleet, Options,
-        };
+    pub mod load_balancer {
+        pub use crate::sender::load_balancer::{Action, Batch, Endpoint, LoadBalancer, Options};
     }
     pub use crate::sender::producer::Sequence;
 }
@@ -134,7 +132,7 @@ pub mod spool {
         };
     }
     pub mod scan {
-        pub use crate::spool::scan::{Sections, TailScan as Survey, Trust, next_item};
+        pub use crate::spool::scan::{Sections, TailScan, Trust, next_item};
     }
 }
 

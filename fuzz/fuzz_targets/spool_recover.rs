@@ -20,7 +20,7 @@ use logdrive::internals::spool::format::GroupHeader;
 use logdrive::internals::spool::format::committed_bytes;
 use logdrive::internals::spool::format::group_header_bytes;
 use logdrive::internals::spool::scan::Sections;
-use logdrive::internals::spool::scan::Survey;
+use logdrive::internals::spool::scan::TailScan;
 use logdrive::internals::spool::scan::Trust;
 use logdrive::internals::spool::scan::next_item;
 use logdrive::internals::spool::{self, Batch, Options, Resolution};
@@ -97,7 +97,7 @@ fn walk(bytes: &[u8], committed: Option<usize>) {
             }
         }
     }
-    Survey::of(bytes, &ADDRESS, &sections);
+    TailScan::of(bytes, &ADDRESS, &sections);
 }
 
 /// Recovers a spool that is built from the recipe, and delivers all of it.

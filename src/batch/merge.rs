@@ -6,7 +6,7 @@
 
 use std::ops::Range;
 
-use crate::batch::{Builder, Codec, Compressor, Record, Rewrite, Sealed, Unpacked};
+use crate::batch::{Builder, Codec, Compressor, DecompressedBatch, Record, Rewrite, Sealed};
 
 /// The limit on the uncompressed size of a batch that is merged from several inputs.
 const RAW_BYTES_MAX: usize = 4 << 20;
@@ -39,7 +39,7 @@ impl Merger {
     /// cleared.
     pub(crate) fn push(
         &mut self,
-        batch: &Unpacked,
+        batch: &DecompressedBatch,
         records: Range<u32>,
         rewrite: &Rewrite<'_>,
     ) -> bool {
@@ -51,7 +51,7 @@ impl Merger {
     /// Appends only the records of `batch` in the index ranges `kept`, under a single `logdrive.id`
     /// header. Each record between two ranges is replaced by an empty record, so that the later
     /// ones keep their record numbers. Returns `false` if `kept` is empty or a record is malformed.
-    pub(crate) fn push_sparse(&mut self, batch: &Unpacked, kept: &[Range<u32>]) -> bool {
+    pub(crate) fn push_sparse(&mut self, batch: &DecompressedBatch, kept: &[Range<u32>]) -> bool {
         let Some((first, last)) = kept.first().zip(kept.last()) else { return false };
         let (timestamp_ms, headers) = (batch.header().base_timestamp, std::iter::empty());
         let blank = Record { timestamp_ms, key: None, value: None, headers };
@@ -91,7 +91,7 @@ mod tests {
     use crate::batch::{Header, decompress};
 
     fn push(merger: &mut Merger, header: &Header, body: &[u8]) -> bool {
-        Unpacked::new(&header.encode(), body)
+        DecompressedBatch::new(&header.encode(), body)
             .is_ok_and(|it| merger.push(&it, 0..it.record_count(), &Rewrite::default()))
     }
     use crate::batch::{self, Record, RecordIter, Rewrite};

@@ -43,7 +43,7 @@ pub use format::{
 pub use identity::identity;
 pub use reader::{RecordError, RecordIter, RecordView};
 pub use split::{Rewrite, SplitBatch, SplitError, Times, cut, cut_each, split};
-pub(crate) use unpacked::Unpacked;
+pub(crate) use unpacked::DecompressedBatch;
 pub use validate::{BatchError, Validation, validate};
 
 /// The size limit of a batch that is sent, including its header.

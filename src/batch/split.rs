@@ -13,7 +13,7 @@ use crate::batch::builder::{RecordHeader, SealError, Sealed};
 use crate::batch::codec::{Compressor, DecompressError};
 use crate::batch::format::{HEADER_BYTES, HeaderError};
 use crate::batch::reader::RecordError;
-use crate::batch::unpacked::Unpacked;
+use crate::batch::unpacked::DecompressedBatch;
 use crate::primitives::ids::BatchIdentity;
 
 /// The name of the header that keeps a rewritten record's original timestamp, in decimal
@@ -109,7 +109,7 @@ pub fn split(
     body: &[u8],
     compressor: &mut Compressor,
 ) -> Result<Option<[SplitBatch; 2]>, SplitError> {
-    let whole = Unpacked::verified(header, body)?;
+    let whole = DecompressedBatch::verified(header, body)?;
     let record_count = whole.record_count();
     if record_count == 1 {
         return Ok(None);
@@ -132,7 +132,7 @@ pub fn cut(
     rewrite: &Rewrite<'_>,
     compressor: &mut Compressor,
 ) -> Result<SplitBatch, SplitError> {
-    Unpacked::verified(header, body)?.cut(&[records], rewrite, compressor)
+    DecompressedBatch::verified(header, body)?.cut(&[records], rewrite, compressor)
 }
 
 /// Like [`cut`], but builds one batch for each of `parts` and decompresses only once.
@@ -143,6 +143,6 @@ pub fn cut_each(
     rewrite: &Rewrite<'_>,
     compressor: &mut Compressor,
 ) -> Result<Vec<SplitBatch>, SplitError> {
-    let whole = Unpacked::verified(header, body)?;
+    let whole = DecompressedBatch::verified(header, body)?;
     parts.iter().map(|records| whole.cut(from_ref(records), rewrite, compressor)).collect()
 }

@@ -12,7 +12,7 @@ use crate::batch::{
 use crate::primitives::ids::BatchIdentity;
 
 /// The uncompressed records of a batch.
-pub(crate) struct Unpacked {
+pub(crate) struct DecompressedBatch {
     header: Header,
     raw: Vec<u8>,
     /// The offset in `raw` at which each record starts, followed by the end of the last record.
@@ -23,7 +23,7 @@ pub(crate) struct Unpacked {
     runs: Vec<(u32, BatchIdentity)>,
 }
 
-impl Unpacked {
+impl DecompressedBatch {
     /// Decompresses a batch and finds the boundaries of its records. Their contents are checked
     /// when they are used.
     pub(crate) fn new(header: &[u8; HEADER_BYTES], body: &[u8]) -> Result<Self, SplitError> {
@@ -50,7 +50,7 @@ impl Unpacked {
         Ok(unpacked)
     }
 
-    /// Like [`Unpacked::new`], but also parses every record, and fails unless `logdrive.id` headers
+    /// Like [`DecompressedBatch::new`], but also parses every record, and fails unless `logdrive.id` headers
     /// give all of them a record number.
     pub(crate) fn verified(header: &[u8; HEADER_BYTES], body: &[u8]) -> Result<Self, SplitError> {
         let unpacked = Self::new(header, body)?;

@@ -177,7 +177,7 @@ impl Adopter {
         let is_one_of = |places: &[String]| left.places.iter().any(|place| places.contains(place));
         let own = &self.own.stream;
         let is_own = self.shares_url(left)
-            && (own.is_empty() || StandardStream::continues(own, &left.stream));
+            && (own.is_empty() || StandardStream::may_adopt(own, &left.stream));
         is_own || is_one_of(&self.former) && !self.is_downgrade(left)
     }
 

@@ -39,7 +39,7 @@ impl Target {
     pub fn new(scheme: &'static Scheme, tls: bool, hosts: Vec<(String, u16)>) -> Self {
         let mode = match scheme.routing {
             Routing::Partitions => TargetMode::Kafka,
-            Routing::AnyLane => TargetMode::Receivers,
+            Routing::AnyServer => TargetMode::Receivers,
         };
         Self { scheme, mode, tls, hosts }
     }

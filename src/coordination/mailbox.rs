@@ -49,10 +49,10 @@ impl SpoolHandle {
         let SpoolHandle { mut reader, writer, mut slot } = self;
         if !reader.is_drained() && reader.has_missing_files() {
             slot.maintain();
-            reader.find_lost_names();
+            reader.handle_removed_files();
         }
         let Some(writer) = writer else {
-            reader.take_home();
+            reader.persist();
             return Ok(false);
         };
         if !spool::remove_drained(writer, reader)? {

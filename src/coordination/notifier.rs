@@ -112,7 +112,7 @@ impl Notifier {
     }
 
     /// Returns whether a callback is registered.
-    pub(crate) fn is_heard(&self) -> bool {
+    pub(crate) fn has_callback(&self) -> bool {
         self.shared.is_some()
     }
 

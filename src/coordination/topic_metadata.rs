@@ -135,7 +135,7 @@ impl TopicMetadata {
 /// Returns the value to store in place of a partition number for a batch whose records all have
 /// `key`. It encodes the key's hash, normally as a number below [`ANY`], so that `place` can choose
 /// the partition once the partition count is known.
-pub(crate) fn mark_of(key: &[u8]) -> i32 {
+pub(crate) fn encode_key_hash(key: &[u8]) -> i32 {
     match (murmur2(key) & POSITIVE).cast_signed() {
         // Hash 0 would be encoded as `ANY`. It maps to partition 0 for every partition count.
         0 => 0,
@@ -144,9 +144,9 @@ pub(crate) fn mark_of(key: &[u8]) -> i32 {
 }
 
 /// Returns the partition to which a batch goes. `mark` is the value stored with the batch: a
-/// partition number, which is returned as it is, or a negative value from `mark_of` that encodes
+/// partition number, which is returned as it is, or a negative value from `encode_key_hash` that encodes
 /// the hash of the batch's key.
-pub(crate) fn place(mark: i32, partition_count: NonZeroU32) -> i32 {
+pub(crate) fn partition_for(mark: i32, partition_count: NonZeroU32) -> i32 {
     if mark >= 0 { mark } else { (mark.abs_diff(ANY) % partition_count).cast_signed() }
 }
 
@@ -164,11 +164,11 @@ mod tests {
         for number in 0..1_000 {
             let key = format!("key {number}");
             let expected = partition_of(key.as_bytes(), count).cast_signed();
-            assert!(mark_of(key.as_bytes()) < ANY);
-            assert_eq!(place(mark_of(key.as_bytes()), count), expected);
-            assert_eq!(place(expected, count), expected, "placed already");
+            assert!(encode_key_hash(key.as_bytes()) < ANY);
+            assert_eq!(partition_for(encode_key_hash(key.as_bytes()), count), expected);
+            assert_eq!(partition_for(expected, count), expected, "placed already");
         }
-        assert_eq!(place(i32::MIN, count), (i32::MAX.cast_unsigned() % 7) as i32);
+        assert_eq!(partition_for(i32::MIN, count), (i32::MAX.cast_unsigned() % 7) as i32);
     }
 
     #[test]

@@ -4,7 +4,8 @@ use crate::batch::reader::{Headers, RecordView};
 use crate::outputs::records;
 use crate::primitives::clock::parse_rfc3339;
 use crate::primitives::names::{
-    ORIGIN, RESOURCE_NAME, SEVERITY_HEADER, TIME_HEADER, TYPED_NAME, TYPES_HEADER, is_reserved,
+    PROCESS_ATTRIBUTES, RESOURCE_NAME, SEVERITY_HEADER, TIME_HEADER, TYPED_NAME, TYPES_HEADER,
+    is_reserved,
 };
 use crate::record::json::Schema;
 use crate::record::value::{Fields, FieldsBuf, Value};
@@ -137,7 +138,9 @@ impl<'a> Relayed<'a> {
                 {
                     members.filter_map(exception).for_each(|(name, it)| fields.push(name, it));
                 }
-                _ if ORIGIN.map(str::as_bytes).contains(&name) => resource.push(name, value),
+                _ if PROCESS_ATTRIBUTES.map(str::as_bytes).contains(&name) => {
+                    resource.push(name, value)
+                }
                 _ => fields.push(name, value),
             }
         }

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use crate::batch::{Builder, Compressor, Record};
-use crate::outputs::session::{Acks, Answer, Event, Opening, Options, Outgoing, Scheme, Session};
+use crate::outputs::session::{
+    Acks, Answer, ConnectionInfo, Event, Options, Outgoing, Scheme, Session,
+};
 use crate::outputs::{elasticsearch, lines, otlp};
 use crate::primitives::ids::{BatchIdentity, InstanceId, Moment};
 
@@ -67,7 +69,7 @@ fn awaiting_response(scheme: &Scheme) -> Box<dyn Session> {
         by_name: Vec::new(),
         http: Default::default(),
     });
-    let opening = Opening {
+    let info = ConnectionInfo {
         now: NOW,
         host: "host",
         port: 1,
@@ -75,7 +77,7 @@ fn awaiting_response(scheme: &Scheme) -> Box<dyn Session> {
         headers: &[],
         nonce: Default::default(),
     };
-    let mut session = connect(opening).expect("only credentials can be invalid");
+    let mut session = connect(info).expect("only credentials can be invalid");
     let (header, body_bytes) = (sealed.header, sealed.body_bytes);
     session.send(
         NOW,

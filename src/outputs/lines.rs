@@ -21,7 +21,7 @@ pub(crate) const HTTP: Scheme = Scheme {
     name: "http",
     protocol: "HTTP",
     ports: [80, 443],
-    routing: Routing::AnyLane,
+    routing: Routing::AnyServer,
     is_numbered: false,
     acknowledgement_deadline: Duration::from_secs(30),
     is_serial: true,

@@ -26,7 +26,7 @@ const fn scheme(name: &'static str) -> Scheme {
         name,
         protocol: "lines",
         ports: [0, 0],
-        routing: Routing::AnyLane,
+        routing: Routing::AnyServer,
         is_numbered: false,
         acknowledgement_deadline: Duration::from_secs(30),
         is_serial: true,
@@ -209,7 +209,7 @@ fn append_json(out: &mut Vec<u8>, json: &[u8]) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::{Builder, Compressor, Record, Unpacked};
+    use crate::batch::{Builder, Compressor, DecompressedBatch, Record};
     use crate::primitives::ids::{BatchIdentity, InstanceId};
     use crate::record::json::Schema;
 
@@ -229,7 +229,7 @@ mod tests {
         let (instance, record_count) = (InstanceId([7; 16]), builder.record_count());
         let identity = BatchIdentity { instance, batch: 0, first_record: 0, record_count };
         let sealed = builder.seal(&identity, &mut Compressor::none(), &mut body).unwrap();
-        for record in Unpacked::new(&sealed.header, &body).unwrap().records() {
+        for record in DecompressedBatch::new(&sealed.header, &body).unwrap().records() {
             renderer.append(&mut out, &record.unwrap(), false);
         }
         String::from_utf8(out).unwrap()

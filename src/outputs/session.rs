@@ -53,13 +53,14 @@ pub struct Scheme {
 pub(crate) const DATED: &str = "-{date}";
 
 /// Creates the session of a newly established connection.
-pub(crate) type Connect = Box<dyn FnMut(Opening<'_>) -> Result<Box<dyn Session>, Broken> + Send>;
+pub(crate) type Connect =
+    Box<dyn FnMut(ConnectionInfo<'_>) -> Result<Box<dyn Session>, Broken> + Send>;
 
 /// Which of a destination's servers can accept a given batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Routing {
     /// Any server accepts any batch, so a batch can use any connection.
-    AnyLane,
+    AnyServer,
     /// Only the leader of a partition accepts that partition's batches.
     Partitions,
 }
@@ -97,7 +98,7 @@ impl Options {
 
 /// The details of a newly established connection that are needed to create its `Session`.
 #[derive(Clone, Copy)]
-pub struct Opening<'a> {
+pub struct ConnectionInfo<'a> {
     pub now: Moment,
     /// The server's host name, from the URL, discovery or metadata.
     pub host: &'a str,
@@ -248,7 +249,7 @@ pub trait Session: Send {
     }
 
     /// Returns when the server's throttle ends, if there is one.
-    fn muted_until(&self) -> Option<Moment> {
+    fn throttled_until(&self) -> Option<Moment> {
         None
     }
 

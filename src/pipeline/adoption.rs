@@ -20,8 +20,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 use std::{mem, thread};
 
-use crate::pipeline::adopt::{AdoptError, OpenOrphan, Options};
 use crate::pipeline::assembly::DestinationContext;
+use crate::pipeline::orphan::{AdoptError, OpenOrphan, Options};
 use crate::primitives::event::Event;
 use crate::primitives::ids::{InstanceId, Moment};
 use crate::slots::{ScanThrottle, SlotDirs};

@@ -10,7 +10,7 @@ use crate::coordination::mailbox::{Mailbox, SpoolHandle};
 use crate::coordination::notifier::Notifier;
 use crate::coordination::topic_metadata::TopicMetadata;
 use crate::pipeline::adoption::Adoption;
-use crate::pipeline::{StartError, adopt, prepare};
+use crate::pipeline::{StartError, orphan, prepare};
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::InstanceId;
 use crate::ring::Arena;
@@ -125,8 +125,8 @@ impl Stores {
     }
 
     /// Returns the options with which orphans are opened.
-    pub(crate) fn adopt_options(&self, settings: &Arc<Settings>) -> adopt::Options {
-        adopt::Options::new(settings.clone(), self.options.clone())
+    pub(crate) fn adopt_options(&self, settings: &Arc<Settings>) -> orphan::Options {
+        orphan::Options::new(settings.clone(), self.options.clone())
     }
 
     /// Returns the limit on the total size of the batches that are sent but not yet acknowledged.

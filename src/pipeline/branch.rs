@@ -14,7 +14,7 @@ use crate::pipeline::telemetry::{StatsPublisher, Telemetry};
 use crate::pipeline::threads::Threads;
 use crate::pipeline::warnings::Warnings;
 use crate::pipeline::workers::{self, Workers};
-use crate::pipeline::{StartError, adopt, prepare, reclaim};
+use crate::pipeline::{StartError, orphan, prepare, reclaim};
 use crate::primitives::clock::Clock;
 use crate::ring::{Arena, Registry};
 use crate::sender::RejectionMode;
@@ -79,19 +79,16 @@ impl Prepared {
             registry,
             workers.site_counts().clone(),
         );
-        let durability = DurabilityWarnings::new(&shared, &stores.writer.condition(), &stores.slot);
+        let durability =
+            DurabilityWarnings::new(&shared, &stores.writer.disk_status(), &stores.slot);
         let starts_now = slot_dirs.has_orphans() || !others.is_empty();
         if !others.is_empty() {
-            adopt::keep_positions(&slot_dirs, &stores.adopt_options(&shared.settings));
+            orphan::keep_positions(&slot_dirs, &stores.adopt_options(&shared.settings));
             others.iter_mut().for_each(|source| source.count_in(&shared.counters));
             others.iter_mut().for_each(|source| source.begin(&stores.slot, shared.clock));
         }
-        let (writer, sender, adoption) = stores.assemble(
-            &shared,
-            slot_dirs.clone(),
-            Some(arena.clone()),
-            RejectionMode::Divided,
-        );
+        let (writer, sender, adoption) =
+            stores.assemble(&shared, slot_dirs.clone(), Some(arena.clone()), RejectionMode::Split);
         let (policy, notifier) = (shared.settings.spool.full, shared.notifier.clone());
         let backpressure =
             Backpressure::new(shared.instance, slot_dirs, policy, writer.options(), notifier);

@@ -40,7 +40,6 @@ use crate::sys::mapping::Mapping;
 use crate::sys::signals;
 use crate::{ring, slots};
 
-pub(crate) mod adopt;
 pub(crate) mod adoption;
 pub(crate) mod assembly;
 mod auto_codec;
@@ -56,6 +55,7 @@ pub(crate) mod exit;
 mod headroom;
 mod linger;
 mod mapping;
+pub(crate) mod orphan;
 pub(crate) mod prepare;
 mod reclaim;
 pub(crate) mod recovery;

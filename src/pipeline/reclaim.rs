@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use crate::config::{Settings, SpoolFull};
 use crate::coordination::mailbox::SpoolHandle;
-use crate::pipeline::adopt::{AdoptError, OpenOrphan, Options};
+use crate::pipeline::orphan::{AdoptError, OpenOrphan, Options};
 use crate::pipeline::prepare;
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::InstanceId;

@@ -194,7 +194,7 @@ impl Relay {
         let key = batch.key.filter(|_| self.shared.topic_metadata.partitions_by_key());
         let frame = spool::Batch {
             topic: batch.topic,
-            partition: key.map_or(ANY, topic_metadata::mark_of),
+            partition: key.map_or(ANY, topic_metadata::encode_key_hash),
             severity_max: 0,
             batch_number: number,
             first_record: number,

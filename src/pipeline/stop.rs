@@ -181,7 +181,10 @@ impl StoppingDestination {
             // If the ledger cannot be written, only the arena tells recovery that nothing is
             // missing.
             let progress = self.telemetry.arena.current().progress(shared.destination);
-            progress.store_ended(writer.next_record(), own.reader.ended_records().doubtful);
+            progress.store_resolved_watermark(
+                writer.next_record(),
+                own.reader.resolved_watermark().doubtful,
+            );
         }
         own.writer = writer;
         Some(own)
@@ -203,7 +206,7 @@ fn last_writer(batcher: Batcher) -> Option<spool::Writer> {
 fn remove_drained(own: SpoolHandle) -> bool {
     // Unreadable records are counted as damaged and left for the next process, since waiting would
     // not help.
-    let is_doubtful = own.reader.is_doubtful();
+    let has_unreadable_records = own.reader.has_unreadable_records();
     // The next process removes the files that stay after an error.
-    own.remove_drained().ok().is_none_or(|is_gone| is_gone || is_doubtful)
+    own.remove_drained().ok().is_none_or(|is_gone| is_gone || has_unreadable_records)
 }

@@ -55,7 +55,7 @@ impl Telemetry {
             warnings,
             controlled: Arc::default(),
             arena: arena.clone(),
-            spool: (writer.store(), writer.condition()),
+            spool: (writer.store(), writer.disk_status()),
             spool_bytes_max: writer.quota_bytes(),
             place_is_passing: durability::is_ephemeral(&shared.settings, file::effective_user()),
         }
@@ -150,7 +150,7 @@ impl Telemetry {
             spool_memory_mode: self.spool.1.is_memory_mode(),
             spool_memory_entries: self.spool.1.memory_entries(),
             spool_memory_bytes: self.spool.1.memory_bytes(),
-            spool_segments_rehomed: self.spool.1.segments_rehomed(),
+            spool_segments_rehomed: self.spool.1.segments_relocated(),
             lost_at_close,
             sender,
         };

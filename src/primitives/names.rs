@@ -34,7 +34,7 @@ pub(crate) const SYSLOG_HEADER: &str = "logdrive.syslog";
 pub(crate) const SERVICE_NAME: &str = "service.name";
 /// The names of the resource attributes that identify the process that logged a record. A record's
 /// own attributes can override them.
-pub(crate) const ORIGIN: [&str; 3] = [SERVICE_NAME, HOST_NAME, PROCESS_ID];
+pub(crate) const PROCESS_ATTRIBUTES: [&str; 3] = [SERVICE_NAME, HOST_NAME, PROCESS_ID];
 /// Longest name of a topic: Kafka's `Topic.MAX_NAME_LENGTH`.
 pub const TOPIC_BYTES_MAX: usize = 249;
 

@@ -97,7 +97,7 @@ impl Authenticator {
     /// Makes `broker` require SASL authentication, if users are configured.
     pub(crate) fn require_sasl(&self, broker: Broker) -> Broker {
         match &self.users {
-            Some(users) => broker.guarded(users.clone()),
+            Some(users) => broker.with_users(users.clone()),
             None => broker,
         }
     }

@@ -126,7 +126,7 @@ impl Connection {
     /// Consumes a handled frame of `size` bytes.
     pub(crate) fn frame_handled(&mut self, size: usize, now: Moment) {
         self.input.consume(FRAME_PREFIX_BYTES + size);
-        self.served = self.broker.is_passed();
+        self.served = self.broker.is_authenticated();
         let rest = self.input.filled().len() as u64;
         self.open_frame = (rest > 0).then_some((now, rest));
     }

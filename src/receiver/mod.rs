@@ -254,7 +254,7 @@ fn start_relay(
             // An acknowledged batch must survive a crash, so disable the memory fallback. A full
             // disk then rejects batches.
             settings.spool.memory_bytes_max = Some(0);
-            RejectionMode::Divided
+            RejectionMode::Split
         }
     };
     let control = Arc::clone(control);

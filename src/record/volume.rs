@@ -88,7 +88,6 @@ struct Totals {
 
 impl SiteCounts {
     /// Returns up to `limit` sites with the most bytes, in descending order.
-    #[cfg_attr(not(test), allow(dead_code, reason = "nothing publishes the counts yet"))]
     pub(crate) fn busiest(&self, limit: usize) -> Vec<SiteCount> {
         let totals = self.0.lock();
         let mut busiest: Vec<SiteCount> = Vec::new();

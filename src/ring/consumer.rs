@@ -374,7 +374,7 @@ impl Consumer {
     ///
     /// The old mapping is still intact and log calls in progress may write to it, so every drain
     /// empties it before reading from `next`.
-    pub fn replace_nameless_arena(&mut self, next: Arena) {
+    pub fn replace_unlinked_arena(&mut self, next: Arena) {
         self.grow();
         // The next drain releases everything already read, and the record numbers are reset. If the
         // file was only moved and is recovered later, it then yields no duplicates or false losses.
@@ -382,7 +382,7 @@ impl Consumer {
             (self.destination, self.reader.clone(), self.others.clone());
         let mut consumer = Self { destination, reader, others, ..Self::new(self.arena.clone()) };
         consumer.readers().flat_map(|reader| &mut reader.reads).for_each(|read| read.sealed = 0);
-        self.arena.all_progress().for_each(|progress| progress.store_numbered(0));
+        self.arena.all_progress().for_each(|progress| progress.store_next_record(0));
         next.copy_refusal_counts(&self.arena);
         self.replace_lost_arena(next);
         self.replaced.push(ReplacedArena { consumer, idle_polls: 0 });
@@ -699,7 +699,7 @@ mod tests {
         consumer.drain(&mut slice, ALL);
         log(&mut slow, b"not drained yet");
         consumer.mark();
-        consumer.replace_nameless_arena(arena());
+        consumer.replace_unlinked_arena(arena());
         assert!(!consumer.has_reached_mark(), "a flush waits for what is in the old one");
         let next = consumer.arena().clone();
         assert_eq!(next.refused(Refusal::Invalid), 1, "the count goes along");

@@ -50,16 +50,16 @@ pub(crate) const REPORTED_REFUSALS_AT: usize = 320;
 pub(crate) const STREAM_COUNT_AT: usize = 384;
 /// Offset of the next record number to be assigned, which is 0 before the first commit. The
 /// consumer writes it.
-pub(crate) const NUMBERED_AT: usize = 448;
+pub(crate) const NEXT_RECORD_AT: usize = 448;
 /// Offset of a flag that is 1 once recovery has committed the record that reports the crash of the
 /// arena's process.
 pub(crate) const CRASH_REPORTED_AT: usize = 456;
 /// Offset of the record number below which all records are delivered or reported as lost. The
 /// sender writes it, so it is on a separate cache line.
-pub(crate) const ENDED_AT: usize = 512;
+pub(crate) const RESOLVED_AT: usize = 512;
 /// Offset of two words: the start and end of the range of records that the sender could not read
 /// from disk. Both are zero if there is no such range.
-pub(crate) const DOUBTFUL_AT: usize = 520;
+pub(crate) const UNREADABLE_AT: usize = 520;
 /// Offset of the header word that says how many bytes of the ring directory are backed by memory.
 /// The value 0 means all of them.
 ///
@@ -77,7 +77,7 @@ const _: () = assert!(REDACT_AT + crate::record::redact::LIST_BYTES_MAX <= HEADE
 /// if there are several destinations.
 ///
 /// A section's first page mirrors the arena's header: the fields at [`REPORTED_REFUSALS_AT`],
-/// [`NUMBERED_AT`] to [`DOUBTFUL_AT`], and [`REDACT_AT`] have the same offsets in both.
+/// [`NEXT_RECORD_AT`] to [`UNREADABLE_AT`], and [`REDACT_AT`] have the same offsets in both.
 pub(crate) const SECTION_INSTANCE_AT: usize = 0;
 /// Offset of a destination's minimum severity, within that destination's part of the arena. It is
 /// one byte: the severity plus 1, or 0 if the destination uses the client's level.

@@ -52,8 +52,8 @@ impl Memory {
         self.mapping.allocate(at..at + bytes)
     }
 
-    pub(super) fn give_back(&self, at: usize, bytes: usize) {
-        self.mapping.give_back(at..at + bytes);
+    pub(super) fn deallocate(&self, at: usize, bytes: usize) {
+        self.mapping.deallocate(at..at + bytes);
     }
 
     /// The address of the byte at `at`, for cache hints only.

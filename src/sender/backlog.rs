@@ -712,7 +712,7 @@ impl Backlog {
         while let Ok(Some(Offer { entry, selection, .. })) = self.offer(id, key, records.start)
             && entry.first_record < records.end
         {
-            let is_bound = |frame: Frame| frame.binding().is_some();
+            let is_bound = |frame: Frame| frame.send_state().is_some();
             let may_be_sent = id != OWN
                 && self
                     .load(&selection, &selection.ranges[0])

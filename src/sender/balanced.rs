@@ -498,7 +498,7 @@ impl BalancedRouter {
             return;
         }
         let is_adopted = pending.batch.selection.spool != backlog::OWN;
-        let earlier = frame.filter(|_| is_numbered && is_adopted).and_then(|it| it.binding());
+        let earlier = frame.filter(|_| is_numbered && is_adopted).and_then(|it| it.send_state());
         if let Some(send_state) = earlier.filter(is_for_receivers) {
             let SendState { producer_id, epoch, base_sequence: next, .. } = send_state;
             pending.sequence = Some(Sequence { producer_id, epoch, next });
@@ -510,7 +510,7 @@ impl BalancedRouter {
             SendState { producer_id, epoch, base_sequence: next, ..SendState::default() };
         if let Some((frame, reader)) = frame.zip(cx.backlog.reader(pending.batch.selection.spool)) {
             // The frame was unresolved when it was loaded a moment ago.
-            let _ = reader.bind(frame, &send_state);
+            let _ = reader.save_send_state(frame, &send_state);
         }
     }
 

@@ -195,7 +195,7 @@ impl Connection {
 
     /// Whether the server is throttling this connection.
     pub(crate) fn is_muted(&self) -> bool {
-        self.session.as_ref().is_some_and(|session| session.muted_until().is_some())
+        self.session.as_ref().is_some_and(|session| session.throttled_until().is_some())
     }
 
     pub(crate) fn can_send(&self) -> bool {

@@ -28,7 +28,7 @@ const BYTES_PER_SECOND_MIN: usize = 2_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RejectionMode {
     /// Split the batch to find the invalid records, and deliver the others.
-    Divided,
+    Split,
     /// Pass the rejection back to the client that sent the batch, which then splits it. Relays use
     /// this.
     Returned,

@@ -65,7 +65,7 @@ impl EventEmitter {
 
     /// Emits an event for each receiver that has gone up or down since the last call.
     pub(crate) fn emit_receiver_changes(&mut self, receivers: &[ReceiverStats]) {
-        if !self.notifier.is_heard() {
+        if !self.notifier.has_callback() {
             return;
         }
         let mut gone = std::mem::take(&mut self.known);

@@ -70,7 +70,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::batch::{RecordView, Unpacked};
+use crate::batch::{DecompressedBatch, RecordView};
 use crate::config::Settings;
 use crate::coordination::flush_tracker::FlushTracker;
 use crate::coordination::mailbox::{Mailbox, SlotLocation, SpoolHandle};
@@ -429,8 +429,8 @@ impl Sender {
         if let Some((arena, destination)) = &self.arena {
             // After a crash, this shows which records of in-memory segments were not lost.
             let ResolvedWatermark { before, doubtful } =
-                self.cx.backlog.own().reader.ended_records();
-            arena.current().progress(*destination).store_ended(before, doubtful);
+                self.cx.backlog.own().reader.resolved_watermark();
+            arena.current().progress(*destination).store_resolved_watermark(before, doubtful);
         }
         let (stats, blocked) = (self.stats(), self.router.blocked(&self.cx));
         let is_outage = !self.cx.pool.connections().any(|connection| connection.is_open)
@@ -503,7 +503,7 @@ impl Sender {
             is_crowded.then(|| quota::compact_all(reader));
         });
         self.awaits_adoption &= may_open_more;
-        let delivered = self.cx.pool.balancer.candidates().map(|it| it.acknowledged.bytes).sum();
+        let delivered = self.cx.pool.balancer.servers().map(|it| it.acknowledged.bytes).sum();
         let delivered = self.router.local_stats().map_or(delivered, |local| local.bytes);
         let is_urgent = self.mailbox.is_compaction_wanted();
         let next = self.compactor.run(now, &mut self.cx.backlog, delivered, is_urgent);
@@ -511,7 +511,7 @@ impl Sender {
         if self.mailbox.take_slot_repair_request() {
             self.recreate_slot();
         }
-        if !self.cx.backlog.own().reader.is_settled() && self.cx.is_due(self.repair_at) {
+        if !self.cx.backlog.own().reader.is_fully_on_disk() && self.cx.is_due(self.repair_at) {
             self.repair_at = now.after(FAILURE_PAUSE);
             self.cx.wake_by(self.repair_at);
             self.cx.backlog.own().slot.maintain();
@@ -566,7 +566,7 @@ impl Sender {
         let (own, user) = (self.cx.backlog.own(), file::effective_user());
         if user == self.user {
             own.slot.maintain();
-            return own.reader.find_lost_names();
+            return own.reader.handle_removed_files();
         }
         self.user = user;
         let slot_dirs = SlotDirs::of(&self.cx.settings);
@@ -582,6 +582,6 @@ fn has_only_loss_reports(letter: &Payload) -> bool {
     let is_report = |record: RecordView<'_>| {
         record.headers().any(|(name, _)| name == loss::HEADER_NAME.as_bytes())
     };
-    Unpacked::new(&letter.header(), letter.body())
+    DecompressedBatch::new(&letter.header(), letter.body())
         .is_ok_and(|it| it.records().all(|record| record.is_ok_and(is_report)))
 }

@@ -25,7 +25,7 @@ pub(super) fn balancer_options(
     // Receivers have no partitions, so a lowered limit applies to the whole lane.
     let configured = fleet.lane_batches_in_flight_max as usize;
     let limits_lane = scheme.is_numbered
-        && scheme.routing == Routing::AnyLane
+        && scheme.routing == Routing::AnyServer
         && configured < PARTITION_BATCHES_MAX;
     // Failback needs a lane to retry the primary while another serves the standby.
     let lanes_min = 1 + u32::from(settings.transport.standby.is_some());

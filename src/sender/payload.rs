@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::batch::merge::{MergedBatch, Merger};
-use crate::batch::{Codec, HEADER_BYTES, Header, Rewrite, Times, Unpacked};
+use crate::batch::{Codec, DecompressedBatch, HEADER_BYTES, Header, Rewrite, Times};
 use crate::sender::backlog::{Backlog, SpoolId};
 use crate::sender::batch::{Encoding, Selection};
 use crate::spool::{Frame, MIXED_KEYS, Unavailable};
@@ -82,7 +82,7 @@ impl From<Unavailable> for BuildError {
 /// A decompressed spool frame. If it was unpacked for keyed records, its memory counts towards
 /// `WINDOW_BYTES_MAX` until it is dropped.
 pub(super) struct UnpackedFrame {
-    pub(super) unpacked: Unpacked,
+    pub(super) unpacked: DecompressedBatch,
     spool: SpoolId,
     records: Range<u64>,
     charge: Option<(Arc<AtomicUsize>, usize)>,
@@ -281,7 +281,8 @@ impl PayloadBuilder {
 /// Decompresses a spool frame, or returns `None` if it is corrupt. The checksum is verified here
 /// because a rebuilt batch gets a new one, which would hide the corruption.
 fn unpack(spool: SpoolId, frame: &Frame) -> Option<UnpackedFrame> {
-    let unpacked = frame.is_intact().then(|| Unpacked::new(&frame.header(), frame.body()))?.ok()?;
+    let unpacked =
+        frame.is_intact().then(|| DecompressedBatch::new(&frame.header(), frame.body()))?.ok()?;
     let is_complete = unpacked.record_count() == frame.record_count();
     is_complete.then(|| UnpackedFrame { unpacked, spool, records: frame.records(), charge: None })
 }

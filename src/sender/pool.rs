@@ -275,7 +275,7 @@ impl ConnectionPool {
     pub(crate) fn acknowledged_batches(&self, lane: LaneId) -> u64 {
         let pinned = self.settings.target.scheme.routing == Routing::Partitions;
         let target = self.connection(lane).map(|connection| connection.target);
-        let asked = self.balancer.candidates().filter(|it| !pinned || Some(it.target) == target);
+        let asked = self.balancer.servers().filter(|it| !pinned || Some(it.target) == target);
         asked.map(|candidate| candidate.acknowledged.batches).sum()
     }
 
@@ -283,7 +283,7 @@ impl ConnectionPool {
     pub(super) fn has_alternative(&self, server: Target) -> bool {
         self.settings.transport.standby.is_some()
             || self.endpoints.len() > 1
-            || self.balancer.candidates().any(|it| it.target != server)
+            || self.balancer.servers().any(|it| it.target != server)
     }
 
     /// Asks the load balancer for more connections, because batches are waiting. Does nothing
@@ -414,8 +414,8 @@ impl ConnectionPool {
             Err(ConnectionError::ClosedIdle) => return self.close(now, lane, true),
             Err(failed) => return self.fail(now, lane, &failed),
         }
-        if let Some(until) = self.session(lane).and_then(|session| session.muted_until()) {
-            self.balancer.handle_silence(now, lane, until);
+        if let Some(until) = self.session(lane).and_then(|session| session.throttled_until()) {
+            self.balancer.handle_throttled(now, lane, until);
         }
     }
 
@@ -513,7 +513,7 @@ impl ConnectionPool {
         let Some(connection) = self.connection(lane).filter(|it| it.is_ready()) else {
             return false;
         };
-        let mut candidates = self.balancer.candidates();
+        let mut candidates = self.balancer.servers();
         let own = candidates.find(|it| it.target == connection.target);
         own.is_some_and(|it| it.acknowledged.batches == 0)
             && self.settings.sasl.mechanism == SaslMechanism::None
@@ -573,7 +573,7 @@ impl ConnectionPool {
     ) -> Result<Box<dyn Session>, ConnectionError> {
         let keyring = self.credentials.keyring().ok_or(ConnectionError::NoToken)?;
         let (host, port) = self.connection(lane).ok_or(ConnectionError::Closed)?.server.clone();
-        Ok((self.connect)(keyring.opening(now, (&host, port))?)?)
+        Ok((self.connect)(keyring.connection_info(now, (&host, port))?)?)
     }
 
     fn check_sessions(&mut self, now: Moment) {
@@ -635,7 +635,7 @@ impl ConnectionPool {
     }
 
     pub(super) fn stats(&self) -> SenderStats {
-        let (receivers, answers) = (self.receivers(), self.balancer.answers());
+        let (receivers, answers) = (self.receivers(), self.balancer.ack_histogram());
         SenderStats {
             answers: ANSWER_SECONDS
                 .into_iter()
@@ -662,7 +662,7 @@ impl ConnectionPool {
             .filter(|lane| matches!(lane.state, LaneState::Ready | LaneState::Draining))
             .filter_map(|lane| lane.target)
             .collect();
-        let known = self.balancer.candidates().map(|candidate| {
+        let known = self.balancer.servers().map(|candidate| {
             let address = self.label(candidate.target);
             ReceiverStats {
                 is_connected: connected.contains(&candidate.target),
@@ -680,7 +680,7 @@ impl ConnectionPool {
     /// Returns the statistics of endpoints whose names did not resolve.
     fn unresolved_endpoints(&self) -> impl Iterator<Item = ReceiverStats> {
         let found: BTreeSet<_> =
-            self.balancer.candidates().map(|it| it.target.endpoint).collect_tree();
+            self.balancer.servers().map(|it| it.target.endpoint).collect_tree();
         let names = self.endpoints.iter().filter(move |endpoint| !found.contains(&endpoint.id));
         names.filter_map(|endpoint| {
             let address = authority(&endpoint.host, endpoint.port);

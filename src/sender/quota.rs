@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::batch::Unpacked;
+use crate::batch::DecompressedBatch;
 use crate::batch::merge::Merger;
 use crate::primitives::ids::Moment;
 use crate::sender::backlog::{Backlog, OWN, SpoolId};
@@ -86,7 +86,7 @@ pub(super) fn make_space(backlog: &mut Backlog) {
         return;
     }
     let Some(segments) = sealed_segments(backlog) else { return };
-    if backlog.own().reader.is_settled() {
+    if backlog.own().reader.is_fully_on_disk() {
         let large = large_queues(backlog);
         let (adopted, own) = segments.split_at(segments.partition_point(|it| it.0 != OWN));
         // Short runs leave small segments, and one of those would not make room.
@@ -126,7 +126,7 @@ pub(crate) fn evict_orphan(reader: &mut Reader) {
         return;
     }
     while let Some(frame) = reader.next() {
-        if frame.binding().is_none() {
+        if frame.send_state().is_none() {
             reader.resolve(&frame, Resolution::Dropped(DropReason::Quota));
         }
     }
@@ -218,7 +218,8 @@ fn drop_segment(backlog: &mut Backlog, spool: SpoolId, segment: u64, records: Ra
 /// that it holds only the pending records in `unresolved`. Returns `None` if that fails or does not
 /// make the frame smaller.
 fn thin(frame: &Frame, unresolved: &[Range<u64>]) -> Option<ThinnedFrame> {
-    let unpacked = frame.is_intact().then(|| Unpacked::new(&frame.header(), frame.body()))?.ok()?;
+    let unpacked =
+        frame.is_intact().then(|| DecompressedBatch::new(&frame.header(), frame.body()))?.ok()?;
     let index = |record: u64| (record - frame.first_record()) as u32;
     let kept: Vec<_> = unresolved.iter().map(|it| index(it.start)..index(it.end)).collect();
     let mut merger = Merger::default();

@@ -29,7 +29,7 @@ impl Router {
             )));
         }
         match settings.target.scheme.routing {
-            Routing::AnyLane => Self::Balanced(Box::new(BalancedRouter::new(settings, !seed))),
+            Routing::AnyServer => Self::Balanced(Box::new(BalancedRouter::new(settings, !seed))),
             Routing::Partitions => {
                 Self::Partitioned(Box::new(PartitionedRouter::new(settings, seed)))
             }

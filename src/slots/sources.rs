@@ -45,7 +45,10 @@ impl SourcesDir {
 
     /// Returns the sidecar's read positions that were saved when the slot of `instance` was
     /// adopted, or `None` if it has not been adopted yet.
-    pub(crate) fn kept(&self, instance: InstanceId) -> io::Result<Option<Vec<SourcePosition>>> {
+    pub(crate) fn saved_positions(
+        &self,
+        instance: InstanceId,
+    ) -> io::Result<Option<Vec<SourcePosition>>> {
         match read_bounded(&self.path().join(instance.to_string()), POSITIONS_BYTES_MAX) {
             Ok(text) => Ok(Some(text.lines().filter_map(parse).collect())),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),

@@ -196,7 +196,7 @@ impl CompactedFile {
         bytes.resize(FRAME_TOPIC, 0);
         bytes.extend([batch.topic.as_bytes(), batch.header, batch.body].concat());
         bytes.resize(frame_header.frame_bytes as usize, 0);
-        if let Some(send_state) = frame.binding() {
+        if let Some(send_state) = frame.send_state() {
             let words = format::encode_send_state(&self.address, self.end, 1, &send_state);
             put_words(&mut bytes[FRAME_SEND_STATES[0]..], &words);
         }

@@ -19,7 +19,7 @@ pub struct DiskStatus {
     /// The total size in bytes of the in-memory segments that have since been released, discarded
     /// or copied to the disk.
     memory_ended: AtomicU64,
-    segments_rehomed: AtomicU64,
+    segments_relocated: AtomicU64,
     lost_at_close: AtomicU64,
     /// The error that last caused memory mode.
     why: Mutex<String>,
@@ -52,9 +52,9 @@ impl DiskStatus {
 
     /// Returns the number of segments that were copied to a new file, from memory or after a disk
     /// error.
-    pub fn segments_rehomed(&self) -> u64 {
+    pub fn segments_relocated(&self) -> u64 {
         // Relaxed: a statistic.
-        self.segments_rehomed.load(Ordering::Relaxed)
+        self.segments_relocated.load(Ordering::Relaxed)
     }
 
     /// Returns the number of pending records that were lost because they had no file when the spool
@@ -96,6 +96,6 @@ impl DiskStatus {
 
     pub(super) fn count_relocated(&self) {
         // Relaxed: a statistic.
-        self.segments_rehomed.fetch_add(1, Ordering::Relaxed);
+        self.segments_relocated.fetch_add(1, Ordering::Relaxed);
     }
 }

@@ -92,8 +92,8 @@ impl Frame {
     /// Returns the send state that was last saved with this batch, if any. It holds either the
     /// producer ID and sequence number that a resend must reuse, or the progress of a partial
     /// delivery.
-    pub fn binding(&self) -> Option<SendState> {
-        self.bytes.segment.frame_state(self.offset).binding()
+    pub fn send_state(&self) -> Option<SendState> {
+        self.bytes.segment.frame_state(self.offset).send_state()
     }
 
     /// Returns the size of the stored batch in bytes, including its headers and padding.

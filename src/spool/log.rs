@@ -540,7 +540,7 @@ impl SegmentLog {
 /// Moving segments out of memory, or away from a disk that has failed.
 impl SegmentLog {
     /// Whether every segment is in a working file, so that none has to be copied to a new one.
-    pub(super) fn is_settled(&self) -> bool {
+    pub(super) fn is_fully_on_disk(&self) -> bool {
         let status = self.shared.disk_status();
         !status.is_memory_mode() && status.memory_entries() == self.handled_failures
     }
@@ -548,7 +548,7 @@ impl SegmentLog {
     /// Handles the removal of the spool's files by another program. Switches the spool to memory
     /// mode, and marks each open segment whose file is gone, so that it is later copied to a new
     /// file.
-    pub(super) fn find_lost_names(&mut self) {
+    pub(super) fn handle_removed_files(&mut self) {
         self.receive();
         let Directory { disk, path, .. } = &self.directory;
         self.tracked
@@ -578,8 +578,8 @@ impl SegmentLog {
     pub(super) fn relocate_next(&mut self) {
         let status = Arc::clone(self.shared.disk_status());
         let failures = status.memory_entries();
-        let is_settled = failures == self.handled_failures;
-        if is_settled || status.is_memory_mode() || !self.directory.exists() {
+        let is_fully_on_disk = failures == self.handled_failures;
+        if is_fully_on_disk || status.is_memory_mode() || !self.directory.exists() {
             return;
         }
         self.restore_ledger();
@@ -600,7 +600,7 @@ impl SegmentLog {
         }
     }
 
-    /// Recreates the ledger file if it is missing. Otherwise `Writer::has_lost_its_files` would
+    /// Recreates the ledger file if it is missing. Otherwise `Writer::has_removed_files` would
     /// keep reporting that the spool's files were removed.
     fn restore_ledger(&mut self) {
         if !self.directory.has(LEDGER_FILE) {

@@ -17,7 +17,7 @@
 //!  (rings store their positions)
 //!  Writer::publish -----------------------------------> Reader::index      adds frames to queues
 //!                                                       Reader::find, Reader::load
-//!                                                       Reader::bind or save_batch, then send
+//!                                                       Reader::save_send_state or save_batch, then send
 //!                                                       Reader::resolve_records
 //!  Writer::prepare <-- free segments <-- ledger <-- released --'
 //! ```
@@ -101,7 +101,7 @@ pub(crate) use crate::spool::format::MIXED_KEYS;
 pub(crate) use crate::spool::frame::Frame;
 pub(crate) use crate::spool::index::{Entry, QueueClass, QueueInfo, QueueKey, Queueing};
 pub(crate) use crate::spool::log::Unavailable;
-pub(crate) use crate::spool::origin::Origin;
+pub(crate) use crate::spool::origin::ClusterTopicId;
 pub(crate) use crate::spool::quarantine::QUARANTINE_DIR;
 pub use crate::spool::reader::Reader;
 pub(crate) use crate::spool::recovery::{SEGMENT_BYTES_MAX, is_own_file};
@@ -266,7 +266,7 @@ pub(crate) fn remove_drained(mut writer: Writer, mut reader: Reader) -> Result<b
         // If the sync fails, the segment is copied to a new file below.
         let _ = writer.sync_rest();
         drop(writer);
-        reader.take_home();
+        reader.persist();
         return Ok(false);
     }
     let directory = writer.directory();

@@ -7,7 +7,7 @@
 
 use crate::primitives::checksum;
 
-/// The bit that is set in every encoded `Origin`. It distinguishes the value from the partition
+/// The bit that is set in every encoded `ClusterTopicId`. It distinguishes the value from the partition
 /// index that older logdrive versions stored in the same field.
 const KNOWN: u32 = 1 << 31;
 const CLUSTER_MASK: u32 = 0x7fff;
@@ -15,14 +15,14 @@ const TOPIC_MASK: u32 = 0xffff;
 
 /// Hashes of a cluster ID and a topic ID. Either may be unknown, and by default both are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Origin {
+pub struct ClusterTopicId {
     /// The hash of the cluster ID, or 0 if that is unknown.
     cluster: u16,
     /// The hash of the topic ID, or 0 if that is unknown.
     topic: u16,
 }
 
-impl Origin {
+impl ClusterTopicId {
     /// Hashes the IDs that the cluster has reported.
     pub fn new(cluster: Option<&str>, topic: Option<&[u8; 16]>) -> Self {
         Self {
@@ -47,7 +47,7 @@ impl Origin {
         KNOWN | u32::from(self.cluster) << 16 | u32::from(self.topic)
     }
 
-    /// Decodes the result of `Origin::word`. Older logdrive versions stored a partition index in
+    /// Decodes the result of `ClusterTopicId::word`. Older logdrive versions stored a partition index in
     /// the same field, which decodes as an unknown cluster and topic.
     pub(super) fn from_word(word: u32) -> Self {
         if word & KNOWN == 0 {
@@ -69,21 +69,26 @@ mod tests {
     #[test]
     fn origins_differ_only_in_ids_that_both_know() {
         let id = Some(&[7; 16]);
-        let here = Origin::new(Some("here"), id);
-        for same in [Origin::new(Some("here"), None), Origin::new(None, id), Origin::default()] {
+        let here = ClusterTopicId::new(Some("here"), id);
+        for same in [
+            ClusterTopicId::new(Some("here"), None),
+            ClusterTopicId::new(None, id),
+            ClusterTopicId::default(),
+        ] {
             assert!(!here.differs_from(same) && !same.differs_from(here), "{same:?}");
         }
-        assert!(here.differs_from(Origin::new(Some("elsewhere"), None)));
-        assert!(here.differs_from(Origin::new(Some("here"), Some(&[8; 16]))), "made anew");
+        assert!(here.differs_from(ClusterTopicId::new(Some("elsewhere"), None)));
+        assert!(here.differs_from(ClusterTopicId::new(Some("here"), Some(&[8; 16]))), "made anew");
     }
 
     #[test]
     fn an_origin_round_trips_and_a_legacy_value_decodes_as_unknown() {
-        for origin in [Origin::new(Some("here"), Some(&[7; 16])), Origin::default()] {
-            assert_eq!(Origin::from_word(origin.word()), origin);
+        for origin in [ClusterTopicId::new(Some("here"), Some(&[7; 16])), ClusterTopicId::default()]
+        {
+            assert_eq!(ClusterTopicId::from_word(origin.word()), origin);
         }
         for index_of_a_partition in [0, 1, 4711, 1 << 20] {
-            assert_eq!(Origin::from_word(index_of_a_partition), Origin::default());
+            assert_eq!(ClusterTopicId::from_word(index_of_a_partition), ClusterTopicId::default());
         }
     }
 }

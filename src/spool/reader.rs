@@ -159,13 +159,13 @@ impl Reader {
     ///
     /// Their records count as damaged. The next process may still be able to read them, so they are
     /// reported as lost only when their segment is released.
-    pub fn is_doubtful(&self) -> bool {
+    pub fn has_unreadable_records(&self) -> bool {
         !self.log.unreadable.is_none()
     }
 
     /// Returns which records have a final outcome so far. The caller saves this in the arena, so
     /// that recovery does not report those records as lost if their segments were only in memory.
-    pub fn ended_records(&self) -> ResolvedWatermark {
+    pub fn resolved_watermark(&self) -> ResolvedWatermark {
         let unresolved = self.index.queues().map(|(_, queue)| queue.oldest.first_record);
         let before = unresolved.chain(self.log.first_lost).fold(self.position.record, u64::min);
         ResolvedWatermark { before, doubtful: self.log.unreadable.envelope.clone() }
@@ -246,7 +246,7 @@ impl Reader {
 
     /// Tells the reader which records already had an outcome when the spool's previous owner died.
     /// If any of them are missing from the spool, they count as unconfirmed rather than damaged.
-    pub fn expect_ended(&mut self, ended: ResolvedWatermark) {
+    pub fn set_resolved_watermark(&mut self, ended: ResolvedWatermark) {
         self.resolved_at_crash = ended;
     }
 
@@ -354,7 +354,7 @@ impl Reader {
         let is_last = self.log.tracked[at].is_own && at + 1 == self.log.tracked.len();
         let closed_end = is_last.then_some(LogPosition { record, batches, ..position });
         if let Some(end) = self.recovered_end.take_if(|_| is_last_recovered).or(closed_end) {
-            // If nothing at all was found, `expect_ended` says what was released.
+            // If nothing at all was found, `set_resolved_watermark` says what was released.
             self.account_unknown = false;
             self.account_gap(at, &mut position, end.record);
             position.group = position.group.max(end.group);
@@ -440,7 +440,8 @@ impl Reader {
                 self.outcomes.insert(entry.first_record, (outcomes, false));
             }
             if self.queueing == Queueing::ByKey && self.log.send_log.created_ms.is_none() {
-                self.legacy_send_states.extend(progress.binding().map(|it| (entry.records(), it)));
+                self.legacy_send_states
+                    .extend(progress.send_state().map(|it| (entry.records(), it)));
             }
         }
         tracked.unresolved.add(&entry.totals());
@@ -656,7 +657,11 @@ impl Reader {
     ///
     /// Once this returns, the saved state survives a crash, unless the write failed or the batch is
     /// only in memory. Fails if the batch is no longer pending.
-    pub(crate) fn bind(&mut self, frame: &Frame, send_state: &SendState) -> io::Result<()> {
+    pub(crate) fn save_send_state(
+        &mut self,
+        frame: &Frame,
+        send_state: &SendState,
+    ) -> io::Result<()> {
         let entry = self.find(&self.queueing.key_of(frame), frame.first_record()).ok().flatten();
         let entry = entry.filter(|entry| entry.records() == frame.records());
         let entry = entry.ok_or(io::ErrorKind::NotFound)?;
@@ -933,7 +938,7 @@ impl Reader {
     ) -> bool {
         self.release();
         let chosen = compact::choose(&self.log.tracked, self.log.segment_bytes, is_urgent, evicted);
-        let Some(segments) = chosen.filter(|_| self.is_settled()) else {
+        let Some(segments) = chosen.filter(|_| self.is_fully_on_disk()) else {
             self.log.tracked.iter_mut().for_each(|tracked| tracked.is_changing = false);
             return false;
         };
@@ -1034,15 +1039,15 @@ impl Reader {
 
     /// Whether every segment is in a working file. If not, call [`Reader::index`] periodically,
     /// which copies the other segments to new files.
-    pub fn is_settled(&self) -> bool {
-        self.log.is_settled()
+    pub fn is_fully_on_disk(&self) -> bool {
+        self.log.is_fully_on_disk()
     }
 
     /// Handles the removal of the spool's files by another program. Switches the spool to memory
     /// mode, and marks each open segment whose file is gone, so that it is later copied to a new
     /// file.
-    pub fn find_lost_names(&mut self) {
-        self.log.find_lost_names();
+    pub fn handle_removed_files(&mut self) {
+        self.log.handle_removed_files();
     }
 
     /// Whether files with unresolved records were removed, and have not been replaced yet.
@@ -1060,7 +1065,7 @@ impl Reader {
     /// Saves the spool to the disk before it is closed: copies each segment that is only in memory,
     /// or whose file has failed, to a new file. Pending records that still have no file are counted
     /// in `DiskStatus::lost_at_close`. Call this last, after dropping the writer.
-    pub fn take_home(&mut self) {
+    pub fn persist(&mut self) {
         self.log.relocate_all();
         if self.log.shared.disk_status().memory_bytes() > 0 || self.has_missing_files() {
             while self.index() {}
@@ -1080,7 +1085,7 @@ fn table_offset(entry: &Entry) -> usize {
 /// that was saved for the batch as a whole is not included.
 fn read_outcomes(segment: &Segment, entry: &Entry) -> Outcomes {
     if !entry.has_table {
-        let send_state = segment.frame_state(entry.extent().start).binding();
+        let send_state = segment.frame_state(entry.extent().start).send_state();
         return Outcomes::from_part(entry.records(), send_state.unwrap_or_default().part);
     }
     let mut table = vec![0; entry.extent().end - table_offset(entry)];

@@ -167,10 +167,10 @@ impl OrphanedFiles {
         for (path, info) in &mut self.files {
             let (Ok(header), Some(segment)) = (&info.header, info.number) else { continue };
             let named = Address { instance, segment };
-            let is_doubtful = header.address != named
+            let has_unreadable_records = header.address != named
                 && info.committed != Some(0)
                 && is_segment_length(info.bytes);
-            if is_doubtful
+            if has_unreadable_records
                 && scan_segment(&self.directory, path, &header.address)?.1.items == 0
                 && scan_segment(&self.directory, path, &named)?.1.items > 0
             {

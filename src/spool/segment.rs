@@ -73,7 +73,7 @@ pub(crate) struct FrameState {
 }
 
 impl FrameState {
-    pub(crate) fn binding(&self) -> Option<SendState> {
+    pub(crate) fn send_state(&self) -> Option<SendState> {
         self.newest.map(|(_, _, send_state)| send_state)
     }
 }

@@ -17,7 +17,7 @@ use crate::spool::format::{
     self, ALIGNMENT, COUNT_MAX, STATE_DELIVERED, STATE_STORED, array_at, u32_at, u64_at,
 };
 use crate::spool::ledger::LEDGER_BYTES;
-use crate::spool::{DropReason, Origin, Resolution, SendState};
+use crate::spool::{ClusterTopicId, DropReason, Resolution, SendState};
 
 const HEADER_MAGIC: [u8; 4] = *b"LDS1";
 const ENTRY_MAGIC: [u8; 4] = *b"LDB1";
@@ -35,7 +35,7 @@ const FILE_BYTES_MAX: usize = 32 << 20;
 /// The only outcomes that can be saved for a Kafka batch in the send log.
 const OUTCOMES: [Resolution; 2] = [Resolution::Delivered, Resolution::Dropped(DropReason::InDoubt)];
 /// The bit of `SplitProgress::rewrite` with which older logdrive versions stored
-/// [`Evidence::Passed`].
+/// [`Evidence::Stored`].
 const PASSED: u16 = 1 << 6;
 
 /// What the producer can conclude if Kafka answers a resent batch with OUT_OF_ORDER_SEQUENCE. In
@@ -45,14 +45,14 @@ pub(crate) enum Evidence {
     /// The error proves nothing, because the batch was never split and no later batch is known to
     /// be stored.
     #[default]
-    Whole = 0,
+    Inconclusive = 0,
     /// The batch is one part of a larger batch that was split after it got its sequence numbers.
     /// The broker recognizes a duplicate only of the whole batch, so the error can prove that this
     /// part is stored.
-    Part = 1,
+    SplitPart = 1,
     /// The error proves that the batch is stored, because the broker has appended a later batch of
     /// the same producer in sequence.
-    Passed = 2,
+    Stored = 2,
     /// The error proves nothing. A later batch was appended, but the broker may have forgotten the
     /// producer by then, and would have accepted any sequence number.
     Overtaken = 3,
@@ -68,7 +68,7 @@ pub(crate) struct SavedBatch {
     pub(crate) producer_id: i64,
     pub(crate) epoch: i16,
     pub(crate) base_sequence: i32,
-    pub(crate) origin: Origin,
+    pub(crate) origin: ClusterTopicId,
     /// How the batch's codec and timestamps were changed for sending, so that a resend has the same
     /// bytes. `sender::batch::Encoding` defines the values of this field and of `time_ms`.
     pub(crate) rewrite: u16,
@@ -111,7 +111,8 @@ impl SavedBatch {
             let (first, count) = (u64_at(it, 0), u64::from(u32_at(it, 8)));
             (first < COUNT_MAX && count > 0).then(|| first..first + count)
         };
-        let evidence = [Evidence::Whole, Evidence::Part, Evidence::Passed, Evidence::Overtaken];
+        let evidence =
+            [Evidence::Inconclusive, Evidence::SplitPart, Evidence::Stored, Evidence::Overtaken];
         let state = format::state_number(u64_at(bytes, STATE));
         Some(Self {
             records: bytes[HEAD_BYTES..].chunks(RANGE_BYTES).map(range).collect::<Option<_>>()?,
@@ -120,7 +121,7 @@ impl SavedBatch {
             rewrite: u16::from_le_bytes(array_at(bytes, 26)),
             base_sequence: u32_at(bytes, 28).cast_signed(),
             partition: u32_at(bytes, 32).cast_signed(),
-            origin: Origin::from_word(u32_at(bytes, 36)),
+            origin: ClusterTopicId::from_word(u32_at(bytes, 36)),
             time_ms: u64_at(bytes, 40).cast_signed(),
             offset_min: u64_at(bytes, 48).cast_signed(),
             evidence: *evidence.get(u32_at(bytes, 60) as usize)?,
@@ -154,9 +155,9 @@ impl SavedBatch {
                 rewrite: part.rewrite & !PASSED,
                 time_ms: part.time_ms,
                 evidence: if part.rewrite & PASSED != 0 {
-                    Evidence::Passed
+                    Evidence::Stored
                 } else {
-                    Evidence::Whole
+                    Evidence::Inconclusive
                 },
                 ..Self::default()
             };

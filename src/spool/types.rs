@@ -10,7 +10,7 @@ use crate::spool::recovery::SEGMENT_BYTES_MAX;
 pub(crate) use crate::primitives::ids::BATCH_HEADER_BYTES;
 use crate::primitives::ids::{InstanceId, SourcePosition};
 pub(crate) use crate::primitives::loss::{DROP_REASONS_MAX, DropReason};
-use crate::spool::origin::Origin;
+use crate::spool::origin::ClusterTopicId;
 use crate::spool::store::StoreKind;
 pub use crate::sys::file::Sync;
 
@@ -160,7 +160,7 @@ pub struct SendState {
     /// batch as it is sent.
     pub batch_crc: u32,
     /// The cluster and topic in which the producer ID is valid.
-    pub origin: Origin,
+    pub origin: ClusterTopicId,
     /// How far the delivery of the batch has got, if its records are not all completed at once.
     pub part: SplitProgress,
 }

@@ -110,7 +110,7 @@ impl BatchCounters {
     }
 
     /// Counts loss reports that were added to the records being batched.
-    pub fn note_reports(&self, reports: u32) {
+    pub fn record_reports(&self, reports: u32) {
         self.drained.add(reports.into());
         self.loss_reports.add(reports.into());
     }

@@ -39,7 +39,7 @@ impl Counters {
                 Fate::Delivered => reports.delivered += 1,
                 Fate::Unconfirmed => reports.unconfirmed += 1,
                 Fate::Rejected | Fate::Lost => {
-                    self.batch.note_reports(1);
+                    self.batch.record_reports(1);
                     self.batch.committed.add(1);
                 }
             }

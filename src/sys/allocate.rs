@@ -93,7 +93,7 @@ fn allocate_in_pieces(
 /// # Errors
 ///
 /// Those of `fallocate`, which also fails for an empty file.
-pub(crate) fn give_back(file: &File) -> io::Result<()> {
+pub(crate) fn deallocate(file: &File) -> io::Result<()> {
     let length = libc::off_t::try_from(file.metadata()?.len()).unwrap_or(libc::off_t::MAX);
     os::deallocate(file, length)
 }
@@ -132,7 +132,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = create_allocated(&dir.path().join("file"), 1 << 20).unwrap();
         assert!(file.metadata().unwrap().blocks() > 0);
-        give_back(&file).unwrap();
+        deallocate(&file).unwrap();
         let metadata = file.metadata().unwrap();
         assert_eq!((metadata.len(), metadata.blocks()), (1 << 20, 0));
     }

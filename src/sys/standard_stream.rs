@@ -92,7 +92,7 @@ impl StandardStream {
     ///
     /// That is allowed for the same file. Unless they are private, it is also allowed between two
     /// pipes or two terminals, because a restarted container or shell gets a new one.
-    pub(crate) fn continues(own: &str, left: &str) -> bool {
+    pub(crate) fn may_adopt(own: &str, left: &str) -> bool {
         own.split_once('-')
             .zip(left.split_once('-'))
             .is_some_and(|(own, left)| own.1 == left.1 || own.0 == left.0 && own.0 != "private")

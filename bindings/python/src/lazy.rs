@@ -62,7 +62,7 @@ pub(crate) struct LazyClient {
     pub(crate) is_eager: bool,
     is_closed: AtomicBool,
     /// Whether closing delivered every record.
-    is_settled: AtomicBool,
+    is_fully_on_disk: AtomicBool,
     /// The fork generation of the process that is starting the client, or 0.
     started_by: AtomicU64,
     clock: Clock,
@@ -98,7 +98,7 @@ impl LazyClient {
             nested_bytes_max: settings.ring.record_bytes_max as usize / 4 * 3,
             level: AtomicU8::new(settings.client.level as u8),
             is_closed: AtomicBool::new(false),
-            is_settled: AtomicBool::new(false),
+            is_fully_on_disk: AtomicBool::new(false),
             started_by: AtomicU64::new(0),
             clock: Clock::start(),
             retry_at: AtomicU64::new(0),
@@ -272,7 +272,7 @@ impl LazyClient {
     fn settle(&self, deadline: Duration) -> PyResult<bool> {
         match self.client.get() {
             // Acquire: pairs with the store in `close`.
-            _ if self.is_closed() => Ok(self.is_settled.load(Ordering::Acquire)),
+            _ if self.is_closed() => Ok(self.is_fully_on_disk.load(Ordering::Acquire)),
             Some(client) => self.wait(client, deadline),
             None => Ok(true),
         }
@@ -304,21 +304,21 @@ impl LazyClient {
         // AcqRel: pairs with the load in `is_closed`.
         if self.is_closed.swap(true, Ordering::AcqRel) {
             // Acquire: pairs with the store below.
-            return Ok(self.is_settled.load(Ordering::Acquire));
+            return Ok(self.is_fully_on_disk.load(Ordering::Acquire));
         }
         let Some(client) = self.client.get() else {
             // Release: pairs with the loads above and in `settle`.
-            self.is_settled.store(true, Ordering::Release);
+            self.is_fully_on_disk.store(true, Ordering::Release);
             return Ok(true);
         };
         let waited = self.wait(client, deadline);
         // If the flush timed out, records that other threads logged meanwhile get no extra time.
         let rest = if matches!(waited, Ok(true)) { self.close_deadline } else { Duration::ZERO };
-        let is_settled = client.clone().close(rest).is_ok()
+        let is_fully_on_disk = client.clone().close(rest).is_ok()
             && client.report_losses_since(FlushReport::default()).dropped == 0;
         // Release: as above.
-        self.is_settled.store(is_settled, Ordering::Release);
-        waited.map(|_| is_settled)
+        self.is_fully_on_disk.store(is_fully_on_disk, Ordering::Release);
+        waited.map(|_| is_fully_on_disk)
     }
 
     /// Flushes, and periodically runs Python's signal handlers.

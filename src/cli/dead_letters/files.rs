@@ -8,7 +8,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use super::Letters;
-use crate::batch::{self, Compressor, Rewrite, Unpacked};
+use crate::batch::{self, Compressor, DecompressedBatch, Rewrite};
 use crate::inspect::catalogue::Catalogue;
 use crate::inspect::source::{self, SourceFile};
 use crate::log_files::{Found, SegmentReader, StoredBatch, layout};
@@ -90,7 +90,7 @@ fn copy(from: &Path, to: &Path, remaining: &Remaining) -> io::Result<()> {
 
 /// Returns `None` for a batch of another producer, which cannot be divided.
 fn cut(stored: &StoredBatch<'_>, records: &[Range<u32>]) -> Option<Vec<u8>> {
-    let unpacked = Unpacked::verified(&stored.header.encode(), stored.body).ok()?;
+    let unpacked = DecompressedBatch::verified(&stored.header.encode(), stored.body).ok()?;
     let part = unpacked.cut(records, &Rewrite::default(), &mut Compressor::none()).ok()?;
     let mut header = part.sealed.header;
     batch::bind(&mut header, part.sealed.body_crc, part.body.len() as u32, -1, -1, -1);

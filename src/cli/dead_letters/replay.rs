@@ -125,7 +125,7 @@ struct Replay {
 impl Replay {
     fn start(settings: Arc<Settings>, deadline: Duration) -> Result<Self, Box<dyn Error>> {
         let (is_stopping, clock) = (delivery::stop_flag()?, Clock::start());
-        let relay = Relay::start(settings, clock, RejectionMode::Divided, || {})?;
+        let relay = Relay::start(settings, clock, RejectionMode::Split, || {})?;
         let (start, pending) = (clock.moment(), Vec::new());
         Ok(Self {
             relay,

@@ -168,8 +168,8 @@ impl Reader {
             it.producer_id < 0 && it.part != spool::SplitProgress::default()
         };
         let is_saved = self.saved_frames.range(records.clone()).next().is_some();
-        if let Some(binding) = stored.binding.filter(|it| !is_saved && !is_progress(it)) {
-            let spool::SendState { partition, producer_id, epoch, base_sequence, .. } = binding;
+        if let Some(send_state) = stored.send_state.filter(|it| !is_saved && !is_progress(it)) {
+            let spool::SendState { partition, producer_id, epoch, base_sequence, .. } = send_state;
             let (records, rest) = (vec![records], SavedBatch::default());
             let batch =
                 SavedBatch { records, partition, producer_id, epoch, base_sequence, ..rest };

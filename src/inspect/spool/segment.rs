@@ -55,7 +55,7 @@ pub(crate) struct Stored<'a> {
     /// The Kafka batch header, as written when the batch was sealed.
     pub batch_header: &'a [u8],
     /// The producer ID and sequence most recently saved in the frame.
-    pub binding: Option<SendState>,
+    pub send_state: Option<SendState>,
     /// The state of each record. At least one is unresolved.
     pub outcomes: Outcomes,
 }
@@ -171,10 +171,10 @@ impl<'a> Contents<'a> {
             let slot = &frame[start..start + SEND_STATE_BYTES];
             std::array::from_fn(|index| format::u64_at(slot, 8 * index))
         });
-        let binding = scan::newest_send_state(&self.address, offset, &words).map(|it| it.2);
+        let send_state = scan::newest_send_state(&self.address, offset, &words).map(|it| it.2);
         let records = header.first_record..header.first_record + u64::from(header.record_count);
         let outcomes = match format::table_bytes(header.partition, header.record_count) {
-            0 => Outcomes::from_part(records, binding.unwrap_or_default().part),
+            0 => Outcomes::from_part(records, send_state.unwrap_or_default().part),
             bytes => Outcomes::from_table(records, &frame[frame.len() - bytes..]),
         };
         let batch_header = header.batch_header_start();
@@ -182,7 +182,7 @@ impl<'a> Contents<'a> {
             header,
             topic: std::str::from_utf8(&frame[FRAME_TOPIC..batch_header]).ok()?,
             batch_header: &frame[batch_header..batch_header + BATCH_HEADER_BYTES],
-            binding,
+            send_state,
             outcomes: Some(outcomes).filter(|it| it.unresolved_count() > 0)?,
         })
     }

@@ -9,7 +9,7 @@ use std::path::Path;
 use crate::primitives::checksum;
 use crate::primitives::ids::{RingId, SourcePosition};
 use crate::spool::{
-    BATCH_HEADER_BYTES, Batch, Group, Options, Origin, Reader as SpoolReader, Resolution,
+    BATCH_HEADER_BYTES, Batch, ClusterTopicId, Group, Options, Reader as SpoolReader, Resolution,
     SendState, SplitProgress, Writer,
 };
 
@@ -66,16 +66,16 @@ fn what_waits_is_counted_beside_a_living_owner_and_what_is_resolved_is_not() {
     reader.resolve(&first, Resolution::Delivered);
     for base_sequence in [100, 110] {
         let frame = reader.next().unwrap();
-        let binding = SendState {
+        let send_state = SendState {
             producer_id: 77,
             epoch: 2,
             base_sequence,
             partition: 4,
             batch_crc: 1,
-            origin: Origin::default(),
+            origin: ClusterTopicId::default(),
             part: SplitProgress::default(),
         };
-        reader.bind(&frame, &binding).unwrap();
+        reader.save_send_state(&frame, &send_state).unwrap();
     }
     let view = read(dir, INSTANCE).unwrap();
     assert_eq!((view.batches, view.records, view.oldest_ms), (199, 1990, Some(5_001)));

@@ -8,7 +8,7 @@ use zeroize::Zeroizing;
 
 use crate::outputs::request::HttpOptions;
 use crate::outputs::sasl::{Credentials, Secret, joined};
-use crate::outputs::session::{Broken, Opening};
+use crate::outputs::session::{Broken, ConnectionInfo};
 use crate::primitives::sort::Sort;
 
 /// The minimum length of a secret that is redacted. Shorter ones would match ordinary words and
@@ -35,13 +35,13 @@ impl Head {
     pub(crate) fn new(
         options: &HttpOptions,
         token_kind: &str,
-        opening: &Opening<'_>,
+        info: &ConnectionInfo<'_>,
     ) -> Result<Self, Broken> {
-        let custom = opening.headers;
+        let custom = info.headers;
         let is_custom = |name: &str| custom.iter().any(|it| it.name.eq_ignore_ascii_case(name));
         let mut secrets = options.secrets.clone();
         secrets.extend(custom.iter().flat_map(|header| header.secrets.iter().cloned()));
-        let authorization = opening
+        let authorization = info
             .credentials
             .map(|credentials| authorization(token_kind, credentials, &mut secrets))
             .transpose()?;
@@ -52,7 +52,7 @@ impl Head {
         secrets.retain(|secret| secret.expose().len() >= REDACTED_BYTES_MIN);
         secrets.order_by_key(|secret| Reverse(secret.expose().len()));
 
-        let host = host(opening.host, opening.port, options.is_tls);
+        let host = host(info.host, info.port, options.is_tls);
         let pieces: Vec<&[u8]> = [("Host", host.as_bytes()), ("User-Agent", b"logdrive")]
             .into_iter()
             .chain(authorization.as_ref().map(|value| ("Authorization", value.as_slice())))

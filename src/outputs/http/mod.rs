@@ -70,18 +70,18 @@ pub(crate) fn connect(options: &Options, service: impl Service + 'static) -> Con
     let quick = options.acknowledgement_deadline / 2;
     let service: Arc<dyn Service> = Arc::new(service);
     let http = options.http.clone();
-    Box::new(move |opening| {
+    Box::new(move |info| {
         Ok(Box::new(HttpSession {
-            head: Head::new(&http, service.token_kind(), &opening)?,
+            head: Head::new(&http, service.token_kind(), &info)?,
             service: service.clone(),
             limit: limit.clone(),
             quick,
-            sent_at: opening.now,
+            sent_at: info.now,
             request: None,
             is_closing: false,
             has_responded: false,
             received: Vec::new(),
-            opened_at: opening.now,
+            opened_at: info.now,
             events: VecDeque::from([Event::Ready]),
         }))
     })
@@ -352,7 +352,7 @@ mod tests {
     use super::*;
     use crate::batch::Codec;
     use crate::outputs::sasl::{Credentials, Secret};
-    use crate::outputs::session::{Acks, Opening};
+    use crate::outputs::session::{Acks, ConnectionInfo};
     use zeroize::Zeroizing;
 
     struct Echo;
@@ -375,7 +375,14 @@ mod tests {
         let credentials = credentials.map(Arc::new);
         let (now, nonce) = (Moment(1), Default::default());
         let credentials = credentials.as_ref();
-        connector()(Opening { now, host: "es1", port: 9200, credentials, headers: &[], nonce })
+        connector()(ConnectionInfo {
+            now,
+            host: "es1",
+            port: 9200,
+            credentials,
+            headers: &[],
+            nonce,
+        })
     }
 
     fn connector() -> Connect {
@@ -454,9 +461,10 @@ mod tests {
     fn a_request_that_timed_out_is_not_repeated_at_the_same_size() {
         let mut connect = connector();
         let (now, nonce) = (Moment(1), Default::default());
-        let opening = Opening { now, host: "h", port: 1, credentials: None, headers: &[], nonce };
+        let info =
+            ConnectionInfo { now, host: "h", port: 1, credentials: None, headers: &[], nonce };
         for expected in [10, 5, 2, 1] {
-            let (mut session, mut batches) = (connect(opening).unwrap(), 0);
+            let (mut session, mut batches) = (connect(info).unwrap(), 0);
             while session.room(&OFFER) != Room::Full {
                 send(&mut *session, batches);
                 batches += 1;

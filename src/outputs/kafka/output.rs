@@ -16,9 +16,9 @@ use crate::outputs::kafka::client::{
 use crate::outputs::kafka::errors::{Action, ErrorCode, ErrorContext, Fate};
 use crate::outputs::kafka::wire::ApiKey;
 use crate::outputs::session::{
-    Answer, Broken, Broker, Cluster, ClusterSession, Connect, Event, Fault, Leader, Offer, Opening,
-    Options, Outgoing, Partition, Producer, Rejected, Retriable, RetryHint, Room, Routing, Scheme,
-    Scope, SequenceError, Session, Topic, TopicState,
+    Answer, Broken, Broker, Cluster, ClusterSession, Connect, ConnectionInfo, Event, Fault, Leader,
+    Offer, Options, Outgoing, Partition, Producer, Rejected, Retriable, RetryHint, Room, Routing,
+    Scheme, Scope, SequenceError, Session, Topic, TopicState,
 };
 use crate::outputs::transmit::Transmit;
 use crate::primitives::ids::Moment;
@@ -43,7 +43,7 @@ pub(crate) const KAFKA: Scheme = Scheme {
 /// Kafka.
 pub(crate) const RECEIVERS: Scheme = Scheme {
     name: "receivers",
-    routing: Routing::AnyLane,
+    routing: Routing::AnyServer,
     acknowledgement_deadline: Duration::from_secs(10),
     connect: |options| connect(options, RECEIVER_REQUESTS),
     ..KAFKA
@@ -100,8 +100,8 @@ struct Sent {
 
 fn connect(options: Options, small_requests_max: usize) -> Connect {
     let quirks = Arc::<Quirks>::default();
-    Box::new(move |opening| {
-        let link = KafkaSession::open(&options, small_requests_max, opening, quirks.clone())?;
+    Box::new(move |info| {
+        let link = KafkaSession::open(&options, small_requests_max, info, quirks.clone())?;
         Ok(Box::new(link))
     })
 }
@@ -110,10 +110,10 @@ impl KafkaSession {
     fn open(
         options: &Options,
         small_requests_max: usize,
-        opening: Opening<'_>,
+        info: ConnectionInfo<'_>,
         quirks: Arc<Quirks>,
     ) -> Result<Self, Broken> {
-        let Opening { now, credentials, nonce, .. } = opening;
+        let ConnectionInfo { now, credentials, nonce, .. } = info;
         let renew_percent = RENEW_PERCENT_MIN + u32::from(nonce[0]) % RENEW_PERCENT_SPAN;
         let authentication = credentials.map(|credentials| Authentication {
             credentials: credentials.clone(),
@@ -254,8 +254,8 @@ impl Session for KafkaSession {
         self.session.versions().is_some()
     }
 
-    fn muted_until(&self) -> Option<Moment> {
-        self.session.muted_until()
+    fn throttled_until(&self) -> Option<Moment> {
+        self.session.throttled_until()
     }
 
     fn cluster(&mut self) -> Option<&mut dyn ClusterSession> {

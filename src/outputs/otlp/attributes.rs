@@ -3,7 +3,7 @@
 use crate::outputs::otlp::plan::{INSTANCE_ID, Naming, Place, Plans, Step};
 use crate::outputs::otlp::protobuf::{self, Number};
 use crate::outputs::otlp::relay;
-use crate::primitives::names::{HOST_NAME, ORIGIN};
+use crate::primitives::names::{HOST_NAME, PROCESS_ATTRIBUTES};
 use crate::record::alias;
 use crate::record::value::{Fields, Value};
 
@@ -30,9 +30,9 @@ pub(super) struct Attributes {
     /// `Resource` message if these are a resource's attributes.
     pub(super) own: Vec<u8>,
     /// The encoded `KeyValue` for each of `service.name`, `host.name` and `process.pid`
-    /// ([`ORIGIN`]), which always go into the OTLP resource. An entry is empty if that attribute is
+    /// ([`PROCESS_ATTRIBUTES`]), which always go into the OTLP resource. An entry is empty if that attribute is
     /// not set.
-    pub(super) origin: [Vec<u8>; ORIGIN.len()],
+    pub(super) origin: [Vec<u8>; PROCESS_ATTRIBUTES.len()],
     /// An encoded `KeyValue` that sets `service.instance.id` to the host name, for a resource
     /// without that attribute. It gives each host its own stream in Grafana Loki. Loki rejects
     /// records that are much older than the newest in their stream, so in a shared stream it would
@@ -100,7 +100,7 @@ impl Attributes {
                 }
                 (Place::Origin(at), _) if !is_mistyped || field == OF_RESOURCE => {
                     protobuf::put_pair(&mut self.origin[at], 1, key, value);
-                    if field == OF_RESOURCE && ORIGIN[at] == HOST_NAME {
+                    if field == OF_RESOURCE && PROCESS_ATTRIBUTES[at] == HOST_NAME {
                         let name = INSTANCE_ID.as_bytes();
                         protobuf::put_pair(&mut self.default_instance, 1, name, value);
                     }

@@ -2,7 +2,7 @@
 //! combination of attribute names and types.
 
 use crate::outputs::otlp::{protobuf, relay};
-use crate::primitives::names::{ORIGIN, is_reserved};
+use crate::primitives::names::{PROCESS_ATTRIBUTES, is_reserved};
 use crate::record::alias::{self, Known, Role};
 use crate::record::json::UniqueNames;
 use crate::record::shapes::Shapes;
@@ -19,7 +19,7 @@ pub(super) enum Place {
     Reserved,
     ScopeName,
     /// The attribute is `service.name`, `host.name` or `process.pid`, and goes into the OTLP
-    /// resource. The number is its index in [`ORIGIN`].
+    /// resource. The number is its index in [`PROCESS_ATTRIBUTES`].
     Origin(usize),
     /// The attribute becomes the record's trace ID. An invalid or conflicting ID stays an
     /// attribute.
@@ -82,7 +82,7 @@ impl Plan {
         let mut meanings = vec![None; fields.count()];
         if naming != Naming::Relayed {
             meanings = alias::meanings(fields, naming == Naming::AllAliases);
-            ORIGIN.iter().for_each(|name| _ = names.number(name.as_bytes()));
+            PROCESS_ATTRIBUTES.iter().for_each(|name| _ = names.number(name.as_bytes()));
         }
         let steps = fields.zip(meanings).map(|((given, _), known)| {
             let is_reserved = is_reserved(given);
@@ -103,7 +103,9 @@ impl Plan {
 }
 
 fn place_of(known: Option<&Known>) -> Place {
-    match known.map(|known| (known.role, ORIGIN.iter().position(|name| *name == known.otel))) {
+    match known
+        .map(|known| (known.role, PROCESS_ATTRIBUTES.iter().position(|name| *name == known.otel)))
+    {
         Some((_, Some(index))) => Place::Origin(index),
         Some((Role::Scope, _)) => Place::ScopeName,
         Some((Role::TraceId, _)) => Place::TraceId,

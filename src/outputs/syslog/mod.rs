@@ -32,7 +32,7 @@ pub(crate) const SYSLOG: Scheme = Scheme {
     name: "syslog",
     protocol: "syslog over TCP",
     ports: [514, 6514],
-    routing: Routing::AnyLane,
+    routing: Routing::AnyServer,
     is_numbered: false,
     // A server may be slow to read its socket buffers.
     acknowledgement_deadline: Duration::from_secs(30),
@@ -318,7 +318,7 @@ impl Session for SyslogSession {
 mod tests {
     use super::*;
     use crate::batch::HEADER_BYTES;
-    use crate::outputs::session::{Acks, Opening};
+    use crate::outputs::session::{Acks, ConnectionInfo};
 
     fn session(now: Moment) -> Box<dyn Session> {
         let options = Options {
@@ -331,7 +331,7 @@ mod tests {
             by_name: Vec::new(),
             http: Default::default(),
         };
-        let mut session = connect(options)(Opening {
+        let mut session = connect(options)(ConnectionInfo {
             now,
             host: "h",
             port: 1,

@@ -366,7 +366,7 @@ impl Batcher {
             self.shared.mailbox.losses().on_reports_stored(group.last_batch());
         }
         let next_record = self.writer.next_record();
-        let is_in_file = || !self.writer.condition().is_memory_mode();
+        let is_in_file = || !self.writer.disk_status().is_memory_mode();
         let refusal_reports = self.refusals.on_committed(next_record, is_in_file);
         let has_errors = if has_reports { self.report_has_errors } else { group.has_errors() };
         if has_errors && refusal_reports == 0 {
@@ -451,7 +451,7 @@ impl Batcher {
         let number = self.writer.next_record()..=self.next_record + u64::from(self.slice.records());
         self.report_has_errors = self.slice.has_errors();
         let mut losses = self.shared.mailbox.losses();
-        batch.note_reports(losses.report(&mut self.slice, self.shared.clock.ticks(), number));
+        batch.record_reports(losses.report(&mut self.slice, self.shared.clock.ticks(), number));
         self.reported_at = Some(self.shared.clock.moment());
         self.report = Some(self.next_ticket);
     }
@@ -495,7 +495,7 @@ impl Batcher {
         if is_check_due {
             self.checked_at = Some(now);
             self.check_files();
-            if self.blocked.is_some() || self.writer.condition().is_memory_mode() {
+            if self.blocked.is_some() || self.writer.disk_status().is_memory_mode() {
                 // Orphans may hold the space that is missing.
                 self.shared.mailbox.request_scan();
             }
@@ -532,7 +532,7 @@ impl Batcher {
         if !is_another {
             self.durability.poll();
         }
-        if is_another || self.writer.has_lost_its_files() {
+        if is_another || self.writer.has_removed_files() {
             self.shared.mailbox.request_slot_repair();
             self.shared.sender.wake();
         }

@@ -8,10 +8,10 @@ use super::*;
 
 use crate::config::Config;
 use crate::coordination::flush_tracker::FlushTracker;
-use crate::pipeline::adopt::Options;
-use crate::pipeline::adopt::tests::{adopt, log, slot_dirs};
 use crate::pipeline::assembly::Stores;
 use crate::pipeline::encode::Encoder;
+use crate::pipeline::orphan::Options;
+use crate::pipeline::orphan::tests::{adopt, log, slot_dirs};
 use crate::pipeline::prepare;
 use crate::pipeline::source::Rings;
 use crate::primitives::clock::Clock;
@@ -93,7 +93,8 @@ impl Process {
             stores.writer.options(),
             notifier,
         );
-        let durability = DurabilityWarnings::new(&shared, &stores.writer.condition(), &stores.slot);
+        let durability =
+            DurabilityWarnings::new(&shared, &stores.writer.disk_status(), &stores.slot);
         let batcher = Batcher::new(
             shared.clone(),
             vec![Box::new(lines), Box::new(rings)],

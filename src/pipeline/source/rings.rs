@@ -153,7 +153,7 @@ impl State {
         for Destination { path, .. } in &self.destinations {
             // The lost file would keep its memory while it is mapped. It is not truncated, because
             // threads still write there.
-            let _wiped = open_own_file(path).and_then(|lost| allocate::give_back(&lost));
+            let _wiped = open_own_file(path).and_then(|lost| allocate::deallocate(&lost));
             // If the file cannot be removed, the next arena uses private memory.
             let _gone = fs::remove_file(path);
         }
@@ -175,24 +175,24 @@ impl State {
     ///
     /// If the slot's directories are gone too, this call only asks the sender, which holds the
     /// slot's locks, to recreate them. A later call then creates the arena.
-    fn replace_nameless_arena(&mut self) {
-        let is_nameless = |it: &&Destination| self.arena().has_lost_its_name(&it.path);
-        let nameless = Vec::from_iter(self.destinations.iter().filter(is_nameless));
-        for Destination { shared, .. } in &nameless {
+    fn replace_unlinked_arena(&mut self) {
+        let is_unlinked = |it: &&Destination| self.arena().is_unlinked(&it.path);
+        let unlinked = Vec::from_iter(self.destinations.iter().filter(is_unlinked));
+        for Destination { shared, .. } in &unlinked {
             shared.mailbox.request_slot_repair();
             shared.sender.wake();
         }
-        if nameless.is_empty() || self.link(self.arena()) {
+        if unlinked.is_empty() || self.link(self.arena()) {
             return;
         }
-        let placed = nameless.iter().find(|it| it.path.parent().is_some_and(slots::is_made));
+        let placed = unlinked.iter().find(|it| it.path.parent().is_some_and(slots::is_made));
         let placed = placed.filter(|_| !self.arena().is_closed() && self.replacements_left > 0);
         // If creation fails, the old arena stays in use, and its records are still delivered unless
         // the process crashes.
         if let Some(Ok(next)) = placed.map(|it| self.create_successor(&it.path)) {
             self.replacements_left -= 1;
             self.begin_arena(&next);
-            self.consumer.replace_nameless_arena(next);
+            self.consumer.replace_unlinked_arena(next);
         }
     }
 
@@ -216,7 +216,7 @@ impl State {
     fn begin_arena(&mut self, next: &Arena) {
         self.link(next);
         for (progress, destination) in next.all_progress().zip(&self.destinations) {
-            progress.store_numbered(destination.next_record);
+            progress.store_next_record(destination.next_record);
             // The sender must store its resolved watermark in the new arena.
             destination.shared.sender.wake();
         }
@@ -263,7 +263,7 @@ impl State {
             }
             self.store_time_anchor();
             self.arena().recorder().allow_dumps();
-            self.replace_nameless_arena();
+            self.replace_unlinked_arena();
             let path = &self.destinations[0].path;
             let is_limited = self.arena().is_sparse() && prepare::must_stop_growing(path);
             self.arena().allow_growth(!is_limited);
@@ -310,7 +310,7 @@ impl RecordSource for Rings {
         (own.next_record, own.uncommitted) = (next_record, own.uncommitted.saturating_sub(1));
         // The record number is stored before the rings are released, so that recovery can count the
         // records that were only in memory at a crash.
-        consumer.arena().progress(self.destination).store_numbered(next_record);
+        consumer.arena().progress(self.destination).store_next_record(next_record);
         peak.record(consumer.arena().used_chunks());
         consumer.release(positions);
     }

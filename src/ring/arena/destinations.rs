@@ -149,34 +149,34 @@ impl<'a> Progress<'a> {
 
     /// Returns the next record number. All lower ones are assigned and must not be reused, even if
     /// the spool has lost their records.
-    pub(crate) fn numbered(self) -> u64 {
-        self.word(layout::NUMBERED_AT).load_acquire()
+    pub(crate) fn next_record(self) -> u64 {
+        self.word(layout::NEXT_RECORD_AT).load_acquire()
     }
 
     /// Stores the next record number. The batcher calls it before releasing the records' space.
-    pub(crate) fn store_numbered(self, next_record: u64) {
-        self.word(layout::NUMBERED_AT).store_release(next_record);
+    pub(crate) fn store_next_record(self, next_record: u64) {
+        self.word(layout::NEXT_RECORD_AT).store_release(next_record);
     }
 
     /// Returns the record number below which every record is either delivered or reported as lost.
     ///
     /// Also returns a range of record numbers for which that may not hold, because the sender could
     /// not read some of them from the spool. The range is usually empty.
-    pub(crate) fn ended(self) -> (u64, Range<u64>) {
+    pub(crate) fn resolved_watermark(self) -> (u64, Range<u64>) {
         let word = |at| self.word(at).load_acquire();
-        let before = word(layout::ENDED_AT);
-        (before, word(layout::DOUBTFUL_AT)..word(layout::DOUBTFUL_AT + 8))
+        let before = word(layout::RESOLVED_AT);
+        (before, word(layout::UNREADABLE_AT)..word(layout::UNREADABLE_AT + 8))
     }
 
     /// Stores that every record numbered below `record` is delivered or reported as lost, except
     /// possibly those in `doubtful`, which the sender could not read from the spool.
     ///
     /// Only the sender calls this. Each call's range must include the previous one.
-    pub(crate) fn store_ended(self, record: u64, doubtful: Range<u64>) {
+    pub(crate) fn store_resolved_watermark(self, record: u64, doubtful: Range<u64>) {
         // The range is stored first, so that a crash never leaves an unreadable record below
         // `record` outside the range.
-        self.word(layout::DOUBTFUL_AT).store_release(doubtful.start);
-        self.word(layout::DOUBTFUL_AT + 8).store_release(doubtful.end);
-        self.word(layout::ENDED_AT).store_release(record);
+        self.word(layout::UNREADABLE_AT).store_release(doubtful.start);
+        self.word(layout::UNREADABLE_AT + 8).store_release(doubtful.end);
+        self.word(layout::RESOLVED_AT).store_release(record);
     }
 }

@@ -167,7 +167,7 @@ impl Arena {
         let kept = chunks.max(self.spare_for_rings(self.rings_held.load(Ordering::Relaxed)));
         for _ in 0..self.pool.warm().saturating_sub(kept).min(RETURNED_CHUNKS_MAX) {
             self.pool.cool(|chunk| {
-                self.memory.give_back(self.description.chunk_at(chunk), layout::CHUNK_BYTES);
+                self.memory.deallocate(self.description.chunk_at(chunk), layout::CHUNK_BYTES);
             });
         }
     }

@@ -42,7 +42,7 @@ impl Arena {
     }
 
     /// Returns whether the arena's file at `path` was deleted.
-    pub fn has_lost_its_name(&self, path: &Path) -> bool {
+    pub fn is_unlinked(&self, path: &Path) -> bool {
         !self.is_private() && matches!(path.try_exists(), Ok(false))
     }
 

@@ -26,7 +26,7 @@ use crate::outputs::sasl::Hash;
 #[cfg(not(feature = "tls"))]
 use crate::outputs::sasl::SaslError;
 use crate::outputs::sasl::{Credentials, NONCE_BYTES, Secret};
-use crate::outputs::session::Opening;
+use crate::outputs::session::ConnectionInfo;
 use crate::primitives::ids::Moment;
 use crate::primitives::own_thread;
 use crate::sender::connection::ConnectionError;
@@ -99,16 +99,16 @@ impl Keyring {
     }
 
     /// Returns the parameters for starting a protocol session on an established connection.
-    pub(crate) fn opening<'a>(
+    pub(crate) fn connection_info<'a>(
         &'a self,
         now: Moment,
         (host, port): (&'a str, u16),
-    ) -> Result<Opening<'a>, ConnectionError> {
+    ) -> Result<ConnectionInfo<'a>, ConnectionError> {
         let (credentials, mut nonce) = (self.sasl.as_ref(), [0; NONCE_BYTES]);
         if credentials.is_some() {
             getrandom::fill(&mut nonce).map_err(|_| ConnectionError::NoRandom)?;
         }
-        Ok(Opening { now, host, port, credentials, headers: &self.http.headers, nonce })
+        Ok(ConnectionInfo { now, host, port, credentials, headers: &self.http.headers, nonce })
     }
 }
 

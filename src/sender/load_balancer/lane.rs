@@ -97,7 +97,7 @@ pub(super) struct Lane {
     pub(super) heartbeat_at: Option<Moment>,
     /// The end of the period for which the server has throttled this lane. Acknowledgement
     /// deadlines are counted from this time at the earliest.
-    muted_until: Moment,
+    throttled_until: Moment,
     pub(super) rebind_limit: RebindLimit,
     /// Whether the lane is in a planned reconnect, which lasts from the moment it stops taking
     /// batches until its new connection is ready.
@@ -129,7 +129,7 @@ impl Lane {
             last_activity: now,
             last_batch_at: None,
             heartbeat_at: None,
-            muted_until: now,
+            throttled_until: now,
             rebind_limit: RebindLimit::default(),
             is_rebinding: false,
             is_retiring: false,
@@ -190,7 +190,7 @@ impl Lane {
     }
 
     pub(super) fn take(&mut self, now: Moment, batch: Batch) {
-        self.in_flight.push_back(InFlight { batch, since: now.max(self.muted_until) });
+        self.in_flight.push_back(InFlight { batch, since: now.max(self.throttled_until) });
         self.in_flight_bytes += u64::from(batch.bytes);
         self.last_activity = now;
         self.last_batch_at = Some(now);
@@ -208,7 +208,7 @@ impl Lane {
 
     /// Postpones all deadlines, because the server throttles the lane until `until`.
     pub(super) fn mute(&mut self, until: Moment) {
-        self.muted_until = until;
+        self.throttled_until = until;
         self.last_activity = self.last_activity.max(until);
         let waiting = self.in_flight.iter_mut().map(|entry| &mut entry.since);
         waiting.chain(&mut self.heartbeat_at).for_each(|since| *since = until.max(*since));
@@ -218,7 +218,7 @@ impl Lane {
     pub(super) fn begin(&mut self, now: Moment) {
         self.connect_started_at = now;
         self.heartbeat_at = None;
-        self.muted_until = now;
+        self.throttled_until = now;
         self.latency = Latency::default();
         self.proven_rate = 0.0;
     }

@@ -272,7 +272,7 @@ impl LoadBalancer {
 
     /// Reports that the server has throttled the lane and may not respond before `until`. The
     /// lane's acknowledgement and heartbeat deadlines are counted from that time at the earliest.
-    pub fn handle_silence(&mut self, now: Moment, lane: LaneId, until: Moment) {
+    pub fn handle_throttled(&mut self, now: Moment, lane: LaneId, until: Moment) {
         self.observe(now);
         if let Some(index) = self.lane_index(lane) {
             self.lanes[index].mute(until);
@@ -464,7 +464,7 @@ impl LoadBalancer {
     }
 
     /// Returns all servers in order of endpoint and address, including recently removed ones.
-    pub fn candidates(&self) -> impl Iterator<Item = ServerView> {
+    pub fn servers(&self) -> impl Iterator<Item = ServerView> {
         self.servers.iter().map(|(target, server)| ServerView {
             target: *target,
             state: server.state(self.now),
@@ -478,7 +478,7 @@ impl LoadBalancer {
     }
 
     /// Returns the histogram of acknowledgement latencies.
-    pub fn answers(&self) -> AckHistogram {
+    pub fn ack_histogram(&self) -> AckHistogram {
         self.answers
     }
 

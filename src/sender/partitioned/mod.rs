@@ -81,7 +81,7 @@ struct Leader {
 }
 
 /// The decompressed spool frame, if there is one, for each record range of a new batch.
-type Unpacked = Vec<Option<Arc<UnpackedFrame>>>;
+type DecompressedBatch = Vec<Option<Arc<UnpackedFrame>>>;
 
 pub(super) struct PartitionedRouter {
     topics: BTreeMap<Arc<str>, Topic>,
@@ -636,11 +636,16 @@ fn new_batch(cx: &Context, topic: &Topic, selection: Selection, first_ms: i64) -
 
 /// Forms a batch from a partition's queued keyed records. Returns the batch's index in the
 /// partition, and the decompressed spool frames that hold its records.
-fn form_keyed(cx: &Context, topic: &mut Topic, index: i32, lane: LaneId) -> (usize, Unpacked) {
+fn form_keyed(
+    cx: &Context,
+    topic: &mut Topic,
+    index: i32,
+    lane: LaneId,
+) -> (usize, DecompressedBatch) {
     let (bytes_max, queue) = (batch_bytes(cx, topic, lane), topic.queue(QueueClass::Keyed));
     let queued = &mut topic.partition(index).queued;
     let mut selection = Selection { spool: queued[0].spool, queue, ranges: Vec::new() };
-    let (mut bytes, mut records, mut unpacked) = (0, 0, Unpacked::new());
+    let (mut bytes, mut records, mut unpacked) = (0, 0, DecompressedBatch::new());
     while let Some(piece) = queued.pop_front_if(|next| {
         (bytes, records) = (bytes + next.bytes, records + (next.records.end - next.records.start));
         selection.ranges.last().is_none_or(|last| {

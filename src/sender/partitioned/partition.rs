@@ -31,7 +31,7 @@ use crate::sender::context::Context;
 use crate::sender::payload::UnpackedFrame;
 use crate::sender::producer::{Idempotence, Sequence};
 use crate::spool::send_log::{EntryId, Evidence, SavedBatch};
-use crate::spool::{Origin, QueueClass, QueueKey, Resolution};
+use crate::spool::{ClusterTopicId, QueueClass, QueueKey, Resolution};
 
 /// For this long after an acknowledgement, the broker is assumed to still remember this producer
 /// ID. Several batches may be in flight only during that time, because a broker that has forgotten
@@ -57,7 +57,7 @@ pub(super) struct KeyedRun {
 #[derive(Clone, Copy)]
 struct SavedSequence {
     sequence: Sequence,
-    origin: Origin,
+    origin: ClusterTopicId,
     entry: Option<EntryId>,
     offset_min: i64,
     evidence: Evidence,
@@ -295,7 +295,7 @@ impl Partition {
         &mut self,
         index: usize,
         producer: Producer,
-        origin: Origin,
+        origin: ClusterTopicId,
         backlog: &mut Backlog,
     ) -> bool {
         let count = self.batches[index].batch.selection.record_count();
@@ -311,7 +311,7 @@ impl Partition {
         (self.next, self.has_gap) = (sequence.after(count), false);
         let earlier = self.batches.range(..index).map(|it| it.batch.selection.record_count());
         let offset_min = self.next_offset.saturating_add(earlier.map(i64::from).sum());
-        let evidence = Evidence::Whole;
+        let evidence = Evidence::Inconclusive;
         self.batches[index].numbers =
             Some(SavedSequence { sequence, origin, entry: None, offset_min, evidence });
         self.batches[index].save(self.index, backlog);
@@ -348,7 +348,7 @@ impl Partition {
 
     /// Whether any batch has sequence numbers that are invalid for the current cluster and topic,
     /// which `origin` identifies. That happens if the cluster was replaced or the topic recreated.
-    pub(super) fn has_foreign_numbers(&self, origin: Origin) -> bool {
+    pub(super) fn has_foreign_numbers(&self, origin: ClusterTopicId) -> bool {
         self.batches.iter().filter_map(|it| it.numbers).any(|it| it.origin.differs_from(origin))
     }
 
@@ -442,7 +442,7 @@ impl Partition {
         let mut proven = 0;
         for earlier in self.batches.range_mut(..count).filter(|it| it.has_producer_of(stored)) {
             // The evidence is saved, because the batch that proves it is about to be removed.
-            let evidence = if is_proven { Evidence::Passed } else { Evidence::Overtaken };
+            let evidence = if is_proven { Evidence::Stored } else { Evidence::Overtaken };
             earlier.numbers.iter_mut().for_each(|numbers| numbers.evidence = evidence);
             earlier.save(self.index, &mut cx.backlog);
             earlier.is_out_of_order &= is_proven;
@@ -469,7 +469,7 @@ impl Partition {
         let Some((sequence, in_doubt_end)) = batch.sequence().zip(batch.in_doubt_end) else {
             return self.abandon_sequences(cx);
         };
-        if batch.evidence() == Some(Evidence::Passed) {
+        if batch.evidence() == Some(Evidence::Stored) {
             return self.mark_first_delivered(cx, index + 1);
         }
         let is_covered = |it: &&mut PartitionBatch| {
@@ -493,7 +493,7 @@ impl Partition {
     fn mark_delivered_if_split(&mut self, cx: &mut Context) -> bool {
         let count = self.batches.iter().take_while(|it| it.is_out_of_order).count();
         let mut evidence = self.batches.range(..count).map(PartitionBatch::evidence);
-        let is_proven = evidence.next_back() == Some(Some(Evidence::Part))
+        let is_proven = evidence.next_back() == Some(Some(Evidence::SplitPart))
             && evidence.all(|it| it.is_some_and(|it| it != Evidence::Overtaken));
         self.mark_first_delivered(cx, if is_proven { count } else { 0 });
         is_proven
@@ -503,9 +503,9 @@ impl Partition {
     /// later batch has already proven that an earlier attempt was stored, marks this batch and all
     /// before it as delivered, and returns true.
     pub(super) fn mark_delivered_if_passed(&mut self, cx: &mut Context, index: usize) -> bool {
-        let is_passed = self.batches[index].evidence() == Some(Evidence::Passed);
-        self.mark_first_delivered(cx, if is_passed { index + 1 } else { 0 });
-        is_passed
+        let is_stored = self.batches[index].evidence() == Some(Evidence::Stored);
+        self.mark_first_delivered(cx, if is_stored { index + 1 } else { 0 });
+        is_stored
     }
 
     /// Removes the sequence numbers from the first batch that has any, and from all other batches
@@ -552,8 +552,8 @@ impl Partition {
         };
         if let Some(numbers) = &mut head.numbers {
             let whole = numbers.entry.take();
-            if numbers.evidence == Evidence::Whole {
-                numbers.evidence = Evidence::Part;
+            if numbers.evidence == Evidence::Inconclusive {
+                numbers.evidence = Evidence::SplitPart;
             }
             let offset_min = numbers.offset_min.saturating_add(count.into());
             tail.numbers = numbers.sequence.after(count).map(|sequence| SavedSequence {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::batch::Times;
-use crate::coordination::topic_metadata::{mark_of, place};
+use crate::coordination::topic_metadata::{encode_key_hash, partition_for};
 use crate::outputs::session::{self, TopicState};
 use crate::primitives::ids::Moment;
 use crate::sender::backlog::Offer;
@@ -21,7 +21,7 @@ use crate::sender::hosts::broker_endpoint;
 use crate::sender::partitioned::partition::{KeyedRun, Partition};
 use crate::sender::payload::UnpackedFrame;
 use crate::sender::retry::NO_TIME;
-use crate::spool::{DropReason, MIXED_KEYS, Origin, QueueClass, QueueKey, Resolution};
+use crate::spool::{ClusterTopicId, DropReason, MIXED_KEYS, QueueClass, QueueKey, Resolution};
 
 /// How long a partition must be missing from the metadata before it counts as deleted. Until then,
 /// the broker that answered may just have stale metadata.
@@ -49,7 +49,7 @@ pub(super) struct Topic {
     id: Option<[u8; 16]>,
     /// The topic ID before the topic was recreated, which a lagging broker may still report.
     previous_id: Option<[u8; 16]>,
-    pub(super) origin: Origin,
+    pub(super) origin: ClusterTopicId,
     /// The metadata error that prevents writing, and when it was first seen.
     pub(super) refusal: Option<(TopicState, Moment)>,
     /// The partition count that is used to map keys to partitions. `None` until it is known.
@@ -91,7 +91,7 @@ impl Topic {
             name,
             id: None,
             previous_id: None,
-            origin: Origin::default(),
+            origin: ClusterTopicId::default(),
             refusal: None,
             count: None,
             partitions: BTreeMap::new(),
@@ -149,7 +149,7 @@ impl Topic {
             self.forget();
         }
         self.id = new.id.or(self.id);
-        self.origin = Origin::new(cluster, self.id.as_ref());
+        self.origin = ClusterTopicId::new(cluster, self.id.as_ref());
         self.refusal = match (&new.state, self.refusal.take()) {
             (TopicState::Open | TopicState::Creating, _) => None,
             (state, Some((before, since))) if *state == before => Some((before, since)),
@@ -339,7 +339,7 @@ impl Topic {
     /// If that partition has been deleted, the result is its index modulo `count`. The keys then
     /// still reach their correct partition if the old partition count is a multiple of the new one.
     fn place_whole(&mut self, mark: i32, count: NonZeroU32, now: Moment) -> i32 {
-        let index = place(mark, count);
+        let index = partition_for(mark, count);
         let is_gone =
             |it: &Partition| it.absent_since.is_some_and(|at| now.since(at) >= GONE_AFTER);
         let is_gone = index.cast_unsigned() >= count.get() && is_gone(self.partition(index));
@@ -358,7 +358,7 @@ fn runs_by_key(
     for records in ranges {
         for (record, index) in records.clone().zip(frame.indices(records)) {
             let key = frame.unpacked.key(index).unwrap_or_default();
-            let partition = place(mark_of(key), count);
+            let partition = partition_for(encode_key_hash(key), count);
             match runs.last_mut() {
                 Some((last, run)) if (*last, run.end) == (partition, record) => run.end += 1,
                 Some(_) | None => runs.push((partition, record..record + 1)),

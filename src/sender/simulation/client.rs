@@ -21,7 +21,7 @@ use crate::coordination::notifier::Notifier;
 use crate::pipeline::adoption::Adoption;
 use crate::pipeline::assembly::DestinationContext;
 use crate::pipeline::encode::{Encoder, Ticket};
-use crate::pipeline::{adopt, prepare};
+use crate::pipeline::{orphan, prepare};
 use crate::primitives::clock::{Calibration, Clock};
 use crate::primitives::ids::{InstanceId, LaneId, Moment, StreamId};
 use crate::ring::Slice;
@@ -107,13 +107,13 @@ impl Client {
             mailbox: shared.mailbox.clone(),
             counters,
             notifier: shared.notifier.clone(),
-            rejection_mode: RejectionMode::Divided,
+            rejection_mode: RejectionMode::Split,
             in_flight_bytes_total: options.bytes_max / 4,
         });
         sender.cx.pool.start(sender.cx.pool.now());
         let encoder = Encoder::new(settings.clone(), shared.topic_metadata.clone(), None).unwrap();
         let adoption =
-            Adoption::new(shared.clone(), slot_dirs, adopt::Options::new(settings, options));
+            Adoption::new(shared.clone(), slot_dirs, orphan::Options::new(settings, options));
         let (groups, _poller) = (0, poller);
         Self {
             sender,

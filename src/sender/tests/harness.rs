@@ -71,7 +71,7 @@ impl Harness {
             flush_tracker: Arc::default(),
             notifier: Notifier::new(None, counters.clone()),
             counters,
-            rejection_mode: RejectionMode::Divided,
+            rejection_mode: RejectionMode::Split,
             in_flight_bytes_total: options.bytes_max / 4,
         });
         sender.cx.pool.start(network.now());

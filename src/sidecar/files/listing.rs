@@ -402,8 +402,8 @@ impl Scan<'_> {
     fn search_for_missing(&mut self) {
         let mut searched: HashMap<PathBuf, Rc<[PathBuf]>> = HashMap::new();
         for known in self.table.iter().filter(|known| known.is_followed()) {
-            let is_settled = known.saved.state == State::Drained && known.location.is_some();
-            if is_settled || self.listing.by_id.contains_key(&known.saved.id) {
+            let is_fully_on_disk = known.saved.state == State::Drained && known.location.is_some();
+            if is_fully_on_disk || self.listing.by_id.contains_key(&known.saved.id) {
                 continue;
             }
             let path = &known.saved.path;

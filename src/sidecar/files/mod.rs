@@ -162,7 +162,7 @@ impl Files {
             // Check this first, because recovery saves the slot's positions before it removes the
             // slot.
             let has_slot = dir.has_slot(previous);
-            match dir.kept(previous)? {
+            match dir.saved_positions(previous)? {
                 Some(kept) => Mark::from_positions(&kept)
                     .for_each(|(number, mark)| table.commit(number, mark)),
                 None if has_slot => return Ok(None),

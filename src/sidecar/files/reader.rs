@@ -271,8 +271,9 @@ impl Reader {
                 &mut window.bytes,
             )?;
             // Read the prefix last, so that it reveals a truncation during the read above.
-            let is_settled = usize::from(head.length) == Head::BYTES && start > Head::BYTES as u64;
-            let prefix_bytes = if is_settled { Mark::BYTES } else { Head::BYTES };
+            let is_fully_on_disk =
+                usize::from(head.length) == Head::BYTES && start > Head::BYTES as u64;
+            let prefix_bytes = if is_fully_on_disk { Mark::BYTES } else { Head::BYTES };
             read_range(&file, 0..window.length.min(prefix_bytes as u64), &mut window.prefix)?;
             let shared = &window.bytes[..window.bytes.len().min(prefix_bytes)];
             if start == 0 && !window.prefix.starts_with(shared) {

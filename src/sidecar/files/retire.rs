@@ -78,8 +78,8 @@ pub(crate) fn idle_files(table: &Table, handles: &mut Handles) {
         return;
     }
     let idle = table.iter().filter(|known| {
-        let is_settled = !known.is_rotated || known.saved.state == State::Drained;
-        is_settled && known.unread_bytes() == 0 && handles.get(known.saved.id).is_some()
+        let is_fully_on_disk = !known.is_rotated || known.saved.state == State::Drained;
+        is_fully_on_disk && known.unread_bytes() == 0 && handles.get(known.saved.id).is_some()
     });
     let mut idle: BTreeSet<_> =
         idle.map(|known| (known.saved.stamp.modified, known.saved.id)).collect();

@@ -303,13 +303,14 @@ impl Tailer {
             })
         });
         self.queue.held.extend(outcome.held);
-        let is_settled = !outcome.is_pending
+        let is_fully_on_disk = !outcome.is_pending
             && !listing
                 .files
                 .iter()
                 .any(|file| !file.origins.is_empty() && listing.is_torn_at(&file.path));
         // Only the next scan is sure to see what was being renamed during this one.
-        let accounted = if is_settled { self.scans.settled_at.replace(now.wall) } else { None };
+        let accounted =
+            if is_fully_on_disk { self.scans.settled_at.replace(now.wall) } else { None };
         for rule in &self.rules {
             if let Some(time) =
                 accounted.or((!self.table.knows_glob(&rule.pattern)).then_some(now.wall))

@@ -123,7 +123,7 @@ fn load(sources: &SourcesDir) -> io::Result<Option<String>> {
     let text = String::from_utf8_lossy(&bytes);
     let (instance, stored) = text.trim_end_matches('\n').split_once(' ').unwrap_or_default();
     let cursor = match InstanceId::parse(instance) {
-        Some(instance) => newest(stored, &sources.kept(instance)?.unwrap_or_default()),
+        Some(instance) => newest(stored, &sources.saved_positions(instance)?.unwrap_or_default()),
         None => None,
     };
     if cursor.is_none() {

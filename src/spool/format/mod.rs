@@ -13,7 +13,7 @@
 
 use crate::primitives::checksum;
 use crate::primitives::ids::{InstanceId, PartId, SourceId, SourcePosition};
-use crate::spool::origin::Origin;
+use crate::spool::origin::ClusterTopicId;
 use crate::spool::types::{BATCH_HEADER_BYTES, Batch, DropReason, SendState, SplitProgress};
 
 /// The version of all layouts in this file.
@@ -499,7 +499,7 @@ pub(crate) fn decode_send_state(
         base_sequence: ((words[2] >> 32) as u32).cast_signed(),
         partition: (words[3] as u32).cast_signed(),
         batch_crc: (words[3] >> 32) as u32,
-        origin: Origin::from_word(words[5] as u32),
+        origin: ClusterTopicId::from_word(words[5] as u32),
         part: SplitProgress {
             first: words[4] as u32,
             count: (words[4] >> 32) as u32,

@@ -6,7 +6,7 @@ use super::*;
 use proptest::prelude::*;
 
 use crate::primitives::ids::RingId;
-use crate::spool::Origin;
+use crate::spool::ClusterTopicId;
 use crate::spool::types::{SendState, SplitProgress};
 
 const ADDRESS: Address = Address { instance: InstanceId([0xab; 16]), segment: 3 };
@@ -198,7 +198,7 @@ fn golden_send_state() {
         base_sequence: 0x22,
         partition: -1,
         batch_crc: 0x33,
-        origin: Origin::from_word(0x8044_0099),
+        origin: ClusterTopicId::from_word(0x8044_0099),
         part: SplitProgress {
             first: 0x55,
             count: 0x66,

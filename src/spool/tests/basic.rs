@@ -191,7 +191,7 @@ fn a_group_larger_than_the_memory_for_segments_is_one_commit_too() {
         drop(frames);
         reader.index();
     }
-    assert_eq!(writer.condition().memory_bytes(), SEGMENT_BYTES, "what was larger is given back");
+    assert_eq!(writer.disk_status().memory_bytes(), SEGMENT_BYTES, "what was larger is given back");
 }
 
 #[test]
@@ -220,23 +220,23 @@ fn recovery_uses_the_newest_valid_send_state() {
     commit(&mut writer, &[], &[(1, 10), (1, 10)]).unwrap();
     writer.publish();
     let frames = drain(&mut reader);
-    assert_eq!(frames[0].binding(), None);
+    assert_eq!(frames[0].send_state(), None);
     let send_state = |sequence| SendState {
         producer_id: 77,
         epoch: 3,
         base_sequence: sequence,
         partition: 5,
         batch_crc: 0xdead_beef,
-        origin: Origin::default(),
+        origin: ClusterTopicId::default(),
         part: SplitProgress::default(),
     };
     for sequence in 0..5 {
-        reader.bind(&frames[0], &send_state(sequence)).unwrap();
-        assert_eq!(frames[0].binding(), Some(send_state(sequence)));
+        reader.save_send_state(&frames[0], &send_state(sequence)).unwrap();
+        assert_eq!(frames[0].send_state(), Some(send_state(sequence)));
         let crashed = copy_dir(dir.path());
         let mut recovered = recover(crashed.path(), &options(4)).unwrap();
-        assert_eq!(recovered.reader.next().unwrap().binding(), Some(send_state(sequence)));
-        assert_eq!(recovered.reader.next().unwrap().binding(), None);
+        assert_eq!(recovered.reader.next().unwrap().send_state(), Some(send_state(sequence)));
+        assert_eq!(recovered.reader.next().unwrap().send_state(), None);
     }
     // Simulate a torn write of the newest copy, in slot 0. The previous copy is then used.
     let torn = copy_dir(dir.path());
@@ -246,10 +246,10 @@ fn recovery_uses_the_newest_valid_send_state() {
     bytes[slot..slot + 8].fill(0);
     fs::write(&path, bytes).unwrap();
     let mut recovered = recover(torn.path(), &options(4)).unwrap();
-    assert_eq!(recovered.reader.next().unwrap().binding(), Some(send_state(3)));
+    assert_eq!(recovered.reader.next().unwrap().send_state(), Some(send_state(3)));
 
     reader.resolve(&frames[0], Resolution::Delivered);
-    reader.bind(&frames[0], &send_state(6)).unwrap_err();
+    reader.save_send_state(&frames[0], &send_state(6)).unwrap_err();
 }
 
 #[test]
@@ -272,7 +272,7 @@ fn partial_outcomes_of_a_frame_are_counted_before_and_after_a_crash() {
     reader.resolve_records(&queue("app-logs"), 20..29, rejected);
     // Saved counts that exceed the frame's record count must not corrupt the totals.
     let part = SplitProgress { first: 99, rejected: 999, ..SplitProgress::default() };
-    reader.bind(&frames[2], &SendState { part, ..SendState::default() }).unwrap();
+    reader.save_send_state(&frames[2], &SendState { part, ..SendState::default() }).unwrap();
     let copy = copy_dir(dir.path());
     let mut heir = recover(copy.path(), &options(4)).unwrap().reader;
     heir.index();

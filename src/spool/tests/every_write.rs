@@ -152,10 +152,10 @@ impl Run {
                 base_sequence,
                 partition: 2,
                 batch_crc: base_sequence.cast_unsigned(),
-                origin: Origin::default(),
+                origin: ClusterTopicId::default(),
                 part: SplitProgress::default(),
             };
-            let (span, bound) = self.spanned(|| reader.bind(frame, &send_state));
+            let (span, bound) = self.spanned(|| reader.save_send_state(frame, &send_state));
             bound.unwrap();
             self.entry(frame).bindings.push((span, send_state));
         }
@@ -222,7 +222,7 @@ impl Run {
             assert!(had_ended.is_none_or(|had| had == frame.is_none()), "{entry:?}");
             if let Some(frame) = frame {
                 assert_eq!(check(frame), (entry.first_record, entry.records));
-                judge_binding(writes, entry, frame.binding());
+                check_send_state(writes, entry, frame.send_state());
                 continue;
             }
             let records = entry.first_record..entry.first_record + u64::from(entry.records);
@@ -275,7 +275,7 @@ impl Run {
 }
 
 /// Checks that the recovered send state is the last one saved, or the one that was being saved.
-fn judge_binding(writes: usize, entry: &Entry, send_state: Option<SendState>) {
+fn check_send_state(writes: usize, entry: &Entry, send_state: Option<SendState>) {
     let had = |wanted| {
         let had = move |(span, _): &&(Span, SendState)| had_happened(span, writes) == wanted;
         entry.bindings.iter().rev().find(had).map(|(_, send_state)| *send_state)

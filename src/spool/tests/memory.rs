@@ -24,7 +24,7 @@ fn the_spool_moves_to_the_disk_once_its_directory_is_usable() {
         fs::write(&dir, b"in the way").unwrap();
         let options = Options { store: Some(store), ..options(8) };
         let (mut writer, mut reader) = create(&dir, INSTANCE, &options).unwrap();
-        let condition = writer.condition();
+        let condition = writer.disk_status();
         assert!(condition.is_memory_mode());
         (0..3).for_each(|_| fill(&mut writer));
         assert_eq!(condition.memory_bytes(), 3 * SEGMENT_BYTES);
@@ -49,12 +49,12 @@ fn the_spool_moves_to_the_disk_once_its_directory_is_usable() {
             base_sequence: 3,
             partition: 0,
             batch_crc: 4,
-            origin: Origin::default(),
+            origin: ClusterTopicId::default(),
             part: Default::default(),
         };
-        reader.bind(&second, &send_state).unwrap();
+        reader.save_send_state(&second, &send_state).unwrap();
         drop(second);
-        assert_eq!((condition.memory_bytes(), condition.segments_rehomed()), (0, 2));
+        assert_eq!((condition.memory_bytes(), condition.segments_relocated()), (0, 2));
         fill(&mut writer);
         assert_conserved(&reader);
         drop((writer, reader));
@@ -62,7 +62,7 @@ fn the_spool_moves_to_the_disk_once_its_directory_is_usable() {
         let mut recovered = recover(&dir, &options).unwrap();
         let frames = drain(&mut recovered.reader);
         assert_eq!(frames.iter().map(check).collect::<Vec<_>>(), [(1, 1), (2, 1), (3, 1)]);
-        assert_eq!(frames[0].binding(), Some(send_state), "stored in the copy while on its way");
+        assert_eq!(frames[0].send_state(), Some(send_state), "stored in the copy while on its way");
         assert_eq!(recovered.reader.totals().damaged, 0);
     }
 }
@@ -77,7 +77,7 @@ fn memory_segments_are_limited_and_freed_on_delivery() {
     for round in 0..20 {
         while commit(&mut writer, &[], &[(1, 40_000)]).is_ok() {}
         writer.publish();
-        assert!(writer.condition().memory_bytes() <= 2 * SEGMENT_BYTES);
+        assert!(writer.disk_status().memory_bytes() <= 2 * SEGMENT_BYTES);
         let frames = drain(&mut reader);
         assert_eq!(
             frames.len(),
@@ -113,7 +113,9 @@ fn in_memory_losses_are_counted_even_if_no_file_was_ever_written() {
     let root = private_dir().unwrap();
     let dir = root.path().join(INSTANCE.to_string());
     let mut recovered = recover(&dir, &options(8)).unwrap();
-    recovered.reader.expect_ended(ResolvedWatermark { before: 2, ..ResolvedWatermark::default() });
+    recovered
+        .reader
+        .set_resolved_watermark(ResolvedWatermark { before: 2, ..ResolvedWatermark::default() });
     recovered.reader.expect_records_through(5);
     assert!(recovered.reader.next().is_none());
     assert_eq!(recovered.reader.take_damage().unwrap().records, 2..5);
@@ -139,16 +141,18 @@ fn records_resolved_before_a_crash_are_not_reported_as_lost() {
     let dir = private_dir().unwrap();
     let (mut writer, mut reader) = create(dir.path(), INSTANCE, &options(8)).unwrap();
     (0..3).for_each(|_| fill(&mut writer));
-    assert_eq!(reader.ended_records().before, 0);
+    assert_eq!(reader.resolved_watermark().before, 0);
     let frames = drain(&mut reader);
     reader.resolve(&frames[1], Resolution::Delivered);
-    assert_eq!(reader.ended_records().before, 0, "the one before may still be lost");
+    assert_eq!(reader.resolved_watermark().before, 0, "the one before may still be lost");
     reader.resolve(&frames[0], Resolution::Delivered);
-    assert_eq!(reader.ended_records().before, 2);
+    assert_eq!(reader.resolved_watermark().before, 2);
     fs::remove_file(dir.path().join(segment::segment_name(1))).unwrap();
     drop((writer, reader, frames));
     let mut recovered = recover(dir.path(), &options(8)).unwrap();
-    recovered.reader.expect_ended(ResolvedWatermark { before: 4, ..ResolvedWatermark::default() });
+    recovered
+        .reader
+        .set_resolved_watermark(ResolvedWatermark { before: 4, ..ResolvedWatermark::default() });
     recovered.reader.expect_records_through(6);
     assert_eq!(drain(&mut recovered.reader).iter().map(check).collect::<Vec<_>>(), [(2, 1)]);
     assert_eq!(recovered.reader.take_damage().unwrap().records, 4..6);
@@ -169,7 +173,7 @@ fn the_watermark_stops_at_a_loss_that_is_recorded_only_in_memory() {
     reader.resolve(&frames[0], Resolution::Delivered);
     reader.resolve(&frames[1], Resolution::Dropped(DropReason::Quota));
     reader.resolve(&frames[2], Resolution::Delivered);
-    assert_eq!(reader.ended_records().before, 1);
+    assert_eq!(reader.resolved_watermark().before, 1);
 }
 
 #[test]
@@ -218,15 +222,15 @@ fn failed_segment_copies_do_not_use_up_the_quota() {
         // The first call only sets the time of the next try.
         writer.prepare(later(60 * round));
         writer.prepare(later(60 * round + 30));
-        assert!(!writer.condition().is_memory_mode(), "a file can be had");
+        assert!(!writer.disk_status().is_memory_mode(), "a file can be had");
         reader.index();
-        assert!(writer.condition().is_memory_mode(), "no copy can");
+        assert!(writer.disk_status().is_memory_mode(), "no copy can");
     }
     fs::remove_dir(&copy).unwrap();
     writer.prepare(later(60 * 60));
     writer.prepare(later(60 * 61));
     (0..4).for_each(|_| _ = reader.index());
-    assert_eq!((reader.take_error().is_some(), writer.condition().memory_bytes()), (true, 0));
+    assert_eq!((reader.take_error().is_some(), writer.disk_status().memory_bytes()), (true, 0));
     (0..6).for_each(|_| fill(&mut writer));
     assert_eq!(segment_files(&dir).len(), 8, "two of them moved there");
     assert_eq!(drain(&mut reader).len(), 8);
@@ -243,14 +247,14 @@ fn an_evicted_segment_file_is_reused_at_once_when_memory_is_full() {
         (0..2).for_each(|_| fill(&mut writer));
         fs::create_dir(dir.path().join(segment::NEW_SEGMENT_FILE)).unwrap();
         (0..2).for_each(|_| fill(&mut writer));
-        assert_eq!(writer.condition().memory_bytes(), memory_bytes_max);
+        assert_eq!(writer.disk_status().memory_bytes(), memory_bytes_max);
         assert!(matches!(commit(&mut writer, &[], &[(1, 40_000)]), Err(CommitError::Full { .. })));
         let frames = drain(&mut reader);
         reader.resolve(&frames[0], Resolution::Dropped(DropReason::Quota));
         drop(frames);
         reader.index();
         fill(&mut writer);
-        assert!(writer.condition().is_memory_mode(), "the disk still makes no file");
+        assert!(writer.disk_status().is_memory_mode(), "the disk still makes no file");
         assert_eq!(segment_files(dir.path()).len(), 2, "the oldest one's file, and the second");
         assert_eq!(drain(&mut reader).iter().map(check).collect::<Vec<_>>(), [(4, 1)]);
         assert_conserved(&reader);

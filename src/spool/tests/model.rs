@@ -167,7 +167,7 @@ impl Model {
             let base_sequence = self.records.len() as i32;
             let send_state =
                 SendState { producer_id: 1 << 40, base_sequence, ..SendState::default() };
-            self.reader.bind(&frame, &send_state).unwrap();
+            self.reader.save_send_state(&frame, &send_state).unwrap();
             self.bound = Some((frame.first_record(), send_state));
         }
     }
@@ -207,7 +207,7 @@ impl Model {
             assert_eq!(unresolved(&mut self.reader, &queue(topic)), self.unresolved(index));
         }
         if let Some((record, send_state)) = self.bound {
-            assert_eq!(self.load(record).binding(), Some(send_state));
+            assert_eq!(self.load(record).send_state(), Some(send_state));
         }
         if let Some(held) = &self.held {
             assert_eq!(held.body(), body(held.first_record(), held.body().len()));

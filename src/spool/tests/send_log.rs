@@ -42,11 +42,11 @@ fn golden_bytes() {
         producer_id: 0x11,
         epoch: -2,
         base_sequence: 0x22,
-        origin: Origin::from_word(0x8044_0099),
+        origin: ClusterTopicId::from_word(0x8044_0099),
         rewrite: 0x13,
         time_ms: -9,
         offset_min: 0x77,
-        evidence: Evidence::Passed,
+        evidence: Evidence::Stored,
         outcome: None,
     };
     let id = reader.save_batch(None, &batch);
@@ -181,7 +181,7 @@ fn bound_spool(bindings: &[Option<SendState>]) -> tempfile::TempDir {
     let dir = private_dir().unwrap();
     let (_writer, mut reader) = spool(dir.path(), bindings.len());
     for (frame, send_state) in drain(&mut reader).iter().zip(bindings) {
-        send_state.iter().for_each(|send_state| reader.bind(frame, send_state).unwrap());
+        send_state.iter().for_each(|send_state| reader.save_send_state(frame, send_state).unwrap());
     }
     dir
 }
@@ -196,7 +196,7 @@ fn legacy_send_states_of_single_frames_are_converted() {
         Some(SendState { producer_id: -1, ..bound(-1, SplitProgress::default()) }),
     ]);
     let expected = [
-        SavedBatch { evidence: Evidence::Passed, ..saved_batch(0, [0..10]) },
+        SavedBatch { evidence: Evidence::Stored, ..saved_batch(0, [0..10]) },
         SavedBatch { rewrite: 0x12, time_ms: 99, ..saved_batch(10, [22..25]) },
     ];
     for _ in 0..2 {

@@ -99,7 +99,7 @@ impl Writer {
     }
 
     /// Returns the status of the disk, which other threads may read.
-    pub fn condition(&self) -> Arc<DiskStatus> {
+    pub fn disk_status(&self) -> Arc<DiskStatus> {
         Arc::clone(self.shared.disk_status())
     }
 
@@ -169,7 +169,7 @@ impl Writer {
 
     /// Whether the spool's ledger or active segment was removed or moved, so that recovery would
     /// not find it.
-    pub fn has_lost_its_files(&self) -> bool {
+    pub fn has_removed_files(&self) -> bool {
         let is_missing =
             |name: &str| self.directory.disk.is_missing(&self.directory.path.join(name));
         let active = self.active.as_ref().filter(|it| !it.is_memory && !it.has_failed());

@@ -163,7 +163,7 @@ impl Mapping {
     /// # Panics
     ///
     /// If the range is out of bounds.
-    pub fn give_back(&self, range: Range<usize>) {
+    pub fn deallocate(&self, range: Range<usize>) {
         self.check(range.start, range.len());
         let is_whole = range.start.is_multiple_of(page_bytes()) && range.len() >= page_bytes();
         // `MADV_REMOVE` applies only to shared mappings.

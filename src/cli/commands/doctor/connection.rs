@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::config::Settings;
-use crate::outputs::session::Opening;
+use crate::outputs::session::ConnectionInfo;
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::Moment;
 use crate::sender::credentials::Keyring;
@@ -39,8 +39,8 @@ impl Probe<'_> {
         Ok(connection)
     }
 
-    pub(super) fn opening(&self, connection: &Connection) -> Result<Opening<'_>> {
-        Ok(self.keyring.opening(connection.now(), self.server)?)
+    pub(super) fn connection_info(&self, connection: &Connection) -> Result<ConnectionInfo<'_>> {
+        Ok(self.keyring.connection_info(connection.now(), self.server)?)
     }
 
     /// Explains a missing or unintelligible response, unless `cause` already reads "cause; fix".

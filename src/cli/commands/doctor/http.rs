@@ -32,7 +32,7 @@ pub(super) fn check(probe: &Probe<'_>, connection: &mut Connection, api: Api) ->
         // One empty `ResourceLogs`.
         Api::Otlp => ("Bearer", "application/x-protobuf", b"\x0a\x00"),
     };
-    let head = Head::new(&settings.http.request, token_kind, &probe.opening(connection)?)?;
+    let head = Head::new(&settings.http.request, token_kind, &probe.connection_info(connection)?)?;
     let target = head.target(api.default_path().unwrap_or(&format!("/{}", settings.topic)));
     let body = body::framed(body, settings.batch.codec);
     let response = exchange(connection, head.post(&target, content_type), &body)

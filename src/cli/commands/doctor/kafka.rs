@@ -6,7 +6,7 @@ use crate::outputs::session::{Event, Routing, Session, TopicState};
 
 pub(super) fn check(probe: &Probe<'_>, connection: &mut Connection) -> Result<Verdict> {
     let settings = probe.settings;
-    let mut session = settings.connect()(probe.opening(connection)?)?;
+    let mut session = settings.connect()(probe.connection_info(connection)?)?;
     let cluster = loop {
         match next_event(probe, connection, &mut *session)? {
             Event::Ready => {
@@ -25,7 +25,7 @@ pub(super) fn check(probe: &Probe<'_>, connection: &mut Connection) -> Result<Ve
         }
     };
     let mut verdict = Verdict::default();
-    if settings.target.scheme.routing == Routing::AnyLane {
+    if settings.target.scheme.routing == Routing::AnyServer {
         return Ok(verdict);
     }
     let name = &settings.topic;

@@ -137,12 +137,12 @@ impl Broker {
     }
 
     /// Requires clients to authenticate as one of `users`, with SASL PLAIN.
-    pub fn guarded(self, users: Arc<Users>) -> Self {
+    pub fn with_users(self, users: Arc<Users>) -> Self {
         Self { auth: AuthState::Required(users), ..self }
     }
 
     /// Whether the client has authenticated, or does not need to.
-    pub fn is_passed(&self) -> bool {
+    pub fn is_authenticated(&self) -> bool {
         matches!(self.auth, AuthState::Open | AuthState::Authenticated(_))
     }
 
@@ -185,7 +185,7 @@ impl Broker {
                 let response = server::api_versions_unsupported();
                 answer(ApiKey::ApiVersions, out, &mut |writer| response.encode(version, writer))?;
             }
-            _ if !self.is_passed() => return Err(BrokerError::Unauthenticated),
+            _ if !self.is_authenticated() => return Err(BrokerError::Unauthenticated),
             Request::Metadata(metadata::Request { topics: None, .. }) => {
                 return Ok(Handled::ListTopics(reply_to));
             }

@@ -67,7 +67,7 @@ fn failed_lookups_keep_connections_and_are_retried_with_backoff() {
     let before = network.resolves;
     network.run(seconds(600));
     assert!(network.resolves - before <= 600 / 4, "{}", network.resolves - before);
-    assert!(network.hosts[0].balancer.candidates().all(|c| c.state == ServerState::Active));
+    assert!(network.hosts[0].balancer.servers().all(|c| c.state == ServerState::Active));
     assert_eq!(network.hosts[0].doubtful, 0);
     network.settle();
 }

@@ -97,7 +97,7 @@ fn deadlines_do_not_start_until_a_throttle_period_ends() {
     let batch = |token| Batch { token, bytes: 1000, records: 1 };
     let lane = balancer.assign(now, batch(1_000_000), None, |_| true).unwrap();
     let end = now.after(seconds(40));
-    balancer.handle_silence(now, lane, end);
+    balancer.handle_throttled(now, lane, end);
     assert_eq!(
         balancer.assign(now.after(seconds(1)), batch(1_000_001), None, |_| true),
         Some(lane)
@@ -141,11 +141,11 @@ fn only_an_acknowledgement_ends_the_backoff() {
         // 93 s with a mean delay of 5 s; three times as many would be five standard deviations off.
         assert!(attempts <= 60, "seed {seed}: {attempts} attempts");
         let host = &mut network.hosts[0];
-        assert!(host.balancer.candidates().all(|server| server.state != ServerState::Active));
+        assert!(host.balancer.servers().all(|server| server.state != ServerState::Active));
         network.restart(0);
         network.settle();
         let host = &mut network.hosts[0];
-        assert!(host.balancer.candidates().all(|server| server.state == ServerState::Active));
+        assert!(host.balancer.servers().all(|server| server.state == ServerState::Active));
     }
 }
 

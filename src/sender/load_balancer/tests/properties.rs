@@ -192,10 +192,10 @@ impl Model {
         }
         assert!(lanes <= 6, "{lanes} slots");
         let by_candidate: usize =
-            self.balancer.candidates().map(|server| server.in_flight_batches).sum();
+            self.balancer.servers().map(|server| server.in_flight_batches).sum();
         assert_eq!(by_candidate, self.lanes.values().map(Vec::len).sum::<usize>());
         let settled = self.balancer.lanes.iter().filter(|lane| lane.is_attached()).count();
-        assert_eq!(self.balancer.candidates().map(|server| server.lanes).sum::<usize>(), settled);
+        assert_eq!(self.balancer.servers().map(|server| server.lanes).sum::<usize>(), settled);
         let connecting = self.balancer.lanes.iter().filter(|lane| lane.is_connecting()).count();
         assert!(connecting <= self.options.concurrent_connects_max, "{connecting} connect at once");
         assert!(self.balancer.poll_timeout().is_none_or(|at| at > self.now), "a timer in the past");

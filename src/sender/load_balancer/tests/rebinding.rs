@@ -138,7 +138,7 @@ fn lanes_move_to_a_new_receiver_even_without_rebind_limits() {
     network.restart(0);
     network.run(seconds(10));
     let lanes: Vec<usize> =
-        network.hosts[0].balancer.candidates().map(|server| server.lanes).collect();
+        network.hosts[0].balancer.servers().map(|server| server.lanes).collect();
     assert_eq!(lanes, [1, 1, 1, 1]);
     assert_eq!(network.hosts[0].doubtful_by_rebinding, 0);
     network.settle();

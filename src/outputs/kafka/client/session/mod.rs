@@ -135,7 +135,7 @@ pub(crate) struct Session {
     /// The correlation ID of the request whose bytes `poll_transmit` returned last.
     transmitted: Option<i32>,
     events: VecDeque<Event>,
-    muted_until: Option<Moment>,
+    throttled_until: Option<Moment>,
     /// Extra time that is added to the timeout of new requests. The sender sets it when it retries
     /// a batch on a link that may be too slow for the normal timeout.
     pub(crate) extra_timeout: Duration,
@@ -187,7 +187,7 @@ impl Session {
             open: None,
             transmitted: None,
             events: VecDeque::new(),
-            muted_until: None,
+            throttled_until: None,
             extra_timeout: Duration::ZERO,
             expires_at: None,
             spare_heads: Vec::new(),
@@ -334,8 +334,9 @@ impl Session {
         self.check_alive().ok()?;
         self.close_request();
         // A throttle does not interrupt a request.
-        let may_go =
-            |(id, _): &mut (i32, _)| self.muted_until.is_none() || self.transmitted == Some(*id);
+        let may_go = |(id, _): &mut (i32, _)| {
+            self.throttled_until.is_none() || self.transmitted == Some(*id)
+        };
         let (id, transmit) = self.outbox.pop_front_if(may_go)?;
         self.transmitted = Some(id);
         Some(transmit)
@@ -350,7 +351,7 @@ impl Session {
     pub(crate) fn poll_timeout(&self) -> Option<Moment> {
         self.check_alive().ok()?;
         // Even with nothing queued, the caller may be waiting for the throttle to end.
-        let silence_ends = self.muted_until;
+        let silence_ends = self.throttled_until;
         let due = |requests: &VecDeque<Request>| requests.front().map(|request| request.deadline);
         let due = [due(&self.unanswered), due(&self.unwritten)];
         due.into_iter().chain([silence_ends, self.expires_at]).flatten().min()
@@ -379,8 +380,8 @@ impl Session {
     }
 
     /// Returns when the broker's throttle (KIP-219) ends, if there is one.
-    pub(crate) fn muted_until(&self) -> Option<Moment> {
-        self.muted_until
+    pub(crate) fn throttled_until(&self) -> Option<Moment> {
+        self.throttled_until
     }
 
     /// How many batches are in flight.
@@ -472,7 +473,7 @@ impl Session {
     fn enqueue(&mut self, now: Moment, version: i16, kind: Kind, transmits: Vec<Transmit>) {
         let correlation_id = self.next_correlation_id;
         self.next_correlation_id = correlation_id.wrapping_add(1);
-        let start = self.muted_until.map_or(now, |until| until.max(now));
+        let start = self.throttled_until.map_or(now, |until| until.max(now));
         let deadline = start.after(self.options.request_timeout + self.extra_timeout);
         let unconfirmed = kind.batches().is_some() && self.options.acks == Acks::None;
         let request = Request { correlation_id, version, deadline, kind };
@@ -605,8 +606,8 @@ impl Session {
             return throttle;
         }
         let until = now.after(throttle.min(THROTTLE_MAX));
-        let until = self.muted_until.map_or(until, |earlier| earlier.max(until));
-        self.muted_until = Some(until);
+        let until = self.throttled_until.map_or(until, |earlier| earlier.max(until));
+        self.throttled_until = Some(until);
         let deadline = until.after(self.options.request_timeout);
         for request in self.unanswered.iter_mut().chain(&mut self.unwritten) {
             request.deadline = request.deadline.max(deadline);
@@ -615,7 +616,7 @@ impl Session {
     }
 
     fn unmute(&mut self, now: Moment) {
-        self.muted_until = self.muted_until.filter(|until| *until > now);
+        self.throttled_until = self.throttled_until.filter(|until| *until > now);
     }
 }
 

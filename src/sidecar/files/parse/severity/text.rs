@@ -62,7 +62,7 @@ struct Header {
     /// Whether syslog's `app[7]:` precedes, after which the message begins.
     has_tag: bool,
     /// Whether a client's address or an upper-case word precedes, which a user's name may follow.
-    is_doubtful: bool,
+    has_unreadable_records: bool,
 }
 
 /// The first level in the header of `line`.
@@ -233,8 +233,10 @@ fn confirm_by_tokens(
         (Marker::Bare, true) | (_, false) => 1,
         (_, true) => WORDS_MAX,
     };
-    let is_certain =
-        header.words == 0 && !header.has_tag && !header.is_doubtful && marker != Marker::Suffix;
+    let is_certain = header.words == 0
+        && !header.has_tag
+        && !header.has_unreadable_records
+        && marker != Marker::Suffix;
     (header.words <= words_max).then_some(if is_certain { severity } else { severity.max(default) })
 }
 
@@ -283,7 +285,7 @@ impl Header {
                 if start > 1 && !gap.iter().all(|byte| matches!(byte, b'"' | b',' | b';')) {
                     return None;
                 }
-                header.is_doubtful |= header.fields > 0;
+                header.has_unreadable_records |= header.fields > 0;
             }
             let is_url = token.text.starts_with(b"/") && !token.is_bracketed
                 || token.text.iter().any(|byte| matches!(byte, b'?' | b'&'))
@@ -296,7 +298,7 @@ impl Header {
             }
             if let Some((_, rest)) = RawTimestamp::parse(token.onward) {
                 // After a tag, the program's own header begins.
-                header.is_doubtful |= header.has_tag;
+                header.has_unreadable_records |= header.has_tag;
                 (header.has_time, header.has_tag) = (true, header.has_tag && header.words > 0);
                 tokens.resume(rest);
             } else if !header.has_time && token.has_time_of_day() {
@@ -314,16 +316,18 @@ impl Header {
     fn add(&mut self, token: &Token<'_>) {
         self.fields += 1;
         match token.word() {
-            _ if token.is_bracketed => self.is_doubtful |= is_address(token.text),
+            _ if token.is_bracketed => self.has_unreadable_records |= is_address(token.text),
             Some(_) if self.has_tag => self.words += 1,
             // The word before a tag is the hostname.
             _ if self.has_time && self.words <= 1 && is_tag(token) => {
                 (self.has_tag, self.words) = (true, 0);
             }
-            None => self.is_doubtful |= is_address(token.text),
+            None => self.has_unreadable_records |= is_address(token.text),
             Some(word) if !self.has_time && (word.len() == 1 || is_weekday(word)) => {}
             Some(_) if self.words == 0 && token.ends_column() => {}
-            Some(word) if word.iter().all(u8::is_ascii_uppercase) => self.is_doubtful = true,
+            Some(word) if word.iter().all(u8::is_ascii_uppercase) => {
+                self.has_unreadable_records = true
+            }
             Some(_) => {
                 (self.words, self.is_labelled) = (self.words + 1, token.text.ends_with(b":"))
             }

@@ -32,7 +32,7 @@ fn session(password: &str) -> Session {
 
 fn broker() -> Broker {
     let users = Arc::new(Users::parse(b"alice:wonder").unwrap());
-    Broker::new("127.0.0.1".to_owned(), 1, |_| true).guarded(users)
+    Broker::new("127.0.0.1".to_owned(), 1, |_| true).with_users(users)
 }
 
 /// Passes messages between the session and the broker until neither has any more to send.
@@ -48,9 +48,9 @@ fn talk(session: &mut Session, broker: &mut Broker) -> Result<Option<Event>, Ses
 #[test]
 fn the_right_password_authenticates_the_session() {
     let (mut session, mut broker) = (session("wonder"), broker());
-    assert!(!broker.is_passed());
+    assert!(!broker.is_authenticated());
     assert_eq!(talk(&mut session, &mut broker), Ok(Some(Event::Ready)));
-    assert!(broker.is_passed());
+    assert!(broker.is_authenticated());
     assert_eq!(session.poll_timeout(), None, "it holds for ever");
 }
 
@@ -60,7 +60,7 @@ fn a_wrong_password_ends_the_session_with_the_brokers_message() {
     let reason = "wrong user or password".to_owned();
     let failed = SessionError::AuthenticationFailed { reason };
     assert_eq!(talk(&mut session, &mut broker), Err(failed));
-    assert!(!broker.is_passed());
+    assert!(!broker.is_authenticated());
     assert!(session.poll_transmit().is_none());
 }
 

@@ -75,7 +75,7 @@ impl Owner {
         }
         self.next_record += group.records;
         self.tickets += 1;
-        self.arena.progress(0).store_numbered(self.next_record);
+        self.arena.progress(0).store_next_record(self.next_record);
         self.consumer.release(group.positions());
         self.consumer.reclaim_closed();
         self.writer.publish();
@@ -158,7 +158,7 @@ fn recovery_skips_records_delivered_from_memory_and_finds_later_ones() {
         owner.drain(false);
         log(&mut producer, 10..20, bytes);
         owner.drain(true);
-        owner.arena.progress(0).store_ended(20, 0..0);
+        owner.arena.progress(0).store_resolved_watermark(20, 0..0);
         log(&mut producer, 20..30, bytes);
         drop(producer);
         let expected = (0..10).chain(20..30).collect();

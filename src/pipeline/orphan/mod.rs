@@ -123,7 +123,7 @@ impl OpenOrphan {
         // was only in memory. It is lost unless it was already resolved. A copied arena proves no
         // loss, since the original's spool may have the record.
         if let Some((_, reader)) = &mut spool {
-            reader.expect_ended(rings.ended.clone());
+            reader.set_resolved_watermark(rings.ended.clone());
             if !rings.is_copy {
                 let unstored = reader.expect_records_through(rings.numbered.min(COUNT_MAX));
                 // The arena is about to go, and this process may die before it reports the loss. A
@@ -382,9 +382,9 @@ impl OrphanRings {
         // The record numbers in an arena that was moved here belong to another instance.
         let (numbered, ended, is_copy) = match destination_info.instance == slot.instance() {
             true => {
-                let (before, doubtful) = progress.ended();
+                let (before, doubtful) = progress.resolved_watermark();
                 (
-                    progress.numbered(),
+                    progress.next_record(),
                     spool::ResolvedWatermark { before, doubtful },
                     arena.is_copy(),
                 )
