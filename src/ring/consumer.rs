@@ -644,7 +644,7 @@ impl ReplacedArena {
         self.idle_polls =
             if slice.records() > before { 0 } else { IDLE_POLLS.min(self.idle_polls + 1) };
         if self.idle_polls == IDLE_POLLS {
-            self.consumer.arena.cool_down(0);
+            self.consumer.arena.allocator().cool_down(0);
         }
         more
     }

@@ -28,6 +28,7 @@ pub(crate) mod position;
 pub(crate) mod producer;
 mod raw;
 mod recorder;
+mod refusal;
 pub(crate) mod registry;
 pub(crate) mod slice;
 
@@ -35,7 +36,7 @@ pub use arena::{Arena, Options};
 pub(crate) use arena::{DestinationInfo, StreamSet, Streams};
 pub use consumer::Consumer;
 pub use producer::Producer;
-pub(crate) use producer::Refusal;
+pub(crate) use refusal::Refusal;
 pub(crate) use registry::Registry;
 pub use slice::Slice;
 

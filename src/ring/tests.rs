@@ -138,7 +138,7 @@ fn a_new_arena_has_its_own_magic_and_older_ones_open_without_a_descriptor_table(
         bytes[7] = version;
         std::fs::write(&path, &bytes).unwrap();
         let opened = Arena::open(Mapping::open(&path).unwrap(), &options);
-        assert_eq!(opened.ok().map(|arena| arena.stored_sites().len()), table_bytes);
+        assert_eq!(opened.ok().map(|arena| arena.sites().snapshot().len()), table_bytes);
     }
 }
 

@@ -416,7 +416,7 @@ impl OrphanRings {
                 topic_metadata,
                 None,
             )?
-            .with_stored_sites(arena.stored_sites()),
+            .with_stored_sites(arena.sites().snapshot()),
             // The first release used the same file name for a corrupt arena that it had already
             // read.
             is_damaged: was_aside && consumer.is_drained(),

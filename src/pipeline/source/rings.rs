@@ -4,7 +4,7 @@
 //! This module also maintains the arena's file. If the file is truncated, wiped or removed, a new
 //! arena replaces it, and the pipeline keeps its instances and spools. The records in a truncated
 //! file are lost. A removed one is intact, but recovery would not find it. Producers find the new
-//! arena through the old one (`ring::arena::succession`).
+//! arena through the old one (`Arena::current`).
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, MutexGuard};
@@ -198,7 +198,8 @@ impl State {
 
     fn create_successor(&self, path: &Path) -> io::Result<Arena> {
         let parts = (self.arena().destination_infos(), self.arena().recorder().buffer_bytes());
-        prepare::create_arena(path, parts, &self.options, self.is_sparse, Arena::allocate_directory)
+        let allocate = |arena: &Arena| arena.allocator().allocate_directory();
+        prepare::create_arena(path, parts, &self.options, self.is_sparse, allocate)
     }
 
     /// Faults in free chunks of the arena in advance, so that log calls neither allocate memory nor
@@ -206,11 +207,11 @@ impl State {
     /// chunks to the system.
     fn resize(&mut self, now: Moment) {
         if !self.arena().is_sparse() {
-            return self.arena().warm_up(MARGIN_CHUNKS_MAX);
+            return self.arena().allocator().warm_up(MARGIN_CHUNKS_MAX);
         }
         let spare = self.peak.spare_chunks(now, self.arena().used_chunks());
-        self.arena().warm_up(spare.min(MARGIN_CHUNKS_MAX));
-        self.arena().cool_down(spare);
+        self.arena().allocator().warm_up(spare.min(MARGIN_CHUNKS_MAX));
+        self.arena().allocator().cool_down(spare);
     }
 
     fn begin_arena(&mut self, next: &Arena) {
@@ -266,7 +267,7 @@ impl State {
             self.replace_unlinked_arena();
             let path = &self.destinations[0].path;
             let is_limited = self.arena().is_sparse() && prepare::must_stop_growing(path);
-            self.arena().allow_growth(!is_limited);
+            self.arena().allocator().allow_growth(!is_limited);
         }
     }
 }

@@ -10,11 +10,10 @@ use std::sync::atomic::AtomicU64;
 
 use crate::primitives::ids::{InstanceId, RingId, StreamId};
 use crate::record::{Severity, redact};
-use crate::ring::arena::Arena;
 use crate::ring::layout::{self, Description};
 use crate::ring::position::SingleWriterAtomic;
-use crate::ring::producer::Refusal;
 use crate::ring::raw::Memory;
+use crate::ring::refusal::Refusal;
 
 /// A destination as stored in the arena, so that recovery filters and redacts its records as the
 /// original process would have.
@@ -90,30 +89,9 @@ impl DestinationInfo {
 /// How far one destination has processed an arena's records.
 #[derive(Clone, Copy)]
 pub(crate) struct Progress<'a> {
-    memory: &'a Memory,
-    at: usize,
-}
-
-impl Arena {
-    /// Returns the arena's destinations, the main one first. There is at least one.
-    pub(crate) fn destination_infos(&self) -> &[DestinationInfo] {
-        &self.destination_infos
-    }
-
-    /// Returns whether several destinations read this arena.
-    pub(crate) fn is_shared(&self) -> bool {
-        self.description.sections > 0
-    }
-
-    /// Returns the progress of the destination with this index in [`Arena::destination_infos`].
-    pub(crate) fn progress(&self, destination: usize) -> Progress<'_> {
-        Progress { memory: &self.memory, at: self.description.section_at(destination) }
-    }
-
-    /// Returns the progress of every destination.
-    pub(crate) fn all_progress(&self) -> impl Iterator<Item = Progress<'_>> {
-        (0..self.destination_infos.len()).map(|destination| self.progress(destination))
-    }
+    pub(super) memory: &'a Memory,
+    /// The offset of the destination's state in `memory`.
+    pub(super) at: usize,
 }
 
 impl<'a> Progress<'a> {

@@ -3,6 +3,11 @@
 //! All producers and the consumer share it through an `Arc`, and `ring::layout` says which of them
 //! writes each word. State that must survive a crash is in the mapping. The rest, such as the pool
 //! of free chunks, is in private memory.
+//!
+//! An arena whose file was truncated or deleted is replaced with an empty one that has the same
+//! streams. The arenas form a list that threads follow from the first one without a lock. No arena
+//! is freed before the first, since a thread may still be using it, so the caller must limit the
+//! number of replacements.
 
 use std::io;
 use std::path::Path;
@@ -18,21 +23,24 @@ use crate::ring::layout;
 use crate::ring::layout::{Description, state};
 use crate::ring::pool::ChunkPool;
 use crate::ring::position::SingleWriterAtomic;
-use crate::ring::producer::Refusal;
 use crate::ring::raw::Memory;
 use crate::ring::recorder::{Buffers, Recorder};
+use crate::ring::refusal::Refusal;
 use crate::sys::file_id::FileId;
 use crate::sys::mapping::Mapping;
 use crate::sys::set_once::SetOnce;
 
+mod allocator;
 mod destinations;
-mod growth;
 mod sites;
 mod streams;
-mod succession;
+#[cfg(test)]
+mod tests;
 
+use crate::ring::arena::allocator::{Allocator, Prefix};
 pub(crate) use crate::ring::arena::destinations::DestinationInfo;
-use crate::ring::arena::growth::Prefix;
+use crate::ring::arena::destinations::Progress;
+use crate::ring::arena::sites::SiteTable;
 pub(crate) use crate::ring::arena::streams::{StreamSet, Streams};
 
 /// The size and limits of an arena.
@@ -183,7 +191,7 @@ impl Arena {
             Self::over(Memory::new(mapping), description, options, destination_infos.to_vec());
         let arena = Self { buffers, ..arena };
         if arena.is_sparse() {
-            arena.allocate_start()?;
+            arena.allocator().allocate_start()?;
         }
         arena.buffers.write(&arena.memory);
         for (index, destination_info) in destination_infos.iter().enumerate() {
@@ -230,7 +238,8 @@ impl Arena {
             ..Self::over(memory, description, options, destination_infos)
         };
         arena.is_copy = description.file != file;
-        *arena.rings_used.get_mut() = (arena.allocated(Prefix::Rings) / layout::RING_BYTES) as u32;
+        let directory_bytes = arena.allocator().allocated(Prefix::Rings);
+        *arena.rings_used.get_mut() = (directory_bytes / layout::RING_BYTES) as u32;
         Ok(arena)
     }
 
@@ -287,13 +296,26 @@ impl Arena {
         self.description.file == FileId::default()
     }
 
-    pub(crate) fn recorder(&self) -> Recorder<'_> {
-        Recorder { arena: self, buffers: &self.buffers }
-    }
-
     /// Returns whether `path` refers to the arena's file.
     pub(crate) fn is_at(&self, path: &Path) -> bool {
         FileId::at(path) == Some(self.description.file)
+    }
+
+    /// Returns whether the arena's file at `path` was deleted.
+    pub fn is_unlinked(&self, path: &Path) -> bool {
+        !self.is_private() && matches!(path.try_exists(), Ok(false))
+    }
+
+    /// Returns whether the file was truncated or wiped. The mapping's content is then invalid, and
+    /// records written to it are lost.
+    pub fn is_lost(&self) -> bool {
+        let is_lost = self.memory.is_dead() || !has_magic(&self.memory);
+        self.released.get().map_or(is_lost, |saved| saved.is_lost)
+    }
+
+    /// Returns whether the arena's memory is allocated on demand.
+    pub(crate) fn is_sparse(&self) -> bool {
+        self.memory.is_sparse()
     }
 
     /// Returns the size of the mapping in bytes.
@@ -301,10 +323,60 @@ impl Arena {
         self.memory.len()
     }
 
-    /// Returns the fraction of chunks in use, from 0 to 1. It may be stale immediately.
-    pub fn used_share(&self) -> f64 {
-        let count = self.pool.count().max(1);
-        f64::from(self.pool.used().min(count)) / f64::from(count)
+    pub(crate) fn recorder(&self) -> Recorder<'_> {
+        Recorder { arena: self, buffers: &self.buffers }
+    }
+
+    pub(crate) fn allocator(&self) -> Allocator<'_> {
+        Allocator {
+            memory: &self.memory,
+            description: &self.description,
+            pool: &self.pool,
+            rings_held: &self.rings_held,
+            reserve_percent: self.reserve_percent,
+        }
+    }
+
+    pub(crate) fn sites(&self) -> SiteTable<'_> {
+        let at = self.description.sites_at();
+        SiteTable { memory: &self.memory, at, allocator: self.allocator() }
+    }
+
+    /// Returns the arena's destinations, the main one first. There is at least one.
+    pub(crate) fn destination_infos(&self) -> &[DestinationInfo] {
+        &self.destination_infos
+    }
+
+    /// Returns whether several destinations read this arena.
+    pub(crate) fn is_shared(&self) -> bool {
+        self.description.sections > 0
+    }
+
+    /// Returns the progress of the destination with this index in [`Arena::destination_infos`].
+    pub(crate) fn progress(&self, destination: usize) -> Progress<'_> {
+        Progress { memory: &self.memory, at: self.description.section_at(destination) }
+    }
+
+    /// Returns the progress of every destination.
+    pub(crate) fn all_progress(&self) -> impl Iterator<Item = Progress<'_>> {
+        (0..self.destination_infos.len()).map(|destination| self.progress(destination))
+    }
+
+    /// Returns the stream for topic `name`, adding it to the mapping if it is new. Returns `None`
+    /// if the directory is full or the name is too long.
+    pub fn add_stream(self: &Arc<Self>, name: &str) -> Option<StreamId> {
+        self.streams.add(name, || self.current().memory())
+    }
+
+    /// Returns the topic of each stream, like [`Streams::topics`].
+    pub fn streams(&self) -> Vec<String> {
+        self.streams.topics()
+    }
+
+    /// Returns the table of each stream's topic. It is a copy in private memory, so it stays valid
+    /// even if the arena's file is truncated or deleted.
+    pub fn directory(&self) -> &Arc<Streams> {
+        &self.streams
     }
 
     /// Returns the number of records refused so far for `reason`, summed over all rings.
@@ -315,20 +387,6 @@ impl Arena {
         // Relaxed: a counter.
         let closed = self.refused_as_closed.load(Ordering::Relaxed);
         if reason == Refusal::Closed { count.saturating_add(closed) } else { count }
-    }
-
-    /// Frees the memory of a closed arena and its successors, once the consumer has stopped.
-    ///
-    /// Dropping the arena is not enough: threads that have logged hold a reference until they exit,
-    /// which in a server may be never.
-    pub(crate) fn release(&self) {
-        let refused = Refusal::ALL.map(|reason| self.refused_in_mapping(reason));
-        if self.released.set(Box::new(Released { refused, is_lost: self.is_lost() })).is_ok() {
-            self.memory.detach();
-        }
-        if let Some(next) = self.successor.get() {
-            next.release();
-        }
     }
 
     fn refused_in_mapping(&self, reason: Refusal) -> u64 {
@@ -354,6 +412,30 @@ impl Arena {
         counter.fetch_add(1, Ordering::Relaxed);
     }
 
+    /// Returns the fraction of chunks in use, from 0 to 1. It may be stale immediately.
+    pub fn used_share(&self) -> f64 {
+        let count = self.pool.count().max(1);
+        f64::from(self.pool.used().min(count)) / f64::from(count)
+    }
+
+    /// Returns the number of free chunks. It may be stale immediately.
+    pub fn free_chunks(&self) -> u32 {
+        self.pool.free()
+    }
+
+    /// Returns the number of chunks that rings hold.
+    pub(crate) fn used_chunks(&self) -> u32 {
+        self.pool.used()
+    }
+
+    /// Registers a thread for [`Arena::wake_consumer`] to wake. There is one such thread per
+    /// destination.
+    pub fn set_consumer_thread(&self, thread: Thread) {
+        let is_its =
+            |slot: &OnceLock<Thread>| slot.get_or_init(|| thread.clone()).id() == thread.id();
+        let _has_slot = self.consumer_threads.iter().any(is_its);
+    }
+
     /// Announces that the consumer is about to sleep, or with `sleeps` false that it is awake.
     /// Producers wake a sleeping consumer once the arena is half full.
     ///
@@ -367,33 +449,6 @@ impl Arena {
         // chunk that a producer took, or that producer sees the flag.
         fence(Ordering::SeqCst);
         !(sleeps && self.is_half_used() && self.pool.free() < free_before)
-    }
-
-    /// Returns the number of free chunks. It may be stale immediately.
-    pub fn free_chunks(&self) -> u32 {
-        self.pool.free()
-    }
-
-    /// Returns whether the file was truncated or wiped. The mapping's content is then invalid, and
-    /// records written to it are lost.
-    pub fn is_lost(&self) -> bool {
-        let is_lost = self.memory.is_dead() || !has_magic(&self.memory);
-        self.released.get().map_or(is_lost, |saved| saved.is_lost)
-    }
-
-    /// Whether [`Arena::close`] was called.
-    #[inline(always)]
-    pub fn is_closed(&self) -> bool {
-        // Acquire: pairs with `close`.
-        self.is_closed.load(Ordering::Acquire)
-    }
-
-    /// Registers a thread for [`Arena::wake_consumer`] to wake. There is one such thread per
-    /// destination.
-    pub fn set_consumer_thread(&self, thread: Thread) {
-        let is_its =
-            |slot: &OnceLock<Thread>| slot.get_or_init(|| thread.clone()).id() == thread.id();
-        let _has_slot = self.consumer_threads.iter().any(is_its);
     }
 
     /// Wakes the consumer's threads if they sleep. Only the first call per sleep makes system
@@ -424,6 +479,20 @@ impl Arena {
     #[inline(always)]
     pub(super) fn take_plentiful_chunk(&self) -> Option<u32> {
         self.pool.take_warm(self.plenty_chunks)
+    }
+
+    /// Takes a chunk unless that would leave fewer than `floor` free.
+    ///
+    /// If no allocated chunk is free, this allocates one and wakes the consumer to allocate more.
+    #[inline]
+    pub(super) fn take_chunk(&self, floor: u32) -> Option<u32> {
+        self.pool.take(floor, |chunk| {
+            if self.is_sparse() {
+                self.wake_consumer();
+                return self.allocator().allocate_chunk(chunk);
+            }
+            true
+        })
     }
 
     /// The address of the chunk that is likely to be taken next, for cache hints only.
@@ -598,7 +667,7 @@ impl Arena {
         // Relaxed: a count. It is raised first, so that concurrent claims each allocate enough
         // chunks for all of them.
         let rings = self.rings_held.fetch_add(1, Ordering::Relaxed) + 1;
-        let has_memory = !is_private_ring || self.allocate_for_rings(rings);
+        let has_memory = !is_private_ring || self.allocator().allocate_for_rings(rings);
         let ring = has_memory.then(|| self.claim_entry(is_private_ring)).flatten();
         if ring.is_none() {
             // Relaxed: as above.
@@ -614,7 +683,8 @@ impl Arena {
                 // One more entry is allocated, so that the shared ring is available even on a full
                 // tmpfs.
                 let entries = (index + 1 + u32::from(is_private_ring)).min(ring_count);
-                self.extend(Prefix::Rings, entries as usize * layout::RING_BYTES).ok()?;
+                let bytes = entries as usize * layout::RING_BYTES;
+                self.allocator().extend(Prefix::Rings, bytes).ok()?;
             }
             let entry = self.ring_word(RingId(index), layout::RING_STATE_AT);
             // Acquire: pairs with the consumer's release store of FREE, its last write to the
@@ -659,6 +729,95 @@ impl Arena {
         };
         let newest = usize::from(word(1, 0) > word(0, 0));
         [word(newest, 1), word(newest, 2), word(newest, 3)]
+    }
+
+    /// Returns the arena that accepts records now: this one, or its latest successor.
+    pub fn current(self: &Arc<Self>) -> &Arc<Self> {
+        let mut arena = self;
+        while let Some(next) = arena.successor.get() {
+            arena = next;
+        }
+        arena
+    }
+
+    /// Returns whether another arena has replaced this one.
+    pub(super) fn is_replaced(&self) -> bool {
+        self.successor.get().is_some()
+    }
+
+    /// Copies the refusal counts from `other`, which this arena is about to replace.
+    pub(super) fn copy_refusal_counts(&self, other: &Arena) {
+        for reason in Refusal::ALL {
+            let slot = layout::REFUSED_WITHOUT_RING_AT + reason as usize * 8;
+            self.memory.word(slot).store_release(other.refused(reason));
+            for (new, old) in self.all_progress().zip(other.all_progress()) {
+                new.store_reported_refusals(reason, old.reported_refusals(reason));
+            }
+        }
+    }
+
+    /// Makes the empty arena `next` take this arena's place, and closes this one.
+    ///
+    /// `positions` gives the starting position of each ring in `next`. None may be below the
+    /// position that the spool has stored for that ring, because recovery would skip the new
+    /// records as already committed.
+    pub(super) fn replace(
+        &self,
+        mut next: Arena,
+        positions: impl Iterator<Item = u64>,
+    ) -> Arc<Arena> {
+        for (ring, position) in (0..).zip(positions) {
+            next.ring_word(RingId(ring), layout::RING_RELEASED_AT).store_release(position);
+            next.ring_word(RingId(ring), layout::RING_TAIL_AT).store_release(position);
+            *next.rings_used.get_mut() = ring + 1;
+        }
+        *next.unchecked_bytes_max.get_mut() = self.unchecked_bytes_max();
+        *next.statement_bytes_max.get_mut() = self.statement_bytes_max();
+        *next.rings_freed.get_mut() = self.rings_freed() + 1;
+        next.streams = self.streams.clone();
+        let next = Arc::new(next);
+        self.streams.move_to(&next.memory, || {
+            let _only_one = self.successor.set(Box::new(next.clone()));
+        });
+        // This comes last, so that a call that finds this arena closed also finds the successor.
+        // AcqRel: pairs with `close`.
+        if self.is_closed.swap(true, Ordering::AcqRel) {
+            next.close();
+        }
+        next
+    }
+
+    /// Makes this arena and its successors refuse all records.
+    ///
+    /// Calls in progress may still succeed.
+    pub fn close(&self) {
+        // AcqRel: pairs with the swap in `replace`, so either this call sees the successor or
+        // `replace` sees the flag. The release also pairs with `is_closed`.
+        self.is_closed.swap(true, Ordering::AcqRel);
+        if let Some(next) = self.successor.get() {
+            next.close();
+        }
+    }
+
+    /// Whether [`Arena::close`] was called.
+    #[inline(always)]
+    pub fn is_closed(&self) -> bool {
+        // Acquire: pairs with `close`.
+        self.is_closed.load(Ordering::Acquire)
+    }
+
+    /// Frees the memory of a closed arena and its successors, once the consumer has stopped.
+    ///
+    /// Dropping the arena is not enough: threads that have logged hold a reference until they exit,
+    /// which in a server may be never.
+    pub(crate) fn release(&self) {
+        let refused = Refusal::ALL.map(|reason| self.refused_in_mapping(reason));
+        if self.released.set(Box::new(Released { refused, is_lost: self.is_lost() })).is_ok() {
+            self.memory.detach();
+        }
+        if let Some(next) = self.successor.get() {
+            next.release();
+        }
     }
 }
 

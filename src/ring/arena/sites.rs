@@ -6,21 +6,30 @@
 use std::sync::Arc;
 
 use crate::record::site::SiteId;
-use crate::ring::arena::Arena;
-use crate::ring::arena::growth::Prefix;
+use crate::ring::arena::allocator::{Allocator, Prefix};
 use crate::ring::position::SingleWriterAtomic;
-use crate::ring::raw::Words;
+use crate::ring::raw::{Memory, Words};
 
-impl Arena {
+/// A view of an arena's descriptor table.
+#[derive(Clone, Copy)]
+pub(crate) struct SiteTable<'a> {
+    pub(super) memory: &'a Memory,
+    /// The table's offset in `memory`.
+    pub(super) at: usize,
+    pub(super) allocator: Allocator<'a>,
+}
+
+impl SiteTable<'_> {
     /// Returns the currently allocated part of the descriptor table as atomic words.
-    pub(in crate::ring) fn site_words(&self) -> Words {
-        self.memory.words(self.description.sites_at(), self.allocated(Prefix::Sites))
+    pub(in crate::ring) fn words(&self) -> Words {
+        self.memory.words(self.at, self.allocator.allocated(Prefix::Sites))
     }
 
     /// Copies the descriptor of call site `id` into the arena. Returns `false` if it does not fit.
-    pub(in crate::ring) fn add_site(&self, id: SiteId) -> bool {
-        let at = self.description.sites_at() + id.offset();
-        let fits = |bytes: &&[u8]| self.extend(Prefix::Sites, id.offset() + bytes.len()).is_ok();
+    pub(in crate::ring) fn add(&self, id: SiteId) -> bool {
+        let at = self.at + id.offset();
+        let fits =
+            |bytes: &&[u8]| self.allocator.extend(Prefix::Sites, id.offset() + bytes.len()).is_ok();
         let Some(bytes) = id.encoded().filter(fits) else { return false };
         for (index, piece) in bytes.chunks(8).enumerate().skip(1) {
             let mut word = [0; 8];
@@ -33,9 +42,9 @@ impl Arena {
 
     /// Returns a copy of the descriptor table of an arena whose process has terminated. The table
     /// is empty in older arena formats.
-    pub(crate) fn stored_sites(&self) -> Arc<[u8]> {
+    pub(crate) fn snapshot(&self) -> Arc<[u8]> {
         let mut table = Vec::new();
-        self.memory.read(self.description.sites_at(), self.allocated(Prefix::Sites), &mut table);
+        self.memory.read(self.at, self.allocator.allocated(Prefix::Sites), &mut table);
         table.into()
     }
 }

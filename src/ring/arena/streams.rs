@@ -4,10 +4,7 @@
 //! truncation of the file and is copied by fork. Reading takes no lock, because a forked child may
 //! inherit the lock in its locked state.
 
-use std::sync::Arc;
-
 use crate::primitives::ids::StreamId;
-use crate::ring::arena::Arena;
 use crate::ring::layout;
 use crate::ring::position::SingleWriterAtomic;
 use crate::ring::raw::Memory;
@@ -66,6 +63,30 @@ impl Streams {
         streams
     }
 
+    /// Returns the stream for topic `name`, adding it if it is new. Returns `None` if the directory
+    /// is full or the name is too long.
+    ///
+    /// `current` returns the mapping of the current arena. It is called under the lock, so that the
+    /// arena cannot be replaced before the name is written.
+    pub(super) fn add<'a>(
+        &self,
+        name: &str,
+        current: impl FnOnce() -> &'a Memory,
+    ) -> Option<StreamId> {
+        let _alone = self.writing.lock();
+        if let Some(known) = self.names().position(|known| known == name) {
+            return Some(StreamId(known as u16));
+        }
+        let index = self.names().count();
+        let free = self.names.get(index)?;
+        if name.len() > layout::STREAM_NAME_BYTES_MAX {
+            return None;
+        }
+        write(current(), index, name);
+        free.set(Box::new(name.to_owned())).ok()?;
+        Some(StreamId(index as u16))
+    }
+
     /// Writes all topic names to `memory`, the mapping of a replacement arena, and then calls
     /// `publish` to make that arena current. No stream can be added in between.
     pub(super) fn move_to(&self, memory: &Memory, publish: impl FnOnce()) {
@@ -81,36 +102,6 @@ impl Streams {
 
     fn names(&self) -> impl Iterator<Item = &String> {
         self.names.iter().map_while(SetOnce::get)
-    }
-}
-
-impl Arena {
-    /// Returns the stream for topic `name`, adding it to the mapping if it is new. Returns `None`
-    /// if the directory is full or the name is too long.
-    pub fn add_stream(self: &Arc<Self>, name: &str) -> Option<StreamId> {
-        let _alone = self.streams.writing.lock();
-        if let Some(known) = self.streams.names().position(|known| known == name) {
-            return Some(StreamId(known as u16));
-        }
-        let index = self.streams.names().count();
-        let free = self.streams.names.get(index)?;
-        if name.len() > layout::STREAM_NAME_BYTES_MAX {
-            return None;
-        }
-        write(self.current().memory(), index, name);
-        free.set(Box::new(name.to_owned())).ok()?;
-        Some(StreamId(index as u16))
-    }
-
-    /// Returns the topic of each stream, like [`Streams::topics`].
-    pub fn streams(&self) -> Vec<String> {
-        self.streams.topics()
-    }
-
-    /// Returns the table of each stream's topic. It is a copy in private memory, so it stays valid
-    /// even if the arena's file is truncated or deleted.
-    pub fn directory(&self) -> &Arc<Streams> {
-        &self.streams
     }
 }
 

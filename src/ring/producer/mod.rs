@@ -3,8 +3,13 @@
 //! If a record fits the current chunk, the fast path writes it and publishes it with one release
 //! store. Everything else, such as taking a new chunk, is on a slow path.
 //!
-//! Invariant: a call either publishes one whole record, or leaves `tail` unchanged and returns the
-//! reason.
+//! A *claim* lets the caller write a record directly into the ring, within one call or between two.
+//!
+//! Invariants:
+//!
+//! * A call either publishes one whole record, or leaves `tail` unchanged and returns the reason.
+//! * A ring has at most one open claim, and nothing else is written to it meanwhile. A claim that
+//!   is dropped or leaked publishes nothing.
 
 use std::mem;
 use std::sync::Arc;
@@ -18,70 +23,32 @@ use crate::ring::arena::Arena;
 use crate::ring::layout;
 use crate::ring::layout::{kind, state};
 use crate::ring::position::SingleWriterAtomic;
-use crate::ring::raw::{Cursor, Words};
+use crate::ring::raw::{Cursor, Mark, Words};
+use crate::ring::refusal::Refusal;
 use crate::ring::registry::FastPathCache;
 use crate::sys::faults::Canary;
-use crate::sys::{faults, fork};
+use crate::sys::prefetch::LINE_BYTES;
+use crate::sys::{faults, fork, prefetch};
 
 mod claim;
 mod recording;
-mod switch;
+mod reserve;
 #[cfg(all(test, not(loom)))]
 mod tests;
 
-use crate::ring::producer::claim::OpenClaim;
+use crate::ring::producer::claim::Claim;
 use crate::ring::producer::recording::Recording;
-use crate::ring::producer::switch::NEAR_END_BYTES;
+use crate::ring::producer::reserve::Reserve;
 
-/// The reason why a record was refused. The arena has a counter for each.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[repr(usize)]
-pub enum Refusal {
-    /// No chunk is free for this severity.
-    RingFull = 0,
-    /// The record is larger than `record.bytes_max`, or than the arena.
-    TooLarge = 1,
-    /// The client is closed.
-    Closed = 2,
-    /// The record was logged from inside another log call on the same thread.
-    Reentrant = 3,
-    /// The thread could get neither a private ring nor the shared ring.
-    TooManyThreads = 4,
-    /// A length does not fit its field, or the stream is unknown.
-    Invalid = 5,
-    /// The spool is nearly full, and its remaining space is reserved for more severe records.
-    SpoolFull = 6,
-    /// The background threads could not be started.
-    Starting = 7,
-}
-
-impl Refusal {
-    /// Every reason, in the order of its counter.
-    pub const ALL: [Refusal; layout::REFUSAL_REASONS_MAX] = [
-        Refusal::RingFull,
-        Refusal::TooLarge,
-        Refusal::Closed,
-        Refusal::Reentrant,
-        Refusal::TooManyThreads,
-        Refusal::Invalid,
-        Refusal::SpoolFull,
-        Refusal::Starting,
-    ];
-
-    /// Returns the name of this reason in the statistics.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Refusal::RingFull => "ring_full",
-            Refusal::TooLarge => "record_too_large",
-            Refusal::Closed => "closed",
-            Refusal::Reentrant => "reentrant",
-            Refusal::TooManyThreads => "too_many_threads",
-            Refusal::Invalid => "invalid",
-            Refusal::SpoolFull => "spool_full",
-            Refusal::Starting => "starting",
-        }
-    }
-}
+/// A log call that leaves less room than this in its chunk prefetches what `switch_chunk` needs.
+const NEAR_END_BYTES: usize = 1024;
+/// How far ahead of the cursor a log call prefetches, unless the chunk is nearly full. This hides
+/// the TLB miss of the next page.
+const AHEAD_BYTES: usize = 512;
+/// About the size of [`Producer::switch_chunk`]'s machine code, in cache lines.
+const CODE_LINES: usize = 12;
+/// The cache lines of a new chunk that are prefetched: its header and the first records.
+const CHUNK_LINES: usize = 4;
 
 /// Writes records to one ring.
 ///
@@ -114,6 +81,19 @@ pub struct Producer {
     recording: Option<Recording>,
 }
 
+/// Ring space reserved for one record between [`Producer::begin`] and [`Producer::finish`].
+///
+/// The producer's own cursor is empty meanwhile, so the fast path needs no extra check. Other
+/// records take the slow path and are refused there.
+struct OpenClaim {
+    /// The start of the reserved space, where `finish` writes the ring frame's header.
+    start: Mark,
+    /// The write cursor, positioned where the application writes the record's message.
+    cursor: Cursor,
+    head_bytes: usize,
+    body_bytes_max: usize,
+}
+
 impl Producer {
     /// Claims a private ring for the calling thread. Returns `None` if none is available.
     pub fn claim(arena: Arc<Arena>) -> Option<Self> {
@@ -128,6 +108,15 @@ impl Producer {
         Some(Self::over(arena, ring, false))
     }
 
+    /// Claims a buffer of the flight recorder for the calling thread, if one is free.
+    pub(super) fn claim_buffer(arena: Arc<Arena>) -> Option<Self> {
+        let recording = Recording::claim(&arena)?;
+        let entry = recording.entry(&arena);
+        let mut producer = Self::with_entry(arena, RingId(0), entry, true);
+        producer.recording = Some(recording);
+        Some(producer)
+    }
+
     fn over(arena: Arc<Arena>, ring: RingId, is_private_ring: bool) -> Self {
         let entry = arena.memory().words(arena.description().ring_at(ring), layout::RING_BYTES);
         Self::with_entry(arena, ring, entry, is_private_ring)
@@ -138,7 +127,7 @@ impl Producer {
         let generation = fork::generation();
         Self {
             entry,
-            sites: arena.site_words(),
+            sites: arena.sites().words(),
             arena,
             ring,
             generation,
@@ -210,9 +199,9 @@ impl Producer {
     }
 
     fn add_site(&mut self, id: SiteId) -> bool {
-        let is_added = self.arena.add_site(id);
+        let is_added = self.arena.sites().add(id);
         // This or another thread may have extended the table.
-        self.sites = self.arena.site_words();
+        self.sites = self.arena.sites().words();
         is_added
     }
 
@@ -298,11 +287,174 @@ impl Producer {
             && (self.switch_chunk() || self.advance_outside_reserve())
     }
 
+    /// Moves to a new chunk in the common case, when plenty are free and no admission check is
+    /// needed. Otherwise returns `false` without any change, and the caller must use
+    /// `pad_and_advance`.
+    ///
+    /// A thread switches once in a few hundred calls. By then the code and data for it have left
+    /// the caches and the TLB, and each miss costs more than a whole call. So the switch is one
+    /// short function, and the last calls in a chunk prefetch what it needs.
+    ///
+    /// Invariant: this takes a chunk only if `pad_and_advance` would take it for a record of any
+    /// severity without checking the ring's backlog or waking the consumer. No chunk is taken
+    /// before it is needed.
+    #[inline(never)]
+    fn switch_chunk(&mut self) -> bool {
+        let is_plain = self.open.is_none() && self.reserve.from.is_none();
+        let Some(chunk) = self.chunk.filter(|_| is_plain) else {
+            return is_plain && self.enter_next_block();
+        };
+        let link = self.arena.chunk_word(chunk, layout::CHUNK_NEXT_AT);
+        if link.load_own() != 0 {
+            return false;
+        }
+        let Some(next) = self.arena.take_plentiful_chunk() else { return false };
+        let ordinal = self.arena.chunk_word(chunk, layout::CHUNK_ORDINAL_AT).load_own() + 1;
+        self.link_chunk(link, next, ordinal);
+        self.pad_and_enter(next);
+        true
+    }
+
+    /// Prefetches the memory that the next log calls will write and, near the end of a chunk, the
+    /// code and data of `switch_chunk`.
+    #[inline(always)]
+    fn prefetch(&self) {
+        let (next, remaining) = (self.cursor.as_ptr(), self.cursor.remaining());
+        if remaining >= NEAR_END_BYTES {
+            return prefetch::for_write(next.wrapping_add(AHEAD_BYTES));
+        }
+        // Two steps, because the second reads what the first has fetched.
+        if remaining < NEAR_END_BYTES / 2
+            && let Some(chunk) = self.arena.next_free_chunk()
+        {
+            (0..CHUNK_LINES)
+                .for_each(|at| prefetch::for_write(chunk.wrapping_add(at * LINE_BYTES)));
+        }
+        let code = Self::switch_chunk as *const u8;
+        (0..CODE_LINES).for_each(|at| prefetch::for_read(code.wrapping_add(at * LINE_BYTES)));
+        // This address is the header of the current chunk.
+        prefetch::for_write(next.wrapping_add(remaining).wrapping_sub(layout::CHUNK_BYTES));
+        prefetch::for_write(self.arena.pool());
+        prefetch::for_read(&self.arena.description().ring_count);
+        prefetch::for_read(&self.open);
+        prefetch::for_read(&self.reserve.from);
+    }
+
     #[cold]
     fn advance_outside_reserve(&mut self) -> bool {
         self.open.is_none()
             && self.reserve.from.is_none()
             && self.pad_and_advance(Severity::Info).is_ok()
+    }
+
+    /// Claims room for a record of at most `bytes_max` encoded bytes, to be filled in place.
+    ///
+    /// Fails with `TooLarge` if the record may not fit one chunk or the thread has no private ring.
+    /// The caller then formats into a separate buffer.
+    pub fn claim_in_place(
+        &mut self,
+        stream: StreamId,
+        severity: Severity,
+        bytes_max: usize,
+    ) -> Result<Claim<'_>, Refusal> {
+        self.make_room_for_claim(stream, severity, bytes_max)?;
+        Ok(Claim::new(self, bytes_max))
+    }
+
+    fn make_room_for_claim(
+        &mut self,
+        stream: StreamId,
+        severity: Severity,
+        bytes_max: usize,
+    ) -> Result<(), Refusal> {
+        if self.open.is_some() {
+            return Err(Refusal::Reentrant);
+        }
+        if !self.admits(stream, severity) {
+            return Err(Refusal::SpoolFull);
+        }
+        let frame_bytes = layout::FRAME_HEAD_BYTES + layout::aligned(bytes_max);
+        let is_too_large =
+            bytes_max > self.arena.record_bytes_max() || frame_bytes > layout::CHUNK_PAYLOAD_BYTES;
+        // Application code fills a claim, and could deadlock while holding the shared ring's lock.
+        if is_too_large || !self.is_private_ring {
+            return Err(Refusal::TooLarge);
+        }
+        if frame_bytes > self.cursor.remaining() {
+            self.make_room(severity, frame_bytes).inspect_err(|_| self.close_reserve())?;
+        }
+        Ok(())
+    }
+
+    /// Reserves ring space for `record` plus a message of up to `body_bytes_max` bytes, and returns
+    /// the address at which the caller writes the message. Until [`Producer::finish`] is called,
+    /// the thread's other records are refused as reentrant.
+    pub fn begin(
+        &mut self,
+        record: &Record<'_, impl Body>,
+        body_bytes_max: usize,
+    ) -> Result<*mut u8, Refusal> {
+        if !record.fits_its_fields() {
+            return Err(Refusal::Invalid);
+        }
+        let head_bytes = record.encoded_bytes();
+        let bytes_max = head_bytes.saturating_add(body_bytes_max).min(u32::MAX as usize);
+        self.make_room_for_claim(record.stream, record.severity, bytes_max)?;
+        let mut cursor = mem::replace(&mut self.cursor, Cursor::empty());
+        let start = cursor.mark();
+        cursor.skip(layout::FRAME_HEAD_BYTES);
+        record.encode(|piece| cursor.put(piece));
+        let body = cursor.as_ptr();
+        self.open = Some(OpenClaim { start, cursor, head_bytes, body_bytes_max });
+        Ok(body)
+    }
+
+    /// Completes the record that [`Producer::begin`] has reserved space for. Publishes it with a
+    /// message of `body_bytes` bytes, or discards it if that is `None`.
+    ///
+    /// Fails with `Invalid` if `body` is not the pointer that `begin` returned, or if `body_bytes`
+    /// exceeds the reserved space.
+    pub fn finish(&mut self, body: *const u8, body_bytes: Option<usize>) -> Result<(), Refusal> {
+        let is_valid = |open: &OpenClaim| {
+            open.cursor.as_ptr().addr() == body.addr()
+                && body_bytes.is_none_or(|bytes| bytes <= open.body_bytes_max)
+        };
+        let Some(open) = self.open.take_if(|open| is_valid(open)) else {
+            return Err(Refusal::Invalid);
+        };
+        self.cursor = open.cursor;
+        self.cursor.rewind(open.start);
+        if let Some(body_bytes) = body_bytes {
+            let bytes = open.head_bytes + body_bytes;
+            self.publish_in_place(bytes);
+        }
+        self.close_reserve();
+        Ok(())
+    }
+
+    /// Returns whether the application holds a pointer from `begin` and has not yet called
+    /// `finish`.
+    pub fn has_open_claim(&self) -> bool {
+        self.open.is_some()
+    }
+
+    /// Writes the head of a ring frame whose payload of `bytes` is already in place, and publishes
+    /// the frame.
+    fn publish_in_place(&mut self, bytes: usize) {
+        self.cursor.put(&layout::frame_head(kind::WHOLE, bytes).to_le_bytes());
+        self.cursor.skip(layout::aligned(bytes));
+        self.publish(layout::FRAME_HEAD_BYTES + layout::aligned(bytes));
+    }
+
+    /// Arranges for the records in this producer's flight recorder buffer to be delivered when the
+    /// producer is dropped. `cause` is the severity of the record that triggers this.
+    ///
+    /// Returns `false` and does nothing if the buffer is empty, a record is still being written, or
+    /// such deliveries have reached their rate limit. FATAL is exempt from the limit, because it
+    /// may be the process's last record.
+    pub(super) fn dump_on_drop(&mut self, cause: Severity) -> bool {
+        let Some(recording) = &mut self.recording else { return false };
+        self.open.is_none() && recording.dump_at_end(&self.arena, cause)
     }
 
     /// Increments this ring's refusal counter for `reason`, and returns `reason` for the caller to
@@ -376,6 +528,18 @@ impl Producer {
         };
         self.close_reserve();
         outcome
+    }
+
+    /// Returns whether a record of this stream and severity is admitted. The flight recorder admits
+    /// every record, since it uses no spool space.
+    fn admits(&self, stream: StreamId, severity: Severity) -> bool {
+        self.recording.is_some() || self.arena.admits(stream, severity)
+    }
+
+    /// Returns the size limit for a record. In the flight recorder, a record must fit one block.
+    fn record_bytes_max(&self) -> usize {
+        let block_bytes = layout::CHUNK_PAYLOAD_BYTES - layout::FRAME_HEAD_BYTES;
+        self.arena.record_bytes_max().min(self.recording.map_or(usize::MAX, |_| block_bytes))
     }
 
     /// Ensures that a ring frame of `frame_bytes`, at most one chunk, fits at the cursor. The
@@ -518,6 +682,16 @@ impl Producer {
         Ok(())
     }
 
+    /// Continues writing in the oldest block of the flight recorder buffer, overwriting its
+    /// records. Returns `false` if this producer writes to a ring instead.
+    #[inline(never)]
+    fn enter_next_block(&mut self) -> bool {
+        let Some(recording) = self.recording else { return false };
+        self.pad();
+        self.cursor = recording.enter_block(&self.arena, self.position);
+        true
+    }
+
     #[inline(always)]
     fn pad_and_enter(&mut self, next: u32) {
         self.pad();
@@ -629,63 +803,5 @@ impl Drop for Producer {
         }
         // Release: the consumer that sees CLOSED sees the last tail too.
         self.word(layout::RING_STATE_AT).store_release(state::CLOSED);
-    }
-}
-
-/// Tracks which of a ring's chunks came from the reserve, the share of the arena (`ring.reserve`)
-/// that is set aside for WARN and above.
-///
-/// Invariant: a record below WARN cannot use these chunks until as many chunks are free as
-/// `Arena::floor` requires for such a record. The reserve is then full again, and they become
-/// ordinary chunks.
-#[derive(Default)]
-struct Reserve {
-    /// The sequence number, within the ring, of the first chunk that was taken from the reserve, or
-    /// `None` if there is none.
-    ///
-    /// All later chunks of the ring are from the reserve too, because taking an ordinary chunk
-    /// resets this field.
-    from: Option<u64>,
-    /// Holds the producer's write cursor while its current chunk is reserved for WARN and above.
-    /// The producer has an empty cursor meanwhile, so every record takes the slow path, which
-    /// checks its severity.
-    cursor: Option<Cursor>,
-}
-
-impl Reserve {
-    /// Takes a free chunk, which gets the sequence number `ordinal` in the ring, and returns its
-    /// index. The chunks reserved for WARN and above are used only for such records, and only as a
-    /// last resort. `backlog` is the ring's number of uncommitted chunks.
-    fn take_chunk(
-        &mut self,
-        arena: &Arena,
-        backlog: u32,
-        ordinal: u64,
-        severity: Severity,
-    ) -> Option<u32> {
-        if let Some(chunk) = arena.take_chunk(arena.floor(Severity::Info, backlog)) {
-            self.from = None;
-            return Some(chunk);
-        }
-        if severity < Severity::Warn {
-            return None;
-        }
-        let chunk = arena.take_chunk(arena.floor(severity, backlog))?;
-        self.from.get_or_insert(ordinal);
-        Some(chunk)
-    }
-
-    /// Returns whether a record of `severity` may be written to the ring's chunk with the sequence
-    /// number `ordinal`. A record below WARN may use a chunk from the reserve only once enough
-    /// chunks are free again. `backlog` is the ring's number of uncommitted chunks.
-    fn admits(&mut self, arena: &Arena, backlog: u32, ordinal: u64, severity: Severity) -> bool {
-        if arena.pool().free() >= arena.floor(Severity::Info, backlog) {
-            self.from = None;
-        }
-        severity >= Severity::Warn || !self.has(ordinal)
-    }
-
-    fn has(&self, ordinal: u64) -> bool {
-        self.from.is_some_and(|from| ordinal >= from)
     }
 }

@@ -144,7 +144,7 @@ fn chunks_linked_for_a_refused_large_record_are_freed() {
 fn the_quick_switch_stops_before_any_floor_or_threshold_applies() {
     for (reserve_percent, expected) in [(0, 15), (RESERVE_PERCENT, 15), (80, 8)] {
         let arena = arena(1 << 20, 4, reserve_percent);
-        arena.warm_up(64);
+        arena.allocator().warm_up(64);
         let mut producer = Producer::claim(arena.clone()).unwrap();
         assert!(!producer.switch_chunk(), "the first chunk is linked from the directory");
         let body = producer.begin(&info(b""), 8).unwrap();
@@ -169,7 +169,7 @@ fn statements_stay_on_the_fast_path_across_chunks() {
     };
     let id = descriptor.register(&[Kind::Text]).unwrap();
     let arena = arena(1 << 20, 4, 0);
-    arena.warm_up(64);
+    arena.allocator().warm_up(64);
     let mut producer = Producer::claim(arena.clone()).unwrap();
     producer.push(&info(&LINE)).unwrap();
     assert!(producer.add_site(id));

@@ -5,6 +5,10 @@
 //!
 //! Rings are closed only after the thread's other thread-local destructors have run, so that
 //! records logged by those stay in order.
+//!
+//! A thread's flight recorder buffer is a second entry in its table, under the bitwise complement
+//! of the registry's ID. It is bound to the complement of the client's key, so calls that go to the
+//! flight recorder use the same fast path as other calls.
 
 use std::cell::RefCell;
 use std::mem::ManuallyDrop;
@@ -19,15 +23,16 @@ use crate::record::site::label::Label;
 use crate::record::site::{SiteId, Values};
 use crate::record::{Body, Record, Severity};
 use crate::ring::arena::Arena;
-use crate::ring::producer::{Producer, Refusal};
+use crate::ring::producer::Producer;
+use crate::ring::refusal::Refusal;
 use crate::ring::registry::rate_limit::RateLimiter;
-use crate::sys::mutex::Mutex;
+use crate::ring::registry::shared_ring::{SharedRing, SharedRingUser};
 use crate::sys::set_once::SetOnce;
 use crate::sys::{cancel, errno, local, thread_end};
 
 mod rate_limit;
-mod recording;
 pub(crate) mod scope;
+mod shared_ring;
 #[cfg(all(test, not(loom)))]
 mod tests;
 
@@ -211,33 +216,6 @@ impl ThreadRing {
 
 /// An operation on the calling thread's ring.
 type Call<'a> = &'a mut dyn FnMut(&mut Producer) -> Result<(), Refusal>;
-
-/// The state of a thread that writes to the shared ring.
-struct SharedRingUser {
-    /// The position after the thread's last record in the shared ring.
-    position: u64,
-    /// The value of `Arena::rings_freed` when the thread last failed to claim a ring.
-    freed: u32,
-}
-
-impl SharedRingUser {
-    /// Creates the state of a thread that has no ring of its own. It saves the arena's count of
-    /// freed rings, so call it before trying to claim a ring. Otherwise a ring that is freed just
-    /// after a failed attempt would go unnoticed.
-    fn of(arena: &Arena) -> Self {
-        Self { position: 0, freed: arena.rings_freed() }
-    }
-}
-
-/// The ring shared by threads without a private one, behind a lock.
-///
-/// Each private ring holds a chunk even while idle, so their number is limited
-/// (`Arena::private_rings_max`). Further threads log here until a ring is freed.
-///
-/// Invariant: a thread's records stay in order. A thread moves to a private ring only once its
-/// records in the shared ring are committed, so a thread that logs continuously does not move.
-#[derive(Default)]
-struct SharedRing(Mutex<Option<Producer>>);
 
 /// Starts the background threads. Returns false if that is not possible now.
 pub(crate) type Starter = Box<dyn Fn() -> bool + Send + Sync + UnwindSafe + RefUnwindSafe>;
@@ -511,6 +489,72 @@ impl Registry {
     fn end_call(&self, producer: &mut Producer) -> Result<(), Refusal> {
         if self.arena.is_closed() { producer.result_after_close() } else { Ok(()) }
     }
+
+    /// Runs `call` with the producer of the calling thread's flight recorder buffer. Returns
+    /// `false` if the thread cannot get a buffer, or if `call` refuses its record.
+    pub(crate) fn record(&self, call: Call<'_>) -> bool {
+        let (id, arena) = (!self.id, self.arena());
+        THREAD_RINGS.with(|thread_rings| {
+            let Ok(mut thread_rings) = thread_rings.try_borrow_mut() else { return false };
+            // SeqCst: a signal handler must see the borrow before the buffer changes.
+            compiler_fence(Ordering::SeqCst);
+            let is_outdated = |thread_ring: &ThreadRing| match thread_ring {
+                ThreadRing::Own(producer) => producer.is_closed() && !producer.has_open_claim(),
+                ThreadRing::Shared(user) => user.freed != arena.rings_freed(),
+            };
+            thread_rings.retain(|(other, thread_ring)| *other != id || !is_outdated(thread_ring));
+            if thread_rings.iter().all(|(other, _)| *other != id) {
+                let (_errno, _held) = (errno::save(), cancel::hold_off());
+                if arena.is_closed() || self.starter.as_ref().is_some_and(|start| !start()) {
+                    return false;
+                }
+                let none = SharedRingUser::of(arena);
+                let own = Producer::claim_buffer(arena.clone());
+                Self::add_thread_ring(
+                    &mut thread_rings,
+                    (id, own.map_or(ThreadRing::Shared(none), ThreadRing::Own)),
+                );
+            }
+            match thread_rings.iter_mut().find(|(other, _)| *other == id) {
+                Some((_, ThreadRing::Own(producer))) => call(producer).is_ok(),
+                _ => false,
+            }
+        })
+    }
+
+    /// Like [`Producer::finish`], for space at `room` that was reserved in the calling thread's
+    /// flight recorder buffer. Returns `false` if the buffer has no such reservation or `bytes`
+    /// exceeds it.
+    pub(crate) fn finish_recorded(&self, room: *const u8, bytes: Option<usize>) -> bool {
+        self.with_buffer(&mut |producer| producer.finish(room, bytes).is_ok(), false)
+    }
+
+    /// Hands the calling thread's flight recorder buffer to the batcher for delivery. The thread
+    /// takes another buffer when it next needs one.
+    #[cold]
+    pub(crate) fn dump_thread(&self, cause: Severity) {
+        self.with_buffer(&mut |producer| producer.dump_on_drop(cause), true);
+    }
+
+    /// Runs `call` with the producer of the thread's flight recorder buffer and returns its result,
+    /// or `false` if the thread has no buffer. If `leaves` is set and `call` returns `true`, the
+    /// producer is then dropped, which gives up the buffer.
+    fn with_buffer(&self, call: &mut dyn FnMut(&mut Producer) -> bool, leaves: bool) -> bool {
+        THREAD_RINGS.with(|thread_rings| {
+            let Ok(mut thread_rings) = thread_rings.try_borrow_mut() else { return false };
+            // SeqCst: as in `record`.
+            compiler_fence(Ordering::SeqCst);
+            let Some(index) = thread_rings.iter().position(|(id, _)| *id == !self.id) else {
+                return false;
+            };
+            let ThreadRing::Own(producer) = &mut thread_rings[index].1 else { return false };
+            let is_done = call(producer);
+            if is_done && leaves {
+                thread_rings.remove(index);
+            }
+            is_done
+        })
+    }
 }
 
 /// Wraps a `FnOnce` in a `FnMut` that runs it at most once. The result can be passed as a `dyn`
@@ -520,42 +564,4 @@ fn once(
 ) -> impl FnMut(&mut Producer) -> Result<(), Refusal> {
     let mut call = Some(call);
     move |producer| call.take().map_or(Ok(()), |call| call(producer))
-}
-
-impl SharedRing {
-    /// Tries to move a thread from the shared ring to a ring of its own, and returns the new
-    /// producer.
-    ///
-    /// This requires that a ring was freed since the thread's last attempt. Its records in the
-    /// shared ring must also be committed to the spool, so that later ones cannot overtake them.
-    fn leave(&self, arena: &Arc<Arena>, user: &mut SharedRingUser) -> Option<Producer> {
-        // Waiting for a contended lock can set errno.
-        let _errno = errno::save();
-        let freed = arena.rings_freed();
-        let may_leave = |ring: &Producer| ring.is_closed() || ring.is_released(user.position);
-        if freed == user.freed || !self.0.lock().as_ref().is_none_or(may_leave) {
-            return None;
-        }
-        user.freed = freed;
-        Producer::claim(arena.clone())
-    }
-
-    /// Locks the ring that threads without their own share, and runs `call` with its producer. The
-    /// ring is claimed from `arena` on first use; returns `None` if that fails.
-    fn with(
-        &self,
-        arena: &Arc<Arena>,
-        user: &mut SharedRingUser,
-        call: impl FnOnce(&mut Producer) -> Result<(), Refusal>,
-    ) -> Option<Result<(), Refusal>> {
-        let _errno = errno::save();
-        let mut shared = self.0.lock();
-        if shared.as_ref().is_none_or(Producer::is_closed) {
-            *shared = Producer::claim_shared(arena.clone());
-        }
-        let ring = shared.as_mut()?;
-        let outcome = call(ring);
-        user.position = ring.position();
-        Some(outcome)
-    }
 }

@@ -5,12 +5,13 @@
 //! are in the header. Chunks are allocated one by one (see `pool`).
 
 use std::io;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicU32, Ordering};
 
 use crate::primitives::ids::RingId;
-use crate::ring::arena::Arena;
-use crate::ring::layout;
+use crate::ring::layout::{self, Description};
+use crate::ring::pool::ChunkPool;
 use crate::ring::position::SingleWriterAtomic;
+use crate::ring::raw::Memory;
 
 /// The ring directory and the descriptor table are allocated in multiples of this size.
 const PREFIX_STEP_BYTES: usize = 4096;
@@ -25,17 +26,24 @@ const RETURNED_CHUNKS_MAX: u32 = 128;
 /// A table in the arena that is allocated incrementally from its start: the ring directory or the
 /// call-site descriptors.
 #[derive(Clone, Copy)]
-pub(in crate::ring) enum Prefix {
+pub(super) enum Prefix {
     Rings,
     Sites,
 }
 
-impl Arena {
-    /// Returns whether the arena's memory is allocated on demand.
-    pub(crate) fn is_sparse(&self) -> bool {
-        self.memory.is_sparse()
-    }
+/// A view of an arena that decides which of its bytes are backed by memory.
+#[derive(Clone, Copy)]
+pub(crate) struct Allocator<'a> {
+    pub(super) memory: &'a Memory,
+    pub(super) description: &'a Description,
+    pub(super) pool: &'a ChunkPool,
+    /// The number of rings that are not free.
+    pub(super) rings_held: &'a AtomicU32,
+    /// The percentage of chunks that is reserved for severity WARN and above.
+    pub(super) reserve_percent: u32,
+}
 
+impl Allocator<'_> {
     /// Allocates what a new sparse arena needs for its first records.
     pub(super) fn allocate_start(&self) -> io::Result<()> {
         self.memory.allocate(0, self.description.ring_at(RingId(0)))?;
@@ -44,7 +52,7 @@ impl Arena {
             self.memory.allocate(at, PREFIX_STEP_BYTES)?;
             self.memory.word(word).store_release(PREFIX_STEP_BYTES as u64);
         }
-        if self.is_shared() {
+        if self.description.sections > 0 {
             let at = self.description.section_at(0);
             self.memory.allocate(at, self.description.arena_bytes() - at)?;
         }
@@ -54,7 +62,7 @@ impl Arena {
     /// Allocates enough chunks for `rings` private rings to make progress even if the arena never
     /// grows again. Returns `false` if tmpfs has no room.
     pub(super) fn allocate_for_rings(&self, rings: u32) -> bool {
-        while self.is_sparse() && self.pool.warm() < self.spare_for_rings(rings) {
+        while self.memory.is_sparse() && self.pool.warm() < self.spare_for_rings(rings) {
             let Some(chunk) = self.pool.take_cold(0, |it| self.allocate_chunk(it)) else {
                 return !self.pool.is_exhausted();
             };
@@ -90,7 +98,7 @@ impl Arena {
 
     /// Returns how many bytes at the start of the table that `prefix` selects are backed by memory.
     /// Only those bytes may be accessed.
-    pub(in crate::ring) fn allocated(&self, prefix: Prefix) -> usize {
+    pub(super) fn allocated(&self, prefix: Prefix) -> usize {
         let (word, _, bytes) = self.locate(prefix);
         match self.memory.word(word).load_acquire() {
             0 => bytes,
@@ -100,7 +108,7 @@ impl Arena {
 
     /// Allocates at least the first `bytes` of the table. Fails if the table is smaller than that
     /// or tmpfs is full.
-    pub(in crate::ring) fn extend(&self, prefix: Prefix, bytes: usize) -> io::Result<()> {
+    pub(super) fn extend(&self, prefix: Prefix, bytes: usize) -> io::Result<()> {
         let (word, at, bytes_max) = self.locate(prefix);
         let allocated = self.allocated(prefix);
         if bytes <= allocated {
@@ -121,7 +129,7 @@ impl Arena {
     /// allocation method of their own, such as flight recorder buffers. Fails if the arena may not
     /// grow or tmpfs is full.
     pub(in crate::ring) fn allocate_more(&self, at: usize, bytes: usize) -> io::Result<()> {
-        match (self.is_sparse(), self.pool.is_exhausted()) {
+        match (self.memory.is_sparse(), self.pool.is_exhausted()) {
             (false, _) => Ok(()),
             (true, true) => Err(io::ErrorKind::StorageFull.into()),
             (true, false) => self.memory.allocate(at, bytes),
@@ -133,21 +141,8 @@ impl Arena {
         self.extend(Prefix::Rings, self.locate(Prefix::Rings).2)
     }
 
-    /// Takes a chunk unless that would leave fewer than `floor` free.
-    ///
-    /// If no allocated chunk is free, this allocates one and wakes the consumer to allocate more.
-    #[inline]
-    pub(in crate::ring) fn take_chunk(&self, floor: u32) -> Option<u32> {
-        self.pool.take(floor, |chunk| {
-            if self.is_sparse() {
-                self.wake_consumer();
-                return self.allocate_chunk(chunk);
-            }
-            true
-        })
-    }
-
-    fn allocate_chunk(&self, chunk: u32) -> bool {
+    /// Backs `chunk` with memory. Returns `false` if tmpfs has no room.
+    pub(super) fn allocate_chunk(&self, chunk: u32) -> bool {
         self.memory.allocate(self.description.chunk_at(chunk), layout::CHUNK_BYTES).is_ok()
     }
 
@@ -177,11 +172,6 @@ impl Arena {
     pub(crate) fn allow_growth(&self, is_allowed: bool) {
         self.pool.set_exhausted(!is_allowed);
     }
-
-    /// Returns the number of chunks that rings hold.
-    pub(crate) fn used_chunks(&self) -> u32 {
-        self.pool.used()
-    }
 }
 
 #[cfg(all(test, not(loom), not(miri), not(logdrive_posix), target_os = "linux"))]
@@ -190,10 +180,9 @@ mod tests {
     use std::os::unix::fs::MetadataExt;
     use std::sync::Arc;
 
-    use super::*;
     use crate::primitives::ids::InstanceId;
     use crate::ring::tests::{drain_all, info};
-    use crate::ring::{Consumer, Options, Producer, Refusal};
+    use crate::ring::{Arena, Consumer, Options, Producer, Refusal};
     use crate::sys::mapping::Mapping;
 
     const OPTIONS: Options = Options {
@@ -241,7 +230,7 @@ mod tests {
         let (records, positions) = drain_all(&mut consumer);
         assert_eq!(records.len(), accepted + 1);
         consumer.release(&positions);
-        (0..100).for_each(|_| sparse.arena.cool_down(2));
+        (0..100).for_each(|_| sparse.arena.allocator().cool_down(2));
         assert!(sparse.kib() <= 256, "{} KiB", sparse.kib());
         producer.push(&info(&[b'y'; 100_000])).unwrap();
         assert_eq!(drain_all(&mut consumer).0, [vec![b'y'; 100_000]]);
@@ -274,7 +263,7 @@ mod tests {
         let sparse = Sparse::new();
         let mut producer = sparse.thread();
         let mut consumer = Consumer::new(sparse.arena.clone());
-        sparse.arena.allow_growth(false);
+        sparse.arena.allocator().allow_growth(false);
         let before = sparse.kib();
         for _round in 0..3 {
             assert!((200..300).contains(&burst(&mut producer)));
@@ -282,7 +271,7 @@ mod tests {
             consumer.release(&positions);
         }
         assert_eq!(sparse.kib(), before);
-        sparse.arena.allow_growth(true);
+        sparse.arena.allocator().allow_growth(true);
         producer.push(&info(&[b'y'; 100_000])).unwrap();
     }
 }

@@ -1,0 +1,74 @@
+//! The ring for threads that could not claim one of their own.
+
+use std::sync::Arc;
+
+use crate::ring::arena::Arena;
+use crate::ring::producer::Producer;
+use crate::ring::refusal::Refusal;
+use crate::sys::errno;
+use crate::sys::mutex::Mutex;
+
+/// The ring shared by threads without a private one, behind a lock.
+///
+/// Each private ring holds a chunk even while idle, so their number is limited
+/// (`Arena::private_rings_max`). Further threads log here until a ring is freed.
+///
+/// Invariant: a thread's records stay in order. A thread moves to a private ring only once its
+/// records in the shared ring are committed, so a thread that logs continuously does not move.
+#[derive(Default)]
+pub(super) struct SharedRing(Mutex<Option<Producer>>);
+
+impl SharedRing {
+    /// Tries to move a thread from the shared ring to a ring of its own, and returns the new
+    /// producer.
+    ///
+    /// This requires that a ring was freed since the thread's last attempt. Its records in the
+    /// shared ring must also be committed to the spool, so that later ones cannot overtake them.
+    pub(super) fn leave(&self, arena: &Arc<Arena>, user: &mut SharedRingUser) -> Option<Producer> {
+        // Waiting for a contended lock can set errno.
+        let _errno = errno::save();
+        let freed = arena.rings_freed();
+        let may_leave = |ring: &Producer| ring.is_closed() || ring.is_released(user.position);
+        if freed == user.freed || !self.0.lock().as_ref().is_none_or(may_leave) {
+            return None;
+        }
+        user.freed = freed;
+        Producer::claim(arena.clone())
+    }
+
+    /// Locks the ring that threads without their own share, and runs `call` with its producer. The
+    /// ring is claimed from `arena` on first use; returns `None` if that fails.
+    pub(super) fn with(
+        &self,
+        arena: &Arc<Arena>,
+        user: &mut SharedRingUser,
+        call: impl FnOnce(&mut Producer) -> Result<(), Refusal>,
+    ) -> Option<Result<(), Refusal>> {
+        let _errno = errno::save();
+        let mut shared = self.0.lock();
+        if shared.as_ref().is_none_or(Producer::is_closed) {
+            *shared = Producer::claim_shared(arena.clone());
+        }
+        let ring = shared.as_mut()?;
+        let outcome = call(ring);
+        user.position = ring.position();
+        Some(outcome)
+    }
+}
+
+/// The state of a thread that writes to the shared ring.
+pub(super) struct SharedRingUser {
+    /// The position after the thread's last record in the shared ring.
+    position: u64,
+    /// The value of `Arena::rings_freed` when the thread last failed to claim a ring.
+    pub(super) freed: u32,
+}
+
+impl SharedRingUser {
+    /// Creates the state of a thread that has no ring of its own. It saves the arena's count of
+    /// freed rings, so call it before trying to claim a ring. Otherwise a ring that is freed just
+    /// after a failed attempt would go unnoticed.
+    pub(super) fn of(arena: &Arena) -> Self {
+        Self { position: 0, freed: arena.rings_freed() }
+    }
+}
