@@ -3,19 +3,33 @@
 //! `fmt::Arguments` is opaque, so arguments are located by the literal text around them. If that is
 //! ambiguous, the widest possible range is replaced.
 
-use crate::record::redact::{Names, REDACTED};
+use crate::record::redact::REDACTED;
 
-impl Names {
-    /// Returns the formatted `text` with the values of redacted named arguments replaced, or `None`
-    /// if `format` has no such argument.
-    pub(crate) fn mask_arguments(&self, format: &[u8], text: &[u8]) -> Option<Vec<u8>> {
-        if !format.split(|byte| *byte == b'{').skip(1).any(|rest| self.contains(name_in(rest))) {
+/// The positions of the redacted arguments in a format string.
+pub(super) struct SecretArguments {
+    /// The literal text before, between and after the placeholders.
+    literals: Vec<Vec<u8>>,
+    /// The indexes of the placeholders to redact, in ascending order.
+    secrets: Vec<usize>,
+}
+
+impl SecretArguments {
+    /// Finds the placeholders in `format` for whose name `is_secret` holds. Returns `None`, without
+    /// allocating, if no such name follows an opening brace.
+    pub(super) fn find(format: &[u8], is_secret: impl Fn(&[u8]) -> bool) -> Option<Self> {
+        if !format.split(|byte| *byte == b'{').skip(1).any(|rest| is_secret(name_in(rest))) {
             return None;
         }
         let (literals, names) = parse(format);
+        let secrets = (0..names.len()).filter(|at| is_secret(names[*at])).collect();
+        Some(Self { literals, secrets })
+    }
+
+    /// Returns the formatted `text` with the values of these arguments replaced.
+    pub(super) fn mask(&self, text: &[u8]) -> Vec<u8> {
         let (mut masked, mut copied) = (Vec::new(), 0);
-        for at in (0..names.len()).filter(|at| self.contains(names[*at])) {
-            let (before, after) = literals.split_at(at + 1);
+        for at in &self.secrets {
+            let (before, after) = self.literals.split_at(at + 1);
             let start = earliest_end(before, text).unwrap_or(0);
             if start >= copied {
                 masked.extend_from_slice(&text[copied..start]);
@@ -24,7 +38,7 @@ impl Names {
             copied = copied.max(start).max(latest_start(after, text).unwrap_or(text.len()));
         }
         masked.extend_from_slice(&text[copied..]);
-        Some(masked)
+        masked
     }
 }
 

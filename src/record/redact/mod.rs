@@ -13,6 +13,7 @@ use std::borrow::Cow;
 
 use crate::primitives::names::{TEMPLATE_NAME, is_reserved};
 use crate::record::RecordView;
+use crate::record::redact::arguments::SecretArguments;
 use crate::record::text::Text;
 use crate::record::value::{Fields, FieldsBuf, Kind, Value};
 
@@ -52,6 +53,12 @@ impl Names {
         let mut redactor = Redactor { names: self.clone(), ..Redactor::new("") };
         redactor.fill(fields, message);
         (redactor.attributes, redactor.body)
+    }
+
+    /// Returns the formatted `text` with the values of redacted named arguments replaced, or `None`
+    /// if `format` has no such argument.
+    pub(crate) fn mask_arguments(&self, format: &[u8], text: &[u8]) -> Option<Vec<u8>> {
+        Some(SecretArguments::find(format, |name| self.contains(name))?.mask(text))
     }
 
     /// A cheap check before `text` is scanned for fields to redact. Returns `false` if it cannot

@@ -11,24 +11,31 @@
 //! ```
 
 mod dynamic;
-mod expand;
 pub(crate) mod label;
+mod location;
 mod table;
 #[cfg(test)]
 #[cfg(not(miri))]
 mod tests;
 mod values;
 
+use std::fmt;
 use std::io::Write as _;
 use std::num::NonZeroU64;
 
-pub(crate) use expand::expanded_bytes_max;
+pub use location::Location;
 pub(crate) use table::Table;
 pub(crate) use values::{Call, ExtendedCall, SiteBody, encode_record};
 pub use values::{Kind, Raw, Values};
 
 use crate::primitives::names::RESERVED_PREFIX;
-use crate::record::braces;
+use crate::record::braces::{self, Style};
+use crate::record::message::Writer;
+use crate::record::printf;
+use crate::record::site::dynamic::DynamicSites;
+use crate::record::statement::{self, Argument};
+use crate::record::text::Text;
+use crate::record::value::{FieldsBuf, Value};
 use crate::sys::intern::{Interner, UNIT_BYTES};
 
 /// The maximum number of values (format arguments and attributes) of a registered descriptor.
@@ -37,6 +44,10 @@ pub const VALUES_MAX: usize = 40;
 const DESCRIPTOR_BYTES_MAX: usize = 2048;
 /// The size in bytes of the process-wide table of call-site descriptors.
 pub(crate) const TABLE_BYTES_MAX: usize = 1 << 20;
+/// The maximum number of bytes that formatting adds to a statement, not counting arguments that
+/// appear twice. It allows for the text in the largest descriptor, and for each value being the
+/// longest possible number, both in the message and as an attribute.
+const GROWTH_BYTES_MAX: usize = 24 << 10;
 
 /// A descriptor flag: the source location is sent only to outputs that support typed attributes.
 pub const TYPED_LOCATION: u8 = 1;
@@ -45,6 +56,7 @@ pub const TYPED_LOCATION: u8 = 1;
 pub const C_DOUBLES: u8 = 2;
 
 static REGISTERED: Interner<{ TABLE_BYTES_MAX / UNIT_BYTES }> = Interner::new();
+static DYNAMIC: DynamicSites = DynamicSites::new();
 
 /// The syntax of a call site's format string. The discriminants are stored in the arena, so they
 /// must not change.
@@ -81,24 +93,11 @@ impl Dialect {
     ];
 }
 
-/// A source location. Empty strings and line 0 are omitted from the record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Location<'a> {
-    /// The path of the source file.
-    pub file: &'a [u8],
-    /// The line number.
-    pub line: u32,
-    /// The function or module.
-    pub function: &'a [u8],
-}
-
-impl Location<'_> {
-    /// No location.
-    pub const NONE: Self = Self { file: b"", line: 0, function: b"" };
-}
-
 /// A call-site descriptor: the parts of a log call that are the same every time, such as its format
 /// string, attribute names and source location. It is stored once instead of in each record.
+///
+/// Plans, the ring reader and log calls that format immediately all use its methods to produce the
+/// message and attributes, so their results agree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Descriptor<'a> {
     /// The syntax of `format`.
@@ -117,7 +116,7 @@ pub struct Descriptor<'a> {
     pub flags: u8,
 }
 
-impl Descriptor<'_> {
+impl<'a> Descriptor<'a> {
     /// Copies the descriptor to the process-wide table, unless it is already there, and returns its
     /// ID. `kinds` are the types of the values that the call site passes.
     ///
@@ -132,6 +131,36 @@ impl Descriptor<'_> {
     pub(crate) fn register_in_module(&self, kinds: &[Kind], module: &[u8]) -> Option<SiteId> {
         let intern = |bytes: &[u8]| REGISTERED.intern(bytes);
         self.register_with(kinds, module, &mut [0; DESCRIPTOR_BYTES_MAX], &intern)
+    }
+
+    /// Like [`Descriptor::register`], for callers that have nowhere to keep the ID and so register
+    /// on every log call. A process-wide cache makes repeated calls cheap. The descriptor must have
+    /// only unnamed format arguments, and no attributes.
+    #[inline]
+    pub(crate) fn register_dynamic(&self, kinds: &[Kind]) -> Option<SiteId> {
+        DYNAMIC.get_or_register(
+            self.format,
+            self.location.line,
+            |id| self.is_registered_as(id, kinds),
+            || self.intern_dynamic(kinds),
+        )
+    }
+
+    #[inline]
+    fn is_registered_as(&self, id: SiteId, kinds: &[Kind]) -> bool {
+        let Some(encoded) = id.encoded().and_then(Encoded::parse) else { return false };
+        let (values, _) = encoded.rest.as_chunks();
+        (encoded.dialect, encoded.flags) == (self.dialect as u8, self.flags)
+            && encoded.values == kinds.len()
+            && values.iter().zip(kinds).all(|(value, kind)| *value == [*kind as u8, 0, 0])
+            && encoded.format == self.format
+            && encoded.location == self.location
+    }
+
+    #[cold]
+    fn intern_dynamic(&self, kinds: &[Kind]) -> Option<SiteId> {
+        let intern = |bytes: &[u8]| DYNAMIC.intern(bytes);
+        self.register_with(kinds, b"", &mut [0; dynamic::DESCRIPTOR_BYTES_MAX], &intern)
     }
 
     fn register_with(
@@ -182,6 +211,75 @@ impl Descriptor<'_> {
             write_string(out, name.as_bytes())?;
         }
         Ok(())
+    }
+
+    /// Returns the message for a log call with these `values`. It is formatted into `text`, which
+    /// must be empty, unless the format string or the first argument already is the whole message.
+    #[inline]
+    pub(crate) fn write_message(
+        &self,
+        values: &[Argument<'a>],
+        decimal_point: &[u8],
+        text: &'a mut Text,
+    ) -> Result<&'a [u8], fmt::Error> {
+        let arguments = &values[..self.arguments];
+        match (self.dialect, arguments) {
+            (Dialect::Literal, _) => return Ok(self.format),
+            (Dialect::Message, [Argument::Text(message), ..]) => return Ok(message),
+            _ => self.parse_format(&mut Writer::new(text, arguments, decimal_point))?,
+        }
+        if text.is_whole() { Ok(text.as_bytes()) } else { Err(fmt::Error) }
+    }
+
+    /// Parses the format string in the syntax of its dialect, and passes its constant text and
+    /// placeholders to `out`.
+    pub(in crate::record) fn parse_format(&self, out: &mut Writer<'_>) -> fmt::Result {
+        let format = self.format;
+        match self.dialect {
+            Dialect::Literal => {
+                out.constant(format);
+                Ok(())
+            }
+            Dialect::Message => statement::write_holes(out, b"{}"),
+            Dialect::Holes => statement::write_holes(out, format),
+            Dialect::Rust => {
+                statement::write_rust(out, str::from_utf8(format).or(Err(fmt::Error))?)
+            }
+            Dialect::Printf => printf::write(out, format),
+            Dialect::Fmt => braces::write(out, format, Style::Fmt),
+            Dialect::StdFormat => braces::write(out, format, Style::Standard),
+        }
+    }
+
+    /// Returns the format string for the `template` option, which sends it, and the `redact`
+    /// option, which looks for argument names in it. Returns `None` if the call site has a plain
+    /// message without a format string.
+    pub(crate) fn template(&self) -> Option<&'a [u8]> {
+        let is_plain =
+            matches!((self.dialect, self.format), (Dialect::Literal, _) | (Dialect::Message, []));
+        (!is_plain).then_some(self.format)
+    }
+
+    /// Appends the source location to `out` as attributes. `sends_types` says whether the output
+    /// supports typed attributes. If it does not, nothing is appended for a descriptor with the
+    /// `TYPED_LOCATION` flag.
+    pub(crate) fn write_location(&self, sends_types: bool, out: &mut FieldsBuf) {
+        if sends_types || self.flags & TYPED_LOCATION == 0 {
+            for (name, value) in self.location.pairs(&mut itoa::Buffer::new()) {
+                out.push(name, Value::String(value));
+            }
+        }
+    }
+
+    /// Returns the index and name of each of the call's values that becomes an attribute. That
+    /// includes a named format argument only if the output supports typed attributes
+    /// (`sends_types`), and no attribute or earlier argument has the same name.
+    pub(crate) fn attributes(&self, sends_types: bool) -> impl Iterator<Item = (usize, &'a str)> {
+        let (arguments, attributes) = self.names.split_at(self.arguments);
+        self.names.iter().copied().enumerate().filter(move |(at, name)| {
+            let is_taken = || arguments[..*at].contains(name) || attributes.contains(name);
+            *at >= arguments.len() || (sends_types && !name.is_empty() && !is_taken())
+        })
     }
 }
 
@@ -243,6 +341,19 @@ pub(crate) fn decode<T>(
     };
     (descriptor.is_valid(count) && descriptor.is_deferrable())
         .then(|| then(&descriptor, &kinds[..count]))
+}
+
+/// Returns an upper bound on the size after formatting of a statement that takes `bytes` in the
+/// ring. The size is doubled because a named argument appears both in the message and as an
+/// attribute.
+pub(crate) const fn expanded_bytes_max(bytes: usize) -> usize {
+    2 * bytes + GROWTH_BYTES_MAX
+}
+
+/// Returns whether floating-point attributes become strings such as `1.0` or `1e300`. They do if
+/// the output does not support typed attributes and the descriptor's `flags` include [`C_DOUBLES`].
+pub(in crate::record) fn is_c_text(sends_types: bool, flags: u8) -> bool {
+    !sends_types && flags & C_DOUBLES != 0
 }
 
 /// Returns a bit mask in which bit `i` is set if `kinds[i]` has a variable length, as a string has.

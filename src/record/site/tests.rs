@@ -142,3 +142,25 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn the_cache_notices_every_change_at_one_address() {
+    let mut format = *b"cached %d";
+    let (here, there) = (Location::NONE, Location { file: b"a.c", ..Location::NONE });
+    for (last, dialect, kinds, location) in [
+        (b'd', Dialect::Printf, &[Kind::Signed][..], here),
+        (b'x', Dialect::Printf, &[Kind::Signed], here),
+        (b'x', Dialect::Holes, &[Kind::Signed], here),
+        (b'x', Dialect::Holes, &[Kind::Unsigned], here),
+        (b'x', Dialect::Holes, &[Kind::Unsigned, Kind::Text], here),
+        (b'x', Dialect::Holes, &[Kind::Unsigned], here),
+        (b'x', Dialect::Holes, &[Kind::Unsigned], there),
+    ] {
+        format[8] = last;
+        let (arguments, names) = (kinds.len(), &["", ""][..kinds.len()]);
+        let site = Descriptor { dialect, format: &format, arguments, names, location, flags: 0 };
+        let id = site.register_dynamic(kinds).unwrap();
+        assert_eq!(Some(id), site.register(kinds));
+        assert!(site.is_registered_as(id, kinds));
+    }
+}

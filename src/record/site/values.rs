@@ -224,28 +224,6 @@ pub enum Raw<'a> {
     Bytes(&'a [u8]),
 }
 
-impl<'a> Argument<'a> {
-    /// The inverse of [`Kind::argument`]. Returns `None` for `Argument::Other`, which must be
-    /// formatted in the log call.
-    #[inline(always)]
-    pub(crate) fn to_raw(self) -> Option<(Kind, Raw<'a>)> {
-        Some(match self {
-            Argument::Null => (Kind::Null, Raw::Word(0)),
-            Argument::Bool(flag) => (Kind::Bool, Raw::Word(flag.into())),
-            Argument::Signed(number) => (Kind::Signed, Raw::Word(number.cast_unsigned())),
-            Argument::Unsigned(number) => (Kind::Unsigned, Raw::Word(number)),
-            Argument::Float(number) => (Kind::Float, Raw::Word(number.to_bits())),
-            Argument::Float32(number) => (Kind::Float32, Raw::Word(f64::from(number).to_bits())),
-            Argument::Char(byte) => (Kind::Char, Raw::Word(byte.into())),
-            Argument::Text(bytes) => (Kind::Text, Raw::Bytes(bytes)),
-            Argument::Bytes(bytes) => (Kind::Bytes, Raw::Bytes(bytes)),
-            Argument::Array(fields) => (Kind::Array, Raw::Bytes(fields.as_bytes())),
-            Argument::Map(fields) => (Kind::Map, Raw::Bytes(fields.as_bytes())),
-            Argument::Other(_) => return None,
-        })
-    }
-}
-
 /// The values of one call, in the caller's memory layout.
 pub trait Values: Copy {
     /// Returns one 64-bit word per value: the bits of a fixed-size value, or the length of a

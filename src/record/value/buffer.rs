@@ -3,6 +3,7 @@
 use std::fmt::{self, Write as _};
 
 use crate::record::text::Text;
+use crate::record::value::parse::Parser;
 use crate::record::value::{DEPTH_MAX, FIELD_HEAD_BYTES, Fields, Kind, VALUE_BYTES_MAX, Value};
 
 /// The default size limit of one array or map attribute: three quarters of a record's default
@@ -127,6 +128,19 @@ impl FieldsBuf {
         }
     }
 
+    /// Parses `json` and appends it as the attribute `name`. Returns `false`, and appends nothing,
+    /// if `json` is invalid or exceeds the buffer's depth or size limit for arrays and maps.
+    #[must_use]
+    pub fn push_json(&mut self, name: impl AsRef<[u8]>, json: &[u8]) -> bool {
+        self.attempt(|out| Parser::new(json).read_value(out, name.as_ref()))
+    }
+
+    /// Like [`FieldsBuf::push_json`], but appends each member of a JSON object.
+    #[must_use]
+    pub fn push_json_members(&mut self, json: &[u8]) -> bool {
+        self.attempt(|out| Parser::new(json).read_members(out))
+    }
+
     /// Starts a map if `kind` is `Kind::Map`, and otherwise an array. `identity` detects cycles: it
     /// is the address of the application's object that is being converted, or 0 if that object
     /// cannot contain itself.
@@ -162,7 +176,7 @@ impl FieldsBuf {
 
     /// Calls `write` and returns its result. If that is `false`, the buffer is restored to its
     /// state before the call.
-    pub(super) fn attempt(&mut self, write: impl FnOnce(&mut Self) -> bool) -> bool {
+    fn attempt(&mut self, write: impl FnOnce(&mut Self) -> bool) -> bool {
         let (bytes, depth, is_full) = (self.len(), self.depth, self.is_full);
         let is_written = write(self);
         if !is_written {

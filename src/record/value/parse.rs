@@ -8,28 +8,28 @@ use std::borrow::Cow;
 use crate::record::json::plain_prefix;
 use crate::record::value::{FieldsBuf, Kind, Value};
 
-impl FieldsBuf {
-    /// Parses `json` and appends it as the attribute `name`. Returns `false`, and appends nothing,
-    /// if `json` is invalid or exceeds the buffer's depth or size limit for arrays and maps.
-    #[must_use]
-    pub fn push_json(&mut self, name: impl AsRef<[u8]>, json: &[u8]) -> bool {
-        let mut input = Input(json);
-        self.attempt(|out| input.value(out, name.as_ref()).is_some() && input.token().is_none())
+/// A JSON parser, which holds the unparsed rest of its text.
+pub(super) struct Parser<'a>(&'a [u8]);
+
+impl<'a> Parser<'a> {
+    #[inline]
+    pub(super) fn new(json: &'a [u8]) -> Self {
+        Self(json)
     }
 
-    /// Like [`FieldsBuf::push_json`], but appends each member of a JSON object.
-    #[must_use]
-    pub fn push_json_members(&mut self, json: &[u8]) -> bool {
-        let mut input = Input(json);
-        input.token() == Some(b'{')
-            && self.attempt(|out| input.members(out, b'}').is_some() && input.token().is_none())
+    /// Parses the whole text as one value, and appends it to `out` as `name`. If this returns
+    /// `false`, `out` may hold a part of the value.
+    #[inline]
+    pub(super) fn read_value(mut self, out: &mut FieldsBuf, name: &[u8]) -> bool {
+        self.value(out, name).is_some() && self.token().is_none()
     }
-}
 
-/// The unparsed rest of a JSON text.
-struct Input<'a>(&'a [u8]);
+    /// Like [`Parser::read_value`], but the text must be an object, whose members are appended.
+    #[inline]
+    pub(super) fn read_members(mut self, out: &mut FieldsBuf) -> bool {
+        self.token() == Some(b'{') && self.members(out, b'}').is_some() && self.token().is_none()
+    }
 
-impl<'a> Input<'a> {
     #[inline]
     fn peek(&mut self) -> Option<u8> {
         while let [b' ' | b'\t' | b'\r' | b'\n', rest @ ..] = self.0 {
@@ -124,7 +124,7 @@ impl<'a> Input<'a> {
             b't' => '\t',
             b'u' => {
                 let first = self.code_unit()?;
-                let mut ahead = Input(self.0);
+                let mut ahead = Parser(self.0);
                 let second = ahead.skip(b"\\u").then(|| ahead.code_unit()).flatten();
                 let decoded = char::decode_utf16([first].into_iter().chain(second)).next()?;
                 let character = decoded.unwrap_or(char::REPLACEMENT_CHARACTER);

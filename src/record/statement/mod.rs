@@ -11,13 +11,15 @@
 //!        format, texts
 //! ```
 
+mod argument;
+
 use std::fmt;
-use std::fmt::Display;
+
+pub use argument::Argument;
 
 use crate::record::message::{Conversion, Writer};
 use crate::record::site::{Descriptor, Dialect, Kind, Location};
 use crate::record::text::Text;
-use crate::record::value::Fields;
 
 /// The maximum number of arguments of a statement in the encoding of older versions, which stored
 /// the format string in each record.
@@ -36,39 +38,6 @@ pub(crate) const POINT: &[u8] = b".";
 
 const KINDS: [Kind; 4] = [Kind::Unsigned, Kind::Signed, Kind::Float, Kind::Text];
 const KIND_BITS: usize = 2;
-
-/// The value of a format argument or attribute.
-///
-/// The discriminant is one byte (`repr(u8)`), so that a log call needs fewer instructions to build
-/// the value.
-#[derive(Clone, Copy)]
-#[repr(u8)]
-pub enum Argument<'a> {
-    /// An unsigned integer.
-    Unsigned(u64),
-    /// A signed integer.
-    Signed(i64),
-    /// A double-precision number.
-    Float(f64),
-    /// A string.
-    Text(&'a [u8]),
-    /// No value.
-    Null,
-    /// A boolean.
-    Bool(bool),
-    /// A single-precision number.
-    Float32(f32),
-    /// A C `char`.
-    Char(u8),
-    /// Binary data.
-    Bytes(&'a [u8]),
-    /// A sequence of values.
-    Array(Fields<'a>),
-    /// Named values.
-    Map(Fields<'a>),
-    /// Any other displayable value. It must be formatted in the log call.
-    Other(&'a dyn Display),
-}
 
 /// Formats a statement in the encoding of older versions, which stored the format string in each
 /// record. Writes the message to `text` and returns the format string, or `None` if `body` is
