@@ -15,7 +15,7 @@ use base64::engine::general_purpose::STANDARD;
 
 pub(crate) use document::{Encoder, Style, TimeText};
 pub(crate) use schema::Schema;
-pub(crate) use string::{last_word, plain_prefix, write_hexadecimal, write_string};
+pub(crate) use string::{last_word, plain_prefix, read_escape, write_hexadecimal, write_string};
 pub(crate) use unique_names::UniqueNames;
 
 use crate::record::value::{Fields, Value};

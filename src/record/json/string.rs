@@ -1,4 +1,4 @@
-//! JSON string escaping, 8 or 32 bytes at a time.
+//! JSON string escaping, 8 or 32 bytes at a time, and the decoding of escapes.
 
 const HEX: &[u8; 16] = b"0123456789abcdef";
 const BLOCK_BYTES: usize = 32;
@@ -41,6 +41,31 @@ fn write_escaped(out: &mut Vec<u8>, mut text: &[u8]) {
 
 pub(crate) fn write_hexadecimal(out: &mut Vec<u8>, bytes: &[u8]) {
     out.extend(bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]).map(|it| HEX[usize::from(it)]));
+}
+
+/// Decodes the escape at the start of `raw`, and returns its length too. A lone surrogate becomes
+/// U+FFFD. Returns `None` if the escape is invalid.
+#[inline]
+pub(crate) fn read_escape(raw: &[u8]) -> Option<(char, usize)> {
+    let unit = |at: usize| {
+        let digits = raw.get(at..at + 6)?.strip_prefix(b"\\u")?;
+        let digit = |byte: &u8| char::from(*byte).to_digit(16);
+        digits.iter().try_fold(0_u16, |unit, byte| Some(unit << 4 | digit(byte)? as u16))
+    };
+    let character = match raw.get(1)? {
+        b'n' => '\n',
+        b't' => '\t',
+        b'r' => '\r',
+        b'b' => '\x08',
+        b'f' => '\x0c',
+        literal @ (b'"' | b'\\' | b'/') => char::from(*literal),
+        _ => {
+            let decoded = char::decode_utf16([unit(0)?].into_iter().chain(unit(6))).next()?;
+            let character = decoded.unwrap_or(char::REPLACEMENT_CHARACTER);
+            return Some((character, 6 * character.len_utf16()));
+        }
+    };
+    Some((character, 2))
 }
 
 /// Returns the offset of the first quote, backslash or control character, or with `ASCII` also of

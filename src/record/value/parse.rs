@@ -5,7 +5,7 @@
 
 use std::borrow::Cow;
 
-use crate::record::json::plain_prefix;
+use crate::record::json::{plain_prefix, read_escape};
 use crate::record::value::{FieldsBuf, Kind, Value};
 
 /// A JSON parser, which holds the unparsed rest of its text.
@@ -96,9 +96,14 @@ impl<'a> Parser<'a> {
         self.token().filter(|token| *token == b'"')?;
         let mut text = Cow::Borrowed(self.plain());
         loop {
+            let rest = self.0;
             let character = match self.0.split_off_first()? {
                 b'"' => return Some(text),
-                b'\\' => self.escape()?,
+                b'\\' => {
+                    let (character, length) = read_escape(rest)?;
+                    self.0 = &rest[length..];
+                    character
+                }
                 0x7f => '\x7f',
                 _control => return None,
             };
@@ -112,34 +117,6 @@ impl<'a> Parser<'a> {
         let plain;
         (plain, self.0) = self.0.split_at(plain_prefix::<false>(self.0));
         plain
-    }
-
-    fn escape(&mut self) -> Option<char> {
-        Some(match self.0.split_off_first()? {
-            byte @ (b'"' | b'\\' | b'/') => char::from(*byte),
-            b'b' => '\x08',
-            b'f' => '\x0c',
-            b'n' => '\n',
-            b'r' => '\r',
-            b't' => '\t',
-            b'u' => {
-                let first = self.code_unit()?;
-                let mut ahead = Parser(self.0);
-                let second = ahead.skip(b"\\u").then(|| ahead.code_unit()).flatten();
-                let decoded = char::decode_utf16([first].into_iter().chain(second)).next()?;
-                let character = decoded.unwrap_or(char::REPLACEMENT_CHARACTER);
-                if character.len_utf16() == 2 {
-                    *self = ahead;
-                }
-                character
-            }
-            _ => return None,
-        })
-    }
-
-    fn code_unit(&mut self) -> Option<u16> {
-        let mut digits = self.0.split_off(..4)?.iter().map(|byte| char::from(*byte).to_digit(16));
-        digits.try_fold(0, |sum, digit| Some(sum << 4 | digit? as u16))
     }
 
     fn number(&mut self) -> Option<Value<'a>> {

@@ -5,7 +5,7 @@
 
 use memchr::memchr;
 
-use crate::record::json::plain_prefix;
+use crate::record::json::{plain_prefix, read_escape};
 use crate::record::value::{self, FieldsBuf};
 
 /// A member's value, as written.
@@ -208,7 +208,7 @@ fn nested_length(text: &[u8]) -> Option<usize> {
 pub(crate) fn unescape(mut raw: &[u8], out: &mut Vec<u8>) {
     while let Some(at) = memchr(b'\\', raw) {
         out.extend_from_slice(&raw[..at]);
-        let (character, length) = escape(&raw[at..]).unwrap_or(('\\', 1));
+        let (character, length) = read_escape(&raw[at..]).unwrap_or(('\\', 1));
         out.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
         raw = &raw[at + length..];
     }
@@ -220,36 +220,13 @@ pub(crate) fn unescape_prefix<'a>(mut raw: &[u8], buffer: &'a mut [u8]) -> &'a [
     let mut length = 0;
     while let (Some(byte), Some(room)) = (raw.first(), buffer[length..].first_chunk_mut::<4>()) {
         room[0] = *byte;
-        let (written, read) = match (*byte == b'\\').then(|| escape(raw)).flatten() {
+        let (written, read) = match (*byte == b'\\').then(|| read_escape(raw)).flatten() {
             Some((character, read)) => (character.encode_utf8(room).len(), read),
             None => (1, 1),
         };
         (length, raw) = (length + written, &raw[read..]);
     }
     &buffer[..length]
-}
-
-/// Decodes the escape at the start of `raw`, and returns its length too.
-fn escape(raw: &[u8]) -> Option<(char, usize)> {
-    let unit = |at: usize| {
-        let digits = raw.get(at..at + 6)?.strip_prefix(b"\\u")?;
-        let digit = |byte: &u8| char::from(*byte).to_digit(16);
-        digits.iter().try_fold(0_u16, |unit, byte| Some(unit << 4 | digit(byte)? as u16))
-    };
-    let character = match raw.get(1)? {
-        b'n' => '\n',
-        b't' => '\t',
-        b'r' => '\r',
-        b'b' => '\x08',
-        b'f' => '\x0c',
-        literal @ (b'"' | b'\\' | b'/') => char::from(*literal),
-        _ => {
-            let decoded = char::decode_utf16([unit(0)?].into_iter().chain(unit(6))).next()?;
-            let character = decoded.unwrap_or(char::REPLACEMENT_CHARACTER);
-            return Some((character, 6 * character.len_utf16()));
-        }
-    };
-    Some((character, 2))
 }
 
 #[cfg(test)]
