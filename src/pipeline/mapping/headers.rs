@@ -4,7 +4,7 @@ use crate::batch::{Builder, CommonHeaders, Record, RecordHeader};
 use crate::pipeline::mapping::resource::{self, Resource};
 use crate::pipeline::mapping::{NANOS_PER_MILLI, Variant, compile_headers, millis, severity_of};
 use crate::primitives::names::{RESOURCE_NAME, TIME_HEADER, TYPES_HEADER, overrides};
-use crate::record::plan::{Compiler, Form, Outline, Slot};
+use crate::record::plan::{Compiler, Form, Outline, Placeholder};
 use crate::record::value::{Fields, FieldsBuf};
 use crate::record::{RecordView, Severity, Time, stored};
 
@@ -111,9 +111,9 @@ impl Headers {
         let strings = headers_of(self.converter.all(outline.fields()));
         let own = strings.enumerate().map(|(index, header)| {
             let variable = index.checked_sub(first).and_then(|index| outline.variable(index));
-            (header, variable.map(|variable| Slot::Value(variable, Form::Text)))
+            (header, variable.map(|variable| Placeholder::Value(variable, Form::Text)))
         });
-        let time = variant.has_nanos.then_some(((TIME_HEADER, None), Some(Slot::Nanos)));
+        let time = variant.has_nanos.then_some(((TIME_HEADER, None), Some(Placeholder::Nanos)));
         out.message(outline);
         compile_headers(out, variant.severity, &Vec::from_iter(time.into_iter().chain(own)));
     }

@@ -29,7 +29,7 @@ use crate::primitives::clock::Calibration;
 use crate::primitives::loss;
 use crate::primitives::names::{SEVERITY_HEADER, TEMPLATE_NAME, is_reserved};
 use crate::record::json::{self, Encoder, Schema, Style};
-use crate::record::plan::{Compiler, Outline, Plan, Renderer, Slot};
+use crate::record::plan::{Compiler, Outline, Placeholder, Plan, Renderer};
 use crate::record::site::{Call, ExtendedCall, Table};
 use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::record::{Entry, RecordView, SUPPRESSED_NAME, Severity, Time};
@@ -246,21 +246,21 @@ impl Layout {
 /// Finishes the precompiled encoder that `out` builds: ends the Kafka record's value, and appends
 /// the severity header and the headers in `others`.
 ///
-/// A header without a [`Slot`] is constant. For the others, the `Slot` says which part of each
+/// A header without a [`Placeholder`] is constant. For the others, the `Placeholder` says which part of each
 /// record supplies the value.
 fn compile_headers(
     out: &mut Compiler,
     severity: Severity,
-    others: &[(RecordHeader<'_>, Option<Slot>)],
+    others: &[(RecordHeader<'_>, Option<Placeholder>)],
 ) {
     let count = 1 + others.len();
     out.end_value(count);
     varint::append(&mut out.constant, varint::zigzag_length(count));
     let severity = severity_of(severity).map(|header| (header, None));
-    for ((name, value), slot) in severity.chain(others.iter().copied()) {
+    for ((name, value), placeholder) in severity.chain(others.iter().copied()) {
         append_nullable(&mut out.constant, Some(name));
-        match slot {
-            Some(slot) => out.header_value(slot),
+        match placeholder {
+            Some(placeholder) => out.header_value(placeholder),
             None => append_nullable(&mut out.constant, value),
         }
     }

@@ -6,7 +6,7 @@ use crate::record::json::plan::{Plan, Step, encode_key};
 use crate::record::json::schema::FLAT_NAME;
 use crate::record::json::string::write_hexadecimal;
 use crate::record::json::{Keys, Schema, write_integer, write_string, write_value};
-use crate::record::plan::{Compiler, Form, Outline, Slot};
+use crate::record::plan::{Compiler, Form, Outline, Placeholder};
 use crate::record::shapes::Shapes;
 use crate::record::text::Text;
 use crate::record::value::{Fields, FieldsBuf, Value};
@@ -109,7 +109,11 @@ impl Encoder {
             return None;
         }
         out.constant.extend_from_slice(&self.time_key);
-        out.slot(if schema == Schema::Plain { Slot::Nanos } else { Slot::Timestamp });
+        out.placeholder(if schema == Schema::Plain {
+            Placeholder::Nanos
+        } else {
+            Placeholder::Timestamp
+        });
         out.constant.extend_from_slice(&self.severities[severity as usize]);
         out.quoted_message(outline)?;
         out.constant.extend_from_slice(&self.version);
@@ -133,9 +137,9 @@ impl Encoder {
             };
             key.write(&mut out.constant);
             match form {
-                Form::Text | Form::Hexadecimal => out.string(Slot::Value(variable, form)),
+                Form::Text | Form::Hexadecimal => out.string(Placeholder::Value(variable, form)),
                 Form::Json | Form::Integer | Form::Argument(_) => {
-                    out.slot(Slot::Value(variable, form));
+                    out.placeholder(Placeholder::Value(variable, form));
                 }
             }
         }

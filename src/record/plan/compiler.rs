@@ -1,11 +1,11 @@
-//! Builds a plan from constant bytes and slots, which are placeholders for a record's values.
+//! Builds a plan from constant bytes and placeholders for a record's values.
 
 use twox_hash::XxHash32;
 
 use crate::record::json::write_string;
 use crate::record::plan::renderer::OUTPUT_BYTES_MAX;
 use crate::record::plan::{
-    Framing, Mark, Outline, PIECE_BYTES, Plan, STEPS_MAX, Shortcut, Slot, Step,
+    Framing, Mark, Outline, PIECE_BYTES, Placeholder, Plan, STEPS_MAX, Shortcut, Step,
 };
 
 /// The minimum length at which a piece of constant text is worth compressing on its own.
@@ -24,7 +24,7 @@ pub(crate) struct Compiler {
     /// directly.
     pub(crate) constant: Vec<u8>,
     steps: Vec<Step>,
-    slots: Vec<Slot>,
+    placeholders: Vec<Placeholder>,
     keys: Vec<u16>,
     /// A running hash of all constant text so far. It distinguishes a short constant from the same
     /// bytes at another call site (see `SHARED_BYTES_MIN`).
@@ -39,30 +39,30 @@ pub(crate) struct Compiler {
 }
 
 impl Compiler {
-    pub(crate) fn slot(&mut self, slot: Slot) {
-        self.framed(slot, Framing::None);
+    pub(crate) fn placeholder(&mut self, placeholder: Placeholder) {
+        self.framed(placeholder, Framing::None);
     }
 
     /// Appends a placeholder whose value is written as a quoted and escaped JSON string.
-    pub(crate) fn string(&mut self, slot: Slot) {
+    pub(crate) fn string(&mut self, placeholder: Placeholder) {
         self.constant.push(b'"');
-        self.framed(slot, Framing::Escaped);
+        self.framed(placeholder, Framing::Escaped);
         self.constant.push(b'"');
     }
 
     /// Appends the value of a Kafka header, with its length.
-    pub(crate) fn header_value(&mut self, slot: Slot) {
+    pub(crate) fn header_value(&mut self, placeholder: Placeholder) {
         self.constant.push(0);
-        self.framed(slot, Framing::Header);
+        self.framed(placeholder, Framing::Header);
     }
 
     /// Appends the log message of `outline` to the plan: its constant text and the placeholders for
     /// its arguments, without quoting or escaping.
     pub(crate) fn message(&mut self, outline: &Outline) {
         self.message[0] = self.mark();
-        for (constant, slot) in outline.message() {
+        for (constant, placeholder) in outline.message() {
             self.constant.extend_from_slice(constant);
-            slot.into_iter().for_each(|slot| self.slot(slot));
+            placeholder.into_iter().for_each(|placeholder| self.placeholder(placeholder));
         }
         self.message[1] = self.mark();
     }
@@ -75,13 +75,15 @@ impl Compiler {
     pub(crate) fn quoted_message(&mut self, outline: &Outline) -> Option<()> {
         self.constant.push(b'"');
         self.message[0] = self.mark();
-        for (constant, slot) in outline.message() {
+        for (constant, placeholder) in outline.message() {
             let mut quoted = Vec::new();
             write_string(&mut quoted, str::from_utf8(constant).ok()?.as_bytes());
             let escaped = &quoted[1..quoted.len() - 1];
             self.escape_bytes += escaped.len() - constant.len();
             self.constant.extend_from_slice(escaped);
-            slot.into_iter().for_each(|slot| self.framed(slot, Framing::EscapedMessage));
+            placeholder
+                .into_iter()
+                .for_each(|placeholder| self.framed(placeholder, Framing::EscapedMessage));
         }
         self.message[1] = self.mark();
         self.constant.push(b'"');
@@ -97,19 +99,27 @@ impl Compiler {
     /// Returns the compiled plan, or `None` if it has too many steps or a constant is too long.
     pub(crate) fn finish(mut self) -> Option<Plan> {
         self.step(0, Shortcut::End, Framing::None);
-        let Self { steps, slots, message, escape_bytes, value_end, header_count, .. } = self;
+        let Self { steps, placeholders, message, escape_bytes, value_end, header_count, .. } = self;
         let fits = steps.len() <= STEPS_MAX && !self.is_oversized;
-        let (steps, slots, keys) = (steps.into(), slots.into(), self.keys.into());
-        fits.then_some(Plan { steps, slots, keys, message, escape_bytes, value_end, header_count })
+        let (steps, placeholders, keys) = (steps.into(), placeholders.into(), self.keys.into());
+        fits.then_some(Plan {
+            steps,
+            placeholders,
+            keys,
+            message,
+            escape_bytes,
+            value_end,
+            header_count,
+        })
     }
 
     fn mark(&self) -> Mark {
         Mark { step: self.steps.len() as u8, offset: self.constant.len() }
     }
 
-    fn framed(&mut self, slot: Slot, framing: Framing) {
-        self.step(slot.position(), slot.shortcut(), framing);
-        self.slots.push(slot);
+    fn framed(&mut self, placeholder: Placeholder, framing: Framing) {
+        self.step(placeholder.position(), placeholder.shortcut(), framing);
+        self.placeholders.push(placeholder);
     }
 
     fn step(&mut self, at: u8, shortcut: Shortcut, framing: Framing) {

@@ -1,21 +1,21 @@
 //! Plans: precompiled output for all records of one call site, or of one *shape* (sequence of
-//! attribute names and types). A plan consists of constant bytes and *slots*, which are typed
-//! placeholders for a record's values.
+//! attribute names and types). A plan consists of constant bytes and typed *placeholders* for a
+//! record's values.
 //!
 //! A plan is only an optimization. It writes exactly what the general encoders would write, or
 //! declines the record, which the general encoders then write.
 
 mod compiler;
 mod outline;
+mod placeholder;
 mod renderer;
 mod shortcut;
-mod slot;
 
 pub(crate) use compiler::Compiler;
 pub(crate) use outline::Outline;
+pub(crate) use placeholder::{Form, Placeholder, Variable};
 pub(crate) use renderer::{Rendered, Renderer};
 pub(crate) use shortcut::{Radix, Shortcut};
-pub(crate) use slot::{Form, Slot, Variable};
 
 /// Constants are copied in pieces of this size, because a fixed size needs no call of `memcpy`.
 const PIECE_BYTES: usize = 32;
@@ -29,7 +29,7 @@ pub(crate) struct Plan {
     steps: Box<[Step]>,
     /// The full description of each step's placeholder, which is needed when the step's fast path
     /// (`Shortcut`) cannot write a value. The last step has no placeholder.
-    slots: Box<[Slot]>,
+    placeholders: Box<[Placeholder]>,
     /// For each step, a hash of its constant bytes. The LZ4 compressor uses it to find their
     /// previous occurrence without searching.
     keys: Box<[u16]>,
@@ -82,6 +82,6 @@ impl Plan {
     /// Returns the approximate size in memory.
     pub(crate) fn bytes(&self) -> usize {
         let constants: usize = self.steps.iter().map(|step| size_of_val(&*step.more)).sum();
-        size_of::<Self>() + size_of_val(&*self.steps) + size_of_val(&*self.slots) + constants
+        size_of::<Self>() + size_of_val(&*self.steps) + size_of_val(&*self.placeholders) + constants
     }
 }

@@ -4,7 +4,7 @@
 use crate::primitives::names::is_reserved;
 use crate::record::context;
 use crate::record::message::Message;
-use crate::record::plan::{Form, Slot, Variable};
+use crate::record::plan::{Form, Placeholder, Variable};
 use crate::record::site::{Kind, VALUES_MAX};
 use crate::record::value::{Fields, FieldsBuf, Value};
 
@@ -15,7 +15,7 @@ use crate::record::value::{Fields, FieldsBuf, Value};
 pub(crate) struct Outline {
     /// The log message, as pieces of constant text. Each is paired with the placeholder that
     /// follows it, if there is one.
-    message: Vec<(Vec<u8>, Option<Slot>)>,
+    message: Vec<(Vec<u8>, Option<Placeholder>)>,
     /// The attributes. One whose value differs between records holds a sample value of its type.
     fields: FieldsBuf,
     /// For each attribute in `fields`, which of a record's values supplies it, or `None` if it is
@@ -28,11 +28,14 @@ impl Outline {
     /// `kinds` are the types of the values that the call site passes.
     pub(in crate::record) fn of_message(message: &Message, kinds: &[Kind]) -> Self {
         let parts = message.parts().map(|(constant, placeholder)| {
-            let slot = placeholder.map(|placeholder| {
-                let (at, form) = (placeholder.at, Form::Argument(placeholder.conversion));
-                Slot::Value(Variable { at: at as u8, kind: kinds[at], is_c_text: false }, form)
+            let placeholder = placeholder.map(|argument| {
+                let (at, form) = (argument.at, Form::Argument(argument.conversion));
+                Placeholder::Value(
+                    Variable { at: at as u8, kind: kinds[at], is_c_text: false },
+                    form,
+                )
             });
-            (constant.to_vec(), slot)
+            (constant.to_vec(), placeholder)
         });
         Self { message: parts.collect(), fields: FieldsBuf::unbounded(), variables: Vec::new() }
     }
@@ -41,7 +44,7 @@ impl Outline {
     /// have the same names and types as `fields`. Returns `None` if there are too many attributes,
     /// or `push` rejects one.
     pub(crate) fn of_shape(fields: Fields<'_>) -> Option<Self> {
-        let message = vec![(Vec::new(), Some(Slot::Message))];
+        let message = vec![(Vec::new(), Some(Placeholder::Message))];
         let mut outline = Self { message, fields: FieldsBuf::unbounded(), variables: Vec::new() };
         for (at, (name, value)) in fields.enumerate() {
             let kind = Kind::of_value(value.kind());
@@ -80,8 +83,8 @@ impl Outline {
         })
     }
 
-    pub(super) fn message(&self) -> impl Iterator<Item = (&[u8], Option<Slot>)> {
-        self.message.iter().map(|(constant, slot)| (constant.as_slice(), *slot))
+    pub(super) fn message(&self) -> impl Iterator<Item = (&[u8], Option<Placeholder>)> {
+        self.message.iter().map(|(constant, placeholder)| (constant.as_slice(), *placeholder))
     }
 
     pub(crate) fn fields(&self) -> Fields<'_> {

@@ -5,7 +5,9 @@
 
 use crate::record::json::{self, TimeText};
 use crate::record::plan::shortcut::{self, Integer, Radix, WIDTH_MAX};
-use crate::record::plan::{Framing, Mark, PIECE_BYTES, Plan, STEPS_MAX, Shortcut, Slot, Step};
+use crate::record::plan::{
+    Framing, Mark, PIECE_BYTES, Placeholder, Plan, STEPS_MAX, Shortcut, Step,
+};
 use crate::record::site::Call;
 use crate::record::text::{self, Text};
 use crate::record::value::{Fields, Kind};
@@ -143,7 +145,7 @@ impl Renderer {
             let (start, word) = (out.end, self.words[usize::from(step.at) % WORDS]);
             if out.shortcut(step, word, input, &mut self.time).is_none() {
                 let bytes =
-                    self.general.write(plan.slots.get(index)?, step.framing, word, input)?;
+                    self.general.write(plan.placeholders.get(index)?, step.framing, word, input)?;
                 out.copy(bytes)?;
             }
             if step.framing == Framing::Header {
@@ -185,17 +187,17 @@ impl General {
     #[inline(never)]
     fn write<'a>(
         &'a mut self,
-        slot: &Slot,
+        placeholder: &Placeholder,
         framing: Framing,
         word: u64,
         input: &Input<'a>,
     ) -> Option<&'a [u8]> {
         self.text.clear();
         self.json.clear();
-        let bytes = match slot {
-            Slot::Nanos | Slot::Timestamp => return None,
-            Slot::Message => input.message,
-            Slot::Value(variable, form) => {
+        let bytes = match placeholder {
+            Placeholder::Nanos | Placeholder::Timestamp => return None,
+            Placeholder::Message => input.message,
+            Placeholder::Value(variable, form) => {
                 let argument = variable.kind.argument(word, || input.text(word))?;
                 form.write(argument, variable.is_c_text, &mut self.text, &mut self.json)?
             }

@@ -1,5 +1,4 @@
-//! The placeholders (slots) of a plan, and the general conversion that can write any of their
-//! values.
+//! The placeholders of a plan, and the general conversion that can write any of their values.
 
 use crate::record::alias;
 use crate::record::json::{self, Keys};
@@ -9,8 +8,9 @@ use crate::record::site::Kind;
 use crate::record::statement::{Argument, POINT};
 use crate::record::text::Text;
 
+/// A part of a plan's output that differs between records.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Slot {
+pub(crate) enum Placeholder {
     /// The time in nanoseconds since 1970.
     Nanos,
     /// The time as a JSON string in RFC 3339 format.
@@ -48,20 +48,20 @@ pub(crate) enum Form {
     Hexadecimal,
 }
 
-impl Slot {
+impl Placeholder {
     pub(super) fn position(&self) -> u8 {
         match self {
-            Slot::Value(variable, _) => variable.at,
-            Slot::Nanos | Slot::Timestamp | Slot::Message => 0,
+            Placeholder::Value(variable, _) => variable.at,
+            Placeholder::Nanos | Placeholder::Timestamp | Placeholder::Message => 0,
         }
     }
 
     pub(super) fn shortcut(&self) -> Shortcut {
         let (Variable { kind, is_c_text, .. }, form) = match self {
-            Slot::Nanos => return Shortcut::Nanos,
-            Slot::Timestamp => return Shortcut::Timestamp,
-            Slot::Message => return Shortcut::Message,
-            Slot::Value(variable, form) => (*variable, form),
+            Placeholder::Nanos => return Shortcut::Nanos,
+            Placeholder::Timestamp => return Shortcut::Timestamp,
+            Placeholder::Message => return Shortcut::Message,
+            Placeholder::Value(variable, form) => (*variable, form),
         };
         match (form, kind) {
             (Form::Argument(conversion), _) => conversion.shortcut(kind),
