@@ -246,7 +246,7 @@ impl Layout {
 /// Finishes the precompiled encoder that `out` builds: ends the Kafka record's value, and appends
 /// the severity header and the headers in `others`.
 ///
-/// A header without a [`Placeholder`] is constant. For the others, the `Placeholder` says which part of each
+/// A header without a [`Placeholder`] is constant. For the others, it says which part of each
 /// record supplies the value.
 fn compile_headers(
     out: &mut Compiler,

@@ -1,4 +1,4 @@
-//! Fast conversions for the common values of a placeholder: short text, and numbers of moderate size.
+//! Fast conversions for a placeholder's common values: short text, and numbers of moderate size.
 //!
 //! Digits are assembled in registers, with the first digit in the lowest byte.
 

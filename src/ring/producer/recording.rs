@@ -24,7 +24,7 @@ impl Recording {
         arena.recorder().buffer(self.buffer).entry()
     }
 
-    /// Discards the records of the block that is reused at `position`, and returns a cursor over it.
+    /// Discards the oldest block, and returns a cursor over it for the record at `position`.
     #[inline]
     pub(super) fn enter_block(self, arena: &Arena, position: u64) -> Cursor {
         arena.recorder().buffer(self.buffer).enter_block(position)
