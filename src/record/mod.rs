@@ -529,7 +529,7 @@ impl Reader {
             view.attributes = context::merge(view.fields(), context, &mut self.with_context).0;
         }
         Ok(match &mut self.redactor {
-            Some(redactor) => redactor.apply(view),
+            Some(redactor) => redactor.apply(view, context),
             None => view,
         })
     }

@@ -51,7 +51,7 @@ impl Names {
     /// Returns a redacted copy of a record's attributes and message.
     pub(crate) fn redacted(&self, fields: Fields<'_>, message: &[u8]) -> (FieldsBuf, Vec<u8>) {
         let mut redactor = Redactor { names: self.clone(), ..Redactor::new("") };
-        redactor.fill(fields, message);
+        redactor.fill(fields, Fields::default(), message);
         (redactor.attributes, redactor.body)
     }
 
@@ -84,16 +84,23 @@ impl Redactor {
         Self { names: Names::new(list), attributes: FieldsBuf::unbounded(), body: Vec::new() }
     }
 
+    /// Redacts `record`. `context` holds all of its context fields, including those that are not
+    /// among its attributes because their name is taken: the message may contain their values too.
     #[inline(never)]
-    pub(super) fn apply<'a>(&'a mut self, record: RecordView<'a>) -> RecordView<'a> {
+    pub(super) fn apply<'a>(
+        &'a mut self,
+        record: RecordView<'a>,
+        context: Fields<'_>,
+    ) -> RecordView<'a> {
         let masked =
             record.format.and_then(|format| self.names.mask_arguments(format, record.body));
-        self.fill(record.fields(), masked.as_deref().unwrap_or(record.body));
+        self.fill(record.fields(), context, masked.as_deref().unwrap_or(record.body));
         RecordView { attributes: self.attributes.fields().as_bytes(), body: &self.body, ..record }
     }
 
-    fn fill(&mut self, attributes: Fields<'_>, message: &[u8]) {
+    fn fill(&mut self, attributes: Fields<'_>, context: Fields<'_>, message: &[u8]) {
         let body = self.without_echoes(fields::redact(&self.names, b"", message), attributes);
+        let body = self.without_echoes(body, context);
         self.attributes.clear();
         // Each exception attribute is searched only once, so that repeated names cannot multiply
         // the work.
@@ -110,7 +117,8 @@ impl Redactor {
             } else if let Value::String(text) = value
                 && exception.iter_mut().any(|it| it.take_if(|it| *it == name).is_some())
             {
-                self.copy(name, name, Value::String(&self.without_echoes(text.into(), attributes)));
+                let text = self.without_echoes(text.into(), attributes);
+                self.copy(name, name, Value::String(&self.without_echoes(text, context)));
             } else {
                 self.copy(name, name, value);
             }

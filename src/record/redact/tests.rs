@@ -3,6 +3,9 @@
 use proptest::prelude::*;
 
 use super::*;
+use crate::primitives::ids::StreamId;
+use crate::record::context::{InContext, Section};
+use crate::record::{Reader, Record, Severity};
 
 fn names() -> Names {
     Names::new("Password, card.number")
@@ -57,6 +60,25 @@ fn secrets_are_redacted_in_pairs_and_in_messages() {
     let (attributes, message) = names().redacted(given.fields(), b"{job} SECRET");
     assert_eq!(format!("{:?}", attributes.fields()), json.replace("SECRET", REDACTED));
     assert_eq!(message, b"{job} [REDACTED]");
+}
+
+#[test]
+fn shadowed_context_values_are_removed_from_messages_and_exceptions() {
+    let [logger, scope] = [b"of-logger", &b"of-scope"[..]].map(|secret| {
+        let mut fields = FieldsBuf::default();
+        fields.push("password", Value::String(secret));
+        fields
+    });
+    let context = Section([logger.fields().as_bytes(), scope.fields().as_bytes(), &[]]);
+    let body = InContext { context, body: b"of-call, of-logger, of-scope".as_slice() };
+    let attributes = &[("password", &b"of-call"[..]), ("exception.message", &b"bad of-scope"[..])];
+    let (severity, stream) = (Severity::Info, StreamId(0));
+    let encoded = Record { severity, stream, ticks: 0, key: None, attributes, body }.encoded();
+    let mut reader = Reader::new(Some("password"));
+    let record = reader.read(&encoded).unwrap();
+    assert_eq!(record.body, b"[REDACTED], [REDACTED], [REDACTED]");
+    let expected = r#"{"password":"[REDACTED]","exception.message":"bad [REDACTED]"}"#;
+    assert_eq!(format!("{:?}", record.fields()), expected);
 }
 
 #[cfg(feature = "http")]
