@@ -309,6 +309,7 @@ fn a_literal_of_cpp_is_filled_in_and_no_other_text_is_parsed() {
         (r#"{},"value":"1 -2.5 true c 3"}"#, 1),
         (r#"{},"value":"{\"json\": 7}"}"#, 1),
         (r#"{},"value":"read /srv/cart"}"#, 1),
+        (r#"{},"value":"padded 1 end"}"#, 1),
         (r#"{"path":"/srv/cart"},"value":"read"}"#, 1),
         (&format!(r#"{{}},"value":"{long}"}}"#), 1),
         (r#"{"user":"ada"},"value":"{} of {}"}"#, 2),
