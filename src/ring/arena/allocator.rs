@@ -252,7 +252,7 @@ mod tests {
         let before = sparse.kib();
         let mapping = Mapping::open(&sparse.dir.path().join("arena")).unwrap();
         let orphan = Arc::new(Arena::open(mapping, &OPTIONS).unwrap());
-        orphan.stored_sites();
+        orphan.sites().snapshot();
         orphan.refused(Refusal::RingFull);
         assert_eq!(drain_all(&mut Consumer::adopt(orphan, &[])).0.len(), threads.len());
         assert_eq!(sparse.kib(), before);
