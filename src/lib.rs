@@ -111,14 +111,13 @@ mod transport;
 #[doc(hidden)]
 pub mod internals;
 
-pub use client::Client;
 #[cfg(any(feature = "log", feature = "tracing", feature = "slog"))]
 pub use client::facade;
 pub use client::flush::FlushReport;
 pub use client::logger::Logger;
 pub use client::logger::context::{Context, Scope};
-pub use client::test_client::{LoggedRecord, TestClient};
 pub use client::to_value::{Bytes, ToValue, ValueWriter};
+pub use client::{Client, LoggedRecord, TestClient};
 pub use config::Config;
 pub use primitives::error::{self, Code, Error};
 pub use primitives::event::Event;

@@ -1,4 +1,4 @@
-//! Flushes that report losses, blocking or as a future.
+//! The state behind checked flushes: the losses that were already reported, and pending futures.
 //!
 //! Futures need no particular runtime: one thread per client (`logdrive-flush`) completes them,
 //! and exists only while some are pending.
@@ -8,7 +8,6 @@ use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use crate::client::Client;
 use crate::pipeline::stop::FlushRequest;
 use crate::primitives::clock::Clock;
 use crate::primitives::error::{Code, Error};
@@ -22,6 +21,9 @@ const TIMER_RESOLUTION: Duration = Duration::from_millis(10);
 
 /// The losses since the previous successful [`Client::flush_checked`] or [`Client::flush_async`].
 /// If several flushes overlap, each of them reports the same loss.
+///
+/// [`Client::flush_checked`]: crate::Client::flush_checked
+/// [`Client::flush_async`]: crate::Client::flush_async
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FlushReport {
@@ -73,7 +75,7 @@ impl Pending {
 
 /// A future that waits for a flush. It resolves to `true` if the flush finished, and to `false` if
 /// it timed out or can no longer finish.
-struct Completion(Arc<Pending>);
+pub(super) struct Completion(Arc<Pending>);
 
 impl Future for Completion {
     type Output = bool;
@@ -89,7 +91,25 @@ impl Future for Completion {
 }
 
 impl Flushes {
-    fn watch(&self, flush: Pending) -> Result<Completion, Error> {
+    /// Returns the running totals as of the last report.
+    pub(super) fn reported(&self) -> FlushReport {
+        *self.reported.lock()
+    }
+
+    /// Makes `totals` the baseline of the next report.
+    pub(super) fn set_reported(&self, totals: FlushReport) {
+        *self.reported.lock() = totals;
+    }
+
+    /// Returns a future that waits up to `timeout` for `request`.
+    pub(super) fn watch(
+        &self,
+        request: FlushRequest,
+        clock: Clock,
+        timeout: Duration,
+    ) -> Result<Completion, Error> {
+        let (start, waker) = (clock.moment(), Mutex::default());
+        let flush = Pending { request, clock, start, timeout, waker };
         let mut pending = self.pending.lock();
         if pending.is_empty() {
             let (pending, _blocked) = (self.pending.clone(), signals::block_all());
@@ -113,72 +133,5 @@ fn complete(pending: &Mutex<Vec<Weak<Pending>>>) {
         // Requests complete in order.
         let Some(oldest) = waiting.first() else { return };
         oldest.request.wait(TIMER_RESOLUTION);
-    }
-}
-
-impl Client {
-    /// Like [`Client::flush`], and also reports whether records were dropped or refused.
-    ///
-    /// # Errors
-    ///
-    /// `DeadlineExceeded` on timeout. The next successful call then reports any losses.
-    pub fn flush_checked(&self, deadline: Duration) -> Result<FlushReport, Error> {
-        let before = self.reported_losses();
-        self.flush(deadline)?;
-        Ok(self.report_losses_since(before))
-    }
-
-    /// Like [`Client::flush_checked`], without blocking the thread. Works on any async runtime, and
-    /// is cancel safe.
-    ///
-    /// # Errors
-    ///
-    /// `DeadlineExceeded` on timeout, or `Io` if the helper thread cannot be started.
-    pub async fn flush_async(&self, deadline: Duration) -> Result<FlushReport, Error> {
-        let before = self.reported_losses();
-        if let (Some(process), Some(request)) = (self.process(), self.request_flush()) {
-            let clock = *self.shared.core.fork_chain().clock();
-            let (start, waker) = (clock.moment(), Mutex::default());
-            let flush = Pending { request, clock, start, timeout: deadline, waker };
-            if !process.flushes.watch(flush)?.await {
-                return Err(self.timeout_error());
-            }
-        }
-        Ok(self.report_losses_since(before))
-    }
-
-    /// After a flush, returns how many of the records with the sequence numbers `numbers` the
-    /// destination has rejected. Returns `None` unless the rest of them are known to be delivered.
-    #[cfg(feature = "cli")]
-    pub(crate) fn count_rejected(&self, numbers: &[u64]) -> Option<u64> {
-        let telemetry = self.process()?.pipeline()?.telemetry();
-        telemetry.count_rejected(numbers)
-    }
-
-    /// For language bindings: returns the running totals of dropped and refused records as of the
-    /// last checked flush. Read this before a flush, and pass it to `report_losses_since`
-    /// afterwards.
-    #[doc(hidden)]
-    pub fn reported_losses(&self) -> FlushReport {
-        self.process().map(|process| *process.flushes.reported.lock()).unwrap_or_default()
-    }
-
-    /// For language bindings: returns how many records were dropped or refused since `before`, an
-    /// earlier result of `reported_losses`. The current totals become the baseline of the next
-    /// report.
-    #[doc(hidden)]
-    pub fn report_losses_since(&self, before: FlushReport) -> FlushReport {
-        let stats = self.stats();
-        let additional =
-            self.all_telemetry().iter().skip(1).map(|it| dropped(&it.read())).sum::<u64>();
-        let dropped = dropped(&stats) + additional;
-        let refused = stats.refused_total();
-        if let Some(process) = self.process() {
-            *process.flushes.reported.lock() = FlushReport { dropped, refused };
-        }
-        FlushReport {
-            dropped: dropped.saturating_sub(before.dropped),
-            refused: refused.saturating_sub(before.refused),
-        }
     }
 }

@@ -4,7 +4,7 @@
 //! call writes to the calling thread's ring; this module never handles batches, spools or
 //! protocols.
 
-mod borrowed;
+mod capture;
 #[cfg(any(feature = "log", feature = "tracing", feature = "slog"))]
 pub mod facade;
 pub(crate) mod flush;
@@ -13,16 +13,19 @@ pub(crate) mod logger;
 mod macros;
 pub(crate) mod site;
 pub mod statement;
-pub(crate) mod test_client;
 pub(crate) mod to_value;
-mod values;
 
 use std::fmt;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+pub use capture::LoggedRecord;
+
+use crate::client::capture::Capture;
+use crate::client::flush::FlushReport;
 use crate::client::fork_chain::{ForkChain, ProcessState};
-use crate::client::logger::{Logger, LoggerCore};
+use crate::client::logger::Logger;
+use crate::client::logger::shared::LoggerCore;
 use crate::config::{Builder, Config, Control};
 use crate::pipeline::StartError;
 use crate::pipeline::source::RecordSource;
@@ -37,7 +40,6 @@ use crate::ring::Consumer;
 use crate::stats::health::records;
 use crate::stats::monitor::Check;
 use crate::stats::{Health, Snapshot};
-use crate::sys::mutex::Mutex;
 
 /// The stream of the URL's topic.
 const FIRST_STREAM: StreamId = StreamId(0);
@@ -58,8 +60,8 @@ pub struct Client {
 
 struct ClientInner {
     core: Arc<LoggerCore>,
-    /// The consumer from which tests read the records of a `memory://` client.
-    capture: Option<Mutex<Consumer>>,
+    /// Present in a `memory://` client.
+    capture: Option<Capture>,
     /// Whether a callback is registered that makes `tracing` re-evaluate its cached callsite
     /// filters when the client's level changes. It is registered only once.
     #[cfg(feature = "tracing")]
@@ -70,6 +72,7 @@ fn start_error(error: StartError) -> Error {
     Error::caused_by(Code::Io, error)
 }
 
+// This method is not in `config`, because that layer cannot name `Client`.
 impl Builder {
     /// Reads the environment and opens a client.
     ///
@@ -108,6 +111,22 @@ impl Client {
     /// Returns a builder with a typed method for each option.
     pub fn builder() -> Builder {
         Builder::default()
+    }
+
+    /// Opens a client that captures records in memory, without files, threads or connections.
+    ///
+    /// ```
+    /// let log = logdrive::Client::for_tests()?;
+    /// log.warn("slow request");
+    /// assert_eq!(log.logged()[0].text, "slow request");
+    /// # Ok::<(), logdrive::Error>(())
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// `Io` if memory cannot be mapped.
+    pub fn for_tests() -> Result<TestClient, Error> {
+        Ok(TestClient { client: Client::start(&Config::from_url("memory://")?)? })
     }
 
     /// Like [`Client::open`], with an explicit configuration. Does not read the environment.
@@ -164,7 +183,7 @@ impl Client {
         }
         let shared = ClientInner {
             core,
-            capture: capture.map(Mutex::new),
+            capture: capture.map(Capture::new),
             #[cfg(feature = "tracing")]
             is_watched: false.into(),
         };
@@ -225,6 +244,34 @@ impl Client {
         self.flush_in_steps(deadline, deadline, || true)
     }
 
+    /// Like [`Client::flush`], and also reports whether records were dropped or refused.
+    ///
+    /// # Errors
+    ///
+    /// `DeadlineExceeded` on timeout. The next successful call then reports any losses.
+    pub fn flush_checked(&self, deadline: Duration) -> Result<FlushReport, Error> {
+        let before = self.reported_losses();
+        self.flush(deadline)?;
+        Ok(self.report_losses_since(before))
+    }
+
+    /// Like [`Client::flush_checked`], without blocking the thread. Works on any async runtime, and
+    /// is cancel safe.
+    ///
+    /// # Errors
+    ///
+    /// `DeadlineExceeded` on timeout, or `Io` if the helper thread cannot be started.
+    pub async fn flush_async(&self, deadline: Duration) -> Result<FlushReport, Error> {
+        let before = self.reported_losses();
+        if let (Some(process), Some(request)) = (self.process(), self.request_flush()) {
+            let clock = *self.shared.core.fork_chain().clock();
+            if !process.flushes.watch(request, clock, deadline)?.await {
+                return Err(self.timeout_error());
+            }
+        }
+        Ok(self.report_losses_since(before))
+    }
+
     /// Like [`Client::flush`], but calls `go_on` after every `step` and stops if it returns false.
     /// Bindings use it to handle signals during a long wait.
     ///
@@ -250,6 +297,41 @@ impl Client {
                 return Err(self.timeout_error());
             }
         }
+    }
+
+    /// For language bindings: returns the running totals of dropped and refused records as of the
+    /// last checked flush. Read this before a flush, and pass it to `report_losses_since`
+    /// afterwards.
+    #[doc(hidden)]
+    pub fn reported_losses(&self) -> FlushReport {
+        self.process().map(|process| process.flushes.reported()).unwrap_or_default()
+    }
+
+    /// For language bindings: returns how many records were dropped or refused since `before`, an
+    /// earlier result of `reported_losses`. The current totals become the baseline of the next
+    /// report.
+    #[doc(hidden)]
+    pub fn report_losses_since(&self, before: FlushReport) -> FlushReport {
+        let stats = self.stats();
+        let additional =
+            self.all_telemetry().iter().skip(1).map(|it| flush::dropped(&it.read())).sum::<u64>();
+        let dropped = flush::dropped(&stats) + additional;
+        let refused = stats.refused_total();
+        if let Some(process) = self.process() {
+            process.flushes.set_reported(FlushReport { dropped, refused });
+        }
+        FlushReport {
+            dropped: dropped.saturating_sub(before.dropped),
+            refused: refused.saturating_sub(before.refused),
+        }
+    }
+
+    /// After a flush, returns how many of the records with the sequence numbers `numbers` the
+    /// destination has rejected. Returns `None` unless the rest of them are known to be delivered.
+    #[cfg(feature = "cli")]
+    pub(crate) fn count_rejected(&self, numbers: &[u64]) -> Option<u64> {
+        let telemetry = self.process()?.pipeline()?.telemetry();
+        telemetry.count_rejected(numbers)
     }
 
     /// Returns a snapshot of the main destination's metrics. Takes a lock and allocates.
@@ -279,6 +361,16 @@ impl Client {
     pub fn adoption_done(&self) -> bool {
         let is_done = self.process().and_then(|process| Some(process.pipeline()?.adoption_done()));
         is_done.unwrap_or(true)
+    }
+
+    /// Removes and returns the records of a `memory://` client, in call order. Returns nothing for
+    /// other clients.
+    pub fn take_records(&self) -> Vec<LoggedRecord> {
+        let Some(capture) = &self.shared.capture else { return Vec::new() };
+        // A `memory://` client has no background thread to do this.
+        self.process().inspect(|process| process.registry().maintain_rate_limit());
+        let redact = self.shared.core.fork_chain().settings().batch.redact.as_deref();
+        capture.take(redact, self.sends_types())
     }
 
     /// Stops accepting records on all clones, flushes, and releases threads and shared memory.
@@ -456,5 +548,35 @@ impl Drop for ClientInner {
         let fork_chain = self.core.fork_chain();
         // Undelivered records stay in the spool, and a warning says so.
         let _stored = fork_chain.stop(fork_chain.settings().client.close_deadline);
+    }
+}
+
+/// A client that captures records for a test. See [`Client::for_tests`].
+///
+/// It dereferences to [`Client`]. It holds 16 MiB of unread records, and then returns `RingFull`.
+#[derive(Debug)]
+pub struct TestClient {
+    client: Client,
+}
+
+impl TestClient {
+    /// Removes and returns the records logged by all threads, in call order.
+    pub fn logged(&self) -> Vec<LoggedRecord> {
+        self.take_records()
+    }
+
+    /// Opens a test client that formats every message in the log call. Its record size limit is so
+    /// small that no statement is certain to fit once formatted, so none is deferred.
+    #[cfg(test)]
+    pub(crate) fn without_statements() -> Result<Self, Error> {
+        Ok(Self { client: Client::start(&Config::from_url("memory://?record.bytes_max=16KiB")?)? })
+    }
+}
+
+impl std::ops::Deref for TestClient {
+    type Target = Client;
+
+    fn deref(&self) -> &Client {
+        &self.client
     }
 }

@@ -1,125 +1,93 @@
-//! The log call: from a text to a record in the calling thread's ring.
+//! The log calls: each checks its arguments, and chooses a path to the calling thread's ring.
 //!
-//! A call first tries the fast path ([`Shortcut`]), which writes a record without context
-//! attributes to a ring that has room. Every other call takes the slow path: `route` applies the
-//! level directives and the rate limit, and the record gets the attributes of its logger and
-//! thread.
+//! A call first tries the fast path, which writes a record without context attributes to a ring
+//! that has room. Every other call takes the slow path: [`Router`] applies the level directives and
+//! the rate limit, and then [`Writer`] writes the record with the attributes of its logger and
+//! thread. [`SiteWriter`] does that for a call with a call-site descriptor.
 //!
 //! Invariant (I5): after a thread's first record, a call makes no system call, takes no lock and
 //! allocates nothing, unless it waits under `ring.full=block`, a formatted text exceeds its buffer,
 //! or the thread has no ring of its own.
 
+mod borrowed;
 pub(crate) mod context;
-mod control;
 pub(crate) mod levels;
 pub(crate) mod route;
+mod router;
+pub(super) mod shared;
+mod site_writer;
+mod values;
+mod writer;
 
-use std::fmt;
-use std::fmt::Write as _;
+use std::fmt::{self, Display, Write as _};
 use std::sync::Arc;
-use std::time::Duration;
 
-pub(super) use route::Route;
-
-use crate::client::fork_chain::ForkChain;
+use crate::client::logger::borrowed::Borrowed;
 use crate::client::logger::context::Context;
-use crate::client::logger::levels::Levels;
-use crate::client::site::{Shortcut, outcome_of};
-use crate::config::{RingFull, Template};
+use crate::client::logger::levels::Thresholds;
+use crate::client::logger::route::Route;
+use crate::client::logger::router::Router;
+use crate::client::logger::shared::LoggerCore;
+use crate::client::logger::site_writer::{SiteWriter, with_message_descriptor};
+use crate::client::logger::values::typed;
+use crate::client::logger::writer::Writer;
+use crate::client::site::Site;
+use crate::config::Config;
+use crate::pipeline::control::Overrides;
 use crate::primitives::error::Code;
 use crate::primitives::ids::StreamId;
-use crate::primitives::names::is_reserved;
-use crate::record::context::{InContext, Section};
-use crate::record::directives::Directives;
+use crate::primitives::names::{RESERVED_PREFIX, is_reserved};
+use crate::record::directives::{Directives, Origin};
 use crate::record::redact::Names;
-use crate::record::site::label::{self, LOGGER_NAME, Label};
-use crate::record::value::{Fields, FieldsBuf, Value};
-use crate::record::volume::parse_rate;
-use crate::record::{self, Body, Record, Severity, Structured, truncate};
-use crate::ring::registry::{self, scope};
-use crate::ring::{Producer, Refusal, Registry};
-use crate::sys::cancel;
+use crate::record::site::label::{LOGGER_NAME, Label};
+use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw, SiteId, Values};
+use crate::record::statement::{Argument, POINT};
+use crate::record::text::Text;
+use crate::record::value::{FieldsBuf, Value};
+use crate::record::{Severity, Structured};
+use crate::ring::Refusal;
 
-/// The longest formatted message that is written directly into the ring.
-const FORMAT_BYTES_MAX: usize = 1024;
-/// If `redact` is set, an oversized record of up to this many bytes is redacted in the log call
-/// before it is truncated. Truncation could otherwise separate a secret from the name that
-/// identifies it. A larger record is instead truncated without keeping the ends of its values.
-const REDACT_BYTES_MAX: usize = 4 << 20;
-/// The polling interval of a call that waits under `ring.full=block`.
-const BLOCK_POLL: Duration = Duration::from_micros(200);
+/// The maximum number of arguments for which `Logger::log_format` leaves formatting to the batcher.
+/// A call with more is formatted on the calling thread.
+const ARGUMENTS_MAX: usize = 16;
 
 /// Writes records to one stream (Kafka topic) of a client. Thread-safe and cheap to clone.
 #[derive(Clone)]
 pub struct Logger {
-    core: Arc<LoggerCore>,
-    stream: StreamId,
-    bound: Option<Arc<Bound>>,
-}
-
-/// The fields that a logger adds to its records, including its name.
-struct Bound {
-    context: Context,
-    name_hash: u64,
-}
-
-/// The state that all loggers of a client share. Log calls read it without a lock.
-///
-/// `levels` is the first field, because the level check is inlined into every call site with its
-/// offset, and the fast path reads only its first cache line.
-#[repr(C, align(64))]
-pub(crate) struct LoggerCore {
-    levels: Levels,
-    /// Whether every record gets the thread's ID and name (the option `record.thread`).
-    sends_thread: bool,
-    /// Whether records have the attribute `template`.
-    sends_templates: bool,
-    /// Whether the output keeps the types of attributes.
-    sends_types: bool,
-    fork_chain: ForkChain,
-    /// How long a call may wait for room. `None` under `ring.full=refuse`.
-    block: Option<Duration>,
-    redacted: Option<Names>,
+    writer: Writer,
 }
 
 impl fmt::Debug for Logger {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Logger").field("stream", &self.stream).finish_non_exhaustive()
+        f.debug_struct("Logger").field("stream", &self.writer.stream).finish_non_exhaustive()
     }
 }
 
 impl Logger {
     pub(crate) fn new(core: Arc<LoggerCore>, stream: StreamId) -> Self {
-        Self { core, stream, bound: None }
+        Self { writer: Writer::new(core, stream) }
     }
 
     /// Returns a logger that adds the fields of `context` to each record. See [`Context`].
     #[must_use]
     pub fn with(&self, context: &Context) -> Self {
-        let context = match &self.bound {
-            Some(bound) => bound.context.with_fields(context.fields()),
-            None => context.clone(),
-        };
-        let name_hash = label::hash(0, name_in(context.fields()));
-        Self { bound: Some(Arc::new(Bound { context, name_hash })), ..self.clone() }
+        Self { writer: self.writer.with(context) }
     }
 
     /// Returns a logger with a name, which level directives such as `db=debug` select. Its records
     /// have the attribute `logger`. Names nest: `log.named("db").named("pool")` is `db.pool`.
     #[must_use]
     pub fn named(&self, name: &str) -> Self {
-        let parent = String::from_utf8_lossy(self.name());
+        let parent = String::from_utf8_lossy(self.writer.name());
         let separator = if parent.is_empty() || name.is_empty() { "" } else { "." };
         self.with(&Context::new().with(LOGGER_NAME, [&parent, separator, name].concat()))
     }
 
-    fn name(&self) -> &[u8] {
-        name_in(self.bound_fields())
-    }
-
+    /// Returns whether this severity is enabled. With level directives, it returns whether any of
+    /// them enables it, and the log call decides.
     #[inline(always)]
-    fn bound_fields(&self) -> Fields<'_> {
-        self.bound.as_ref().map(|bound| bound.context.fields()).unwrap_or_default()
+    pub fn is_enabled(&self, severity: Severity) -> bool {
+        self.writer.core.levels.may_enable(severity)
     }
 
     /// Copies a message to the calling thread's ring buffer. Waits for space only with
@@ -167,6 +135,46 @@ impl Logger {
         self.push(severity, Some(key.as_ref()), attributes, text.as_ref())
     }
 
+    /// Like [`Logger::log_with`], with values of any type that implements [`Display`].
+    ///
+    /// ```
+    /// # use logdrive::{Client, Severity};
+    /// # let log = Client::for_tests()?;
+    /// let (user, ms) = ("ada".to_owned(), 731);
+    /// log.log_values(Severity::Warn, "slow request", &[("user", &user), ("ms", &ms)])?;
+    /// # Ok::<(), logdrive::Error>(())
+    /// ```
+    ///
+    /// Numbers and booleans keep their type; a value that looks like a number is formatted twice to
+    /// tell it from a string. Allocates above 1,024 bytes of attributes. [`log!`](crate::log!) is
+    /// faster, and supports all value types.
+    pub fn log_values(
+        &self,
+        severity: Severity,
+        text: impl AsRef<[u8]>,
+        attributes: &[(&str, &dyn Display)],
+    ) -> Result<(), Code> {
+        if !self.is_enabled(severity) {
+            return Ok(());
+        }
+        if attributes.iter().any(|(name, _)| name.starts_with(RESERVED_PREFIX)) {
+            return self.refuse_as_invalid();
+        }
+        let mut fields = FieldsBuf::default();
+        if self.sends_types() {
+            let mut scratch = Text::default();
+            for (name, value) in attributes {
+                fields.push(name, typed(*value, &mut scratch));
+            }
+        } else {
+            for (name, value) in attributes {
+                fields.push_formatted(name, format_args!("{value}"));
+            }
+        }
+        let body = Structured { fields: fields.fields(), time: None, text: text.as_ref() };
+        self.log_fields(severity, None, body, false)
+    }
+
     /// Formats directly into the ring: `logger.write(Severity::Info, format_args!("{x} of {y}"))`.
     ///
     /// A message over 1,024 bytes is formatted a second time, on the heap. Argument names are not
@@ -178,46 +186,9 @@ impl Logger {
         if let Some(plain) = text.as_str() {
             return self.log_text(severity, plain.as_bytes());
         }
-        let (route, mut fits) = (Route { severity, stream: self.stream }, true);
-        let pushed = self.shortcut(severity).and_then(|Shortcut { client, .. }| {
-            registry::with_bound::<false>(client, self.stream, |producer, ticks| {
-                let head = empty_record(route, ticks, &[], Section::EMPTY);
-                format_in_place(producer, &head, text).is_ok_and(|is_written| {
-                    fits = is_written;
-                    is_written
-                })
-            })
-        });
-        pushed.map_or_else(|| self.write_slowly(severity, text, fits), outcome_of)
-    }
-
-    #[cold]
-    fn write_slowly(
-        &self,
-        severity: Severity,
-        text: fmt::Arguments<'_>,
-        may_fit: bool,
-    ) -> Result<(), Code> {
-        let Some(route) = self.route(severity, &Label::default) else { return Ok(()) };
-        let mut is_written = false;
-        if may_fit {
-            self.in_context(|context| {
-                let head = empty_record(route, self.core.fork_chain.clock().ticks(), &[], context);
-                self.offer_to(route.stream, false, |producer| {
-                    is_written = format_in_place(producer, &head, text)?;
-                    Ok(())
-                })
-            })?;
-        }
-        if is_written {
-            self.bind_for_fast_path(route);
-            return Ok(());
-        }
-        let mut formatted = String::new();
-        // A failing formatter is reported as an error instead of causing a panic.
-        formatted.write_fmt(text).map_err(|_| Code::InvalidArgument)?;
-        let body = Structured { text: formatted.as_bytes(), ..Structured::default() };
-        self.push_routed(route, None, &[], body, false)
+        let mut fits = true;
+        let outcome = self.writer.format_at_once(severity, text, &mut fits);
+        outcome.unwrap_or_else(|| self.write_slowly(severity, text, fits))
     }
 
     /// Logs at TRACE. Refused records are counted in [`Client::stats`](crate::Client::stats).
@@ -252,24 +223,368 @@ impl Logger {
         self.count(Severity::Fatal, text);
     }
 
-    /// Returns whether this severity is enabled. With level directives, it returns whether any of
-    /// them enables it, and the log call decides.
+    /// Returns the number of this client's records that `site.rate_max` has suppressed.
+    pub fn suppressed_records(&self) -> u64 {
+        self.writer.core.fork_chain().process().map_or(0, |process| process.registry().suppressed())
+    }
+
+    #[inline]
+    fn count(&self, severity: Severity, text: impl AsRef<[u8]>) {
+        // The refusal is already counted, and this method has no result.
+        let _counted = self.log(severity, text);
+    }
+
+    /// Logs a message without key or attributes. It is a separate function so that the compiler can
+    /// specialize `push` for this common case.
+    fn log_text(&self, severity: Severity, text: &[u8]) -> Result<(), Code> {
+        self.push(severity, None, &[], text)
+    }
+
     #[inline(always)]
-    pub fn is_enabled(&self, severity: Severity) -> bool {
-        self.core.levels.may_enable(severity)
+    fn push(
+        &self,
+        severity: Severity,
+        key: Option<&[u8]>,
+        attributes: &[(&str, &[u8])],
+        body: &[u8],
+    ) -> Result<(), Code> {
+        if !has_reserved_name(attributes)
+            && let Some(outcome) = self.writer.push_at_once(severity, key, attributes, body)
+        {
+            return outcome;
+        }
+        self.push_slowly(severity, key, attributes, body)
     }
 
-    /// For bindings that format messages themselves: whether to add the format as the attribute
-    /// `template`.
-    #[doc(hidden)]
-    pub fn sends_templates(&self) -> bool {
-        self.core.sends_templates
+    #[cold]
+    fn push_slowly(
+        &self,
+        severity: Severity,
+        key: Option<&[u8]>,
+        attributes: &[(&str, &[u8])],
+        text: &[u8],
+    ) -> Result<(), Code> {
+        if has_reserved_name(attributes) {
+            return self.refuse_as_invalid();
+        }
+        let Some(route) = self.router().route(severity, &|| label_of(attributes)) else {
+            return Ok(());
+        };
+        self.writer.push_routed(
+            route,
+            key,
+            attributes,
+            Structured { text, ..Default::default() },
+            false,
+        )
     }
 
-    /// For bindings: whether the output keeps the types of attributes.
-    #[doc(hidden)]
-    pub fn sends_types(&self) -> bool {
-        self.core.sends_types
+    #[cold]
+    fn write_slowly(
+        &self,
+        severity: Severity,
+        text: fmt::Arguments<'_>,
+        may_fit: bool,
+    ) -> Result<(), Code> {
+        let Some(route) = self.router().route(severity, &Label::default) else { return Ok(()) };
+        self.writer.format(route, text, may_fit)
+    }
+
+    #[inline(always)]
+    fn router(&self) -> Router<'_> {
+        Router { writer: &self.writer }
+    }
+
+    #[inline(always)]
+    fn site_writer(&self) -> SiteWriter<'_> {
+        SiteWriter { writer: &self.writer }
+    }
+}
+
+/// Calls with a format string, for macros and bindings. The caller checks the level.
+#[doc(hidden)]
+impl Logger {
+    /// Logs the values of a Rust call site.
+    #[inline(always)]
+    pub fn log_site<const N: usize>(
+        &self,
+        severity: Severity,
+        site: &Site,
+        values: &[Argument<'_>; N],
+    ) -> Result<(), Code> {
+        let (mut kinds, mut raw) = ([Kind::Null; N], [Raw::Word(0); N]);
+        for at in 0..N {
+            let Some(split) = values[at].to_raw() else {
+                return self.log_unregistered(severity, site, values);
+            };
+            (kinds[at], raw[at]) = split;
+        }
+        match site.cached(&kinds) {
+            Some(id) => self.log_array(severity, id, &raw),
+            None => self.log_uncached(severity, site, &{ kinds }, &raw),
+        }
+    }
+
+    /// Calls `log_registered` with an array of values. This function is not inlined, so it is
+    /// compiled once per `N` and not per call site.
+    #[inline(never)]
+    fn log_array<const N: usize>(
+        &self,
+        severity: Severity,
+        id: SiteId,
+        values: &[Raw<'_>; N],
+    ) -> Result<(), Code> {
+        self.log_registered(severity, id, values)
+    }
+
+    #[cold]
+    fn log_uncached(
+        &self,
+        severity: Severity,
+        site: &Site,
+        kinds: &[Kind],
+        values: &[Raw<'_>],
+    ) -> Result<(), Code> {
+        if let Some(id) = site.register(&site.descriptor, kinds) {
+            return self.log_registered(severity, id, values);
+        }
+        let Some(route) = self.router().route_described(severity, site) else { return Ok(()) };
+        self.site_writer().expand_raw(route, &site.descriptor, kinds, values, POINT)
+    }
+
+    fn log_unregistered(
+        &self,
+        severity: Severity,
+        site: &Site,
+        values: &[Argument<'_>],
+    ) -> Result<(), Code> {
+        let Some(route) = self.router().route_described(severity, site) else { return Ok(()) };
+        self.site_writer().expand(route, &site.descriptor, values, POINT)
+    }
+
+    /// Logs a macro call whose formatting cannot be deferred, such as one with a `{:?}`
+    /// placeholder. `message` is formatted on the calling thread. `values[0]` is a placeholder for
+    /// the resulting text, and the other values are the call's named arguments and attributes.
+    pub fn log_site_formatted<const N: usize>(
+        &self,
+        severity: Severity,
+        site: &Site,
+        message: fmt::Arguments<'_>,
+        values: [Argument<'_>; N],
+    ) -> Result<(), Code> {
+        let (mut kinds, mut raw) = ([Kind::Text; N], [Raw::Word(0); N]);
+        let is_split = (1..N)
+            .all(|at| values[at].to_raw().map(|split| (kinds[at], raw[at]) = split).is_some());
+        let register =
+            || with_message_descriptor(&site.descriptor, &values, |it| site.register(it, &kinds));
+        let Some(id) = is_split.then(|| site.cached(&kinds).or_else(register)).flatten() else {
+            let Some(route) = self.router().route_described(severity, site) else { return Ok(()) };
+            return self.site_writer().expand_formatted(route, &site.descriptor, message, values);
+        };
+        let Some(route) = self.router().route_site(severity, id) else { return Ok(()) };
+        let mut text = Text::default();
+        if text.write_fmt(message).is_err() || !text.is_whole() {
+            return self.refuse_as_invalid();
+        }
+        raw[0] = Raw::Bytes(text.as_bytes());
+        self.site_writer().push_formatted(route, id, &raw)
+    }
+
+    /// Like [`Logger::log_site_formatted`], without registering the descriptor.
+    pub fn log_formatted<const N: usize>(
+        &self,
+        severity: Severity,
+        site: &Descriptor<'_>,
+        message: fmt::Arguments<'_>,
+        values: [Argument<'_>; N],
+    ) -> Result<(), Code> {
+        let route = self.router().route(severity, &|| Label::of_descriptor(site, b""));
+        route.map_or(Ok(()), |route| {
+            self.site_writer().expand_formatted(route, site, message, values)
+        })
+    }
+
+    /// For language bindings: logs a format string that is known only at run time, with its
+    /// arguments `values`. `dialect` is the syntax of the format, and `decimal_point` the decimal
+    /// separator for `printf` formats. Formatting is left to the batcher if possible.
+    pub fn log_format(
+        &self,
+        severity: Severity,
+        (dialect, format, decimal_point): (Dialect, &[u8], &[u8]),
+        location: Location<'_>,
+        values: &[Argument<'_>],
+    ) -> Result<(), Code> {
+        static UNNAMED: [&str; ARGUMENTS_MAX] = [""; _];
+        let arguments = values.len();
+        let names = match UNNAMED.get(..arguments) {
+            Some(names) => names,
+            None => &vec![""; arguments],
+        };
+        let descriptor = Descriptor { dialect, format, arguments, names, location, flags: 0 };
+        let (mut kinds, mut raw) = ([Kind::Null; ARGUMENTS_MAX], [Raw::Word(0); ARGUMENTS_MAX]);
+        let is_split = arguments <= ARGUMENTS_MAX
+            && values.iter().enumerate().all(|(at, value)| {
+                value.to_raw().map(|split| (kinds[at], raw[at]) = split).is_some()
+            });
+        match is_split.then(|| descriptor.register_dynamic(&kinds[..arguments])).flatten() {
+            Some(id) if decimal_point == POINT => {
+                self.log_registered(severity, id, &raw[..arguments])
+            }
+            Some(id) => self.log_registered_slowly(severity, id, &raw[..arguments], decimal_point),
+            None => self.log_localized(severity, &descriptor, values, decimal_point),
+        }
+    }
+
+    /// Logs a statement as the ID of its registered call site and its unformatted argument
+    /// `values`. Tries the fast path first.
+    #[inline(always)]
+    pub fn log_registered(
+        &self,
+        severity: Severity,
+        id: SiteId,
+        values: &[Raw<'_>],
+    ) -> Result<(), Code> {
+        match self.writer.shortcut(severity).and_then(|it| it.log_registered(severity, id, values))
+        {
+            Some(outcome) => outcome,
+            None => {
+                std::hint::cold_path();
+                self.log_registered_slowly(severity, id, values, POINT)
+            }
+        }
+    }
+
+    /// The slow path for a statement with a registered call site, for when
+    /// `Shortcut::log_registered` has returned `None`. Applies the level directives and the rate
+    /// limit, and adds the context attributes. `decimal_point` is the decimal separator for
+    /// `printf` formats.
+    #[inline(never)]
+    pub fn log_registered_slowly(
+        &self,
+        severity: Severity,
+        id: SiteId,
+        values: impl Values,
+        decimal_point: &[u8],
+    ) -> Result<(), Code> {
+        let Some(route) = self.router().route_site(severity, id) else { return Ok(()) };
+        self.site_writer().push_site(route, id, values, decimal_point)
+    }
+
+    /// Formats the message of `descriptor` with `values` on the calling thread, and logs it. The
+    /// descriptor is not registered as a call site.
+    pub fn log_described(
+        &self,
+        severity: Severity,
+        descriptor: &Descriptor<'_>,
+        values: &[Argument<'_>],
+    ) -> Result<(), Code> {
+        self.log_localized(severity, descriptor, values, POINT)
+    }
+
+    /// Like [`Logger::log_described`], but `printf` formats write floating-point numbers with
+    /// `decimal_point`, the decimal separator of the caller's locale.
+    pub fn log_localized(
+        &self,
+        severity: Severity,
+        descriptor: &Descriptor<'_>,
+        values: &[Argument<'_>],
+        decimal_point: &[u8],
+    ) -> Result<(), Code> {
+        let route = self.router().route(severity, &|| Label::of_descriptor(descriptor, b""));
+        route.map_or(Ok(()), |route| {
+            self.site_writer().expand(route, descriptor, values, decimal_point)
+        })
+    }
+}
+
+/// Calls with a formatted message, for bindings and framework adapters.
+#[doc(hidden)]
+impl Logger {
+    /// For bindings: logs a message with typed attributes. With `truncates`, an oversized record is
+    /// truncated regardless of `record.truncate`.
+    pub fn log_fields(
+        &self,
+        severity: Severity,
+        key: Option<&[u8]>,
+        body: Structured<'_>,
+        truncates: bool,
+    ) -> Result<(), Code> {
+        if !self.is_enabled(severity) {
+            return Ok(());
+        }
+        if body.fields.pairs().any(|(name, _)| is_reserved(name)) {
+            return self.refuse_as_invalid();
+        }
+        self.writer.push_at_once(severity, key, &[], body).unwrap_or_else(|| {
+            let route = self.router().route(severity, &|| Label::of_attributes(body.fields));
+            route.map_or(Ok(()), |route| self.writer.push_routed(route, key, &[], body, truncates))
+        })
+    }
+
+    /// For language bindings: like [`Logger::log_fields`], but copies `attributes` straight to the
+    /// ring, and allocates only to truncate a record. The caller must check the level. Array and
+    /// map values must come from a `FieldsBuf`, which limits their depth.
+    ///
+    /// `time` is the record's own timestamp in Unix nanoseconds. A record that has one is forwarded
+    /// from another logging framework, whose caller would not see a refusal. If oversized, it is
+    /// therefore truncated regardless of `record.truncate`.
+    pub fn log_borrowed(
+        &self,
+        severity: Severity,
+        key: Option<&[u8]>,
+        time: Option<u64>,
+        text: &[u8],
+        attributes: &[(&str, Value<'_>)],
+    ) -> Result<(), Code> {
+        let Some(body) = Borrowed::new(attributes, time, text) else {
+            return self.refuse_as_invalid();
+        };
+        self.writer
+            .push_at_once(severity, key, &[], body)
+            .unwrap_or_else(|| self.push_borrowed(severity, key, body))
+    }
+
+    #[inline(never)]
+    fn push_borrowed(
+        &self,
+        severity: Severity,
+        key: Option<&[u8]>,
+        body: Borrowed<'_>,
+    ) -> Result<(), Code> {
+        let attributes = body.attributes;
+        let label = || Label::of_attributes(attributes.iter().map(|it| (it.0.as_bytes(), it.1)));
+        let Some(route) = self.router().route(severity, &label) else { return Ok(()) };
+        self.writer.push_borrowed(route, key, body)
+    }
+
+    /// Applies the level directives and the rate limit to a call from `origin` (logger name, module
+    /// and source file), with the given source line and message template. Pass an empty string or 0
+    /// for anything unknown.
+    ///
+    /// Returns `None` if the call is discarded. Otherwise, pass the result to
+    /// [`Logger::log_routed`].
+    pub fn route_from(
+        &self,
+        severity: Severity,
+        origin: Origin<'_>,
+        (line, template): (u32, &[u8]),
+    ) -> Option<Route> {
+        self.router().route(severity, &|| Label { origin, line, template })
+    }
+
+    /// Like [`Logger::log_fields`], but does not apply the level directives and the rate limit
+    /// again. `route` must come from this logger's `route_from`, which has applied them.
+    pub fn log_routed(
+        &self,
+        route: Route,
+        key: Option<&[u8]>,
+        body: Structured<'_>,
+        truncates: bool,
+    ) -> Result<(), Code> {
+        if body.fields.pairs().any(|(name, _)| is_reserved(name)) {
+            return self.refuse_as_invalid();
+        }
+        self.writer.push_routed(route, key, &[], body, truncates)
     }
 
     /// For language bindings that format in place: reserves up to `bytes_max` bytes in the ring for
@@ -286,7 +601,6 @@ impl Logger {
     /// As for [`Logger::log`]. `RecordTooLarge` is also returned if the record does not fit one 16
     /// KiB chunk of the ring, or if the thread shares its ring with others. That error is not
     /// counted as a refusal, because [`Logger::log_with`] may still accept the record.
-    #[doc(hidden)]
     pub fn claim(
         &self,
         severity: Severity,
@@ -297,27 +611,11 @@ impl Logger {
             return self.refuse_as_invalid().map(|()| std::ptr::null_mut());
         }
         let route = match self.is_enabled(severity) {
-            true => self.route(severity, &|| label_of(attributes)),
-            false => Some(Route { severity, stream: self.stream }),
+            true => self.router().route(severity, &|| label_of(attributes)),
+            false => Some(Route { severity, stream: self.writer.stream }),
         };
         let Some(route) = route else { return Ok(std::ptr::null_mut()) };
-        let mut room = Err(Code::RecordTooLarge);
-        self.in_context(|context| {
-            let head =
-                empty_record(route, self.core.fork_chain.clock().ticks(), attributes, context);
-            self.offer_to(route.stream, false, |producer| {
-                match producer.begin(&head, bytes_max) {
-                    Ok(body) => room = Ok(body),
-                    // This is not counted as a refusal, since the caller can log the record another
-                    // way.
-                    Err(Refusal::TooLarge) => {}
-                    Err(other) => return Err(other),
-                }
-                Ok(())
-            })
-        })
-        .inspect_err(|code| room.iter().for_each(|room| self.forget_if_closed(*code, *room)))?;
-        room
+        self.writer.claim(route, attributes, bytes_max)
     }
 
     /// Logs the first `bytes` bytes of the space from [`Logger::claim`].
@@ -326,44 +624,31 @@ impl Logger {
     ///
     /// `InvalidArgument` if `room` is not this thread's open claim, was lost with its arena, or is
     /// smaller than `bytes`. `Closed` if the client is closed.
-    #[doc(hidden)]
     pub fn commit(&self, room: *const u8, bytes: usize) -> Result<(), Code> {
-        if self.finish_recorded(room, Some(bytes)) {
+        if self.writer.core.finish_recorded(room, Some(bytes)) {
             return Ok(());
         }
-        self.offer(|producer| producer.finish(room, Some(bytes)))
-            .inspect_err(|code| self.forget_if_closed(*code, room))
+        self.writer
+            .core
+            .offer(|producer| producer.finish(room, Some(bytes)))
+            .inspect_err(|code| self.writer.core.forget_if_closed(*code, room))
     }
 
     /// Discards a claim. It fails like [`Logger::commit`].
-    #[doc(hidden)]
     pub fn discard(&self, room: *const u8) -> Result<(), Code> {
-        if self.finish_recorded(room, None) {
+        if self.writer.core.finish_recorded(room, None) {
             return Ok(());
         }
-        self.offer(|producer| producer.finish(room, None))
-            .inspect_err(|code| self.forget_if_closed(*code, room))
+        self.writer
+            .core
+            .offer(|producer| producer.finish(room, None))
+            .inspect_err(|code| self.writer.core.forget_if_closed(*code, room))
     }
 
-    #[inline]
-    fn finish_recorded(&self, room: *const u8, bytes: Option<usize>) -> bool {
-        self.core.levels.has_recorder()
-            && self
-                .core
-                .fork_chain
-                .process()
-                .is_some_and(|it| it.registry().finish_recorded(room, bytes))
-    }
-
-    /// If `code` is `Closed`, discards the ring space that [`Logger::claim`] reserved at `room`. A
-    /// closed client refuses `commit` and `discard` before they reach the ring, so the reservation
-    /// would otherwise keep the arena mapped.
-    fn forget_if_closed(&self, code: Code, room: *const u8) {
-        if code == Code::Closed
-            && let Some(process) = self.core.fork_chain.process_for_record()
-        {
-            process.registry().forget_claim(room);
-        }
+    /// Counts a call with invalid arguments as a refused record, and returns its error.
+    #[cold]
+    pub fn refuse_as_invalid(&self) -> Result<(), Code> {
+        self.writer.refuse(Refusal::Invalid)
     }
 
     /// Counts a record that was logged from inside another log call.
@@ -371,345 +656,107 @@ impl Logger {
     #[cold]
     pub(crate) fn refuse_as_reentrant(&self) {
         // There is no caller to return the error to.
-        let _counted = self.refuse(Refusal::Reentrant);
+        let _counted = self.writer.refuse(Refusal::Reentrant);
+    }
+}
+
+/// The client's levels and options, for bindings and framework adapters.
+#[doc(hidden)]
+impl Logger {
+    /// Returns whether a call of this severity from `origin` (logger name, module and source file)
+    /// is enabled by the level directives, by a destination with its own level, or by the flight
+    /// recorder.
+    pub fn is_enabled_for(&self, severity: Severity, origin: Origin<'_>) -> bool {
+        let levels = &self.writer.core.levels;
+        levels.floor.min(levels.recorder).allows(severity)
+            || self.router().directives_enable(severity, origin)
     }
 
-    /// Returns the handle for the fast path. Returns `None` if this logger adds its own attributes
-    /// or name to each record, because that path cannot write them.
+    /// Returns whether [`Logger::route_from`] needs the origin of a call of this severity.
     #[inline(always)]
-    pub(super) fn shortcut(&self, severity: Severity) -> Option<Shortcut> {
-        let client = self.core.levels.direct_key(severity);
-        self.bound.is_none().then_some(Shortcut { client, stream: self.stream.0 })
+    pub fn needs_origin(&self, severity: Severity) -> bool {
+        self.router().needs_origin(severity)
     }
 
-    /// For language bindings: replaces the key that identifies this logger's client in
-    /// [`Shortcut::client`]. `key` must be unique in the process and at least 2^48, because the
-    /// library assigns the lower keys.
-    #[doc(hidden)]
-    pub fn set_shortcut_key(&self, key: u64) {
-        self.core.levels.set_key(key);
+    /// Returns the application's directives, without the override of `logdrive level`.
+    pub fn directives(&self) -> Directives {
+        self.writer.core.levels.directives()
     }
 
-    #[inline(always)]
-    pub(super) fn shortcut_key(&self) -> u64 {
-        self.core.levels.key()
+    /// Replaces the client's per-logger level rules, and its default level if `directives` has one.
+    /// Returns `false` without any change if the rules are new and the client has already used
+    /// 1,024 different sets of rules.
+    #[must_use]
+    pub fn set_directives(&self, directives: &Directives) -> bool {
+        self.writer.core.levels.set_directives(directives)
     }
 
-    /// Enables the fast path for this thread's later calls to `stream`. Call this after the thread
-    /// has logged, so that it has a ring.
-    pub(super) fn bind(&self, stream: StreamId) {
-        if let Some(process) = self.core.fork_chain.process() {
-            process.registry().bind(self.shortcut_key(), stream, *self.core.fork_chain.clock());
-        }
+    /// Calls `notify` now and after each change of the levels, on the thread that makes it.
+    pub fn watch_levels(&self, notify: Box<dyn Fn(Thresholds) + Send + Sync>) {
+        self.writer.core.levels.watch(notify);
     }
 
-    /// Lets this thread's later calls to the stream take the fast path. Does nothing if this
-    /// logger's calls at this severity could not take it anyway.
-    fn bind_for_fast_path(&self, Route { severity, stream }: Route) {
-        if self.shortcut(severity).is_some_and(|shortcut| shortcut.client != 0) {
-            self.bind(stream);
-        }
+    /// Returns the level directives that the `logdrive level` command has set, which are empty if
+    /// there are none. Background threads normally track the command's control file; if they are
+    /// not running, this reads the file itself.
+    pub fn level_override(&self) -> Directives {
+        self.writer.core.refresh_override();
+        self.writer.core.levels.override_directives()
     }
 
-    /// Returns the number of this client's records that `site.rate_max` has suppressed.
-    pub fn suppressed_records(&self) -> u64 {
-        self.core.fork_chain.process().map_or(0, |process| process.registry().suppressed())
+    /// Like [`Logger::level_override`], for a client that has not been started.
+    pub fn level_override_for(config: &Config) -> Directives {
+        config.settings().ok().and_then(|it| Overrides::current(&it).level).unwrap_or_default()
+    }
+
+    /// Returns the rules and the default level of the `logdrive level` override, if there is one.
+    /// This does not allocate.
+    #[cfg(feature = "log")]
+    pub(super) fn override_parts(&self) -> Option<(&Directives, Option<Severity>)> {
+        self.writer.core.levels.override_parts()
+    }
+
+    /// Starts the background threads, which otherwise start with the first record. They are needed
+    /// to notice changes that the `logdrive level` command makes.
+    pub fn start_threads(&self) {
+        self.writer.core.start_threads();
     }
 
     /// Logs the summary records of `site.rate_max` now, for a binding whose process exits without
     /// closing the client.
-    #[doc(hidden)]
     pub fn summarize_suppressed(&self) {
-        if let Some(process) = self.core.fork_chain.process() {
+        if let Some(process) = self.writer.core.fork_chain().process() {
             process.registry().summarize_suppressed(true);
         }
     }
 
-    /// Returns the ID of the logger's stream, for code such as the sidecar that builds records
-    /// itself instead of calling the logger.
-    #[doc(hidden)]
-    pub fn stream_id(&self) -> StreamId {
-        self.stream
+    /// For bindings that format messages themselves: whether to add the format as the attribute
+    /// `template`.
+    pub fn sends_templates(&self) -> bool {
+        self.writer.core.sends_templates
     }
 
-    #[inline]
-    fn count(&self, severity: Severity, text: impl AsRef<[u8]>) {
-        // The refusal is already counted, and this method has no result.
-        let _counted = self.log(severity, text);
-    }
-
-    /// Logs a message without key or attributes. It is a separate function so that the compiler can
-    /// specialize `push` for this common case.
-    fn log_text(&self, severity: Severity, text: &[u8]) -> Result<(), Code> {
-        self.push(severity, None, &[], text)
-    }
-
-    #[inline(always)]
-    pub(super) fn record<'a, B>(
-        &self,
-        Route { severity, stream }: Route,
-        key: Option<&'a [u8]>,
-        attributes: &'a [(&'a str, &'a [u8])],
-        body: B,
-    ) -> Record<'a, B> {
-        let ticks = self.core.fork_chain.clock().ticks();
-        Record { severity, stream, ticks, key, attributes, body }
-    }
-
-    #[inline(always)]
-    fn push(
-        &self,
-        severity: Severity,
-        key: Option<&[u8]>,
-        attributes: &[(&str, &[u8])],
-        body: &[u8],
-    ) -> Result<(), Code> {
-        if !has_reserved_name(attributes)
-            && let Some(outcome) = self.push_at_once(severity, key, attributes, body)
-        {
-            return outcome;
-        }
-        self.push_slowly(severity, key, attributes, body)
-    }
-
-    /// Logs a formatted record on the fast path. Returns `None` without logging if the record needs
-    /// the slow path.
-    #[inline(always)]
-    pub(super) fn push_at_once(
-        &self,
-        severity: Severity,
-        key: Option<&[u8]>,
-        attributes: &[(&str, &[u8])],
-        body: impl Body,
-    ) -> Option<Result<(), Code>> {
-        let record = Record { severity, stream: self.stream, ticks: 0, key, attributes, body };
-        registry::push_record(self.shortcut(severity)?.client, record).map(outcome_of)
-    }
-
-    #[cold]
-    fn push_slowly(
-        &self,
-        severity: Severity,
-        key: Option<&[u8]>,
-        attributes: &[(&str, &[u8])],
-        text: &[u8],
-    ) -> Result<(), Code> {
-        if has_reserved_name(attributes) {
-            return self.refuse_as_invalid();
-        }
-        let Some(route) = self.route(severity, &|| label_of(attributes)) else { return Ok(()) };
-        self.push_routed(route, key, attributes, Structured { text, ..Default::default() }, false)
-    }
-
-    /// Calls `then` with the context attributes to add to a record: this logger's own, those of the
-    /// thread's open scopes, and the thread's ID and name if `record.thread` is set. Returns `None`
-    /// if the call has interrupted an update of the thread's scopes.
-    #[inline(always)]
-    pub(super) fn with_context<T>(&self, then: impl FnOnce(Section<'_>) -> Option<T>) -> Option<T> {
-        scope::with_context(self.bound_fields(), self.core.sends_thread, then)
-    }
-
-    /// Like [`Logger::with_context`], but refuses the record as reentrant if this call has
-    /// interrupted an update of the thread's context.
-    #[inline(always)]
-    pub(super) fn in_context(
-        &self,
-        then: impl FnOnce(Section<'_>) -> Result<(), Code>,
-    ) -> Result<(), Code> {
-        self.with_context(|context| Some(then(context)))
-            .unwrap_or_else(|| self.refuse(Refusal::Reentrant))
-    }
-
-    /// Counts a refused record, and returns its error.
-    #[cold]
-    pub(super) fn refuse(&self, reason: Refusal) -> Result<(), Code> {
-        self.offer(|_| Err(reason))
-    }
-
-    /// Writes a record to the thread's ring on the slow path, which also handles records that span
-    /// chunks. The caller must have checked that no attribute name starts with the reserved
-    /// `logdrive.`.
-    #[inline(always)]
-    pub(super) fn push_checked<B: Body>(
-        &self,
-        record: &Record<'_, InContext<'_, B>>,
-    ) -> Result<(), Code> {
-        self.offer_to(record.stream, true, |producer| producer.push(record))?;
-        if record.body.context.is_empty() {
-            self.bind_for_fast_path(Route { severity: record.severity, stream: record.stream });
-        }
-        Ok(())
+    /// For bindings: whether the output keeps the types of attributes.
+    pub fn sends_types(&self) -> bool {
+        self.writer.core.sends_types
     }
 
     /// For bindings: the names in the `redact` option.
-    #[doc(hidden)]
     pub fn redacted_names(&self) -> Option<&Names> {
-        self.core.redacted.as_ref()
+        self.writer.core.redacted.as_ref()
     }
 
-    pub(super) fn truncates(&self) -> bool {
-        self.core.fork_chain.settings().ring.record_truncate
+    /// Returns the ID of the logger's stream, for code such as the sidecar that builds records
+    /// itself instead of calling the logger.
+    pub fn stream_id(&self) -> StreamId {
+        self.writer.stream
     }
 
-    #[inline]
-    fn encoded_bytes_max(&self) -> usize {
-        self.core.fork_chain.settings().ring.record_bytes_max as usize + record::HEAD_BYTES
-    }
-
-    #[inline]
-    pub(super) fn is_oversized(&self, record: &Record<'_, impl Body>) -> bool {
-        record.encoded_bytes() > self.encoded_bytes_max()
-    }
-
-    /// For bindings: logs a message with typed attributes. With `truncates`, an oversized record is
-    /// truncated regardless of `record.truncate`.
-    #[doc(hidden)]
-    pub fn log_fields(
-        &self,
-        severity: Severity,
-        key: Option<&[u8]>,
-        body: Structured<'_>,
-        truncates: bool,
-    ) -> Result<(), Code> {
-        if !self.is_enabled(severity) {
-            return Ok(());
-        }
-        if body.fields.pairs().any(|(name, _)| is_reserved(name)) {
-            return self.refuse_as_invalid();
-        }
-        self.push_at_once(severity, key, &[], body).unwrap_or_else(|| {
-            let route = self.route(severity, &|| Label::of_attributes(body.fields));
-            route.map_or(Ok(()), |route| self.push_routed(route, key, &[], body, truncates))
-        })
-    }
-
-    /// Logs a formatted record that has passed the level directives and the rate limit. This adds
-    /// the context, and truncates the record if necessary.
-    #[inline(never)]
-    pub(super) fn push_routed(
-        &self,
-        route: Route,
-        key: Option<&[u8]>,
-        attributes: &[(&str, &[u8])],
-        body: Structured<'_>,
-        truncates: bool,
-    ) -> Result<(), Code> {
-        self.in_context(|context| {
-            let record = self.record(route, key, attributes, InContext { context, body });
-            match (truncates || self.truncates()) && self.is_oversized(&record) {
-                true => self.push_truncated(&record),
-                false => self.push_structured(&record),
-            }
-        })
-    }
-
-    #[inline(never)]
-    fn push_structured(&self, record: &Record<'_, Formatted<'_>>) -> Result<(), Code> {
-        self.push_checked(record)
-    }
-
-    /// Logs an oversized record after shortening its message and its own attributes. The context is
-    /// not shortened.
-    #[cold]
-    fn push_truncated(&self, record: &Record<'_, Formatted<'_>>) -> Result<(), Code> {
-        let InContext { context, body: Structured { mut fields, time, text } } = record.body;
-        let mut strings = FieldsBuf::default();
-        if !record.attributes.is_empty() {
-            record.attributes.iter().for_each(|it| strings.push(it.0, Value::String(it.1)));
-            fields = strings.fields();
-        }
-        let with = |fields, text| {
-            let body = InContext { context, body: Structured { fields, time, text } };
-            Record { attributes: &[], body, ..*record }
-        };
-        let fixed_bytes = with(Fields::default(), &[]).encoded_bytes();
-        let budget = self.encoded_bytes_max().saturating_sub(fixed_bytes);
-        // The end of a value could hold a secret whose name is cut out, so redaction comes first.
-        let names = self.redacted_names().filter(|_| record.encoded_bytes() <= REDACT_BYTES_MAX);
-        let redacted = names.map(|names| names.redacted(fields, text));
-        let (fields, text) = redacted.as_ref().map_or((fields, text), |it| (it.0.fields(), &it.1));
-        let keeps_end = redacted.is_some() || self.core.redacted.is_none();
-        let short = truncate::fit(text, fields, budget, keeps_end);
-        match &short {
-            Some(short) => self.push_structured(&with(short.attributes.fields(), &short.body)),
-            None => self.push_structured(record),
-        }
-    }
-
-    /// Like [`Logger::offer`], but calls `write` with the thread's flight recorder buffer if
-    /// `stream` has the flag `StreamId::RECORDED`.
-    ///
-    /// A record that the recorder cannot take is not an error. It is counted as skipped if
-    /// `is_last_try` is set, which means that the caller will not try to write it another way.
-    #[inline(always)]
-    pub(super) fn offer_to(
-        &self,
-        stream: StreamId,
-        is_last_try: bool,
-        mut write: impl FnMut(&mut Producer) -> Result<(), Refusal>,
-    ) -> Result<(), Code> {
-        if !stream.is_recorded() {
-            return self.offer(write);
-        }
-        // The call is below the client's level and goes only to the flight recorder, so it counts
-        // as neither accepted nor refused.
-        if let Some(registry) =
-            self.core.fork_chain.process_for_record().map(|process| process.registry())
-            && !registry.record(&mut write)
-            && is_last_try
-            && !registry.arena().is_closed()
-        {
-            registry.arena().recorder().count_skipped();
-        }
-        Ok(())
-    }
-
-    /// Calls `write` with the producer of this thread's ring, and counts the refusal if it fails.
-    /// With `ring.full=block`, a write that finds no space is retried until `ring.full_deadline`.
-    #[inline(always)]
-    pub(super) fn offer(
-        &self,
-        mut write: impl FnMut(&mut Producer) -> Result<(), Refusal>,
-    ) -> Result<(), Code> {
-        let core = &*self.core;
-        let Some(process) = core.fork_chain.process_for_record() else {
-            return Err(Code::Starting);
-        };
-        let mut is_waiting = false;
-        let outcome = process.registry().with(|producer| match write(producer) {
-            // The call will be retried, so it is not counted as refused yet.
-            Err(Refusal::RingFull | Refusal::SpoolFull) if core.block.is_some() => {
-                is_waiting = true;
-                Ok(())
-            }
-            outcome => outcome,
-        });
-        match outcome {
-            Ok(()) if is_waiting => core.write_when_there_is_room(process.registry(), &mut write),
-            Ok(()) => Ok(()),
-            Err(refusal) => Err(code_of(refusal)),
-        }
-    }
-}
-
-/// The body of an already formatted record, together with its context.
-type Formatted<'a> = InContext<'a, Structured<'a>>;
-
-/// Returns a record without a body, for a message that is then written in place.
-fn empty_record<'a>(
-    Route { severity, stream }: Route,
-    ticks: u64,
-    attributes: &'a [(&'a str, &'a [u8])],
-    context: Section<'a>,
-) -> Record<'a, InContext<'a, &'a [u8]>> {
-    let body = InContext { context, body: [].as_slice() };
-    Record { severity, stream, ticks, key: None, attributes, body }
-}
-
-fn name_in(fields: Fields<'_>) -> &[u8] {
-    match fields.get(LOGGER_NAME) {
-        Some(Value::String(name)) => name,
-        _ => &[],
+    /// For language bindings: replaces the key that identifies this logger's client in
+    /// `Shortcut::client`. `key` must be unique in the process and at least 2^48, because the
+    /// library assigns the lower keys.
+    pub fn set_shortcut_key(&self, key: u64) {
+        self.writer.core.levels.set_key(key);
     }
 }
 
@@ -721,111 +768,10 @@ fn has_reserved_name(attributes: &[(&str, &[u8])]) -> bool {
     attributes.iter().any(|(name, _)| is_reserved(name.as_bytes()))
 }
 
-impl LoggerCore {
-    pub(crate) fn new(fork_chain: ForkChain) -> Self {
-        let settings = fork_chain.settings();
-        let ring = &settings.ring;
-        let block = (ring.full == RingFull::Block).then_some(ring.full_deadline);
-        let sends_templates = settings.batch.template != Template::None;
-        let (sends_types, sends_thread) = (settings.sends_types(), ring.record_thread);
-        let redacted = settings.batch.redact.as_deref().map(Names::new);
-        let levels = Levels::new(
-            &settings.client.directives,
-            [settings.level_floor(), ring.recorder],
-            sends_thread,
-        );
-        levels.set_rate_max(parse_rate(&settings.client.site_rate_max).unwrap_or(0));
-        Self { levels, sends_thread, sends_templates, sends_types, fork_chain, block, redacted }
-    }
-
-    pub(crate) fn fork_chain(&self) -> &ForkChain {
-        &self.fork_chain
-    }
-
-    /// Replaces the default level, and keeps the rules of the directives.
-    pub(crate) fn set_level(&self, level: Severity) {
-        self.levels.set_default(level);
-    }
-
-    /// Replaces the client's level directives. See [`Logger::set_directives`].
-    pub(crate) fn set_directives(&self, directives: &Directives) -> bool {
-        self.levels.set_directives(directives)
-    }
-
-    /// Retries `write` until it no longer fails for lack of space, or until `ring.full_deadline`
-    /// has passed. This implements `ring.full=block`.
-    #[cold]
-    fn write_when_there_is_room(
-        &self,
-        registry: &Registry,
-        write: &mut dyn FnMut(&mut Producer) -> Result<(), Refusal>,
-    ) -> Result<(), Code> {
-        let _held = cancel::hold_off();
-        let clock = self.fork_chain.clock();
-        let start = clock.moment();
-        let patience = self.block.unwrap_or_default();
-        loop {
-            registry.arena().wake_consumer();
-            std::thread::sleep(BLOCK_POLL);
-            let mut outcome = Ok(());
-            let is_last_try = clock.moment().since(start) >= patience;
-            let called = registry.with(|producer| {
-                outcome = write(producer);
-                match outcome {
-                    // Only the refusal that the caller gets is counted.
-                    Err(Refusal::RingFull | Refusal::SpoolFull) if !is_last_try => Ok(()),
-                    outcome => outcome,
-                }
-            });
-            match called.and(outcome) {
-                Err(Refusal::RingFull | Refusal::SpoolFull) if !is_last_try => {}
-                other => return other.map_err(code_of),
-            }
-        }
-    }
-}
-
-/// Writes `record` to the ring, and formats `text` directly behind it as its message. Returns
-/// `Ok(false)` without logging if that fails, as when the text exceeds `FORMAT_BYTES_MAX`. The
-/// caller then formats into a separate buffer.
-fn format_in_place(
-    producer: &mut Producer,
-    record: &Record<'_, InContext<'_, &[u8]>>,
-    text: fmt::Arguments<'_>,
-) -> Result<bool, Refusal> {
-    let bytes_max = record.encoded_bytes() + FORMAT_BYTES_MAX;
-    let mut claim = match producer.claim_in_place(record.stream, record.severity, bytes_max) {
-        Ok(claim) => claim,
-        // The claim exceeds the record limit, but the actual text may still fit.
-        Err(Refusal::TooLarge) => return Ok(false),
-        Err(refusal) => return Err(refusal),
-    };
-    let mut is_full = false;
-    record.encode(|piece| is_full |= claim.put(piece).is_err());
-    if is_full || claim.write_fmt(text).is_err() {
-        return Ok(false);
-    }
-    claim.commit();
-    Ok(true)
-}
-
-fn code_of(refusal: Refusal) -> Code {
-    match refusal {
-        Refusal::RingFull => Code::RingFull,
-        Refusal::TooLarge => Code::RecordTooLarge,
-        Refusal::Closed => Code::Closed,
-        Refusal::Reentrant => Code::Reentrant,
-        Refusal::TooManyThreads => Code::TooManyThreads,
-        Refusal::Invalid => Code::InvalidArgument,
-        Refusal::SpoolFull => Code::SpoolFull,
-        Refusal::Starting => Code::Starting,
-    }
-}
-
 #[cfg(all(test, not(loom)))]
 mod tests {
     use super::*;
-    use crate::config::Config;
+    use crate::client::fork_chain::ForkChain;
 
     #[test]
     fn a_record_below_the_configured_level_is_neither_logged_nor_refused() {
@@ -841,23 +787,5 @@ mod tests {
         assert!(pipeline.snapshot().refused.is_empty());
         core.set_level(Severity::Debug);
         assert!(logger.is_enabled(Severity::Info));
-    }
-
-    #[test]
-    fn a_blocked_call_counts_only_the_refusal_that_it_returns() {
-        let dir = tempfile::tempdir().unwrap();
-        let dir = dir.path().display();
-        let options =
-            "ring.full=block&ring.full_deadline=1m&ring.bytes_max=1MiB&spool.bytes_max=16MiB";
-        let url = format!("receivers://127.0.0.1:9/topic?ring.dir={dir}&{options}");
-        let settings = Config::from_url(&url).unwrap().settings().unwrap();
-        let core =
-            Arc::new(LoggerCore::new(ForkChain::start(Arc::new(settings), Vec::new()).unwrap()));
-        let logger = Logger::new(core.clone(), StreamId(0));
-        let mut answers = [Refusal::SpoolFull, Refusal::RingFull, Refusal::TooLarge].into_iter();
-        let outcome = logger.offer(|_| answers.next().map_or(Ok(()), Err));
-        assert_eq!(outcome, Err(Code::RecordTooLarge));
-        let pipeline = core.fork_chain().process().unwrap().pipeline().unwrap();
-        assert_eq!(pipeline.snapshot().refused, [("record_too_large", 1)]);
     }
 }

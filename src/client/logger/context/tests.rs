@@ -58,7 +58,10 @@ fn every_kind_of_call_has_the_context_exactly_while_it_applies() {
     check(&bound, "logger=db shard=3 request=r1");
     std::thread::scope(|threads| drop(threads.spawn(|| check(&client, ""))));
     drop(scope);
-    assert_eq!(client.shortcut(Severity::Info).unwrap().log(Severity::Info, b""), Some(Ok(())));
+    assert_eq!(
+        client.writer.shortcut(Severity::Info).unwrap().log(Severity::Info, b""),
+        Some(Ok(()))
+    );
     client.take_records();
     check(&client, "");
 }

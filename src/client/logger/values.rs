@@ -1,59 +1,13 @@
-//! The log call whose attributes are anything that implements `Display`.
+//! Recovers the type of an attribute that is known only as a `dyn Display`.
 
 use std::fmt::{Display, Write as _};
 
-use crate::client::logger::Logger;
-use crate::primitives::error::Code;
-use crate::primitives::names::RESERVED_PREFIX;
 use crate::record::text::Text;
-use crate::record::value::{FieldsBuf, Value};
-use crate::record::{Severity, Structured};
-
-impl Logger {
-    /// Like [`Logger::log_with`], with values of any type that implements [`Display`].
-    ///
-    /// ```
-    /// # use logdrive::{Client, Severity};
-    /// # let log = Client::for_tests()?;
-    /// let (user, ms) = ("ada".to_owned(), 731);
-    /// log.log_values(Severity::Warn, "slow request", &[("user", &user), ("ms", &ms)])?;
-    /// # Ok::<(), logdrive::Error>(())
-    /// ```
-    ///
-    /// Numbers and booleans keep their type; a value that looks like a number is formatted twice to
-    /// tell it from a string. Allocates above 1,024 bytes of attributes. [`log!`](crate::log!) is
-    /// faster, and supports all value types.
-    pub fn log_values(
-        &self,
-        severity: Severity,
-        text: impl AsRef<[u8]>,
-        attributes: &[(&str, &dyn Display)],
-    ) -> Result<(), Code> {
-        if !self.is_enabled(severity) {
-            return Ok(());
-        }
-        if attributes.iter().any(|(name, _)| name.starts_with(RESERVED_PREFIX)) {
-            return self.refuse_as_invalid();
-        }
-        let mut fields = FieldsBuf::default();
-        if self.sends_types() {
-            let mut scratch = Text::default();
-            for (name, value) in attributes {
-                fields.push(name, typed(*value, &mut scratch));
-            }
-        } else {
-            for (name, value) in attributes {
-                fields.push_formatted(name, format_args!("{value}"));
-            }
-        }
-        let body = Structured { fields: fields.fields(), time: None, text: text.as_ref() };
-        self.log_fields(severity, None, body, false)
-    }
-}
+use crate::record::value::Value;
 
 /// Formats `value` into `scratch`, and returns it as a boolean, a number or a string. If the
 /// `Display` implementation fails, its partial output is used.
-fn typed<'a>(value: &dyn Display, scratch: &'a mut Text) -> Value<'a> {
+pub(super) fn typed<'a>(value: &dyn Display, scratch: &'a mut Text) -> Value<'a> {
     scratch.clear();
     let _partial = write!(scratch, "{value}");
     let length = scratch.as_bytes().len();
@@ -97,6 +51,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::record::Severity;
 
     fn assert_typed(value: &dyn Display, expected: Value<'_>) {
         assert_eq!(typed(value, &mut Text::default()), expected);

@@ -1,27 +1,51 @@
-//! A client for an application's tests, which returns the records that were logged.
+//! Reads back the records of a `memory://` client, for an application's tests.
 //!
-//! It uses no files, threads or sockets. Records stay in private memory until the test reads them.
+//! Such a client uses no files, threads or sockets. Records stay in private memory until the test
+//! reads them.
 
-use std::ops::Deref;
-
-use crate::client::Client;
-use crate::config::Config;
-use crate::primitives::error::Error;
 use crate::primitives::sort::Sort;
 use crate::record::value::FieldsBuf;
 use crate::record::{Reader, RecordView, Severity};
+use crate::ring::Consumer;
 use crate::ring::consumer::Limits;
 use crate::ring::slice::{Slice, ticks_of};
+use crate::sys::mutex::Mutex;
 
-/// The maximum amount that `take_records` drains from the rings at a time.
+/// The maximum amount that [`Capture::take`] drains from the rings at a time.
 const LIMITS: Limits = Limits { bytes: 1 << 20, records: u32::MAX };
 
-/// A client that captures records for a test. See [`Client::for_tests`].
-///
-/// It dereferences to [`Client`]. It holds 16 MiB of unread records, and then returns `RingFull`.
-#[derive(Debug)]
-pub struct TestClient {
-    client: Client,
+/// The unread records of a `memory://` client.
+pub(super) struct Capture(Mutex<Consumer>);
+
+impl Capture {
+    pub(super) fn new(consumer: Consumer) -> Self {
+        Self(Mutex::new(consumer))
+    }
+
+    /// Removes and returns the records in call order. `redact` is the option of that name, and
+    /// `sends_types` says whether the output keeps the types of attributes.
+    pub(super) fn take(&self, redact: Option<&str>, sends_types: bool) -> Vec<LoggedRecord> {
+        let mut consumer = self.0.lock();
+        let (mut slice, mut records) = (Slice::default(), Vec::new());
+        loop {
+            let more = consumer.drain(&mut slice, LIMITS);
+            let topics = consumer.arena().streams();
+            let mut reader = Reader::new(redact).with_sites(None, sends_types);
+            records.extend(slice.encoded_records().filter_map(|encoded| {
+                let view = reader.read(encoded).ok()?;
+                Some((ticks_of(encoded), LoggedRecord::new(&view, &topics)))
+            }));
+            consumer.seal(&mut slice);
+            consumer.release(slice.positions());
+            slice.clear();
+            if !more {
+                break;
+            }
+        }
+        consumer.reclaim_closed();
+        records.order_by_key(|(time, _)| *time);
+        records.into_iter().map(|(_, record)| record).collect()
+    }
 }
 
 /// A captured record. Invalid UTF-8 is replaced with U+FFFD.
@@ -42,76 +66,6 @@ pub struct LoggedRecord {
 }
 
 impl LoggedRecord {
-    /// The value of the first attribute of that name.
-    pub fn attribute(&self, name: &str) -> Option<&str> {
-        self.attributes.iter().find(|(it, _)| it == name).map(|(_, value)| value.as_str())
-    }
-}
-
-impl Client {
-    /// Opens a client that captures records in memory, without files, threads or connections.
-    ///
-    /// ```
-    /// let log = logdrive::Client::for_tests()?;
-    /// log.warn("slow request");
-    /// assert_eq!(log.logged()[0].text, "slow request");
-    /// # Ok::<(), logdrive::Error>(())
-    /// ```
-    ///
-    /// # Errors
-    ///
-    /// `Io` if memory cannot be mapped.
-    pub fn for_tests() -> Result<TestClient, Error> {
-        Ok(TestClient { client: Client::start(&Config::from_url("memory://")?)? })
-    }
-
-    /// Removes and returns the records of a `memory://` client, in call order. Returns nothing for
-    /// other clients.
-    pub fn take_records(&self) -> Vec<LoggedRecord> {
-        let Some(consumer) = &self.shared.capture else { return Vec::new() };
-        // A `memory://` client has no background thread to do this.
-        self.process().inspect(|process| process.registry().maintain_rate_limit());
-        let mut consumer = consumer.lock();
-        let redact = self.shared.core.fork_chain().settings().batch.redact.as_deref();
-        let (mut slice, mut records) = (Slice::default(), Vec::new());
-        loop {
-            let more = consumer.drain(&mut slice, LIMITS);
-            let topics = consumer.arena().streams();
-            let mut reader = Reader::new(redact).with_sites(None, self.sends_types());
-            records.extend(slice.encoded_records().filter_map(|encoded| {
-                let view = reader.read(encoded).ok()?;
-                Some((ticks_of(encoded), LoggedRecord::new(&view, &topics)))
-            }));
-            consumer.seal(&mut slice);
-            consumer.release(slice.positions());
-            slice.clear();
-            if !more {
-                break;
-            }
-        }
-        consumer.reclaim_closed();
-        records.order_by_key(|(time, _)| *time);
-        records.into_iter().map(|(_, record)| record).collect()
-    }
-}
-
-impl TestClient {
-    /// Removes and returns the records logged by all threads, in call order.
-    pub fn logged(&self) -> Vec<LoggedRecord> {
-        self.take_records()
-    }
-}
-
-#[cfg(test)]
-impl TestClient {
-    /// Opens a test client that formats every message in the log call. Its record size limit is so
-    /// small that no statement is certain to fit once formatted, so none is deferred.
-    pub(crate) fn without_statements() -> Result<Self, Error> {
-        Ok(Self { client: Client::start(&Config::from_url("memory://?record.bytes_max=16KiB")?)? })
-    }
-}
-
-impl LoggedRecord {
     fn new(view: &RecordView<'_>, topics: &[String]) -> Self {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let mut strings = FieldsBuf::default();
@@ -128,13 +82,10 @@ impl LoggedRecord {
             attributes: attributes.collect(),
         }
     }
-}
 
-impl Deref for TestClient {
-    type Target = Client;
-
-    fn deref(&self) -> &Client {
-        &self.client
+    /// The value of the first attribute of that name.
+    pub fn attribute(&self, name: &str) -> Option<&str> {
+        self.attributes.iter().find(|(it, _)| it == name).map(|(_, value)| value.as_str())
     }
 }
 
@@ -143,6 +94,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::Client;
 
     #[test]
     fn records_of_all_threads_and_streams_are_returned_once() {
