@@ -154,19 +154,28 @@ unsafe fn log_registered_slowly(
     id: u64,
     values: *const Raw,
 ) -> Result<(), Code> {
-    if let Some(id) = SiteId::from_bits(id)
+    // SAFETY: promised by the caller.
+    let with_values = |id: SiteId| Some((id, unsafe { RawValues::new(values, id.count()) }?));
+    log_values_slowly(handle, severity, SiteId::from_bits(id).and_then(with_values))
+}
+
+/// Logs a registered call that the fast path has declined. `call` is `None` if its ID or values are
+/// invalid. If only an open scope was in the way, this does not look up the logger.
+#[inline(always)]
+pub(crate) fn log_values_slowly(
+    handle: *mut LoggerHandle,
+    severity: i32,
+    call: Option<(SiteId, impl Values)>,
+) -> Result<(), Code> {
+    if let Some((id, values)) = call
         && (!id.has_decimal_point() || format::has_default_decimal_point())
         && let Some((shortcut, severity)) = handles::shortcut(handle, severity)
-        // SAFETY: promised by the caller.
-        && let Some(values) = unsafe { RawValues::new(values, id.count()) }
         && let Some(outcome) = shortcut.log_registered_in_scope(severity, id, values)
     {
         return outcome;
     }
-    handles::log(handle, severity, |logger, severity| {
-        let id = SiteId::from_bits(id).ok_or(Code::InvalidArgument)?;
-        // SAFETY: promised by the caller.
-        let values = unsafe { RawValues::new(values, id.count()) }.ok_or(Code::InvalidArgument)?;
+    handles::log(handle, severity, move |logger, severity| {
+        let (id, values) = call.ok_or(Code::InvalidArgument)?;
         let point = format::decimal_point(id.has_decimal_point());
         Ok(logger.log_registered_slowly(severity, id, values, point))
     })

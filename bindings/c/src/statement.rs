@@ -11,8 +11,8 @@ use logdrive_bindings::guard;
 use logdrive_core::Code;
 use logdrive_core::internals::record::site::{SiteId, Values};
 
-use crate::format;
 use crate::handles::{self, LoggerHandle};
+use crate::{format, site};
 
 /// The number of integers and strings, and of doubles, that logdrive_log_statement can take.
 pub const LOGDRIVE_STATEMENT_REGISTERS: usize = 4;
@@ -156,19 +156,7 @@ impl Registers {
 #[cold]
 fn log_slowly(statement: &Statement, registers: &Registers) -> Result<(), Code> {
     let Statement { logger, severity, places, id } = *statement;
-    if let Some(id) = SiteId::from_bits(id).filter(|id| id.count() <= PLACES)
-        && (!id.has_decimal_point() || format::has_default_decimal_point())
-        && let Some((shortcut, severity)) = handles::shortcut(logger, severity)
-        && let arguments = (Arguments { registers, places, count: id.count() })
-        && let Some(outcome) = shortcut.log_registered_in_scope(severity, id, arguments)
-    {
-        return outcome;
-    }
-    handles::log(logger, severity, |logger, severity| {
-        let id = SiteId::from_bits(id).filter(|id| id.count() <= PLACES);
-        let id = id.ok_or(Code::InvalidArgument)?;
-        let arguments = Arguments { registers, places, count: id.count() };
-        let point = format::decimal_point(id.has_decimal_point());
-        Ok(logger.log_registered_slowly(severity, id, arguments, point))
-    })
+    let id = SiteId::from_bits(id).filter(|id| id.count() <= PLACES);
+    let call = id.map(|id| (id, Arguments { registers, places, count: id.count() }));
+    site::log_values_slowly(logger, severity, call)
 }
