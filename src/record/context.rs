@@ -156,7 +156,7 @@ pub(super) fn visible<'a>(
 /// Fills `out` with a record's `own` attributes, followed by the fields of `context`, and returns
 /// the result. A context field is skipped if an earlier attribute has the same name.
 #[inline(never)]
-pub(super) fn merge<'a>(
+pub(crate) fn merge<'a>(
     own: Fields<'_>,
     context: Fields<'_>,
     out: &'a mut FieldsBuf,

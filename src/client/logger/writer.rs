@@ -11,7 +11,7 @@ use crate::client::logger::shared::LoggerCore;
 use crate::client::site::{Shortcut, outcome_of};
 use crate::primitives::error::Code;
 use crate::primitives::ids::StreamId;
-use crate::record::context::{InContext, Section};
+use crate::record::context::{self, InContext, Section};
 use crate::record::site::label::{self, LOGGER_NAME};
 use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::record::{self, Body, Record, Severity, Structured, truncate};
@@ -227,31 +227,42 @@ impl Writer {
         room
     }
 
-    /// Logs an oversized record after shortening its message and its own attributes. The context is
-    /// not shortened.
+    /// Logs an oversized record after shortening its message and its own attributes. The context
+    /// stays whole unless it leaves them less than a quarter of the limit.
     #[cold]
     fn push_truncated(&self, record: &Record<'_, Formatted<'_>>) -> Result<(), Code> {
-        let InContext { context, body: Structured { mut fields, time, text } } = record.body;
+        let InContext { mut context, body: Structured { mut fields, time, text } } = record.body;
         let mut strings = FieldsBuf::default();
         if !record.attributes.is_empty() {
             record.attributes.iter().for_each(|it| strings.push(it.0, Value::String(it.1)));
             fields = strings.fields();
         }
-        let with = |fields, text| {
+        let with = |context, fields, text| {
             let body = InContext { context, body: Structured { fields, time, text } };
             Record { attributes: &[], body, ..*record }
         };
-        let fixed_bytes = with(Fields::default(), &[]).encoded_bytes();
-        let budget = self.encoded_bytes_max().saturating_sub(fixed_bytes);
+        let budget = |context| {
+            let fixed_bytes = with(context, Fields::default(), &[]).encoded_bytes();
+            self.encoded_bytes_max().saturating_sub(fixed_bytes)
+        };
+        let mut merged = FieldsBuf::unbounded();
+        if budget(context) < self.encoded_bytes_max() / 4 {
+            // The context becomes part of the record's own attributes, as it would in the reader.
+            let inherited = context.0.concat();
+            let inherited = Fields::parse(&inherited).unwrap_or_default();
+            (fields, context) = (context::merge(fields, inherited, &mut merged), Section::EMPTY);
+        }
         // The end of a value could hold a secret whose name is cut out, so redaction comes first.
         let names =
             self.core.redacted.as_ref().filter(|_| record.encoded_bytes() <= REDACT_BYTES_MAX);
         let redacted = names.map(|names| names.redacted(fields, text));
         let (fields, text) = redacted.as_ref().map_or((fields, text), |it| (it.0.fields(), &it.1));
         let keeps_end = redacted.is_some() || self.core.redacted.is_none();
-        let short = truncate::fit(text, fields, budget, keeps_end);
+        let short = truncate::fit(text, fields, budget(context), keeps_end);
         match &short {
-            Some(short) => self.push_structured(&with(short.attributes.fields(), &short.body)),
+            Some(short) => {
+                self.push_structured(&with(context, short.attributes.fields(), &short.body))
+            }
             None => self.push_structured(record),
         }
     }

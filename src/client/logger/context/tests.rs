@@ -148,6 +148,42 @@ fn context_counts_towards_the_record_limit_and_survives_truncation() {
 }
 
 #[test]
+fn a_context_above_the_record_limit_is_truncated() {
+    let (long, secret) = ("q".repeat(2000), "s".repeat(1000));
+    let _scope = field("sql", long.as_str()).with("token", secret.as_str()).with("id", 1).enter();
+    let context = field("body", long.as_str()).with("id", 2);
+    let check = |client: &Client, count: usize| {
+        let records = client.take_records();
+        assert_eq!(records.len(), count);
+        for record in records {
+            let names = Vec::from_iter(record.attributes.iter().map(|it| it.0.as_str()));
+            assert_eq!(names, ["body", "id", "sql", "token", "truncated"]);
+            let values = ["id", "token"].map(|name| record.attribute(name));
+            assert_eq!((record.text.as_str(), values), ("n=1", [Some("2"), Some("[REDACTED]")]));
+            for name in ["body", "sql"] {
+                assert!(record.attribute(name).unwrap().contains("q...[truncated]...q"));
+            }
+        }
+    };
+    let (info, options) = (Severity::Info, "format=text&redact=token&record.bytes_max=1KiB");
+    let lenient = open(&format!("{options}&record.truncate=true"));
+    let log = lenient.with(&context);
+    // The first pass may take the slow path, which prepares the faster ones.
+    for n in [1, 1] {
+        log.log(info, "n=1").unwrap();
+        log.write(info, format_args!("n={n}")).unwrap();
+        crate::log!(log, Severity::Info, "n={}", n).unwrap();
+    }
+    check(&lenient, 6);
+    let strict = open(options);
+    let log = strict.with(&context);
+    assert_eq!(log.log(info, "n=1"), Err(Code::RecordTooLarge));
+    // An event with its own time comes from a framework adapter.
+    log.log_borrowed(info, None, Some(5), b"n=1", &[]).unwrap();
+    check(&strict, 1);
+}
+
+#[test]
 fn context_is_redacted() {
     let (client, _scope) = (open("redact=token,password"), field("token", "hunter2").enter());
     log_in_every_way(&client.with(&field("db.password", 1234)));
