@@ -1,9 +1,9 @@
 //! The log calls: each checks its arguments, and chooses a path to the calling thread's ring.
 //!
 //! A call first tries the fast path, which writes a record without context attributes to a ring
-//! that has room. Every other call takes the slow path: [`Router`] applies the level directives and
-//! the rate limit, and then [`Writer`] writes the record with the attributes of its logger and
-//! thread. [`SiteWriter`] does that for a call with a call-site descriptor.
+//! that has room. Every other call takes the slow path: [`CallRouter`] applies the level directives
+//! and the rate limit, and then [`RecordWriter`] writes the record with the attributes of its
+//! logger and thread. [`SiteWriter`] does that for a call with a call-site descriptor.
 //!
 //! Invariant (I5): after a thread's first record, a call makes no system call, takes no lock and
 //! allocates nothing, unless it waits under `ring.full=block`, a formatted text exceeds its buffer,
@@ -26,11 +26,11 @@ use crate::client::logger::borrowed::Borrowed;
 use crate::client::logger::context::Context;
 use crate::client::logger::levels::Thresholds;
 use crate::client::logger::route::Route;
-use crate::client::logger::router::Router;
+use crate::client::logger::router::CallRouter;
 use crate::client::logger::shared::LoggerCore;
 use crate::client::logger::site_writer::{SiteWriter, with_message_descriptor};
 use crate::client::logger::values::typed;
-use crate::client::logger::writer::Writer;
+use crate::client::logger::writer::RecordWriter;
 use crate::client::site::Site;
 use crate::config::Config;
 use crate::pipeline::control::Overrides;
@@ -54,7 +54,7 @@ const ARGUMENTS_MAX: usize = 16;
 /// Writes records to one stream (Kafka topic) of a client. Thread-safe and cheap to clone.
 #[derive(Clone)]
 pub struct Logger {
-    writer: Writer,
+    writer: RecordWriter,
 }
 
 impl fmt::Debug for Logger {
@@ -65,7 +65,7 @@ impl fmt::Debug for Logger {
 
 impl Logger {
     pub(crate) fn new(core: Arc<LoggerCore>, stream: StreamId) -> Self {
-        Self { writer: Writer::new(core, stream) }
+        Self { writer: RecordWriter::new(core, stream) }
     }
 
     /// Returns a logger that adds the fields of `context` to each record. See [`Context`].
@@ -270,13 +270,8 @@ impl Logger {
         let Some(route) = self.router().route(severity, &|| label_of(attributes)) else {
             return Ok(());
         };
-        self.writer.push_routed(
-            route,
-            key,
-            attributes,
-            Structured { text, ..Default::default() },
-            false,
-        )
+        let body = Structured { text, ..Default::default() };
+        self.writer.push_routed(route, key, attributes, body, false)
     }
 
     #[cold]
@@ -291,8 +286,8 @@ impl Logger {
     }
 
     #[inline(always)]
-    fn router(&self) -> Router<'_> {
-        Router { writer: &self.writer }
+    fn router(&self) -> CallRouter<'_> {
+        CallRouter { writer: &self.writer }
     }
 
     #[inline(always)]
@@ -625,24 +620,22 @@ impl Logger {
     /// `InvalidArgument` if `room` is not this thread's open claim, was lost with its arena, or is
     /// smaller than `bytes`. `Closed` if the client is closed.
     pub fn commit(&self, room: *const u8, bytes: usize) -> Result<(), Code> {
-        if self.writer.core.finish_recorded(room, Some(bytes)) {
+        let core = &self.writer.core;
+        if core.finish_recorded(room, Some(bytes)) {
             return Ok(());
         }
-        self.writer
-            .core
-            .offer(|producer| producer.finish(room, Some(bytes)))
-            .inspect_err(|code| self.writer.core.forget_if_closed(*code, room))
+        core.offer(|producer| producer.finish(room, Some(bytes)))
+            .inspect_err(|code| core.forget_if_closed(*code, room))
     }
 
     /// Discards a claim. It fails like [`Logger::commit`].
     pub fn discard(&self, room: *const u8) -> Result<(), Code> {
-        if self.writer.core.finish_recorded(room, None) {
+        let core = &self.writer.core;
+        if core.finish_recorded(room, None) {
             return Ok(());
         }
-        self.writer
-            .core
-            .offer(|producer| producer.finish(room, None))
-            .inspect_err(|code| self.writer.core.forget_if_closed(*code, room))
+        core.offer(|producer| producer.finish(room, None))
+            .inspect_err(|code| core.forget_if_closed(*code, room))
     }
 
     /// Counts a call with invalid arguments as a refused record, and returns its error.

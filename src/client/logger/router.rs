@@ -5,7 +5,7 @@
 //! ID marks a call that only a more verbose destination or the flight recorder wants.
 
 use crate::client::logger::route::Route;
-use crate::client::logger::writer::Writer;
+use crate::client::logger::writer::RecordWriter;
 use crate::client::site::Site;
 use crate::primitives::ids::StreamId;
 use crate::record::Severity;
@@ -15,12 +15,12 @@ use crate::record::site::label::{self, Label};
 
 /// Routes the calls of one logger.
 #[derive(Clone, Copy)]
-pub(super) struct Router<'l> {
+pub(super) struct CallRouter<'l> {
     /// Provides the logger's client, stream and name.
-    pub(super) writer: &'l Writer,
+    pub(super) writer: &'l RecordWriter,
 }
 
-impl Router<'_> {
+impl CallRouter<'_> {
     /// Applies the level directives and the rate limit to a call of the registered call site `id`.
     /// Returns `None` if the call is discarded.
     #[inline(always)]
@@ -151,11 +151,8 @@ impl Router<'_> {
         }
         // If this process has no pipeline yet, the call is not limited.
         let Some(process) = self.writer.core.fork_chain().process() else { return true };
-        process.registry().is_within_rate(
-            (rate_max, self.writer.core.fork_chain().clock()),
-            hash,
-            label,
-        )
+        let clock = self.writer.core.fork_chain().clock();
+        process.registry().is_within_rate((rate_max, clock), hash, label)
     }
 }
 

@@ -7,7 +7,7 @@
 use std::fmt;
 
 use crate::client::logger::route::Route;
-use crate::client::logger::writer::Writer;
+use crate::client::logger::writer::RecordWriter;
 use crate::client::site::outcome_of;
 use crate::primitives::error::Code;
 use crate::primitives::names::TEMPLATE_NAME;
@@ -29,7 +29,7 @@ const COPIED_BYTES_MAX: usize = 1 << 20;
 /// Writes the statements of one logger, and defers their formatting if it can.
 #[derive(Clone, Copy)]
 pub(super) struct SiteWriter<'l> {
-    pub(super) writer: &'l Writer,
+    pub(super) writer: &'l RecordWriter,
 }
 
 impl SiteWriter<'_> {

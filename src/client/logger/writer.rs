@@ -30,7 +30,7 @@ const REDACT_BYTES_MAX: usize = 4 << 20;
 /// The methods that end in `_at_once` are the fast path. The others take a [`Route`], because their
 /// call has already passed the level directives and the rate limit.
 #[derive(Clone)]
-pub(super) struct Writer {
+pub(super) struct RecordWriter {
     pub(super) core: Arc<LoggerCore>,
     pub(super) stream: StreamId,
     bound: Option<Arc<Bound>>,
@@ -45,7 +45,7 @@ struct Bound {
 /// The body of an already formatted record, together with its context.
 type Formatted<'a> = InContext<'a, Structured<'a>>;
 
-impl Writer {
+impl RecordWriter {
     pub(super) fn new(core: Arc<LoggerCore>, stream: StreamId) -> Self {
         Self { core, stream, bound: None }
     }
@@ -146,7 +146,7 @@ impl Writer {
         })
     }
 
-    /// Like [`Writer::push_routed`], but copies the attributes to a buffer only to truncate them.
+    /// Like [`Self::push_routed`], but copies the attributes to a buffer only to truncate them.
     #[inline(always)]
     pub(super) fn push_borrowed(
         &self,
@@ -304,7 +304,7 @@ impl Writer {
         scope::with_context(self.bound_fields(), self.core.sends_thread, then)
     }
 
-    /// Like [`Writer::with_context`], but refuses the record as reentrant if this call has
+    /// Like [`RecordWriter::with_context`], but refuses the record as reentrant if this call has
     /// interrupted an update of the thread's context.
     #[inline(always)]
     pub(super) fn in_context(
