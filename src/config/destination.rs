@@ -9,7 +9,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 
 use crate::config::choices::Discovery;
-use crate::config::request::route;
+use crate::config::route::route;
 use crate::config::settings::Settings;
 use crate::config::target::is_place;
 use crate::outputs::SCHEMES;

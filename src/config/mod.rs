@@ -31,7 +31,7 @@ mod local;
 mod option;
 mod otel;
 mod percent;
-mod request;
+mod route;
 mod settings;
 mod table;
 mod target;
@@ -391,11 +391,7 @@ impl Config {
         };
         let wins = self.try_claim(spec.name, source);
         self.record_override(spec, value, wins)?;
-        if wins {
-            spec.apply(&mut self.groups, value)
-        } else {
-            spec.apply(&mut Groups::default(), value)
-        }
+        if wins { self.groups.set(spec, value) } else { Groups::default().set(spec, value) }
     }
 
     /// Returns whether `source` may set the option, and if so records it as the option's source.

@@ -3,7 +3,6 @@
 //! Each option's name, type, default, range, documentation and field are declared once, in `table`.
 
 use crate::config::error::{ConfigError, excerpt};
-use crate::config::table::Groups;
 use crate::config::value::{Accepts, Confidential, Value, advice};
 
 /// The prefix of logdrive's environment variables.
@@ -27,13 +26,8 @@ pub struct OptionSpec {
     pub documentation: &'static str,
     /// Whether errors must omit its value.
     pub(super) is_confidential: bool,
-    /// Parses the text into the option's field. Returns `None` without storing anything if it is
-    /// invalid.
-    pub(super) store: fn(&mut Groups, &str) -> Option<()>,
     /// Says which part of a rejected text is wrong.
     pub(super) explain: fn(&str) -> Option<String>,
-    /// Returns the value of an option that outputs look up by name.
-    pub(super) by_name: fn(&Groups) -> Option<&str>,
 }
 
 impl OptionSpec {
@@ -42,17 +36,15 @@ impl OptionSpec {
         format!("{VARIABLE_PREFIX}{}", self.name.replace('.', "_").to_ascii_uppercase())
     }
 
-    /// Parses `text` into the option's field, which is unchanged on error.
-    pub(super) fn apply(&self, groups: &mut Groups, text: &str) -> Result<(), ConfigError> {
-        (self.store)(groups, text).ok_or_else(|| {
-            let advice = advice(text, &self.accepts.kind).or_else(|| (self.explain)(text));
-            let advice = advice.map_or(String::new(), |it| format!("; {it}"));
-            ConfigError::InvalidValue {
-                option: self.name,
-                value: excerpt(if self.is_confidential { Confidential::HIDDEN } else { text }),
-                allowed: format!("{}{advice}", self.accepts),
-            }
-        })
+    /// Builds the error for `text`, which is not a valid value of this option.
+    pub(super) fn invalid_value(&self, text: &str) -> ConfigError {
+        let advice = advice(text, &self.accepts.kind).or_else(|| (self.explain)(text));
+        let advice = advice.map_or(String::new(), |it| format!("; {it}"));
+        ConfigError::InvalidValue {
+            option: self.name,
+            value: excerpt(if self.is_confidential { Confidential::HIDDEN } else { text }),
+            allowed: format!("{}{advice}", self.accepts),
+        }
     }
 }
 
@@ -61,14 +53,14 @@ pub(super) fn default_of<T: Value>(text: &str, accepts: &Accepts) -> T {
     T::parse(text, &accepts.kind).expect("every default of the table passes its own check (tested)")
 }
 
-/// Generates a struct for each group with a field for each option, their defaults, and the table of
-/// [`OptionSpec`]s that maps names to fields.
+/// Generates a struct for each group with a field for each option, their defaults, the table of
+/// [`OptionSpec`]s, and the accessors of their fields.
 ///
 /// The fields after `and` are derived once all options are known.
 macro_rules! options {
     ($(
         $(#[doc = $group_doc:literal])+
-        $title:literal $group:ident: $Group:ident {$(
+        $title:literal $group:ident: struct $Group:ident {$(
             $(#[doc = $doc:literal])+
             $field:ident: $type:ty = ($name:literal, $default:literal, $accepts:expr);
         )+}
@@ -117,11 +109,17 @@ macro_rules! options {
                 accepts: $accepts,
                 documentation: concat!($($doc, "\n"),+),
                 is_confidential: <$type as Value>::IS_CONFIDENTIAL,
+                explain: <$type as Value>::explain,
+            },
+        )+)+];
+
+        /// The accessors of each option's field, in the order of `OPTIONS`.
+        static ACCESSORS: &[Accessors] = &[$($(
+            Accessors {
                 store: |groups, text| {
                     groups.$group.$field = Value::parse(text, &$accepts.kind)?;
                     Some(())
                 },
-                explain: <$type as Value>::explain,
                 by_name: |groups| groups.$group.$field.by_name(),
             },
         )+)+];

@@ -6,24 +6,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::accepted;
 use crate::config::choices::{Control, Format};
-use crate::config::headers::SecretSource;
-use crate::config::option::OptionSpec;
 use crate::config::table::{
-    BatchSettings, ClientSettings, FleetSettings, Groups, HttpSettings, LocalSettings, OPTIONS,
+    BatchSettings, ClientSettings, FleetSettings, Groups, HttpSettings, LocalSettings,
     ProxySettings, RingSettings, SaslSettings, SessionSettings, SpoolSettings, TlsSettings,
     TransportSettings,
 };
-use crate::config::target::{Target, parse_proxy};
+use crate::config::target::Target;
 use crate::outputs::session;
 use crate::outputs::session::Connect;
 use crate::primitives::event::EventCallback;
 use crate::record::Severity;
-use crate::record::json::{Schema, Style};
-use crate::sys::standard_stream::StandardStream;
 use crate::transport::host;
-use crate::transport::local::{LocalTarget, Rotation};
 
 /// A configuration that has passed every check.
 #[doc(hidden)]
@@ -86,8 +80,7 @@ pub struct Role {
 impl Settings {
     /// Combines the groups with `target`. Returns `None` if there is no topic.
     pub(super) fn new(groups: Groups, target: Target) -> Option<Self> {
-        let by_name = |spec: &OptionSpec| Some((spec.name, (spec.by_name)(&groups)?.to_owned()));
-        let by_name = OPTIONS.iter().filter_map(by_name).collect();
+        let by_name = groups.by_name();
         let Groups { stream, client, ring, batch, spool, session, fleet, .. } = groups;
         let Groups { transport, http, local, proxy, tls, sasl, on_event, .. } = groups;
         let topic = stream.topic?;
@@ -193,56 +186,5 @@ impl Settings {
     #[doc(hidden)]
     pub fn follows_control(&self) -> bool {
         self.client.control != Control::Off && !self.client.is_in_memory
-    }
-}
-
-impl ProxySettings {
-    pub(crate) fn address(&self) -> Option<(String, u16)> {
-        parse_proxy(self.url.as_deref()?)
-    }
-
-    /// The user name, and where the password is.
-    pub(crate) fn login(&self) -> Option<(String, SecretSource)> {
-        let file = self.password_file.clone().map(SecretSource::File);
-        let variable = self.password_variable.clone().map(SecretSource::Variable);
-        self.username.clone().zip(file.xor(variable))
-    }
-}
-
-impl LocalSettings {
-    /// Records which file, pipe or terminal the standard stream currently refers to.
-    pub(super) fn identify_stream(&mut self) {
-        self.place = self.place.take().map(LocalTarget::resolved);
-        let number = self.place.as_ref().and_then(LocalTarget::number);
-        self.stream = number.map(|number| StandardStream::identify(number, self.is_stream_private));
-    }
-
-    pub(crate) fn rotation(&self) -> Rotation {
-        Rotation {
-            bytes: self.rotate_bytes,
-            interval: self.rotate_interval,
-            keep: self.rotate_keep,
-            compresses: self.rotate_compress,
-        }
-    }
-}
-
-impl BatchSettings {
-    /// The style of the documents, if the format is JSON.
-    pub(crate) fn json_style(&self) -> Option<Style> {
-        let schema = match self.format {
-            Format::Text => return None,
-            Format::Json => Schema::Plain,
-            Format::Otel => Schema::Otel,
-            Format::Ecs => Schema::Ecs,
-        };
-        let Self { aliases, passthrough, .. } = *self;
-        Some(Style { schema, aliases, passthrough, needs_timestamp: false })
-    }
-
-    /// The names and values of the attributes that every record has.
-    pub fn common_attributes(&self) -> impl Iterator<Item = (&str, &str)> + Clone {
-        let resource = self.resource.iter().map(|(name, value)| (name.as_str(), value.as_str()));
-        self.attributes.iter().flat_map(|text| accepted::attributes(text)).chain(resource)
     }
 }

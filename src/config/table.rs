@@ -1,43 +1,49 @@
 //! The option table: the single source of every name, type, default, range and explanation.
 //!
-//! `docs/configuration.md` is generated from it, the setters of all languages go through it, and
-//! the settings structs are made of it. Knows the stages only by what it tells users about them.
+//! It generates `docs/configuration.md` and one settings struct for each group of options. The
+//! setters of all languages go through it. The structs' methods follow the table.
 
 use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::batch::Codec;
 use crate::config::accepted::{
-    ATTRIBUTES, CLIENT_ID, COMMAND, DIRECTIVES, HOSTS, HTTP_HEADERS, HTTP_PATH, HTTP_QUERY, NAME,
-    PLACES, PROXY, RATE, RECORDED, REDACT, SASL_EXTENSIONS, SERVER_NAME, TOPIC, USERNAME, VARIABLE,
-    ZOOKEEPER_PATH, bytes, choice, count, duration, micros, range,
+    self, ATTRIBUTES, CLIENT_ID, COMMAND, DIRECTIVES, HOSTS, HTTP_HEADERS, HTTP_PATH, HTTP_QUERY,
+    NAME, PLACES, PROXY, RATE, RECORDED, REDACT, SASL_EXTENSIONS, SERVER_NAME, TOPIC, USERNAME,
+    VARIABLE, ZOOKEEPER_PATH, bytes, choice, count, duration, micros, range,
 };
 use crate::config::choices::{
     Compression, Console, Control, Discovery, Format, RingFull, SYNCS, SaslMechanism, SpoolFull,
     SpoolOrder, SpoolStore, Template, Timestamps,
 };
-use crate::config::headers::HeaderTemplate;
+use crate::config::endpoint::{Api, escape_query};
+use crate::config::error::ConfigError;
+use crate::config::headers::{self, HeaderTemplate, SecretSource, is_credential};
 use crate::config::option::{OptionSpec, options};
+use crate::config::percent::decode;
+use crate::config::target::{Target, parse_proxy};
 use crate::config::value::{Accepts, ByName, Confidential, GIB, KIB, Kind, MIB, Value};
 use crate::outputs::kafka::client::Acks;
 use crate::outputs::request::HttpOptions;
+use crate::outputs::sasl::Secret;
 use crate::primitives::event::EventCallback;
 use crate::primitives::warning::WarningSink;
 use crate::record::Severity;
 use crate::record::directives::Directives;
+use crate::record::json::{Schema, Style};
 use crate::spool::Sync;
 use crate::sys::standard_stream::StandardStream;
-use crate::transport::local::LocalTarget;
+use crate::transport::local::{LocalTarget, Rotation};
 
 options! {
     /// The topic while it may still be missing; checked settings hold it as plain text.
-    "Client" stream: StreamSettings {
+    "Client" stream: struct StreamSettings {
         /// Default topic for records. Normally given as the URL path.
         topic: Option<String> = ("topic", "", TOPIC);
     }
 
     /// What the application calls itself, and how long it waits for its own records.
-    "Client" client: ClientSettings {
+    "Client" client: struct ClientSettings {
         /// Application name; use a different one for each application. A process recovers the
         /// undelivered records of dead processes with the same name and destination.
         name: String = ("name", "default", NAME);
@@ -69,7 +75,7 @@ options! {
     }
 
     /// The rings that log calls write to, all in one file, the arena.
-    "Ring" ring: RingSettings {
+    "Ring" ring: struct RingSettings {
         /// Directory of the arena, the file that holds the rings. Use tmpfs: on a disk, page
         /// writeback can stall a log call for milliseconds. A relative path is resolved when the
         /// client opens. Must differ from `spool.dir`.
@@ -81,8 +87,8 @@ options! {
             Kind::Bytes(MIB, 4 * GIB),
             "automatic: grows to 64 MiB; less with little memory or many processes",
         ));
-        /// Maximum number of rings; further threads get `TOO_MANY_THREADS`. Threads beyond 30 to
-        /// 50 per MiB of ring capacity share one locked ring, so the default refuses none.
+        /// Maximum logging threads; others get `TOO_MANY_THREADS`. A value above 30 to 50 per MiB
+        /// of ring capacity refuses none: threads beyond that share one locked ring.
         threads_max: u32 = ("ring.threads_max", "4096", count(1, 65_536));
         /// Backpressure policy of a log call when the rings are full: `refuse` returns `RING_FULL`
         /// immediately, `block` waits up to `ring.full_deadline`.
@@ -111,7 +117,7 @@ options! {
     }
 
     /// How records are drained from the rings, encoded and compressed.
-    "Batch" batch: BatchSettings {
+    "Batch" batch: struct BatchSettings {
         /// Batch compression. `lz4` and `snappy` are fast; `zstd` and `gzip` compress better.
         /// `auto` uses `lz4`, but skips compression while the CPU rather than the network is the
         /// bottleneck.
@@ -175,7 +181,7 @@ options! {
     }
 
     /// Where sealed batches are kept until they are acknowledged.
-    "Spool" spool: SpoolSettings {
+    "Spool" spool: struct SpoolSettings {
         /// Spool directory. The default survives `kill -9`, but not a reboot or a replaced
         /// container; use a persistent disk for those. Must differ from `ring.dir`.
         dir: Option<PathBuf> =
@@ -244,7 +250,7 @@ options! {
     }
 
     /// The Kafka protocol, spoken to clusters and to our own receivers alike.
-    "Protocol" session: SessionSettings {
+    "Protocol" session: struct SessionSettings {
         /// Kafka client ID, used in broker logs and quotas.
         client_id: String = ("client_id", "logdrive", CLIENT_ID);
         /// Required acknowledgement: `all` in-sync replicas, the `leader`, or `none` (sent records
@@ -287,7 +293,7 @@ options! {
     }
 
     /// Which connection gets the next batch, and when connections are made, left and moved.
-    "Connections" fleet: FleetSettings {
+    "Connections" fleet: struct FleetSettings {
         /// Number of connections, at most `lanes.max`. `kafka://` ignores both options and connects
         /// to each partition leader. By default, HTTP outputs add connections during a backlog.
         lanes: Option<u32> =
@@ -327,7 +333,7 @@ options! {
     }
 
     /// Sockets and names.
-    "Discovery and network" transport: TransportSettings {
+    "Discovery and network" transport: struct TransportSettings {
         /// Service discovery: the URL's `hosts`, their DNS `srv` records, a `file` (the URL's hosts
         /// until it is readable), or the `zookeeper` ensemble in the URL.
         discovery: Discovery = ("discovery", "hosts", choice(Discovery::NAMES));
@@ -353,7 +359,7 @@ options! {
     }
 
     /// Requests of the `http`, `otlp` and `elasticsearch` outputs.
-    "HTTP" http: HttpSettings {
+    "HTTP" http: struct HttpSettings {
         /// Complete request path for all topics.
         path: Option<Confidential> =
             ("http.path", "", Accepts::or_unset(HTTP_PATH, "from the URL"));
@@ -371,7 +377,7 @@ options! {
     }
 
     /// The `file`, `stdout` and `stderr` outputs.
-    "File rotation" local: LocalSettings {
+    "File rotation" local: struct LocalSettings {
         /// Rotates a `file://` output before it exceeds this size. Only a single longer line can.
         rotate_bytes: Option<u64> =
             ("rotate.bytes", "0", Accepts::or_unset(Kind::Bytes(KIB, 1024 * GIB), "off"));
@@ -397,7 +403,7 @@ options! {
     }
 
     /// The HTTP CONNECT proxy.
-    "Proxy" proxy: ProxySettings {
+    "Proxy" proxy: struct ProxySettings {
         /// HTTP CONNECT proxy for every output except syslog. It resolves the servers' names; TLS
         /// stays end-to-end. `HTTP_PROXY` and `HTTPS_PROXY` are not read.
         url: Option<Confidential> = ("proxy.url", "", Accepts::or_unset(PROXY, "none"));
@@ -412,7 +418,7 @@ options! {
     }
 
     /// Encrypted connections: with the schemes that end in `+tls`, and only there.
-    "TLS" tls: TlsSettings {
+    "TLS" tls: struct TlsSettings {
         /// PEM file with the CA certificates used to verify servers.
         ca_file: Option<PathBuf> =
             ("tls.ca_file", "", Accepts::or_unset(Kind::Path, "the system trust store"));
@@ -434,9 +440,9 @@ options! {
         reload_interval: Duration = ("credentials.reload_interval", "30s", duration(100, 86_400_000));
     }
 
-    /// Who we are to a broker or receiver that asks. A secret is never a value: it comes from a
-    /// file, an environment variable or a command.
-    "SASL" sasl: SaslSettings {
+    /// Client authentication. No option holds a secret itself: secrets come from a file, an
+    /// environment variable or a command.
+    "SASL" sasl: struct SaslSettings {
         /// Authentication mechanism. HTTP outputs use `PLAIN` for basic authentication and
         /// `OAUTHBEARER` for a token or API key.
         mechanism: SaslMechanism = ("sasl.mechanism", "none", choice(SaslMechanism::NAMES));
@@ -463,6 +469,86 @@ options! {
     }
 }
 
+impl BatchSettings {
+    /// The style of the documents, if the format is JSON.
+    pub(crate) fn json_style(&self) -> Option<Style> {
+        let schema = match self.format {
+            Format::Text => return None,
+            Format::Json => Schema::Plain,
+            Format::Otel => Schema::Otel,
+            Format::Ecs => Schema::Ecs,
+        };
+        let Self { aliases, passthrough, .. } = *self;
+        Some(Style { schema, aliases, passthrough, needs_timestamp: false })
+    }
+
+    /// The names and values of the attributes that every record has.
+    pub fn common_attributes(&self) -> impl Iterator<Item = (&str, &str)> + Clone {
+        let resource = self.resource.iter().map(|(name, value)| (name.as_str(), value.as_str()));
+        self.attributes.iter().flat_map(|text| accepted::attributes(text)).chain(resource)
+    }
+}
+
+impl HttpSettings {
+    /// Applies the options to `request`, which holds the URL's path and query.
+    pub(super) fn resolve(&mut self, target: &Target) -> Result<(), ConfigError> {
+        let request = &mut self.request;
+        request.is_tls = target.tls;
+        let default = Api::of(target.scheme).and_then(Api::default_path);
+        let path = self.path.as_deref().map(str::to_owned).or(request.path.take());
+        request.path = path.filter(|path| Some(path.as_str()) != default);
+
+        let option = self.query.as_deref().unwrap_or_default().trim_start_matches('?');
+        request.query = escape_query(format!("{}&{option}", request.query).trim_matches('&'));
+        let pairs = request.query.split('&').filter_map(|pair| pair.split_once('='));
+        request.secrets = pairs
+            .filter(|(name, _)| is_credential(name))
+            .flat_map(|(_, value)| [value.to_owned(), decode(value).unwrap_or_default()])
+            .map(|value| Secret::copy_of(value.as_bytes()))
+            .collect();
+
+        self.templates = self.headers.as_deref().and_then(headers::parse).unwrap_or_default();
+        self.templates.iter_mut().try_for_each(|header| {
+            header.pin_tenant().map_err(|cause| ConfigError::InvalidValue {
+                option: "http.headers",
+                value: header.name.clone(),
+                allowed: format!("a readable value: {cause}"),
+            })
+        })
+    }
+}
+
+impl LocalSettings {
+    /// Records which file, pipe or terminal the standard stream currently refers to.
+    pub(super) fn identify_stream(&mut self) {
+        self.place = self.place.take().map(LocalTarget::resolved);
+        let number = self.place.as_ref().and_then(LocalTarget::number);
+        self.stream = number.map(|number| StandardStream::identify(number, self.is_stream_private));
+    }
+
+    pub(crate) fn rotation(&self) -> Rotation {
+        Rotation {
+            bytes: self.rotate_bytes,
+            interval: self.rotate_interval,
+            keep: self.rotate_keep,
+            compresses: self.rotate_compress,
+        }
+    }
+}
+
+impl ProxySettings {
+    pub(crate) fn address(&self) -> Option<(String, u16)> {
+        parse_proxy(self.url.as_deref()?)
+    }
+
+    /// The user name, and where the password is.
+    pub(crate) fn login(&self) -> Option<(String, SecretSource)> {
+        let file = self.password_file.clone().map(SecretSource::File);
+        let variable = self.password_variable.clone().map(SecretSource::Variable);
+        self.username.clone().zip(file.xor(variable))
+    }
+}
+
 /// The settings before a target is known.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Groups {
@@ -480,4 +566,27 @@ pub(super) struct Groups {
     pub(super) tls: TlsSettings,
     pub(super) sasl: SaslSettings,
     pub(super) on_event: Option<EventCallback>,
+}
+
+impl Groups {
+    /// Parses `text` into the field of the option `spec`, which is unchanged on error.
+    pub(super) fn set(&mut self, spec: &OptionSpec, text: &str) -> Result<(), ConfigError> {
+        let entry = OPTIONS.iter().zip(ACCESSORS).find(|(it, _)| it.name == spec.name);
+        let stored = entry.and_then(|(_, accessors)| (accessors.store)(self, text));
+        stored.ok_or_else(|| spec.invalid_value(text))
+    }
+
+    /// Returns the options that outputs look up by name, with their values.
+    pub(super) fn by_name(&self) -> Vec<(&'static str, String)> {
+        let entries = OPTIONS.iter().zip(ACCESSORS);
+        entries.filter_map(|(spec, it)| Some((spec.name, (it.by_name)(self)?.to_owned()))).collect()
+    }
+}
+
+/// Writes and reads the field of one option.
+struct Accessors {
+    /// Parses the text into the field. Returns `None` without storing anything if it is invalid.
+    store: fn(&mut Groups, &str) -> Option<()>,
+    /// Returns the value if outputs look the option up by name.
+    by_name: fn(&Groups) -> Option<&str>,
 }

@@ -42,7 +42,7 @@ fn every_default_passes_its_own_check_and_the_whole_does() {
             continue;
         }
         let mut groups = defaults.clone();
-        spec.apply(&mut groups, spec.default).unwrap();
+        groups.set(spec, spec.default).unwrap();
         assert_eq!(format!("{groups:?}"), format!("{defaults:?}"), "{}", spec.name);
     }
     for url in [RECEIVERS, KAFKA] {

@@ -1,48 +1,15 @@
-//! Combines the URL and the `http.*` options into requests, and identifies where those lead.
+//! Identifies where on a server the requests of an HTTP output lead.
 
 use std::os::unix::ffi::OsStrExt;
 
 use twox_hash::XxHash32;
 
 use crate::config::choices::SaslMechanism;
-use crate::config::endpoint::{Api, escape_query};
-use crate::config::error::ConfigError;
-use crate::config::headers::{self, HeaderTemplate, SecretSource, is_credential};
+use crate::config::headers::{HeaderTemplate, SecretSource, is_credential};
 use crate::config::percent::decode;
 use crate::config::settings::Settings;
 use crate::config::table::HttpSettings;
-use crate::config::target::Target;
-use crate::outputs::sasl::Secret;
 use crate::primitives::sort::Sort;
-
-impl HttpSettings {
-    /// Applies the options to `request`, which holds the URL's path and query.
-    pub(super) fn resolve(&mut self, target: &Target) -> Result<(), ConfigError> {
-        let request = &mut self.request;
-        request.is_tls = target.tls;
-        let default = Api::of(target.scheme).and_then(Api::default_path);
-        let path = self.path.as_deref().map(str::to_owned).or(request.path.take());
-        request.path = path.filter(|path| Some(path.as_str()) != default);
-
-        let option = self.query.as_deref().unwrap_or_default().trim_start_matches('?');
-        request.query = escape_query(format!("{}&{option}", request.query).trim_matches('&'));
-        let pairs = request.query.split('&').filter_map(|pair| pair.split_once('='));
-        request.secrets = pairs
-            .filter(|(name, _)| is_credential(name))
-            .flat_map(|(_, value)| [value.to_owned(), decode(value).unwrap_or_default()])
-            .map(|value| Secret::copy_of(value.as_bytes()))
-            .collect();
-
-        self.templates = self.headers.as_deref().and_then(headers::parse).unwrap_or_default();
-        self.templates.iter_mut().try_for_each(|header| {
-            header.pin_tenant().map_err(|cause| ConfigError::InvalidValue {
-                option: "http.headers",
-                value: header.name.clone(),
-                allowed: format!("a readable value: {cause}"),
-            })
-        })
-    }
-}
 
 /// A digest of what selects the tenant, table or pipeline on a server. `None` for the default
 /// request, which is what slots without a route were written for.
