@@ -333,14 +333,14 @@ fn is_of_user(path: &Path) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::slots::{SlotDirs, StatsFileWriter};
+    use crate::slots::SlotDirs;
 
     #[test]
     fn stale_statistics_and_those_of_an_older_version_are_not_healthy() {
         let dir = tempfile::tempdir().unwrap();
         let roots = SlotDirs::new(Some(dir.path()), None, "shop");
         let slot = roots.create().unwrap();
-        let mut writer = StatsFileWriter::new(&roots, slot.instance());
+        let mut writer = roots.stats_writer(slot.instance());
         let mut kinds = |age_ms: u64, members: &str| {
             let written_ms = Clock::start().wall_nanos() / 1_000_000 - age_ms;
             writer.write(&format!(r#"{{"written_ms":{written_ms},{members}}}"#)).unwrap();

@@ -124,7 +124,7 @@ pub struct Outgoing<'a> {
     /// The length of the batch's compressed records in bytes.
     pub body_bytes: u32,
     /// The maximum number of batches, including this one, in the request that carries this batch.
-    /// It has the same purpose as [`Offer::batches_max`]: to isolate a batch that the server
+    /// It has the same purpose as [`BatchInfo::batches_max`]: to isolate a batch that the server
     /// rejects.
     pub batches_max: usize,
     /// Whether to put each record's attributes into one string field. It is set to retry records
@@ -134,7 +134,7 @@ pub struct Outgoing<'a> {
 
 /// Describes a batch that is ready to send, so that a session can say whether it has room for it.
 #[derive(Clone, Copy, Debug)]
-pub struct Offer<'a> {
+pub struct BatchInfo<'a> {
     pub topic: &'a str,
     /// The destination partition, or 0 if the output has no partitions.
     pub partition: i32,
@@ -146,7 +146,7 @@ pub struct Offer<'a> {
     pub batches_max: usize,
 }
 
-/// Whether a session can accept the batch that an [`Offer`] describes.
+/// Whether a session can accept the batch that a [`BatchInfo`] describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Room {
     /// The batch fits in a request that is about to be sent, so this session should be preferred.
@@ -167,7 +167,7 @@ pub trait Session: Send {
     /// Returns whether the session can accept the offered batch through [`Session::send`] now.
     ///
     /// Batches that are sent before the next [`Session::poll_transmit`] share requests.
-    fn room(&self, _offer: &Offer<'_>) -> Room {
+    fn room(&self, _batch: &BatchInfo<'_>) -> Room {
         Room::Free
     }
     /// Queues a batch, whose outcome arrives as [`Event::Answered`]. Returns false if the session

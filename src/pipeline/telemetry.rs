@@ -187,7 +187,7 @@ impl StatsPublisher {
         sites: Arc<SiteCounts>,
     ) -> Self {
         let follower = telemetry.settings().follows_control().then(|| Follower::new(slot_dirs));
-        let writer = StatsFileWriter::new(slot_dirs, telemetry.shared.instance);
+        let writer = slot_dirs.stats_writer(telemetry.shared.instance);
         Self {
             telemetry,
             owner: process::token(),
@@ -201,7 +201,7 @@ impl StatsPublisher {
 
     /// Switches to the directories in `slot_dirs` after the slot has moved.
     pub(crate) fn move_to(&mut self, slot_dirs: &SlotDirs) {
-        self.writer = StatsFileWriter::new(slot_dirs, self.telemetry.shared.instance);
+        self.writer = slot_dirs.stats_writer(self.telemetry.shared.instance);
         self.follower.iter_mut().for_each(|follower| follower.move_to(slot_dirs));
     }
 

@@ -18,7 +18,7 @@ use crate::outputs::session::Routing;
 use crate::primitives::ids::{InstanceId, Moment};
 use crate::primitives::loss::{Cause, Loss};
 use crate::primitives::sort::{CollectTree, Sort};
-use crate::sender::batch::Selection;
+use crate::sender::selection::{OWN, Position, Selection, SpoolId};
 use crate::spool::send_log::{EntryId, SavedBatch};
 use crate::spool::{
     DropReason, Entry, Frame, QueueInfo, QueueKey, Queueing, Reader, Resolution, Totals,
@@ -37,22 +37,6 @@ const INDEXING_WAIT_MAX: Duration = Duration::from_secs(5);
 const RECALLED_MAX: usize = 4;
 /// How long an adopted spool must be unused before it may be closed to make room for another one.
 const PARK_AFTER: Duration = Duration::from_millis(100);
-
-/// Identifies a spool. Older spools have lower IDs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct SpoolId {
-    created_ms: i64,
-    instance: InstanceId,
-}
-
-/// The spool of this process, which is the newest.
-pub(super) const OWN: SpoolId = SpoolId { created_ms: i64::MAX, instance: InstanceId([0xff; 16]) };
-
-#[cfg(test)]
-pub(super) const ADOPTED: SpoolId = SpoolId { created_ms: 0, ..OWN };
-
-/// A record's position in the backlog: its spool and its record number.
-pub(super) type Position = (SpoolId, u64);
 
 /// A spool frame (one stored batch) that the router can send, because some of its records are still
 /// pending and are not part of an outgoing batch yet.
@@ -304,7 +288,7 @@ impl Backlog {
             source.reader.index();
             source.reader.queues().map(|(_, queue)| queue.oldest.max_ms).min().unwrap_or(0)
         });
-        let id = SpoolId { created_ms: created_ms.min(i64::MAX - 1), instance };
+        let id = SpoolId::adopted(created_ms, instance);
         self.spools.insert(id, Spool::new(source, self.now));
     }
 

@@ -12,19 +12,20 @@ use std::time::Duration;
 
 use crate::batch::HEADER_BYTES;
 use crate::config::{Settings, SpoolOrder};
-use crate::outputs::session::{Answer, Offer, RetryHint, Room, Scope, SequenceError};
+use crate::outputs::session::{Answer, BatchInfo, RetryHint, Room, Scope, SequenceError};
 use crate::primitives::ids::{LaneId, Moment};
-use crate::sender::backlog::{self, Position};
+use crate::sender::backlog::Offer;
 use crate::sender::backoff::RETRY;
-use crate::sender::batch::{Batch, Encoding, Selection};
+use crate::sender::batch::{Batch, Encoding};
 use crate::sender::context::{Context, Rejection};
 use crate::sender::load_balancer::{LaneState, LaneView, Target};
+use crate::sender::options::keeps_order;
 use crate::sender::payload::{BuildError, Payload};
 use crate::sender::producer::{Idempotence, ProducerIdManager, Sequence};
 use crate::sender::retry::Verdict;
 use crate::sender::retry::breakers::{Attempt, Breakers, Probe};
 use crate::sender::retry::unnumbered::{AttemptOutcome, Evaluation, RetryHistory};
-use crate::sender::router;
+use crate::sender::selection::{OWN, Position, Selection};
 use crate::spool::{DropReason, Entry, QueueKey, Resolution, SendState, SplitProgress};
 use crate::stats::blocked::BlockedQueue;
 
@@ -154,7 +155,7 @@ impl BalancedRouter {
             read_summary: None,
             producer: ProducerIdManager::new(settings),
             next_sequence: None,
-            limits_reordering: router::keeps_order(settings),
+            limits_reordering: keeps_order(settings),
             was_catching_up: false,
         }
     }
@@ -253,7 +254,7 @@ impl BalancedRouter {
         &mut self,
         cx: &mut Context,
         key: &QueueKey,
-        offer: Option<&backlog::Offer>,
+        offer: Option<&Offer>,
     ) -> Option<PendingBatch> {
         let Some(offer) = offer else { return Some(self.queue(key).ready.pop_first()?.1) };
         cx.backlog.claim(&offer.selection);
@@ -347,8 +348,7 @@ impl BalancedRouter {
             return Some((pending, false));
         }
         let first = ready.keys().next().copied();
-        let is_older =
-            |it: &backlog::Offer| first.is_none_or(|first| it.selection.position() < first);
+        let is_older = |it: &Offer| first.is_none_or(|first| it.selection.position() < first);
         let offer = newest.or_else(|| cx.backlog.peek(&probe.queue).filter(is_older));
         Some((self.take(cx, &probe.queue, offer.as_ref())?, offer.is_some()))
     }
@@ -378,7 +378,7 @@ impl BalancedRouter {
         let share = u64::from(pending.batch.selection.record_count());
         let bytes =
             u64::from(pending.entry.body_bytes) * share / u64::from(pending.entry.record_count);
-        let offer = Offer {
+        let info = BatchInfo {
             topic: &key.topic,
             partition: PARTITION,
             bytes: HEADER_BYTES + bytes as usize,
@@ -390,10 +390,9 @@ impl BalancedRouter {
             Some(probe) => probe.server == server,
             None => !self.breakers.is_paused(&key, server) && !self.breakers.is_throttled(server),
         };
-        let reservation = cx.reservation(offer.bytes);
-        let Some((lane, server)) = cx.pool.assign(cx.now, reservation, &offer, joins, allows)
-        else {
-            let others_fit = joins.is_some() || cx.pool.has_room(&offer, Room::OtherTopic);
+        let reservation = cx.reservation(info.bytes);
+        let Some((lane, server)) = cx.pool.assign(cx.now, reservation, &info, joins, allows) else {
+            let others_fit = joins.is_some() || cx.pool.has_room(&info, Room::OtherTopic);
             return Err((Box::new(pending), if others_fit { NoRoom::Queue } else { NoRoom::All }));
         };
         pending.history.is_probe = probe.is_some();
@@ -407,7 +406,7 @@ impl BalancedRouter {
         probe.inspect(|probe| self.breakers.record_probe(cx.now, probe, reservation.token));
         let PendingBatch { batch, sequence, history, .. } = &mut pending;
         history.was_accepted = false;
-        cx.transmit((lane, reservation.token), batch, payload, *sequence, (offer, flattens));
+        cx.transmit((lane, reservation.token), batch, payload, *sequence, (info, flattens));
         self.hold(&pending, Some(lane));
         self.queue(&key).outstanding += 1;
         let attempt = self.breakers.start_attempt(server);
@@ -497,7 +496,7 @@ impl BalancedRouter {
         if pending.sequence.is_some() || !is_numbered && pending.batch.attempts > 0 {
             return;
         }
-        let is_adopted = pending.batch.selection.spool != backlog::OWN;
+        let is_adopted = pending.batch.selection.spool != OWN;
         let earlier = frame.filter(|_| is_numbered && is_adopted).and_then(|it| it.send_state());
         if let Some(send_state) = earlier.filter(is_for_receivers) {
             let SendState { producer_id, epoch, base_sequence: next, .. } = send_state;
@@ -544,7 +543,7 @@ impl BalancedRouter {
 /// Describes the batch that a queue would send next: whether it has low priority
 /// (`Offer::is_out_of_turn`), its position in the backlog, and the spool frame to read it from. The
 /// frame is `None` if the batch is a retry that the router already holds.
-type Head = (bool, Position, Option<backlog::Offer>);
+type Head = (bool, Position, Option<Offer>);
 
 /// Whether the sequence number that is saved with a spool frame can be reused for a logdrive
 /// receiver. It cannot if it was assigned for a Kafka cluster, or if the frame was sent in parts.

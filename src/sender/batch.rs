@@ -1,77 +1,8 @@
 //! A batch that is pending at a router: which records it has, and how they are encoded.
 
-use std::ops::Range;
-
 use crate::batch::{Codec, Times};
-use crate::sender::backlog::{Position, SpoolId};
 use crate::sender::backoff::Backoff;
-use crate::spool::QueueKey;
-
-/// A set of records from one queue of one spool, identified by their record numbers.
-#[derive(Clone, Debug)]
-pub(crate) struct Selection {
-    pub(super) spool: SpoolId,
-    pub(super) queue: QueueKey,
-    /// The record numbers, in ascending order. Each range is non-empty and lies within one spool
-    /// frame (one stored batch).
-    pub(super) ranges: Vec<Range<u64>>,
-}
-
-impl Selection {
-    pub(super) fn record_count(&self) -> u32 {
-        self.ranges.iter().map(|range| range.end - range.start).sum::<u64>() as u32
-    }
-
-    /// Returns the record numbers in ascending order.
-    pub(super) fn records(&self) -> impl Iterator<Item = u64> {
-        self.ranges.iter().cloned().flatten()
-    }
-
-    /// Returns the backlog position of the first record.
-    pub(super) fn position(&self) -> Position {
-        (self.spool, self.ranges.first().map_or(0, |range| range.start))
-    }
-
-    /// Returns a selection of other records in the same spool and queue.
-    pub(super) fn with(&self, ranges: Vec<Range<u64>>) -> Self {
-        Self { spool: self.spool, queue: self.queue.clone(), ranges }
-    }
-
-    /// Returns the number of records in the first `ranges` ranges.
-    pub(super) fn count_in(&self, ranges: usize) -> u32 {
-        self.ranges[..ranges].iter().map(|range| (range.end - range.start) as u32).sum()
-    }
-
-    /// Keeps the first `count` records, and returns the others.
-    pub(super) fn split_off(&mut self, count: u32) -> Self {
-        let first = self.records().nth(count as usize).unwrap_or(u64::MAX);
-        self.extract(|record| record >= first)
-    }
-
-    /// Removes and returns all records.
-    pub(super) fn take(&mut self) -> Self {
-        let ranges = std::mem::take(&mut self.ranges);
-        self.with(ranges)
-    }
-
-    /// Removes and returns the records that match.
-    pub(super) fn extract(&mut self, matches: impl Fn(u64) -> bool) -> Self {
-        let mut parts = [Vec::new(), Vec::new()];
-        for range in &self.ranges {
-            let mut start = range.start;
-            while start < range.end {
-                let is_match = matches(start);
-                let end =
-                    (start..range.end).find(|it| matches(*it) != is_match).unwrap_or(range.end);
-                parts[usize::from(is_match)].push(start..end);
-                start = end;
-            }
-        }
-        let [kept, taken] = parts;
-        self.ranges = kept;
-        self.with(taken)
-    }
-}
+use crate::sender::selection::Selection;
 
 /// How a batch is re-encoded after the destination has refused its stored codec or timestamps.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use std::io::IoSlice;
 use thiserror::Error;
 
 use crate::outputs::session;
-use crate::outputs::session::{Broken, Event, Offer, Room, Session};
+use crate::outputs::session::{BatchInfo, Broken, Event, Room, Session};
 use crate::outputs::transmit::Transmit;
 use crate::primitives::ids::Moment;
 use crate::sender::encoders::{Encoders, JobHandle};
@@ -202,14 +202,14 @@ impl Connection {
         self.is_ready() && !self.is_muted()
     }
 
-    /// Returns whether the connection can take the batch that `offer` describes. It is full if that
+    /// Returns whether the connection can take the batch that `info` describes. It is full if that
     /// would leave more than `unwritten_bytes_max` waiting to be written, unless nothing is waiting
     /// yet.
-    pub(super) fn room(&self, offer: &Offer<'_>, unwritten_bytes_max: usize) -> Room {
+    pub(super) fn room(&self, info: &BatchInfo<'_>, unwritten_bytes_max: usize) -> Room {
         let fits =
-            self.unwritten_bytes == 0 || self.unwritten_bytes + offer.bytes <= unwritten_bytes_max;
+            self.unwritten_bytes == 0 || self.unwritten_bytes + info.bytes <= unwritten_bytes_max;
         let session = self.session.as_ref().filter(|_| fits);
-        session.map_or(Room::Full, |session| session.room(offer))
+        session.map_or(Room::Full, |session| session.room(info))
     }
 
     /// Passes a batch to the session. Returns false if the session is closed and refuses it.

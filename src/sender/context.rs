@@ -7,16 +7,17 @@ use std::time::Duration;
 use crate::batch::{self, Header};
 use crate::config::Settings;
 use crate::coordination::topic_metadata::TopicMetadata;
-use crate::outputs::session::{Answer, Offer, Outgoing, Retriable, RetryHint};
+use crate::outputs::session::{Answer, BatchInfo, Outgoing, Retriable, RetryHint};
 use crate::primitives::ids::{LaneId, Moment};
-use crate::sender::backlog::{Backlog, OWN};
-use crate::sender::batch::{Batch, Selection, Sent};
+use crate::sender::backlog::Backlog;
+use crate::sender::batch::{Batch, Sent};
 use crate::sender::events::ServerError;
 use crate::sender::load_balancer;
 use crate::sender::payload::{Payload, PayloadBuilder};
 use crate::sender::pool::ConnectionPool;
 use crate::sender::producer::Sequence;
 use crate::sender::retry::{self, RetryInputs, Verdict};
+use crate::sender::selection::{OWN, Selection};
 use crate::spool::send_log::EntryId;
 use crate::spool::{DropReason, Resolution};
 
@@ -153,7 +154,7 @@ impl Context {
         batch: &mut Batch,
         payload: Payload,
         sequence: Option<Sequence>,
-        (offer, flattens): (Offer<'_>, bool),
+        (info, flattens): (BatchInfo<'_>, bool),
     ) {
         let mut header = payload.header();
         let (bytes, body_bytes) = (payload.bytes(), payload.body().len() as u32);
@@ -180,7 +181,7 @@ impl Context {
             let extra = self.pool.balancer.extend_deadline(lane, extra);
             self.pool.session(lane).into_iter().for_each(|it| it.extend_timeout(extra));
         }
-        let Offer { topic, partition, batches_max, .. } = offer;
+        let BatchInfo { topic, partition, batches_max, .. } = info;
         let batch = Outgoing { topic, partition, token, header, body_bytes, batches_max, flattens };
         self.pool.send(self.now, lane, batch, payload);
     }

@@ -12,7 +12,7 @@ use crate::sender::load_balancer;
 use crate::transport::discovery::SrvSource;
 #[cfg(feature = "zookeeper")]
 use crate::transport::discovery::ZooKeeperSource;
-use crate::transport::discovery::{FileSource, Source};
+use crate::transport::discovery::{FileSource, HostSource};
 use crate::transport::{Waker, discovery};
 
 /// The primary and standby hosts.
@@ -164,7 +164,7 @@ pub(crate) fn is_host(endpoint: EndpointId) -> bool {
 }
 
 /// Returns the configured discovery source, or `None` if the URL lists the servers itself.
-fn source(settings: &Settings) -> io::Result<Option<Box<dyn Source>>> {
+fn source(settings: &Settings) -> io::Result<Option<Box<dyn HostSource>>> {
     let (transport, port) = (&settings.transport, settings.target.port());
     Ok(match (transport.discovery, &transport.discovery_file) {
         (Discovery::File, Some(path)) => Some(Box::new(FileSource::new(path.clone(), port))),

@@ -58,6 +58,7 @@ mod quota;
 mod retry;
 mod router;
 mod runtime;
+mod selection;
 #[cfg(feature = "receiver")]
 #[cfg(test)]
 mod simulation;
@@ -87,8 +88,7 @@ use crate::stats::refusal_reports::Fate;
 use crate::stats::{Counters, SenderStats};
 use crate::sys::file;
 use crate::transport::Waker;
-use backlog::{Backlog, OWN};
-use batch::Selection;
+use backlog::Backlog;
 pub(crate) use context::RejectionMode;
 use context::{Context, Rejection, Settlement};
 use credentials::CredentialReloader;
@@ -101,6 +101,7 @@ pub(crate) use quota::evict_orphan;
 use router::Router;
 use runtime::Runtime;
 pub(crate) use runtime::SystemRuntime;
+use selection::{OWN, Selection};
 
 /// The pause after a poller error, and between attempts to repair a failing disk.
 const FAILURE_PAUSE: Duration = Duration::from_millis(250);
@@ -219,7 +220,7 @@ impl Sender {
             counters,
             events: EventEmitter::new(notifier),
             is_adoption_done: false,
-            awaits_adoption: router::keeps_order(&settings),
+            awaits_adoption: options::keeps_order(&settings),
             user: file::effective_user(),
             repair_at: Moment(0),
             expire_at: Moment(0),
@@ -481,7 +482,7 @@ impl Sender {
                 stats.delivered = totals.delivered;
                 stats.unconfirmed = totals.unconfirmed;
                 stats.damaged = totals.damaged;
-                self.counters.exclude_refusal_reports(&mut stats, totals.records);
+                self.counters.refusal_reports.lock().exclude_from(&mut stats, totals.records);
             } else {
                 stats.adopted_slots += 1;
                 stats.adopted_stored += totals.stored_records;
@@ -570,7 +571,7 @@ impl Sender {
         }
         self.user = user;
         let slot_dirs = SlotDirs::of(&self.cx.settings);
-        own.slot.move_to(&slot_dirs);
+        slot_dirs.relocate(&mut own.slot);
         own.reader.move_to(own.slot.spool_dir(), &format!("the process became user {user}"));
         let bytes_max = self.cx.settings.spool.dead_letters_bytes_max;
         self.dead_letters = DeadLetters::new(own.slot.application_dir(), bytes_max);

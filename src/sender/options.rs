@@ -1,6 +1,6 @@
-//! Translates the client's settings into the options of its load balancer.
+//! Translates the client's settings into the options of its load balancer and routers.
 
-use crate::config::Settings;
+use crate::config::{Settings, SpoolOrder};
 use crate::outputs::session::Routing;
 use crate::sender::load_balancer;
 
@@ -50,4 +50,12 @@ pub(super) fn balancer_options(
             _chosen => 1,
         },
     }
+}
+
+/// Whether older records must be sent first, either to preserve the order of each key or because
+/// the destination refuses records that are far behind its newest one.
+pub(super) fn keeps_order(settings: &Settings) -> bool {
+    let scheme = settings.target.scheme;
+    settings.spool.order == SpoolOrder::Strict
+        && (scheme.routing == Routing::Partitions || scheme.is_serial && scheme.dated.is_none())
 }

@@ -7,8 +7,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::batch::merge::{MergedBatch, Merger};
 use crate::batch::{Codec, DecompressedBatch, HEADER_BYTES, Header, Rewrite, Times};
-use crate::sender::backlog::{Backlog, SpoolId};
-use crate::sender::batch::{Encoding, Selection};
+use crate::sender::backlog::Backlog;
+use crate::sender::batch::Encoding;
+use crate::sender::selection::{Selection, SpoolId};
 use crate::spool::{Frame, MIXED_KEYS, Unavailable};
 
 /// The size in bytes of the buffer for records with keys (the *window*).

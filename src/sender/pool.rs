@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use crate::config::{SaslMechanism, Settings};
 use crate::outputs::session::{
-    ClusterSession, Connect, Event, Offer, Outgoing, Room, Routing, Session,
+    BatchInfo, ClusterSession, Connect, Event, Outgoing, Room, Routing, Session,
 };
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
 use crate::primitives::sort::CollectTree;
@@ -189,7 +189,7 @@ impl ConnectionPool {
         &mut self,
         now: Moment,
         batch: load_balancer::Batch,
-        offer: &Offer<'_>,
+        info: &BatchInfo<'_>,
         joins: Option<LaneId>,
         allows: impl Fn(Target) -> bool,
     ) -> Option<(LaneId, Target)> {
@@ -198,7 +198,7 @@ impl ConnectionPool {
         let lane = [Room::Joins, Room::Free].into_iter().find_map(|wanted| {
             balancer.assign(now, batch, None, |lane| {
                 joins.is_none_or(|joined| (joined, Room::Joins) == (lane, wanted))
-                    && room(connections, lane, offer) == wanted
+                    && room(connections, lane, info) == wanted
                     && target(lane).is_some_and(&allows)
             })
         })?;
@@ -213,7 +213,7 @@ impl ConnectionPool {
         &mut self,
         now: Moment,
         batch: load_balancer::Batch,
-        offer: &Offer<'_>,
+        info: &BatchInfo<'_>,
         leaders: &[EndpointId],
         partitions: &[i32],
     ) -> Option<(LaneId, usize)> {
@@ -224,9 +224,9 @@ impl ConnectionPool {
             leaders.iter().position(|leader| *leader == connection.target.endpoint)
         };
         let lane = balancer.assign(now, batch, Some(leaders), |lane| {
-            let offer =
-                index_of(lane).map(|index| Offer { partition: partitions[index], ..*offer });
-            offer.is_some_and(|offer| room(connections, lane, &offer) == Room::Free)
+            let info =
+                index_of(lane).map(|index| BatchInfo { partition: partitions[index], ..*info });
+            info.is_some_and(|info| room(connections, lane, &info) == Room::Free)
         })?;
         Some((lane, index_of(lane)?))
     }
@@ -294,13 +294,13 @@ impl ConnectionPool {
         }
     }
 
-    /// Whether any connection that is ready and not throttled answers `offer` with `wanted`. For
+    /// Whether any connection that is ready and not throttled answers `info` with `wanted`. For
     /// example, `Room::OtherTopic` asks whether a batch of another topic could be sent instead.
-    pub(super) fn has_room(&self, offer: &Offer<'_>, wanted: Room) -> bool {
-        let bytes = u32::try_from(offer.bytes).unwrap_or(u32::MAX);
+    pub(super) fn has_room(&self, info: &BatchInfo<'_>, wanted: Room) -> bool {
+        let bytes = u32::try_from(info.bytes).unwrap_or(u32::MAX);
         self.balancer.lanes_with_room(bytes).any(|lane| {
             self.connection(lane).is_some_and(Connection::can_send)
-                && room(&self.connections, lane, offer) == wanted
+                && room(&self.connections, lane, info) == wanted
         })
     }
 }
@@ -690,9 +690,9 @@ impl ConnectionPool {
     }
 }
 
-fn room(connections: &[Option<Connection>], lane: LaneId, offer: &Offer<'_>) -> Room {
+fn room(connections: &[Option<Connection>], lane: LaneId, info: &BatchInfo<'_>) -> Room {
     let Some(Some(connection)) = connections.get(lane.0 as usize) else { return Room::Full };
-    connection.room(offer, UNWRITTEN_BYTES_MAX.min(UNWRITTEN_BYTES_TOTAL / connections.len()))
+    connection.room(info, UNWRITTEN_BYTES_MAX.min(UNWRITTEN_BYTES_TOTAL / connections.len()))
 }
 
 /// Methods that update the server list, resolve names and reload credentials.

@@ -8,8 +8,8 @@ use std::time::Duration;
 use crate::batch::DecompressedBatch;
 use crate::batch::merge::Merger;
 use crate::primitives::ids::Moment;
-use crate::sender::backlog::{Backlog, OWN, SpoolId};
-use crate::sender::batch::Selection;
+use crate::sender::backlog::Backlog;
+use crate::sender::selection::{OWN, Selection, SpoolId};
 use crate::spool::{DropReason, Frame, QueueKey, Reader, Resolution, ThinnedFrame};
 
 /// The pause after a compaction attempt that found nothing to compact. It ends early once a

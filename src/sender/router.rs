@@ -1,6 +1,6 @@
 //! The routers, which assign batches to connections or to a local output.
 
-use crate::config::{Settings, SpoolOrder};
+use crate::config::Settings;
 use crate::outputs::session::{Event, Routing};
 use crate::primitives::ids::{LaneId, Moment};
 use crate::sender::balanced::BalancedRouter;
@@ -152,12 +152,4 @@ impl Router {
     pub(super) fn regressions(&self) -> u64 {
         if let Self::Partitioned(router) = self { router.regressions } else { 0 }
     }
-}
-
-/// Whether older records must be sent first, either to preserve the order of each key or because
-/// the destination refuses records that are far behind its newest one.
-pub(super) fn keeps_order(settings: &Settings) -> bool {
-    let scheme = settings.target.scheme;
-    settings.spool.order == SpoolOrder::Strict
-        && (scheme.routing == Routing::Partitions || scheme.is_serial && scheme.dated.is_none())
 }

@@ -1,7 +1,6 @@
-//! The names, formats and removal of a slot's small files and directories.
+//! The names and formats of a slot's small files and directories.
 //!
-//! File contents are untrusted and are read with a size limit. Only files with known names are ever
-//! removed.
+//! File contents are untrusted and are read with a size limit.
 
 use std::ffi::OsStr;
 use std::fs::OpenOptions;
@@ -12,7 +11,6 @@ use std::{fs, io};
 use crate::config::Destination;
 use crate::primitives::ids::{InstanceId, RingId, SourceId, SourcePosition};
 use crate::slots::inherited::LOSSES_FILE;
-use crate::slots::stats_file;
 use crate::spool;
 use crate::sys::file;
 use crate::sys::file::remove_if_exists;
@@ -27,7 +25,7 @@ pub(crate) const SLOTS_DIR: &str = "@slots";
 pub(crate) const SCAN_MARK_PREFIX: &str = "looked-";
 /// The prefix of an empty marker file, followed by a client's `name`. A client with several
 /// destinations creates one next to the slots of each.
-const CLIENT_PREFIX: &str = "client-";
+pub(super) const CLIENT_PREFIX: &str = "client-";
 /// The file that holds one line with the destination of the slot's records (see
 /// `config::Destination`).
 ///
@@ -57,42 +55,12 @@ const POSITIONS_BYTES_MAX: u64 = 32 * 65_536;
 /// that identifies the owning process (see `sys::process`).
 pub(crate) const SLOT_FILE: &str = "slot";
 /// The temporary name of [`SLOT_FILE`] while it is written.
-const NEW_SLOT_FILE: &str = "slot.new";
+pub(super) const NEW_SLOT_FILE: &str = "slot.new";
 /// The owner that a running process writes to a slot's files when it releases the slot. It matches
 /// no process, so others can adopt the slot at once.
 pub(crate) const NO_OWNER: &str = "-";
 /// The maximum number of bytes to read from [`SLOT_FILE`] or [`SPOOL_DIR_FILE`].
 const NAMES_BYTES_MAX: u64 = 2 * libc::PATH_MAX as u64;
-
-/// Removes a directory of a slot whose creation failed.
-///
-/// The cause may have been a lack of file descriptors, so the removal needs none.
-pub(crate) fn remove_unused(dir: &Path) -> io::Result<()> {
-    let files = [ARENA_FILE, SPOOL_DIR_FILE, NEW_SLOT_FILE, SLOT_FILE, DESTINATION_FILE, LOCK_FILE];
-    for name in files {
-        remove_if_exists(&dir.join(name))?;
-    }
-    match fs::remove_dir(dir) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-        _removed_or_absent => {
-            remove_unused_above(dir);
-            Ok(())
-        }
-    }
-}
-
-/// Removes the statistics file of a removed slot, and its parent directories if they are empty.
-fn remove_unused_above(slot_dir: &Path) {
-    let application_dir = application_dir(slot_dir);
-    if let Some(instance) = instance_of(slot_dir) {
-        stats_file::remove(application_dir, instance);
-    }
-    for dir in slot_dir.ancestors().skip(1).take_while(|dir| dir.starts_with(application_dir)) {
-        remove_leftover_markers(dir);
-        // This fails while other slots exist.
-        let _other_slots = fs::remove_dir(dir);
-    }
-}
 
 /// Returns the path of the empty marker file that names `client` as the owner of the slots in
 /// `folder`. Only a client with several destinations creates such markers, one per destination.
@@ -104,21 +72,6 @@ pub(super) fn client_mark(folder: &Path, client: &str) -> PathBuf {
 pub(super) fn marked_client(folder: &Path) -> Option<String> {
     let mut entries = fs::read_dir(folder).ok()?.flatten();
     entries.find_map(|it| Some(it.file_name().to_str()?.strip_prefix(CLIENT_PREFIX)?.to_owned()))
-}
-
-/// Empties `dir` if it contains no slots, only the marker files that record the last scan for
-/// orphans and the client's name. The directory can then be removed.
-fn remove_leftover_markers(dir: &Path) {
-    let entries = || fs::read_dir(dir).into_iter().flatten().flatten();
-    let is_mark = |entry: fs::DirEntry| {
-        let has_prefix =
-            |it: &&str| entry.file_name().as_encoded_bytes().starts_with(it.as_bytes());
-        [SCAN_MARK_PREFIX, CLIENT_PREFIX].iter().any(has_prefix)
-    };
-    if entries().all(is_mark) {
-        // A marker that is created concurrently keeps the directory until the next cleanup.
-        entries().for_each(|mark| drop(fs::remove_file(mark.path())));
-    }
 }
 
 /// Returns the application directory, `<root>/<name>`, that contains `slot_dir`.
@@ -150,39 +103,6 @@ pub(crate) fn holds_slot_files(dir: &Path) -> bool {
     let is_known = |name: &OsStr| slot_files.iter().any(|file| name == *file);
     let mut entries = fs::read_dir(dir).into_iter().flatten().flatten();
     entries.any(|entry| is_known(&entry.file_name()) || spool::is_own_file(&entry.path()))
-}
-
-/// Removes a directory that holds no data. The lock file is removed last.
-pub(crate) fn remove_empty(dir: &Path) -> io::Result<()> {
-    if is_empty_but_for_the_lock(dir) {
-        remove_if_exists(&dir.join(DESTINATION_FILE))?;
-        remove_if_exists(&dir.join(LOCK_FILE))?;
-        match fs::remove_dir(dir) {
-            // Another process may be removing the directory at the same time.
-            Err(error) if !is_gone_or_not_empty(&error) => return Err(error),
-            _removed_or_not_ours => {}
-        }
-        remove_unused_above(dir);
-    }
-    Ok(())
-}
-
-/// Removes a directory whose lock file was deleted while open and has now been closed.
-///
-/// NFS and FUSE keep such a file under a hidden name until shortly after the close. If it is still
-/// there, the next scan removes the directory.
-pub(crate) fn remove_emptied(dir: &Path) {
-    if fs::remove_dir(dir).is_ok() {
-        remove_unused_above(dir);
-    }
-}
-
-fn is_gone_or_not_empty(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::DirectoryNotEmpty)
-}
-
-fn instance_of(slot_dir: &Path) -> Option<InstanceId> {
-    InstanceId::parse(slot_dir.file_name()?.to_str()?)
 }
 
 /// Lists the instances that have a directory in `dir`.

@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
+mod cleanup;
 pub(crate) mod control;
 mod files;
 mod found;

@@ -9,15 +9,14 @@ use std::{fs, io};
 use crate::config::Destination;
 use crate::primitives::ids::{InstanceId, SourcePosition};
 use crate::primitives::loss::Loss;
-use crate::slots::SlotDirs;
+use crate::slots::SlotError;
+use crate::slots::cleanup::{remove_emptied, remove_empty, remove_unused};
 use crate::slots::files::{
     ARENA_FILE, DAMAGED_ARENA_FILE, NO_OWNER, POSITIONS_FILE, SLOT_FILE, SPOOL_DIR_FILE,
     UNREADABLE_ARENA_FILE, application_dir, client_mark, names, overwrite, read_positions,
-    remove_emptied, remove_empty, remove_unused, write_destination, write_positions,
-    write_slot_file,
+    write_destination, write_positions, write_slot_file,
 };
 use crate::slots::inherited::{self, LOSSES_FILE};
-use crate::slots::slot_dirs::random_instance;
 use crate::sys::faults::{Point, crash_point};
 use crate::sys::file::remove_if_exists;
 use crate::sys::lock::SlotLock;
@@ -85,14 +84,11 @@ impl Slot {
         self.make_spool_dir().is_ok()
     }
 
-    /// Moves the slot to `slot_dirs` after the process has changed its user and lost access to the
-    /// old directories.
+    /// Continues in new directories, and creates them.
     ///
     /// The old directories are left for a process that can open them. If one occupies the new path,
     /// it is renamed.
-    pub(crate) fn move_to(&mut self, slot_dirs: &SlotDirs) {
-        let (ring_dir, spool_dir) =
-            (slot_dirs.ring_dir(self.instance), slot_dirs.spool_dir(self.instance));
+    pub(super) fn move_to(&mut self, ring_dir: PathBuf, spool_dir: PathBuf) {
         for dir in [&ring_dir, &spool_dir] {
             let is_ours = |metadata: fs::Metadata| metadata.uid() == file::effective_user();
             if fs::symlink_metadata(dir).is_ok_and(|metadata| !is_ours(metadata))
@@ -270,4 +266,11 @@ pub(crate) fn is_made(dir: &Path) -> bool {
 /// the lock, and would release it for both by closing the file.
 pub(super) fn unfinished_extension(owner: &str) -> String {
     format!("{}.{UNFINISHED_EXTENSION}", owner.replace(' ', "-"))
+}
+
+pub(super) fn random_instance() -> Result<InstanceId, SlotError> {
+    let mut bytes = [0; 16];
+    let source = Path::new("/dev/urandom");
+    getrandom::fill(&mut bytes).map_err(io::Error::other).map_err(SlotError::at(source))?;
+    Ok(InstanceId(bytes))
 }

@@ -12,15 +12,16 @@ use std::{fs, io};
 use crate::config::{Adopter, Destination, Settings};
 use crate::primitives::ids::InstanceId;
 use crate::primitives::sort::Sort;
+use crate::slots::cleanup::{remove_emptied, remove_unused};
 use crate::slots::control::CONTROL_FILE;
 use crate::slots::files::{
     ARENA_FILE, DAMAGED_ARENA_FILE, DESTINATION_FILE, NO_OWNER, POSITIONS_FILE, SLOT_FILE,
     SLOTS_DIR, SPOOL_DIR_FILE, UNREADABLE_ARENA_FILE, application_dir, client_mark,
     holds_slot_files, instances_in, is_empty_but_for_the_lock, read_destination, read_names,
-    remove_emptied, remove_unused, sync_destination, write_slot_file,
+    sync_destination, write_slot_file,
 };
-use crate::slots::slot::{UNFINISHED_EXTENSION, unfinished_extension};
-use crate::slots::{Slot, SlotError, inherited};
+use crate::slots::slot::{UNFINISHED_EXTENSION, random_instance, unfinished_extension};
+use crate::slots::{Slot, SlotError, StatsFileWriter, inherited};
 use crate::spool;
 use crate::spool::BLOCK_BYTES;
 use crate::spool::ledger::LEDGER_FILE;
@@ -484,16 +485,20 @@ impl SlotDirs {
         if self.is_current_layout { application_dir.join(SLOTS_DIR) } else { application_dir }
     }
 
+    /// Moves `slot` to these directories after the process has changed its user and lost access to
+    /// the old ones.
+    pub(crate) fn relocate(&self, slot: &mut Slot) {
+        slot.move_to(self.ring_dir(slot.instance), self.spool_dir(slot.instance));
+    }
+
+    /// Returns a writer for the statistics file of `instance`.
+    pub(crate) fn stats_writer(&self, instance: InstanceId) -> StatsFileWriter {
+        StatsFileWriter::new(&self.ring.join(&self.name), instance)
+    }
+
     pub(crate) fn control_file(&self) -> PathBuf {
         self.ring.join(&self.name).join(CONTROL_FILE)
     }
-}
-
-pub(super) fn random_instance() -> Result<InstanceId, SlotError> {
-    let mut bytes = [0; 16];
-    let source = Path::new("/dev/urandom");
-    getrandom::fill(&mut bytes).map_err(io::Error::other).map_err(SlotError::at(source))?;
-    Ok(InstanceId(bytes))
 }
 
 /// Returns true only if `dir` is known not to exist. An I/O error proves nothing.

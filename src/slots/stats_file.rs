@@ -18,7 +18,6 @@ use std::path::{Path, PathBuf};
 
 use crate::primitives::checksum::crc32c;
 use crate::primitives::ids::InstanceId;
-use crate::slots::SlotDirs;
 use crate::sys::descriptor::Descriptor;
 use crate::sys::file;
 use crate::sys::file::open_private;
@@ -47,12 +46,8 @@ pub(crate) struct StatsFileWriter {
 impl StatsFileWriter {
     /// Creates a writer for the statistics file of `instance`. The file itself is created by the
     /// first write.
-    pub(crate) fn new(slot_dirs: &SlotDirs, instance: InstanceId) -> Self {
-        Self {
-            path: path_of(&slot_dirs.ring.join(&slot_dirs.name), instance),
-            file: None,
-            writes: 0,
-        }
+    pub(super) fn new(application_dir: &Path, instance: InstanceId) -> Self {
+        Self { path: path_of(application_dir, instance), file: None, writes: 0 }
     }
 
     /// Replaces the published statistics with `text`, and recreates the file if it was deleted. On
@@ -171,6 +166,7 @@ fn checksum(writes: u64, text: &str) -> u32 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::slots::SlotDirs;
 
     #[test]
     fn the_newest_complete_text_is_read_even_after_the_file_is_removed() {
@@ -178,7 +174,7 @@ mod tests {
         let slot_dirs = SlotDirs::new(Some(dir.path()), None, "test");
         let slot = slot_dirs.create().unwrap();
         let (instance, ring_dir) = (slot.instance(), slot_dirs.ring_dir(slot.instance()));
-        let mut writer = StatsFileWriter::new(&slot_dirs, instance);
+        let mut writer = slot_dirs.stats_writer(instance);
         assert!(StatsFileReader::open(&ring_dir, instance).is_err());
         writer.write("one").unwrap();
         let reader = StatsFileReader::open(&ring_dir, instance).unwrap();

@@ -18,8 +18,17 @@ use crate::spool::format::{
 };
 use crate::spool::store::{CopiedRange, StoreWriter};
 use crate::spool::types::{Batch, CommitError, GROUP_BYTES_MAX, Group};
-use crate::spool::writer::Next;
 use crate::sys::faults::{Point, crash_point};
+
+/// The numbers that the writer assigns next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Next {
+    pub segment: u64,
+    pub group: u64,
+    pub record: u64,
+    /// The number of batches committed so far.
+    pub batches: u64,
+}
 
 /// The segment that groups are appended to.
 #[derive(Debug)]

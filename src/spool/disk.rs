@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
-use crate::spool::store::StoreKind;
-use crate::spool::types::{Options, Sync};
+use crate::spool::options::{Options, StoreKind};
+use crate::spool::types::Sync;
 use crate::sys::file;
 use crate::sys::file::FileSystem;
 use crate::sys::mapping::Mapping;

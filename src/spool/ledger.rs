@@ -257,7 +257,8 @@ mod tests {
     use std::sync::Arc;
 
     use crate::spool::disk::SystemDisk;
-    use crate::spool::types::{Options, Sync};
+    use crate::spool::options::Options;
+    use crate::spool::types::Sync;
 
     use crate::primitives::loss::DropReason;
 

@@ -1,4 +1,5 @@
-//! Per-record outcomes for a stored batch (frame) whose records are not all resolved at once.
+//! The outcome of a record, and the per-record outcomes of a stored batch (frame) whose records are
+//! not all resolved at once.
 //!
 //! A frame of mixed keys stores every outcome in its outcome table. Other frames store an
 //! approximation in their send state, which errs towards sending a record again.
@@ -22,6 +23,28 @@ const SPARSE: u16 = 1 << 7;
 /// the start of the batch get this state, which keeps the totals right. It is never written to a
 /// file.
 const REJECTED_PLACEHOLDER: u8 = u8::MAX;
+
+/// The final outcome of a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Resolution {
+    /// The destination acknowledged the record.
+    Delivered,
+    /// The record was sent, but whether it arrived cannot be known.
+    Unconfirmed,
+    /// The record was discarded for the given reason.
+    Dropped(DropReason),
+}
+
+impl Resolution {
+    /// Returns the `STATE_*` value that represents this outcome in a segment.
+    pub(super) fn state(self) -> u8 {
+        match self {
+            Self::Delivered => STATE_DELIVERED,
+            Self::Unconfirmed => STATE_UNCONFIRMED,
+            Self::Dropped(reason) => STATE_DROPPED + reason as u8,
+        }
+    }
+}
 
 /// The state (a `STATE_*` value) of each record of a stored batch.
 #[derive(Clone, Debug)]

@@ -77,7 +77,7 @@ mod tests {
     use std::fs;
 
     use crate::spool::disk::SystemDisk;
-    use crate::spool::types::Options;
+    use crate::spool::options::Options;
 
     #[test]
     fn quarantined_files_are_not_overwritten_and_copies_are_limited() {

@@ -24,8 +24,8 @@ use crate::primitives::sort::Sort;
 use crate::spool::compact::Summary;
 use crate::spool::disk::{Directory, Disk, is_transient_error, retry_read};
 use crate::spool::format::{
-    Address, COMMITTED, COUNT_MAX, DATA_START, SEGMENT_HEADER_BYTES, SegmentHeader,
-    SegmentHeaderFault, array_at, committed_bytes, u64_at,
+    Address, COMMITTED, COUNT_MAX, DATA_START, SEGMENT_BYTES_MAX, SEGMENT_HEADER_BYTES,
+    SegmentHeader, SegmentHeaderFault, array_at, committed_bytes, u64_at,
 };
 use crate::spool::ledger::{LEDGER_FILE, Ledger};
 use crate::spool::quarantine::Quarantine;
@@ -35,9 +35,6 @@ use crate::spool::segment::{NEW_SEGMENT_FILE, SEGMENT_EXTENSION, Segment, segmen
 use crate::spool::segment_state::{Content, LogPosition, SegmentState};
 use crate::spool::types::{Report, SetAside, SetAsideReason, SpoolError};
 use crate::sys::faults::{Point, crash_point};
-
-/// The largest segment that is read; [`Options`](super::Options) allow no larger one.
-pub(crate) const SEGMENT_BYTES_MAX: u64 = 1 << 30;
 
 /// The files in an orphaned spool's directory, before recovery has changed anything.
 #[derive(Debug)]

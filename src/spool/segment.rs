@@ -443,8 +443,7 @@ mod tests {
 
     use crate::primitives::ids::InstanceId;
     use crate::spool::disk::SystemDisk;
-    use crate::spool::store::StoreKind;
-    use crate::spool::types::Options;
+    use crate::spool::options::{Options, StoreKind};
 
     fn directory(path: &Path, store: StoreKind) -> Directory {
         let options = Options { store: Some(store), ..Options::default() };

@@ -21,44 +21,10 @@ use std::sync::atomic::Ordering;
 
 use crate::spool::disk::{Directory, DiskFile};
 use crate::spool::format::{COMMITTED, DATA_START};
+use crate::spool::options::StoreKind;
 use crate::sys::append::{AppendReader, AppendWriter, append_pair};
-use crate::sys::file::{FileSystem, FileSystemKind};
 use crate::sys::mapping::Mapping;
 use crate::sys::mutex::Mutex;
-
-/// How segment files are written.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum StoreKind {
-    /// The files are memory-mapped.
-    Mapped,
-    /// The files are written with `pwrite`, which reports a failure as an error instead of a
-    /// signal.
-    File,
-}
-
-impl StoreKind {
-    /// Chooses how to write segments in `dir`: `Mapped` on file systems where a write to allocated
-    /// blocks cannot run out of space (tmpfs, ext and XFS), and `File` on all others.
-    pub fn suited_to(dir: &Path) -> StoreKind {
-        // The directory may not exist yet, so use its nearest existing ancestor.
-        let system = dir.ancestors().find_map(|dir| FileSystem::of(dir).ok());
-        match system.map(|system| system.kind) {
-            Some(FileSystemKind::Tmpfs | FileSystemKind::Ext | FileSystemKind::Xfs) => {
-                StoreKind::Mapped
-            }
-            Some(FileSystemKind::Btrfs | FileSystemKind::Overlay | FileSystemKind::Other(_))
-            | None => StoreKind::File,
-        }
-    }
-
-    /// Returns the name of this kind in the configuration and the statistics.
-    pub const fn name(self) -> &'static str {
-        match self {
-            StoreKind::Mapped => "mmap",
-            StoreKind::File => "file",
-        }
-    }
-}
 
 /// The storage of a segment that has neither a writer nor a reader.
 #[derive(Debug)]

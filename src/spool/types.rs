@@ -1,93 +1,22 @@
-//! The options, values and errors of the spool's interface.
+//! The values and errors of the spool's interface.
 
 use std::ops::Range;
 use std::path::PathBuf;
 use std::{fmt, io};
 
-use crate::spool::format::{DATA_START, STATE_DELIVERED, STATE_DROPPED, STATE_UNCONFIRMED};
-use crate::spool::recovery::SEGMENT_BYTES_MAX;
-
 pub(crate) use crate::primitives::ids::BATCH_HEADER_BYTES;
 use crate::primitives::ids::{InstanceId, SourcePosition};
 pub(crate) use crate::primitives::loss::{DROP_REASONS_MAX, DropReason};
 use crate::spool::origin::ClusterTopicId;
-use crate::spool::store::StoreKind;
 pub use crate::sys::file::Sync;
 
 /// The size limit of a group, which is the set of batches in one commit. If a segment can hold more
 /// than this, so can a group.
 ///
-/// A group that exceeds [`Options::segment_bytes`] gets a segment of its own size. The batcher
+/// A group that exceeds `Options::segment_bytes` gets a segment of its own size. The batcher
 /// encodes up to 2 MiB of records plus one more record at a time, which fits even if JSON escaping
 /// expands each byte to six.
 pub(crate) const GROUP_BYTES_MAX: u64 = 32 << 20;
-
-/// The size limits and durability of a spool.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Options {
-    /// Full size of a segment file: a multiple of 4096 from 64 KiB to 1 GiB. Default 4 MiB.
-    pub segment_bytes: u64,
-    /// The limit on the total size of this spool's segments. It must allow at least two segments.
-    pub bytes_max: u64,
-    /// When data is synced. A process crash loses nothing with any setting; a power loss can.
-    pub sync: Sync,
-    /// Whether segment files are mapped or written with `pwrite`. With `None`, the choice depends
-    /// on the file system.
-    pub store: Option<StoreKind>,
-    /// The limit in bytes on in-memory segments while the disk is failing, although two segments
-    /// are always allowed. With 0, commits fail instead.
-    pub memory_bytes_max: u64,
-    /// The space to leave free on the file system.
-    pub headroom: Headroom,
-    /// Whether to reserve no room for later commits, as suits an orphaned spool. Recovery then
-    /// truncates the newest segment to its contents, and a new segment is only as large as its
-    /// first commit needs.
-    pub is_trimmed: bool,
-}
-
-impl Default for Options {
-    fn default() -> Self {
-        Self {
-            segment_bytes: 4 << 20,
-            bytes_max: 64 << 20,
-            sync: Sync::None,
-            store: None,
-            memory_bytes_max: 16 << 20,
-            headroom: Headroom::default(),
-            is_trimmed: false,
-        }
-    }
-}
-
-impl Options {
-    pub(super) fn check(&self) -> Result<(), SpoolError> {
-        let refuse = |name, value, allowed| Err(SpoolError::Options { name, value, allowed });
-        let segment_bytes = self.segment_bytes;
-        if !(64 << 10..=SEGMENT_BYTES_MAX).contains(&segment_bytes)
-            || !segment_bytes.is_multiple_of(DATA_START as u64)
-        {
-            let allowed = "a multiple of 4096 from 65536 to 1073741824";
-            return refuse("segment_bytes", segment_bytes, allowed);
-        }
-        // One segment is written while the previous one is read.
-        if self.bytes_max / segment_bytes < 2 {
-            return refuse("bytes_max", self.bytes_max, "at least two segments");
-        }
-        Ok(())
-    }
-}
-
-/// The space that a spool leaves free for other users of its file system. The default is none.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Headroom {
-    /// The number of bytes to leave free. The spool counts as full if a new segment would leave
-    /// less. Its first two segments, which it needs to make progress, are exempt unless `is_strict`
-    /// is set.
-    pub free_bytes_min: u64,
-    /// Whether `free_bytes_min` also applies to the spool's first two segments. If they would leave
-    /// too little free space, the spool then falls back to memory.
-    pub is_strict: bool,
-}
 
 /// A finished, compressed batch, borrowed for the duration of a commit.
 #[derive(Clone, Copy, Debug)]
@@ -184,28 +113,6 @@ pub struct SplitProgress {
     /// The time for rewritten timestamps, in milliseconds since 1970. If `rewrite` has the flag
     /// `outcomes::SPARSE`, this is a bitmap of pending records instead.
     pub time_ms: i64,
-}
-
-/// The final outcome of a record.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Resolution {
-    /// The destination acknowledged the record.
-    Delivered,
-    /// The record was sent, but whether it arrived cannot be known.
-    Unconfirmed,
-    /// The record was discarded for the given reason.
-    Dropped(DropReason),
-}
-
-impl Resolution {
-    /// Returns the `STATE_*` value that represents this outcome in a segment.
-    pub(super) fn state(self) -> u8 {
-        match self {
-            Self::Delivered => STATE_DELIVERED,
-            Self::Unconfirmed => STATE_UNCONFIRMED,
-            Self::Dropped(reason) => STATE_DROPPED + reason as u8,
-        }
-    }
 }
 
 /// The record counts of a spool over the whole life of its instance.

@@ -4,6 +4,7 @@
 //! frame states (I2).
 
 use std::fmt;
+use std::ops::Range;
 use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -12,6 +13,7 @@ use crate::primitives::warning::WEB_PAGE_WARNING;
 use crate::stats::blocked::{BlockedQueue, BlockedQueues, SenderSnapshot};
 use crate::stats::health::{HealthCheck, Observation};
 use crate::stats::problem::Problem;
+use crate::stats::refusal_reports::{Fate, RefusalReports};
 use crate::sys::mutex::Mutex;
 
 pub(crate) mod blocked;
@@ -254,7 +256,7 @@ pub struct Counters {
     blocked: Mutex<BlockedQueues>,
     health_check: Mutex<HealthCheck>,
     cluster_change: Mutex<Option<String>>,
-    pub(crate) refusal_reports: Mutex<refusal_reports::RefusalReports>,
+    pub(crate) refusal_reports: Mutex<RefusalReports>,
     /// A sidecar's sources that cannot work, each with its cause.
     pub(crate) failed_sources: Mutex<Vec<String>>,
     /// Input that a sidecar refused or dropped.
@@ -276,6 +278,17 @@ impl Counters {
 
     pub(crate) fn record_cluster_change(&self, description: String) {
         *self.cluster_change.lock() = Some(description);
+    }
+
+    /// Records the outcome of any refusal reports among `records` of the client's own spool. Only
+    /// the first outcome counts. A dropped report becomes an accepted loss report.
+    pub(crate) fn resolve_refusal_reports(&self, records: Range<u64>, fate: Fate) {
+        let mut reports = self.refusal_reports.lock();
+        let dropped = reports.resolve(records, fate);
+        if dropped > 0 {
+            self.batch.record_reports(dropped);
+            self.batch.committed.add(dropped.into());
+        }
     }
 
     /// Runs the client's health check on `stats`.

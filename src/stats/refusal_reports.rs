@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use crate::stats::{Counters, SenderStats};
+use crate::stats::SenderStats;
 
 /// The outcome of a range of records.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -29,33 +29,31 @@ pub(crate) struct RefusalReports {
     unconfirmed: u64,
 }
 
-impl Counters {
-    /// Records the outcome of records in the client's own spool. Only the first outcome counts.
-    pub(crate) fn resolve_refusal_reports(&self, records: Range<u64>, fate: Fate) {
-        let mut reports = self.refusal_reports.lock();
-        while let Some((&number, &reason)) = reports.pending.range(records.clone()).next() {
-            reports.pending.remove(&number);
+impl RefusalReports {
+    /// Records the outcome of the pending reports among `records`. Returns how many of them were
+    /// rejected or lost.
+    pub(super) fn resolve(&mut self, records: Range<u64>, fate: Fate) -> u32 {
+        let mut dropped = 0;
+        while let Some((&number, &reason)) = self.pending.range(records.clone()).next() {
+            self.pending.remove(&number);
             match fate {
-                Fate::Delivered => reports.delivered += 1,
-                Fate::Unconfirmed => reports.unconfirmed += 1,
-                Fate::Rejected | Fate::Lost => {
-                    self.batch.record_reports(1);
-                    self.batch.committed.add(1);
-                }
+                Fate::Delivered => self.delivered += 1,
+                Fate::Unconfirmed => self.unconfirmed += 1,
+                Fate::Rejected | Fate::Lost => dropped += 1,
             }
-            let is_latest = || reports.pending.range(number..).all(|(_, later)| *later != reason);
-            if fate == Fate::Lost && is_latest() && !reports.to_repeat.contains(&reason) {
-                reports.to_repeat.push(reason);
+            let is_latest = || self.pending.range(number..).all(|(_, later)| *later != reason);
+            if fate == Fate::Lost && is_latest() && !self.to_repeat.contains(&reason) {
+                self.to_repeat.push(reason);
             }
         }
+        dropped
     }
 
     /// Subtracts the reports from `stats`, which cover the records below `end` in the client's own
     /// spool.
-    pub(crate) fn exclude_refusal_reports(&self, stats: &mut SenderStats, end: u64) {
-        let reports = self.refusal_reports.lock();
-        stats.stored = stats.stored.saturating_sub(reports.pending.range(..end).count() as u64);
-        stats.delivered = stats.delivered.saturating_sub(reports.delivered);
-        stats.unconfirmed = stats.unconfirmed.saturating_sub(reports.unconfirmed);
+    pub(crate) fn exclude_from(&self, stats: &mut SenderStats, end: u64) {
+        stats.stored = stats.stored.saturating_sub(self.pending.range(..end).count() as u64);
+        stats.delivered = stats.delivered.saturating_sub(self.delivered);
+        stats.unconfirmed = stats.unconfirmed.saturating_sub(self.unconfirmed);
     }
 }

@@ -7,7 +7,7 @@ use mio::net::TcpStream;
 use zeroize::Zeroizing;
 
 use crate::transport::host::authority;
-use crate::transport::socket::{retry, send};
+use crate::transport::nonblocking::{retry, send};
 
 const RESPONSE_BYTES_MAX: usize = 16 << 10;
 const HEADERS_MAX: usize = 100;

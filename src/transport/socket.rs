@@ -21,6 +21,7 @@ use socket2::{Domain, Protocol, SockRef, TcpKeepalive, Type};
 
 use crate::sys::descriptor::Descriptor;
 use crate::sys::os;
+use crate::transport::nonblocking::{retry, send};
 #[cfg(feature = "http")]
 use crate::transport::proxy::Tunnel;
 use crate::transport::tls;
@@ -223,11 +224,6 @@ pub(crate) fn register(
     registry.register(&mut SourceFd(&stream.get()?.as_raw_fd()), token, interest)
 }
 
-/// Writes `pieces` with one `sendmsg` call, which never raises SIGPIPE.
-pub(super) fn send(stream: &TcpStream, pieces: &[IoSlice<'_>]) -> io::Result<usize> {
-    SockRef::from(stream).send_vectored_with_flags(pieces, libc::MSG_NOSIGNAL)
-}
-
 /// Sets `TCP_NODELAY`, keepalive and `TCP_USER_TIMEOUT`, and ignores failures. WSL 1, for example,
 /// lacks `TCP_USER_TIMEOUT`. The protocols' own deadlines still detect a dead peer.
 fn tune(socket: &socket2::Socket, user_timeout: Duration) {
@@ -238,18 +234,6 @@ fn tune(socket: &socket2::Socket, user_timeout: Duration) {
     let _optional = socket.set_tcp_nodelay(true);
     let _optional = socket.set_tcp_keepalive(&keepalive);
     let _optional = os::set_user_timeout(socket, user_timeout);
-}
-
-/// Repeats an interrupted call. Returns `None` if it would block.
-pub(super) fn retry(mut call: impl FnMut() -> io::Result<usize>) -> io::Result<Option<usize>> {
-    loop {
-        match call() {
-            Ok(count) => return Ok(Some(count)),
-            Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(None),
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
-    }
 }
 
 /// Adds advice on what to check to the error of a failed connection attempt.

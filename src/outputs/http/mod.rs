@@ -19,7 +19,7 @@ use crate::outputs::http::limit::Limit;
 pub(crate) use crate::outputs::http::response::Response;
 pub(crate) use crate::outputs::http::status::Reply;
 use crate::outputs::session::{
-    Answer, Broken, Connect, Event, Fault, ItemFault, Offer, Options, Outgoing, Rejected, Room,
+    Answer, BatchInfo, Broken, Connect, Event, Fault, ItemFault, Options, Outgoing, Rejected, Room,
     Session,
 };
 use crate::outputs::transmit::{Job, Transmit, TransmitBatch};
@@ -209,17 +209,17 @@ impl Drop for HttpSession {
 }
 
 impl Session for HttpSession {
-    fn room(&self, offer: &Offer<'_>) -> Room {
+    fn room(&self, batch: &BatchInfo<'_>) -> Room {
         let Some(request) = &self.request else {
             return if self.is_closing { Room::Full } else { Room::Free };
         };
-        let fits = request.bytes + offer.bytes <= self.limit().bytes;
+        let fits = request.bytes + batch.bytes <= self.limit().bytes;
         if request.has_started
             || !fits
-            || request.pending.len() >= request.batches_max.min(offer.batches_max)
+            || request.pending.len() >= request.batches_max.min(batch.batches_max)
         {
             Room::Full
-        } else if request.path == self.head.target(&self.service.path(offer.topic)) {
+        } else if request.path == self.head.target(&self.service.path(batch.topic)) {
             Room::Joins
         } else {
             Room::OtherTopic
@@ -399,8 +399,8 @@ mod tests {
         connect(&options, Echo)
     }
 
-    const OFFER: Offer<'_> =
-        Offer { topic: "shop", partition: 0, bytes: 10, batches_max: usize::MAX };
+    const BATCH: BatchInfo<'_> =
+        BatchInfo { topic: "shop", partition: 0, bytes: 10, batches_max: usize::MAX };
 
     fn send(session: &mut dyn Session, token: u64) {
         let header = Header {
@@ -418,7 +418,7 @@ mod tests {
             base_sequence: -1,
             record_count: 1,
         };
-        let (Offer { topic, partition, batches_max, .. }, header) = (OFFER, header.encode());
+        let (BatchInfo { topic, partition, batches_max, .. }, header) = (BATCH, header.encode());
         session.send(
             Moment(1),
             Outgoing {
@@ -447,14 +447,14 @@ mod tests {
     fn batches_share_a_request_and_a_413_halves_later_ones() {
         let mut session = session(None).unwrap();
         (0..4).for_each(|token| send(&mut *session, token));
-        assert_eq!(session.room(&OFFER), Room::Joins);
-        assert_eq!(session.room(&Offer { topic: "other", ..OFFER }), Room::OtherTopic);
-        assert_eq!(session.room(&Offer { batches_max: 4, ..OFFER }), Room::Full);
+        assert_eq!(session.room(&BATCH), Room::Joins);
+        assert_eq!(session.room(&BatchInfo { topic: "other", ..BATCH }), Room::OtherTopic);
+        assert_eq!(session.room(&BatchInfo { batches_max: 4, ..BATCH }), Room::Full);
         assert!(write(&mut *session, b"x").ends_with("Content-Length: 4\r\n\r\nxxxx"));
         session.handle_bytes(Moment(1), b"HTTP/1.1 413 x\r\nContent-Length: 0\r\n\r\n").unwrap();
         assert_eq!(answers(&mut *session), [0, 1, 2, 3].map(|it| (it, "Size".to_owned())));
         (0..2).for_each(|token| send(&mut *session, token));
-        assert_eq!(session.room(&OFFER), Room::Full);
+        assert_eq!(session.room(&BATCH), Room::Full);
     }
 
     #[test]
@@ -465,7 +465,7 @@ mod tests {
             ConnectionInfo { now, host: "h", port: 1, credentials: None, headers: &[], nonce };
         for expected in [10, 5, 2, 1] {
             let (mut session, mut batches) = (connect(info).unwrap(), 0);
-            while session.room(&OFFER) != Room::Full {
+            while session.room(&BATCH) != Room::Full {
                 send(&mut *session, batches);
                 batches += 1;
             }
@@ -510,12 +510,12 @@ mod tests {
                 let mut session = session(None).unwrap();
                 send(&mut *session, 1);
                 write(&mut *session, b"x");
-                assert_eq!(session.room(&OFFER), Room::Full);
+                assert_eq!(session.room(&BATCH), Room::Full);
                 for piece in [&answer[..at], &answer[at..]] {
                     session.handle_bytes(Moment(1), piece.as_bytes()).unwrap();
                 }
                 assert_eq!(answers(&mut *session), [(1, "delivered".to_owned())], "{at}: {answer}");
-                assert_eq!(session.room(&OFFER), Room::Free);
+                assert_eq!(session.room(&BATCH), Room::Free);
             }
         }
     }

@@ -16,9 +16,9 @@ use crate::outputs::kafka::client::{
 use crate::outputs::kafka::errors::{Action, ErrorCode, ErrorContext, Fate};
 use crate::outputs::kafka::wire::ApiKey;
 use crate::outputs::session::{
-    Answer, Broken, Broker, Cluster, ClusterSession, Connect, ConnectionInfo, Event, Fault, Leader,
-    Offer, Options, Outgoing, Partition, Producer, Rejected, Retriable, RetryHint, Room, Routing,
-    Scheme, Scope, SequenceError, Session, Topic, TopicState,
+    Answer, BatchInfo, Broken, Broker, Cluster, ClusterSession, Connect, ConnectionInfo, Event,
+    Fault, Leader, Options, Outgoing, Partition, Producer, Rejected, Retriable, RetryHint, Room,
+    Routing, Scheme, Scope, SequenceError, Session, Topic, TopicState,
 };
 use crate::outputs::transmit::Transmit;
 use crate::primitives::ids::Moment;
@@ -161,8 +161,8 @@ impl KafkaSession {
 }
 
 impl Session for KafkaSession {
-    fn room(&self, offer: &Offer<'_>) -> Room {
-        match self.session.has_room(offer.topic, offer.partition, offer.bytes) {
+    fn room(&self, batch: &BatchInfo<'_>) -> Room {
+        match self.session.has_room(batch.topic, batch.partition, batch.bytes) {
             true => Room::Free,
             false => Room::Full,
         }

@@ -1,6 +1,6 @@
 //! Encodes the attributes of a record or resource, sorted by the OTLP message that they belong to.
 
-use crate::outputs::otlp::plan::{INSTANCE_ID, Naming, Place, Plans, Step};
+use crate::outputs::otlp::plan::{INSTANCE_ID, Naming, Placement, Plans, Step};
 use crate::outputs::otlp::protobuf::{self, Number};
 use crate::outputs::otlp::relay;
 use crate::primitives::names::{HOST_NAME, PROCESS_ATTRIBUTES};
@@ -87,26 +87,26 @@ impl Attributes {
         let plan = plans.get(fields, naming);
         (self.is_relayed, self.has_id) = (plan.naming == Naming::Relayed, plan.has_id);
         self.has_instance = plan.has_instance;
-        for ((name, mut value), Step { place, key, is_integer }) in fields.zip(&plan.steps) {
+        for ((name, mut value), Step { placement, key, is_integer }) in fields.zip(&plan.steps) {
             if *is_integer && let Some(number) = alias::integer(value) {
                 value = Value::Signed(number);
             }
             let is_mistyped = *is_integer && !matches!(value, Value::Signed(_));
-            match (*place, value) {
-                (Place::Reserved, _) if self.is_relayed => self.encode_relayed(name, value),
-                (Place::Reserved, _) => {}
-                (Place::ScopeName, Value::String(name)) => {
+            match (*placement, value) {
+                (Placement::Reserved, _) if self.is_relayed => self.encode_relayed(name, value),
+                (Placement::Reserved, _) => {}
+                (Placement::ScopeName, Value::String(name)) => {
                     protobuf::put_bytes(&mut self.scope.inner, 1, &protobuf::utf8(name));
                 }
-                (Place::Origin(at), _) if !is_mistyped || field == OF_RESOURCE => {
+                (Placement::Resource(at), _) if !is_mistyped || field == OF_RESOURCE => {
                     protobuf::put_pair(&mut self.origin[at], 1, key, value);
                     if field == OF_RESOURCE && PROCESS_ATTRIBUTES[at] == HOST_NAME {
                         let name = INSTANCE_ID.as_bytes();
                         protobuf::put_pair(&mut self.default_instance, 1, name, value);
                     }
                 }
-                (Place::TraceId, _) if take_id(&mut self.trace_id, value) => {}
-                (Place::SpanId, _) if take_id(&mut self.span_id, value) => {}
+                (Placement::TraceId, _) if take_id(&mut self.trace_id, value) => {}
+                (Placement::SpanId, _) if take_id(&mut self.span_id, value) => {}
                 _ => protobuf::put_pair(&mut self.own, field, key, value),
             }
         }

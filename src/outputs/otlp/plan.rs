@@ -12,7 +12,7 @@ pub(super) const INSTANCE_ID: &str = "service.instance.id";
 
 /// Where an attribute goes in an OTLP request.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum Placement {
     Attribute,
     /// The attribute is not sent as an attribute, because its name is reserved for logdrive. If it
     /// holds fields that the sidecar received over OTLP, those fields are restored from it.
@@ -20,7 +20,7 @@ pub(super) enum Place {
     ScopeName,
     /// The attribute is `service.name`, `host.name` or `process.pid`, and goes into the OTLP
     /// resource. The number is its index in [`PROCESS_ATTRIBUTES`].
-    Origin(usize),
+    Resource(usize),
     /// The attribute becomes the record's trace ID. An invalid or conflicting ID stays an
     /// attribute.
     TraceId,
@@ -29,7 +29,7 @@ pub(super) enum Place {
 
 /// How to encode one attribute.
 pub(super) struct Step {
-    pub(super) place: Place,
+    pub(super) placement: Placement,
     /// The key under which the attribute is sent. It is valid UTF-8, and unique among the
     /// attributes.
     pub(super) key: Vec<u8>,
@@ -86,15 +86,21 @@ impl Plan {
         }
         let steps = fields.zip(meanings).map(|((given, _), known)| {
             let is_reserved = is_reserved(given);
-            let place = if is_reserved { Place::Reserved } else { place_of(known) };
+            let placement = if is_reserved { Placement::Reserved } else { placement_of(known) };
             let renamed = known.map_or(given, |known| known.otel.as_bytes());
-            let key = match place {
-                Place::Attribute => protobuf::unique_key(&mut names, renamed).into_owned(),
-                Place::TraceId | Place::SpanId => protobuf::unique_key(&mut names, given).into(),
-                Place::Origin(_) => renamed.to_vec(),
-                Place::Reserved | Place::ScopeName => Vec::new(),
+            let key = match placement {
+                Placement::Attribute => protobuf::unique_key(&mut names, renamed).into_owned(),
+                Placement::TraceId | Placement::SpanId => {
+                    protobuf::unique_key(&mut names, given).into()
+                }
+                Placement::Resource(_) => renamed.to_vec(),
+                Placement::Reserved | Placement::ScopeName => Vec::new(),
             };
-            Step { place, key, is_integer: known.is_some_and(|known| known.role == Role::Integer) }
+            Step {
+                placement,
+                key,
+                is_integer: known.is_some_and(|known| known.role == Role::Integer),
+            }
         });
         let has = |name| fields.get(name).is_some();
         let (has_id, has_instance) = (has(relay::ID_NAME), has(INSTANCE_ID));
@@ -102,14 +108,14 @@ impl Plan {
     }
 }
 
-fn place_of(known: Option<&Known>) -> Place {
+fn placement_of(known: Option<&Known>) -> Placement {
     match known
         .map(|known| (known.role, PROCESS_ATTRIBUTES.iter().position(|name| *name == known.otel)))
     {
-        Some((_, Some(index))) => Place::Origin(index),
-        Some((Role::Scope, _)) => Place::ScopeName,
-        Some((Role::TraceId, _)) => Place::TraceId,
-        Some((Role::SpanId, _)) => Place::SpanId,
-        _ => Place::Attribute,
+        Some((_, Some(index))) => Placement::Resource(index),
+        Some((Role::Scope, _)) => Placement::ScopeName,
+        Some((Role::TraceId, _)) => Placement::TraceId,
+        Some((Role::SpanId, _)) => Placement::SpanId,
+        _ => Placement::Attribute,
     }
 }

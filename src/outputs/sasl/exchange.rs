@@ -6,7 +6,8 @@ use zeroize::Zeroizing;
 use crate::outputs::sasl::scram::Hash;
 #[cfg(feature = "tls")]
 use crate::outputs::sasl::scram::Scram;
-use crate::outputs::sasl::{NONCE_BYTES, PLAIN, SaslError, Secret};
+use crate::outputs::sasl::secret::joined;
+use crate::outputs::sasl::{NONCE_BYTES, PLAIN, SaslError, Secret, Step};
 
 /// A SASL mechanism and its credentials.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -35,13 +36,6 @@ impl Credentials {
             Credentials::OauthBearer { .. } => "OAUTHBEARER",
         }
     }
-}
-
-/// The next step of an exchange.
-#[derive(PartialEq, Eq)]
-pub(crate) enum Step {
-    Send(Zeroizing<Vec<u8>>),
-    Done,
 }
 
 /// The state of one authentication. Its `Debug` output shows no contents.
@@ -109,14 +103,6 @@ impl Exchange {
             State::Scram(scram) => scram.answer(message),
         }
     }
-}
-
-/// Concatenates secrets in one allocation, because a reallocation would leave copies behind.
-pub(in crate::outputs) fn joined(pieces: &[&[u8]]) -> Zeroizing<Vec<u8>> {
-    let bytes = pieces.iter().map(|piece| piece.len()).sum();
-    let mut message = Zeroizing::new(Vec::with_capacity(bytes));
-    pieces.iter().for_each(|piece| message.extend_from_slice(piece));
-    message
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 //! a size limit.
 
 use thiserror::Error;
+use zeroize::Zeroizing;
 
 mod exchange;
 #[cfg(feature = "tls")]
@@ -14,12 +15,12 @@ mod secret;
 #[cfg(feature = "tls")]
 mod users;
 
-#[cfg(feature = "http")]
-pub(in crate::outputs) use exchange::joined;
-pub(crate) use exchange::{Credentials, Exchange, Step};
+pub(crate) use exchange::{Credentials, Exchange};
 #[cfg(feature = "tls")]
 pub(crate) use scram::Hash;
 pub(crate) use secret::Secret;
+#[cfg(feature = "http")]
+pub(in crate::outputs) use secret::joined;
 #[cfg(feature = "tls")]
 pub(crate) use users::Users;
 #[cfg(feature = "tls")]
@@ -30,6 +31,13 @@ pub(crate) const PLAIN: &str = "PLAIN";
 
 /// The number of random bytes in a client's SCRAM nonce.
 pub(crate) const NONCE_BYTES: usize = 18;
+
+/// The next step of an exchange.
+#[derive(PartialEq, Eq)]
+pub(crate) enum Step {
+    Send(Zeroizing<Vec<u8>>),
+    Done,
+}
 
 /// Why the exchange failed. The connection must be closed.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]

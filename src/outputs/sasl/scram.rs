@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use ring::{digest, hmac, pbkdf2};
 use zeroize::Zeroizing;
 
-use crate::outputs::sasl::exchange::joined;
+use crate::outputs::sasl::secret::joined;
 use crate::outputs::sasl::{NONCE_BYTES, SaslError, Secret, Step};
 
 /// The lowest SCRAM iteration count that is accepted. Fewer iterations make a recorded exchange too

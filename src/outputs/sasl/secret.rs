@@ -29,3 +29,11 @@ impl fmt::Debug for Secret {
         f.write_str("Secret(..)")
     }
 }
+
+/// Concatenates secrets in one allocation, because a reallocation would leave copies behind.
+pub(in crate::outputs) fn joined(pieces: &[&[u8]]) -> Zeroizing<Vec<u8>> {
+    let bytes = pieces.iter().map(|piece| piece.len()).sum();
+    let mut message = Zeroizing::new(Vec::with_capacity(bytes));
+    pieces.iter().for_each(|piece| message.extend_from_slice(piece));
+    message
+}

@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use crate::batch::Header;
 use crate::outputs::session::{
-    Answer, Broken, Connect, Event, Fault, Offer, Options, Outgoing, Rejected, Room, Routing,
+    Answer, BatchInfo, Broken, Connect, Event, Fault, Options, Outgoing, Rejected, Room, Routing,
     Scheme, Session,
 };
 use crate::outputs::syslog::message::Format;
@@ -214,8 +214,8 @@ impl Drop for SyslogSession {
 }
 
 impl Session for SyslogSession {
-    fn room(&self, offer: &Offer<'_>) -> Room {
-        if self.unconfirmed.len() < offer.batches_max { Room::Free } else { Room::Full }
+    fn room(&self, batch: &BatchInfo<'_>) -> Room {
+        if self.unconfirmed.len() < batch.batches_max { Room::Free } else { Room::Full }
     }
 
     fn send(&mut self, now: Moment, batch: Outgoing<'_>) -> bool {

@@ -9,11 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::primitives::ids::Moment;
-use crate::sender::backlog::OWN;
 use crate::sender::backoff::{Backoff, RETRY};
-use crate::sender::batch::Selection;
 use crate::sender::context::Context;
 use crate::sender::events::ServerError;
+use crate::sender::selection::{OWN, Selection};
 use crate::spool::{DropReason, Resolution};
 use crate::stats::ReceiverStats;
 use crate::sys::standard_stream::{PinnedStream, StandardStream};

@@ -16,18 +16,19 @@ use std::time::Duration;
 use crate::batch::{HEADER_BYTES, Header, Times};
 use crate::config::Settings;
 use crate::outputs::session::{
-    self, Answer, Offer, Retriable, RetryHint, SequenceError, TopicState,
+    self, Answer, BatchInfo, Retriable, RetryHint, SequenceError, TopicState,
 };
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
 use crate::primitives::sort::{CollectTree, Sort};
 use crate::sender::backoff::RETRY;
-use crate::sender::batch::{Batch, Encoding, Selection};
+use crate::sender::batch::{Batch, Encoding};
 use crate::sender::context::{Context, Rejection};
 use crate::sender::hosts::broker_endpoint;
 use crate::sender::load_balancer::LaneState;
 use crate::sender::payload::{BuildError, Payload, UnpackedFrame, WINDOW_BYTES_MAX};
 use crate::sender::producer::{Idempotence, ProducerIdManager};
 use crate::sender::retry::{self, DENIED_PAUSE, NO_TIME, Verdict};
+use crate::sender::selection::Selection;
 use crate::spool::{DropReason, QueueClass, Resolution};
 use crate::stats::blocked::{BLOCKED_QUEUES_MAX, BlockedQueue};
 use cluster::{Cluster, ClusterMatch};
@@ -520,12 +521,12 @@ impl PartitionedRouter {
         bytes: usize,
     ) -> Option<((LaneId, u64), i32)> {
         let bytes = HEADER_BYTES + bytes.min(cx.settings.batch.bytes as usize);
-        let offer = Offer { topic: &topic.name, partition: 0, bytes, batches_max: usize::MAX };
+        let info = BatchInfo { topic: &topic.name, partition: 0, bytes, batches_max: usize::MAX };
         let (leaders, partitions): (Vec<_>, Vec<_>) =
             places.iter().map(|(leader, index)| (self.leaders[*leader].endpoint, *index)).unzip();
         let reservation = cx.reservation(bytes);
         let (lane, place) =
-            cx.pool.assign_leader(cx.now, reservation, &offer, &leaders, &partitions)?;
+            cx.pool.assign_leader(cx.now, reservation, &info, &leaders, &partitions)?;
         Some(((lane, reservation.token), partitions[place]))
     }
 
@@ -562,9 +563,9 @@ impl PartitionedRouter {
         partition.set_in_flight(batch, lane, token);
         partition.used_at = token + u64::from(u16::MAX);
         let batch = partition.batch(batch);
-        let offer = Offer { topic: &name, partition: index, bytes: 0, batches_max: usize::MAX };
+        let info = BatchInfo { topic: &name, partition: index, bytes: 0, batches_max: usize::MAX };
         let sequence = batch.sequence();
-        cx.transmit((lane, token), &mut batch.batch, payload, sequence, (offer, false));
+        cx.transmit((lane, token), &mut batch.batch, payload, sequence, (info, false));
         topic.probe_at = topic.probe_at.map(|_| cx.now.after(DENIED_PAUSE));
         self.in_flight.insert(token, (name, index));
         cx.wake_by(cx.now.after(SILENCE_MAX));

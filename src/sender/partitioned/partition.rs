@@ -25,11 +25,12 @@ use std::time::Duration;
 
 use crate::outputs::session::Producer;
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
-use crate::sender::backlog::{Backlog, Position, SpoolId};
-use crate::sender::batch::{Batch, Encoding, Selection};
+use crate::sender::backlog::Backlog;
+use crate::sender::batch::{Batch, Encoding};
 use crate::sender::context::Context;
 use crate::sender::payload::UnpackedFrame;
 use crate::sender::producer::{Idempotence, Sequence};
+use crate::sender::selection::{Position, Selection, SpoolId};
 use crate::spool::send_log::{EntryId, Evidence, SavedBatch};
 use crate::spool::{ClusterTopicId, QueueClass, QueueKey, Resolution};
 
@@ -626,7 +627,7 @@ impl Partition {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sender::backlog::{ADOPTED, OWN};
+    use crate::sender::selection::{ADOPTED, OWN};
 
     #[test]
     fn batches_of_two_spools_are_never_in_flight_together() {

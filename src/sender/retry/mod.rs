@@ -213,8 +213,7 @@ fn next_times(batch: &Batch, now_ms: i64) -> Option<Times> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sender::backlog::OWN;
-    use crate::sender::batch::Selection;
+    use crate::sender::selection::{OWN, Selection};
     use crate::spool::{QueueClass, QueueKey};
 
     const FACTS: RetryInputs =

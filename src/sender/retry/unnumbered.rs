@@ -11,9 +11,9 @@ use crate::outputs::session::{
     Answer, Fault, ItemError, ItemFault, Rejected, Retriable, RetryAfter, RetryHint, Scope,
 };
 use crate::primitives::ids::Moment;
-use crate::sender::batch::Selection;
 use crate::sender::retry::bisection::Bisection;
 use crate::sender::retry::breakers::{Attempt, Breakers, FailureKind};
+use crate::sender::selection::Selection;
 use crate::spool::{DropReason, QueueKey};
 
 /// A relay passes at most this many consecutive rejections back to the clients that sent the

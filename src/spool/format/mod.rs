@@ -36,6 +36,8 @@ pub(crate) const ALIGNMENT: usize = 64;
 
 /// The offset of the first group in a segment file.
 pub const DATA_START: usize = 4096;
+/// The largest segment that is read; [`Options`](crate::spool::Options) allow no larger one.
+pub(crate) const SEGMENT_BYTES_MAX: u64 = 1 << 30;
 
 pub(crate) const SEGMENT_HEADER_BYTES: usize = 64;
 

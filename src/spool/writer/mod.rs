@@ -13,15 +13,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::primitives::ids::{InstanceId, Moment, SourcePosition};
-use crate::spool::active::{ActiveSegment, PreparedGroup};
+use crate::spool::active::{ActiveSegment, Next, PreparedGroup};
 use crate::spool::disk::Directory;
 use crate::spool::disk_status::DiskStatus;
 use crate::spool::format::{Address, DATA_START};
 use crate::spool::ledger::LEDGER_FILE;
+use crate::spool::options::{Headroom, Options, StoreKind};
 use crate::spool::segment::{Activated, FreeSegment, segment_name};
 use crate::spool::shared::SharedState;
-use crate::spool::store::StoreKind;
-use crate::spool::types::{CommitError, Committed, Group, Headroom, Options, SpoolError, Sync};
+use crate::spool::types::{CommitError, Committed, Group, SpoolError, Sync};
 use crate::sys::faults::{Canary, Point, crash_point, is_broken};
 
 mod demand;
@@ -37,16 +37,6 @@ const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
 /// lets the kernel reclaim the pages of each segment that it fills. A default spool on tmpfs never
 /// exceeds this size; reclaiming its pages would only cause page faults.
 const BACKLOG_SEGMENTS: u64 = 16;
-
-/// The numbers that the writer assigns next.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Next {
-    pub segment: u64,
-    pub group: u64,
-    pub record: u64,
-    /// The number of batches committed so far.
-    pub batches: u64,
-}
 
 /// The writing half of a spool, which commits batches. It is `Send`, and used by one thread at a
 /// time.

@@ -7,7 +7,7 @@
 
 use std::path::PathBuf;
 
-use crate::transport::discovery::{DiscoveryError, Hosts, Source, checked};
+use crate::transport::discovery::{DiscoveryError, HostSource, Hosts, checked};
 use crate::transport::host::parse_host;
 use crate::transport::private_file;
 
@@ -26,7 +26,7 @@ impl FileSource {
     }
 }
 
-impl Source for FileSource {
+impl HostSource for FileSource {
     fn hosts(&mut self) -> Result<Hosts, DiscoveryError> {
         self.skipped = None;
         let path = self.path.display().to_string();

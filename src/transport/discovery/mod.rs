@@ -1,6 +1,6 @@
 //! Service discovery: finds the servers in a file, DNS SRV records or ZooKeeper.
 //!
-//! One thread polls a [`Source`] and publishes the list when it changes. If the source hangs or
+//! One thread polls a [`HostSource`] and publishes the list when it changes. If the source hangs or
 //! fails, the previous list stays in use. A new source needs a module here, a variant of
 //! `config::Discovery` and a match arm in `sender/hosts.rs`.
 //!
@@ -36,7 +36,7 @@ pub(crate) const HOSTS_MAX: usize = 1024;
 pub(crate) type Hosts = Vec<(String, u16)>;
 
 /// A provider of the current server list.
-pub(crate) trait Source: Send {
+pub(crate) trait HostSource: Send {
     /// Fetches the current server list. May block, subject to the source's own timeouts.
     fn hosts(&mut self) -> Result<Hosts, DiscoveryError>;
 
@@ -95,7 +95,7 @@ impl Discovery {
     /// Starts a thread that polls `source` at once and then at each `interval`. `waker` is woken
     /// when the list changes.
     pub(crate) fn start(
-        source: Box<dyn Source>,
+        source: Box<dyn HostSource>,
         interval: Duration,
         waker: Waker,
     ) -> io::Result<Self> {
@@ -132,7 +132,7 @@ impl Drop for Discovery {
 
 fn poll_source(
     shared: &DiscoveryState,
-    mut source: Box<dyn Source>,
+    mut source: Box<dyn HostSource>,
     interval: Duration,
     waker: &Waker,
 ) {
@@ -181,7 +181,7 @@ mod tests {
     /// A source that returns the lists that the test sends it, or an error if there is none.
     struct Told(mpsc::Receiver<Hosts>);
 
-    impl Source for Told {
+    impl HostSource for Told {
         fn hosts(&mut self) -> Result<Hosts, DiscoveryError> {
             self.0.try_recv().map_err(|_| DiscoveryError::Empty("nobody".to_owned()))
         }

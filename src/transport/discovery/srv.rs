@@ -21,7 +21,7 @@ use rsdns::message::RCode;
 use rsdns::records::Class;
 use rsdns::records::data::Srv;
 
-use crate::transport::discovery::{DiscoveryError, Hosts, Source, checked};
+use crate::transport::discovery::{DiscoveryError, HostSource, Hosts, checked};
 use crate::transport::host::own_name;
 
 /// How long one name server may take, over all its retries.
@@ -82,7 +82,7 @@ impl SrvSource {
     }
 }
 
-impl Source for SrvSource {
+impl HostSource for SrvSource {
     fn hosts(&mut self) -> Result<Hosts, DiscoveryError> {
         let config = self.config()?;
         let mut hosts = Hosts::new();

@@ -13,7 +13,7 @@ use tokio::runtime::{Builder, Runtime};
 use zookeeper_client::{Client, Error};
 
 use crate::primitives::own_thread;
-use crate::transport::discovery::{DiscoveryError, HOSTS_MAX, Hosts, Source, checked};
+use crate::transport::discovery::{DiscoveryError, HOSTS_MAX, HostSource, Hosts, checked};
 use crate::transport::host::{authority, parse_host};
 
 /// The timeout of one request, including any connection attempt.
@@ -88,7 +88,7 @@ impl ZooKeeperSource {
     }
 }
 
-impl Source for ZooKeeperSource {
+impl HostSource for ZooKeeperSource {
     fn hosts(&mut self) -> Result<Hosts, DiscoveryError> {
         let client = match self.client.take() {
             Some(client) => client,

@@ -8,7 +8,7 @@ use std::{fmt, io};
 
 use mio::net::TcpStream;
 
-use crate::transport::socket::{retry, send};
+use crate::transport::nonblocking::{retry, send};
 use crate::transport::tls::TLS_BUFFER_BYTES_MAX;
 use crate::transport::tls::explain::explain;
 

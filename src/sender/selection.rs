@@ -1,0 +1,95 @@
+//! Identifies records in the backlog by their spool, queue and record numbers.
+
+use std::ops::Range;
+
+use crate::primitives::ids::InstanceId;
+use crate::spool::QueueKey;
+
+/// Identifies a spool. Older spools have lower IDs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct SpoolId {
+    created_ms: i64,
+    instance: InstanceId,
+}
+
+impl SpoolId {
+    /// The ID of an adopted spool, which is lower than [`OWN`] whatever its creation time.
+    pub(super) fn adopted(created_ms: i64, instance: InstanceId) -> Self {
+        Self { created_ms: created_ms.min(i64::MAX - 1), instance }
+    }
+}
+
+/// The spool of this process, which is the newest.
+pub(super) const OWN: SpoolId = SpoolId { created_ms: i64::MAX, instance: InstanceId([0xff; 16]) };
+
+#[cfg(test)]
+pub(super) const ADOPTED: SpoolId = SpoolId { created_ms: 0, ..OWN };
+
+/// A record's position in the backlog: its spool and its record number.
+pub(super) type Position = (SpoolId, u64);
+
+/// A set of records from one queue of one spool, identified by their record numbers.
+#[derive(Clone, Debug)]
+pub(crate) struct Selection {
+    pub(super) spool: SpoolId,
+    pub(super) queue: QueueKey,
+    /// The record numbers, in ascending order. Each range is non-empty and lies within one spool
+    /// frame (one stored batch).
+    pub(super) ranges: Vec<Range<u64>>,
+}
+
+impl Selection {
+    pub(super) fn record_count(&self) -> u32 {
+        self.ranges.iter().map(|range| range.end - range.start).sum::<u64>() as u32
+    }
+
+    /// Returns the record numbers in ascending order.
+    pub(super) fn records(&self) -> impl Iterator<Item = u64> {
+        self.ranges.iter().cloned().flatten()
+    }
+
+    /// Returns the backlog position of the first record.
+    pub(super) fn position(&self) -> Position {
+        (self.spool, self.ranges.first().map_or(0, |range| range.start))
+    }
+
+    /// Returns a selection of other records in the same spool and queue.
+    pub(super) fn with(&self, ranges: Vec<Range<u64>>) -> Self {
+        Self { spool: self.spool, queue: self.queue.clone(), ranges }
+    }
+
+    /// Returns the number of records in the first `ranges` ranges.
+    pub(super) fn count_in(&self, ranges: usize) -> u32 {
+        self.ranges[..ranges].iter().map(|range| (range.end - range.start) as u32).sum()
+    }
+
+    /// Keeps the first `count` records, and returns the others.
+    pub(super) fn split_off(&mut self, count: u32) -> Self {
+        let first = self.records().nth(count as usize).unwrap_or(u64::MAX);
+        self.extract(|record| record >= first)
+    }
+
+    /// Removes and returns all records.
+    pub(super) fn take(&mut self) -> Self {
+        let ranges = std::mem::take(&mut self.ranges);
+        self.with(ranges)
+    }
+
+    /// Removes and returns the records that match.
+    pub(super) fn extract(&mut self, matches: impl Fn(u64) -> bool) -> Self {
+        let mut parts = [Vec::new(), Vec::new()];
+        for range in &self.ranges {
+            let mut start = range.start;
+            while start < range.end {
+                let is_match = matches(start);
+                let end =
+                    (start..range.end).find(|it| matches(*it) != is_match).unwrap_or(range.end);
+                parts[usize::from(is_match)].push(start..end);
+                start = end;
+            }
+        }
+        let [kept, taken] = parts;
+        self.ranges = kept;
+        self.with(taken)
+    }
+}

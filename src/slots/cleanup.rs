@@ -1,0 +1,93 @@
+//! Removes the directories of a slot that holds no records, and those above it that become empty.
+//!
+//! Only files with known names are ever removed.
+
+use std::path::Path;
+use std::{fs, io};
+
+use crate::primitives::ids::InstanceId;
+use crate::slots::files::{
+    ARENA_FILE, CLIENT_PREFIX, DESTINATION_FILE, NEW_SLOT_FILE, SCAN_MARK_PREFIX, SLOT_FILE,
+    SPOOL_DIR_FILE, application_dir, is_empty_but_for_the_lock,
+};
+use crate::slots::stats_file;
+use crate::sys::file::remove_if_exists;
+use crate::sys::lock::LOCK_FILE;
+
+/// Removes a directory of a slot whose creation failed.
+///
+/// The cause may have been a lack of file descriptors, so the removal needs none.
+pub(crate) fn remove_unused(dir: &Path) -> io::Result<()> {
+    let files = [ARENA_FILE, SPOOL_DIR_FILE, NEW_SLOT_FILE, SLOT_FILE, DESTINATION_FILE, LOCK_FILE];
+    for name in files {
+        remove_if_exists(&dir.join(name))?;
+    }
+    match fs::remove_dir(dir) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
+        _removed_or_absent => {
+            remove_unused_above(dir);
+            Ok(())
+        }
+    }
+}
+
+/// Removes a directory that holds no data. The lock file is removed last.
+pub(crate) fn remove_empty(dir: &Path) -> io::Result<()> {
+    if is_empty_but_for_the_lock(dir) {
+        remove_if_exists(&dir.join(DESTINATION_FILE))?;
+        remove_if_exists(&dir.join(LOCK_FILE))?;
+        match fs::remove_dir(dir) {
+            // Another process may be removing the directory at the same time.
+            Err(error) if !is_gone_or_not_empty(&error) => return Err(error),
+            _removed_or_not_ours => {}
+        }
+        remove_unused_above(dir);
+    }
+    Ok(())
+}
+
+/// Removes a directory whose lock file was deleted while open and has now been closed.
+///
+/// NFS and FUSE keep such a file under a hidden name until shortly after the close. If it is still
+/// there, the next scan removes the directory.
+pub(crate) fn remove_emptied(dir: &Path) {
+    if fs::remove_dir(dir).is_ok() {
+        remove_unused_above(dir);
+    }
+}
+
+/// Removes the statistics file of a removed slot, and its parent directories if they are empty.
+fn remove_unused_above(slot_dir: &Path) {
+    let application_dir = application_dir(slot_dir);
+    if let Some(instance) = instance_of(slot_dir) {
+        stats_file::remove(application_dir, instance);
+    }
+    for dir in slot_dir.ancestors().skip(1).take_while(|dir| dir.starts_with(application_dir)) {
+        remove_leftover_markers(dir);
+        // This fails while other slots exist.
+        let _other_slots = fs::remove_dir(dir);
+    }
+}
+
+/// Empties `dir` if it contains no slots, only the marker files that record the last scan for
+/// orphans and the client's name. The directory can then be removed.
+fn remove_leftover_markers(dir: &Path) {
+    let entries = || fs::read_dir(dir).into_iter().flatten().flatten();
+    let is_mark = |entry: fs::DirEntry| {
+        let has_prefix =
+            |it: &&str| entry.file_name().as_encoded_bytes().starts_with(it.as_bytes());
+        [SCAN_MARK_PREFIX, CLIENT_PREFIX].iter().any(has_prefix)
+    };
+    if entries().all(is_mark) {
+        // A marker that is created concurrently keeps the directory until the next cleanup.
+        entries().for_each(|mark| drop(fs::remove_file(mark.path())));
+    }
+}
+
+fn is_gone_or_not_empty(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::DirectoryNotEmpty)
+}
+
+fn instance_of(slot_dir: &Path) -> Option<InstanceId> {
+    InstanceId::parse(slot_dir.file_name()?.to_str()?)
+}
