@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::cli::processes::number;
+use crate::cli::json::number;
 use crate::pipeline::Refusal;
 use crate::primitives::loss::DropReason;
 use crate::stats::blocked::BlockedQueue;

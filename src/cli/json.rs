@@ -1,8 +1,9 @@
-//! JSON output of the subcommands.
+//! JSON helpers of the subcommands.
 
 use std::io::{self, Write};
 
 use serde::{Serialize, Serializer};
+use serde_json::Value;
 use serde_json::ser::Formatter;
 
 /// Writes `value` and a newline.
@@ -24,6 +25,11 @@ pub(crate) fn object<S: Serializer>(
     serializer: S,
 ) -> Result<S::Ok, S::Error> {
     serializer.collect_map(pairs.iter().map(|(name, value)| (name, value)))
+}
+
+/// Returns a numeric statistic, or 0 if it is missing.
+pub(crate) fn number(snapshot: &Value, name: &str) -> u64 {
+    snapshot[name].as_u64().unwrap_or_default()
 }
 
 /// Also escapes DEL and the C1 controls, which JSON allows but a terminal would interpret.

@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::cli::health;
-use crate::cli::sites::Site;
+use crate::cli::json::number;
+use crate::cli::sites::{self, Site};
 use crate::inspect::spool;
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::Moment;
@@ -255,9 +256,16 @@ fn waiting_in(slot: &FoundSlot) -> Waiting {
     Waiting { records: view.records, bytes: view.bytes, oldest_ms }
 }
 
-/// Returns a numeric statistic, or 0 if it is missing.
-pub(crate) fn number(snapshot: &Value, name: &str) -> u64 {
-    snapshot[name].as_u64().unwrap_or_default()
+/// The call sites of the running ones among `processes`, by descending bytes.
+pub(crate) fn busiest_sites<'a>(processes: impl IntoIterator<Item = &'a Process>) -> Vec<Site> {
+    let running = processes.into_iter().filter(|process| process.state == State::Running);
+    sites::merge(running.flat_map(|process| &process.sites))
+}
+
+/// The calls that `site.rate_max` has suppressed in the running ones among `processes`.
+pub(crate) fn suppressed<'a>(processes: impl IntoIterator<Item = &'a Process>) -> u64 {
+    let running = processes.into_iter().filter(|process| process.state == State::Running);
+    running.fold(0, |sum, process| sum.saturating_add(process.suppressed))
 }
 
 /// Fails if a `--dir` cannot be listed, which would otherwise look like an idle host.

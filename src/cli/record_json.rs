@@ -26,7 +26,7 @@ struct Record<'a> {
     offset: i64,
     timestamp: i64,
     #[serde(flatten)]
-    origin: Option<Origin>,
+    identity: Option<RecordIdentity>,
     key: Option<Bytes<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     severity: Option<Option<Bytes<'a>>>,
@@ -40,7 +40,7 @@ type Attribute<'a> = (Cow<'a, str>, Option<Bytes<'a>>);
 
 /// Absent for records of other Kafka producers.
 #[derive(Serialize)]
-struct Origin {
+struct RecordIdentity {
     instance: String,
     record: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -91,8 +91,8 @@ impl<'a> Bytes<'a> {
 /// Writes the object and a newline.
 pub(crate) fn write(out: impl Write, found: &CataloguedRecord<'_>) -> io::Result<()> {
     let CataloguedRecord { file, entry, number, offset, view } = found;
-    let origin = match entry.owner {
-        Owner::Ours { instance, first_record } => Some(Origin {
+    let identity = match entry.owner {
+        Owner::Ours { instance, first_record } => Some(RecordIdentity {
             instance: instance.to_string(),
             record: first_record.saturating_add((*number).into()),
             loss: survey::loss(view, instance).map(Loss::from),
@@ -110,7 +110,7 @@ pub(crate) fn write(out: impl Write, found: &CataloguedRecord<'_>) -> io::Result
         partition: file.partition.partition,
         offset: *offset,
         timestamp: view.timestamp_ms,
-        origin,
+        identity,
         key: view.key.map(Bytes::new),
         severity: severity.map(|(_, value)| value.map(Bytes::new)),
         attributes: attributes(view),

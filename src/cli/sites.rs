@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cli::processes::{Process, State};
 use crate::cli::units;
 use crate::record::line;
 
@@ -34,11 +33,10 @@ impl Site {
     }
 }
 
-/// The sites of the running ones among `processes`, by descending bytes.
-pub(crate) fn merge<'a>(processes: impl IntoIterator<Item = &'a Process>) -> Vec<Site> {
+/// Sums the entries of each call site, and sorts the sites by descending bytes.
+pub(crate) fn merge<'a>(sites: impl Iterator<Item = &'a Site>) -> Vec<Site> {
     let mut merged = BTreeMap::<(String, &str), Site>::new();
-    let running = processes.into_iter().filter(|process| process.state == State::Running);
-    for site in running.flat_map(|process| &process.sites) {
+    for site in sites {
         let empty = || Site { records: 0, bytes: 0, ..site.clone() };
         let sum = merged.entry((site.place(), &site.format)).or_insert_with(empty);
         sum.records = sum.records.saturating_add(site.records);
@@ -47,12 +45,6 @@ pub(crate) fn merge<'a>(processes: impl IntoIterator<Item = &'a Process>) -> Vec
     let mut sites = Vec::from_iter(merged.into_values());
     sites.sort_by_key(|site| Reverse(site.bytes));
     sites
-}
-
-/// The calls that `site.rate_max` has suppressed in the running ones among `processes`.
-pub(crate) fn suppressed<'a>(processes: impl IntoIterator<Item = &'a Process>) -> u64 {
-    let running = processes.into_iter().filter(|process| process.state == State::Running);
-    running.fold(0, |sum, process| sum.saturating_add(process.suppressed))
 }
 
 /// A header and a line for each of the first `limit` sites, with control characters escaped.

@@ -118,7 +118,7 @@ fn replace(path: &Path, text: &str) -> Result<(), String> {
 /// Gauges, because they fall when a process exits.
 fn add_sites(page: &mut Page, by_name: &BTreeMap<&str, Vec<&Process>>) {
     let busiest = Vec::from_iter(by_name.iter().flat_map(|(name, processes)| {
-        let sites = sites::merge(processes.iter().copied()).into_iter().take(SITES_MAX);
+        let sites = processes::busiest_sites(processes.iter().copied()).into_iter().take(SITES_MAX);
         sites.map(|site| {
             // The metrics may be printed on a terminal.
             let [place, format] =
@@ -137,7 +137,7 @@ fn add_sites(page: &mut Page, by_name: &BTreeMap<&str, Vec<&Process>>) {
     page.add("site_bytes", Gauge, "Their size before compression.", samples(|site| site.bytes));
     let suppressed = by_name.iter().map(|(name, processes)| Sample {
         labels: vec![("name", *name)],
-        value: sites::suppressed(processes.iter().copied()) as f64,
+        value: processes::suppressed(processes.iter().copied()) as f64,
     });
     let help = "Log calls that site.rate_max has suppressed in the running processes.";
     page.add("suppressed_records", Gauge, help, suppressed);

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use serde_json::json;
 
 use crate::cli::control::Application;
-use crate::cli::{Outcome, sites};
+use crate::cli::{Outcome, processes, sites};
 use crate::primitives::stdio;
 
 /// List the log statements of running processes by volume.
@@ -35,7 +35,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let _as_it_was = rlimit::increase_nofile_limit(rlimit::INFINITY);
     let name = &arguments.name;
     let processes = Application::new(name, &arguments.dirs)?.running();
-    let (sites, suppressed) = (sites::merge(&processes), sites::suppressed(&processes));
+    let (sites, suppressed) =
+        (processes::busiest_sites(&processes), processes::suppressed(&processes));
     if arguments.json {
         let object = json!({
             "name": name,

@@ -1,6 +1,6 @@
 //! Streams the records of several receiver directories in time order, without duplicates.
 //!
-//! It works in two stages. The scanner reads ahead and queues the origin, position and start time
+//! It works in two stages. The scanner reads ahead and queues the chain, position and start time
 //! of each batch (see `queue`). When a batch reaches the front of the queue it is decompressed (see
 //! `open_batch`), and its records are merged by time with those of other open batches.
 //!
@@ -19,7 +19,7 @@ use crate::inspect::records::{CataloguedRecord, ReadError, Readers};
 use crate::inspect::scanner::Scanner;
 use crate::inspect::source::SourceError;
 use crate::inspect::timeline::open_batch::{NANOS_PER_MILLI, OpenBatch};
-use crate::inspect::timeline::queue::{Head, MergeQueue, Origin, QueuedBatch};
+use crate::inspect::timeline::queue::{BatchChain, Head, MergeQueue, QueuedBatch};
 use crate::log_files::Found;
 
 pub(crate) use crate::inspect::timeline::open_batch::TIME_NAME;
@@ -106,8 +106,8 @@ impl Timeline {
         self.read_ahead().map_err(ReadError::from)?;
         match self.queue.take_head() {
             None => return Ok(false),
-            Some((origin, Head::Queued)) => self.open(origin)?,
-            Some((origin, Head::Open(batch))) => self.emit(origin, batch, visit)?,
+            Some((chain, Head::Queued)) => self.open(chain)?,
+            Some((chain, Head::Open(batch))) => self.emit(chain, batch, visit)?,
         }
         Ok(true)
     }
@@ -133,14 +133,14 @@ impl Timeline {
         Ok(())
     }
 
-    fn open(&mut self, origin: Origin) -> Result<(), ReadError> {
-        let Some(QueuedBatch { file, position, entries, .. }) = self.queue.take_queued(origin)
+    fn open(&mut self, chain: BatchChain) -> Result<(), ReadError> {
+        let Some(QueuedBatch { file, position, entries, .. }) = self.queue.take_queued(chain)
         else {
             return Ok(());
         };
         match OpenBatch::read(&mut self.readers, self.scanner.files(), file, position, entries) {
             Ok(Some(batch)) => {
-                self.queue.put(origin, batch);
+                self.queue.put(chain, batch);
                 return Ok(());
             }
             Ok(None) => self.has_skipped = true,
@@ -150,14 +150,14 @@ impl Timeline {
                 self.damaged += 1;
             }
         }
-        self.queue.advance(origin);
+        self.queue.advance(chain);
         Ok(())
     }
 
-    /// Emits at least one record of `batch`, and continues until another origin has an earlier one.
+    /// Emits at least one record of `batch`, and continues until another chain has an earlier one.
     fn emit<E: From<ReadError>>(
         &mut self,
-        origin: Origin,
+        chain: BatchChain,
         mut batch: OpenBatch,
         mut visit: impl FnMut(&CataloguedRecord<'_>) -> Result<(), E>,
     ) -> Result<(), E> {
@@ -165,8 +165,8 @@ impl Timeline {
         loop {
             batch.visit_next(self.scanner.files(), &mut visit)?;
             let next = batch.next_time();
-            if next.is_none_or(|next| turn_ends.is_some_and(|end| (next, origin) > end)) {
-                self.queue.put(origin, batch);
+            if next.is_none_or(|next| turn_ends.is_some_and(|end| (next, chain) > end)) {
+                self.queue.put(chain, batch);
                 return Ok(());
             }
         }

@@ -1,7 +1,7 @@
 //! The priority queue that merges batches by time.
 //!
-//! An *origin* is a sequence of batches that must keep their order. The queue holds one head per
-//! origin, keyed by time: either its next unopened batch or the rest of its open batch.
+//! A *chain* is a sequence of batches that must keep their order. The queue holds one head per
+//! chain, keyed by time: either its next unopened batch or the rest of its open batch.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -23,7 +23,7 @@ const OPEN_BYTES_MAX: usize = 64 << 20;
 
 /// A sequence of batches that must be emitted in order.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub(crate) enum Origin {
+pub(crate) enum BatchChain {
     /// The batches of one instance in one topic, which is identified by its number.
     Process(InstanceId, usize),
     /// A single foreign or mixed batch, identified by its arrival number.
@@ -42,9 +42,9 @@ pub(crate) struct QueuedBatch {
     starts: i64,
 }
 
-/// The next item of an origin.
+/// The next item of a chain.
 pub(crate) enum Head {
-    /// The origin's first queued batch, not yet opened.
+    /// The chain's first queued batch, not yet opened.
     Queued,
     /// The remaining records of an open batch.
     Open(OpenBatch),
@@ -52,13 +52,13 @@ pub(crate) enum Head {
 
 #[derive(Default)]
 pub(crate) struct MergeQueue {
-    /// Keyed by origin, first record number and arrival number.
-    ahead: BTreeMap<(Origin, u64, u64), QueuedBatch>,
+    /// Keyed by chain, first record number and arrival number.
+    ahead: BTreeMap<(BatchChain, u64, u64), QueuedBatch>,
     ahead_bytes: u64,
     arrivals: u64,
-    heads: BTreeMap<(i64, Origin), Head>,
-    /// The time under which each origin is keyed in `heads`.
-    times: HashMap<Origin, i64>,
+    heads: BTreeMap<(i64, BatchChain), Head>,
+    /// The time under which each chain is keyed in `heads`.
+    times: HashMap<BatchChain, i64>,
     open_bytes: usize,
     seen: SeenRecords,
     scratch: Vec<u8>,
@@ -101,29 +101,29 @@ impl MergeQueue {
             }));
         }
         self.arrivals += 1;
-        let (origin, first_record) = match (survey.runs.as_slice(), entries.first()) {
+        let (chain, first_record) = match (survey.runs.as_slice(), entries.first()) {
             (_, None) => return Ok(()),
             ([Run { owner: Owner::Ours { instance, first_record }, .. }, rest @ ..], _)
                 if rest.iter().all(|run| run.owner.instance() == Some(*instance)) =>
             {
-                (Origin::Process(*instance, file.topic), *first_record)
+                (BatchChain::Process(*instance, file.topic), *first_record)
             }
-            _ => (Origin::Batch(self.arrivals), 0),
+            _ => (BatchChain::Batch(self.arrivals), 0),
         };
         let (position, bytes) = (batch.position, batch.end() - batch.position);
         let starts = survey.oldest_ms.unwrap_or_default().saturating_mul(NANOS_PER_MILLI);
         self.ahead_bytes += bytes;
         let ahead = QueuedBatch { file: index, position, entries, bytes, starts };
-        self.ahead.insert((origin, first_record, self.arrivals), ahead);
-        // The new batch may precede the origin's current head.
-        let time = self.times.get(&origin).copied();
-        if let Some(Head::Open(_)) = time.and_then(|time| self.heads.get(&(time, origin))) {
+        self.ahead.insert((chain, first_record, self.arrivals), ahead);
+        // The new batch may precede the chain's current head.
+        let time = self.times.get(&chain).copied();
+        if let Some(Head::Open(_)) = time.and_then(|time| self.heads.get(&(time, chain))) {
             return Ok(());
         }
         if let Some(time) = time {
-            self.heads.remove(&(time, origin));
+            self.heads.remove(&(time, chain));
         }
-        self.advance(origin);
+        self.advance(chain);
         Ok(())
     }
 
@@ -145,7 +145,7 @@ impl MergeQueue {
     }
 
     /// Removes and returns the next head.
-    pub(crate) fn take_head(&mut self) -> Option<(Origin, Head)> {
+    pub(crate) fn take_head(&mut self) -> Option<(BatchChain, Head)> {
         let turn = self.next_turn()?;
         let head = self.heads.remove(&turn)?;
         self.times.remove(&turn.1);
@@ -156,46 +156,46 @@ impl MergeQueue {
     }
 
     /// Returns the key of the next head. At [`OPEN_BYTES_MAX`], open batches take precedence.
-    pub(crate) fn next_turn(&self) -> Option<(i64, Origin)> {
+    pub(crate) fn next_turn(&self) -> Option<(i64, BatchChain)> {
         let mut heads = self.heads.iter();
         let is_open = |(_, head): &(_, &Head)| matches!(head, Head::Open(_));
         let open = (self.open_bytes >= OPEN_BYTES_MAX).then(|| heads.find(is_open)).flatten();
         open.or_else(|| self.heads.iter().next()).map(|(turn, _)| *turn)
     }
 
-    /// Removes and returns the first queued batch of `origin`.
-    pub(crate) fn take_queued(&mut self, origin: Origin) -> Option<QueuedBatch> {
-        let key = *self.first_of(origin)?.0;
+    /// Removes and returns the first queued batch of `chain`.
+    pub(crate) fn take_queued(&mut self, chain: BatchChain) -> Option<QueuedBatch> {
+        let key = *self.first_of(chain)?.0;
         let ahead = self.ahead.remove(&key)?;
         self.ahead_bytes -= ahead.bytes;
         Some(ahead)
     }
 
-    /// Requeues an open batch, or advances to the origin's next batch if it is exhausted.
-    pub(crate) fn put(&mut self, origin: Origin, batch: OpenBatch) {
+    /// Requeues an open batch, or advances to the chain's next batch if it is exhausted.
+    pub(crate) fn put(&mut self, chain: BatchChain, batch: OpenBatch) {
         match batch.next_time() {
             Some(time) => {
                 self.open_bytes += batch.bytes();
-                self.set_head(time, origin, Head::Open(batch));
+                self.set_head(time, chain, Head::Open(batch));
             }
-            None => self.advance(origin),
+            None => self.advance(chain),
         }
     }
 
-    /// Makes the first queued batch of `origin` its head.
-    pub(crate) fn advance(&mut self, origin: Origin) {
-        if let Some(time) = self.first_of(origin).map(|(_, ahead)| ahead.starts) {
-            self.set_head(time, origin, Head::Queued);
+    /// Makes the first queued batch of `chain` its head.
+    pub(crate) fn advance(&mut self, chain: BatchChain) {
+        if let Some(time) = self.first_of(chain).map(|(_, ahead)| ahead.starts) {
+            self.set_head(time, chain, Head::Queued);
         }
     }
 
-    fn set_head(&mut self, time: i64, origin: Origin, head: Head) {
-        self.times.insert(origin, time);
-        self.heads.insert((time, origin), head);
+    fn set_head(&mut self, time: i64, chain: BatchChain, head: Head) {
+        self.times.insert(chain, time);
+        self.heads.insert((time, chain), head);
     }
 
-    fn first_of(&self, origin: Origin) -> Option<(&(Origin, u64, u64), &QueuedBatch)> {
-        let first = self.ahead.range((origin, 0, 0)..).next();
-        first.filter(|((of, ..), _)| *of == origin)
+    fn first_of(&self, chain: BatchChain) -> Option<(&(BatchChain, u64, u64), &QueuedBatch)> {
+        let first = self.ahead.range((chain, 0, 0)..).next();
+        first.filter(|((of, ..), _)| *of == chain)
     }
 }

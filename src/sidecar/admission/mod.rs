@@ -12,5 +12,5 @@ mod queue;
 mod source;
 
 pub(crate) use policy::{Attribute, Message, Model, Policy, RecordLimits, Records, char_boundary};
-pub(crate) use queue::{Origin, Queue};
+pub(crate) use queue::{InputKind, Queue};
 pub(crate) use source::{Refusal, Source};

@@ -39,7 +39,7 @@ const PART: PartId = PartId { source: SourceId::INBOX, index: 0 };
 
 /// Where records come from, which decides what happens if they are never committed.
 #[derive(Clone, Debug)]
-pub(crate) enum Origin {
+pub(crate) enum InputKind {
     /// The sender waits for an acknowledgement and otherwise retries.
     Request,
     /// A journal entry with this cursor; the next run would read it again.
@@ -142,9 +142,9 @@ impl Queue {
     }
 
     /// Returns the number of the last record, or `None` for a datagram that found no space.
-    pub(super) fn push(&self, records: Records, origin: Origin) -> Option<u64> {
+    pub(super) fn push(&self, records: Records, kind: InputKind) -> Option<u64> {
         let mut state = self.state.lock();
-        if let Origin::Datagram(severity) = origin {
+        if let InputKind::Datagram(severity) = kind {
             let limit =
                 if severity >= Severity::Warn { DATAGRAM_BYTES } else { DATAGRAM_BYTES / 2 };
             if state.datagram_bytes + records.bytes > limit {
@@ -152,9 +152,9 @@ impl Queue {
             }
         }
         for slice in records.chunks {
-            state.append(slice, &origin);
+            state.append(slice, &kind);
         }
-        if let Origin::Journal(cursor) = origin {
+        if let InputKind::Journal(cursor) = kind {
             let last = state.chunks.pop_back().unwrap_or_default();
             state.chunks.push_back(Chunk { cursor: Some(cursor), ..last });
         }
@@ -206,7 +206,7 @@ impl Queue {
 }
 
 impl State {
-    fn append(&mut self, records: Slice, origin: &Origin) {
+    fn append(&mut self, records: Slice, kind: &InputKind) {
         let (count, bytes) = (u64::from(records.records()), records.bytes());
         let mut chunk =
             match self.chunks.pop_back_if(|last| last.records.bytes() + bytes <= CHUNK_BYTES) {
@@ -216,13 +216,13 @@ impl State {
                 }
                 None => Chunk { records, ..Chunk::default() },
             };
-        if let Origin::Datagram(_) = origin {
+        if let InputKind::Datagram(_) = kind {
             chunk.datagram_bytes += bytes;
             self.datagram_bytes += bytes;
         } else {
             self.backlog_bytes += bytes;
         }
-        if let Origin::Datagram(_) | Origin::Stream = origin {
+        if let InputKind::Datagram(_) | InputKind::Stream = kind {
             chunk.unrepeatable += count;
             self.unrepeatable += count;
         }
@@ -257,7 +257,7 @@ impl QueueSource {
         let reports = self.queue.drops.lock().report(self.clock.ticks());
         if !reports.is_empty() {
             let mut state = self.queue.state.lock();
-            state.append(reports, &Origin::Request);
+            state.append(reports, &InputKind::Request);
             self.report = Some(state.pushed);
         }
     }

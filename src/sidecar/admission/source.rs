@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Origin, Policy, Queue, Records};
+use super::{InputKind, Policy, Queue, Records};
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::Moment;
 use crate::primitives::loss::DropReason;
@@ -82,12 +82,12 @@ impl Source {
     /// Queues `records` and counts what was left out. Returns the number for [`Queue::commit_of`].
     ///
     /// Except for datagrams, the caller must have waited for [`Queue::has_room`].
-    pub(crate) fn push(&self, records: Records, origin: Origin) -> u64 {
+    pub(crate) fn push(&self, records: Records, kind: InputKind) -> u64 {
         self.filtered.add(records.filtered);
         let cause = "the attributes exceed batch.bytes_max or number more than 1024";
         self.drop_records(DropReason::TooLarge, records.oversized, cause);
         let count = records.count();
-        self.queue.push(records, origin).unwrap_or_else(|| {
+        self.queue.push(records, kind).unwrap_or_else(|| {
             let cause = "the datagram buffer is full; use TCP or RELP for backpressure";
             self.drop_records(DropReason::Overflow, count, cause);
             0

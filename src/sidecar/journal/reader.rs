@@ -12,7 +12,7 @@ use std::{io, thread};
 use super::export::Entry;
 use super::{Journal, checkpoint};
 use crate::primitives::loss::DropReason;
-use crate::sidecar::admission::{Attribute, Message, Origin, Records, Source};
+use crate::sidecar::admission::{Attribute, InputKind, Message, Records, Source};
 use crate::sidecar::settings;
 use crate::sys::mutex::{Condvar, Mutex};
 
@@ -214,7 +214,7 @@ impl Reader {
                 "truncated an entry whose message exceeds 16 MiB or whose field exceeds 64 KiB";
             self.source.drop_records(DropReason::TooLarge, 1, cause);
         }
-        self.source.push(records, Origin::Journal(cursor.to_owned()));
+        self.source.push(records, InputKind::Journal(cursor.to_owned()));
         self.source.queue.checkpoint.lock().advance(cursor.to_owned());
     }
 

@@ -13,6 +13,7 @@ use crate::sidecar::admission::{Policy, RecordLimits};
 use crate::sidecar::settings;
 use crate::sidecar::settings::Attributes;
 use crate::sidecar::time::Zone;
+use crate::transport::tls::Files;
 
 /// Default connection limit for plain syslog, where an idle connection needs no buffer.
 const SYSLOG_CONNECTIONS: u32 = 8_192;
@@ -73,9 +74,9 @@ pub(crate) struct Listen {
     pub(super) ack: Acknowledge,
     connections_max: Option<NonZeroU32>,
     pub(super) tls_certificate: Option<PathBuf>,
-    pub(super) tls_key: Option<PathBuf>,
-    pub(super) tls_client_ca: Option<PathBuf>,
-    pub(super) token_file: Option<PathBuf>,
+    tls_key: Option<PathBuf>,
+    tls_client_ca: Option<PathBuf>,
+    token_file: Option<PathBuf>,
     /// Whether a syslog record's text includes the header.
     pub(super) raw: bool,
     socket_mode: Option<String>,
@@ -138,9 +139,16 @@ impl Listen {
         if let Some((_, message)) = conflicts.into_iter().find(|(applies, _)| *applies) {
             return Err(message.into());
         }
-        Credentials::read(self)?;
+        self.credentials()?;
         self.zone()?;
         self.policy(None, limits).map(drop)
+    }
+
+    /// Reads the certificate and token files.
+    pub(super) fn credentials(&self) -> Result<Credentials, Box<dyn Error>> {
+        let identity = self.tls_certificate.clone().zip(self.tls_key.clone());
+        let files = Files { authorities: self.tls_client_ca.clone(), identity };
+        Credentials::read(&files, self.token_file.as_deref(), self.protocol != Protocol::Syslog)
     }
 
     /// The zone of syslog timestamps that state none. `None` if timestamps are not used.

@@ -8,6 +8,7 @@ mod http;
 mod listener;
 pub(crate) mod otlp;
 mod security;
+mod server;
 pub(crate) mod syslog;
 
 use std::error::Error;
@@ -24,6 +25,7 @@ use crate::sidecar::admission::{Queue, RecordLimits, Source};
 use budget::Budget;
 pub(crate) use config::{Listen, Protocol};
 use listener::Listener;
+use server::Server;
 
 /// Memory for HTTP request bodies.
 const BODIES_BYTES: usize = 8 << 20;
@@ -116,7 +118,7 @@ impl Listeners {
             };
             let _context = runtime.enter();
             let listener = Arc::new(Listener::new(config.clone(), self.context.clone())?);
-            self.running.push((listener.clone(), listener.start()));
+            self.running.push((listener.clone(), Server::new(listener)?.start()));
         }
         Ok(())
     }

@@ -7,7 +7,6 @@ use std::sync::Arc;
 use ::ring::digest;
 use tokio_rustls::TlsAcceptor;
 
-use super::{Listen, Protocol};
 use crate::transport::private_file;
 use crate::transport::tls::{Acceptor, Files};
 
@@ -19,19 +18,22 @@ pub(super) struct Credentials {
 }
 
 impl Credentials {
-    pub(crate) fn read(config: &Listen) -> Result<Self, Box<dyn Error>> {
-        let identity = config.tls_certificate.clone().zip(config.tls_key.clone());
+    /// Reads the files. TLS is enabled if `files` has an identity.
+    pub(crate) fn read(
+        files: &Files,
+        token_file: Option<&Path>,
+        is_http: bool,
+    ) -> Result<Self, Box<dyn Error>> {
         let mut tls = None;
-        if identity.is_some() {
-            let files = Files { authorities: config.tls_client_ca.clone(), identity };
+        if files.identity.is_some() {
             let mut server =
                 Acceptor::new(&files.read()?).map_err(|error| files.locate(error))?.into_config();
-            if config.protocol != Protocol::Syslog {
+            if is_http {
                 server.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
             }
             tls = Some(TlsAcceptor::from(Arc::new(server)));
         }
-        Ok(Self { tls, tokens: config.token_file.as_deref().map(read_tokens).transpose()? })
+        Ok(Self { tls, tokens: token_file.map(read_tokens).transpose()? })
     }
 
     /// Whether a request with this `Authorization` header is allowed.

@@ -3,12 +3,14 @@
 //! A wrong event time is worse than the read time: it selects the daily index, and stores refuse
 //! entries that are far ahead or behind. Instants are nanoseconds since the Unix epoch.
 
+mod lex;
 mod raw;
 mod suffix;
 mod zone;
 
-pub(crate) use raw::{RawTimestamp, skip_spaces};
-pub(crate) use suffix::{ZoneSuffix, fraction, split_digits};
+pub(crate) use lex::{after_iso_time, skip_spaces, split_digits};
+pub(crate) use raw::RawTimestamp;
+pub(crate) use suffix::{ZoneSuffix, fraction};
 pub(crate) use zone::Zone;
 
 pub(crate) const SECOND: u64 = 1_000_000_000;

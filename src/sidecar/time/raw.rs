@@ -2,7 +2,8 @@
 
 use jiff::civil::DateTime;
 
-use super::suffix::{self, ZoneSuffix, fraction, number, split_digits};
+use super::lex::{ends_word, number, skip_spaces, split_digits};
+use super::suffix::{ZoneSuffix, fraction};
 
 const MONTHS: [&[u8; 3]; 12] = [
     b"jan", b"feb", b"mar", b"apr", b"may", b"jun", b"jul", b"aug", b"sep", b"oct", b"nov", b"dec",
@@ -66,7 +67,7 @@ impl<'a> RawTimestamp<'a> {
         let (mut written, mut rest) = Self::on(None, month, day, rest)?;
         // The range distinguishes a year from most process IDs.
         if let Some((year @ 1970..2100, after)) = after_spaces(rest).and_then(year)
-            && suffix::ends_word(after)
+            && ends_word(after)
         {
             (written.year, rest) = (Some(year), after);
             if written.zone == ZoneSuffix::None {
@@ -117,7 +118,7 @@ impl<'a> RawTimestamp<'a> {
     #[inline(never)]
     fn take_other_suffix(&mut self, mut text: &'a [u8]) -> &'a [u8] {
         if let [half @ (b'A' | b'P' | b'a' | b'p'), b'M' | b'm', rest @ ..] = skip_spaces(text)
-            && suffix::ends_word(rest)
+            && ends_word(rest)
         {
             if (1..=12).contains(&self.hour) {
                 self.hour = self.hour % 12 + if matches!(half, b'P' | b'p') { 12 } else { 0 };
@@ -133,17 +134,6 @@ impl<'a> RawTimestamp<'a> {
         let Self { month, day, hour, minute, second, nanos, .. } = *self;
         DateTime::new(year, month, day, hour, minute, second, nanos).ok()
     }
-}
-
-/// Also skips U+00A0 and U+202F, the no-break spaces that locale-aware formatters write.
-#[inline]
-pub(crate) fn skip_spaces(mut text: &[u8]) -> &[u8] {
-    while let [b' ' | b'\t', rest @ ..] | [0xc2, 0xa0, rest @ ..] | [0xe2, 0x80, 0xaf, rest @ ..] =
-        text
-    {
-        text = rest;
-    }
-    text
 }
 
 /// Skips at least one space.

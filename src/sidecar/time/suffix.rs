@@ -2,7 +2,7 @@
 
 use jiff::tz::Offset;
 
-use super::skip_spaces;
+use super::lex::{ends_word, number, skip_spaces, split_digits};
 
 /// The zone abbreviations in the IANA database since 2000, and common ones that only Java still
 /// writes.
@@ -159,28 +159,6 @@ fn may_be_number(text: &[u8], rest: &[u8]) -> bool {
         }
         _ => true,
     }
-}
-
-/// Whether a word ends before `rest`, rather than continuing as a name such as `EST-fw1`.
-#[inline]
-pub(super) fn ends_word(rest: &[u8]) -> bool {
-    match rest {
-        [b'-' | b'.' | b'_' | b'@' | b'=', next, ..] | [next, ..] => !next.is_ascii_alphanumeric(),
-        [] => true,
-    }
-}
-
-/// Parses at most 19 digits, which cannot overflow.
-#[inline]
-pub(super) fn number(digits: &[u8]) -> Option<u64> {
-    digits.iter().try_fold(0_u64, |sum, digit| {
-        digit.is_ascii_digit().then(|| 10 * sum + u64::from(digit - b'0'))
-    })
-}
-
-#[inline]
-pub(crate) fn split_digits(text: &[u8]) -> (&[u8], &[u8]) {
-    text.split_at(text.iter().take_while(|byte| byte.is_ascii_digit()).count())
 }
 
 /// Splits an optional fraction off `text`, in billionths. A colon may precede milliseconds.

@@ -4,7 +4,7 @@ use serde_json::Value;
 use zeroize::Zeroizing;
 
 use super::connection::{Connection, Probe, Result};
-use super::servers::Verdict;
+use super::verdict::Verdict;
 use crate::config::Api;
 use crate::outputs::http::head::Head;
 use crate::outputs::http::{Reply, Response, body};

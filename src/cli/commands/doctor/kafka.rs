@@ -1,7 +1,7 @@
 //! Checks a broker or receiver: handshake, authentication, topic metadata and producer ID.
 
 use super::connection::{Connection, Probe, Result};
-use super::servers::Verdict;
+use super::verdict::Verdict;
 use crate::outputs::session::{Event, Routing, Session, TopicState};
 
 pub(super) fn check(probe: &Probe<'_>, connection: &mut Connection) -> Result<Verdict> {

@@ -5,6 +5,7 @@ mod http;
 mod kafka;
 mod local;
 mod servers;
+mod verdict;
 
 use std::collections::BTreeSet;
 use std::error::Error;

@@ -6,6 +6,7 @@ use std::thread;
 use std::time::Duration;
 
 use super::connection::{Connection, Probe, Result};
+use super::verdict::Verdict;
 use super::{Findings, POLL_INTERVAL, http, kafka};
 use crate::config::{Api, Discovery, Settings};
 use crate::primitives::clock::Clock;
@@ -19,16 +20,6 @@ const THREADS_MAX: usize = 32;
 const SERVERS_MAX: usize = 2048;
 
 type Server = (String, u16);
-
-/// The result of a request that did not fail.
-#[derive(Default)]
-pub(super) struct Verdict {
-    /// Why only a real record can show whether delivery works.
-    pub doubt: Option<String>,
-    pub note: Option<String>,
-    /// The brokers that the server advertises.
-    pub brokers: Vec<Server>,
-}
 
 /// The check of one destination.
 pub(super) struct Check<'a> {

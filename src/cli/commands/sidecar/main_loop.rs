@@ -9,7 +9,7 @@ use std::{fs, thread};
 
 use signal_hook::consts::SIGHUP;
 
-use super::Arguments;
+use super::arguments::Arguments;
 use super::orphans::OrphanRecovery;
 use super::pipeline::Pipeline;
 use super::plan::{self, ClientPlan, Plan};

@@ -14,7 +14,7 @@ use crate::sys::file::effective_user;
 use crate::{Config, config};
 use serde::Deserialize;
 
-use crate::cli::commands::sidecar::Arguments;
+use crate::cli::commands::sidecar::arguments::Arguments;
 use crate::cli::target::{Defaults, Target};
 use crate::sidecar::files::config::Tail;
 use crate::sidecar::journal::Journal;

@@ -5,7 +5,7 @@ use crate::stats::ANSWER_SECONDS;
 use serde_json::Value;
 
 use crate::cli::commands::top::row::Row;
-use crate::cli::processes::number;
+use crate::cli::json::number;
 use crate::cli::{sites, units};
 
 /// Call sites in the details of a process.

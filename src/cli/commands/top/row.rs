@@ -4,7 +4,8 @@ use std::collections::HashMap;
 
 use crate::InstanceId;
 
-use crate::cli::processes::{Process, Processes, State, number};
+use crate::cli::json::number;
+use crate::cli::processes::{Process, Processes, State};
 
 /// Records per second.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -7,7 +7,7 @@ use crate::record::line;
 use crate::stats::problem::{Problem, ProblemKind};
 
 use crate::cli::commands::top::row::Row;
-use crate::cli::processes::number;
+use crate::cli::json::number;
 use crate::cli::units;
 
 /// The minimum width of the name column.

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use super::response::{Failure, Payload, Rejected, Response};
 use super::{body, response};
-use crate::sidecar::admission::{Message, Origin, Records, Source};
+use crate::sidecar::admission::{InputKind, Message, Records, Source};
 use crate::sidecar::files::severity_of;
 use crate::sidecar::listen::listener::Listener;
 use crate::sidecar::listen::{Protocol, otlp};
@@ -143,7 +143,7 @@ async fn admit(
         let payload = if is_json_lines { Payload::Lines } else { payload };
         let records = decode(&body, payload, &listener.source)?;
         let (count, oversized) = (records.count(), records.oversized);
-        (listener.source.push(records, Origin::Request), count, oversized)
+        (listener.source.push(records, InputKind::Request), count, oversized)
     };
     timeout(ACK_TIMEOUT, listener.confirmation_of(last)).await.map_err(|_| {
         let state = if context.queue.committed() >= last {

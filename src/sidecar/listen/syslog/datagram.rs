@@ -14,7 +14,7 @@ use tokio::time::{MissedTickBehavior, interval};
 use super::Encoder;
 use super::framing::Frame;
 use crate::primitives::loss::DropReason;
-use crate::sidecar::admission::{Origin, Records};
+use crate::sidecar::admission::{InputKind, Records};
 use crate::sidecar::listen::listener::Listener;
 
 /// The largest datagram. Only Unix sockets can exceed 64 KiB.
@@ -115,7 +115,7 @@ fn admit(bytes: &[u8], peer: Option<IpAddr>, listener: &Listener) {
     }
     let (mut encoder, mut records) = (Encoder::new(listener, peer), Records::default());
     encoder.encode(Frame { bytes, is_first: true, is_last: true }, &mut records);
-    listener.source.push(records, Origin::Datagram(encoder.severity));
+    listener.source.push(records, InputKind::Datagram(encoder.severity));
 }
 
 /// The socket's `drops` column in `/proc/net/udp`, whose tenth column is the inode.

@@ -13,7 +13,7 @@ use tokio::time::timeout;
 use super::Encoder;
 use super::framing::{Deframer, Incomplete};
 use crate::primitives::loss::DropReason;
-use crate::sidecar::admission::{Origin, Records, Refusal};
+use crate::sidecar::admission::{InputKind, Records, Refusal};
 use crate::sidecar::listen::budget::Reservation;
 use crate::sidecar::listen::listener::{Listener, Stream, TLS_RECORD};
 
@@ -123,8 +123,8 @@ impl Connection<'_> {
         while let Some(frame) = self.deframer.next(input, incomplete).map_err(invalid)? {
             self.encoder.encode(frame, &mut records);
         }
-        let origin = if self.deframer.is_relp() { Origin::Request } else { Origin::Stream };
-        self.last = self.listener.source.push(records, origin);
+        let kind = if self.deframer.is_relp() { InputKind::Request } else { InputKind::Stream };
+        self.last = self.listener.source.push(records, kind);
         Ok(())
     }
 

@@ -2,7 +2,7 @@
 
 use super::{of_name, text};
 use crate::record::Severity;
-use crate::sidecar::time::{RawTimestamp, ZoneSuffix, split_digits};
+use crate::sidecar::time::{RawTimestamp, ZoneSuffix, after_iso_time, split_digits};
 
 /// Room for PostgreSQL's longest user and database names, and for the level after them.
 const POSTGRES_PREFIX_BYTES: usize = 192;
@@ -54,16 +54,6 @@ fn redis(line: &[u8]) -> Option<Severity> {
         [b' ', b'#', b' ', ..] => Some(Severity::Warn),
         _ => None,
     }
-}
-
-/// Skips `2026-12-23 10:00:00` and a fraction, without validating them.
-#[inline(always)]
-pub(super) fn after_iso_time(line: &[u8]) -> Option<&[u8]> {
-    let (time, rest) = line.split_first_chunk::<19>()?;
-    if !matches!([time[0], time[4], time[7], time[13], time[16]], [b'2', b'-', b'-', b':', b':']) {
-        return None;
-    }
-    Some(if let [b'.' | b',', rest @ ..] = rest { split_digits(rest).1 } else { rest })
 }
 
 /// Most lines have their level directly after the time, which saves the search.

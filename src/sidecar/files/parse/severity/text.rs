@@ -5,12 +5,11 @@ use std::sync::LazyLock;
 
 use aho_corasick::packed::Searcher;
 
-use super::formats::after_iso_time;
 use super::{is_field, of_name, of_object, of_value, rank};
 use crate::record::Severity;
 use crate::sidecar::files::parse::header::{Token, Tokens, is_address, is_weekday};
 use crate::sidecar::files::parse::json::Members;
-use crate::sidecar::time::{RawTimestamp, ZoneSuffix, split_digits};
+use crate::sidecar::time::{RawTimestamp, ZoneSuffix, after_iso_time, split_digits};
 
 /// How far into a text line a level may start. logfmt lines are searched further.
 const SEARCH_BYTES: usize = 128;
