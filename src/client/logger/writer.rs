@@ -245,17 +245,17 @@ impl RecordWriter {
             let fixed_bytes = with(context, Fields::default(), &[]).encoded_bytes();
             self.encoded_bytes_max().saturating_sub(fixed_bytes)
         };
+        let inherited = context.0.concat();
+        let inherited = Fields::parse(&inherited).unwrap_or_default();
         let mut merged = FieldsBuf::unbounded();
         if budget(context) < self.encoded_bytes_max() / 4 {
             // The context becomes part of the record's own attributes, as it would in the reader.
-            let inherited = context.0.concat();
-            let inherited = Fields::parse(&inherited).unwrap_or_default();
             (fields, context) = (context::merge(fields, inherited, &mut merged), Section::EMPTY);
         }
         // The end of a value could hold a secret whose name is cut out, so redaction comes first.
         let names =
             self.core.redacted.as_ref().filter(|_| record.encoded_bytes() <= REDACT_BYTES_MAX);
-        let redacted = names.map(|names| names.redacted(fields, text));
+        let redacted = names.map(|names| names.redacted(fields, inherited, text));
         let (fields, text) = redacted.as_ref().map_or((fields, text), |it| (it.0.fields(), &it.1));
         let keeps_end = redacted.is_some() || self.core.redacted.is_none();
         let short = truncate::fit(text, fields, budget(context), keeps_end);

@@ -48,10 +48,16 @@ impl Names {
         })
     }
 
-    /// Returns a redacted copy of a record's attributes and message.
-    pub(crate) fn redacted(&self, fields: Fields<'_>, message: &[u8]) -> (FieldsBuf, Vec<u8>) {
+    /// Returns a redacted copy of a record's attributes and message. The message is also searched
+    /// for the sensitive values of `context`.
+    pub(crate) fn redacted(
+        &self,
+        fields: Fields<'_>,
+        context: Fields<'_>,
+        message: &[u8],
+    ) -> (FieldsBuf, Vec<u8>) {
         let mut redactor = Redactor { names: self.clone(), ..Redactor::new("") };
-        redactor.fill(fields, Fields::default(), message);
+        redactor.fill(fields, context, message);
         (redactor.attributes, redactor.body)
     }
 

@@ -57,7 +57,8 @@ fn secrets_are_redacted_in_pairs_and_in_messages() {
         r#"{"exception.message":"bad SECRET","password":"SECRET","h":[["password","SECRET"]]}"#;
     let mut given = FieldsBuf::default();
     assert!(given.push_json_members(json.as_bytes()));
-    let (attributes, message) = names().redacted(given.fields(), b"{job} SECRET");
+    let (attributes, message) =
+        names().redacted(given.fields(), Fields::default(), b"{job} SECRET");
     assert_eq!(format!("{:?}", attributes.fields()), json.replace("SECRET", REDACTED));
     assert_eq!(message, b"{job} [REDACTED]");
 }

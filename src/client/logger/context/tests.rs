@@ -184,6 +184,14 @@ fn a_context_above_the_record_limit_is_truncated() {
 }
 
 #[test]
+fn truncation_does_not_expose_a_shadowed_context_value() {
+    let client = open("format=text&redact=token&record.bytes_max=1KiB&record.truncate=true");
+    let _scope = field("token", "of-scope").with("sql", "q".repeat(2000)).enter();
+    client.with(&field("token", "of-logger")).info("of-logger, of-scope");
+    assert_eq!(client.take_records()[0].text, "[REDACTED], [REDACTED]");
+}
+
+#[test]
 fn context_is_redacted() {
     let (client, _scope) = (open("redact=token,password"), field("token", "hunter2").enter());
     log_in_every_way(&client.with(&field("db.password", 1234)));
