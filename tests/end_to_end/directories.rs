@@ -4,7 +4,9 @@
 use std::fs;
 use std::process::Command;
 use std::sync::mpsc;
+use std::time::Duration;
 
+use logdrive::clock::Clock;
 use logdrive::{Client, Config, Event};
 
 use crate::ship::ShipProcess;
@@ -44,6 +46,23 @@ fn removed_state_directory_is_recreated_with_pending_records() {
 }
 
 #[test]
+fn records_in_removed_rings_are_committed_without_waiting_for_the_linger() {
+    const LINGER: Duration = Duration::from_secs(10);
+    let env = TestEnv::new();
+    let options = format!("linger={}s&warnings=false&close.deadline=0s", LINGER.as_secs());
+    let client = Client::open(&env.url(&[reserved_address()], &options)).unwrap();
+    let clock = Clock::start();
+    let start = clock.moment();
+    client.info("only in the rings");
+    fs::remove_dir_all(env.ring_dir()).unwrap();
+    wait::until("the record is in a file", || {
+        let (_, shown) = run("spool", &[env.ring_dir()], &["--json"]);
+        String::from_utf8(shown).unwrap().contains("\"records\":1,")
+    });
+    assert!(clock.moment().since(start) < LINGER);
+}
+
+#[test]
 fn deleted_segments_are_restored_while_running_and_at_close() {
     for closes_at_once in [false, true] {
         let (env, address) = (TestEnv::new(), reserved_address());
@@ -59,7 +78,7 @@ fn deleted_segments_are_restored_while_running_and_at_close() {
         if !closes_at_once {
             wait::until("it is restored", || client.stats().spool_segments_rehomed > 0);
         }
-        assert!(client.close(std::time::Duration::ZERO).is_err());
+        assert!(client.close(Duration::ZERO).is_err());
         let dirs = [env.receiver_dir(0)];
         let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
         env.drain(&url);
