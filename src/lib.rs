@@ -61,6 +61,8 @@
 //! └── cli/          subcommands of the binary
 //! ```
 //!
+//! The top of `src/lib.rs` also defines the terms that the comments use.
+//!
 //! # Logging panics
 //!
 //! logdrive installs no panic hook. To log panics, install one at the start of `main`:
@@ -80,6 +82,31 @@
 //! A record is accepted when the log call returns `Ok`. It then survives `kill -9` and is retried
 //! until the destination acknowledges it, by this process or by the next one with the same `name`.
 //! docs/guarantees.md lists the limits, and docs/design.md explains the mechanisms.
+
+// Terms that the source uses besides those of the glossary in docs/concepts.md:
+//
+// backlog          All records that wait in a sender's own spool and in those it has adopted.
+// chunk            A 16 KiB block of an arena. A ring is a linked list of chunks.
+// context          The attributes that a record inherits from its logger, scope and thread.
+// descriptor       A call site's format string, attribute names and location, stored once.
+// destination      One URL that a client delivers to, with its own spool, batcher and sender.
+// endpoint         A host name and port. Each address that it resolves to is a server.
+// flight recorder  Per-thread buffers of verbose records, sent only after an error or a crash,
+//                  or on request.
+// frame            A ring frame is one record in a ring. A spool frame is one batch in a spool.
+// group            The batches of one slice, which are committed to the spool atomically with
+//                  the read positions of their sources.
+// identity header  The `logdrive.id` record header, with a batch's instance and record numbers.
+// ledger           The spool file that counts the outcomes of records whose segments were freed.
+// plan             A compiled template that encodes the records of one call site or shape.
+// queue            The waiting batches of one topic, or of its keyed records or one daily index.
+// resolved         Delivered, or counted as lost. A resolved record is never sent again.
+// router           The part of the sender that assigns batches to connections and retries them.
+// send log         The spool file with the sequence numbers of unacknowledged Kafka batches.
+// send state       The sequence number or partial progress that is saved in a spool frame.
+// session          The protocol state of one connection. It performs no I/O.
+// slice            The records that the batcher has collected for one round of encoding.
+// source           What the batcher reads records from: the rings, or a sidecar's inputs.
 
 #![warn(unreachable_pub)]
 // The command uses parts of every layer, so only a build with `cli` can tell what is unused.

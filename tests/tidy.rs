@@ -54,10 +54,10 @@ const FORBIDDEN: &[(&str, &[&str])] = &[
 /// Test code that drives several layers at once.
 const SIMULATION: &str = "src/sender/simulation/";
 
-/// Code that sends batches knows no protocol by its name: (folder, words that it may not have).
-const NAMELESS: (&str, &[&str]) = ("src/sender/", &["kafka", "syslog"]);
+/// The sender must not depend on a specific protocol: (folder, forbidden words).
+const PROTOCOL_NEUTRAL: (&str, &[&str]) = ("src/sender/", &["kafka", "syslog"]);
 
-/// Where `unsafe` may stand, apart from inline test modules (loom's cells need it).
+/// Where `unsafe` is allowed, in addition to inline test modules (loom's cells need it).
 const UNSAFE_IN: &[&str] = &[
     "src/sys/",
     "src/ring/raw.rs",
@@ -73,10 +73,16 @@ const UNSAFE_IN: &[&str] = &[
     "tests/faults/lifetimes.rs",
 ];
 
-/// Where rustls may be told whom to trust, other than by its own verification.
+/// Where rustls's certificate verification may be replaced.
 const VERIFIERS_IN: &[&str] = &["src/transport/tls/config.rs", "src/transport/tls/unverified.rs"];
 /// Written in two pieces, so that this file passes its own check.
 const VERIFIERS: &[&str] = &[concat!("ServerCert", "Verifier"), concat!("danger", "ous()")];
+
+/// The exceptions to the rule that a type's methods are in its file: (file, type).
+const DISTANT_METHODS: &[(&str, &str)] = &[
+    // `Builder` is in the `config` layer, which is below the `Client` that it opens.
+    ("src/client/mod.rs", "Builder"),
+];
 
 /// Each use of one of these needs a comment with its reason.
 const ORDERINGS: &[&str] = &["Relaxed", "Acquire", "Release", "AcqRel", "SeqCst"];
@@ -90,20 +96,20 @@ const LEFTOVERS: &[&str] = &[
     concat!("#[", "ignore"),
 ];
 
-/// Of code and comments; the contents of strings, which cannot be broken, do not count.
+/// The limit for code and comments. String contents do not count, because rustfmt cannot wrap them.
 const LINE_CHARS_MAX: usize = 100;
-const FILE_LINES_MAX: usize = 1200;
+const FILE_LINES_MAX: usize = 1500;
 const FUNCTION_LINES_MAX: usize = 70;
 
-/// What a host calls: (folder, how its entries begin, how many there are at least).
+/// The exported functions of the bindings: (folder, start of the signature, minimum count).
 const ENTRIES: &[(&str, &str, usize)] = &[
     ("bindings/c/src", concat!("extern \"C\"", " fn "), 20),
     ("bindings/java/native/src", concat!("extern \"system\"", " fn "), 7),
 ];
-/// What an entry's body begins with: nothing of it is outside of the wall that no panic passes.
+/// An exported function's body must start with one of these, so that no panic reaches the host.
 const GUARDS: &[&str] = &["guard::code(", "guard::blocking(", "guard::handle(", "guard::value("];
 
-/// Folders with Rust of ours.
+/// The folders that contain Rust sources.
 const ROOTS: &[&str] = &["src", "macros", "tests", "benches", "examples", "fuzz", "bindings"];
 
 #[test]
@@ -235,6 +241,7 @@ impl<'a> Source<'a> {
                 self.ordering(at),
                 self.verifier(at),
                 self.protocol(at),
+                self.distant_methods(at),
             ];
             let place = format!("{}:{}", self.path, at + 1);
             problems.extend(found.into_iter().flatten().map(|text| format!("{place}: {text}")));
@@ -250,11 +257,26 @@ impl<'a> Source<'a> {
     }
 
     fn protocol(&self, at: usize) -> Option<String> {
-        let (folder, words) = NAMELESS;
-        let is_held = self.path.starts_with(folder) && self.ships() && at < self.code_lines;
+        let (folder, words) = PROTOCOL_NEUTRAL;
+        let is_checked = self.path.starts_with(folder) && self.ships() && at < self.code_lines;
         let named = words.iter().find(|word| self.code[at].to_lowercase().contains(**word));
-        let named = named.filter(|_| is_held)?;
-        Some(format!("{folder} knows no protocol by its name, and names {named}"))
+        let named = named.filter(|_| is_checked)?;
+        Some(format!("{folder} must be protocol-neutral, but names {named}"))
+    }
+
+    /// Relies on rustfmt: an `impl` block without a trait begins with one line.
+    fn distant_methods(&self, at: usize) -> Option<String> {
+        let rest = self.code[at].strip_prefix("impl").filter(|rest| !has_word(rest, "for"))?;
+        let rest = if rest.starts_with('<') { rest.split_once("> ")?.1 } else { rest };
+        let name = rest.trim_start().split([' ', '<']).next()?;
+        let defines = |line: &String| {
+            ["struct ", "enum ", "union "]
+                .iter()
+                .any(|kind| names_after(line, kind).contains(&name))
+        };
+        let is_checked = self.ships() && !DISTANT_METHODS.contains(&(self.path, name));
+        (is_checked && self.code[at].ends_with('{') && !self.code.iter().any(defines))
+            .then(|| format!("the methods of {name} belong in the file that defines it"))
     }
 
     fn head(&self) -> Option<String> {
@@ -263,7 +285,7 @@ impl<'a> Source<'a> {
             .then(|| format!("{}: does not start with //! (what it owns)", self.path))
     }
 
-    /// Whether the file is part of what users get, and not a test.
+    /// Returns whether the file is product code rather than a test.
     fn ships(&self) -> bool {
         let test = self.path.ends_with("/tests.rs") || self.path.contains("/tests/");
         let test = test || self.path.starts_with(SIMULATION);

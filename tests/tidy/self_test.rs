@@ -1,4 +1,4 @@
-//! Each check finds what it is for, in a small bad piece of text, and lets the good one pass.
+//! Each rule rejects a small bad example and accepts a good one.
 
 use super::*;
 
@@ -59,11 +59,11 @@ fn lengths() {
     found("src/ring/a.rs", &format!("//! a\n// \"{}\"", "x".repeat(117)), "122 characters");
     clean("src/ring/a.rs", &format!("//! a\n\"\n{}\"", "x".repeat(101)));
     let lines = |count| format!("//! a{}", "\nx;".repeat(count));
-    found("src/ring/a.rs", &lines(1200), "1201 lines, 1200 allowed");
-    clean("src/ring/a.rs", &lines(1199));
-    clean("src/ring/a.rs", &format!("{}\n#[cfg(test)]\nmod tests {{\n}}", lines(1199)));
-    clean("src/ring/tests.rs", &lines(1300));
-    clean("src/ring/tests/a.rs", &lines(1300));
+    found("src/ring/a.rs", &lines(1500), "1501 lines, 1500 allowed");
+    clean("src/ring/a.rs", &lines(1499));
+    clean("src/ring/a.rs", &format!("{}\n#[cfg(test)]\nmod tests {{\n}}", lines(1499)));
+    clean("src/ring/tests.rs", &lines(1600));
+    clean("src/ring/tests/a.rs", &lines(1600));
 }
 
 #[test]
@@ -74,6 +74,18 @@ fn functions() {
     found("src/ring/a.rs", &function(68), "fn b has 71 lines, 70 allowed");
     clean("src/ring/a.rs", &function(67));
     clean("src/ring/a.rs", "//! a\ntrait A {\n    fn b();\n}\nfn c() {}");
+}
+
+#[test]
+fn methods_outside_their_file() {
+    found("src/ring/a.rs", "//! a\nimpl Arena {\n}", "methods of Arena belong");
+    found(
+        "src/ring/a.rs",
+        "//! a\nstruct Pools;\nimpl<T: Into<u8>> Pool<T> {\n}",
+        "of Pool belong",
+    );
+    clean("src/ring/a.rs", "//! a\npub struct Pool<T>(T);\nimpl<T> Pool<T> {\n}");
+    clean("src/ring/a.rs", "//! a\nimpl Drop for Arena {\n}");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! What stands in a line of Rust: names, and text without strings and comments.
+//! Finds names in Rust source, and removes its strings and comments.
 
 pub fn is_test_module(line: &str) -> bool {
     let line = line.trim_start();
