@@ -257,7 +257,7 @@ impl Batcher {
             // suffice while there is room. A producer wakes the batcher if the arena fills sooner.
             self.pause = batch.poll_busy;
             if self.used_share() < LOW_USAGE {
-                self.pause = self.pause.max(batch.linger / POLLS_PER_LINGER);
+                self.pause = self.pause.max(batch.poll_idle.min(batch.linger / POLLS_PER_LINGER));
             }
         }
         more
@@ -270,8 +270,11 @@ impl Batcher {
 
     /// Returns how long the batcher may collect records before it encodes them. This is the
     /// `linger` option, which may be extended while the sender is behind and the rings are nearly
-    /// empty.
+    /// empty. It is zero while a crash would lose the records that wait.
     fn linger(&self) -> Duration {
+        if self.sources.iter().any(|source| source.is_unrecoverable()) {
+            return Duration::ZERO;
+        }
         let oldest_ms = self.shared.mailbox.oldest_flowing_ms();
         let lag = match oldest_ms > 0 && self.used_share() < LOW_USAGE {
             true => Duration::from_nanos(self.shared.clock.wall_nanos())

@@ -104,6 +104,12 @@ pub(crate) trait RecordSource: Send {
         0.0
     }
 
+    /// Returns whether the file that buffers the source's records was deleted recently, so that a
+    /// crash would lose them. The batcher then commits them without lingering.
+    fn is_unrecoverable(&self) -> bool {
+        false
+    }
+
     /// Does periodic work. It is called once per iteration of the batcher's loop.
     ///
     /// Until the next call, the streams in `_limited` must refuse records with a severity below

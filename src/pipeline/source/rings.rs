@@ -31,6 +31,9 @@ use crate::{ring, slots};
 /// How often the batcher checks that the arena's file still exists, and stores the current clock
 /// calibration in it. Recovery needs that calibration to convert timestamps to wall-clock time.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// How long the rings count as unrecoverable after their file was found deleted. It spans the next
+/// check, and lets every destination drain the old arena once it has been replaced.
+const UNLINKED_PERIOD: Duration = Duration::from_secs(2);
 /// The limit on arena replacements per client. Each old arena keeps its address range until the
 /// client is dropped.
 const REPLACEMENTS_MAX: u32 = 64;
@@ -73,6 +76,8 @@ struct State {
     /// When the arena's file was last checked, or `None` if the current arena has not been checked
     /// yet.
     checked_at: Option<Moment>,
+    /// When a check last found the arena's file deleted. It is cleared after `UNLINKED_PERIOD`.
+    unlinked_at: Option<Moment>,
 }
 
 impl Rings {
@@ -105,6 +110,7 @@ impl Rings {
             clock,
             calibration: clock.calibrate(),
             checked_at: None,
+            unlinked_at: None,
         };
         state.link(state.arena());
         let state = Arc::new(Mutex::new(state));
@@ -175,7 +181,7 @@ impl State {
     ///
     /// If the slot's directories are gone too, this call only asks the sender, which holds the
     /// slot's locks, to recreate them. A later call then creates the arena.
-    fn replace_unlinked_arena(&mut self) {
+    fn replace_unlinked_arena(&mut self, now: Moment) {
         let is_unlinked = |it: &&Destination| self.arena().is_unlinked(&it.path);
         let unlinked = Vec::from_iter(self.destinations.iter().filter(is_unlinked));
         for Destination { shared, .. } in &unlinked {
@@ -185,6 +191,7 @@ impl State {
         if unlinked.is_empty() || self.link(self.arena()) {
             return;
         }
+        self.unlinked_at = Some(now);
         let placed = unlinked.iter().find(|it| it.path.parent().is_some_and(slots::is_made));
         let placed = placed.filter(|_| !self.arena().is_closed() && self.replacements_left > 0);
         // If creation fails, the old arena stays in use, and its records are still delivered unless
@@ -264,7 +271,8 @@ impl State {
             }
             self.store_time_anchor();
             self.arena().recorder().allow_dumps();
-            self.replace_unlinked_arena();
+            self.unlinked_at.take_if(|at| now.since(*at) >= UNLINKED_PERIOD);
+            self.replace_unlinked_arena(now);
             let path = &self.destinations[0].path;
             let is_limited = self.arena().is_sparse() && prepare::must_stop_growing(path);
             self.arena().allocator().allow_growth(!is_limited);
@@ -330,6 +338,10 @@ impl RecordSource for Rings {
 
     fn used_share(&self) -> f64 {
         self.lock().arena().used_share()
+    }
+
+    fn is_unrecoverable(&self) -> bool {
+        self.lock().unlinked_at.is_some()
     }
 
     fn maintain(&mut self, now: Moment, limited: StreamSet, from: Severity) {
