@@ -125,12 +125,12 @@ fn delivery_resumes_after_a_topic_denied_adopted_records() {
     assert!(dead.close(Duration::from_millis(50)).is_err(), "the close must time out");
     let adopter = Client::open(&url).unwrap();
     wait::until("what the dead left is refused", || cluster.seen().len() == 2);
-    adopter.info("of the heir");
+    adopter.info("of the adopter");
     cluster.accept_again();
     adopter.flush(wait::TIMEOUT).unwrap();
     let stats = adopter.close(wait::TIMEOUT).unwrap().sender;
     assert_eq!((stats.adopted_delivered, stats.delivered, stats.stored), (1, 1, 0));
-    assert_eq!(cluster.stored(), [&b"of the dead"[..], b"of the heir"]);
+    assert_eq!(cluster.stored(), [&b"of the dead"[..], b"of the adopter"]);
 }
 
 const TOO_LARGE: i16 = 10;
@@ -154,7 +154,7 @@ fn batch_in_doubt_is_split_only_after_a_rejection() {
     log_ten(&dead, "dead");
     wait::until("it is deferred", || !cluster.seen().is_empty());
     let adopter = Client::open(&url).unwrap();
-    log_ten(&adopter, "heir");
+    log_ten(&adopter, "adopter");
     adopter.flush(wait::TIMEOUT).unwrap();
     assert!(dead.close(Duration::from_millis(50)).is_err(), "the close must time out");
     let before = cluster.seen().len();
@@ -223,18 +223,18 @@ fn adoption_respects_slots_max() {
         create_orphan(&env, &name, |client| client.info(format!("left by {number}")));
     }
     let dead = env.slots(&env.ring_dir());
-    let adopters = env.ring_dir().join("heir/@slots");
+    let adopters = env.ring_dir().join("adopter/@slots");
     std::fs::create_dir_all(&adopters).unwrap();
     for slot in dead {
         std::fs::rename(&slot, adopters.join(slot.file_name().unwrap())).unwrap();
     }
-    let offline = env.client(&["127.0.0.1:1"], "name=heir&adoption.slots_max=2");
+    let offline = env.client(&["127.0.0.1:1"], "name=adopter&adoption.slots_max=2");
     wait::until("two slots are open", || offline.stats().sender.adopted_slots == 2);
     offline.flush(wait::TIMEOUT).unwrap();
     assert_eq!(offline.stats().sender.adopted_slots, 2, "the others wait");
     assert!(!offline.adoption_done());
     offline.close(wait::TIMEOUT).unwrap();
-    let url = env.url(&[receiver.address], "name=heir&adoption.slots_max=2");
+    let url = env.url(&[receiver.address], "name=adopter&adoption.slots_max=2");
     assert_eq!(env.drain(&url).sender.adopted_delivered, 6);
     assert_eq!(cat_lines(&[env.receiver_dir(0)]).len(), 6);
     assert!(env.slots(&env.ring_dir()).is_empty());

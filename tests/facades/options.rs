@@ -36,7 +36,9 @@ fn log_flush_returns_early_in_a_stall_unless_it_has_a_deadline() {
 #[test]
 fn a_flush_of_slog_succeeds() {
     let client = Client::for_tests().unwrap();
-    slog::Logger::root(facade::slog::Drain::new(&client), slog::o!()).flush().unwrap();
+    let logger = slog::Logger::root(facade::slog::Drain::new(&client), slog::o!());
+    // slog's default implementation returns `FlushError::NotSupported`.
+    assert!(logger.flush().is_ok());
 }
 
 #[test]

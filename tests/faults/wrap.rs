@@ -47,8 +47,8 @@ fn ring_positions_and_sequences_cross_their_limits() {
     row.finish(&format!("positions from 2^31, 2^32, 2^63; {epochs} epochs, no wrap"), &counts);
 }
 
-/// Logs through a ring whose positions begin at `start`, with an extra drain at `adopted_at`.
-fn log_from(start: u64, adopted_at: u64) -> OutcomeCounts {
+/// Logs through a ring whose positions begin at `start`, with an extra drain at `drained_at`.
+fn log_from(start: u64, drained_at: u64) -> OutcomeCounts {
     let env = TestEnv::new();
     let path = env.memory_file("arena");
     let options = Options {
@@ -69,7 +69,7 @@ fn log_from(start: u64, adopted_at: u64) -> OutcomeCounts {
         while !push(&mut producer, texts.text(sequence)) {
             drain(&mut consumer, &mut oracle);
         }
-        if sequence == adopted_at {
+        if sequence == drained_at {
             drain(&mut consumer, &mut oracle);
         }
     }

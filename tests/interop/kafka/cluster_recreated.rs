@@ -51,7 +51,7 @@ fn recreated_cluster_gets_each_record_once() {
         kafka.execute(&format!("remake {name}"));
         kafka.execute(&format!("create {TOPIC} 2 1"));
         let adopter = open(&kafka.bootstrap, TOPIC, dead_dir.path());
-        expected.extend(log(&adopter, "heir", 5));
+        expected.extend(log(&adopter, "adopter", 5));
         expected.extend(log(&running, "living", 5));
         wait_until(|| adopter.adoption_done() && adopter.stats().sender.adopted_stored == 0);
         adopter.close(DEADLINE).unwrap();

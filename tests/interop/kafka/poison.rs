@@ -12,7 +12,7 @@ use crate::kafka::peers::{Peer, consume};
 use crate::kafka::records::{Arrived, text};
 use crate::support::scale::scaled;
 
-const POISON: &str = "GUILTY";
+const POISON: &str = "POISON";
 /// The interval between bad records.
 const POISON_INTERVAL: u64 = 41;
 

@@ -51,7 +51,7 @@ fn a_relay_into_a_cluster_delivers_each_record_once() {
 fn application_isolates_records_rejected_behind_a_relay() {
     let mut kfake = Peer::kfake(1, &[]);
     kfake.execute("create refused 2");
-    kfake.execute("poison 87 0 GUILTY");
+    kfake.execute("poison 87 0 POISON");
     kfake.execute("limit 6000");
     let dir = tempfile::tempdir().unwrap();
     let (relay, options) = relay(&kfake.bootstrap, dir.path());
@@ -61,7 +61,7 @@ fn application_isolates_records_rejected_behind_a_relay() {
     let count = scaled(2_000, 10_000);
     for number in 0..count {
         let text = text("good", number);
-        let marker = if is_poison(&number) { "GUILTY " } else { "" };
+        let marker = if is_poison(&number) { "POISON " } else { "" };
         client.log(Severity::Info, format!("{marker}{text}")).unwrap();
     }
     client.flush(DEADLINE).unwrap();
