@@ -168,7 +168,7 @@ impl AdaptiveLimits {
 fn connect(options: Options) -> Connect {
     let limits = Arc::new(AdaptiveLimits::new());
     let format = Format::new(&options);
-    Box::new(move |opening| {
+    Box::new(move |info| {
         Ok(Box::new(SyslogSession {
             format: format.clone(),
             limits: limits.clone(),
@@ -177,8 +177,8 @@ fn connect(options: Options) -> Connect {
             bytes: 0,
             records: 0,
             batches_max: usize::MAX,
-            first_at: opening.now,
-            last_at: opening.now,
+            first_at: info.now,
+            last_at: info.now,
             is_full: false,
             unwritten: 0,
             drained_at: None,

@@ -274,9 +274,9 @@ fn partial_outcomes_of_a_frame_are_counted_before_and_after_a_crash() {
     let part = SplitProgress { first: 99, rejected: 999, ..SplitProgress::default() };
     reader.save_send_state(&frames[2], &SendState { part, ..SendState::default() }).unwrap();
     let copy = copy_dir(dir.path());
-    let mut heir = recover(copy.path(), &options(4)).unwrap().reader;
-    heir.index();
-    assert_eq!((heir.totals().dropped[0], heir.totals().stored_records), (2 + 9, 1));
+    let mut adopter = recover(copy.path(), &options(4)).unwrap().reader;
+    adopter.index();
+    assert_eq!((adopter.totals().dropped[0], adopter.totals().stored_records), (2 + 9, 1));
     reader.resolve(&frames[2], Resolution::Dropped(DropReason::Quota));
     let crashed = copy_dir(dir.path());
     let mut recovered = recover(crashed.path(), &options(4)).unwrap();

@@ -73,13 +73,13 @@ fn compaction_changes_no_count_and_reports_nothing_again() {
     assert_eq!(held.body(), body(0, 5_000));
     assert_eq!(reader.load(&queue("blocked"), &entry).unwrap().unwrap().records(), 21..23);
     let crashed = copy_dir(dir.path());
-    let mut heir = recover(crashed.path(), &options(8)).unwrap();
-    assert_eq!((heir.next_record, heir.next_group, heir.report.segments), (28, 8, 1));
-    assert_eq!(unresolved(&mut heir.reader, &queue("blocked")), BLOCKED);
-    assert_eq!(heir.reader.totals(), totals);
-    let lost = heir.reader.take_adopted_losses().map(|loss| loss.records);
+    let mut adopter = recover(crashed.path(), &options(8)).unwrap();
+    assert_eq!((adopter.next_record, adopter.next_group, adopter.report.segments), (28, 8, 1));
+    assert_eq!(unresolved(&mut adopter.reader, &queue("blocked")), BLOCKED);
+    assert_eq!(adopter.reader.totals(), totals);
+    let lost = adopter.reader.take_adopted_losses().map(|loss| loss.records);
     assert_eq!(Vec::from_iter(lost), [5..7, 12..14, 19..21, 26..28]);
-    assert_eq!(commit(&mut heir.writer, &[], &[(1, 10)]).unwrap().segment, 5);
+    assert_eq!(commit(&mut adopter.writer, &[], &[(1, 10)]).unwrap().segment, 5);
 }
 
 #[test]

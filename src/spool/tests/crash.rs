@@ -65,20 +65,20 @@ fn recovery_reports_the_record_ranges_that_a_dead_process_dropped() {
     let cause = Cause::Dropped(DropReason::Quota);
     let given_up = |records| Loss { instance: INSTANCE, records, cause };
     let crashed = copy_dir(dir.path());
-    let mut heir = recover(crashed.path(), &options(8)).unwrap().reader;
-    assert_eq!(heir.take_adopted_losses().collect::<Vec<_>>(), [given_up(10..30)]);
-    for frame in drain(&mut heir) {
-        heir.resolve(&frame, Resolution::Delivered);
+    let mut adopter = recover(crashed.path(), &options(8)).unwrap().reader;
+    assert_eq!(adopter.take_adopted_losses().collect::<Vec<_>>(), [given_up(10..30)]);
+    for frame in drain(&mut adopter) {
+        adopter.resolve(&frame, Resolution::Delivered);
     }
     assert_eq!(
-        heir.take_adopted_losses().collect::<Vec<_>>(),
+        adopter.take_adopted_losses().collect::<Vec<_>>(),
         [given_up(30..40)],
         "each is told once"
     );
-    assert!(heir.next().is_none(), "and releases all");
-    assert_conserved(&heir);
-    let mut next_heir = recover(crashed.path(), &options(8)).unwrap().reader;
-    assert_eq!(next_heir.take_adopted_losses().collect::<Vec<_>>(), [given_up(10..40)]);
+    assert!(adopter.next().is_none(), "and releases all");
+    assert_conserved(&adopter);
+    let mut next_adopter = recover(crashed.path(), &options(8)).unwrap().reader;
+    assert_eq!(next_adopter.take_adopted_losses().collect::<Vec<_>>(), [given_up(10..40)]);
 }
 
 #[test]

@@ -174,9 +174,9 @@ fn a_segment_removed_before_indexing_is_counted_and_reported() {
     assert_eq!((damage.bytes, damage.records), (0..0, 30..45));
     assert_conserved(&recovered.reader);
     recovered.reader.release_all().unwrap();
-    let mut heir = recover(dir.path(), &options(8)).unwrap().reader;
+    let mut adopter = recover(dir.path(), &options(8)).unwrap().reader;
     let lost = Loss { instance: INSTANCE, records: 30..45, cause: Cause::Damaged };
-    assert_eq!(heir.take_adopted_losses().next(), Some(lost));
+    assert_eq!(adopter.take_adopted_losses().next(), Some(lost));
 }
 
 #[test]

@@ -76,9 +76,9 @@ impl Run {
     /// Recovers the spool, as the next process would.
     fn recover(&mut self) -> (Writer, Reader) {
         let disk = Arc::new(self.disk.clone());
-        let heir = recover_on(disk, &directory(), &self.options).unwrap();
+        let adopter = recover_on(disk, &directory(), &self.options).unwrap();
         self.released.push((self.disk.writes(), self.groups));
-        (heir.writer, heir.reader)
+        (adopter.writer, adopter.reader)
     }
 
     /// Simulates one process, which commits, saves send states, resolves and compacts. The newest
@@ -176,10 +176,10 @@ impl Run {
     /// the snapshots that were taken during recovery.
     fn judge(&self, writes: usize, image: &Image) -> Vec<Image> {
         let disk = MemoryDisk::of(image.clone());
-        let heir = recover_on(Arc::new(disk.clone()), &directory(), &self.options).unwrap();
+        let adopter = recover_on(Arc::new(disk.clone()), &directory(), &self.options).unwrap();
         let images = disk.images();
-        assert_eq!(heir.report.set_aside, []);
-        if heir.report.tail_unknown {
+        assert_eq!(adopter.report.set_aside, []);
+        if adopter.report.tail_unknown {
             // The spool was not yet created or already removed, so a new instance must follow.
             let is_over = |entry: &Entry| {
                 let ended = entry.ended.as_ref();
@@ -189,9 +189,9 @@ impl Run {
             assert!(self.entries.iter().all(is_over));
             return images;
         }
-        let (kept, rest) = self
-            .entries
-            .split_at(self.entries.partition_point(|entry| entry.first_record < heir.next_record));
+        let (kept, rest) = self.entries.split_at(
+            self.entries.partition_point(|entry| entry.first_record < adopter.next_record),
+        );
         assert!(kept.iter().all(|entry| had_happened(&entry.committed, writes) != Some(false)));
         assert!(
             rest.iter().all(|entry| had_happened(&entry.committed, writes) != Some(true)),
@@ -203,16 +203,16 @@ impl Run {
         let released = self.released.iter().rev().find(|(before, _)| *before < writes);
         let released = released.map_or(0, |(_, group)| *group);
         for ring in [0, 1] {
-            let found = heir.positions.iter().find(|it| it.part == position(ring, 0).part);
+            let found = adopter.positions.iter().find(|it| it.part == position(ring, 0).part);
             let found = found.map_or(0, |it| it.place).max(drained_through(released, ring));
             assert_eq!(found, drained_through(group, ring), "sealed twice, or never");
         }
-        self.judge_frames(writes, kept, heir);
+        self.check_frames(writes, kept, adopter);
         images
     }
 
-    fn judge_frames(&self, writes: usize, kept: &[Entry], mut heir: Recovered) {
-        let frames = drain(&mut heir.reader);
+    fn check_frames(&self, writes: usize, kept: &[Entry], mut adopter: Recovered) {
+        let frames = drain(&mut adopter.reader);
         let mut left = frames.iter().peekable();
         let (mut ended, mut lost) = ([0; 3], BTreeSet::new());
         for entry in kept {
@@ -236,21 +236,21 @@ impl Run {
             }
         }
         assert!(left.next().is_none(), "twice, or out of order");
-        let totals = heir.reader.totals();
+        let totals = adopter.reader.totals();
         let dropped = totals.dropped.iter().sum();
         assert_eq!([totals.delivered, totals.unconfirmed, dropped], ended);
-        assert_eq!((totals.damaged, heir.reader.take_damage()), (0, None));
-        let named = heir.reader.take_adopted_losses().flat_map(|lost| lost.records);
+        assert_eq!((totals.damaged, adopter.reader.take_damage()), (0, None));
+        let named = adopter.reader.take_adopted_losses().flat_map(|lost| lost.records);
         assert_eq!(named.collect::<BTreeSet<_>>(), lost, "losses are named");
-        assert_conserved(&heir.reader);
+        assert_conserved(&adopter.reader);
     }
 
     /// Checks recovery after a power loss. Resolved batches may reappear, but no committed,
     /// unresolved batch may be missing.
     fn judge_power_cut(&self, writes: usize, image: Image) {
         let disk = Arc::new(MemoryDisk::of(image));
-        let mut heir = recover_on(disk, &directory(), &self.options).unwrap();
-        let frames = drain(&mut heir.reader);
+        let mut adopter = recover_on(disk, &directory(), &self.options).unwrap();
+        let frames = drain(&mut adopter.reader);
         let mut found: BTreeSet<u64> = frames.iter().map(|frame| check(frame).0).collect();
         assert_eq!(found.len(), frames.len(), "twice");
         for entry in &self.entries {
@@ -260,17 +260,17 @@ impl Run {
             let exists = found.remove(&entry.first_record);
             assert!(!exists || was_committed != Some(false), "{entry:?}");
             assert!(exists || was_committed != Some(true) || had_ended != Some(false), "{entry:?}");
-            let is_free = heir.next_record <= entry.first_record && !heir.report.tail_unknown;
+            let is_free = adopter.next_record <= entry.first_record && !adopter.report.tail_unknown;
             assert!(!is_free || was_committed != Some(true), "a number would be used again");
         }
         assert!(found.is_empty(), "nobody committed {found:?}");
-        let damages = std::iter::from_fn(|| heir.reader.take_damage());
+        let damages = std::iter::from_fn(|| adopter.reader.take_damage());
         for record in damages.flat_map(|damage| damage.records) {
             // Only a commit in progress can be lost: its records were only in the rings.
             let entry = self.entries.iter().rfind(|entry| entry.first_record <= record).unwrap();
             assert_eq!(had_happened(&entry.committed, writes), None, "{record} is no loss");
         }
-        assert_conserved(&heir.reader);
+        assert_conserved(&adopter.reader);
     }
 }
 
@@ -295,8 +295,8 @@ fn run(sync: Sync, lives: [usize; 3]) -> Run {
     let mut run = Run { disk, options, entries, groups: 0, released, open, compactions: 0 };
     run.live(spool, lives[0]);
     for groups in &lives[1..] {
-        let heir = run.recover();
-        run.live(heir, *groups);
+        let adopter = run.recover();
+        run.live(adopter, *groups);
     }
     let last = run.recover();
     run.finish(last);

@@ -83,9 +83,9 @@ fn a_corrupt_table_word_turns_no_drop_into_a_delivery() {
     reader.resolve_records(&queue("t"), 5..24, Resolution::Delivered);
     let copy = copy_dir(dir.path());
     edit(&copy.path().join(segment::segment_name(1)), |bytes| bytes[end as usize - 64] ^= 1);
-    let mut heir = recover(copy.path(), &options(4)).unwrap().reader;
-    assert_eq!(unresolved(&mut heir, &queue("t")), Vec::from_iter(0..12));
-    assert_eq!(heir.totals().delivered, 12);
+    let mut adopter = recover(copy.path(), &options(4)).unwrap().reader;
+    assert_eq!(unresolved(&mut adopter, &queue("t")), Vec::from_iter(0..12));
+    assert_eq!(adopter.totals().delivered, 12);
 }
 
 #[test]

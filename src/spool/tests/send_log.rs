@@ -62,8 +62,8 @@ fn golden_bytes() {
         "010000000000000002000000060000000000000001000000",
     ];
     assert_eq!(log(), expected.concat());
-    let (heir, saved) = adopt(copy_dir(dir.path()).path());
-    assert_eq!((heir.created_ms(), saved), (Some(0x01_0203_0405), [(id, batch)].into()));
+    let (adopter, saved) = adopt(copy_dir(dir.path()).path());
+    assert_eq!((adopter.created_ms(), saved), (Some(0x01_0203_0405), [(id, batch)].into()));
     reader.remove_batch(id, true);
     assert_eq!(&log()[2 * 72..2 * 80], "0101010101010101");
 }
@@ -80,9 +80,9 @@ fn every_crash_leaves_exactly_the_saved_batches() {
             let id = random.choice(model.keys().copied());
             match (random.u8(..10), id) {
                 (0, _) => {
-                    let (heir, saved) = adopt(dir.path());
+                    let (adopter, saved) = adopt(dir.path());
                     assert_eq!(saved, model, "seed {seed}, step {step}");
-                    reader = heir;
+                    reader = adopter;
                 }
                 (1..=2, Some(id)) => {
                     let batch = model.get_mut(&id).unwrap();
@@ -143,9 +143,9 @@ fn records_that_reuse_numbers_after_a_power_loss_inherit_no_outcome() {
     reader.remove_batch(id, true);
     drop((writer, reader));
     fs::remove_file(dir.path().join(segment::segment_name(1))).unwrap();
-    let mut heir = recover(dir.path(), &options(8)).unwrap();
-    assert_eq!(heir.next_record, 0);
-    commit(&mut heir.writer, &[], &[(10, 10)]).unwrap();
+    let mut adopter = recover(dir.path(), &options(8)).unwrap();
+    assert_eq!(adopter.next_record, 0);
+    commit(&mut adopter.writer, &[], &[(10, 10)]).unwrap();
     assert_eq!(adopted_batches(dir.path()), []);
 }
 
@@ -230,9 +230,9 @@ fn the_outcome_of_a_merged_batch_outlives_its_first_frame() {
         let dir = bound_spool(&[member(0, role, 3, 20), member(10, 1, 3, 0)].map(Some));
         let batch = saved_batch(0, [0..10, 10..20]);
         let expected = [SavedBatch { rewrite: 4, outcome: Some(outcome), ..batch }];
-        let (mut heir, saved) = adopt(dir.path());
+        let (mut adopter, saved) = adopt(dir.path());
         assert_eq!(Vec::from_iter(saved.into_values()), expected);
-        heir.resolve_records(&queue("app-logs"), 0..10, outcome);
+        adopter.resolve_records(&queue("app-logs"), 0..10, outcome);
         assert_eq!(adopted_batches(dir.path()), expected);
     }
 }
