@@ -12,13 +12,15 @@ use crate::record::json::{Schema, Style};
 /// The unique ID of a record: its instance ID and record number, in URL-safe base64.
 pub(crate) type Id = [u8; 32];
 
-/// Derives a unique ID for each record of a batch, as the records are read in order. The first of a
-/// range of records has a `logdrive.id` header, which gives the instance ID, the first record
-/// number and the record count of that range.
+/// Derives a unique ID for each record of a batch, as the records are read in order.
+///
+/// A batch consists of runs of consecutively numbered records. Only the first record of a run has
+/// an identity header, which gives the instance ID, the first record number and the run's length.
 #[derive(Default)]
 pub(crate) struct Ids {
-    /// The previous record's instance ID and record number, and the exclusive end of the range of
-    /// record numbers that it belongs to. `None` if that record had no ID, or before the first.
+    /// The previous record's instance ID and record number, and the first record number past those
+    /// that the latest identity header covers. `None` at the start of the batch, or if the previous
+    /// record had no ID.
     last: Option<(InstanceId, u64, u64)>,
 }
 

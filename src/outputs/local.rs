@@ -46,15 +46,15 @@ pub(crate) struct Renderer {
     document: Vec<u8>,
 }
 
-/// A cache of the text around the message in a plain-text line. `before` holds the timestamp and
-/// severity, and `after` the attributes. Consecutive records often share both, or at least the
-/// timestamp.
+/// Caches the parts of a plain-text line that surround the message: the timestamp and severity
+/// before it, and the attributes after it. Consecutive records often have the same values, so this
+/// text can be reused.
 #[derive(Default)]
 struct Surroundings {
     before: String,
     after: String,
-    /// The encoded headers of the record that `before` and `after` were rendered from. They are
-    /// compared with the next record's headers to decide whether that text can be reused.
+    /// The encoded Kafka headers of the record that this cache was rendered from. The cached
+    /// severity and attributes can be reused only for a record with identical headers.
     headers: Vec<u8>,
     has_key: bool,
     timestamp_ms: Option<i64>,
@@ -99,11 +99,11 @@ impl Renderer {
         Self { json, has_colour, surroundings: Surroundings::default(), fields, document }
     }
 
-    /// Appends `record` to `out` as one line.
+    /// Appends `record` to `out` as one line of plain text or JSON.
     ///
-    /// `is_own` matters only for JSON output. If it is true, the record's value is known to be a
-    /// JSON document in this renderer's style, and is not parsed. Otherwise the value is checked,
-    /// and the record is encoded as JSON if necessary.
+    /// For JSON output, a record's value that is already a suitable JSON document is used as the
+    /// line. Any other record is encoded as JSON first. Setting `is_own` skips that check: the
+    /// caller guarantees that the value is JSON in the `Style` that was passed to `new`.
     pub(crate) fn append(&mut self, out: &mut Vec<u8>, record: &RecordView<'_>, is_own: bool) {
         let value = record.value.unwrap_or_default();
         match &mut self.json {
@@ -189,7 +189,9 @@ fn is_document(value: &[u8], style: Style, members: &mut FieldsBuf) -> bool {
         && (style.passthrough || members.fields().get(style.schema.names().time).is_some())
 }
 
-/// Appends valid JSON, replacing any character that could end the line or control a terminal.
+/// Appends `json`, which must be valid JSON, so that it stays on one line and cannot control a
+/// terminal. ASCII characters below the space become spaces, and other terminal control characters
+/// become `\uXXXX` escapes.
 fn append_json(out: &mut Vec<u8>, json: &[u8]) {
     if line::is_printable_ascii(json) {
         return out.extend_from_slice(json);

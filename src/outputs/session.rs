@@ -28,7 +28,7 @@ pub struct Scheme {
     pub protocol: &'static str,
     /// The default ports without and with TLS.
     pub ports: [u16; 2],
-    /// Which of the destination's servers can accept a given batch.
+    /// The rule for choosing a server for a batch: any server, or only its partition's leader.
     pub routing: Routing,
     /// Whether batches carry a producer ID and sequence numbers, which let the server detect
     /// duplicates.
@@ -40,8 +40,9 @@ pub struct Scheme {
     pub is_serial: bool,
     /// Whether records are sent as structured documents with typed values.
     pub makes_documents: bool,
-    /// The option name and value to set if the URL's topic ends in `-{date}` ([`DATED`]), such as
-    /// `elasticsearch.index` and `daily`. `None` if the scheme does not support that suffix.
+    /// The option that a topic ending in `-{date}` ([`DATED`]) is shorthand for, as a name and a
+    /// value. For Elasticsearch, such a topic in the URL sets `elasticsearch.index` to `daily`.
+    /// `None` if the scheme does not support that suffix.
     pub dated: Option<(&'static str, &'static str)>,
     /// Takes a client's options, and returns the factory that creates a session (the protocol
     /// state) for each of the client's connections.
@@ -124,8 +125,8 @@ pub struct Outgoing<'a> {
     /// The length of the batch's compressed records in bytes.
     pub body_bytes: u32,
     /// The maximum number of batches, including this one, in the request that carries this batch.
-    /// It has the same purpose as [`BatchInfo::batches_max`]: to isolate a batch that the server
-    /// rejects.
+    /// If a protocol has only one status per request, the sender lowers this limit to find out
+    /// which batch the server rejects. See also [`BatchInfo::batches_max`].
     pub batches_max: usize,
     /// Whether to put each record's attributes into one string field. It is set to retry records
     /// whose fields did not fit the Elasticsearch index mapping ([`ItemFault::Mapping`]).
@@ -164,9 +165,10 @@ pub enum Room {
 /// After a `handle_*` method returns an error, the connection is closed, and it is unknown whether
 /// the server has stored the unanswered batches.
 pub trait Session: Send {
-    /// Returns whether the session can accept the offered batch through [`Session::send`] now.
+    /// Returns whether [`Session::send`] can accept the batch that `_batch` describes now.
     ///
-    /// Batches that are sent before the next [`Session::poll_transmit`] share requests.
+    /// A session may combine the batches that are queued between two calls to
+    /// [`Session::poll_transmit`] into one request.
     fn room(&self, _batch: &BatchInfo<'_>) -> Room {
         Room::Free
     }
@@ -223,9 +225,11 @@ pub trait Session: Send {
         None
     }
 
-    /// Reports that the encoding job from `poll_job` has finished. `_records` is the job's
-    /// [`records`](crate::outputs::transmit::Encoded::records): the record count of each batch that
-    /// fit in the request, or `None` for an unreadable batch.
+    /// Tells the session that a request body has been encoded by the job that `poll_job` returned.
+    ///
+    /// `_records` ([`records`](crate::outputs::transmit::Encoded::records)) has one entry per
+    /// batch, in order: its record count, or `None` if it is unreadable. Batches that were left out
+    /// because the request was full have no entry.
     fn handle_encoded(&mut self, _records: &[Option<u32>]) {}
 
     /// Returns the oldest pending event.
@@ -262,11 +266,13 @@ pub trait Session: Send {
 /// The requests for cluster metadata and producer IDs. Each request method returns false if the
 /// request cannot be sent.
 pub trait ClusterSession {
-    /// Requests the list of brokers and the metadata of `topics`. The response arrives as
-    /// [`Event::Metadata`].
+    /// Requests the list of brokers and the metadata of `topics`. If `may_create` is set, the
+    /// broker may create missing topics. The response arrives as [`Event::Metadata`]. Returns false
+    /// if the request cannot be sent.
     fn request_metadata(&mut self, now: Moment, topics: &[&str], may_create: bool) -> bool;
 
-    /// Requests a producer ID. The response arrives as [`Event::Producer`].
+    /// Requests a producer ID. The response arrives as [`Event::Producer`]. Returns false if the
+    /// request cannot be sent.
     fn request_producer_id(&mut self, now: Moment) -> bool;
 
     /// Returns an error message if the server does not support producer IDs. Returns `None` if it
@@ -291,7 +297,7 @@ pub enum Event {
     Expiring,
     /// An attempt to send a batch has an outcome.
     Answered {
-        /// The attempt's [`Outgoing::token`].
+        /// The ID that the sender gave this attempt when it queued the batch ([`Outgoing::token`]).
         token: u64,
         answer: Answer,
         /// The throttle time in the server's response, or zero. The session pauses its own output
@@ -325,9 +331,9 @@ pub enum Answer {
     /// The server has accepted the request, but reports that it has rejected some records without
     /// saying which, as in an OTLP partial success. The batch must not be retried.
     Partial {
-        /// The number of rejected records to count against this batch. The server reports one total
-        /// per request, which is divided among the request's batches. 0 if the server only sent a
-        /// warning.
+        /// This batch's share of the records that the server rejected. The server reports only one
+        /// total per request, so that total is divided among the request's batches. 0 if the server
+        /// only sent a warning.
         rejected: u32,
         /// The server's reason.
         reason: String,
@@ -336,7 +342,8 @@ pub enum Answer {
     Retriable(Retriable),
     /// The server does not accept the batch in this form. It is rewritten, split or dropped.
     Rejected(Rejected),
-    /// The server does not accept the batch's sequence numbers.
+    /// The server has refused the batch's producer ID or sequence numbers. Depending on the error,
+    /// the sender may have to assign new ones or remove them before it retries.
     Renumber(SequenceError),
     /// The batch was not stored, for a reason that may lie in the request as a whole, such as its
     /// size. Retry the batch at once, in a request with at most the given number of batches.
@@ -361,7 +368,7 @@ impl Answer {
 pub struct ItemError {
     /// The record's position in the batch as it was sent.
     pub index: u32,
-    /// The class of the error.
+    /// The cause of the failure, such as a conflict with the index mapping or an overloaded server.
     pub fault: ItemFault,
     /// The server's reason.
     pub reason: String,
@@ -421,8 +428,9 @@ pub struct Retriable {
 }
 
 impl Retriable {
-    /// Creates an error that names no leader or delay, and assumes that the server may have stored
-    /// the batch.
+    /// Creates a temporary error, assuming that the server may have stored the batch. `hint` says
+    /// how to retry, and `scope` whether one topic or the whole server is affected. The optional
+    /// `leader` and `retry_after` fields are `None`.
     pub fn new(hint: RetryHint, scope: Scope, reason: String) -> Self {
         Self { hint, may_be_stored: true, reason, leader: None, scope, retry_after: None }
     }

@@ -15,12 +15,14 @@ pub struct Transmit {
     pub head: Vec<u8>,
     /// The batch, if the request carries one.
     pub batch: Option<TransmitBatch>,
-    /// The bytes after the batch.
+    /// The protocol bytes to write after the batch's records, such as the end of a Kafka Produce
+    /// request. Often empty.
     pub tail: &'static [u8],
 }
 
 impl Drop for Transmit {
-    /// Wipes `head`, in case the connection ended before the buffer was returned to the session.
+    /// Zeroes the `head` buffer, because it may hold credentials. The session normally does that
+    /// after the bytes are written, but the connection may end first.
     fn drop(&mut self) {
         self.head.zeroize();
     }
@@ -42,14 +44,15 @@ pub struct Encoded {
     /// The rest of the HTTP request: the headers that describe the body, and the body. They are
     /// written after the request line and other headers, which the session has already returned.
     pub bytes: Vec<u8>,
-    /// One entry for each batch that the job has processed, in order: its record count, or `None`
-    /// if it is unreadable. The list is shorter than the job's input if the last batches did not
-    /// fit in the request.
+    /// One entry for each batch that was processed for the request body, in order: its record
+    /// count, or `None` if it is unreadable. Batches that were left out because the request was
+    /// full have no entry.
     pub records: Vec<Option<u32>>,
 }
 
-/// A batch within a `Transmit`. It holds only the header and the length of the body. The sender
-/// looks up the body by `token` when it writes the batch.
+/// A reference to a batch that is to be written to a connection. It holds only the batch's header
+/// and the length of its body. The sender uses the `token` field to look up the body when it writes
+/// the batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransmitBatch {
     /// Identifies this attempt to send the batch among all attempts in flight.

@@ -17,7 +17,8 @@ use zeroize::Zeroizing;
 /// blocks, and is killed at the timeout.
 const OUTPUT_BYTES_MAX: usize = 64 << 10;
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
-/// The number of polls after which a command is killed, which amounts to 30 s.
+/// How many times to check whether the shell command has exited, `POLL_INTERVAL` apart, before
+/// killing it. This amounts to a timeout of 30 s.
 const POLLS_MAX: u32 = 1_500;
 
 /// Why a command failed. The message never contains its output.

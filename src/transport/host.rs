@@ -13,8 +13,8 @@ const SHOWN_MAX: usize = 64;
 pub(crate) enum HostError {
     #[error("a host is empty; expected host:port,host:port")]
     Empty,
-    /// The host contains a percent escape. The message does not quote the host, because the escape
-    /// may be the `@` after a password.
+    /// The host contains a percent escape. The error message omits the host, because text such as
+    /// `user:password%40host` would reveal a password.
     #[error("percent escapes are not allowed in a host name")]
     Escape,
     #[error("`{0}` has no closing bracket")]

@@ -68,10 +68,11 @@ impl Queue {
         Ok((Self { poll: ManuallyDrop::new(poll), woken }, waker))
     }
 
-    /// Returns whether the application has closed the queue's descriptors.
+    /// Returns whether the application has closed the epoll file descriptor or the wake-up socket,
+    /// as a daemon does when it closes all its file descriptors.
     ///
     /// `stat` cannot tell, because all epoll instances share one inode. Instead, this checks that
-    /// the wake-up socket `woken` is still registered with the epoll descriptor.
+    /// the wake-up socket is still registered with the epoll instance.
     fn is_lost(&self) -> bool {
         let Ok(woken) = self.woken.get() else { return true };
         let registry = self.poll.registry();
@@ -130,7 +131,8 @@ impl Poller {
         self.waker.clone()
     }
 
-    /// Returns whether the application has closed the poller's descriptors since the last call.
+    /// Returns whether the poller has reopened its file descriptors since the last call. It does so
+    /// if the application has closed them, as a daemon does when it closes all its files.
     pub(crate) fn take_reopened(&mut self) -> bool {
         std::mem::take(&mut self.is_reopened)
     }

@@ -8,8 +8,8 @@ use std::path::Path;
 use thiserror::Error;
 use zeroize::Zeroizing;
 
-/// The maximum size of a file. It leaves room for CA bundles: one with all public CAs has about 230
-/// KiB.
+/// The size of the largest file that `read` accepts, in bytes. It leaves room for CA bundles: one
+/// with all public CAs has about 230 KiB.
 pub(crate) const FILE_BYTES_MAX: u64 = 4 << 20;
 
 /// Why a file could not be read. The message never contains its contents.
@@ -20,8 +20,9 @@ pub struct Unreadable {
     reason: String,
 }
 
-/// The byte-order marks of UTF-8, and of little-endian and big-endian UTF-16.
+/// The byte-order mark of UTF-8.
 const UTF8_BOM: &[u8] = b"\xef\xbb\xbf";
+/// The byte-order marks of little-endian and big-endian UTF-16.
 const UTF16_BOMS: [&[u8]; 2] = [b"\xff\xfe", b"\xfe\xff"];
 
 /// Reads the whole file, without any byte-order mark. May block.

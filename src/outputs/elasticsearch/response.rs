@@ -22,7 +22,8 @@ const MAPPING_REASONS: [&str; 5] = [
     "is too large, must be",
 ];
 
-/// Error types with status 400 that apply to a whole index or cluster.
+/// The Elasticsearch error types that mean the index or cluster is unavailable. They come with
+/// status 400, but the document is not at fault.
 const INDEX_TYPES: [&str; 3] =
     ["validation_exception", "index_closed_exception", "invalid_index_name_exception"];
 
@@ -71,7 +72,8 @@ impl Item {
     }
 }
 
-/// Returns one answer for each batch of the request.
+/// Interprets the response to a bulk request. Returns the outcome of each batch in the request, in
+/// order, including the errors of individual documents.
 pub(super) fn classify(reply: &Reply<'_>) -> Vec<Answer> {
     if !reply.response.is_success() {
         return reply.by_status();

@@ -78,7 +78,8 @@ impl Body {
         }
     }
 
-    /// Returns the rest of the request: the headers that describe the body, then the body.
+    /// Finishes the body, and returns the final part of the HTTP request: `Content-Encoding` if the
+    /// body is compressed, `Content-Length`, a blank line and the body.
     fn finish(self) -> Vec<u8> {
         let (encoding, body) = match self {
             Self::Plain(body) => ("", body),

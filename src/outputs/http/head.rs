@@ -64,9 +64,9 @@ impl Head {
         Ok(Self { options: options.clone(), lines: joined(&pieces), has_content_type, secrets })
     }
 
-    /// Returns the path and query for the request line. `default` is the output's own path and
-    /// query. A path that the user has configured replaces the former, and configured parameters
-    /// are added to the latter.
+    /// Returns the path and query for the request line, starting from the output's `default` path
+    /// and query. A user-configured path replaces the default path. User-configured query
+    /// parameters are added to the default ones.
     pub(crate) fn target(&self, default: &str) -> String {
         let (path, query) = default.split_once('?').unwrap_or((default, ""));
         let path = self.options.path.as_deref().unwrap_or(path);

@@ -12,10 +12,12 @@ const COOLDOWN: u32 = 8;
 pub(super) struct Limit {
     pub(super) bytes: usize,
     bytes_max: usize,
-    /// The largest request size that has recently succeeded quickly. A failure does not lower the
-    /// limit below this size, but reduces this value by at least a quarter.
+    /// The size of the largest recent request that succeeded well within its deadline. It is the
+    /// floor for `bytes` when a request fails. Each failure then lowers this floor by at least a
+    /// quarter.
     proven_bytes: usize,
-    /// The number of quick successes that are still needed before the limit may grow again.
+    /// How many more requests must succeed well within their deadline before the request size limit
+    /// may grow again after a failure.
     cooldown: u32,
 }
 

@@ -113,13 +113,13 @@ struct Request {
     batches_max: usize,
     /// The total size of the compressed records of the request's batches, in bytes.
     bytes: usize,
-    /// The batches that were added to the request. The list is emptied when the request body has
-    /// been encoded.
+    /// The request's batches that are waiting to be encoded into its body.
     pending: Vec<body::Batch>,
     /// Whether `poll_transmit` has returned the request line and headers. No batch can be added
     /// after that.
     has_started: bool,
-    /// The number of `pending` batches whose compressed records the sender has passed to `encode`.
+    /// How many of the request's batches have had their compressed records supplied by the sender
+    /// so far. The body is encoded once all of them have.
     loaded: usize,
     /// The batches that the sender has passed to `encode`, each with its compressed records. They
     /// are collected here until the last one arrives, and are then encoded together. The records
@@ -285,11 +285,12 @@ impl Session for HttpSession {
         Some(Transmit { head, batch, tail: &[] })
     }
 
-    /// Copies a batch's compressed records into the current request. The body is encoded only when
-    /// the last batch arrives, because its length must be sent first.
+    /// Copies one batch's compressed records (`stored`) into the current request. The body is
+    /// encoded only once the request has all its batches, because its length must be sent first.
     ///
-    /// Returns the rest of the request if this is the last batch and the request is small.
-    /// Otherwise returns no bytes; for a large request, `poll_job` then returns the encoding work.
+    /// When the final batch of a small request arrives, returns the remaining HTTP headers and the
+    /// body. Otherwise returns an empty vector; a large request is encoded by the job that
+    /// `poll_job` then returns. Returns `None` if no request is waiting for a batch.
     fn encode(&mut self, _batch: &TransmitBatch, stored: &[u8]) -> Option<Vec<u8>> {
         let request = self.request.as_mut()?;
         request.stored.push((request.pending.get(request.loaded)?.clone(), stored.to_vec()));

@@ -25,7 +25,7 @@ impl Reply<'_> {
         chars.skip(1).take(REASON_CHARS_MAX).collect()
     }
 
-    /// Returns the same answer for each batch.
+    /// Gives every batch in the request the same outcome, by calling `answer` once per batch.
     pub(crate) fn each(&self, answer: impl Fn() -> Answer) -> Vec<Answer> {
         self.records.iter().map(|_| answer()).collect()
     }
@@ -53,8 +53,8 @@ impl Reply<'_> {
     }
 
     /// Returns each batch's outcome for an HTTP error status, with `message` as the server's
-    /// reason. For status 400 or 422, whose meaning differs between APIs, the batches are rejected
-    /// with the fault `invalid`.
+    /// reason. Statuses 400 and 422 mean different things in different APIs, so the caller passes
+    /// the cause of rejection to report for them as `invalid`.
     pub(crate) fn error(&self, message: &str, invalid: Fault) -> Vec<Answer> {
         let Response { status, ref location, retry_after, .. } = *self.response;
         let reason = self.reason(&match (status, location) {

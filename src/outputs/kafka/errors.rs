@@ -15,12 +15,13 @@ macro_rules! error_codes {
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum ErrorCode {
             $(#[doc = concat!("`", $name, "` (", $number, ").")] $variant,)+
-            /// Any other number.
+            /// A Kafka error code that has no variant of its own in `ErrorCode`.
             Other(i16),
         }
 
         impl ErrorCode {
-            /// Every code that has a name here, in the order of its number.
+            /// Every `ErrorCode` variant except `Other`, in ascending order of Kafka's numeric
+            /// code.
             pub const NAMED: &'static [ErrorCode] = &[$(ErrorCode::$variant,)+];
 
             /// Returns the code's number in Kafka's protocol.
@@ -186,7 +187,8 @@ pub enum Action {
     StopTarget,
 }
 
-/// The meaning of an error code for a batch.
+/// What a Kafka error code in a Produce response implies: whether the broker has stored the batch,
+/// and what the sender should do next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Verdict {
     pub fate: Fate,

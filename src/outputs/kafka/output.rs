@@ -54,10 +54,12 @@ pub(crate) const RECEIVERS: Scheme = Scheme {
 /// so it is better to let further batches wait and then send them in one request.
 const BROKER_REQUESTS: usize = 5;
 
-/// The number of Produce requests that may be in flight on a connection to a receiver. More are
-/// allowed only if the requests are large. A receiver serves pipelined requests together, so the
-/// limit is high. By default it detects duplicates only among a producer's last 1,024 batches per
-/// topic, and two connections at this limit stay below that.
+/// The base limit on Produce requests in flight on a connection to a receiver. The session raises
+/// the limit when the requests are large.
+///
+/// The value is high because a receiver serves pipelined requests together. However, by default a
+/// receiver detects duplicates only among a producer's last 1,024 batches per topic. The value is
+/// chosen so that two connections together stay below that number.
 const RECEIVER_REQUESTS: usize = 480;
 
 /// Kafka's usual port.
@@ -76,7 +78,7 @@ const FAILED_HANDSHAKES_MAX: u32 = 2;
 struct KafkaSession {
     session: client::Session,
     quirks: Arc<Quirks>,
-    /// The batches in flight, by token.
+    /// The batches in flight, keyed by the sender's ID for each attempt (`Outgoing::token`).
     sent: HashMap<u64, Sent>,
 }
 

@@ -7,8 +7,9 @@ use crate::primitives::names::{HOST_NAME, PROCESS_ATTRIBUTES};
 use crate::record::alias;
 use crate::record::value::{Fields, Value};
 
-/// The protobuf field numbers of `Resource.attributes` and, below, `LogRecord.attributes`.
+/// The protobuf field number of `Resource.attributes`.
 pub(super) const OF_RESOURCE: Number = 1;
+/// The protobuf field number of `LogRecord.attributes`.
 pub(super) const OF_RECORD: Number = 6;
 
 /// The encoded protobuf fields that describe an OTLP resource or scope. `inner` holds those of the
@@ -26,12 +27,13 @@ pub(super) struct Group {
 #[derive(Default)]
 pub(super) struct Attributes {
     source: (Vec<u8>, Naming),
-    /// The encoded protobuf fields that go directly into the `LogRecord` message, or into the
-    /// `Resource` message if these are a resource's attributes.
+    /// The encoded protobuf fields for the OTLP message that the attributes belong to: `LogRecord`
+    /// for a record, or `Resource` for a resource. Attributes that need special placement, such as
+    /// the scope name, are kept in the other fields of this struct.
     pub(super) own: Vec<u8>,
     /// The encoded `KeyValue` for each of `service.name`, `host.name` and `process.pid`
-    /// ([`PROCESS_ATTRIBUTES`]), which always go into the OTLP resource. An entry is empty if that attribute is
-    /// not set.
+    /// ([`PROCESS_ATTRIBUTES`]), which always go into the OTLP resource. An entry is empty if that
+    /// attribute is not set.
     pub(super) origin: [Vec<u8>; PROCESS_ATTRIBUTES.len()],
     /// An encoded `KeyValue` that sets `service.instance.id` to the host name, for a resource
     /// without that attribute. It gives each host its own stream in Grafana Loki. Loki rejects
@@ -46,9 +48,9 @@ pub(super) struct Attributes {
     pub(super) span_id: Option<[u8; 8]>,
     pub(super) is_relayed: bool,
     pub(super) has_id: bool,
-    /// Whether the record's message must not be sent as the OTLP body. That is the case if the
-    /// sidecar received the record over OTLP with a different body or none. The original body, if
-    /// any, is then already encoded in `own`.
+    /// Whether the OTLP body that the sidecar originally received takes the place of the record's
+    /// message. That body is already encoded with the attributes. If the received record had no
+    /// body, none is sent.
     pub(super) replaces_body: bool,
 }
 
@@ -58,8 +60,8 @@ impl Attributes {
         self.source.1 == naming && self.source.0 == fields.as_bytes()
     }
 
-    /// Whether these attributes of a record change the OTLP resource that the record is sent under,
-    /// as its own `service.name` would.
+    /// Whether a record with these attributes overrides part of its OTLP resource, for example
+    /// because one of the attributes is `service.name`.
     pub(super) fn affects_resource(&self) -> bool {
         let Group { inner, outer } = &self.resource;
         self.has_instance || self.origin.iter().chain([inner, outer]).any(|bytes| !bytes.is_empty())

@@ -38,7 +38,8 @@ pub(super) struct Step {
     pub(super) is_integer: bool,
 }
 
-/// How to encode a list of attributes with given names and types.
+/// Describes how to encode a list of attributes as OTLP protobuf: where each one goes, and under
+/// which key. It applies to every list with the same names and types.
 #[derive(Default)]
 pub(super) struct Plan {
     /// How to encode each attribute, in the order of the attributes.
@@ -52,18 +53,21 @@ pub(super) struct Plan {
 /// for the scope name.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Naming {
-    /// All aliases apply.
+    /// Every known alternative name for an OpenTelemetry field is recognized, such as `service` for
+    /// `service.name`.
     #[default]
     AllAliases,
-    /// All aliases apply except `target`, `service` and `host`, which applications also use for
-    /// other things.
+    /// Alternative names for OpenTelemetry fields are recognized, except `target`, `service` and
+    /// `host`, which applications also use for other things.
     Unambiguous,
-    /// No aliases apply, because the sidecar received these attributes over OTLP.
+    /// Attribute names are not mapped to OpenTelemetry's standard names, because the sidecar
+    /// received the record over OTLP.
     Relayed,
 }
 
-/// Caches how to encode each combination of attribute names and types. There is one cache for each
-/// [`Naming`] variant, because aliases change the result.
+/// Caches the OTLP encoding `Plan` for each combination of attribute names and types. A plan also
+/// depends on the rules for renaming attributes ([`Naming`]), so each set of rules has its own
+/// cache.
 #[derive(Default)]
 pub(super) struct Plans([Shapes<Plan>; 3]);
 

@@ -23,9 +23,9 @@ pub(super) struct Open {
 }
 
 impl Open {
-    /// Starts a nested message in `field`, and writes a provisional length prefix of `expected`
-    /// bytes. If the actual length needs a varint of a different size, `close` has to move the
-    /// contents.
+    /// Starts a nested message with the field number `field`. `expected` is an estimate of the
+    /// message's length in bytes, and is written as a provisional length prefix. If the actual
+    /// length needs a varint of a different size, `close` has to move the contents.
     #[inline]
     pub(super) fn new(out: &mut Vec<u8>, field: Number, expected: usize) -> Self {
         put_length(out, field, expected);
@@ -115,7 +115,8 @@ pub(super) fn put_pair(out: &mut Vec<u8>, field: Number, key: &[u8], value: Valu
     pair.close(out);
 }
 
-/// Appends one `KeyValue` per member, with unique keys.
+/// Appends each name and value in `members` as an OTLP `KeyValue`, under the protobuf field number
+/// `field`. A repeated name gets a suffix such as `_2`, so that the keys are unique.
 pub(super) fn put_map(out: &mut Vec<u8>, field: Number, members: Fields<'_>) {
     let mut seen = [b"".as_slice(); PAIRWISE_MAX];
     let is_plain = members.pairs().enumerate().all(|(index, (name, _))| {

@@ -6,15 +6,19 @@
 use crate::outputs::otlp::protobuf::{self, Number};
 use crate::record::value::{Fields, Value};
 
-/// The name of the attribute in which the sidecar saves the scalar fields of a `LogRecord` that it
-/// received over OTLP ([`LOG_RECORD`]), as a map. The output restores those fields. It does not
-/// rename the attributes of such a record, or add its usual time, severity and scope.
+/// The name of a map attribute that the sidecar adds to a record received over OTLP. The map holds
+/// the original timestamps, severity, trace ID and other fields listed in [`LOG_RECORD`].
+///
+/// The OTLP output sends these saved fields instead of generating a time, severity and default
+/// scope. It also does not rename the attributes of such a record.
 pub(crate) const RECORD_NAME: &str = "logdrive.otlp";
-/// The name of the attribute in which the sidecar saves the scalar fields of a received OTLP
-/// resource ([`RESOURCE`] and [`RESOURCE_LOGS`]) as a map, so that the output can restore them.
+/// The name of the map attribute in which the sidecar saves a received OTLP resource's count of
+/// dropped attributes ([`RESOURCE`]) and schema URL ([`RESOURCE_LOGS`]). The OTLP output restores
+/// these fields.
 pub(crate) const RESOURCE_NAME: &str = "logdrive.otlp.resource";
-/// The name of the attribute in which the sidecar saves the scalar fields of a received OTLP scope
-/// ([`SCOPE`] and [`SCOPE_LOGS`]) as a map, so that the output can restore them.
+/// The name of the map attribute in which the sidecar saves a received OTLP scope's name, version
+/// and count of dropped attributes ([`SCOPE`]), and its schema URL ([`SCOPE_LOGS`]). The OTLP
+/// output restores these fields.
 pub(crate) const SCOPE_NAME: &str = "logdrive.otlp.scope";
 /// The name of the attribute that holds a map of the instrumentation scope's attributes.
 pub(crate) const SCOPE_ATTRIBUTES_NAME: &str = "logdrive.scope";
@@ -36,8 +40,9 @@ pub(crate) enum Wire {
     Id(usize),
 }
 
-/// Lists the scalar fields of one OTLP message type. Each entry has the name under which the field
-/// is saved in a map attribute, its protobuf field number and its wire type.
+/// Lists the scalar fields of one OTLP message type. The sidecar saves these fields in a map-valued
+/// attribute of the record, so that the OTLP output can restore them. Each entry has a field's key
+/// in that map, its protobuf field number and its wire type.
 pub(crate) type Table = [(&'static str, Number, Wire)];
 
 pub(crate) const OBSERVED_TIME: &str = "observed_time_unix_nano";

@@ -42,10 +42,11 @@ const POD_NAMES: [&str; 2] = ["pod_uid", "k8s.pod.name"];
 #[derive(Default)]
 struct OpenGroup {
     open: Option<Open>,
-    /// The encoded resource or scope, and schema URL, with which the open message starts.
+    /// The encoded fields that precede the records in the current `ResourceLogs` or `ScopeLogs`
+    /// message. They hold its resource or scope and its schema URL.
     head: Vec<u8>,
-    /// The same encoding as in `head`, for the record that is being added. If the two differ, that
-    /// record starts a new message.
+    /// The encoded resource or scope and schema URL of the record that is being added. If they
+    /// differ from those of the current message (`head`), the record starts a new message.
     next: Vec<u8>,
 }
 

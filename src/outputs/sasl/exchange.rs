@@ -21,7 +21,8 @@ pub enum Credentials {
     /// OAUTHBEARER (RFC 7628) sends a token from an identity provider, so it is only safe with TLS.
     OauthBearer {
         token: Secret,
-        /// Extensions, each as `name=value`.
+        /// Additional `name=value` pairs that are sent with the token (SASL OAUTHBEARER
+        /// extensions).
         extensions: Vec<String>,
     },
 }

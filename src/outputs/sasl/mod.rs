@@ -32,7 +32,7 @@ pub(crate) const PLAIN: &str = "PLAIN";
 /// The number of random bytes in a client's SCRAM nonce.
 pub(crate) const NONCE_BYTES: usize = 18;
 
-/// The next step of an exchange.
+/// What the client does next during SASL authentication: send a message, or finish.
 #[derive(PartialEq, Eq)]
 pub(crate) enum Step {
     Send(Zeroizing<Vec<u8>>),

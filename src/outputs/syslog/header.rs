@@ -55,7 +55,8 @@ impl<'a> Header<'a> {
     }
 
     /// Whether the attribute `name` with `value` can be omitted, because the record was received as
-    /// a syslog message and this header already has the same information.
+    /// a syslog message and this header already has the same information. `is_bsd` selects the RFC
+    /// 3164 header, which has no message ID, instead of the RFC 5424 one.
     pub(super) fn contains(&self, name: &[u8], value: &[u8], is_bsd: bool) -> bool {
         let mut written = FIELDS.iter().zip(self.fields).take(if is_bsd { 3 } else { 4 });
         self.elements.is_some()

@@ -50,12 +50,14 @@ const LIFETIME_MAX: Duration = Duration::from_secs(5);
 /// The default limit on the total compressed size of the batches that one connection carries before
 /// it is closed.
 const BYTES_MAX: u32 = 2 << 20;
-/// The raised limit on the compressed bytes per connection. It applies if the last connection
-/// carried at least `BYTES_MAX`, and the server closed it within [`FAST_CONFIRMATION`] after we
-/// shut down our write half.
+/// The limit on the compressed bytes that one connection carries, if the server has proved fast.
+/// That requires that the previous connection reached the default limit (`BYTES_MAX`), and that the
+/// server closed it within [`FAST_CONFIRMATION`] after we shut down our write half.
 const PROVEN_BYTES_MAX: u32 = 3 << 20;
-/// The initial limit on the number of records per connection. The limit then adapts, so that a
-/// server can read all of a connection's records well within [`SHUTDOWN_DELAY`].
+/// The initial limit on the number of records per connection, which then adapts to the server's
+/// speed. The server should have read all records before we shut down our write half,
+/// [`SHUTDOWN_DELAY`] after the last write. Otherwise a crash while it reads could be mistaken for
+/// a clean close, which counts as delivery.
 const RECORDS_AT_START: u32 = 1_000;
 /// If a server closes a connection within this time after we shut down our write half, it is
 /// keeping up, and the limit on records per connection doubles. Network delay is not counted.
@@ -70,9 +72,10 @@ const SLOW_CONFIRMATION: Duration = Duration::from_millis(250);
 const NETWORK_DELAY_MAX_MS: u32 = 1_500;
 /// How long to wait after writing the last byte before shutting down our write half.
 ///
-/// Batches count as delivered only if the server closes the connection after that shutdown. A
-/// server that is killed while reading closes it during this wait, which reveals the failure.
-/// Behind a load balancer, such a close looks clean in every other respect.
+/// Syslog has no acknowledgements, so batches count as delivered when the server closes the
+/// connection in response to our shutdown. Behind a load balancer, a server crash looks like a
+/// clean close too. The delay tells the two apart: a close that arrives before our shutdown cannot
+/// be a response to it, so it counts as a failure.
 const SHUTDOWN_DELAY: Duration = Duration::from_secs(1);
 
 /// The session of one syslog connection.
@@ -86,8 +89,8 @@ struct SyslogSession {
     unconfirmed: VecDeque<(u64, String)>,
     bytes: u64,
     records: u32,
-    /// The most batches that this connection may carry. Each batch comes with such a limit
-    /// (`Outgoing::batches_max`), and this is the lowest so far.
+    /// The maximum number of batches that this connection may carry. The sender sets a maximum with
+    /// each batch, to isolate one that the server rejects, and the lowest of them applies.
     batches_max: usize,
     first_at: Moment,
     last_at: Moment,

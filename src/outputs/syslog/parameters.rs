@@ -16,13 +16,15 @@ const NAME_BYTES_MAX: usize = 32;
 #[derive(Clone)]
 pub(super) struct Parameter<'a> {
     pub element: &'a str,
-    /// The parameter's name, which is empty if this entry stands for an element without parameters.
+    /// The parameter's name. It is empty if this entry is only a placeholder for a structured data
+    /// element that has no parameters, written as `[ID]`.
     pub name: Cow<'a, [u8]>,
     pub value: Cow<'a, str>,
 }
 
-/// Converts a record's attributes to structured data parameters, ordered so that those of one
-/// element are adjacent.
+/// Converts a record's attributes to syslog structured data parameters, grouped by element. Omits
+/// attributes whose information is already in the message's `header`. If `is_bsd` is set, the
+/// format is RFC 3164, and all parameters go into one element, `ATTRIBUTES_ID`.
 pub(super) fn collect<'a>(
     attributes: impl Iterator<Item = (&'a [u8], &'a [u8])>,
     header: &Header<'a>,
@@ -43,7 +45,8 @@ pub(super) fn collect<'a>(
     parameters
 }
 
-/// Sorts the parameters by element, because an element's ID may occur only once in a message.
+/// Sorts syslog structured data parameters so that those of one element (`[ID name="value" ...]`)
+/// are adjacent, because an element's ID may occur only once in a message.
 pub(super) fn group(parameters: &mut [Parameter<'_>]) {
     parameters.order_by_key(|one| (one.element == ATTRIBUTES_ID, one.element));
 }

@@ -31,10 +31,12 @@ pub(super) fn fits(message: &[u8], parameters: usize, bytes_max: usize) -> bool 
         && (message.len() * CONTROL_BYTES <= bytes_max || size(message, text_size) <= bytes_max)
 }
 
-/// Splits the content of a record into parts that each encode to at most `room` bytes. `room / 2`
-/// must be enough for any parameter with a one-character value, or the split cannot make progress.
+/// Splits a record's text and attributes into parts, one per syslog message, that each encode to at
+/// most `room` bytes. The text and the short attributes go first, so that the first part is useful
+/// on its own.
 ///
-/// The text and the short attributes go first, so that the first part is useful on its own.
+/// The text may take half of each part. The other half must be able to hold any attribute's name
+/// and framing with one character of its value, or the split cannot make progress.
 pub(super) fn split<'a>(whole: &'a Part<'_>, room: usize) -> Vec<Part<'a>> {
     let is_long =
         |one: &Parameter<'_>| overhead(one) + size(one.value.as_bytes(), value_size) > room / 2;

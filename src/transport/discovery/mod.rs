@@ -40,7 +40,8 @@ pub(crate) trait HostSource: Send {
     /// Fetches the current server list. May block, subject to the source's own timeouts.
     fn hosts(&mut self) -> Result<Hosts, DiscoveryError>;
 
-    /// Takes the error of the first malformed entry that the last fetch has skipped.
+    /// If the last call to `hosts` skipped malformed entries in the server list, returns the error
+    /// for the first of them and clears it.
     fn skipped(&mut self) -> Option<DiscoveryError> {
         None
     }

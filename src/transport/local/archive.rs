@@ -44,7 +44,8 @@ pub(crate) struct Rotation {
 /// The state that the log's writer shares with its compression thread.
 #[derive(Default)]
 struct State {
-    /// Whether the directory has changed since the thread last listed it.
+    /// Whether the compression thread must scan the log file's directory again for rotated files to
+    /// compress.
     has_work: bool,
     is_running: bool,
     is_cancelled: bool,
@@ -71,8 +72,8 @@ impl Archive {
         }
     }
 
-    /// Rotates the log file by renaming it to `NAME.TIME`. The caller must hold the lock of the
-    /// file's journal.
+    /// Rotates the log file at `path` by appending a timestamp to its name. The caller must hold
+    /// the lock on the file's `RedoLog`, which excludes all other writers.
     pub(super) fn rotate(&mut self, path: &Path, now_ms: u64) -> io::Result<()> {
         // Names ascend even if the clock does not.
         let renamed = list(path).and_then(|times| {
@@ -124,7 +125,8 @@ fn name(path: &Path, time_ms: u64, suffix: &str) -> PathBuf {
     name.into()
 }
 
-/// Returns the times of the rotated files, ignoring any name that [`name`] would not produce.
+/// Returns the timestamps in the names of the rotated files of the log at `path`, in milliseconds
+/// since the Unix epoch. Ignores files that are not named exactly as a rotation would name them.
 fn list(path: &Path) -> io::Result<BTreeSet<u64>> {
     let prefix = format!("{}.", path.file_name().unwrap_or_default().display());
     let time_of = |found: &Path| {

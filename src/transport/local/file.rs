@@ -16,7 +16,7 @@ use crate::sys::file::{FileSystem, sync_parents};
 use crate::sys::file_id::FileId;
 use crate::sys::os;
 use crate::transport::local::archive::{Archive, Rotation};
-use crate::transport::local::journal::{self, Intent, Journal};
+use crate::transport::local::redo_log::{self, Intent, RedoLog};
 use crate::transport::local::{
     RecordId, companion, copy_access, count_lines, failed, first_lines, lines_within, links,
 };
@@ -30,8 +30,9 @@ pub(super) struct LogFile {
     syncs: bool,
     archive: Archive,
     clock: Clock,
-    /// The record ID just past the last finished batch. The journal's entry for that batch is no
-    /// longer needed to prevent duplicates, so the next write may reuse it.
+    /// Identifies the last completely written batch by the ID that follows its last record. The
+    /// redo log no longer needs that batch's entry to prevent duplicates, so the next write may
+    /// reuse the entry.
     obsolete: Option<RecordId>,
 }
 
@@ -49,11 +50,12 @@ impl LogFile {
         self.archive.take_error()
     }
 
-    /// Writes a prefix of `lines`, which hold consecutive records from `first` on, and returns its
-    /// length in bytes, or 0 if the call is cancelled.
+    /// Appends as many of `lines` to the log file as fit before the next rotation, but at least
+    /// one. The lines are consecutive records, and `first` is the ID of the first one. Returns the
+    /// number of bytes consumed from `lines`, or 0 if the call is cancelled.
     ///
-    /// If the journal shows that the first lines are already in the file, they are only skipped.
-    /// Otherwise as many lines are appended as fit before the next rotation, but at least one.
+    /// If the redo log shows that an earlier attempt already wrote the first lines, this writes
+    /// nothing new and returns the length of those lines.
     pub(super) fn write(
         &mut self,
         path: &Path,
@@ -62,22 +64,22 @@ impl LogFile {
         is_cancelled: &AtomicBool,
     ) -> io::Result<usize> {
         let (path, obsolete) = (&follow_links(path), self.obsolete.take());
-        let mut journal = lock(path)?;
+        let mut redo_log = lock(path)?;
         // Another process may own the spool by now. Relaxed: the flag guards no data.
         if is_cancelled.load(Ordering::Relaxed) {
             return Ok(0);
         }
         self.archive.start(path);
-        self.recover(path, &mut journal)?;
-        let (index, mut receipt) = journal.receipt(first, obsolete);
+        self.recover(path, &mut redo_log)?;
+        let (index, mut receipt) = redo_log.receipt(first, obsolete);
         if receipt.records.end > first.1 {
             return Ok(first_lines(lines, (receipt.records.end - first.1) as usize));
         }
         receipt.time_ms = self.clock.wall_nanos() / 1_000_000;
         let mut log = Opened::create(path)?;
         let model = log.file.get()?.metadata()?;
-        journal.copy_access(&companion(path, journal::SUFFIX), &model)?;
-        if self.is_due(&log, &journal, first_lines(lines, 1), receipt.time_ms) {
+        redo_log.copy_access(&companion(path, redo_log::SUFFIX), &model)?;
+        if self.is_due(&log, &redo_log, first_lines(lines, 1), receipt.time_ms) {
             self.archive.rotate(path, receipt.time_ms)?;
             log = Opened::create(path)?;
             copy_access(log.file.get()?, path, &model, 0o777);
@@ -87,15 +89,15 @@ impl LogFile {
         let lines = &lines[..lines_within(lines, room).max(first_lines(lines, 1))];
         receipt.records.end += count_lines(lines);
         log.reserve(path, lines.len())?;
-        let intent = journal.stage(lines, index, receipt)?;
-        self.begin(path, &mut journal, intent, log, lines)?;
+        let intent = redo_log.stage(lines, index, receipt)?;
+        self.begin(path, &mut redo_log, intent, log, lines)?;
         Ok(lines.len())
     }
 
-    fn is_due(&self, log: &Opened, journal: &Journal, line_bytes: usize, now_ms: u64) -> bool {
-        // The journal has the time that decided the last write's interval. The modification time
+    fn is_due(&self, log: &Opened, redo_log: &RedoLog, line_bytes: usize, now_ms: u64) -> bool {
+        // The redo log has the time that decided the last write's interval. The modification time
         // may already lie in the next one.
-        let last = journal.intent().filter(|intent| intent.file == log.id);
+        let last = redo_log.intent().filter(|intent| intent.file == log.id);
         let written_ms = last.map_or(log.modified_ms, |intent| intent.receipt.time_ms);
         let interval_ms = self.rotation.interval.map(|interval| interval.as_millis() as u64);
         let is_old = interval_ms.is_some_and(|ms| written_ms / ms < now_ms / ms);
@@ -104,28 +106,29 @@ impl LogFile {
     }
 
     /// Completes the write that a crash or an error has interrupted, if there is one.
-    fn recover(&self, path: &Path, journal: &mut Journal) -> io::Result<()> {
-        let Some(mut intent) = journal.intent().filter(|it| it.is_pending) else { return Ok(()) };
-        let Some(lines) = journal.lines(&intent)? else {
-            return journal.save(&Intent { is_pending: false, ..intent });
+    fn recover(&self, path: &Path, redo_log: &mut RedoLog) -> io::Result<()> {
+        let Some(mut intent) = redo_log.intent().filter(|it| it.is_pending) else { return Ok(()) };
+        let Some(lines) = redo_log.lines(&intent)? else {
+            return redo_log.save(&Intent { is_pending: false, ..intent });
         };
         let (log, rest) = (Opened::find(path, intent.file)?, &lines[intent.skipped as usize..]);
         let present = log.common_prefix(intent.offset, rest)?;
         if present == rest.len() || log.size.checked_sub(intent.offset) == Some(present as u64) {
-            return self.finish(path, journal, intent, log, &rest[present..]);
+            return self.finish(path, redo_log, intent, log, &rest[present..]);
         }
         // Another program has appended to the file, truncated it or removed it.
         intent.skipped += lines_within(rest, present) as u64;
         let rest = &lines[intent.skipped as usize..];
-        self.begin(path, journal, intent, Opened::create(path)?, rest)
+        self.begin(path, redo_log, intent, Opened::create(path)?, rest)
     }
 
-    /// Records in the journal where `lines` will be written, so that a crash can be recovered from,
-    /// and then appends them to `log`. If the file does not end with a newline, one is added first.
+    /// Appends `lines` to `log`, after adding a newline if the file ends in a partial line.
+    /// `intent` describes this write. It is first saved in the redo log with the file's ID and the
+    /// write offset, so that the write can be completed after a crash.
     fn begin(
         &self,
         path: &Path,
-        journal: &mut Journal,
+        redo_log: &mut RedoLog,
         intent: Intent,
         mut log: Opened,
         lines: &[u8],
@@ -134,14 +137,14 @@ impl LogFile {
             log.append(b"\n")?;
         }
         let intent = Intent { file: log.id, offset: log.size, ..intent };
-        journal.save(&intent)?;
-        self.finish(path, journal, intent, log, lines)
+        redo_log.save(&intent)?;
+        self.finish(path, redo_log, intent, log, lines)
     }
 
     fn finish(
         &self,
         path: &Path,
-        journal: &mut Journal,
+        redo_log: &mut RedoLog,
         intent: Intent,
         mut log: Opened,
         rest: &[u8],
@@ -150,14 +153,14 @@ impl LogFile {
         if self.syncs {
             if let Err(error) = log.file.get()?.sync_data() {
                 // The kernel may have marked the pages clean, so they must be written again.
-                journal.save(&Intent { offset: u64::MAX, ..intent })?;
+                redo_log.save(&Intent { offset: u64::MAX, ..intent })?;
                 return Err(failed("sync", path, &error));
             }
             if intent.offset == 0 {
                 sync_parents(path)?;
             }
         }
-        journal.commit(intent)
+        redo_log.commit(intent)
     }
 }
 
@@ -182,8 +185,9 @@ impl Opened {
         Self::open(path, true)
     }
 
-    /// Opens the file with the identity `id`, which may have been renamed within the directory of
-    /// `path`. If it is not there, opens or creates `path`, which may be a copy of it.
+    /// Searches the directory of `path` for the file with the identity `id`, which may have been
+    /// renamed, and opens it. If there is no such file, opens or creates `path` instead, since the
+    /// original may have been replaced by a copy.
     fn find(path: &Path, id: FileId) -> io::Result<Self> {
         let siblings = fs::read_dir(directory(path)).into_iter().flatten().flatten();
         let found = siblings.map(|it| it.path()).find(|path| FileId::at(path) == Some(id));
@@ -218,13 +222,14 @@ impl Opened {
     }
 }
 
-/// Locks the journal of the log file at `path`, and creates their directory if it is missing.
-fn lock(path: &Path) -> io::Result<Journal> {
-    let (dir, journal) = (directory(path), companion(path, journal::SUFFIX));
+/// Opens and locks the redo log that belongs to the log file at `path`. Creates the log file's
+/// directory if it is missing.
+fn lock(path: &Path) -> io::Result<RedoLog> {
+    let (dir, redo_log) = (directory(path), companion(path, redo_log::SUFFIX));
     if !dir.is_dir() {
         fs::create_dir_all(dir).map_err(|error| failed("create the directory", dir, &error))?;
     }
-    Journal::lock(&journal).map_err(|error| failed("open the journal", &journal, &error))
+    RedoLog::lock(&redo_log).map_err(|error| failed("open the journal", &redo_log, &error))
 }
 
 fn directory(path: &Path) -> &Path {
@@ -232,17 +237,17 @@ fn directory(path: &Path) -> &Path {
 }
 
 /// Returns the path that `path` leads to through symbolic links, which need not exist. Resolving
-/// the links makes all writers of a file share its journal.
+/// the links makes all writers of a file share its redo log.
 fn follow_links(path: &Path) -> PathBuf {
     links(path).last().unwrap_or_else(|| path.to_owned())
 }
 
-/// Checks that the log at `path` can be written. Opens the log and its journal if they exist, and
-/// tries to create a file in the nearest existing directory.
+/// Checks that the log file at `path` can be written. Opens that file and its redo log if they
+/// exist, and tries to create a temporary file in the nearest existing ancestor directory.
 #[cfg(feature = "cli")]
 pub(super) fn probe(path: &Path) -> io::Result<()> {
     let path = follow_links(path);
-    let files = [companion(&path, journal::SUFFIX), path.clone()];
+    let files = [companion(&path, redo_log::SUFFIX), path.clone()];
     for file in files.iter().filter(|file| file.exists()) {
         Opened::open(file, false)?;
     }

@@ -4,7 +4,7 @@
 
 mod archive;
 mod file;
-mod journal;
+mod redo_log;
 mod stream;
 #[cfg(test)]
 mod tests;
@@ -25,8 +25,8 @@ use crate::sys::file_id::FileId;
 use crate::sys::standard_stream::PinnedStream;
 
 const SYMBOLIC_LINKS_MAX: usize = 16;
-/// The permissions that a journal or lock file may have at most. Other users get none, because
-/// anyone who can read the file could lock it and block the log's writers.
+/// The widest permissions that a redo log or lock file may have. Other users get none, because
+/// anyone who can read such a file could lock it and block the log file's writers.
 const LOCK_MODE_MAX: u32 = 0o660;
 
 /// Where a local output writes.
@@ -73,9 +73,10 @@ impl Sink {
         Self { pinned, ..self }
     }
 
-    /// Writes a prefix of `lines`, which hold consecutive records from `first` on. Returns the
-    /// length in bytes of the whole lines that are now written, which is 0 if the reader is slow or
-    /// the call is cancelled.
+    /// Writes one or more whole lines from the start of `lines`. Each line is a record. The records
+    /// are numbered consecutively, and `first` is the ID of the first one.
+    ///
+    /// Returns the number of bytes of `lines` that are now written, or 0 if the call is cancelled.
     pub(crate) fn write(
         &mut self,
         first: RecordId,
@@ -95,9 +96,9 @@ impl Sink {
     /// Tells the sink that a batch is completely written. `end` is the record ID just past the
     /// batch's last record.
     ///
-    /// A log file's journal has an entry for the batch, so that it is not written twice after a
-    /// crash. After this call, the next write may overwrite that entry, so the spool must have
-    /// marked the batch as delivered by then.
+    /// The spool must mark the batch as delivered before the next call to `write`. That call may
+    /// erase the batch's entry in the log file's redo log, and until the spool is updated, only
+    /// that entry keeps the batch from being written twice after a crash.
     pub(crate) fn finish_batch(&mut self, end: RecordId) {
         self.file.finish_batch(end);
     }

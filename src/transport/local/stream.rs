@@ -11,7 +11,8 @@ use crate::sys::standard_stream::PinnedStream;
 use crate::sys::stream;
 use crate::transport::local::{first_lines, lines_within};
 
-/// How often a wait for the reader checks for cancellation.
+/// How often to check for cancellation while waiting for a stream to become writable, in
+/// milliseconds.
 const POLL_MS: libc::c_int = 50;
 
 #[derive(Default)]
@@ -29,8 +30,8 @@ pub(super) struct Stream {
 type Access<'a> = &'a dyn Fn() -> io::Result<&'a File>;
 
 impl Stream {
-    /// Writes leading whole lines to standard output or standard error, as [`Stream::write`] does.
-    /// Returns the number of bytes written.
+    /// Writes one or more whole lines from the start of `lines` to `stream`, which is standard
+    /// output or standard error. Returns the number of bytes written, or 0 if cancelled.
     pub(super) fn write_pinned(
         &mut self,
         stream: &PinnedStream,
@@ -40,8 +41,8 @@ impl Stream {
         self.write(&|| stream.get(), lines, is_cancelled)
     }
 
-    /// Writes leading whole lines to the FIFO or device at `path`, as [`Stream::write`] does.
-    /// Returns the number of bytes written.
+    /// Writes one or more whole lines from the start of `lines` to the FIFO or device at `path`.
+    /// Returns the number of bytes written, or 0 if cancelled.
     pub(super) fn write_special(
         &mut self,
         path: &Path,

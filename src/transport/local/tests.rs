@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use tempfile::TempDir;
 
-use super::journal::{Intent, Journal};
+use super::redo_log::{Intent, RedoLog};
 use super::*;
 use crate::sys::file_id::FileId;
 
@@ -44,12 +44,12 @@ impl Site {
     /// Leaves the files as if a process was killed after writing `bytes` of [`LINES`].
     fn kill_after(&self, bytes: usize) {
         self.append("old\n");
-        let mut journal = Journal::lock(&companion(&self.path, journal::SUFFIX)).unwrap();
-        let (index, mut receipt) = journal.receipt((DEAD, 0), None);
+        let mut redo_log = RedoLog::lock(&companion(&self.path, redo_log::SUFFIX)).unwrap();
+        let (index, mut receipt) = redo_log.receipt((DEAD, 0), None);
         (receipt.records.end, receipt.time_ms) = (3, 1);
-        let intent = journal.stage(LINES.as_bytes(), index, receipt).unwrap();
+        let intent = redo_log.stage(LINES.as_bytes(), index, receipt).unwrap();
         let file = FileId::at(&self.path).unwrap();
-        journal.save(&Intent { file, offset: 4, ..intent }).unwrap();
+        redo_log.save(&Intent { file, offset: 4, ..intent }).unwrap();
         self.append(&LINES[..bytes]);
     }
 
@@ -126,12 +126,12 @@ fn a_receipt_survives_the_loss_of_its_file_and_many_writes_by_another_process() 
 }
 
 #[test]
-fn a_corrupt_journal_is_replaced_and_a_newer_one_is_refused() {
+fn a_corrupt_redo_log_is_replaced_and_a_newer_one_is_refused() {
     let site = Site::new();
-    let journal = companion(&site.path, journal::SUFFIX);
-    fs::write(&journal, [0xff; 70_000]).unwrap();
+    let redo_log = companion(&site.path, redo_log::SUFFIX);
+    fs::write(&redo_log, [0xff; 70_000]).unwrap();
     site.write(Rotation::default(), (DEAD, 0), LINES);
-    fs::write(&journal, "LDJ2").unwrap();
+    fs::write(&redo_log, "LDJ2").unwrap();
     let mut sink = Sink::new(LocalTarget::File(site.path.clone()), Rotation::default(), false);
     let error = sink.write((OTHER, 0), b"x\n", &false.into()).unwrap_err();
     assert!(error.to_string().contains("newer version"), "{error}");

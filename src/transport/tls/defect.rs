@@ -11,7 +11,8 @@ pub(super) enum Defect {
     Authority,
 }
 
-/// Returns the defect that caused `error`, if any.
+/// If the TLS `error` was caused by a certificate flaw that OpenSSL and Java tolerate, returns that
+/// flaw.
 pub(super) fn of(error: &Error) -> Option<Defect> {
     match error {
         Error::InvalidCertificate(CertificateError::NotValidForNameContext {
@@ -26,7 +27,8 @@ pub(super) fn of(error: &Error) -> Option<Defect> {
 }
 
 impl Defect {
-    /// Returns the cause and the command that fixes it.
+    /// Returns a message for the user that says what is wrong with the certificate and how to
+    /// reissue it.
     pub(super) fn text(self) -> &'static str {
         match self {
             Self::NoSubjectAltName => {

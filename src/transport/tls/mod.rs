@@ -48,7 +48,7 @@ pub(crate) use session::Session;
 /// The limit on encrypted bytes that one connection buffers.
 pub(crate) const TLS_BUFFER_BYTES_MAX: usize = 256 << 10;
 
-/// The name for the CA file in error messages. The next two constants name the other TLS files.
+/// What error messages call the file of trusted CA certificates.
 const AUTHORITIES: &str = "CA bundle";
 const CERTIFICATE: &str = "certificate";
 const KEY: &str = "key";

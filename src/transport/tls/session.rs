@@ -68,8 +68,10 @@ impl Session {
         }
     }
 
-    /// Like [`Socket::send`](crate::transport::Socket::send). After `None`, pass the same bytes
-    /// again.
+    /// Encrypts `pieces` and writes them without blocking, for
+    /// [`Socket::send`](crate::transport::Socket::send). Returns the number of plaintext bytes
+    /// sent, or `None` if the write would block. After `None`, pass the same bytes again, because
+    /// they may already be encrypted and buffered.
     pub(crate) fn send(
         &mut self,
         stream: &TcpStream,

@@ -51,7 +51,8 @@ pub enum Handled<'a> {
     /// The client has sent wrong credentials. The error response was written; close the connection
     /// once it is sent.
     Rejected,
-    /// The response was written, and refuses to let a consumer join a group.
+    /// A consumer asked to join a consumer group (JoinGroup). A response that refuses this was
+    /// written to the output buffer.
     GroupRefused,
     /// A Produce request. Respond with [`encode_produce_response`].
     Append(Append<'a>),
@@ -63,10 +64,10 @@ pub enum Handled<'a> {
     ListOffsets(ReplyTo, list_offsets::Request<'a>),
 }
 
-/// A request to append batches.
+/// A decoded Kafka Produce request, which asks the server to append batches to topic partitions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Append<'a> {
-    /// The fields that the response must echo.
+    /// The request's correlation ID and API version, which are needed to encode the response.
     pub reply_to: ReplyTo,
     /// Whether the client expects a response (`acks` is not 0).
     pub answered: bool,
@@ -440,7 +441,8 @@ fn verdict(is_authenticated: bool) -> sasl_authenticate::Response<'static> {
 /// TRANSACTIONAL_ID_AUTHORIZATION_FAILED. Clients treat it as fatal instead of retrying.
 const NO_TRANSACTIONS: ErrorCode = ErrorCode::Other(53);
 
-/// Checks the total number of topics and partitions, given the partition count of each topic.
+/// Fails if a request's topics and partitions together number more than `ENTRIES_MAX`. `partitions`
+/// yields the partition count of each topic.
 fn check_topics(partitions: impl Iterator<Item = usize>) -> Result<(), BrokerError> {
     check_entries(partitions.map(|partitions| partitions + 1).sum())
 }

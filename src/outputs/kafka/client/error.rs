@@ -43,7 +43,7 @@ pub(crate) enum SessionError {
     NoSasl,
     #[error("the broker does not support this sasl.mechanism; use one of: {offered}")]
     MechanismRefused {
-        /// The mechanisms that the broker lists.
+        /// The names of the SASL mechanisms that the broker supports, for the error message.
         offered: String,
     },
     #[error("the broker refused the authentication: {reason}; check the sasl.* credentials")]

@@ -144,9 +144,10 @@ impl ClusterView {
 }
 
 impl Answer {
-    /// Returns the error code and the broker's message as one string. If the broker names invalid
-    /// records and gives the same message for all of them, that message replaces the one for the
-    /// whole batch.
+    /// Returns the error code and the broker's error message as one string.
+    ///
+    /// A broker can send a message for the batch and one for each invalid record. If all invalid
+    /// records have the same message, it is used. Otherwise the batch's message is used.
     pub(crate) fn reason(&self) -> String {
         let mut of_records = self.record_errors.iter().map(|fault| &fault.message);
         let first = of_records.next().filter(|first| of_records.all(|other| other == *first));

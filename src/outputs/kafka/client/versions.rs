@@ -27,7 +27,8 @@ const METADATA: (i16, i16) = (1, 13);
 /// transactions.
 const INIT_PRODUCER_ID: (i16, i16) = (0, 4);
 
-/// The ApiVersions version that a session tries first. An older broker returns an error.
+/// The version in which a session first sends Kafka's ApiVersions request. If the broker rejects
+/// this version as unsupported, the session repeats the request in version 0.
 pub(super) const API_VERSIONS: i16 = 3;
 
 impl Versions {

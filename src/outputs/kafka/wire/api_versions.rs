@@ -56,8 +56,8 @@ pub struct ApiRange {
 /// An ApiVersions response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Response {
-    /// The error code. After UNSUPPORTED_VERSION, `apis` has at most the range of ApiVersions
-    /// itself.
+    /// The error code. If it is UNSUPPORTED_VERSION, `apis` is empty or lists only the supported
+    /// versions of the ApiVersions request.
     pub error: ErrorCode,
     /// The supported APIs.
     pub apis: Vec<ApiRange>,

@@ -11,8 +11,8 @@ pub struct Request<'a> {
     /// The transactional ID, or `None` for a producer without transactions, which any broker can
     /// serve.
     pub transactional_id: Option<&'a str>,
-    /// The transaction timeout, which is unused without transactions. The Java client then sends
-    /// the maximum.
+    /// The transaction timeout in milliseconds. It is unused for a producer without transactions,
+    /// for which Kafka's Java client sends `i32::MAX`.
     pub transaction_timeout_ms: i32,
 }
 

@@ -258,7 +258,8 @@ impl<'a> Response<'a> {
 }
 
 impl<'a> PartitionOutcome<'a> {
-    /// Returns an outcome with only an error.
+    /// Returns an outcome that reports `error` for partition number `index`, without offsets or
+    /// other details.
     pub fn failed(index: i32, error: ErrorCode) -> Self {
         Self {
             index,
@@ -349,7 +350,8 @@ impl<'a> NodeEndpoint<'a> {
 /// Tag of the leader hint in a partition's outcome.
 const CURRENT_LEADER_TAG: u32 = 0;
 
-/// Tag of the leaders' addresses in a response.
+/// The number of the tagged (optional) field in a Produce response that lists the hosts and ports
+/// of the partitions' current leaders.
 const NODE_ENDPOINTS_TAG: u32 = 0;
 
 #[cfg(test)]

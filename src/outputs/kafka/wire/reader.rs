@@ -18,7 +18,7 @@ pub enum WireError {
     /// An array announces more elements than the rest of the message can hold.
     #[error("an array of {count} elements cannot fit into the {remaining} bytes left")]
     CountTooLarge {
-        /// The announced count.
+        /// The number of elements that the array's length prefix claims.
         count: u64,
         /// The number of bytes left in the message.
         remaining: u64,

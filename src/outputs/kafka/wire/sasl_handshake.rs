@@ -11,14 +11,14 @@ pub struct Request<'a> {
 }
 
 impl<'a> Request<'a> {
-    /// Reads the body; the same in both versions.
+    /// Reads the body of a SaslHandshake request. API versions 0 and 1 have the same layout.
     pub fn decode(reader: &mut Reader<'a>) -> Result<Self, WireError> {
         let request = Self { mechanism: reader.string()? };
         reader.finish()?;
         Ok(request)
     }
 
-    /// Writes the body; the same in both versions.
+    /// Writes the body of a SaslHandshake request. API versions 0 and 1 have the same layout.
     pub fn encode(&self, writer: &mut Writer<'_>) {
         writer.string(self.mechanism);
     }
@@ -35,13 +35,13 @@ pub struct Response<'a> {
 }
 
 impl<'a> Response<'a> {
-    /// Writes the body; the same in both versions.
+    /// Writes the body of a SaslHandshake response. API versions 0 and 1 have the same layout.
     pub fn encode(&self, writer: &mut Writer<'_>) {
         writer.i16(self.error.number());
         writer.array(&self.mechanisms, |writer, mechanism| writer.string(mechanism));
     }
 
-    /// Reads the body; the same in both versions.
+    /// Reads the body of a SaslHandshake response. API versions 0 and 1 have the same layout.
     pub fn decode(reader: &mut Reader<'a>) -> Result<Self, WireError> {
         let response =
             Self { error: reader.i16()?.into(), mechanisms: reader.array(2, Reader::string)? };

@@ -17,9 +17,9 @@ pub enum EncodeError {
     FrameTooLong(u64),
 }
 
-/// An upper bound on the bytes that follow the last byte field of a request, such as a SASL
-/// message. They are reserved together with that field, so that no reallocation leaves a copy of a
-/// secret in freed memory.
+/// The spare capacity to reserve when writing a byte field, enough for whatever follows the last
+/// such field of a request. The field may hold a secret, such as a SASL message, and a later
+/// reallocation would leave a copy of it in freed memory.
 const TRAILER_BYTES: usize = 8;
 
 /// Appends one size-prefixed Kafka message (a frame) to a vector.

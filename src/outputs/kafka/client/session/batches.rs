@@ -25,7 +25,9 @@ pub(super) struct Batches {
 }
 
 impl Batches {
-    /// Whether a batch of `bytes` can be added within `bytes_max`.
+    /// Whether a batch of size `bytes` can be added to this Produce request. The request must stay
+    /// within `bytes_max` and `BATCHES_MAX`, and must not yet have a batch for this `topic` and
+    /// `partition`.
     pub(super) fn fits(&self, topic: &str, partition: i32, bytes: usize, bytes_max: usize) -> bool {
         self.count < BATCHES_MAX
             && self.bytes + bytes <= bytes_max
@@ -55,7 +57,8 @@ impl Batches {
         })
     }
 
-    /// Encodes the Produce request as one `Transmit` per batch.
+    /// Encodes the Produce request, and returns it as consecutive pieces to write to the socket.
+    /// Each piece refers to one batch and holds the protocol bytes around it.
     pub(super) fn encode(
         &self,
         options: &SessionOptions,
@@ -84,8 +87,9 @@ impl Batches {
         Ok(transmits.collect())
     }
 
-    /// Returns each batch's outcome in `response`, by token. Fails if the response is empty,
-    /// repeats a partition, or has one that was not in the request.
+    /// Returns each batch's outcome in `response`, keyed by the sender's ID for the attempt to send
+    /// that batch (its token). Fails if the response is empty, repeats a partition, or has one that
+    /// was not in the request.
     pub(super) fn answers(
         &self,
         response: &produce::Response<'_>,

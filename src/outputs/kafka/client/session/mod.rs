@@ -58,8 +58,8 @@ pub(crate) struct SessionOptions {
     pub frame_bytes_max: u32,
     /// The size limit of a Produce request in bytes. A single batch may exceed it.
     pub request_bytes_max: usize,
-    /// The number of Produce requests that may always be in flight. [`Session::has_room`] allows
-    /// more only if the requests in flight are large.
+    /// The base limit on the number of Produce requests in flight. [`Session::has_room`] raises the
+    /// limit as the total size of the requests in flight grows.
     pub small_requests_max: usize,
     /// Whether to send ApiVersions as version 0. Some services disconnect at an unknown version
     /// instead of returning an error.
@@ -270,9 +270,10 @@ impl Session {
     /// Whether the session can accept a batch of `bytes`, either in the Produce request that is
     /// being assembled or in a new one.
     ///
-    /// Up to `small_requests_max` requests may always be in flight. That limit grows by one for
-    /// every `request_bytes_max / 2` bytes in flight. So small batches wait and are combined into
-    /// larger requests, while large requests are not held back.
+    /// The number of requests in flight is limited, so that small batches wait and are combined
+    /// into larger requests. Large requests need not wait, so the limit rises with the bytes in
+    /// flight. It starts at the `small_requests_max` option, and each half of a maximum-size
+    /// request in flight allows one more request.
     pub(crate) fn has_room(&self, topic: &str, partition: i32, bytes: usize) -> bool {
         let SessionOptions { request_bytes_max, small_requests_max, .. } = self.options;
         let queued = self.unanswered.len() + self.unwritten.len();
@@ -329,7 +330,8 @@ impl Session {
     }
 
     /// Returns the next bytes to write, or `None` if there are none or the broker is throttling.
-    /// The caller may return a written `head` with [`Session::recycle`].
+    /// After writing them, the caller may pass the `Transmit::head` buffer to [`Session::recycle`]
+    /// for reuse.
     pub(crate) fn poll_transmit(&mut self) -> Option<Transmit> {
         self.check_alive().ok()?;
         self.close_request();
@@ -397,7 +399,8 @@ impl Session {
         }
     }
 
-    /// Ends the session. Queued requests are never transmitted.
+    /// Ends the session because of `error`, and returns the same error for the caller to propagate.
+    /// Queued requests are never transmitted.
     fn end(&mut self, error: SessionError) -> SessionError {
         self.close_request();
         self.phase = Phase::Ended(error.clone());
@@ -636,7 +639,7 @@ fn malformed(api: ApiKey) -> impl Fn(WireError) -> SessionError + Copy {
     move |source| SessionError::Malformed { api, source }
 }
 
-/// SASL authentication.
+/// The methods that authenticate the connection with SASL before the session becomes ready.
 impl Session {
     /// Starts the SASL handshake, or makes the session ready if there are no credentials.
     fn authenticate(

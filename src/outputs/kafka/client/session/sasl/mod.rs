@@ -32,7 +32,8 @@ pub(super) struct Pending {
     pub(super) versions: Versions,
     pub(super) authenticate: i16,
     pub(super) exchange: Exchange,
-    /// The first message, which is sent once the broker has accepted the mechanism.
+    /// The client's first SASL message. It is held here until the broker has accepted the SASL
+    /// mechanism, and is then sent.
     pub(super) first: Option<SecretMessage>,
 }
 

@@ -1,9 +1,9 @@
-//! The journal of a log file: its writers' lock, a redo log of one write, and receipts.
+//! The redo log of a log file: its writers' lock, a copy of the latest write, and receipts.
 //!
 //! A write is stored here before it begins, so the next writer can complete it after a crash. A
 //! *receipt* lists records that are in the log file until their spool has stored that outcome, so
 //! that they are not written twice. Neither depends on whether the log file is later rotated or
-//! removed. The layout is in docs/file-formats.md.
+//! removed. The layout is under "File journal" in docs/file-formats.md.
 
 use std::fs::Metadata;
 use std::io;
@@ -18,23 +18,24 @@ use crate::sys::file_lock::FileLock;
 use crate::transport::local::{LOCK_MODE_MAX, RecordId, copy_access};
 
 pub(super) const SUFFIX: &str = "logdrive";
-/// The first bytes of a journal. The last of them is the format version.
+/// The magic bytes at the start of a redo log file. The last byte is the format version.
 const MAGIC: [u8; 4] = *b"LDJ1";
 const HEADER_BYTES: usize = 128;
-/// The size of one `Receipt` (a range of written records) in the journal file. It divides the page
+/// The size of one `Receipt` (a range of written records) in the redo log file. It divides the page
 /// size, so killing the process cannot leave a partly written entry.
 const RECEIPT_BYTES: usize = 64;
-/// The number of `Receipt` entries (ranges of written records) in the journal. When all are in use,
+/// The number of `Receipt` entries (ranges of written records) in a redo log. When all are in use,
 /// the least recently updated one is replaced.
 const RECEIPTS_MAX: usize = 1024;
 const LINES_OFFSET: usize = HEADER_BYTES + RECEIPTS_MAX * RECEIPT_BYTES;
 
-/// A journal entry which says that a range of one instance's records is in the log file.
+/// An entry in the redo log which states that a range of one instance's records has been written to
+/// the output file. It keeps a retry from writing those records twice.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Receipt {
     pub(super) instance: InstanceId,
     pub(super) records: Range<u64>,
-    /// The time at which the receipt was last extended, in milliseconds since the Unix epoch.
+    /// When records were last added to this range, in milliseconds since the Unix epoch.
     pub(super) time_ms: u64,
 }
 
@@ -50,22 +51,25 @@ impl Receipt {
     }
 }
 
-/// The journal's description of the latest write to the log file. It is saved before the write, so
-/// that the write can be completed after a crash.
+/// Describes the latest write to the output file. It is saved in the redo log before the write
+/// begins, so that the write can be completed after a crash.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Intent {
     pub(super) is_pending: bool,
-    /// The log file that is being appended to. The journal's copy of the lines, without its first
-    /// `skipped` bytes, must be written at byte `offset` of this file.
+    /// The identity of the output file that the lines are appended to.
     pub(super) file: FileId,
+    /// The position in the output file at which the write starts, in bytes.
     pub(super) offset: u64,
+    /// How many bytes at the start of the saved lines to leave out, because an interrupted attempt
+    /// has already written them.
     pub(super) skipped: u64,
-    /// The range of records that is in the log file once this write completes. It is then stored in
-    /// entry `index` of the journal's table.
+    /// The range of records that the output file contains once this write completes.
     pub(super) receipt: Receipt,
+    /// The entry of the redo log's table in which `receipt` is stored once the write completes.
     pub(super) index: u64,
-    /// The length in bytes of the journal's copy of the lines. `crc` is its CRC-32C.
+    /// The length in bytes of the lines to write, of which the redo log holds a copy.
     pub(super) length: u64,
+    /// The CRC-32C of the redo log's copy of the lines.
     pub(super) crc: u64,
 }
 
@@ -95,16 +99,17 @@ impl Intent {
     }
 }
 
-/// The locked journal of a log file. This hidden file holds a copy of the latest write and the
+/// The locked redo log of a log file. This hidden file holds a copy of the latest write and the
 /// ranges of records already written, so that a crash neither loses nor duplicates lines.
-pub(super) struct Journal {
+pub(super) struct RedoLog {
     lock: FileLock,
-    /// An in-memory copy of the journal's header and receipt table.
+    /// An in-memory copy of the start of the redo log file: the latest `Intent`, followed by the
+    /// table of `Receipt` entries (ranges of written records).
     head: Vec<u8>,
 }
 
-impl Journal {
-    /// Waits for the lock, and creates the journal if it is missing.
+impl RedoLog {
+    /// Waits for the lock, and creates the redo log if it is missing.
     pub(super) fn lock(path: &Path) -> io::Result<Self> {
         let lock = FileLock::acquire(path)?;
         let (file, mut head) = (lock.file()?, vec![0; LINES_OFFSET]);
@@ -116,8 +121,8 @@ impl Journal {
         Ok(Self { lock, head })
     }
 
-    /// Gives the journal at `path` the owner and permissions of `log`, since it holds a copy of the
-    /// log's lines.
+    /// Gives this redo log, which is at `path`, the owner and permissions of the output file,
+    /// because it holds a copy of that file's lines. `log` is the output file's metadata.
     pub(super) fn copy_access(&self, path: &Path, log: &Metadata) -> io::Result<()> {
         copy_access(self.lock.file()?, path, log, LOCK_MODE_MAX);
         Ok(())
@@ -138,11 +143,13 @@ impl Journal {
         Ok((u64::from(crc32c(&lines)) == intent.crc).then_some(lines))
     }
 
-    /// Returns the entry whose range of written records contains `first` or ends just before it,
-    /// with its index in the journal's table.
+    /// Finds the `Receipt` (a range of written records) for a write that starts with the record
+    /// `first`. Returns its index in the redo log's table, and the receipt.
     ///
-    /// If there is none, returns an empty range that starts at `first`, and the index of the entry
-    /// to overwrite. That is the entry whose range ends at `obsolete`, or else the oldest one.
+    /// A receipt matches if it contains `first` or ends just before it. If none matches, the result
+    /// is an empty range at `first`, with the index of an entry to overwrite. `obsolete` is the end
+    /// of a range that is no longer needed. That range's entry is preferred, and otherwise the
+    /// oldest entry is chosen.
     pub(super) fn receipt(&self, first: RecordId, obsolete: Option<RecordId>) -> (usize, Receipt) {
         let table = self.head[HEADER_BYTES..].chunks(RECEIPT_BYTES);
         let (receipts, (instance, number)) = (table.map(Receipt::decode).enumerate(), first);
@@ -156,9 +163,12 @@ impl Journal {
         })
     }
 
-    /// Copies the `lines` of the next write into the journal, and returns the write's description.
-    /// The caller fills in the log file and offset and passes it to `save`, which makes the write
-    /// pending. No other write may be pending.
+    /// Copies the `lines` of the next write into the redo log, and returns an `Intent` that
+    /// describes the write. No other write may be pending. `receipt` is the range of written
+    /// records to store in table entry `index` once the write completes.
+    ///
+    /// The caller sets the intent's file and offset and passes it to `save`, which makes the write
+    /// pending.
     pub(super) fn stage(&self, lines: &[u8], index: usize, receipt: Receipt) -> io::Result<Intent> {
         self.lock.file()?.write_all_at(lines, LINES_OFFSET as u64)?;
         let (index, length, crc) = (index as u64, lines.len() as u64, crc32c(lines).into());
