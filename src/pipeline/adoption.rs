@@ -20,7 +20,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 use std::{mem, thread};
 
-use crate::pipeline::assembly::DestinationContext;
+use crate::pipeline::context::DestinationContext;
 use crate::pipeline::orphan::{AdoptError, OpenOrphan, Options};
 use crate::primitives::event::Event;
 use crate::primitives::ids::{InstanceId, Moment};

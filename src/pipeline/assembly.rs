@@ -10,46 +10,21 @@ use crate::coordination::mailbox::{Mailbox, SpoolHandle};
 use crate::coordination::notifier::Notifier;
 use crate::coordination::topic_metadata::TopicMetadata;
 use crate::pipeline::adoption::Adoption;
+use crate::pipeline::context::DestinationContext;
 use crate::pipeline::{StartError, orphan, prepare};
 use crate::primitives::clock::Clock;
-use crate::primitives::ids::InstanceId;
 use crate::ring::Arena;
 use crate::sender::credentials::CredentialReloader;
 use crate::sender::{RejectionMode, Sender, SystemRuntime};
 use crate::slots::{Slot, SlotDirs};
 use crate::stats::Counters;
 use crate::sys::guard;
-use crate::transport::{Poller, Waker};
+use crate::transport::Poller;
 use crate::{sender, spool};
 
 /// The limit on sent but unacknowledged bytes if the spool is read with `pread` instead of being
 /// mapped. Each batch in flight is then a copy on the heap.
 const COPIED_BYTES_MAX: u64 = 8 << 20;
-
-/// The state that the threads of one destination share.
-#[derive(Clone)]
-pub(crate) struct DestinationContext {
-    /// The client's instance ID for this destination, which is also the name of its slot.
-    pub instance: InstanceId,
-    /// The index of the destination. The main destination has index 0.
-    pub destination: usize,
-    /// The checked configuration.
-    pub settings: Arc<Settings>,
-    /// The clock that stamps records.
-    pub clock: Clock,
-    /// The partition count and batch size limit of each topic.
-    pub topic_metadata: Arc<TopicMetadata>,
-    /// Tracks flush requests, and which batches are acknowledged or counted as lost.
-    pub flush_tracker: Arc<FlushTracker>,
-    /// Requests and state that the batcher and the sender exchange.
-    pub mailbox: Arc<Mailbox>,
-    /// The counters from which the destination's statistics are computed.
-    pub counters: Arc<Counters>,
-    /// Wakes the sender.
-    pub sender: Waker,
-    /// Delivers events to the application.
-    pub notifier: Notifier,
-}
 
 /// The resources whose creation can fail: the slot, the spool, the poller and the credentials.
 pub(crate) struct Stores {

@@ -4,9 +4,10 @@ use std::sync::{Arc, Weak};
 
 use crate::config::Settings;
 use crate::coordination::flush_tracker::FlushTracker;
-use crate::pipeline::assembly::{DestinationContext, Stores};
+use crate::pipeline::assembly::Stores;
 use crate::pipeline::backpressure::Backpressure;
 use crate::pipeline::batcher::Batcher;
+use crate::pipeline::context::DestinationContext;
 use crate::pipeline::durability::DurabilityWarnings;
 use crate::pipeline::encode::Encoder;
 use crate::pipeline::source::{self, RecordSource, Rings};

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::config::Settings;
 use crate::coordination::notifier::Notifier;
-use crate::pipeline::assembly::DestinationContext;
+use crate::pipeline::context::DestinationContext;
 use crate::primitives::event::Event;
 use crate::slots;
 use crate::slots::Slot;

@@ -10,7 +10,7 @@ use std::sync::{Arc, MutexGuard, Weak};
 use std::time::Duration;
 
 use crate::pipeline::Pipeline;
-use crate::pipeline::assembly::DestinationContext;
+use crate::pipeline::context::DestinationContext;
 use crate::stats::monitor::Check;
 use crate::sys::mutex::Mutex;
 use crate::sys::per_process::PerProcess;

@@ -47,6 +47,7 @@ mod backpressure;
 mod batcher;
 mod branch;
 mod console;
+pub(crate) mod context;
 pub(crate) mod control;
 mod crash;
 mod durability;

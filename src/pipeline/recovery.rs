@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use crate::pipeline::assembly::DestinationContext;
+use crate::pipeline::context::DestinationContext;
 
 /// How long recovery may make no progress before the wait ends.
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);

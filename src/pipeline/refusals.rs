@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::pipeline::assembly::DestinationContext;
+use crate::pipeline::context::DestinationContext;
 use crate::primitives::ids::{InstanceId, Moment, StreamId};
 use crate::primitives::loss;
 use crate::primitives::refused::{self, Refused};

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use crate::config::Settings;
-use crate::pipeline::assembly::DestinationContext;
+use crate::pipeline::context::DestinationContext;
 use crate::pipeline::control::{Controlled, Follower};
 use crate::pipeline::durability;
 use crate::pipeline::source::Unread;

@@ -11,7 +11,7 @@ use std::thread::ThreadId;
 use std::time::Duration;
 
 use crate::config::ClientSettings;
-use crate::pipeline::assembly::DestinationContext;
+use crate::pipeline::context::DestinationContext;
 use crate::primitives::ids::DESTINATIONS_MAX;
 use crate::primitives::warning::{Warning, WarningKind, WarningSink};
 use crate::stats::monitor::{Check, Monitor};

@@ -18,10 +18,10 @@ use std::{mem, thread};
 
 use crate::config::{Console as ConsoleChoice, RingFull};
 use crate::coordination::mailbox::SlotLocation;
-use crate::pipeline::assembly::DestinationContext;
 use crate::pipeline::auto_codec::AutoCodec;
 use crate::pipeline::backpressure::Backpressure;
 use crate::pipeline::console::Console;
+use crate::pipeline::context::DestinationContext;
 use crate::pipeline::durability::DurabilityWarnings;
 use crate::pipeline::encode::{SealedGroup, Ticket};
 use crate::pipeline::linger;

@@ -12,7 +12,7 @@ use std::time::Duration;
 use std::{fs, io, thread};
 
 use crate::coordination::mailbox::SlotLocation;
-use crate::pipeline::assembly::DestinationContext;
+use crate::pipeline::context::DestinationContext;
 use crate::pipeline::prepare;
 use crate::pipeline::source::RecordSource;
 use crate::pipeline::source::spare::{MARGIN_CHUNKS_MAX, RecentPeak};

@@ -19,7 +19,7 @@ use crate::config::{Config, Settings, SpoolStore};
 use crate::coordination::mailbox::{Mailbox, SpoolHandle};
 use crate::coordination::notifier::Notifier;
 use crate::pipeline::adoption::Adoption;
-use crate::pipeline::assembly::DestinationContext;
+use crate::pipeline::context::DestinationContext;
 use crate::pipeline::encode::{Encoder, Ticket};
 use crate::pipeline::{orphan, prepare};
 use crate::primitives::clock::{Calibration, Clock};
