@@ -15,6 +15,7 @@ use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
+use crate::primitives::clock::Clock;
 use crate::primitives::ids::{RingId, StreamId};
 use crate::record::context::Section;
 use crate::record::site::{self, SiteId, Values};
@@ -25,7 +26,6 @@ use crate::ring::layout::{kind, state};
 use crate::ring::position::SingleWriterAtomic;
 use crate::ring::raw::{Cursor, Mark, Words};
 use crate::ring::refusal::Refusal;
-use crate::ring::registry::FastPathCache;
 use crate::sys::faults::Canary;
 use crate::sys::prefetch::LINE_BYTES;
 use crate::sys::{faults, fork, prefetch};
@@ -80,6 +80,21 @@ pub struct Producer {
     /// Set if this producer writes to a buffer of the flight recorder instead of a ring.
     recording: Option<Recording>,
 }
+
+/// What the fast path of a log call needs to know about the client. It is cached in the thread's
+/// producer, so that one thread-local lookup finds it.
+pub(super) struct FastPathCache {
+    pub(super) client: u64,
+    /// One bit for each stream that may use the fast path. The first call for a stream takes the
+    /// slow path, which validates its handle.
+    pub(super) streams: u64,
+    /// A copy of the bit set `streams`, or 0 while the thread has an open context scope, whose
+    /// attributes must be added to each record. A fast path that cannot add them tests this copy,
+    /// and so needs no separate check for a scope.
+    pub(super) direct_streams: u64,
+    pub(super) clock: Clock,
+}
+const _: () = assert!(crate::primitives::ids::STREAMS_MAX <= u64::BITS as usize);
 
 /// Ring space reserved for one record between [`Producer::begin`] and [`Producer::finish`].
 ///

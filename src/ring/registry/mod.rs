@@ -23,7 +23,7 @@ use crate::record::site::label::Label;
 use crate::record::site::{SiteId, Values};
 use crate::record::{Body, Record, Severity};
 use crate::ring::arena::Arena;
-use crate::ring::producer::Producer;
+use crate::ring::producer::{FastPathCache, Producer};
 use crate::ring::refusal::Refusal;
 use crate::ring::registry::rate_limit::RateLimiter;
 use crate::ring::registry::shared_ring::{SharedRing, SharedRingUser};
@@ -57,21 +57,6 @@ fn close_thread_rings() {
         thread_rings.try_borrow_mut().map(|mut thread_rings| std::mem::take(&mut *thread_rings))
     });
 }
-
-/// What the fast path of a log call needs to know about the client. It is cached in the thread's
-/// producer, so that one thread-local lookup finds it.
-pub(super) struct FastPathCache {
-    client: u64,
-    /// One bit for each stream that may use the fast path. The first call for a stream takes the
-    /// slow path, which validates its handle.
-    streams: u64,
-    /// A copy of the bit set `streams`, or 0 while the thread has an open context scope, whose
-    /// attributes must be added to each record. A fast path that cannot add them tests this copy,
-    /// and so needs no separate check for a scope.
-    direct_streams: u64,
-    clock: Clock,
-}
-const _: () = assert!(crate::primitives::ids::STREAMS_MAX <= u64::BITS as usize);
 
 fn set_in_scope(thread_rings: &mut [(u64, ThreadRing)], is_in_scope: bool) {
     for (_, thread_ring) in thread_rings {
