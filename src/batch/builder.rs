@@ -9,6 +9,7 @@
 
 use thiserror::Error;
 
+pub use crate::batch::RecordHeader;
 use crate::batch::codec::{Codec, CompressError, Compressor, Hint};
 use crate::batch::format::{HEADER_BYTES, Header, LENGTH_OVERHEAD_BYTES};
 use crate::batch::identity::{IDENTITY_BYTES, IDENTITY_NAME};
@@ -17,9 +18,6 @@ use crate::batch::{RECORDS_BYTES_MAX_HARD, identity, reader, varint};
 use crate::primitives::checksum;
 use crate::primitives::ids::BatchIdentity;
 use crate::record::plan::Rendered;
-
-/// The name (UTF-8 by convention) and the optional value of a Kafka record header.
-pub type RecordHeader<'a> = (&'a [u8], Option<&'a [u8]>);
 
 /// One record to be encoded.
 ///

@@ -22,20 +22,22 @@
 
 pub mod builder;
 pub mod codec;
+mod decompressed;
 pub mod format;
 pub mod identity;
 pub(crate) mod merge;
+mod part;
 pub mod reader;
 pub mod split;
-mod unpacked;
 pub mod validate;
 pub mod varint;
 
 #[cfg(test)]
 mod tests;
 
-pub use builder::{Builder, CommonHeaders, Record, RecordHeader, SealError, Sealed};
+pub use builder::{Builder, CommonHeaders, Record, SealError, Sealed};
 pub use codec::{Codec, CompressError, Compressor, DecompressError, LevelError, decompress};
+pub(crate) use decompressed::DecompressedBatch;
 pub use format::{
     CrcMismatch, HEADER_BYTES, Header, HeaderError, MAGIC_V2, bind, set_base_offset,
     set_leader_epoch, verify_crc,
@@ -43,8 +45,10 @@ pub use format::{
 pub use identity::identity;
 pub use reader::{RecordError, RecordIter, RecordView};
 pub use split::{Rewrite, SplitBatch, SplitError, Times, cut, cut_each, split};
-pub(crate) use unpacked::DecompressedBatch;
 pub use validate::{BatchError, Validation, validate};
+
+/// The name (UTF-8 by convention) and the optional value of a Kafka record header.
+pub type RecordHeader<'a> = (&'a [u8], Option<&'a [u8]>);
 
 /// The size limit of a batch that is sent, including its header.
 ///

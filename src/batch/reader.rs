@@ -6,10 +6,9 @@
 
 use thiserror::Error;
 
-use crate::batch::builder::RecordHeader;
 use crate::batch::format::Header;
-use crate::batch::varint;
 use crate::batch::varint::VarintError;
+use crate::batch::{RecordHeader, varint};
 
 /// The error for a malformed record in a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]

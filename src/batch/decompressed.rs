@@ -3,11 +3,11 @@
 use std::ops::Range;
 
 use crate::batch::identity::{self, IDENTITY_NAME};
+use crate::batch::part::{Rewrite, SplitBatch, SplitError, TIME_BEFORE_NAME};
 use crate::batch::reader::{self, RecordProblem};
-use crate::batch::split::TIME_BEFORE_NAME;
 use crate::batch::{
     Builder, Compressor, HEADER_BYTES, Header, RECORDS_BYTES_MAX_HARD, Record, RecordError,
-    RecordIter, RecordView, Rewrite, SplitBatch, SplitError, decompress,
+    RecordIter, RecordView, decompress,
 };
 use crate::primitives::ids::BatchIdentity;
 
@@ -45,18 +45,18 @@ impl DecompressedBatch {
             let problem = RecordProblem::TrailingBytes { bytes: rest.len() };
             return Err(RecordError { index: count, problem }.into());
         }
-        let mut unpacked = Self { header, raw, offsets, runs: Vec::new() };
-        unpacked.runs = unpacked.find_runs().unwrap_or_default();
-        Ok(unpacked)
+        let mut batch = Self { header, raw, offsets, runs: Vec::new() };
+        batch.runs = batch.find_runs().unwrap_or_default();
+        Ok(batch)
     }
 
-    /// Like [`DecompressedBatch::new`], but also parses every record, and fails unless `logdrive.id` headers
-    /// give all of them a record number.
+    /// Like [`DecompressedBatch::new`], but also parses every record, and fails unless
+    /// `logdrive.id` headers give all of them a record number.
     pub(crate) fn verified(header: &[u8; HEADER_BYTES], body: &[u8]) -> Result<Self, SplitError> {
-        let unpacked = Self::new(header, body)?;
-        unpacked.records().try_for_each(|record| record.map(drop))?;
-        let record_count = unpacked.record_count();
-        unpacked.has_identity().then_some(unpacked).ok_or(SplitError::Identity { record_count })
+        let batch = Self::new(header, body)?;
+        batch.records().try_for_each(|record| record.map(drop))?;
+        let record_count = batch.record_count();
+        batch.has_identity().then_some(batch).ok_or(SplitError::Identity { record_count })
     }
 
     fn find_runs(&self) -> Option<Vec<(u32, BatchIdentity)>> {
