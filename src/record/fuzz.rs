@@ -1,10 +1,10 @@
 //! Fuzz harness for format strings.
 
+use crate::record::argument::Argument;
 use crate::record::braces;
 use crate::record::message::Message;
 use crate::record::site::{self, Descriptor, Dialect, Location};
-use crate::record::statement::{Argument, POINT};
-use crate::record::text::Text;
+use crate::record::text::{POINT, Text};
 
 /// Fuzz harness that checks, for several format syntaxes, that deferred formatting gives the same
 /// text as formatting in the log call, and stays within its size bound. The first eight bytes of

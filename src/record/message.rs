@@ -6,12 +6,11 @@
 
 use std::fmt;
 
+use crate::record::argument::{Argument, Kind};
 use crate::record::braces::{self, Spec, Style};
-use crate::record::plan::Shortcut;
 use crate::record::printf;
-use crate::record::site::Kind;
-use crate::record::statement::{Argument, POINT};
-use crate::record::text::Text;
+use crate::record::shortcut::Shortcut;
+use crate::record::text::{POINT, Text};
 
 /// How a placeholder turns its argument into text. Whether a conversion fails depends only on the
 /// argument's type, not on its value.
@@ -35,8 +34,8 @@ impl Conversion {
         point: &[u8],
     ) -> fmt::Result {
         match self {
-            Self::Display => text.push_argument(argument),
-            Self::Precise(precision) => text.push_precisely(argument, *precision),
+            Self::Display => argument.write_text(text),
+            Self::Precise(precision) => argument.write_precisely(text, *precision),
             Self::Printf(conversion) => conversion.write(text, argument, point),
             Self::PlainBraces(style) => braces::write_plain(text, argument, *style),
             Self::Braces(spec, style) => {

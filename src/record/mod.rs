@@ -10,8 +10,12 @@
 //!        [u16 length, context: see `record::context`]
 //!        [attributes: see `record::value`]
 //!        [with flag 32: u64 event time, in nanoseconds since 1970]
-//!        body: the message, or a statement that is formatted later (`record::statement`)
+//!        body: the message, or a statement that is formatted later (`record::site`)
 //! ```
+//!
+//! The modules that format a statement build on each other in this order: `text` (a buffer),
+//! `value` and `argument` (the data), `message` (placeholders), the parsers `printf`, `braces` and
+//! `rust_format`, `site` (descriptors), and `plan`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -28,6 +32,7 @@ use crate::record::value::{Fields, FieldsBuf};
 pub(crate) use entry::Entry;
 
 pub(crate) mod alias;
+mod argument;
 mod braces;
 pub(crate) mod context;
 pub(crate) mod directives;
@@ -40,7 +45,9 @@ pub(crate) mod message;
 pub(crate) mod plan;
 pub(crate) mod printf;
 pub(crate) mod redact;
+mod rust_format;
 pub(crate) mod shapes;
+mod shortcut;
 pub(crate) mod site;
 pub(crate) mod statement;
 pub(crate) mod stored;

@@ -3,9 +3,8 @@
 use std::fmt;
 use std::fmt::Write as _;
 
-use crate::record::statement::Argument;
-use crate::record::value::Value;
-
+/// The default decimal point.
+pub(crate) const POINT: &[u8] = b".";
 /// The number of bytes that a `Text` holds without allocating.
 const SHORT_BYTES: usize = 1024;
 /// The maximum precision that [`round_fixed`] supports.
@@ -95,43 +94,6 @@ impl Text {
         self.long.extend_from_slice(bytes);
     }
 
-    /// Appends `argument` as `{}` would format it. Fails if the application's formatter fails.
-    #[inline]
-    pub(crate) fn push_argument(&mut self, argument: Argument<'_>) -> fmt::Result {
-        match argument {
-            Argument::Text(text) | Argument::Bytes(text) => self.push(text),
-            Argument::Char(byte) => self.push(&[byte]),
-            Argument::Null => self.push(b"null"),
-            Argument::Bool(flag) => self.push(if flag { b"true" } else { b"false" }),
-            Argument::Array(fields) => Value::Array(fields).write_text(self),
-            Argument::Map(fields) => Value::Map(fields).write_text(self),
-            Argument::Float32(number) => return write!(self, "{number}"),
-            Argument::Unsigned(number) => self.push(itoa::Buffer::new().format(number).as_bytes()),
-            Argument::Signed(number) => self.push(itoa::Buffer::new().format(number).as_bytes()),
-            Argument::Float(number) => return self.push_float(number),
-            Argument::Other(value) => return write!(self, "{value}"),
-        }
-        Ok(())
-    }
-
-    /// Like [`Text::push_argument`], with a precision as in `{:.2}`.
-    pub(crate) fn push_precisely(
-        &mut self,
-        argument: Argument<'_>,
-        precision: usize,
-    ) -> fmt::Result {
-        match argument {
-            Argument::Float(number) => self.push_fixed(number, precision),
-            Argument::Float32(number) => self.push_fixed(number.into(), precision),
-            Argument::Bool(flag) => write!(self, "{flag:.precision$}"),
-            Argument::Text(text) => {
-                write!(self, "{:.precision$}", String::from_utf8_lossy(text))
-            }
-            Argument::Other(value) => write!(self, "{value:.precision$}"),
-            _ => self.push_argument(argument),
-        }
-    }
-
     /// Appends `number` with `precision` decimals, exactly rounded with ties to even.
     pub(crate) fn push_fixed(&mut self, number: f64, precision: usize) -> fmt::Result {
         let Some((whole, fraction)) = round_fixed(number.abs(), precision) else {
@@ -154,7 +116,7 @@ impl Text {
     ///
     /// The standard library prints the shortest digits that round-trip. No two decimals of up to 15
     /// digits give the same double, so such a decimal that round-trips is that shortest form.
-    fn push_float(&mut self, number: f64) -> fmt::Result {
+    pub(super) fn push_float(&mut self, number: f64) -> fmt::Result {
         let thousandths = (number * 1000.0).round();
         let is_short = thousandths != 0.0 && thousandths.abs() < 1e15;
         if !is_short || thousandths / 1000.0 != number {

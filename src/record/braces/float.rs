@@ -2,8 +2,7 @@
 
 use std::fmt::{self, Write as _};
 
-use crate::record::braces::Style;
-use crate::record::braces::spec::{Spec, WIDTH_MAX};
+use crate::record::braces::spec::{Spec, Style, WIDTH_MAX};
 use crate::record::text::Text;
 
 const DEFAULT_PRECISION: usize = 6;

@@ -3,30 +3,20 @@
 //! C++17 cannot check a format at compile time, so a record with an invalid format must still be
 //! logged. bindings/c/tests/cpp/dialect.cpp compares the output with both libraries.
 
+mod field;
 mod float;
 mod spec;
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 
-pub(crate) use spec::Spec;
+pub(super) use field::{write_field, write_plain};
+pub(crate) use spec::{Spec, Style};
 
 use crate::record::braces::spec::Operands;
 use crate::record::message::{Conversion, Writer};
-use crate::record::statement::Argument;
-use crate::record::text::Text;
 
 /// Rendering stops once the message exceeds this size, which is above the largest record.
 const TEXT_BYTES_MAX: usize = 2 << 20;
-
-/// The C++ formatting library whose output is reproduced. The libraries differ in details of
-/// floating-point output, such as when `{}` uses an exponent.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Style {
-    /// The {fmt} library, whose `{}` writes the double 100000.0 as `100000`.
-    Fmt,
-    /// The C++ standard library's `std::format`, whose `{}` writes the double 100000.0 as `1e+05`.
-    Standard,
-}
 
 /// Writes the message for a C++ format string to `out`. If the format is invalid, `write_invalid`
 /// writes a fallback message that still includes every argument.
@@ -113,114 +103,13 @@ fn write_invalid(out: &mut Writer<'_>, format: &[u8], plain: Conversion) -> fmt:
     Ok(())
 }
 
-pub(super) fn write_plain(text: &mut Text, argument: Argument<'_>, style: Style) -> fmt::Result {
-    match argument {
-        Argument::Float(number) => float::write(text, number, &Spec::default(), style),
-        Argument::Float32(number) => float::write(text, number, &Spec::default(), style),
-        other => text.push_argument(other).ok(),
-    }
-    .ok_or(fmt::Error)
-}
-
-pub(super) fn write_field(
-    text: &mut Text,
-    argument: Argument<'_>,
-    spec: &Spec,
-    style: Style,
-) -> Option<()> {
-    match (argument, spec.presentation) {
-        (Argument::Text(string), None | Some(b's')) => write_string(text, string, spec),
-        (Argument::Text(string), Some(b'?')) => write_string(text, &quoted(string, '"'), spec),
-        (Argument::Float(number), _) => float::write(text, number, spec, style),
-        (Argument::Float32(number), _) => float::write(text, number, spec, style),
-        _ if spec.precision.is_some() => None,
-        (Argument::Bool(true), None | Some(b's')) => write_string(text, b"true", spec),
-        (Argument::Bool(false), None | Some(b's')) => write_string(text, b"false", spec),
-        (Argument::Char(byte), None) => write_string(text, &[byte], spec),
-        (Argument::Char(byte), Some(b'?')) => write_string(text, &quoted(&[byte], '\''), spec),
-        (Argument::Bool(flag), _) => write_integer(text, flag.into(), spec),
-        (Argument::Char(byte), _) => write_integer(text, byte.into(), spec),
-        (Argument::Signed(number), _) => write_integer(text, number.into(), spec),
-        (Argument::Unsigned(number), _) => write_integer(text, number.into(), spec),
-        _ => None,
-    }
-}
-
-fn write_integer(text: &mut Text, number: i128, spec: &Spec) -> Option<()> {
-    let (start, magnitude) = (text.as_bytes().len(), number.unsigned_abs() as u64);
-    let presentation = spec.presentation.unwrap_or(b'd');
-    spec.write_sign(text, number < 0 && presentation != b'c');
-    match presentation {
-        b'b' | b'B' | b'x' | b'X' if spec.is_alternate => text.push(&[b'0', presentation]),
-        b'o' if spec.is_alternate && magnitude > 0 => text.push(b"0"),
-        _ => {}
-    }
-    let digits_start = text.as_bytes().len();
-    match presentation {
-        b'c' => return write_string(text, &[number as u8], spec),
-        b'd' => text.push(itoa::Buffer::new().format(magnitude).as_bytes()),
-        b'b' | b'B' => write!(text, "{magnitude:b}").ok()?,
-        b'o' => write!(text, "{magnitude:o}").ok()?,
-        b'x' => write!(text, "{magnitude:x}").ok()?,
-        b'X' => write!(text, "{magnitude:X}").ok()?,
-        _ => return None,
-    }
-    spec.pad_number(text, start, digits_start);
-    Some(())
-}
-
-fn write_string(text: &mut Text, string: &[u8], spec: &Spec) -> Option<()> {
-    if spec.sign.is_some() || spec.is_alternate || spec.pads_with_zeros {
-        return None;
-    }
-    let characters = string.utf8_chunks().flat_map(|chunk| {
-        let valid = chunk.valid().chars().map(|it| (it.len_utf8(), 1 + usize::from(is_wide(it))));
-        valid.chain(chunk.invalid().iter().map(|_| (1, 1)))
-    });
-    let (start, mut bytes, mut columns) = (text.as_bytes().len(), 0, 0);
-    for (length, width) in characters {
-        if spec.precision.is_some_and(|limit| columns + width > limit) {
-            break;
-        }
-        (bytes, columns) = (bytes + length, columns + width);
-    }
-    text.push(&string[..bytes]);
-    spec.pad(text, start, columns, b'<');
-    Some(())
-}
-
-/// Whether a character is two columns wide, as listed in C++20's `format.string.std`.
-fn is_wide(character: char) -> bool {
-    matches!(u32::from(character),
-        0x1100..=0x115f | 0x2329..=0x232a | 0x2e80..=0x303e | 0x3040..=0xa4cf | 0xac00..=0xd7a3
-        | 0xf900..=0xfaff | 0xfe10..=0xfe19 | 0xfe30..=0xfe6f | 0xff00..=0xff60 | 0xffe0..=0xffe6
-        | 0x1f300..=0x1f64f | 0x1f900..=0x1f9ff | 0x20000..=0x2fffd | 0x30000..=0x3fffd)
-}
-
-/// Quotes and escapes `string`, as the `{:?}` presentation does.
-fn quoted(string: &[u8], quote: char) -> Vec<u8> {
-    let mut quoted = String::from(quote);
-    for chunk in string.utf8_chunks() {
-        for character in chunk.valid().chars() {
-            if character == quote || matches!(character, '\\' | '\n' | '\r' | '\t') {
-                quoted.extend(character.escape_default());
-            } else if character.is_control() {
-                quoted += &format!("\\x{:02x}", u32::from(character));
-            } else {
-                quoted.push(character);
-            }
-        }
-        quoted += &chunk.invalid().escape_ascii().to_string();
-    }
-    quoted.push(quote);
-    quoted.into_bytes()
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
 
     use super::*;
+    use crate::record::argument::Argument;
+    use crate::record::text::Text;
 
     fn rendered(format: &str, arguments: &[Argument<'_>]) -> String {
         let mut text = Text::default();

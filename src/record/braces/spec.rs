@@ -1,13 +1,21 @@
 //! Replacement fields: `{[index][:[[fill]align][sign][#][0][width][.precision][L][type]]}`.
 
-use crate::record::braces::Style;
-use crate::record::plan::{Radix, Shortcut};
-use crate::record::site::Kind;
-use crate::record::statement::Argument;
+use crate::record::argument::{Argument, Kind};
+use crate::record::shortcut::{Radix, Shortcut};
 use crate::record::text::Text;
 
 /// The largest width, and the largest precision of a number.
 pub(super) const WIDTH_MAX: usize = 9999;
+
+/// The C++ formatting library whose output is reproduced. The libraries differ in details of
+/// floating-point output, such as when `{}` uses an exponent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Style {
+    /// The {fmt} library, whose `{}` writes the double 100000.0 as `100000`.
+    Fmt,
+    /// The C++ standard library's `std::format`, whose `{}` writes the double 100000.0 as `1e+05`.
+    Standard,
+}
 
 /// Resolves a format's replacement fields to arguments. A format may select arguments in order or
 /// by index, but not both ways.

@@ -1,37 +1,23 @@
 //! Writes a record as one JSON object on one line.
 
-use crate::primitives::clock::UtcNanos;
 use crate::record::entry::{Entry, severity_number};
 use crate::record::json::plan::{Plan, Step, encode_key};
 use crate::record::json::schema::FLAT_NAME;
 use crate::record::json::string::write_hexadecimal;
-use crate::record::json::{Keys, Schema, write_integer, write_string, write_value};
+use crate::record::json::{
+    Keys, Schema, Style, TimeText, write_integer, write_string, write_value,
+};
 use crate::record::plan::{Compiler, Form, Outline, Placeholder};
 use crate::record::shapes::Shapes;
 use crate::record::text::Text;
 use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::record::{Severity, alias};
 
-const NANOS_PER_SECOND: u64 = 1_000_000_000;
 /// The limit on a cached resource, in bytes. A `Plan` keeps the JSON of a record's resource
 /// attributes for reuse only if that JSON and their binary encoding together fit in this size.
 const CACHED_RESOURCE_BYTES_MAX: usize = 1024;
 /// The time field that Elasticsearch data streams require.
 const TIMESTAMP: &str = "@timestamp";
-
-/// The options of an [`Encoder`].
-#[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Style {
-    pub(crate) schema: Schema,
-    /// Whether the attributes `host`, `service` and `target` are written as the schema's host,
-    /// service and logger name (the `aliases` option).
-    pub(crate) aliases: bool,
-    /// Whether a message that is itself a JSON object becomes the document, instead of a string
-    /// inside it (the `passthrough` option).
-    pub(crate) passthrough: bool,
-    /// Whether every document needs `@timestamp`, whatever its schema.
-    pub(crate) needs_timestamp: bool,
-}
 
 /// Encodes records as JSON documents, and caches the parts that many records have in common.
 #[derive(Debug)]
@@ -266,44 +252,6 @@ fn write_member(
             key.write(out);
             write_value(out, value, Keys::Indexable);
         }
-    }
-}
-
-/// Formats RFC 3339 timestamps, caching the part that changes only once per second.
-#[derive(Debug, Default)]
-pub(crate) struct TimeText {
-    second: Option<u64>,
-    /// The opening quote and the time up to its seconds, such as `"2026-12-23T10:00:00`.
-    start: [u8; 20],
-}
-
-impl TimeText {
-    /// Returns the start of the JSON timestamp for the Unix time `nanos`: the opening quote, the
-    /// date and the time in whole seconds, such as `"2026-12-23T10:00:00`.
-    #[inline(always)]
-    pub(crate) fn start(&mut self, nanos: u64) -> [u8; 20] {
-        if self.second != Some(nanos / NANOS_PER_SECOND) {
-            self.advance(nanos);
-        }
-        self.start
-    }
-
-    #[cold]
-    fn advance(&mut self, nanos: u64) {
-        let text = format!("\"{}", UtcNanos(nanos));
-        self.start = text.as_bytes().first_chunk().copied().unwrap_or_default();
-        self.second = Some(nanos / NANOS_PER_SECOND);
-    }
-
-    #[inline]
-    fn write(&mut self, out: &mut Vec<u8>, nanos: u64) {
-        out.extend_from_slice(&self.start(nanos));
-        // Adding 10^9 preserves the fraction's leading zeros. The extra 1 becomes the decimal
-        // point.
-        let point = out.len();
-        write_integer(out, (NANOS_PER_SECOND + nanos % NANOS_PER_SECOND) as u32);
-        out[point] = b'.';
-        out.extend_from_slice(b"Z\"");
     }
 }
 

@@ -8,14 +8,16 @@ mod string;
 #[cfg(test)]
 #[cfg(all(feature = "http", not(miri)))]
 mod tests;
+mod time;
 mod unique_names;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 
-pub(crate) use document::{Encoder, Style, TimeText};
-pub(crate) use schema::Schema;
+pub(crate) use document::Encoder;
+pub(crate) use schema::{Schema, Style};
 pub(crate) use string::{last_word, plain_prefix, read_escape, write_hexadecimal, write_string};
+pub(crate) use time::TimeText;
 pub(crate) use unique_names::UniqueNames;
 
 use crate::record::value::{Fields, Value};

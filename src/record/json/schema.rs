@@ -1,4 +1,4 @@
-//! The built-in fields of each JSON format.
+//! The built-in fields of each JSON format, and the options that change a document.
 
 use crate::record::alias::{KNOWN, Known};
 
@@ -19,6 +19,20 @@ pub(crate) enum Schema {
     /// The Elastic Common Schema.
     #[default]
     Ecs,
+}
+
+/// The options of an `Encoder`.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Style {
+    pub(crate) schema: Schema,
+    /// Whether the attributes `host`, `service` and `target` are written as the schema's host,
+    /// service and logger name (the `aliases` option).
+    pub(crate) aliases: bool,
+    /// Whether a message that is itself a JSON object becomes the document, instead of a string
+    /// inside it (the `passthrough` option).
+    pub(crate) passthrough: bool,
+    /// Whether every document needs `@timestamp`, whatever its schema.
+    pub(crate) needs_timestamp: bool,
 }
 
 /// The field names of a format.

@@ -3,10 +3,10 @@
 use twox_hash::XxHash32;
 
 use crate::record::json::write_string;
-use crate::record::plan::renderer::OUTPUT_BYTES_MAX;
 use crate::record::plan::{
-    Framing, Mark, Outline, PIECE_BYTES, Placeholder, Plan, STEPS_MAX, Shortcut, Step,
+    Framing, Mark, OUTPUT_BYTES_MAX, Outline, PIECE_BYTES, Placeholder, Plan, STEPS_MAX, Step,
 };
+use crate::record::shortcut::Shortcut;
 
 /// The minimum length at which a piece of constant text is worth compressing on its own.
 ///

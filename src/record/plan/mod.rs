@@ -6,21 +6,27 @@
 //! declines the record, which the general encoders then write.
 
 mod compiler;
+mod digits;
 mod outline;
 mod placeholder;
 mod renderer;
-mod shortcut;
 
 pub(crate) use compiler::Compiler;
 pub(crate) use outline::Outline;
 pub(crate) use placeholder::{Form, Placeholder, Variable};
 pub(crate) use renderer::{Rendered, Renderer};
-pub(crate) use shortcut::{Radix, Shortcut};
+
+use crate::record::shortcut::Shortcut;
 
 /// Constants are copied in pieces of this size, because a fixed size needs no call of `memcpy`.
 const PIECE_BYTES: usize = 32;
 /// The maximum number of steps in a plan. Each step writes constant bytes and at most one value.
 const STEPS_MAX: usize = 256;
+/// The maximum number of bytes that a plan can write for one record. It is small enough that the
+/// length of any header value fits in a two-byte varint.
+const OUTPUT_BYTES_MAX: usize = WINDOW_BYTES - 1;
+/// The size of the buffer that a `Renderer` writes to.
+const WINDOW_BYTES: usize = 8 << 10;
 
 /// A precompiled template for all records of one call site, or with the same attribute names and
 /// types. It is a sequence of steps that write a Kafka record's value, followed by its headers.

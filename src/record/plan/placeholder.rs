@@ -1,12 +1,11 @@
 //! The placeholders of a plan, and the general conversion that can write any of their values.
 
 use crate::record::alias;
+use crate::record::argument::{Argument, Kind};
 use crate::record::json::{self, Keys};
 use crate::record::message::Conversion;
-use crate::record::plan::Shortcut;
-use crate::record::site::Kind;
-use crate::record::statement::{Argument, POINT};
-use crate::record::text::Text;
+use crate::record::shortcut::Shortcut;
+use crate::record::text::{POINT, Text};
 
 /// A part of a plan's output that differs between records.
 #[derive(Clone, Copy, Debug)]

@@ -4,18 +4,15 @@
 //! check. A record that overflows the buffer is detected and declined after its last step.
 
 use crate::record::json::{self, TimeText};
-use crate::record::plan::shortcut::{self, Integer, Radix, WIDTH_MAX};
 use crate::record::plan::{
-    Framing, Mark, PIECE_BYTES, Placeholder, Plan, STEPS_MAX, Shortcut, Step,
+    Framing, Mark, OUTPUT_BYTES_MAX, PIECE_BYTES, Placeholder, Plan, STEPS_MAX, Step, WINDOW_BYTES,
+    digits,
 };
+use crate::record::shortcut::{Integer, Radix, Shortcut, WIDTH_MAX};
 use crate::record::site::Call;
 use crate::record::text::{self, Text};
 use crate::record::value::{Fields, Kind};
 
-/// The maximum number of bytes that a plan can write for one record. It is small enough that the
-/// length of any header value fits in a two-byte varint.
-pub(super) const OUTPUT_BYTES_MAX: usize = WINDOW_BYTES - 1;
-const WINDOW_BYTES: usize = 8 << 10;
 /// The capacity of `Renderer::words`: a power of two above the maximum number of values in a
 /// record.
 const WORDS: usize = 64;
@@ -282,10 +279,10 @@ impl Output<'_> {
     ) -> Option<()> {
         match step.shortcut {
             Shortcut::End => {}
-            Shortcut::Decimal(bits) if word >> bits == 0 => self.put(shortcut::decimal(word)),
+            Shortcut::Decimal(bits) if word >> bits == 0 => self.put(digits::decimal(word)),
             Shortcut::Signed(bits) if word.cast_signed().unsigned_abs() >> bits == 0 => {
                 self.put((*b"-", (word >> 63) as usize));
-                self.put(shortcut::decimal(word.cast_signed().unsigned_abs()));
+                self.put(digits::decimal(word.cast_signed().unsigned_abs()));
             }
             Shortcut::Integer(integer) if word >> integer.bits == 0 => self.integer(word, integer),
             Shortcut::None | Shortcut::Decimal(_) | Shortcut::Signed(_) | Shortcut::Integer(_) => {
@@ -295,7 +292,7 @@ impl Output<'_> {
             Shortcut::Timestamp => {
                 let start = time.start(input.nanos);
                 self.put((start, start.len()));
-                self.put((shortcut::decimals(input.nanos % NANOS_PER_SECOND, 9), 10));
+                self.put((digits::decimals(input.nanos % NANOS_PER_SECOND, 9), 10));
                 self.put((*b"Z\"", 2));
             }
             Shortcut::Message | Shortcut::Text => {
@@ -343,8 +340,8 @@ impl Output<'_> {
             self.put((*b"0x", 2));
         }
         let (digits, count) = match radix {
-            Radix::Decimal => shortcut::decimal(number),
-            _ => shortcut::hexadecimal(number, radix == Radix::UpperHex),
+            Radix::Decimal => digits::decimal(number),
+            _ => digits::hexadecimal(number, radix == Radix::UpperHex),
         };
         self.put(([fill; WIDTH_MAX], end.saturating_sub(self.end + count)));
         self.put((digits, count));
@@ -353,13 +350,13 @@ impl Output<'_> {
     #[inline(always)]
     fn fixed(&mut self, number: f64, precision: u8, width: u8) -> Option<()> {
         let (whole, fraction) = text::round_fixed(number, precision.into())?;
-        let (digits, count) = shortcut::decimal(whole);
+        let (digits, count) = digits::decimal(whole);
         let decimals = if precision > 0 { usize::from(precision) + 1 } else { 0 };
         if width > 0 {
             self.put(([b' '; WIDTH_MAX], usize::from(width).saturating_sub(count + decimals)));
         }
         self.put((digits, count));
-        self.put((shortcut::decimals(fraction, precision), decimals));
+        self.put((digits::decimals(fraction, precision), decimals));
         Some(())
     }
 
@@ -372,17 +369,17 @@ impl Output<'_> {
         // No two decimals of up to 15 digits give the same double, so such a match is the shortest.
         let thousandths = (number * 1000.0 + 0.5) as i64;
         if thousandths as f64 / 1000.0 != number {
-            shortcut::has_no_tie(number).then_some(())?;
+            digits::has_no_tie(number).then_some(())?;
             return self.copy(zmij::Buffer::new().format_finite(number).as_bytes());
         }
         let (whole, fraction) = (thousandths as u64 / 1000, thousandths as u64 % 1000);
-        let (decimals, length) = shortcut::thousandths(fraction);
+        let (decimals, length) = digits::thousandths(fraction);
         let length = match style {
             Shortcut::ShortestWithPoint => length.max(2),
             Shortcut::ShortestOfStdFormat if length == 0 && whole >= 100_000 => return None,
             _ => length,
         };
-        self.put(shortcut::decimal(whole));
+        self.put(digits::decimal(whole));
         self.put((decimals, length));
         Some(())
     }

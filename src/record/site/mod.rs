@@ -25,17 +25,18 @@ use std::num::NonZeroU64;
 
 pub use location::Location;
 pub(crate) use table::Table;
+pub use values::Values;
 pub(crate) use values::{Call, ExtendedCall, SiteBody, encode_record};
-pub use values::{Kind, Raw, Values};
 
 use crate::primitives::names::RESERVED_PREFIX;
+use crate::record::argument::Argument;
+pub use crate::record::argument::{C_DOUBLES, Kind, Raw};
 use crate::record::braces::{self, Style};
 use crate::record::message::Writer;
-use crate::record::printf;
 use crate::record::site::dynamic::DynamicSites;
-use crate::record::statement::{self, Argument};
 use crate::record::text::Text;
 use crate::record::value::{FieldsBuf, Value};
+use crate::record::{printf, rust_format};
 use crate::sys::intern::{Interner, UNIT_BYTES};
 
 /// The maximum number of values (format arguments and attributes) of a registered descriptor.
@@ -51,9 +52,6 @@ const GROWTH_BYTES_MAX: usize = 24 << 10;
 
 /// A descriptor flag: the source location is sent only to outputs that support typed attributes.
 pub const TYPED_LOCATION: u8 = 1;
-/// Flag: outputs without typed attributes write a floating-point attribute as `1.0` or `1e300`,
-/// instead of as Rust displays it.
-pub const C_DOUBLES: u8 = 2;
 
 static REGISTERED: Interner<{ TABLE_BYTES_MAX / UNIT_BYTES }> = Interner::new();
 static DYNAMIC: DynamicSites = DynamicSites::new();
@@ -240,11 +238,9 @@ impl<'a> Descriptor<'a> {
                 out.constant(format);
                 Ok(())
             }
-            Dialect::Message => statement::write_holes(out, b"{}"),
-            Dialect::Holes => statement::write_holes(out, format),
-            Dialect::Rust => {
-                statement::write_rust(out, str::from_utf8(format).or(Err(fmt::Error))?)
-            }
+            Dialect::Message => rust_format::write_holes(out, b"{}"),
+            Dialect::Holes => rust_format::write_holes(out, format),
+            Dialect::Rust => rust_format::write(out, str::from_utf8(format).or(Err(fmt::Error))?),
             Dialect::Printf => printf::write(out, format),
             Dialect::Fmt => braces::write(out, format, Style::Fmt),
             Dialect::StdFormat => braces::write(out, format, Style::Standard),
@@ -348,12 +344,6 @@ pub(crate) fn decode<T>(
 /// attribute.
 pub(crate) const fn expanded_bytes_max(bytes: usize) -> usize {
     2 * bytes + GROWTH_BYTES_MAX
-}
-
-/// Returns whether floating-point attributes become strings such as `1.0` or `1e300`. They do if
-/// the output does not support typed attributes and the descriptor's `flags` include [`C_DOUBLES`].
-pub(in crate::record) fn is_c_text(sends_types: bool, flags: u8) -> bool {
-    !sends_types && flags & C_DOUBLES != 0
 }
 
 /// Returns a bit mask in which bit `i` is set if `kinds[i]` has a variable length, as a string has.

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use crate::record::RecordView;
+use crate::record::argument::{Argument, is_c_text};
 use crate::record::message::Message;
 use crate::record::plan::{Outline, Variable};
 use crate::record::site::values::{HEAD_BYTES, REGISTERED_DIALECT, WORD_BYTES};
-use crate::record::site::{self, Descriptor, Kind, REGISTERED, VALUES_MAX, is_c_text};
-use crate::record::statement::Argument;
+use crate::record::site::{self, Descriptor, Kind, REGISTERED, VALUES_MAX};
 use crate::record::text::Text;
 use crate::record::value::{Fields, FieldsBuf};
 use crate::sys::intern::UNIT_BYTES;

@@ -4,8 +4,8 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::primitives::ids::StreamId;
-use crate::record::statement::{Argument, POINT};
-use crate::record::text::Text;
+use crate::record::argument::Argument;
+use crate::record::text::{POINT, Text};
 use crate::record::value::{FieldsBuf, Value};
 use crate::record::{Reader, Record, Severity};
 

@@ -6,9 +6,9 @@
 //! ```
 
 use crate::primitives::ids::StreamId;
+use crate::record::argument::Raw;
 use crate::record::context::{self, Section};
 use crate::record::site::SiteId;
-use crate::record::statement::Argument;
 use crate::record::value::{self, Fields};
 use crate::record::{self, Body, FLAG_CONTEXT, FLAG_STATEMENT, Severity};
 
@@ -19,88 +19,6 @@ pub(super) const REGISTERED_DIALECT: u8 = 255;
 pub(super) const HEAD_BYTES: usize = 4;
 pub(super) const WORD_BYTES: usize = 8;
 const FLAGS_IN_CONTEXT: u8 = FLAG_STATEMENT | FLAG_CONTEXT;
-
-/// The type of an [`Argument`]. The numbers are part of the ring format.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
-pub enum Kind {
-    /// No value. The 64-bit word that encodes it is ignored.
-    Null = 1,
-    /// A boolean, which is true unless its 64-bit word is 0.
-    Bool,
-    /// An `i64`.
-    Signed,
-    /// A `u64`.
-    Unsigned,
-    /// The bits of an `f64`.
-    Float,
-    /// The bits of an `f32` that was widened to `f64`.
-    Float32,
-    /// One byte of text.
-    Char,
-    /// A string.
-    Text,
-    /// Binary data.
-    Bytes,
-    /// Encoded [`Fields`] without names.
-    Array,
-    /// Encoded [`Fields`].
-    Map,
-}
-
-impl Kind {
-    pub(super) fn from_number(number: u8) -> Option<Self> {
-        use Kind::*;
-        let all = [Null, Bool, Signed, Unsigned, Float, Float32, Char, Text, Bytes, Array, Map];
-        all.get(usize::from(number.checked_sub(1)?)).copied()
-    }
-
-    /// Returns the argument type that corresponds to the attribute type `kind`.
-    pub(in crate::record) fn of_value(kind: value::Kind) -> Self {
-        match kind {
-            value::Kind::String => Kind::Text,
-            value::Kind::Null => Kind::Null,
-            value::Kind::Bool => Kind::Bool,
-            value::Kind::Signed => Kind::Signed,
-            value::Kind::Unsigned => Kind::Unsigned,
-            value::Kind::Double => Kind::Float,
-            value::Kind::Bytes => Kind::Bytes,
-            value::Kind::Array => Kind::Array,
-            value::Kind::Map => Kind::Map,
-        }
-    }
-
-    /// Returns whether values of this type have a variable length. Their 64-bit word is then the
-    /// length, and their bytes are stored separately.
-    #[inline(always)]
-    pub fn is_variable(self) -> bool {
-        matches!(self, Kind::Text | Kind::Bytes | Kind::Array | Kind::Map)
-    }
-
-    /// Decodes a value of this type. A fixed-size value is read from the bits of `word`, and a
-    /// variable-length value is obtained by calling `bytes`. Returns `None` if `bytes` does, or if
-    /// an array or map is malformed.
-    #[inline(always)]
-    pub fn argument<'a>(
-        self,
-        word: u64,
-        bytes: impl FnOnce() -> Option<&'a [u8]>,
-    ) -> Option<Argument<'a>> {
-        Some(match self {
-            Kind::Null => Argument::Null,
-            Kind::Bool => Argument::Bool(word != 0),
-            Kind::Signed => Argument::Signed(word.cast_signed()),
-            Kind::Unsigned => Argument::Unsigned(word),
-            Kind::Float => Argument::Float(f64::from_bits(word)),
-            Kind::Float32 => Argument::Float32(f64::from_bits(word) as f32),
-            Kind::Char => Argument::Char(word as u8),
-            Kind::Text => Argument::Text(bytes()?),
-            Kind::Bytes => Argument::Bytes(bytes()?),
-            Kind::Array => Argument::Array(Fields::parse(bytes()?)?),
-            Kind::Map => Argument::Map(Fields::parse(bytes()?)?),
-        })
-    }
-}
 
 /// A statement as it is stored in a ring, with only the index of its call-site descriptor and the
 /// raw values of the log call. The values are not yet validated against the descriptor.
@@ -213,15 +131,6 @@ impl ExtendedCall {
         }
         Some(Call { words: &self.words, bytes: &self.bytes, ..*call })
     }
-}
-
-/// A value without its type.
-#[derive(Clone, Copy, Debug)]
-pub enum Raw<'a> {
-    /// A fixed-size value.
-    Word(u64),
-    /// A variable-length value.
-    Bytes(&'a [u8]),
 }
 
 /// The values of one call, in the caller's memory layout.

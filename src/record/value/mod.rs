@@ -18,7 +18,6 @@ use std::fmt;
 pub use buffer::FieldsBuf;
 
 use crate::record::json;
-use crate::record::statement::Argument;
 use crate::record::text::Text;
 
 /// Bytes before the name of a field.
@@ -152,7 +151,7 @@ impl<'a> Value<'a> {
             Value::Signed(number) => out.push(itoa::Buffer::new().format(number).as_bytes()),
             Value::Unsigned(number) => out.push(itoa::Buffer::new().format(number).as_bytes()),
             Value::Double(number) => {
-                let _infallible = out.push_argument(Argument::Float(number));
+                let _infallible = out.push_float(number);
             }
             Value::Array(_) | Value::Map(_) => {
                 let mut text = Vec::new();

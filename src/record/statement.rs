@@ -1,5 +1,4 @@
-//! The argument type of log calls, the parsers for Rust format strings and for plain `{}`
-//! placeholders, and the statement encoding of older versions.
+//! What log calls need to write a statement, and the statement encoding of older versions.
 //!
 //! Versions before call-site descriptors stored the format in each record. Recovery still reads
 //! that encoding:
@@ -11,30 +10,21 @@
 //!        format, texts
 //! ```
 
-mod argument;
-
-use std::fmt;
-
-pub use argument::Argument;
-
-use crate::record::message::{Conversion, Writer};
-use crate::record::site::{Descriptor, Dialect, Kind, Location};
+pub use crate::record::argument::Argument;
+use crate::record::argument::Kind;
+use crate::record::message::Writer;
+use crate::record::site::{Descriptor, Dialect, Location};
+pub(crate) use crate::record::text::POINT;
 use crate::record::text::Text;
 
 /// The maximum number of arguments of a statement in the encoding of older versions, which stored
 /// the format string in each record.
 const ARGUMENTS_MAX: usize = 16;
-/// The maximum number of digits in a precision such as `{:.2}`. More would let a record expand
-/// without bound.
-const PRECISION_DIGITS_MAX: usize = 2;
 const HEAD_BYTES: usize = 8;
 const WORD_BYTES: usize = 8;
 
 /// The maximum encoded size of a statement record that is written on the fast path of a log call.
 pub(crate) const RECORD_BYTES_MAX: usize = 4096;
-
-/// The default decimal point.
-pub(crate) const POINT: &[u8] = b".";
 
 const KINDS: [Kind; 4] = [Kind::Unsigned, Kind::Signed, Kind::Float, Kind::Text];
 const KIND_BITS: usize = 2;
@@ -60,50 +50,6 @@ pub(super) fn read<'a>(body: &'a [u8], text: &mut Text) -> Option<&'a [u8]> {
         Descriptor { dialect, format, arguments: count, names: &[], location, flags: 0 };
     descriptor.parse_format(&mut Writer::new(text, arguments, POINT)).ok()?;
     (texts.is_empty() && text.is_whole()).then_some(format)
-}
-
-/// Writes a format in which each `{}` is an argument, and nothing else is special.
-pub(super) fn write_holes(out: &mut Writer<'_>, mut format: &[u8]) -> fmt::Result {
-    for position in 0..out.arguments().len() {
-        let Some(at) = format.windows(2).position(|pair| pair == b"{}") else { break };
-        out.constant(&format[..at]);
-        out.argument(position, Conversion::Display)?;
-        format = &format[at + 2..];
-    }
-    out.constant(format);
-    Ok(())
-}
-
-/// Writes the message for a Rust format string to `out`. Only `{}` and a precision such as `{:.2}`
-/// are supported. Names and indexes in placeholders are ignored, because the arguments are already
-/// in the order of their placeholders.
-pub(super) fn write_rust(out: &mut Writer<'_>, mut format: &str) -> fmt::Result {
-    let mut position = 0;
-    while let Some(at) = format.bytes().position(|byte| matches!(byte, b'{' | b'}')) {
-        let (before, rest) = format.split_at(at);
-        out.constant(before.as_bytes());
-        if rest.starts_with("{{") || rest.starts_with("}}") {
-            out.constant(&rest.as_bytes()[..1]);
-            format = &rest[2..];
-            continue;
-        }
-        let place = rest.strip_prefix('{').and_then(|rest| rest.split_once('}'));
-        let (place, behind) = place.ok_or(fmt::Error)?;
-        let conversion = match place.split_once(':') {
-            None => Conversion::Display,
-            Some((_name, precision)) => Conversion::Precise(read_precision(precision)?),
-        };
-        out.argument(position, conversion)?;
-        (format, position) = (behind, position + 1);
-    }
-    out.constant(format.as_bytes());
-    Ok(())
-}
-
-/// Parses a precision such as `.2`.
-fn read_precision(text: &str) -> Result<usize, fmt::Error> {
-    let digits = text.strip_prefix('.').filter(|digits| digits.len() <= PRECISION_DIGITS_MAX);
-    digits.and_then(|digits| digits.parse().ok()).ok_or(fmt::Error)
 }
 
 #[cfg(test)]
@@ -157,10 +103,10 @@ mod tests {
         let numbers = [f64::MAX, f64::MIN, f64::MIN_POSITIVE, -2.225_073_858_507_201e-308, 5e-324];
         for number in numbers {
             let mut text = Text::default();
-            text.push_precisely(Argument::Float(number), 99).unwrap();
+            Argument::Float(number).write_precisely(&mut text, 99).unwrap();
             assert!(text.as_bytes().len() <= NUMBER_BYTES_MAX);
             text.clear();
-            text.push_argument(Argument::Float(number)).unwrap();
+            Argument::Float(number).write_text(&mut text).unwrap();
             assert!(text.as_bytes().len() <= NUMBER_BYTES_MAX);
         }
     }

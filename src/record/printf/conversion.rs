@@ -1,18 +1,11 @@
-//! Implements the subset of C's `printf` whose output can be reproduced byte for byte.
-//!
-//! That covers integers (`%d %i %u %x %X %c`), `%f`, `%s` and `%%`, with a width and the flags `-`
-//! and `0`. The C library formats everything else, since it depends on the library's version or
-//! accesses memory beyond the argument.
+//! Parses and writes one conversion specification: `%[flags][width][.precision][length]letter`.
 
 use std::ffi::c_long;
-use std::fmt;
-use std::fmt::Write as _;
+use std::fmt::{self, Write as _};
 
-use crate::record::message::{self, Writer};
-use crate::record::plan::{Radix, Shortcut};
-use crate::record::site::Kind;
-use crate::record::statement::{Argument, POINT};
-use crate::record::text::Text;
+use crate::record::argument::{Argument, Kind};
+use crate::record::shortcut::{Radix, Shortcut};
+use crate::record::text::{POINT, Text};
 
 /// The maximum number of digits in a width or precision.
 const DIGITS_MAX: usize = 2;
@@ -28,32 +21,12 @@ pub(crate) struct Conversion {
     precision: Option<usize>,
     /// The size of an integer argument in bytes, according to the length modifier.
     bytes: usize,
-    letter: u8,
-}
-
-/// Appends the `printf` output for `format` and its arguments.
-///
-/// From the first unsupported conversion or missing argument on, the format is copied unchanged.
-pub(super) fn write(out: &mut Writer<'_>, mut format: &[u8]) -> fmt::Result {
-    let mut positions = 0..out.arguments().len();
-    while let Some(at) = format.iter().position(|byte| *byte == b'%') {
-        let Some((conversion, rest)) = read(&format[at + 1..]) else { break };
-        if conversion.letter == b'%' {
-            out.constant(&format[..=at]);
-        } else {
-            let Some(position) = positions.next() else { break };
-            out.constant(&format[..at]);
-            out.argument(position, message::Conversion::Printf(conversion))?;
-        }
-        format = rest;
-    }
-    out.constant(format);
-    Ok(())
+    pub(super) letter: u8,
 }
 
 /// Parses a conversion specification, such as `-8d`, from `format`, which starts just after a `%`.
 /// Returns it with the rest of the format, or `None` if it is not supported.
-fn read(format: &[u8]) -> Option<(Conversion, &[u8])> {
+pub(super) fn read(format: &[u8]) -> Option<(Conversion, &[u8])> {
     let flags = format.iter().take_while(|byte| matches!(byte, b'-' | b'0')).count();
     let (flags, rest) = format.split_at(flags);
     let (width, rest) = read_number(rest)?;
@@ -98,7 +71,7 @@ fn read_number(format: &[u8]) -> Option<(usize, &[u8])> {
 }
 
 impl Conversion {
-    pub(super) fn shortcut(&self, kind: Kind) -> Shortcut {
+    pub(in crate::record) fn shortcut(&self, kind: Kind) -> Shortcut {
         let (bits, fill) = (8 * self.bytes as u32, if self.has_zeros { b'0' } else { b' ' });
         let integer = |bits, radix| Shortcut::integer(bits, radix, self.width, fill);
         match (kind, self.letter) {
@@ -116,7 +89,7 @@ impl Conversion {
         }
     }
 
-    pub(super) fn write(
+    pub(in crate::record) fn write(
         &self,
         text: &mut Text,
         argument: Argument<'_>,
@@ -141,7 +114,7 @@ impl Conversion {
                 text.push(if number.is_sign_negative() { b"-" } else { b"" });
                 text.push(if number.is_nan() { b"nan" } else { b"inf" });
             }
-            other => text.push_argument(other)?,
+            other => other.write_text(text)?,
         }
         self.pad(text, start, has_zeros);
         Ok(())
@@ -155,14 +128,12 @@ impl Conversion {
         match self.letter {
             b'x' => write!(text, "{unsigned:x}"),
             b'X' => write!(text, "{unsigned:X}"),
-            b'u' => text.push_argument(Argument::Unsigned(unsigned)),
+            b'u' => Argument::Unsigned(unsigned).write_text(text),
             b'c' => {
                 text.push(&[number as u8]);
                 Ok(())
             }
-            _signed => {
-                text.push_argument(Argument::Signed(number.cast_signed() << unused >> unused))
-            }
+            _signed => Argument::Signed(number.cast_signed() << unused >> unused).write_text(text),
         }
     }
 
@@ -196,42 +167,5 @@ impl fmt::Write for DecimalPointWriter<'_> {
             self.text.push(part.as_bytes());
         }
         Ok(())
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn written(format: &str, arguments: &[Argument<'_>]) -> String {
-        let mut text = Text::default();
-        write(&mut Writer::new(&mut text, arguments, b","), format.as_bytes()).unwrap();
-        String::from_utf8(text.as_bytes().to_vec()).unwrap()
-    }
-
-    /// `bindings/c/tests/c/formats.c` compares the supported conversions with the C library.
-    #[test]
-    fn unsupported_conversions_are_copied_unchanged() {
-        let (number, text) = (Argument::Signed(-7), Argument::Text(b"ada"));
-        let real = Argument::Float(-2.5);
-        assert_eq!(
-            written("%d of %5s: %08.2f, 100 %%", &[number, text, real]),
-            "-7 of   ada: -0002,50, 100 %"
-        );
-        let long = format!("%{}d", "9".repeat(40));
-        for format in
-            ["%", "%5", "%*d", "%.3s", "%n", "%p", "%g", "%Lf", "%100d", &long, "%05s", "%+d"]
-        {
-            assert_eq!(
-                written(&format!("7 %d {format} %d"), &[number; 3]),
-                format!("7 -7 {format} %d")
-            );
-        }
-        assert_eq!(written("%d %d", &[number]), "-7 %d");
-        // Real log calls never pass arguments whose types differ from their conversions.
-        assert_eq!(
-            written("%0d|%s|%f|%d", &[Argument::Text(b""), number, text, real]),
-            "|-7|ada|-2,500000"
-        );
     }
 }
