@@ -11,7 +11,8 @@ use crate::ring::consumer::Limits;
 use crate::ring::slice::{Slice, ticks_of};
 use crate::sys::mutex::Mutex;
 
-/// The maximum amount that [`Capture::take`] drains from the rings at a time.
+/// The maximum size of the records that [`Capture::take`] reads from the rings in one step: 1 MiB,
+/// with no limit on their number.
 const LIMITS: Limits = Limits { bytes: 1 << 20, records: u32::MAX };
 
 /// The unread records of a `memory://` client.

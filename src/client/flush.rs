@@ -46,7 +46,8 @@ pub(super) fn dropped(stats: &Snapshot) -> u64 {
     stats.dropped_total() + stats.sender.damaged
 }
 
-/// The flush state of one process.
+/// The losses that a client's flushes have already reported in this process, and the asynchronous
+/// flushes that are still pending.
 #[derive(Default)]
 pub(super) struct Flushes {
     /// The running totals of dropped and refused records as of the last flush that returned a
@@ -91,12 +92,14 @@ impl Future for Completion {
 }
 
 impl Flushes {
-    /// Returns the running totals as of the last report.
+    /// Returns the total numbers of dropped and refused records at the time when a flush last
+    /// returned a `FlushReport`.
     pub(super) fn reported(&self) -> FlushReport {
         *self.reported.lock()
     }
 
-    /// Makes `totals` the baseline of the next report.
+    /// Saves the current total numbers of dropped and refused records, so that the `FlushReport` of
+    /// the next flush counts only later ones.
     pub(super) fn set_reported(&self, totals: FlushReport) {
         *self.reported.lock() = totals;
     }

@@ -35,8 +35,9 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 const START_TIMEOUT: Duration = Duration::from_millis(500);
 const START_POLL_INTERVAL: Duration = Duration::from_micros(200);
 
-/// Stored as the fork generation of a `ProcessState` that [`ForkChain::renew`] has replaced. No
-/// process has this generation, so lookups skip that state.
+/// The value of `ProcessState::generation` for a state that was replaced when the client took a new
+/// instance ID (see [`ForkChain::renew`]). That field normally holds a nonzero number that changes
+/// with each fork, so this value matches no process and lookups skip the state.
 const RETIRED: u64 = 0;
 
 /// A client's state in one process. The fields that every log call reads come first.
@@ -55,11 +56,11 @@ pub(crate) struct ProcessState {
 #[derive(Default)]
 struct Child {
     process: SetOnce<ProcessState>,
-    /// The fork generation of the process in which a thread is creating `process`, or 0 if none is.
-    /// It acts as a lock. Each fork changes the generation, so a value inherited from the parent
-    /// does not block the child.
+    /// A lock that a thread holds while it creates the child's state. It is 0 when free. Otherwise
+    /// it holds the fork generation of that thread's process, a number that changes with each fork.
+    /// A child can thus ignore a lock that it has inherited from its parent.
     started_by: AtomicU64,
-    /// While one thread creates `process`, the time at which other threads stop waiting for it, in
+    /// The deadline for threads that wait while another thread creates the child's state, in
     /// nanoseconds of the monotonic clock.
     awaited_until: AtomicU64,
     /// After starting the child's pipeline has failed, the earliest time for another attempt, in
@@ -141,8 +142,8 @@ impl ProcessState {
         self.registry.arena().add_stream(name)
     }
 
-    /// Cancels the flush at process exit, because the client is closing or a binding has given up
-    /// on its own exit flush.
+    /// Cancels the flush that the library would perform at process exit. This is called when the
+    /// client closes, or when a language binding has already tried to flush at exit and failed.
     pub(super) fn skip_exit_flush(&self) {
         self.registry.arena().recorder().mark_ended();
         self.pipeline.iter().for_each(exit::unregister);
@@ -208,7 +209,8 @@ impl ForkChain {
         }
     }
 
-    /// Checks that a pipeline could create its files, without starting one.
+    /// Checks that a client with these settings could create its slot, by creating and removing an
+    /// empty one. No thread is started.
     pub(crate) fn probe(settings: &Settings) -> Result<(), StartError> {
         pipeline::probe(settings)
     }
@@ -224,8 +226,9 @@ impl ForkChain {
         &self.clock
     }
 
-    /// Returns the state that was created when the client was opened, if it is still the current
-    /// one. Returns `None` in a forked child, and after `renew` has replaced that state.
+    /// Returns the client's original `ProcessState`, which was created when it was opened. Returns
+    /// `None` if that is no longer in use: in a forked child, or after the client has taken a new
+    /// instance ID.
     #[inline(always)]
     pub(crate) fn first_process(&self) -> Option<&ProcessState> {
         (self.first.generation() == fork::generation()).then_some(&self.first)
@@ -286,9 +289,9 @@ impl ForkChain {
         parent.map_or(0, |parent| parent.child.refused.load(Ordering::Relaxed))
     }
 
-    /// Searches the chain for the state of the process with this fork generation, a number that
-    /// changes with each fork. If there is none, returns the chain's last state as `Err`, so that
-    /// the caller can append to it.
+    /// Finds the state of the process with the given fork generation, a number that changes with
+    /// each fork. The states form a linked list from parent to child. If none matches, this returns
+    /// the last one as `Err`, so that the caller can append to the list.
     fn find_process(&self, generation: u64) -> Result<&ProcessState, &ProcessState> {
         let mut process = &self.first;
         while process.generation() != generation {
@@ -319,7 +322,9 @@ impl ForkChain {
         process
     }
 
-    /// Waits up to `START_TIMEOUT` for another thread to start this process's pipeline.
+    /// Waits up to `START_TIMEOUT` while another thread of this forked process creates the client's
+    /// state in `child`. `generation` is this process's `fork::generation()`. Returns the new
+    /// state, or `None` if it still does not exist.
     fn await_child<'a>(&self, child: &'a Child, generation: u64) -> Option<&'a ProcessState> {
         // Acquire: pairs with the writes in `start_child`. Relaxed: published by them.
         while child.started_by.load(Ordering::Acquire) == generation

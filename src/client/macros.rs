@@ -49,9 +49,12 @@ macro_rules! log {
     };
 }
 
-/// Parses the attributes of a `log!` call recursively. Each step moves one attribute to the
-/// bracketed list at the front, as `(variable (name) method expression)`, where `method` is the
-/// `Buffer` method that converts the value.
+/// Parses the attributes of a `log!` call, one per recursive step, and collects them in the
+/// bracketed list at the front of its input.
+///
+/// For example, `user = %id` becomes `(__value (user) display id)`. The parts are a variable to
+/// bind the value to, the attribute's name, the method of `statement::Buffer` that converts the
+/// value, and the value's expression.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! log_attributes {
@@ -194,6 +197,7 @@ macro_rules! log_arranged {
 macro_rules! levels {
     ($dollar:tt $($name:ident $severity:ident,)+) => {$(
         #[doc = concat!("As [`log!`](crate::log!) at ", stringify!($severity), ".")]
+        /// It logs a message with optional attributes, and returns no result.
         ///
         /// Refused records are counted in [`Client::stats`](crate::Client::stats).
         #[macro_export]

@@ -60,7 +60,7 @@ pub struct Client {
 
 struct ClientInner {
     core: Arc<LoggerCore>,
-    /// Present in a `memory://` client.
+    /// The logged records that a test has not read yet. Only a `memory://` client has this.
     capture: Option<Capture>,
     /// Whether a callback is registered that makes `tracing` re-evaluate its cached callsite
     /// filters when the client's level changes. It is registered only once.
@@ -299,17 +299,17 @@ impl Client {
         }
     }
 
-    /// For language bindings: returns the running totals of dropped and refused records as of the
-    /// last checked flush. Read this before a flush, and pass it to `report_losses_since`
-    /// afterwards.
+    /// For language bindings that implement their own `flush_checked`: returns the total numbers of
+    /// dropped and refused records that earlier flushes have reported. Read this before a flush.
+    /// Afterwards, pass it to `report_losses_since` to get the number of new losses.
     #[doc(hidden)]
     pub fn reported_losses(&self) -> FlushReport {
         self.process().map(|process| process.flushes.reported()).unwrap_or_default()
     }
 
-    /// For language bindings: returns how many records were dropped or refused since `before`, an
-    /// earlier result of `reported_losses`. The current totals become the baseline of the next
-    /// report.
+    /// For language bindings: returns how many records were dropped or refused beyond the totals in
+    /// `before`, which the caller got from `reported_losses` before flushing. It also marks all
+    /// losses so far as reported, so that later flushes do not report them again.
     #[doc(hidden)]
     pub fn report_losses_since(&self, before: FlushReport) -> FlushReport {
         let stats = self.stats();
@@ -334,7 +334,8 @@ impl Client {
         telemetry.count_rejected(numbers)
     }
 
-    /// Returns a snapshot of the main destination's metrics. Takes a lock and allocates.
+    /// Returns a snapshot of the metrics for the destination in the client's URL. Takes a lock and
+    /// allocates.
     pub fn stats(&self) -> Snapshot {
         let snapshot = self.process().and_then(|process| Some(process.pipeline()?.snapshot()));
         let mut snapshot = snapshot.unwrap_or_default();
@@ -345,8 +346,9 @@ impl Client {
         snapshot
     }
 
-    /// Like [`Client::stats`], for the destination that `destination.NAME` has added. Refused calls
-    /// are counted only in [`Client::stats`]. Returns `None` for an unknown name.
+    /// Like [`Client::stats`], for an additional destination. `name` is the `NAME` in the option
+    /// `destination.NAME` that configured it. Refused calls are counted only in [`Client::stats`].
+    /// Returns `None` for an unknown name.
     pub fn destination_stats(&self, name: &str) -> Option<Snapshot> {
         let destinations = &self.shared.core.fork_chain().settings().destinations;
         let mut additional = destinations.iter().skip(1).filter_map(|it| it.role.as_ref());
@@ -415,7 +417,8 @@ impl Client {
         self.shared.core.fork_chain().renew().map_err(Error::from)
     }
 
-    /// Returns a `DeadlineExceeded` error with the known causes.
+    /// Returns the `DeadlineExceeded` error for a flush or close that has timed out. Its message
+    /// says what is holding up delivery, if that is known.
     fn timeout_error(&self) -> Error {
         let code = Code::DeadlineExceeded;
         match self.obstacles() {
@@ -424,7 +427,8 @@ impl Client {
         }
     }
 
-    /// Explains why a flush has not finished.
+    /// Describes what currently holds up delivery, such as connection errors, for the error message
+    /// of a flush that has timed out. Returns `None` if no cause is known.
     pub(crate) fn obstacles(&self) -> Option<String> {
         let of_destination = |telemetry: Telemetry| {
             let (health, settings) = (telemetry.health(), telemetry.settings());
@@ -505,7 +509,8 @@ impl Client {
         Some(self.process()?.pipeline()?.telemetry())
     }
 
-    /// Returns the telemetry of each destination, the main one first.
+    /// Returns a handle to the statistics and warnings of each destination. The destination in the
+    /// client's URL comes first.
     pub(crate) fn all_telemetry(&self) -> Vec<Telemetry> {
         self.process()
             .and_then(|process| Some(process.pipeline()?.all_telemetry()))
@@ -565,8 +570,9 @@ impl TestClient {
         self.take_records()
     }
 
-    /// Opens a test client that formats every message in the log call. Its record size limit is so
-    /// small that no statement is certain to fit once formatted, so none is deferred.
+    /// Opens a test client that formats every message in the log call. A call defers formatting
+    /// only if the result is certain to fit `record.bytes_max`. This client sets that limit too low
+    /// for any call to be certain.
     #[cfg(test)]
     pub(crate) fn without_statements() -> Result<Self, Error> {
         Ok(Self { client: Client::start(&Config::from_url("memory://?record.bytes_max=16KiB")?)? })

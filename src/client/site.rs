@@ -21,8 +21,8 @@ const KINDS_PER_WORD: usize = 16;
 #[repr(C)]
 pub struct Site {
     id: AtomicU64,
-    /// The types of the argument values that `id` was registered for, packed at four bits per
-    /// value. Each word is written only once.
+    /// The argument types for which the cached ID is valid, packed at four bits per argument. An
+    /// element of the array never changes once it is nonzero.
     kinds: [AtomicU64; VALUES_MAX.div_ceil(KINDS_PER_WORD)],
     pub(super) descriptor: Descriptor<'static>,
     pub(super) module: &'static str,
@@ -51,8 +51,9 @@ impl Site {
     /// Registers `descriptor` for arguments of the types `kinds`, and returns its ID, or `None` if
     /// it cannot be registered.
     ///
-    /// The ID is cached if these are the first types that this call site has seen. The same `kinds`
-    /// must therefore always come with the same `descriptor`.
+    /// The call site caches one ID, which is the one for the argument types of its first call.
+    /// Later calls reuse that ID if their types match, without comparing descriptors. For the same
+    /// `kinds`, the caller must therefore always pass the same `descriptor`.
     pub(super) fn register(&self, descriptor: &Descriptor<'_>, kinds: &[Kind]) -> Option<SiteId> {
         let id = descriptor.register_in_module(kinds, self.module.as_bytes())?;
         let is_first = self.kinds.iter().zip(kinds.chunks(KINDS_PER_WORD)).all(|(word, kinds)| {
@@ -76,22 +77,26 @@ fn pack(kinds: &[Kind]) -> u64 {
 /// A handle for the fast path of a log call. It reaches the calling thread's ring with one
 /// thread-local lookup and needs no `Logger`.
 ///
-/// The caller must check the severity with `Thresholds::is_direct`, or with `is_recorded` for the
-/// flight recorder. The methods return `None` without logging if the call needs the slow path of a
-/// `Logger`: for example if the thread has not logged to the stream before, has an open context
-/// scope, or has no room in its ring.
+/// A shortcut does not check levels. The caller must first ask the client's `Thresholds` whether
+/// the severity may take the fast path: `is_direct` for the ring, or `is_recorded` for the flight
+/// recorder.
+///
+/// The methods return `None` without logging if the call must go through a `Logger` instead, which
+/// is the slow path. That is so, for example, if the thread has not logged to the stream before,
+/// has an open context scope, or has no room in its ring.
 #[derive(Clone, Copy, Debug)]
 pub struct Shortcut {
-    /// The key by which the client's ring is found among the thread's rings. Keys are never reused.
-    /// The library assigns keys below 2^48, and a language binding may choose a higher one with
-    /// `Logger::set_shortcut_key`.
+    /// A number that identifies the client. A thread has one ring for each client that it logs to,
+    /// and this number selects the ring. Numbers are never reused. The library assigns those below
+    /// 2^48, and a language binding may choose a higher one with `Logger::set_shortcut_key`.
     pub client: u64,
-    /// The number of the stream.
+    /// The ID of the stream to log to.
     pub stream: u16,
 }
 
 impl Shortcut {
-    /// Logs a plain message. Returns `None` without logging if the call needs the slow path.
+    /// Logs `text` as a record without a key or attributes. Returns `None` without logging if the
+    /// caller must use a `Logger` instead, for example because the ring is full.
     #[inline(always)]
     pub fn log(self, severity: Severity, text: &[u8]) -> Option<Result<(), Code>> {
         let (stream, attributes) = (StreamId(self.stream), &[]);
@@ -112,8 +117,12 @@ impl Shortcut {
             .map(outcome_of)
     }
 
-    /// Like [`Shortcut::log_registered`], but also works while the thread has an open context
-    /// scope, and adds the scope's attributes to the record.
+    /// Logs the unformatted argument `values` of the registered call site `id`, with the attributes
+    /// of the thread's open context scopes. Unlike [`Shortcut::log_registered`], it works while a
+    /// scope is open.
+    ///
+    /// Returns the result of the log call, or `None` without logging if the caller must use a
+    /// `Logger` instead.
     #[inline(always)]
     pub fn log_registered_in_scope(
         self,
@@ -132,8 +141,8 @@ impl Shortcut {
     }
 }
 
-/// Converts the result of the fast path, which has published a record, to that of the log call.
-/// `is_open` is `false` if the client was closed during the call, which yields `Closed`.
+/// Returns the result of a log call that has written its record on the fast path: `Ok` if the
+/// client is still open, and `Closed` if it was closed during the call.
 #[inline(always)]
 pub(super) fn outcome_of(is_open: bool) -> Result<(), Code> {
     if is_open { Ok(()) } else { Err(Code::Closed) }

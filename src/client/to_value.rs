@@ -53,7 +53,7 @@ pub struct ValueWriter<'a> {
 }
 
 impl ValueWriter<'_> {
-    /// Writes a string.
+    /// Writes the `Display` text of `value` as a string.
     pub fn display(self, value: impl Display) {
         self.out.push_formatted(self.name, format_args!("{value}"));
     }

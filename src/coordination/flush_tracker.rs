@@ -13,8 +13,9 @@ use std::time::Duration;
 
 use crate::sys::mutex::{Condvar, Mutex};
 
-/// The maximum number of flush requests that wait separately for the delivery of their records.
-/// Beyond that, the newest waiting request is merged with the next one, and both complete together.
+/// The maximum number of pending flush requests that are tracked individually. At this limit, a new
+/// request replaces the newest entry. The replaced request then completes only when the new one
+/// does.
 const SERVED_MAX: usize = 1024;
 
 /// A callback that the sender calls whenever more batches may have been acknowledged or counted as
@@ -32,8 +33,9 @@ pub(crate) struct FlushTracker {
 
 #[derive(Debug, Default)]
 struct State {
-    /// The flush requests whose records are in the spool but not yet all acknowledged or counted as
-    /// lost, oldest first. Each entry is a request ID and the number of the last batch to wait for.
+    /// The flush requests that are waiting for delivery, oldest first. Their records are already in
+    /// the spool. Each entry is a request ID and the number of the last batch to wait for, or
+    /// `None` if there is no such batch.
     served: VecDeque<(u64, Option<u64>)>,
     /// The ID of the latest flush request whose records are all acknowledged or counted as lost.
     completed: u64,
@@ -41,9 +43,9 @@ struct State {
     is_closed: bool,
     /// The batch number up to which every batch is acknowledged or counted as lost.
     resolved_through: Option<u64>,
-    /// The number of the last batch that the sender has read from the spool. Every batch up to this
-    /// one is acknowledged or counted as lost, unless it is in `unresolved`. This is only tracked
-    /// for a relay, which registers a `Watcher`.
+    /// The number of the last batch that the sender has read from the spool. A batch up to this
+    /// number is either still pending, and then listed in the `unresolved` field, or it is
+    /// acknowledged or counted as lost. This is tracked only for a relay.
     taken: Option<u64>,
     unresolved: BTreeSet<u64>,
 }
@@ -69,9 +71,11 @@ impl FlushTracker {
         self.requested.load(Ordering::Acquire)
     }
 
-    /// Records that every record accepted before the flush `request` is in the spool. The flush
-    /// completes once all batches up to the number `last_batch` are acknowledged or counted as
-    /// lost. `None` means that there is no batch to wait for.
+    /// Records that the batcher has committed to the spool every record that was accepted before
+    /// the flush with the ID `request`.
+    ///
+    /// The flush completes once all batches up to the number `last_batch` are acknowledged or
+    /// counted as lost. `last_batch` is `None` if there is no batch to wait for.
     pub(crate) fn serve(&self, request: u64, last_batch: Option<u64>) {
         let mut state = self.state.lock();
         state.served.truncate(SERVED_MAX - 1);
@@ -103,11 +107,14 @@ impl FlushTracker {
         self.changed.notify_all();
     }
 
-    /// Publishes the sender's progress. All batches up to the number `through` are resolved, that
-    /// is, acknowledged or counted as lost. Those up to `taken` have been read from the spool.
+    /// Publishes the sender's progress, and completes the flushes that were waiting for it.
     ///
-    /// `changes` yields the number of each batch that was read or resolved since the last call,
-    /// with `true` if it is still unresolved.
+    /// `through` is the batch number up to which every batch is resolved, that is, acknowledged or
+    /// counted as lost. `taken` is the number of the last batch that the sender has read from the
+    /// spool. Each is `None` if there is no such batch yet.
+    ///
+    /// `changes` yields `(number, is_unresolved)` for each batch that was read or resolved since
+    /// the last call.
     pub(crate) fn resolve(
         &self,
         through: Option<u64>,
@@ -146,15 +153,15 @@ impl FlushTracker {
         self.state.lock().resolved_through
     }
 
-    /// Returns whether `batch` is acknowledged or counted as lost. The result is valid only if the
-    /// tracker has a watcher.
+    /// Returns whether `batch` is acknowledged or counted as lost. The result is valid only for a
+    /// tracker created with `watched_by`, since others do not track individual batches.
     pub(crate) fn is_resolved(&self, batch: u64) -> bool {
         let state = self.state.lock();
         state.taken >= Some(batch) && !state.unresolved.contains(&batch)
     }
 
-    /// Returns whether the tracker has a `Watcher` callback, as in a relay. Only then does it track
-    /// the outcome of individual batches.
+    /// Returns whether this tracker follows the outcome of individual batches and reports progress
+    /// to a callback. A relay uses such a tracker.
     pub(crate) fn is_watched(&self) -> bool {
         self.watcher.is_some()
     }

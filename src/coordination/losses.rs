@@ -26,36 +26,40 @@ const RANGES_MAX: usize = 1 << 10;
 /// 1.3 MiB. The limit is high because a crash loop leaves one range per process.
 const ORPHAN_RANGES_MAX: usize = 1 << 14;
 
-/// The limit on the client's own lost ranges whose cause is remembered, about 1 MiB.
+/// The maximum number of ranges of this client's lost records for which the cause is remembered.
+/// That many take about 1 MiB.
 ///
-/// A relay may look up a batch long after many others were rejected. If the cause is forgotten by
-/// then, the producer must resend the batch, although it may have been delivered.
+/// The limit is high because a relay may ask for the outcome of a batch long after many others were
+/// rejected. If the outcome is forgotten by then, the relay's client must send the batch again,
+/// although it may have been delivered.
 const CAUSES_MAX: usize = 1 << 14;
 
-/// Whether a lost range has been reported.
+/// Whether a loss report has been generated for a range of lost records.
 #[derive(Debug, PartialEq, Eq)]
 enum ReportState {
     Pending,
-    /// A loss report for the range was generated. A report is a record itself, and `by` bounds its
-    /// record number. If any record in `by` is lost, the range is reported again.
+    /// A loss report was generated. That report is a record too, and its record number is somewhere
+    /// in `by`. If any record with a number in `by` is lost, a new report is generated.
     Reported {
         by: Range<u64>,
-        /// Once the report is in the spool, the number of the last batch that was committed with
-        /// it. The report counts as delivered when the sender has finished all batches up to that
-        /// one.
+        /// The number of the last batch in the spool commit that contained the loss report, or
+        /// `None` before that commit. The report counts as delivered when the sender has finished
+        /// all batches up to this one.
         batch: Option<u64>,
     },
 }
 
-/// The merged losses of a client and of the spools that it adopted.
+/// The ranges of records that a client has lost, including those in adopted spools, and whether
+/// each range has been reported. Adjacent ranges with the same cause are merged.
 #[derive(Debug)]
 pub(crate) struct Losses {
     own: InstanceId,
     ranges: Vec<(Loss, ReportState)>,
-    /// Maps the first record number of each of the client's own lost ranges to the range's end and
-    /// cause. The ranges do not overlap.
+    /// Why records were lost, as a map from the start of a range of record numbers to its end and
+    /// cause. The ranges do not overlap. Losses in adopted spools are not included.
     causes: BTreeMap<u64, (u64, Cause)>,
-    /// The record number below which losses may have been removed from `causes` to limit its size.
+    /// The record number below which the history of losses is incomplete, because the oldest
+    /// entries were discarded to limit memory use.
     forgotten_end: u64,
 }
 
@@ -139,8 +143,9 @@ impl Losses {
         self.ranges.iter().any(|(_, report)| *report == ReportState::Pending)
     }
 
-    /// Returns whether so many lost ranges are unreported that some may soon be evicted without a
-    /// report.
+    /// Returns whether the unreported ranges of lost records have reached half of `RANGES_MAX`.
+    /// They should then be reported soon, because at the limit the oldest range is forgotten even
+    /// if it is unreported.
     pub(crate) fn is_crowded(&self) -> bool {
         let report = self.ranges.iter().filter(|(_, report)| *report == ReportState::Pending);
         report.count() >= RANGES_MAX / 2
@@ -149,8 +154,9 @@ impl Losses {
     /// Returns whether any loss in an adopted spool still has to be reported, or has a report that
     /// is not yet delivered.
     ///
-    /// All batches up to the number `resolved` are acknowledged or counted as lost. The caller must
-    /// already have added the lost ones, since a lost report would otherwise count as delivered.
+    /// `resolved` is the batch number up to which every batch is acknowledged or counted as lost.
+    /// The caller must already have passed the losses among these batches to `add`. A report in a
+    /// lost batch would otherwise count as delivered.
     pub(crate) fn has_pending_orphans(&self, resolved: Option<u64>) -> bool {
         let is_safe = |report: &ReportState| match report {
             ReportState::Reported { batch, .. } => batch.is_some() && *batch <= resolved,
@@ -172,9 +178,9 @@ impl Losses {
     /// Appends loss reports for up to [`RANGES_MAX`] unreported ranges to `slice`, one report per
     /// instance and cause, with the timestamp `ticks`. Returns the number of reports.
     ///
-    /// `first_number` bounds the record number that the first report will get. It is used to notice
-    /// when a report is lost itself and must be repeated. Wide bounds are safe, since at worst a
-    /// report is repeated needlessly.
+    /// A report is a record too, and must be repeated if it is lost. To detect that, the caller
+    /// passes in `first_number` the lowest and highest record number that the first report may get.
+    /// A wide range is safe, since at worst a report is repeated needlessly.
     pub(crate) fn report(
         &mut self,
         slice: &mut Slice,

@@ -72,11 +72,12 @@ pub(crate) enum RemoveError {
     Slot(#[from] io::Error),
 }
 
-/// The slot's new location after the process has changed its user.
+/// The new location of a client's slot. A slot must move when the process changes its user ID,
+/// because the new user cannot access the old directories.
 pub(crate) struct SlotLocation {
     /// The directories in which to search for orphans from now on.
     pub slot_dirs: SlotDirs,
-    /// The path at which to create the new arena.
+    /// The path at which the batcher creates an arena in the slot's new directory.
     pub arena_path: PathBuf,
 }
 
@@ -86,13 +87,15 @@ pub(crate) struct Mailbox {
     losses: Mutex<Losses>,
     eviction_requested: AtomicBool,
     slot_repair_requested: AtomicBool,
-    /// The slot's new location, until the batcher takes it.
+    /// A message to the batcher that the slot has moved because the process changed its user ID. It
+    /// is `None` again once the batcher has read it.
     moved: Mutex<Option<SlotLocation>>,
     batcher_stops: AtomicBool,
     sender_stops: AtomicBool,
     adoption_done: AtomicBool,
-    /// The number of requests to scan for orphans, and how many of them are finished.
+    /// The number of times that a scan for orphans has been requested.
     scans_requested: AtomicU64,
+    /// The number of these requests that have been completed.
     scans_finished: AtomicU64,
     /// The thread that adopts orphans.
     adopter: OnceLock<Thread>,
@@ -102,29 +105,32 @@ pub(crate) struct Mailbox {
     /// The number of adopted spools that were handed to the sender and are still open.
     adopted_slots: AtomicUsize,
     parking: Mutex<Parking>,
-    /// The timestamp, in milliseconds since the Unix epoch, of the oldest record in any of the
-    /// sender's queues that is not blocked. It is 0 if there is none.
+    /// The timestamp of the oldest record that waits in the sender, in milliseconds since the Unix
+    /// epoch, or 0 if there is none. Topics that have been undeliverable for a while are ignored,
+    /// unless the whole destination is unreachable.
     oldest_flowing_ms: AtomicU64,
     topic_loads: Mutex<TopicLoads>,
     compaction_wanted: AtomicBool,
 }
 
-/// The state through which the sender and the adopting thread close and reopen adopted spools, so
-/// that at most `adoption.slots_max` are open. A closed spool is called *parked*.
+/// Tracks the adopted spools that are temporarily closed, so that at most `adoption.slots_max` are
+/// open at a time. Such a spool is called *parked*. The sender closes spools, and the background
+/// thread that adopts orphans reopens them when the sender asks for it.
 ///
 /// The sender remembers which of its queues have records in a parked spool, and holds back newer
 /// records of those queues, so that records with the same key stay in order.
 #[derive(Default)]
 pub(crate) struct Parking {
-    /// The spools that the sender has closed. They must not be adopted again until the sender lists
-    /// them in `recalled`.
+    /// The adopted spools that the sender has closed to stay within `adoption.slots_max`. They must
+    /// not be reopened until the sender asks for that, by adding them to the `recalled` field.
     pub(crate) parked: BTreeSet<InstanceId>,
     /// Adopted spools that the sender has closed and now needs reopened, most urgent first.
     pub(crate) recalled: Vec<InstanceId>,
-    /// The spools that the sender asked to have reopened, but that could not be adopted again.
+    /// The temporarily closed spools that could not be reopened when the sender needed them again.
+    /// This tells the sender to stop waiting for them.
     pub(crate) gone: Vec<InstanceId>,
-    /// Whether an orphan cannot be adopted until the sender closes another spool, because
-    /// `adoption.slots_max` are open.
+    /// Whether an orphan is waiting to be adopted while the number of open adopted spools is at its
+    /// limit, `adoption.slots_max`. This asks the sender to close one.
     pub(crate) wants_slot: bool,
 }
 
@@ -157,8 +163,9 @@ impl Mailbox {
         self.parking.lock()
     }
 
-    /// Returns the timestamp, in milliseconds since the Unix epoch, of the oldest record in any of
-    /// the sender's queues that is not blocked. Returns 0 if there is none.
+    /// Returns the timestamp of the oldest record that waits in the sender, in milliseconds since
+    /// the Unix epoch, or 0 if there is none. Topics that have been undeliverable for a while are
+    /// ignored, unless the whole destination is unreachable.
     pub(crate) fn oldest_flowing_ms(&self) -> u64 {
         // Relaxed: a hint for the linger.
         self.oldest_flowing_ms.load(Ordering::Relaxed)
@@ -227,8 +234,9 @@ impl Mailbox {
         self.scans_requested.load(Ordering::Relaxed)
     }
 
-    /// Records that all requests to scan for orphans are complete, up to the value `requests` of
-    /// `scans_requested`. The orphans that were found must already have been handed to the sender.
+    /// Marks the first `requests` requests to scan for orphans as complete. Pass the count that
+    /// `scans_requested` returned before the scan. The orphans that were found must already have
+    /// been handed to the sender.
     pub(crate) fn finish_scans(&self, requests: u64) {
         // Release: pairs with `is_scan_pending`, whose caller then sees the adopted spools.
         self.scans_finished.store(requests, Ordering::Release);
@@ -251,7 +259,8 @@ impl Mailbox {
         self.overdraft_bytes.swap(0, Ordering::Relaxed)
     }
 
-    /// Returns whether [`Mailbox::take`] would return a spool.
+    /// Returns whether any adopted spool is waiting for the sender to collect it with
+    /// [`Mailbox::take`].
     pub(crate) fn has_adopted(&self) -> bool {
         !self.adopted.lock().is_empty()
     }
@@ -267,7 +276,8 @@ impl Mailbox {
         self.eviction_requested.store(true, Ordering::Release);
     }
 
-    /// Returns and clears the request for eviction.
+    /// Returns whether the sender has been asked to drop batches because the spool is full, and
+    /// clears that request.
     pub(crate) fn take_eviction_request(&self) -> bool {
         // AcqRel: pairs with `request_eviction`.
         self.eviction_requested.swap(false, Ordering::AcqRel)
@@ -294,7 +304,8 @@ impl Mailbox {
         self.moved.lock().take()
     }
 
-    /// Queues a loss for the next loss report. Returns false if it is a known loss of an orphan.
+    /// Queues a range of lost records for the next loss report. Returns false, and does nothing, if
+    /// the range belongs to an adopted spool and was added before.
     pub(crate) fn add_loss(&self, loss: Loss) -> bool {
         self.losses().add(loss)
     }

@@ -66,7 +66,8 @@ enum Queued {
 }
 
 impl Queued {
-    /// Merges `other` into this event if both are adjacent losses, and returns whether it did.
+    /// Merges `other` into this event, and returns whether it did. That is possible only for two
+    /// losses with the same instance and cause whose ranges of record numbers touch or overlap.
     fn merge(&mut self, other: &Queued) -> bool {
         let (Queued::Loss(loss), Queued::Loss(other)) = (self, other) else { return false };
         loss.merge(other)
@@ -121,7 +122,8 @@ impl Notifier {
         self.queue(Queued::Event(event));
     }
 
-    /// Queues a loss, merging it into an adjacent queued loss if there is one.
+    /// Queues an event for a range of lost records. If a queued loss has the same instance and
+    /// cause, and its record numbers touch or overlap this range, that event is extended instead.
     pub(crate) fn notify_loss(&self, loss: Loss) {
         self.queue(Queued::Loss(loss));
     }
@@ -182,7 +184,8 @@ impl EventQueue {
         }
     }
 
-    /// Waits for events and returns how many are queued, or `None` if the thread should exit.
+    /// Waits for events and returns how many are queued. Returns `None` if the notifier is stopping
+    /// and the queue is empty, which tells the `logdrive-event` thread to exit.
     fn next_burst(&self) -> Option<usize> {
         let is_idle = |state: &mut State| state.queue.is_empty() && !state.ends;
         let mut state = self.changed.wait_while(self.state.lock(), is_idle);

@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// The space that a topic's undelivered batches take in all spools, and whether the topic is
-/// blocked.
+/// The space that a topic's undelivered batches take in all spools, and whether their delivery is
+/// currently failing.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct TopicLoad {
     pub bytes: u64,

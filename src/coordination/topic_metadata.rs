@@ -28,7 +28,8 @@ pub(crate) struct TopicMetadata {
     by_stream: [AtomicU32; STREAMS_MAX],
     /// The batch size limit of each stream.
     bytes_by_stream: [AtomicU32; STREAMS_MAX],
-    /// Whether `by_topic` has changed since it was last copied to the per-stream arrays.
+    /// Whether `by_topic` has changed since its values were last copied to `by_stream` and
+    /// `bytes_by_stream`.
     has_changed: AtomicBool,
 }
 
@@ -132,9 +133,11 @@ impl TopicMetadata {
     }
 }
 
-/// Returns the value to store in place of a partition number for a batch whose records all have
-/// `key`. It encodes the key's hash, normally as a number below [`ANY`], so that `place` can choose
-/// the partition once the partition count is known.
+/// Encodes the hash of `key` as a stand-in for a partition number, for a batch whose records all
+/// have that key. `partition_for` turns it into a real partition once the partition count is known.
+///
+/// The result is below [`ANY`] (-1), so it cannot be mistaken for a partition. The exception is a
+/// hash of 0, which directly yields partition 0.
 pub(crate) fn encode_key_hash(key: &[u8]) -> i32 {
     match (murmur2(key) & POSITIVE).cast_signed() {
         // Hash 0 would be encoded as `ANY`. It maps to partition 0 for every partition count.
@@ -144,8 +147,8 @@ pub(crate) fn encode_key_hash(key: &[u8]) -> i32 {
 }
 
 /// Returns the partition to which a batch goes. `mark` is the value stored with the batch: a
-/// partition number, which is returned as it is, or a negative value from `encode_key_hash` that encodes
-/// the hash of the batch's key.
+/// partition number, which is returned as it is, or a negative value from `encode_key_hash` that
+/// encodes the hash of the batch's key.
 pub(crate) fn partition_for(mark: i32, partition_count: NonZeroU32) -> i32 {
     if mark >= 0 { mark } else { (mark.abs_diff(ANY) % partition_count).cast_signed() }
 }

@@ -16,7 +16,8 @@ use crate::sys::lock::LOCK_FILE;
 
 /// Removes a directory of a slot whose creation failed.
 ///
-/// The cause may have been a lack of file descriptors, so the removal needs none.
+/// This opens no file or directory, so it works even if the creation failed because the process has
+/// run out of file descriptors.
 pub(crate) fn remove_unused(dir: &Path) -> io::Result<()> {
     let files = [ARENA_FILE, SPOOL_DIR_FILE, NEW_SLOT_FILE, SLOT_FILE, DESTINATION_FILE, LOCK_FILE];
     for name in files {
@@ -56,7 +57,9 @@ pub(crate) fn remove_emptied(dir: &Path) {
     }
 }
 
-/// Removes the statistics file of a removed slot, and its parent directories if they are empty.
+/// Cleans up after the slot directory `slot_dir` has been removed. This removes the slot's
+/// statistics file, which is stored elsewhere. It also removes the parents of `slot_dir` up to the
+/// application's directory, if no slots remain in them.
 fn remove_unused_above(slot_dir: &Path) {
     let application_dir = application_dir(slot_dir);
     if let Some(instance) = instance_of(slot_dir) {

@@ -19,14 +19,17 @@ use std::time::Duration;
 use crate::primitives::checksum::crc32c;
 use crate::sys::{file, uptime};
 
-/// The name of the control file in the application directory. The file outlives the slots, so later
-/// processes see it too.
+/// The name of the file through which commands such as `logdrive level` send requests to an
+/// application's running processes. It is in `<root>/<name>`, outside any slot, so processes that
+/// start later see it too.
 pub(crate) const CONTROL_FILE: &str = "@control";
 const HEADER: &str = "logdrive-control 1";
 const UNKNOWN_BOOT: &str = "-";
 const FILE_BYTES_MAX: u64 = 16 << 10;
 
-/// An entry of the control file: a temporary setting or an action.
+/// A request from the command line to an application's running processes, stored as one line of the
+/// `@control` file. It is a temporary setting such as a level, or a one-time action such as sending
+/// the flight recorder's records.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Request {
     /// The name of the setting or action. Readers ignore keys that they do not know.
@@ -38,7 +41,8 @@ pub(crate) struct Request {
 }
 
 impl Request {
-    /// Returns the ID with which processes confirm that they have applied the request.
+    /// Returns a string that identifies this request. A process lists it in its statistics file
+    /// once it has applied the request, which confirms that to the waiting command.
     pub(crate) fn id(&self) -> String {
         format!("{}@{}", self.key, self.from.as_nanos())
     }

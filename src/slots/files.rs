@@ -23,8 +23,9 @@ pub(crate) const SLOTS_DIR: &str = "@slots";
 /// The name prefix of the marker file whose modification time tells other processes when the last
 /// scan for orphans took place.
 pub(crate) const SCAN_MARK_PREFIX: &str = "looked-";
-/// The prefix of an empty marker file, followed by a client's `name`. A client with several
-/// destinations creates one next to the slots of each.
+/// The prefix of the empty file `client-<name>`, which records which client the slots in a
+/// directory belong to. Only a client with several destinations creates it, in the directory that
+/// holds each destination's slots.
 pub(super) const CLIENT_PREFIX: &str = "client-";
 /// The file that holds one line with the destination of the slot's records (see
 /// `config::Destination`).
@@ -40,16 +41,19 @@ pub(crate) const ARENA_FILE: &str = "arena";
 pub(crate) const UNREADABLE_ARENA_FILE: &str = "arena.unreadable";
 /// The file name for a recovered arena that had corrupt ranges. The file is kept for diagnosis.
 pub(crate) const DAMAGED_ARENA_FILE: &str = "arena.damaged";
-/// The file in a ring directory that points to the slot's spool directory, if the two differ. It
-/// has two lines: that directory, and the string that identifies the owning process.
+/// The name of the file that links a slot's ring directory, which holds the arena, to its spool
+/// directory. It exists only if the two differ. Its two lines are the spool directory's path and
+/// the string that identifies the owning process.
 ///
-/// A ring directory with this file is adopted through its spool. It is only adopted on its own if
-/// the spool directory is under our spool root and is missing while its parent exists.
+/// Adoption normally finds such a slot through its spool directory. The arena is adopted alone only
+/// if the spool is known to be gone: its path is where this client keeps spools, and does not exist
+/// although its parent does.
 pub(crate) const SPOOL_DIR_FILE: &str = "spool";
-/// The file that preserves the read positions for an unreadable arena. Each line has a ring number
-/// and that ring's read position.
+/// The name of the file that records how far each ring of an unreadable arena was already read. A
+/// version that can read the arena resumes from there. Each line has a ring number and a position.
 pub(crate) const POSITIONS_FILE: &str = "positions";
-/// The read limit for [`POSITIONS_FILE`]: 32 bytes for each possible ring.
+/// The maximum number of bytes to read from a file of ring read positions ([`POSITIONS_FILE`]): 32
+/// bytes for each possible ring.
 const POSITIONS_BYTES_MAX: u64 = 32 * 65_536;
 /// The file in a spool directory that holds two lines: the slot's ring directory, and the string
 /// that identifies the owning process (see `sys::process`).
@@ -59,7 +63,8 @@ pub(super) const NEW_SLOT_FILE: &str = "slot.new";
 /// The owner that a running process writes to a slot's files when it releases the slot. It matches
 /// no process, so others can adopt the slot at once.
 pub(crate) const NO_OWNER: &str = "-";
-/// The maximum number of bytes to read from [`SLOT_FILE`] or [`SPOOL_DIR_FILE`].
+/// The maximum number of bytes to read from a file that holds a directory path and a process
+/// identifier, that is, from [`SLOT_FILE`] or [`SPOOL_DIR_FILE`].
 const NAMES_BYTES_MAX: u64 = 2 * libc::PATH_MAX as u64;
 
 /// Returns the path of the empty marker file that names `client` as the owner of the slots in
@@ -68,7 +73,8 @@ pub(super) fn client_mark(folder: &Path, client: &str) -> PathBuf {
     folder.join(format!("{CLIENT_PREFIX}{client}"))
 }
 
-/// Returns the client name from the marker file in `folder`, if there is one.
+/// Returns the name of the client that owns the slots in `folder`, taken from the file
+/// `client-<name>` there. Returns `None` if there is no such file.
 pub(super) fn marked_client(folder: &Path) -> Option<String> {
     let mut entries = fs::read_dir(folder).ok()?.flatten();
     entries.find_map(|it| Some(it.file_name().to_str()?.strip_prefix(CLIENT_PREFIX)?.to_owned()))
@@ -120,8 +126,11 @@ pub(crate) fn read_bounded(path: &Path, bytes_max: u64) -> io::Result<String> {
     Ok(text)
 }
 
-/// Reads [`SLOT_FILE`] or [`SPOOL_DIR_FILE`]. Returns the slot's other directory (the ring or the
-/// spool directory, respectively) and the string that identifies the owning process.
+/// Reads a two-line file, and returns the directory path and the identifier of the owning process
+/// that it holds.
+///
+/// Two such files link a slot's directories. [`SLOT_FILE`] is in the spool directory and holds the
+/// path of the ring directory. [`SPOOL_DIR_FILE`] points the other way.
 pub(crate) fn read_names(path: &Path) -> io::Result<(PathBuf, String)> {
     let text = read_bounded(path, NAMES_BYTES_MAX)?;
     let mut lines = text.split_terminator('\n');
@@ -138,7 +147,8 @@ pub(crate) fn write_positions(ring_dir: &Path, positions: &[SourcePosition]) -> 
     fs::write(ring_dir.join(POSITIONS_FILE), lines)
 }
 
-/// Returns the saved ring positions. Missing or malformed entries are skipped.
+/// Returns how far each ring of an unreadable arena was already read, as `write_positions` saved it
+/// in `ring_dir`. Malformed lines are skipped, and a missing file yields no positions.
 pub(crate) fn read_positions(ring_dir: &Path) -> Vec<SourcePosition> {
     let text = read_bounded(&ring_dir.join(POSITIONS_FILE), POSITIONS_BYTES_MAX);
     let position = |line: &str| {
@@ -148,7 +158,8 @@ pub(crate) fn read_positions(ring_dir: &Path) -> Vec<SourcePosition> {
     text.unwrap_or_default().lines().filter_map(position).collect()
 }
 
-/// Writes the destination file of a new slot.
+/// Writes the file in `slot_dir` that records which destination the slot's records are for. Does
+/// nothing if `destination` is `None`, which means that it is unknown.
 pub(crate) fn write_destination(
     slot_dir: &Path,
     destination: Option<&Destination>,
@@ -157,7 +168,8 @@ pub(crate) fn write_destination(
     fs::write(slot_dir.join(DESTINATION_FILE), destination.stored() + "\n")
 }
 
-/// Syncs the destination file, so that it survives a power failure.
+/// Syncs the file in `slot_dir` that records the slot's destination, so that it survives a power
+/// failure.
 pub(crate) fn sync_destination(slot_dir: &Path) -> io::Result<()> {
     fs::File::open(slot_dir.join(DESTINATION_FILE))?.sync_all()
 }
@@ -168,12 +180,15 @@ pub(crate) fn read_destination(slot_dir: &Path) -> Option<Destination> {
     Destination::parse(text.strip_suffix('\n')?)
 }
 
-/// Formats the content that [`read_names`] parses.
+/// Formats the two lines of a file that links a slot's ring and spool directories, for
+/// [`read_names`] to parse. `other_dir` is the directory that the file points to, and `owner`
+/// identifies the process that owns the slot.
 pub(crate) fn names(other_dir: &Path, owner: &str) -> String {
     format!("{}\n{owner}\n", other_dir.display())
 }
 
-/// Records the slot's ring directory and owner.
+/// Writes the file `slot` in `spool_dir`. It records `ring_dir`, the directory of the slot's arena,
+/// and `owner`, the string that identifies the owning process.
 pub(crate) fn write_slot_file(spool_dir: &Path, ring_dir: &Path, owner: &str) -> io::Result<()> {
     let text = names(ring_dir, owner);
     let (fresh, path) = (spool_dir.join(NEW_SLOT_FILE), spool_dir.join(SLOT_FILE));
@@ -185,10 +200,11 @@ pub(crate) fn write_slot_file(spool_dir: &Path, ring_dir: &Path, owner: &str) ->
     overwrite(&path, &text).map_err(|_as_before| error)
 }
 
-/// Overwrites an existing [`SLOT_FILE`] or [`SPOOL_DIR_FILE`] in place, which is not atomic.
+/// Replaces the content of an existing file with `text` in place, which is not atomic.
 ///
-/// A torn write is tolerable. The first line, a directory, rarely changes. The second line
-/// identifies the owner, and matches no process if it is incomplete.
+/// This is for [`SLOT_FILE`] and [`SPOOL_DIR_FILE`], which each hold a directory path and then the
+/// identifier of the owning process. A partial write is tolerable there: the path rarely changes,
+/// and an incomplete identifier matches no process.
 pub(crate) fn overwrite(path: &Path, text: &str) -> io::Result<()> {
     let mut file = file::open_private(path, OpenOptions::new().write(true))?;
     file.write_all(text.as_bytes())?;

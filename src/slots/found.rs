@@ -70,10 +70,12 @@ pub(crate) fn find(root: &Path) -> io::Result<Vec<FoundSlot>> {
     Ok(found)
 }
 
-/// Like [`find`], but also lists slots that have only their rings under `root`.
+/// Lists the slots whose spool is under `root`, as [`find`] does, and also those whose arena is
+/// under `root` while their spool is elsewhere.
 ///
-/// Recorded spool paths are resolved against `seen_as_root`, the directory that the owning process
-/// sees as `/`. It differs from ours if that process runs in a container.
+/// For the latter, a file next to the arena holds the spool's path as the owning process sees it.
+/// That path is resolved against `seen_as_root`, the directory that the owner sees as `/`. It
+/// differs from our `/` if the owner runs in a container.
 pub(crate) fn find_by_rings(root: &Path, seen_as_root: &Path) -> io::Result<Vec<FoundSlot>> {
     let mut found = find(root)?;
     for name in fs::read_dir(root)?.flatten().filter_map(|e| e.file_name().into_string().ok()) {

@@ -13,17 +13,21 @@ use crate::primitives::loss::{HEADER_BYTES, Loss};
 use crate::sys::file;
 
 pub(super) const LOSSES_FILE: &str = "losses";
-/// The number of entries at which an orphan's `losses` file counts as full. The file collects the
-/// unreported losses of removed orphans, and a full one takes over no more.
+/// The number of entries at which an orphan's `losses` file counts as full.
+///
+/// When an orphan is deleted to save space, its unreported losses are appended to the `losses` file
+/// of another orphan, so that they can still be reported. A full file is not chosen for that.
 pub(crate) const LOSSES_FULL: usize = 256;
-/// The maximum number of entries that are read from or written to a `losses` file. Normal use stays
-/// below it: a file only grows while it has fewer than `LOSSES_FULL` entries, by those of one other
-/// orphan.
+/// The hard limit on the number of entries in a `losses` file, for both reading and writing. Normal
+/// use stays below it. Entries are appended only to a file with fewer than `LOSSES_FULL`, and each
+/// append adds the losses of just one orphan.
 const ENTRIES_MAX: usize = 4 * LOSSES_FULL;
-/// The size of an entry, which is the value of a loss report's header followed by its CRC-32C.
+/// The size in bytes of one entry of a `losses` file. An entry is a range of lost records, encoded
+/// as in the `logdrive.loss` record header, followed by a CRC-32C.
 const ENTRY_BYTES: usize = HEADER_BYTES + 4;
 
-/// Returns the number of entries in the `losses` file in `dir`, computed from the file's length.
+/// Returns how many ranges of lost records are saved in the slot directory `dir`. This is computed
+/// from the length of the file `losses`, which holds them.
 pub(super) fn count(dir: &Path) -> usize {
     dir.join(LOSSES_FILE).metadata().map_or(0, |it| it.len() as usize / ENTRY_BYTES)
 }
@@ -41,8 +45,9 @@ pub(super) fn read(dir: &Path) -> io::Result<Vec<Loss>> {
     Ok(valid.filter_map(|(value, _)| Loss::from_header(value, InstanceId([0; 16]))).collect())
 }
 
-/// Appends `losses` to the `losses` file in `dir`, overwriting a torn entry that an earlier attempt
-/// may have left. Syncs the file if `is_durable` is set.
+/// Appends ranges of lost records to the file `losses` in the slot directory `dir`. If an
+/// interrupted append has left a partial entry at the end, that is overwritten. Syncs the file if
+/// `is_durable` is set.
 pub(super) fn append(dir: &Path, losses: &[Loss], is_durable: bool) -> io::Result<()> {
     let mut bytes = Vec::new();
     for value in losses.iter().map(Loss::to_header) {

@@ -12,15 +12,18 @@ use crate::primitives::checksum;
 use crate::slots::SlotDirs;
 use crate::slots::files::SCAN_MARK_PREFIX;
 
-/// Decides whether this process performs the next periodic scan.
+/// Decides whether this process performs its next periodic scan for orphaned spools, or skips it
+/// because another process has just scanned.
 pub(crate) struct ScanThrottle {
     mark: PathBuf,
-    /// The marker's modification time at the previous check.
+    /// The modification time of the file `mark` when this process last checked it. Each process
+    /// rewrites that file when it scans for orphans.
     seen: Option<SystemTime>,
 }
 
 impl ScanThrottle {
-    /// Returns a throttle shared by all processes with the same directories and adoption rules.
+    /// Creates a throttle for the orphan scans of `slot_dirs`. It coordinates through a file with
+    /// all processes that use the same directories and would adopt the same orphans.
     pub(crate) fn new(slot_dirs: &SlotDirs) -> Self {
         let key = checksum::crc32c(
             format!("{} {:?}", slot_dirs.spool.display(), slot_dirs.adopter).as_bytes(),
@@ -29,7 +32,8 @@ impl ScanThrottle {
         Self { mark, seen: None }
     }
 
-    /// Returns true if no other process has scanned since the last call. Call it once per interval.
+    /// Returns true if no other process has scanned for orphans since the last call. Call it each
+    /// time that a periodic scan is due.
     pub(crate) fn should_scan(&mut self) -> bool {
         let scanned_at = self.scanned_at();
         let has_changed = scanned_at.is_some() && scanned_at != self.seen;
@@ -37,7 +41,8 @@ impl ScanThrottle {
         !has_changed
     }
 
-    /// Records a scan, so that the other processes skip their next one.
+    /// Records that this process has scanned for orphans. Other processes that would find the same
+    /// orphans then skip their next periodic scan.
     pub(crate) fn record_scan(&mut self) {
         // If the write fails, the others merely scan too. The content is not empty, so that the
         // file system updates the modification time.

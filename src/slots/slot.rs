@@ -53,7 +53,8 @@ impl Slot {
         self.instance
     }
 
-    /// Returns whether the spools of this slot and `other` are in the same application directory.
+    /// Returns whether the spools of this slot and `other` are under the same `<spool root>/<name>`
+    /// directory.
     pub(crate) fn lies_beside(&self, other: &Slot) -> bool {
         self.application_dir() == other.application_dir()
     }
@@ -84,10 +85,10 @@ impl Slot {
         self.make_spool_dir().is_ok()
     }
 
-    /// Continues in new directories, and creates them.
+    /// Switches this slot to the given directories, and creates them. No files are moved: the old
+    /// directories are left for a process that has permission to open them.
     ///
-    /// The old directories are left for a process that can open them. If one occupies the new path,
-    /// it is renamed.
+    /// If a directory of another user already exists at a new path, it is renamed out of the way.
     pub(super) fn move_to(&mut self, ring_dir: PathBuf, spool_dir: PathBuf) {
         for dir in [&ring_dir, &spool_dir] {
             let is_ours = |metadata: fs::Metadata| metadata.uid() == file::effective_user();
@@ -128,9 +129,11 @@ impl Slot {
         Ok(())
     }
 
-    /// Creates the marker file with the client's name next to `slot_dir`, if the client has several
-    /// destinations. `slot_dir` must exist already, because other processes remove the marker from
-    /// a directory without slots.
+    /// Creates the empty file `client-<name>` next to `slot_dir`, if the client has several
+    /// destinations. The file tells later processes which client the slots there belong to.
+    ///
+    /// `slot_dir` must exist already, because other processes remove that file from a directory
+    /// without slots.
     fn mark_client(&self, slot_dir: &Path) -> io::Result<()> {
         let Some((folder, client)) = slot_dir.parent().zip(self.client.as_ref()) else {
             return Ok(());
@@ -152,17 +155,21 @@ impl Slot {
         remove_if_exists(&self.arena_path())
     }
 
-    /// Renames an unreadable arena and saves its ring `positions` next to it. The spool that stores
-    /// these positions may be gone by the time another version can read the arena.
+    /// Renames an arena that this version of logdrive cannot read, to keep it for a version that
+    /// can.
+    ///
+    /// `positions` says how far each ring was already read, and is saved in a file next to the
+    /// arena. The spool normally stores this, but it may be removed before the arena is recovered.
     pub(crate) fn set_arena_aside(&self, positions: &[SourcePosition]) -> io::Result<()> {
         write_positions(&self.ring_dir, positions)?;
         fs::rename(self.arena_path(), self.ring_dir.join(UNREADABLE_ARENA_FILE))
     }
 
-    /// Undoes `set_arena_aside`, for another attempt to read the arena. Returns false if there is
-    /// no arena to restore.
+    /// Restores the normal name of an arena that was renamed as unreadable, for another attempt to
+    /// read it. Returns false if there is no arena to restore.
     ///
-    /// If `positions` is empty, it is filled with the positions saved with the arena.
+    /// `positions` says how far each ring was already read. If it is empty, it is filled from the
+    /// file that was saved with the arena.
     pub(crate) fn take_arena_back(&self, positions: &mut Vec<SourcePosition>) -> io::Result<bool> {
         if positions.is_empty() {
             *positions = read_positions(&self.ring_dir);
@@ -261,9 +268,10 @@ pub(crate) fn is_made(dir: &Path) -> bool {
 /// Returns the file name extension for a spool directory that is still being created.
 ///
 /// The extension includes `owner`, which identifies this process. If the process has loaded two
-/// copies of this library, the other copy can thus tell that the directory is not abandoned. The
-/// lock cannot tell it, because POSIX locks belong to the process: the other copy would be granted
-/// the lock, and would release it for both by closing the file.
+/// copies of this library, the other copy can thus see that the directory is not abandoned.
+///
+/// Locking the directory is not enough for that, because POSIX locks belong to the process. The
+/// other copy would be granted the lock too, and would release it for both by closing the file.
 pub(super) fn unfinished_extension(owner: &str) -> String {
     format!("{}.{UNFINISHED_EXTENSION}", owner.replace(' ', "-"))
 }

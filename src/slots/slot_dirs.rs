@@ -34,7 +34,8 @@ use crate::sys::{file, process};
 /// fail.
 const CREATE_TRIES_MAX: u32 = 16;
 
-/// The files that a separate ring directory may contain.
+/// The files that the directory of a slot's arena may contain, if the slot's spool is in a
+/// different directory.
 const RING_FILES: [&str; 7] = [
     LOCK_FILE,
     DESTINATION_FILE,
@@ -54,8 +55,8 @@ pub(crate) struct SlotDirs {
     pub spool: PathBuf,
     /// The application's name, which is also the name of its directory below each root.
     pub name: String,
-    /// The destination of new slots, and the rule for which orphans to adopt. `None` for tools that
-    /// only inspect slots.
+    /// Describes the destination that this client delivers to. It is recorded in new slots, and
+    /// determines which orphans the client may adopt. `None` for tools that only inspect slots.
     pub(super) adopter: Option<Arc<Adopter>>,
     /// True for the current directory layout, in which slots are under `<name>/@slots` and record
     /// their destination. False for the layout of logdrive's first release, in which they are
@@ -66,8 +67,9 @@ pub(crate) struct SlotDirs {
 }
 
 impl SlotDirs {
-    /// Returns the directories of the application `name`. `ring_dir` defaults to `default_root()`,
-    /// and `spool_dir` to the ring root.
+    /// Returns the locations of the slots of the application `name`. Arenas go under `ring_dir`,
+    /// which defaults to a per-user directory, normally in `/dev/shm`. Spools go under `spool_dir`,
+    /// which defaults to the same directory as the arenas.
     pub(crate) fn new(ring_dir: Option<&Path>, spool_dir: Option<&Path>, name: &str) -> Self {
         // The host may change its working directory later, so paths are made absolute if possible.
         let absolute = |dir: &Path| std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
@@ -91,16 +93,18 @@ impl SlotDirs {
         Self { client, ..slot_dirs }.of_adopter(Adopter::new(settings))
     }
 
-    /// Sets the destination and the rule for which orphans to adopt.
+    /// Associates these directories with a client's destination, which `adopter` describes. New
+    /// slots record that destination, and it determines which orphans may be adopted.
     pub(crate) fn of_adopter(self, adopter: Adopter) -> Self {
         Self { adopter: Some(Arc::new(adopter)), ..self }
     }
 
     /// Returns all locations to search for orphans.
     ///
-    /// If `spool.dir` is set, the ring root is searched too. It holds the slots of processes that
-    /// ran without `spool.dir` or found the disk full. Each location appears twice: with the
-    /// current directory layout, and then with that of logdrive's first release.
+    /// If `spool.dir` is set, the root directory for arenas (`ring.dir`) is searched too. It holds
+    /// the spools of processes that ran without `spool.dir` or found the disk full. Each location
+    /// appears twice: with the current directory layout, and then with that of logdrive's first
+    /// release.
     pub(crate) fn searched(&self) -> Vec<SlotDirs> {
         let beside_rings = SlotDirs { spool: self.ring.clone(), ..self.clone() };
         let others = (self.ring != self.spool).then_some(beside_rings);
@@ -115,12 +119,13 @@ impl SlotDirs {
     /// Creates and locks a slot with a new random ID.
     ///
     /// Failing to create a directory, as on a full or read-only disk, is not an error, because the
-    /// host must still start. [`Slot::maintain`] tries again later.
+    /// application must still be able to start. [`Slot::maintain`] tries again later.
     pub(crate) fn create(&self) -> Result<Slot, SlotError> {
         self.create_for(self.adopter.as_ref().map(|adopter| adopter.destination()))
     }
 
-    /// Creates a slot with a given ID, so that a simulation is reproducible.
+    /// Creates a slot with the given ID instead of a random one, for tests that must be
+    /// deterministic.
     #[cfg(test)]
     pub(crate) fn create_as(&self, instance: InstanceId) -> Slot {
         self.try_create(instance, self.adopter.as_ref().map(|adopter| adopter.destination())).0
@@ -144,8 +149,9 @@ impl SlotDirs {
         Ok(self.try_create(random_instance()?, destination).0)
     }
 
-    /// Like [`SlotDirs::create`], but with the destination and ring root of `other`, so that its
-    /// arena can be renamed into the new slot.
+    /// Creates and locks a new slot that can take over the arena of `other`. Unlike with
+    /// [`SlotDirs::create`], it gets the destination of `other`, and its arena goes under the same
+    /// root directory, so that the file can be moved with a rename.
     pub(crate) fn create_beside_rings_of(&self, other: &Slot) -> Result<Slot, SlotError> {
         let ring = application_dir(&other.ring_dir).parent().unwrap_or(&self.ring);
         let slot_dirs = SlotDirs { ring: ring.to_owned(), ..self.clone() };
@@ -155,8 +161,9 @@ impl SlotDirs {
         }
     }
 
-    /// Creates as much of the slot as possible. The returned flag is true if another process
-    /// interfered, so that a retry may succeed.
+    /// Tries once to create the directories of a slot, and returns the slot even if that fails. The
+    /// returned flag is true if another process seems to have removed a directory meanwhile, so
+    /// that a retry may succeed.
     fn try_create(&self, instance: InstanceId, destination: Option<&Destination>) -> (Slot, bool) {
         let mut slot = Slot {
             instance,
@@ -238,7 +245,8 @@ impl SlotDirs {
         instances
     }
 
-    /// Returns whether any [searched](Self::searched) location has an orphan for this client.
+    /// Returns whether there is an orphan that this client may adopt, in any of the directories
+    /// that are [searched](Self::searched) for orphans.
     pub(crate) fn has_orphans(&self) -> bool {
         self.searched().iter().any(|slot_dirs| {
             let is_ours =
@@ -249,8 +257,9 @@ impl SlotDirs {
         })
     }
 
-    /// Returns the names of additional destinations that `client` no longer has but that left
-    /// orphans.
+    /// Finds destinations that were removed from the configuration while they still had orphaned
+    /// spools. Returns the names of their directories, `<client name>-<destination name>`. `client`
+    /// is the current configuration.
     pub(crate) fn removed_destinations(&self, client: &Settings) -> Vec<String> {
         let (prefix, mut removed) = (format!("{}-", self.name), Vec::new());
         let is_orphan = |dir: &Path| {
@@ -279,7 +288,8 @@ impl SlotDirs {
         removed
     }
 
-    /// Returns whether the slot has an arena under our ring root.
+    /// Returns whether the slot of `instance` has an arena file under `self.ring`, this client's
+    /// root directory for arenas.
     pub(crate) fn has_arena(&self, instance: InstanceId) -> bool {
         self.ring_dir(instance).join(ARENA_FILE).exists()
     }
@@ -309,16 +319,17 @@ impl SlotDirs {
         instances.into_iter().map(|it| (it, spool::occupied_bytes(&self.spool_dir(it)))).collect()
     }
 
-    /// Returns how many losses the slot has inherited from removed orphans.
+    /// Returns the number of ranges of lost records that the slot of `instance` holds on behalf of
+    /// other orphans, which were deleted before their losses could be reported.
     pub(crate) fn inherited_loss_count(&self, instance: InstanceId) -> usize {
         inherited::count(&self.spool_dir(instance))
     }
 
     /// Returns whether the slot is an orphan whose space this client may free.
     ///
-    /// Besides the orphans that the client may deliver, that includes those with the same URL whose
-    /// standard output or error was another file or pipe. It may be that no process ever delivers
-    /// them.
+    /// That includes all orphans that the client may deliver. It also includes orphans that had the
+    /// same URL but wrote to a different standard output or error, such as the pipe of an earlier
+    /// run. The client may not deliver those, and possibly no process ever will.
     fn is_reclaimable(&self, instance: InstanceId) -> bool {
         let is_of_our_url = || {
             let both = self.adopter.as_ref().zip(self.destination(instance));
@@ -347,11 +358,11 @@ impl SlotDirs {
         instances
     }
 
-    /// Finds the ring directories of dead processes whose spool directory was deleted or never
-    /// created, and turns each into a complete slot, so that it can be adopted.
+    /// Makes the arenas of dead processes adoptable if their spool directory was deleted or never
+    /// created.
     ///
-    /// The ring directory also becomes the slot's spool directory, since the spool's disk may be
-    /// full.
+    /// The directory of each such arena is turned into a complete slot, which keeps its spool next
+    /// to the arena. The original spool location is not used, because its disk may be full.
     pub(crate) fn make_slots_of_lost_rings(&self) {
         for slot_dirs in [self.clone(), self.of_first_release()] {
             for instance in slot_dirs.lost_rings() {
@@ -383,8 +394,8 @@ impl SlotDirs {
         rings
     }
 
-    /// Returns whether the ring directory of `instance` names a spool directory that no longer
-    /// exists.
+    /// Returns whether the slot of `instance` has lost its spool: the directory of its arena still
+    /// refers to a spool directory, but that does not exist.
     ///
     /// Returns false if the spool directory's parent is missing too, because its file system may
     /// just not be mounted.
@@ -428,7 +439,8 @@ impl SlotDirs {
         }
     }
 
-    /// Returns the total size of the spool files in our destination's other slots.
+    /// Returns the total size of the spool files in all slots that this client may deliver, except
+    /// for its own slot, whose ID is `own`.
     pub(crate) fn bytes_beside(&self, own: InstanceId) -> u64 {
         let bytes_in = |slot_dirs: SlotDirs| -> u64 {
             let others = instances_in(&slot_dirs.folder(&slot_dirs.spool)).into_iter();
@@ -438,8 +450,8 @@ impl SlotDirs {
         [self.clone(), self.of_first_release()].into_iter().map(bytes_in).sum()
     }
 
-    /// Returns the bytes that our destination's orphans occupy in their spool directories, not
-    /// counting segments.
+    /// Returns the space in bytes that arenas, ledgers and small metadata files occupy in the spool
+    /// directories of the orphans that this client may adopt. Segments are not counted.
     pub(crate) fn orphan_overhead_bytes(&self) -> u64 {
         let mut orphans = instances_in(&self.folder(&self.spool));
         orphans.retain(|instance| self.is_our_orphan(*instance));
@@ -462,8 +474,9 @@ impl SlotDirs {
         self.is_current_layout.then(|| dirs.iter().find_map(|dir| read_destination(dir))).flatten()
     }
 
-    /// Returns the ring directory recorded in the slot file. If that is missing or invalid, it
-    /// falls back to the directory under our ring root.
+    /// Returns the directory of the arena of `instance`, as recorded in the file `slot` in its
+    /// spool directory. If that entry is missing or invalid, this returns the path that this
+    /// client's own configuration would give.
     pub(super) fn recorded_ring_dir(&self, instance: InstanceId) -> PathBuf {
         let recorded = read_names(&self.spool_dir(instance).join(SLOT_FILE));
         let recorded = recorded.map(|(ring_dir, _)| ring_dir);
@@ -485,8 +498,8 @@ impl SlotDirs {
         if self.is_current_layout { application_dir.join(SLOTS_DIR) } else { application_dir }
     }
 
-    /// Moves `slot` to these directories after the process has changed its user and lost access to
-    /// the old ones.
+    /// Switches `slot` to new directories under the roots in `self`. This is needed when the
+    /// process has changed its user ID and can no longer access the slot's previous directories.
     pub(crate) fn relocate(&self, slot: &mut Slot) {
         slot.move_to(self.ring_dir(slot.instance), self.spool_dir(slot.instance));
     }
@@ -509,8 +522,8 @@ fn is_gone(dir: &Path) -> bool {
 /// Returns whether `dir` is only the ring directory of a slot whose spool is in another directory.
 ///
 /// Such a directory must not be adopted on its own, because the spool records how far the rings
-/// were read. The exception is an unreadable arena whose spool is gone, for which this returns
-/// false.
+/// were read. An arena that was set aside as unreadable has these positions saved next to it. For
+/// its directory, the result is false once it no longer refers to a spool.
 fn is_ring_directory_only(dir: &Path) -> bool {
     // If the directory cannot be listed, it is skipped until the next scan. Treating it as a slot
     // could separate the rings from their spool.
@@ -522,9 +535,12 @@ fn is_ring_directory_only(dir: &Path) -> bool {
     !is_alone && entries.iter().all(is_ring_file)
 }
 
-/// Fails if a configured directory can never hold a slot for `name`.
+/// Checks that the directory of the application `name` can be created in each configured directory.
+/// Each element of `dirs` is an option name for the error message, such as `spool.dir`, and that
+/// option's value.
 ///
-/// A full or read-only disk is accepted, since that may be temporary.
+/// Only permanent problems are errors, such as a lack of permission. A full or read-only disk is
+/// accepted, since that may be temporary.
 pub(crate) fn check_chosen(
     dirs: [(&'static str, Option<&Path>); 2],
     name: &str,
@@ -540,9 +556,11 @@ pub(crate) fn check_chosen(
     Ok(())
 }
 
-/// Counts the slots of all applications that share a root directory with the slot directory `dir`.
-/// The count is used to divide a tmpfs among processes. Orphans without an arena are excluded,
-/// since they need almost no space beyond their records.
+/// Counts the slots of all applications under one root directory, in order to divide a tmpfs among
+/// their processes. `dir` is any slot directory under that root.
+///
+/// An orphan whose arena was already recovered and removed is not counted, since it needs almost no
+/// space beyond its records.
 pub(crate) fn count_beside(dir: &Path) -> u64 {
     let root = application_dir(dir).parent().map(fs::read_dir);
     let names = root.into_iter().flatten().flatten().flatten().map(|name| name.path());
@@ -555,8 +573,8 @@ pub(crate) fn count_beside(dir: &Path) -> u64 {
     slots.filter(|slot| !is_sealed(slot)).count() as u64
 }
 
-/// Returns the default root: a per-user directory in `/dev/shm` if that is a tmpfs, and otherwise
-/// in the temporary directory.
+/// Returns the root directory for slots that is used if `ring.dir` is not set. It is a per-user
+/// directory in `/dev/shm` if that is a tmpfs, and otherwise in the temporary directory.
 pub(crate) fn default_root() -> PathBuf {
     let shared_memory = Path::new("/dev/shm");
     let is_tmpfs = FileSystem::of(shared_memory).is_ok_and(|system| system.is_tmpfs());

@@ -14,12 +14,13 @@ use crate::slots::slot::is_made;
 use crate::sys::file;
 use crate::sys::file::sync_directory;
 
-/// The subdirectory of the application directory that holds one file of read positions per adopted
-/// slot.
+/// The name of the directory, under `<spool root>/<name>`, that records how far dead sidecar
+/// processes had read their inputs. It holds one file per adopted slot.
 const SOURCES_DIR: &str = "@sources";
-/// The suffix of a positions file while it is written.
+/// The temporary suffix of a file in `@sources` until it is completely written.
 const UNFINISHED_SUFFIX: &str = ".new";
-/// The read limit for a positions file: a million entries of 48 bytes.
+/// The maximum number of bytes to read from one file in `@sources`: enough for a million read
+/// positions of 48 bytes each.
 const POSITIONS_BYTES_MAX: u64 = 48 << 20;
 
 /// The directory in which an application's sources keep their read positions.
@@ -29,7 +30,8 @@ pub(crate) struct SourcesDir {
 }
 
 impl SourcesDir {
-    /// Returns the directory for the application that `slot` belongs to.
+    /// Returns the `@sources` directory of the application that `slot` belongs to, in which the
+    /// sidecar's read positions are saved.
     pub(crate) fn of(slot: &Slot) -> Self {
         Self { application_dir: slot.application_dir().to_owned() }
     }
@@ -56,8 +58,9 @@ impl SourcesDir {
         }
     }
 
-    /// Removes all read positions that were saved during adoptions. Call this once the sidecar's
-    /// checkpoints include them.
+    /// Removes the files that record how far dead sidecar processes had read their inputs. They
+    /// were written when the spools of those processes were adopted. Call this once the sidecar's
+    /// checkpoints include these positions.
     pub(crate) fn forget_kept(&self) {
         let entries = fs::read_dir(self.path()).into_iter().flatten().flatten();
         for entry in entries {
@@ -70,12 +73,12 @@ impl SourcesDir {
     }
 }
 
-/// Saves a sidecar's read positions from the last commit of the orphan `slot` to a file that
-/// outlives the spool. Positions that mean nothing to a later process, such as those in the rings,
-/// are skipped.
+/// Saves how far a dead sidecar had read its inputs, in a file that outlives its spool. `positions`
+/// come from the last commit of the orphan `slot`. Those that mean nothing to a later process, such
+/// as positions in the rings, are skipped.
 ///
-/// An existing file is not overwritten, because any later commit came from an adopting process. On
-/// error, the caller must not remove the spool.
+/// An existing file is kept, because it has the sidecar's own final positions. Any commit since
+/// then was made by an adopting process. On error, the caller must not remove the spool.
 pub(crate) fn keep_positions(slot: &Slot, positions: &[SourcePosition]) -> io::Result<()> {
     // These sources restart their positions with each run.
     let of_one_run = [SourceId::RINGS, SourceId::INBOX, SourceId::RECORDER, SourceId::CRASH];

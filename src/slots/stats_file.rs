@@ -25,14 +25,15 @@ use crate::sys::file::open_private;
 /// The subdirectory of the application directory that holds one statistics file per slot.
 pub(super) const STATS_DIR: &str = "@figures";
 /// The directory that holds the final statistics files of exited processes. `logdrive metrics`
-/// creates it in the ring root.
+/// creates it in the root directory for arenas (`ring.dir`).
 pub(crate) const ENDED_DIR: &str = "@ended";
-/// The maximum number of files in [`ENDED_DIR`], about 2 MiB in all.
+/// The maximum number of statistics files of exited processes that are kept in [`ENDED_DIR`]. They
+/// take about 2 MiB in all.
 pub(crate) const ENDED_MAX: usize = 256;
 const HALF_BYTES: u64 = 64 << 10;
 const HEAD_BYTES: usize = 16;
-/// The maximum size of the statistics text, which must fit into half of the file. A longer text is
-/// not written.
+/// The maximum size of the statistics text in bytes. A longer text is not written. The statistics
+/// file holds the two latest versions of the text, so each must fit into one half of it.
 const TEXT_BYTES_MAX: usize = HALF_BYTES as usize - HEAD_BYTES;
 
 /// Writes this process's statistics file.
@@ -93,8 +94,8 @@ impl StatsFileReader {
         self.0.metadata().is_ok_and(|metadata| metadata.nlink() == 0)
     }
 
-    /// Returns the most recently written text that has a valid checksum, if either half of the file
-    /// has one.
+    /// Returns the latest intact statistics text. The file holds the two most recent versions, in
+    /// case one is being written. Returns `None` if neither has a valid checksum.
     pub(crate) fn read(&self) -> Option<String> {
         let halves = [0, HALF_BYTES].into_iter().filter_map(|offset| self.read_half(offset));
         halves.max_by_key(|(writes, _)| *writes).map(|(_, text)| text)

@@ -47,18 +47,23 @@ impl<'a> Site<'a> {
     }
 }
 
+/// The outcome of filtering a record that has not been discarded so far.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Admission {
+    /// The record has passed the per-logger levels and the rate limit, and goes to this stream.
     Routed(Route),
-    /// The call site is unknown, so the level directives and the rate limit are applied later. They
-    /// then use the logger name and source location in the record's attributes, if any.
+    /// The call site is unknown, so the per-logger levels and the rate limit have not been checked.
+    /// They are checked when the assembled record is logged, using the logger name and source
+    /// location in its attributes, if any.
     Pending(Severity),
 }
 
-/// Generates the builder methods for a type with an `adapter` field.
+/// Generates the builder methods `with_stream`, `with_location` and `with_thread` for a logging
+/// framework adapter. The type must have a field named `adapter`.
 macro_rules! adapter_options {
     () => {
-        /// Writes to the stream (Kafka topic) `name` instead of the one in the client's URL.
+        /// Makes this adapter log to the stream (Kafka topic) `name` instead of the one in the
+        /// client's URL.
         ///
         /// # Errors
         ///
@@ -68,7 +73,8 @@ macro_rules! adapter_options {
             Ok(self)
         }
 
-        /// Adds the attributes `code.file.path` and `code.line.number`.
+        /// Sets whether each record gets the source location of its log call, as the attributes
+        /// `code.file.path` and `code.line.number`. The default is `false`.
         #[must_use]
         pub fn with_location(mut self, is_enabled: bool) -> Self {
             self.adapter.sends_location = is_enabled;
@@ -100,7 +106,7 @@ impl Adapter {
         Ok(())
     }
 
-    /// Whether any directive enables this severity.
+    /// Returns whether the client's levels enable this severity for at least one logger.
     #[cfg(feature = "slog")]
     pub(super) fn is_enabled(&self, severity: Severity) -> bool {
         self.logger.is_enabled(severity)
@@ -112,9 +118,11 @@ impl Adapter {
         self.logger.is_enabled(severity) && self.logger.is_enabled_for(severity, site.origin())
     }
 
-    /// Applies the level directives and the rate limit, and returns `None` if they discard the
-    /// record. Without a call `site`, it returns `Admission::Pending`, and they are applied once
-    /// the record's attributes are known.
+    /// Checks a record against the client's levels and rate limit before it is formatted. Returns
+    /// `None` if the record is to be discarded.
+    ///
+    /// If `site` is `None`, only the severity is checked. The result is then `Admission::Pending`,
+    /// which defers the other checks until the record is logged.
     #[inline]
     pub(super) fn admit(&self, severity: Severity, site: Option<Site<'_>>) -> Option<Admission> {
         if !self.logger.is_enabled(severity) {
@@ -127,7 +135,9 @@ impl Adapter {
         self.logger.route_from(severity, site.origin(), (line, b"")).map(Admission::Routed)
     }
 
-    /// Logs the record that `fill` assembles. Does nothing if `admission` is `None`.
+    /// Logs a record whose text and attributes `fill` writes to the given buffers. `admission` is
+    /// the result of checking the levels and the rate limit with `admit`. If it is `None`, the
+    /// record was filtered out, and this does nothing.
     pub(super) fn log(&self, admission: Option<Admission>, mut fill: impl FnMut(&mut Scratch)) {
         let Some(admission) = admission else { return };
         if own_thread::is_ours() {

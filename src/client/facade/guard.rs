@@ -36,7 +36,8 @@ impl Guard {
         &self.client
     }
 
-    /// Like [`Client::close`].
+    /// Closes the client now, and returns its final statistics. This waits up to `deadline` for
+    /// records to be delivered; see [`Client::close`].
     ///
     /// # Errors
     ///

@@ -28,8 +28,11 @@ const FLUSH_STEP: Duration = Duration::from_millis(20);
 const STALL: Duration = Duration::from_millis(500);
 const NEVER_STALLED: u64 = u64::MAX;
 
-/// The `log` crate's maximum level as the application set it, saved while a `logdrive level`
-/// override has raised that maximum. It holds the `LevelFilter` plus 1, or 0 if nothing is saved.
+/// The value of `log::max_level()` that the application had set, or 0 if none is saved. It is
+/// stored as the `LevelFilter` plus 1.
+///
+/// The `logdrive level` command can raise that maximum temporarily. The original value is saved
+/// here meanwhile, so that it can be restored.
 static OWN_MAX_LEVEL: AtomicUsize = AtomicUsize::new(0);
 
 /// Installs `client` as the global logger, for records that pass both `level` and the client's own
@@ -92,7 +95,7 @@ pub struct Bridge {
 }
 
 impl Bridge {
-    /// Creates a logger that keeps `client` open.
+    /// Creates a `log::Log` implementation that writes to `client` and keeps it open.
     pub fn new(client: &Client) -> Self {
         Self {
             adapter: Adapter::new(client),
@@ -121,8 +124,8 @@ impl Bridge {
         self
     }
 
-    /// Installs this bridge as the global logger, with `level` for targets that have no level of
-    /// their own.
+    /// Installs this bridge as the global logger. `level` applies to all targets that match no
+    /// prefix given to `with_target_level`.
     ///
     /// # Errors
     ///

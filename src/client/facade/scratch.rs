@@ -17,8 +17,8 @@ thread_local! {
     static SCRATCH: [RefCell<Scratch>; 2] = Default::default();
 }
 
-/// Calls `assemble` with the thread's emptied buffers. Returns `None` if the thread is already
-/// assembling a record.
+/// Calls `assemble` with this thread's reusable buffers for the text and attributes of a record,
+/// after clearing them. Returns `None` if the thread is already assembling a record.
 pub(super) fn with_scratch<T>(mut assemble: impl FnMut(&mut Scratch) -> T) -> Option<T> {
     let outcome = SCRATCH.try_with(|[first, second]| {
         let spare = || second.try_borrow_mut().ok().filter(|_| std::thread::panicking());
@@ -63,7 +63,8 @@ impl Scratch {
         };
     }
 
-    /// Adds an attribute. A reserved name gets a leading underscore.
+    /// Adds an attribute. If `name` starts with `logdrive.`, which is reserved for the library's
+    /// own attributes, an underscore is prepended.
     #[inline]
     pub(super) fn add(&mut self, name: &str, value: impl ToValue) {
         let Some(scalar) = value.as_argument() else { return };

@@ -30,7 +30,8 @@ pub struct Drain {
 }
 
 impl Drain {
-    /// Creates a drain that keeps `client` open, unless it is closed explicitly.
+    /// Creates a drain that logs to `client`. The client stays open while the drain exists, unless
+    /// the application closes the client explicitly.
     pub fn new(client: &Client) -> Self {
         Self { adapter: Adapter::new(client) }
     }
@@ -70,7 +71,8 @@ impl ::slog::Drain for Drain {
 
 struct Attributes<'a>(&'a mut Scratch);
 
-/// A serializer that lets slog format every value as text.
+/// A serializer for outputs that do not support typed attributes. It relies on slog's default
+/// methods, which format a value as text, and stores that text as the attribute.
 struct Untyped<'a>(&'a mut Scratch);
 
 macro_rules! scalars {

@@ -71,9 +71,9 @@ impl Drop for Writer {
 #[derive(Debug)]
 pub(super) struct Line {
     pub(super) severity: Severity,
-    /// The result of `Adapter::admit`, if the call site was known and it has already run.
-    /// `Some(None)` discards the record. With `None`, the level and rate limit are applied when the
-    /// line is complete.
+    /// The outcome of checking the levels and the rate limit in advance, which is possible if the
+    /// call site is known. `Some(Some(_))` means that the line is logged, and `Some(None)` that it
+    /// is discarded. `None` means that it is checked once it is complete.
     pub(super) decision: Option<Option<Admission>>,
     pending: Vec<u8>,
 }

@@ -13,7 +13,9 @@ pub(super) struct Borrowed<'a> {
 }
 
 impl<'a> Borrowed<'a> {
-    /// Returns `None` if the name of an attribute is reserved or too long.
+    /// Creates a record body that borrows the caller's attributes and text. `time` is an explicit
+    /// timestamp in Unix nanoseconds. Returns `None` if an attribute name starts with the reserved
+    /// `logdrive.` or is longer than 65,535 bytes.
     #[inline(always)]
     pub(super) fn new(
         attributes: &'a [(&'a str, Value<'a>)],

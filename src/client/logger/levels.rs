@@ -12,19 +12,22 @@ use crate::record::directives::{self, Directives, Origin, Threshold};
 use crate::record::site::label::mix;
 use crate::sys::set_once::SetOnce;
 
-/// The maximum number of distinct rule sets in the life of a client. Log calls read them without a
-/// lock, so none is freed before the client.
+/// The maximum number of distinct sets of per-logger levels, such as `db=debug,http=warn`, that a
+/// client can use in its lifetime. Log calls read these sets without a lock, so none is freed
+/// before the client.
 const RULE_SETS_MAX: usize = 1024;
 const CACHE_ENTRIES: usize = 4096;
-/// The mask of the bits in a `Levels::cache` entry that hold the minimum severity. The other bits
-/// hold a hash of the call's logger name, module and source file, and of `Levels::state`, so that a
-/// change of the levels invalidates the entry.
+/// The mask that extracts the minimum severity from an entry of the level cache.
+///
+/// The entry's other bits are a hash of the call's logger name, module and source file, and of the
+/// current level settings. Changing the settings therefore invalidates all entries.
 const LEVEL_BITS: u64 = 7;
 
-/// Set in the upper 32 bits of `Levels::state` while a `logdrive level` override is in effect.
+/// A flag in the 32-bit encoding of the levels that the `logdrive level` command has set. It makes
+/// the encoding nonzero, since zero means that the command has set nothing.
 const HAS_OVERRIDE: u32 = 1 << 31;
-/// Stored in place of the default level in `Levels::state` if a `logdrive level` override does not
-/// set one.
+/// The encoding of "no default level". It is used when the `logdrive level` command sets levels
+/// only for specific loggers.
 const NO_LEVEL: u32 = 0xff;
 
 static CLIENTS: AtomicU64 = AtomicU64::new(0);
@@ -33,11 +36,14 @@ static CLIENTS: AtomicU64 = AtomicU64::new(0);
 /// client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Thresholds {
-    /// The lowest severity that any directive, destination or the flight recorder enables.
+    /// The lowest severity at which a log call can have any effect. This takes into account the
+    /// default and per-logger levels, destinations with their own level, and the flight recorder.
     pub lowest: Threshold,
     /// The lowest severity that is enabled for every logger, so that calls can take the fast path.
-    /// It is `OFF` if none can. Prefer [`Thresholds::is_direct`], which also excludes errors while
-    /// the flight recorder is on.
+    /// It is `OFF` if no call can.
+    ///
+    /// While the flight recorder is on, calls at ERROR and above need the slow path regardless of
+    /// this value. [`Thresholds::is_direct`] checks both conditions.
     pub direct: Threshold,
     /// The lowest severity that an override by the `logdrive level` command enables, or `OFF` if
     /// there is no override.
@@ -46,10 +52,10 @@ pub struct Thresholds {
     /// the flight recorder.
     shipped: Threshold,
     has_recorder: bool,
-    /// Whether calls that go only to the flight recorder must take the slow path. They must if
-    /// `record.thread` is set, or if a rule turns some logger `off`, since its calls must not be
-    /// recorded.
-    is_indirect: bool,
+    /// Whether writing a record to the flight recorder requires the slow path. That is so if
+    /// `record.thread` is set. It is also so if the level of some logger is `off`, because the fast
+    /// path cannot filter out that logger's calls.
+    recorder_needs_slow_path: bool,
 }
 
 impl Thresholds {
@@ -61,10 +67,14 @@ impl Thresholds {
     }
 
     /// Returns whether calls of this severity go only to the flight recorder and can take the fast
-    /// path. To do so, a caller sets `Shortcut::client` to the bitwise complement of the client's
-    /// key.
+    /// path.
+    ///
+    /// For such a call, invert all bits of `Shortcut::client`. That selects the thread's flight
+    /// recorder buffer instead of its ring.
     pub fn is_recorded(&self, severity: Severity) -> bool {
-        self.lowest.allows(severity) && !self.shipped.allows(severity) && !self.is_indirect
+        self.lowest.allows(severity)
+            && !self.shipped.allows(severity)
+            && !self.recorder_needs_slow_path
     }
 }
 
@@ -74,38 +84,39 @@ impl Thresholds {
 pub(crate) struct Levels {
     lowest: AtomicU8,
     highest: AtomicU8,
-    /// The option `record.thread`. It disables the fast path that writes no context, because every
-    /// record then needs the thread's ID and name.
-    is_indirect: bool,
-    /// The lowest severity that any destination with its own level accepts, or `OFF` if all
+    /// Whether every record gets the thread's ID and name (the option `record.thread`). If so,
+    /// calls must take the slow path, which adds these attributes.
+    sends_thread: bool,
+    /// The lowest of the levels that are configured for individual destinations, or `OFF` if all
     /// destinations use the client's level.
     pub(super) floor: Threshold,
     /// The minimum severity that the flight recorder captures, or `OFF` if it is disabled.
     pub(super) recorder: Threshold,
-    /// While a `logdrive level` override is in effect, the lowest severity that the application's
-    /// own directives enable, and otherwise `OFF`. A disabled call at or above it may be disabled
-    /// only because of the override.
+    /// The lowest severity that the application's own levels enable, while the `logdrive level`
+    /// command overrides them. It is `OFF` if there is no override. A call at or above this
+    /// severity might be logged if the override expired.
     overridden_from: AtomicU8,
-    /// For each severity, the key with which the fast path looks up the thread's producer. It is
-    /// `key` to write to the thread's ring, and `!key` to write to its flight recorder buffer. It
-    /// is 0, which matches nothing, if calls must take the slow path.
+    /// For each severity, the key with which the fast path finds the thread's buffer to write to.
+    /// The value of the `key` field below selects the thread's ring, and its bitwise complement
+    /// selects the flight recorder buffer. Zero selects nothing and forces the slow path.
     direct_keys: [AtomicU64; Severity::ALL.len()],
     /// The key by which the fast path finds this client's ring in a thread's table of rings. It is
     /// never 0 and never reused.
     key: AtomicU64,
-    /// The current level directives, packed so that they change atomically.
+    /// The current level settings, packed into one word so that they change atomically.
     ///
-    /// The lower half holds the application's: the default level in the low byte, and above it the
-    /// index of the rules in `rule_sets`. The upper half holds the `logdrive level` override in the
-    /// same form, or zero if there is none.
+    /// The lower 32 bits describe the levels that the application has set. The low byte is the
+    /// default level, and the bits above it index the per-logger levels in the `rule_sets` field.
+    /// The upper 32 bits describe, in the same form, the levels that the `logdrive level` command
+    /// has set. They are zero if it has set none.
     state: AtomicU64,
     /// The maximum number of records per second for each call site, or 0 for no limit.
     rate_max: AtomicU32,
     /// Every distinct set of per-logger level rules that this client has used, without the default
     /// level. `state` refers to them by index.
     rule_sets: Box<[SetOnce<Directives>]>,
-    /// The cached level for each recently seen origin (logger name, module and source file). The
-    /// cache is allocated before the first rule takes effect.
+    /// A cache of the minimum severity that applies to a combination of logger name, module and
+    /// source file. It is allocated when per-logger levels are first set.
     cache: SetOnce<Box<[AtomicU64]>>,
     watchers: SetOnce<Watcher>,
 }
@@ -119,12 +130,12 @@ impl Levels {
     pub(super) fn new(
         directives: &Directives,
         [floor, recorder]: [Option<Severity>; 2],
-        is_indirect: bool,
+        sends_thread: bool,
     ) -> Self {
         let levels = Self {
             lowest: AtomicU8::new(0),
             highest: AtomicU8::new(0),
-            is_indirect,
+            sends_thread,
             floor: floor.map_or(Threshold::OFF, Threshold::from),
             recorder: recorder.map_or(Threshold::OFF, Threshold::from),
             overridden_from: AtomicU8::new(0),
@@ -193,9 +204,9 @@ impl Levels {
         threshold.unwrap_or(effective_default(state).into()).number()
     }
 
-    /// Returns whether a `logdrive level` override is in effect and the application's own
-    /// directives enable this severity for some logger. If so, a disabled call may be disabled only
-    /// by the override.
+    /// Returns whether a call of this severity might be logged if the temporary levels of the
+    /// `logdrive level` command expired. That is so if such levels are in effect and the
+    /// application's own levels enable this severity for some logger.
     #[inline]
     pub(super) fn may_be_overridden(&self, severity: Severity) -> bool {
         // Relaxed: see `may_enable`.
@@ -248,7 +259,8 @@ impl Levels {
         Some((self.rules(half)?, Severity::from_number(half as u8)))
     }
 
-    /// Returns the directives of the override, which are empty if there is none.
+    /// Returns the default and per-logger levels that the `logdrive level` command has set. The
+    /// result is empty if it has set none.
     pub(super) fn override_directives(&self) -> Directives {
         // Acquire: see `enables`.
         let half = override_half(self.state.load(Ordering::Acquire));
@@ -273,9 +285,11 @@ impl Levels {
         true
     }
 
-    /// Sets the `logdrive level` override, which takes precedence over the application's
-    /// directives. `None` removes it. Returns `false` without any change if the limit on distinct
-    /// rule sets is reached.
+    /// Applies the temporary levels that an operator has set with the `logdrive level` command.
+    /// They take precedence over the application's levels, and `None` removes them.
+    ///
+    /// Returns `false` without any change if the client would then have used more than
+    /// `RULE_SETS_MAX` distinct sets of per-logger levels.
     pub(super) fn set_override(&self, directives: Option<&Directives>) -> bool {
         let encode = |directives: &Directives| {
             let level = directives.default_level().map_or(NO_LEVEL, |level| level as u32);
@@ -286,8 +300,9 @@ impl Levels {
         true
     }
 
-    /// Returns the index in `rule_sets` of the rules of `directives`, adding them if they are new.
-    /// Returns `None` if the table is full.
+    /// Stores the per-logger levels of `directives` in `self.rule_sets`, unless an equal set is
+    /// already there, and returns the index of that entry. Returns `None` if the set is new and all
+    /// entries are in use.
     fn intern(&self, directives: &Directives) -> Option<u32> {
         let rules = directives.without_default();
         if rules.rules().len() > 0 && self.cache.get().is_none() {
@@ -323,8 +338,9 @@ impl Levels {
         self.rule_sets.get((half & !HAS_OVERRIDE) as usize >> 8)?.get()
     }
 
-    /// Iterates over the per-logger level rules that `state` refers to: first the application's,
-    /// then those of the `logdrive level` override.
+    /// Iterates over the per-logger levels, as pairs of a name and a level. The application's come
+    /// first, then those set by the `logdrive level` command. `state` is a value loaded from
+    /// `self.state`, and holds the indexes of both sets.
     fn all_rules(&self, state: u64) -> impl Iterator<Item = (&str, Threshold)> {
         let halves = [Some(state as u32), override_half(state)].into_iter().flatten();
         halves.filter_map(|half| self.rules(half)).flat_map(Directives::rules)
@@ -343,11 +359,12 @@ impl Levels {
         }
     }
 
-    /// Recomputes the fields that log calls read (the level thresholds and `direct_keys`) from
-    /// `state`, `key` and `rate_max`, and notifies the watchers.
+    /// Updates the precomputed thresholds and keys that log calls read, and runs the callbacks that
+    /// were registered with `watch`. Call this after changing the levels, the client's key or the
+    /// rate limit.
     ///
-    /// There is no lock. If another thread changes the inputs meanwhile, the computation repeats,
-    /// so that stale values never remain.
+    /// There is no lock. If another thread changes one of these inputs meanwhile, the computation
+    /// repeats, so that stale values never remain.
     fn publish(&self) {
         let read = || {
             // SeqCst: the stores must precede the next load, which notices a concurrent change.
@@ -367,10 +384,16 @@ impl Levels {
             // starts the threads that expire the override.
             let shipped = own.min(overridden).min(self.floor);
             let (lowest, has_recorder) = (shipped.min(self.recorder), self.has_recorder());
-            let direct = if self.is_indirect || is_limited { Threshold::OFF } else { highest };
-            let is_indirect = self.is_indirect || highest == Threshold::OFF;
-            let thresholds =
-                Thresholds { lowest, direct, overridden, shipped, has_recorder, is_indirect };
+            let direct = if self.sends_thread || is_limited { Threshold::OFF } else { highest };
+            let recorder_needs_slow_path = self.sends_thread || highest == Threshold::OFF;
+            let thresholds = Thresholds {
+                lowest,
+                direct,
+                overridden,
+                shipped,
+                has_recorder,
+                recorder_needs_slow_path,
+            };
             // SeqCst: as above.
             self.lowest.store(lowest.number(), Ordering::SeqCst);
             self.overridden_from.store(overridden_from.number(), Ordering::SeqCst);

@@ -83,8 +83,9 @@ impl Logger {
         self.with(&Context::new().with(LOGGER_NAME, [&parent, separator, name].concat()))
     }
 
-    /// Returns whether this severity is enabled. With level directives, it returns whether any of
-    /// them enables it, and the log call decides.
+    /// Returns whether a record of this severity may be logged. If levels are set per logger or
+    /// module, as in `db=debug`, it is `true` if any of them enables the severity. The log call may
+    /// then still discard the record.
     #[inline(always)]
     pub fn is_enabled(&self, severity: Severity) -> bool {
         self.writer.core.levels.may_enable(severity)
@@ -296,10 +297,13 @@ impl Logger {
     }
 }
 
-/// Calls with a format string, for macros and bindings. The caller checks the level.
+/// Logging methods that take a format string and its arguments, for macros and bindings. The caller
+/// must first check that the severity is enabled.
 #[doc(hidden)]
 impl Logger {
-    /// Logs the values of a Rust call site.
+    /// Logs one call of a Rust logging macro. `site` holds its format string and source location,
+    /// and `values` its format arguments followed by its attribute values. Formatting is left to
+    /// the batcher if possible.
     #[inline(always)]
     pub fn log_site<const N: usize>(
         &self,
@@ -320,8 +324,8 @@ impl Logger {
         }
     }
 
-    /// Calls `log_registered` with an array of values. This function is not inlined, so it is
-    /// compiled once per `N` and not per call site.
+    /// Logs the unformatted argument `values` of the registered call site `id`. This wrapper is
+    /// never inlined, so the logging code is compiled once per `N` and not once per call site.
     #[inline(never)]
     fn log_array<const N: usize>(
         &self,
@@ -357,9 +361,11 @@ impl Logger {
         self.site_writer().expand(route, &site.descriptor, values, POINT)
     }
 
-    /// Logs a macro call whose formatting cannot be deferred, such as one with a `{:?}`
-    /// placeholder. `message` is formatted on the calling thread. `values[0]` is a placeholder for
-    /// the resulting text, and the other values are the call's named arguments and attributes.
+    /// Logs a macro call whose formatting cannot be deferred, such as one that uses `{:?}`.
+    /// `message` is formatted on the calling thread.
+    ///
+    /// `values[0]` is a dummy, which is replaced by the formatted text. The remaining values are
+    /// the call's named arguments and attributes.
     pub fn log_site_formatted<const N: usize>(
         &self,
         severity: Severity,
@@ -385,7 +391,9 @@ impl Logger {
         self.site_writer().push_formatted(route, id, &raw)
     }
 
-    /// Like [`Logger::log_site_formatted`], without registering the descriptor.
+    /// Formats `message` on the calling thread and logs it, without registering `site` as a call
+    /// site. As in [`Logger::log_site_formatted`], `values[0]` is a dummy, and the remaining values
+    /// are the call's named arguments and attributes.
     pub fn log_formatted<const N: usize>(
         &self,
         severity: Severity,
@@ -449,9 +457,9 @@ impl Logger {
         }
     }
 
-    /// The slow path for a statement with a registered call site, for when
-    /// `Shortcut::log_registered` has returned `None`. Applies the level directives and the rate
-    /// limit, and adds the context attributes. `decimal_point` is the decimal separator for
+    /// Logs the unformatted argument `values` of the registered call site `id` on the slow path.
+    /// Use this when the fast path cannot handle the call. It applies the per-logger levels and the
+    /// rate limit, and adds the context attributes. `decimal_point` is the decimal separator for
     /// `printf` formats.
     #[inline(never)]
     pub fn log_registered_slowly(
@@ -492,11 +500,11 @@ impl Logger {
     }
 }
 
-/// Calls with a formatted message, for bindings and framework adapters.
+/// Logging methods that take an already formatted message, for bindings and framework adapters.
 #[doc(hidden)]
 impl Logger {
-    /// For bindings: logs a message with typed attributes. With `truncates`, an oversized record is
-    /// truncated regardless of `record.truncate`.
+    /// For bindings: logs a message with typed attributes and an optional partitioning `key`. If
+    /// `truncates` is `true`, an oversized record is truncated even if `record.truncate` is off.
     pub fn log_fields(
         &self,
         severity: Severity,
@@ -520,9 +528,9 @@ impl Logger {
     /// ring, and allocates only to truncate a record. The caller must check the level. Array and
     /// map values must come from a `FieldsBuf`, which limits their depth.
     ///
-    /// `time` is the record's own timestamp in Unix nanoseconds. A record that has one is forwarded
-    /// from another logging framework, whose caller would not see a refusal. If oversized, it is
-    /// therefore truncated regardless of `record.truncate`.
+    /// `time` is an explicit timestamp in Unix nanoseconds, for a record that is forwarded from
+    /// another logging framework. Such a record is truncated if it is oversized, even if
+    /// `record.truncate` is off, because the code that logged it would never see an error.
     pub fn log_borrowed(
         &self,
         severity: Severity,
@@ -567,8 +575,11 @@ impl Logger {
         self.router().route(severity, &|| Label { origin, line, template })
     }
 
-    /// Like [`Logger::log_fields`], but does not apply the level directives and the rate limit
-    /// again. `route` must come from this logger's `route_from`, which has applied them.
+    /// Logs a message with typed attributes that has already passed the per-logger levels and the
+    /// rate limit. `route` must be the result of that check, from this logger's `route_from`.
+    ///
+    /// As in [`Logger::log_fields`], `key` is the partitioning key. If `truncates` is `true`, an
+    /// oversized record is truncated even if `record.truncate` is off.
     pub fn log_routed(
         &self,
         route: Route,
@@ -613,12 +624,14 @@ impl Logger {
         self.writer.claim(route, attributes, bytes_max)
     }
 
-    /// Logs the first `bytes` bytes of the space from [`Logger::claim`].
+    /// Logs a message that the caller has written directly into the ring. `room` is the address
+    /// that [`Logger::claim`] returned when it reserved the space, and `bytes` is the message
+    /// length.
     ///
     /// # Errors
     ///
-    /// `InvalidArgument` if `room` is not this thread's open claim, was lost with its arena, or is
-    /// smaller than `bytes`. `Closed` if the client is closed.
+    /// `InvalidArgument` if `room` is not this thread's current reservation, if the arena that held
+    /// it was lost, or if `bytes` exceeds the reserved size. `Closed` if the client is closed.
     pub fn commit(&self, room: *const u8, bytes: usize) -> Result<(), Code> {
         let core = &self.writer.core;
         if core.finish_recorded(room, Some(bytes)) {
@@ -628,7 +641,9 @@ impl Logger {
             .inspect_err(|code| core.forget_if_closed(*code, room))
     }
 
-    /// Discards a claim. It fails like [`Logger::commit`].
+    /// Releases the ring space that `claim` reserved at the address `room`, without logging a
+    /// record. As with [`Logger::commit`], the error is `InvalidArgument` if `room` is not this
+    /// thread's current reservation, and `Closed` if the client is closed.
     pub fn discard(&self, room: *const u8) -> Result<(), Code> {
         let core = &self.writer.core;
         if core.finish_recorded(room, None) {
@@ -665,7 +680,9 @@ impl Logger {
             || self.router().directives_enable(severity, origin)
     }
 
-    /// Returns whether [`Logger::route_from`] needs the origin of a call of this severity.
+    /// Returns whether the decision to log a call of this severity depends on its logger name or
+    /// source location. If it does not, the caller can pass empty values for them to
+    /// [`Logger::route_from`].
     #[inline(always)]
     pub fn needs_origin(&self, severity: Severity) -> bool {
         self.router().needs_origin(severity)
@@ -684,7 +701,8 @@ impl Logger {
         self.writer.core.levels.set_directives(directives)
     }
 
-    /// Calls `notify` now and after each change of the levels, on the thread that makes it.
+    /// Calls `notify` with the client's level thresholds, once now and again whenever they change.
+    /// The callback runs on the thread that made the change.
     pub fn watch_levels(&self, notify: Box<dyn Fn(Thresholds) + Send + Sync>) {
         self.writer.core.levels.watch(notify);
     }
@@ -697,7 +715,9 @@ impl Logger {
         self.writer.core.levels.override_directives()
     }
 
-    /// Like [`Logger::level_override`], for a client that has not been started.
+    /// Returns the levels that the `logdrive level` command has set for the application that
+    /// `config` describes, or an empty set. Unlike [`Logger::level_override`], this needs no
+    /// running client.
     pub fn level_override_for(config: &Config) -> Directives {
         config.settings().ok().and_then(|it| Overrides::current(&it).level).unwrap_or_default()
     }
@@ -715,8 +735,9 @@ impl Logger {
         self.writer.core.start_threads();
     }
 
-    /// Logs the summary records of `site.rate_max` now, for a binding whose process exits without
-    /// closing the client.
+    /// For each call site that has exceeded the rate limit `site.rate_max`, logs a record now with
+    /// the number of suppressed calls. This is for a binding whose process exits without closing
+    /// the client.
     pub fn summarize_suppressed(&self) {
         if let Some(process) = self.writer.core.fork_chain().process() {
             process.registry().summarize_suppressed(true);
@@ -745,9 +766,9 @@ impl Logger {
         self.writer.stream
     }
 
-    /// For language bindings: replaces the key that identifies this logger's client in
-    /// `Shortcut::client`. `key` must be unique in the process and at least 2^48, because the
-    /// library assigns the lower keys.
+    /// For language bindings: sets the number by which the fast path finds this client's ring among
+    /// the rings of a thread. The binding can then use that number as `Shortcut::client`. `key`
+    /// must be unique in the process and at least 2^48, because the library assigns the lower ones.
     pub fn set_shortcut_key(&self, key: u64) {
         self.writer.core.levels.set_key(key);
     }

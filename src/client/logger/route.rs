@@ -11,13 +11,16 @@ pub struct Route {
 }
 
 impl Route {
-    /// Rebuilds a route that a language binding has passed through its host language.
+    /// Recreates a `Route` from the severity and stream of a call that has passed the levels and
+    /// the rate limit. This lets a language binding carry it through its host language as two
+    /// integers. `stream` must come from `stream_bits`.
     pub fn from_parts(severity: Severity, stream: u16) -> Self {
         Self { severity, stream: StreamId(stream) }
     }
 
-    /// Returns the stream ID for [`Route::from_parts`]. Its high bits are flags that mark a record
-    /// meant only for a more verbose destination or for the flight recorder.
+    /// Returns the stream ID as an integer, which [`Route::from_parts`] accepts. Flags in its high
+    /// bits mark a record that is below the client's level. Such a record goes only to destinations
+    /// that have a lower level of their own, or only to the flight recorder.
     pub fn stream_bits(self) -> u16 {
         self.stream.0
     }

@@ -13,10 +13,11 @@ use crate::record::directives::Origin;
 use crate::record::site::SiteId;
 use crate::record::site::label::{self, Label};
 
-/// Routes the calls of one logger.
+/// Applies the levels and the rate limit to the calls of one logger. It decides whether a call is
+/// discarded, logged for all or some destinations, or kept only in the flight recorder.
 #[derive(Clone, Copy)]
 pub(super) struct CallRouter<'l> {
-    /// Provides the logger's client, stream and name.
+    /// The state of the logger whose calls are checked: its client, its stream and its name.
     pub(super) writer: &'l RecordWriter,
 }
 
@@ -35,7 +36,8 @@ impl CallRouter<'_> {
             .inspect(|route| self.dump_if_error(*route))
     }
 
-    /// Routes a call of a macro whose descriptor is not registered.
+    /// Applies the levels and the rate limit to a macro call whose call site has no registered ID.
+    /// Returns `None` if the call is discarded.
     pub(super) fn route_described(self, severity: Severity, site: &Site) -> Option<Route> {
         self.route(severity, &|| Label::of_descriptor(&site.descriptor, site.module.as_bytes()))
     }

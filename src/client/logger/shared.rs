@@ -26,7 +26,7 @@ pub(crate) struct LoggerCore {
     pub(super) levels: Levels,
     /// Whether every record gets the thread's ID and name (the option `record.thread`).
     pub(super) sends_thread: bool,
-    /// Whether records have the attribute `template`.
+    /// Whether a record carries the format string of its log call, as the attribute `template`.
     pub(super) sends_templates: bool,
     /// Whether the output keeps the types of attributes.
     pub(super) sends_types: bool,
@@ -89,11 +89,13 @@ impl LoggerCore {
         }
     }
 
-    /// Like [`LoggerCore::offer`], but calls `write` with the thread's flight recorder buffer if
-    /// `stream` has the flag `StreamId::RECORDED`.
+    /// Calls `write` to store a record in one of this thread's buffers. That is the flight recorder
+    /// buffer if `stream` has the flag `StreamId::RECORDED`, and otherwise the ring (see
+    /// [`LoggerCore::offer`]).
     ///
-    /// A record that the recorder cannot take is not an error. It is counted as skipped if
-    /// `is_last_try` is set, which means that the caller will not try to write it another way.
+    /// If the flight recorder cannot take the record, the result is still `Ok`. The recorder's
+    /// count of skipped records then increases if `is_last_try` is set, which means that the caller
+    /// will not try to write the record another way.
     #[inline(always)]
     pub(super) fn offer_to(
         &self,
@@ -166,9 +168,12 @@ impl LoggerCore {
                 .is_some_and(|it| it.registry().finish_recorded(room, bytes))
     }
 
-    /// If `code` is `Closed`, discards the ring space that `Logger::claim` reserved at `room`. A
-    /// closed client refuses `commit` and `discard` before they reach the ring, so the reservation
-    /// would otherwise keep the arena mapped.
+    /// Releases a reservation in the ring if the client has been closed. `room` is the address of
+    /// the reserved space, and `code` is the error of the last operation on it. Nothing happens
+    /// unless that is `Closed`.
+    ///
+    /// A closed client fails `Logger::commit` and `Logger::discard` before they reach the ring, so
+    /// the reservation would otherwise keep the arena mapped.
     pub(super) fn forget_if_closed(&self, code: Code, room: *const u8) {
         if code == Code::Closed
             && let Some(process) = self.fork_chain.process_for_record()
@@ -185,7 +190,8 @@ impl LoggerCore {
         }
     }
 
-    /// Applies the current `logdrive level` override, unless the background threads track it.
+    /// Reads and applies the temporary settings that an operator has made with the `logdrive level`
+    /// command. Does nothing if the background threads are running, since they do this themselves.
     pub(super) fn refresh_override(&self) {
         if !self.has_threads() {
             self.apply(&Overrides::current(self.fork_chain.settings()));
@@ -198,7 +204,8 @@ impl LoggerCore {
     }
 }
 
-/// The client's side of `logdrive level`: temporary overrides of its levels and its rate limit.
+/// Lets an operator control a running client from the command line. For example, the
+/// `logdrive level` command temporarily overrides the client's levels and rate limit.
 impl Controlled for LoggerCore {
     fn apply(&self, overrides: &Overrides) -> bool {
         let configured = || parse_rate(&self.fork_chain.settings().client.site_rate_max);

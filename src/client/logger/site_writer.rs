@@ -21,9 +21,9 @@ use crate::record::text::Text;
 use crate::record::value::{FieldsBuf, Value};
 use crate::ring::{Refusal, registry};
 
-/// The maximum length in bytes of a string or binary argument that a log call formats on the
-/// calling thread. It is at least the largest allowed `record.bytes_max`. A call with a longer
-/// argument is refused, unless `record.truncate` is set.
+/// The size limit in bytes for one string or binary argument, when a log call formats its own
+/// message. A call with a longer argument is refused before any formatting, unless
+/// `record.truncate` is set. The limit is at least the largest allowed `record.bytes_max`.
 const COPIED_BYTES_MAX: usize = 1 << 20;
 
 /// Writes the statements of one logger, and defers their formatting if it can.
@@ -33,7 +33,9 @@ pub(super) struct SiteWriter<'l> {
 }
 
 impl SiteWriter<'_> {
-    /// [`SiteWriter::push_site`] for a message that the call has formatted, compiled only once.
+    /// Logs a call of the registered call site `id` whose first value is the already formatted
+    /// message. This wrapper is never inlined, so that the code of [`SiteWriter::push_site`] is not
+    /// duplicated in each caller.
     #[inline(never)]
     pub(super) fn push_formatted(
         self,
@@ -44,8 +46,10 @@ impl SiteWriter<'_> {
         self.push_site(route, id, values, POINT)
     }
 
-    /// Logs the values of the registered call site `id` with the context of the logger and thread.
-    /// The call has already passed the level directives and the rate limit.
+    /// Logs the unformatted argument `values` of the registered call site `id`, with the context
+    /// attributes of the logger and thread. `route` holds the severity and stream of the call,
+    /// which has passed the levels and the rate limit. `decimal_point` is the decimal separator for
+    /// `printf` formats.
     #[inline(always)]
     pub(super) fn push_site(
         self,
@@ -67,8 +71,9 @@ impl SiteWriter<'_> {
         self.copy_and_push(route, id, values, decimal_point)
     }
 
-    /// Copies `values` to an array and logs them on the slow path. The copy lets that path be
-    /// compiled once, instead of once per `Values` type.
+    /// The fallback of `push_site`, with the same parameters: copies `values` to an array and logs
+    /// them on the slow path. Thanks to the copy, the slow path need not be generic over the type
+    /// of `values`, which reduces code size.
     #[cold]
     fn copy_and_push(
         self,
@@ -118,7 +123,8 @@ impl SiteWriter<'_> {
         .unwrap_or_else(|| self.writer.refuse(Refusal::Invalid))
     }
 
-    /// Like [`SiteWriter::expand`], for raw values of the types `kinds`.
+    /// Decodes the raw argument `values` according to their types in `kinds`. It then formats and
+    /// logs the message with [`SiteWriter::expand`], which describes the other parameters.
     pub(super) fn expand_raw(
         self,
         route: Route,
@@ -141,7 +147,9 @@ impl SiteWriter<'_> {
         self.expand(route, descriptor, arguments, decimal_point)
     }
 
-    /// Like [`SiteWriter::expand`], with `message` in place of the format and of `values[0]`.
+    /// Formats `message` on the calling thread and logs it through [`SiteWriter::expand`]. The
+    /// format string in `site` is not used for formatting. `values[0]` is a dummy, and the
+    /// remaining values are the call's named arguments and attributes.
     pub(super) fn expand_formatted<const N: usize>(
         self,
         route: Route,
@@ -154,7 +162,9 @@ impl SiteWriter<'_> {
         with_message_descriptor(site, &values, |it| self.expand(route, it, &values, POINT))
     }
 
-    /// Formats and logs a call that has already passed the level directives and the rate limit.
+    /// Formats the message of `descriptor` with `values` on the calling thread, and logs it.
+    /// `route` holds the severity and stream of the call, which has passed the levels and the rate
+    /// limit. `decimal_point` is the decimal separator for `printf` formats.
     pub(super) fn expand(
         self,
         route: Route,
@@ -204,9 +214,11 @@ impl SiteWriter<'_> {
     }
 }
 
-/// Calls `then` with a copy of the descriptor `site` for a message that is already formatted. The
-/// names of format arguments whose value is null are blanked, so that these do not become
-/// attributes.
+/// Calls `then` with a modified copy of the descriptor `site`, which says that the first value is
+/// the complete message and needs no formatting.
+///
+/// The logging macros pass null for a named format argument that is not a number, boolean or
+/// string. The copy omits the names of such arguments, so that they do not become attributes.
 pub(super) fn with_message_descriptor<const N: usize, T>(
     site: &Descriptor<'_>,
     values: &[Argument<'_>; N],

@@ -5,8 +5,9 @@ use std::fmt::{Display, Write as _};
 use crate::record::text::Text;
 use crate::record::value::Value;
 
-/// Formats `value` into `scratch`, and returns it as a boolean, a number or a string. If the
-/// `Display` implementation fails, its partial output is used.
+/// Converts `value` to a typed attribute value by formatting it into `scratch`. The result is a
+/// boolean or a number if the text looks like one and further checks show that `value` is not just
+/// a string. Otherwise it is the text. If formatting fails, the partial output is used.
 pub(super) fn typed<'a>(value: &dyn Display, scratch: &'a mut Text) -> Value<'a> {
     scratch.clear();
     let _partial = write!(scratch, "{value}");
@@ -22,10 +23,11 @@ pub(super) fn typed<'a>(value: &dyn Display, scratch: &'a mut Text) -> Value<'a>
     scalar.unwrap_or(Value::String(&scratch.as_bytes()[..length]))
 }
 
-/// Returns `value` as a number if its type is numeric. `scratch` must hold the result of formatting
-/// it with `{}`, and more text is appended to it.
+/// Returns `value` as a number if its type is numeric, and `None` for a string such as `"42"`.
+/// `scratch` must hold the result of formatting `value` with `{}`.
 ///
-/// A `dyn Display` cannot be downcast, so the value is formatted again with zero padding and a
+/// A `dyn Display` cannot be downcast, so its type is inferred from how it reacts to format
+/// options. The value is formatted a second time, at the end of `scratch`, with zero padding and a
 /// precision. Only numbers pad with zeros, and only floats then print a decimal point.
 fn number(value: &dyn Display, scratch: &mut Text) -> Option<Value<'static>> {
     let text = str::from_utf8(scratch.as_bytes()).ok()?;

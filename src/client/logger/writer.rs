@@ -20,15 +20,17 @@ use crate::ring::{Producer, Refusal};
 
 /// The longest formatted message that is written directly into the ring.
 const FORMAT_BYTES_MAX: usize = 1024;
-/// If `redact` is set, an oversized record of up to this many bytes is redacted in the log call
-/// before it is truncated. Truncation could otherwise separate a secret from the name that
-/// identifies it. A larger record is instead truncated without keeping the ends of its values.
+/// The size in bytes of the largest record that a log call redacts before truncating it, if
+/// `redact` is set. Redaction comes first because truncation cuts out the middle of a value, and
+/// could remove the name that identifies a secret near the end. For a larger record, truncation
+/// instead keeps only the start of each value that it shortens.
 const REDACT_BYTES_MAX: usize = 4 << 20;
 
-/// Writes the records of one logger.
+/// Writes the records of one logger to the calling thread's ring.
 ///
-/// The methods that end in `_at_once` are the fast path. The others take a [`Route`], because their
-/// call has already passed the level directives and the rate limit.
+/// The methods that end in `_at_once` are the fast path, which a log call tries first. If that
+/// fails, the caller checks the levels and the rate limit, and passes the resulting severity and
+/// stream to one of the other methods as a [`Route`].
 #[derive(Clone)]
 pub(super) struct RecordWriter {
     pub(super) core: Arc<LoggerCore>,
@@ -74,8 +76,9 @@ impl RecordWriter {
         self.bound.as_ref().map(|bound| bound.context.fields()).unwrap_or_default()
     }
 
-    /// Returns the handle for the fast path. Returns `None` if this logger adds its own attributes
-    /// or name to each record, because that path cannot write them.
+    /// Returns a `Shortcut`, through which a call of this `severity` can write directly to the
+    /// thread's buffer on the fast path. Returns `None` if this logger adds its own attributes or
+    /// name to each record, because the fast path cannot write them.
     #[inline(always)]
     pub(super) fn shortcut(&self, severity: Severity) -> Option<Shortcut> {
         let client = self.core.levels.direct_key(severity);
@@ -96,8 +99,11 @@ impl RecordWriter {
         registry::push_record(self.shortcut(severity)?.client, record).map(outcome_of)
     }
 
-    /// Formats a message into the ring on the fast path. Returns `None` without logging if the
-    /// record needs the slow path, and clears `fits` if that cannot format it in place either.
+    /// Formats a message directly into the ring on the fast path. Returns `None` without logging if
+    /// the record needs the slow path.
+    ///
+    /// Sets `fits` to `false` if the attempt to format into the ring has failed, for example
+    /// because the message is too long. The slow path then need not repeat that attempt.
     #[inline(always)]
     pub(super) fn format_at_once(
         &self,
@@ -118,16 +124,17 @@ impl RecordWriter {
         pushed.map(outcome_of)
     }
 
-    /// Lets this thread's later calls to the stream take the fast path. Does nothing if this
-    /// logger's calls at this severity could not take it anyway.
+    /// Enables the fast path for the calling thread's later log calls to `stream`. This is skipped
+    /// if the logger has its own attributes or if `severity` requires the slow path.
     fn bind_for_fast_path(&self, Route { severity, stream }: Route) {
         if self.shortcut(severity).is_some_and(|shortcut| shortcut.client != 0) {
             self.core.bind(stream);
         }
     }
 
-    /// Logs a formatted record that has passed the level directives and the rate limit. This adds
-    /// the context, and truncates the record if necessary.
+    /// Logs a formatted record that has passed the levels and the rate limit, and adds the context
+    /// attributes. `key` is the partitioning key. An oversized record is truncated if `truncates`
+    /// or the option `record.truncate` is set.
     #[inline(never)]
     pub(super) fn push_routed(
         &self,
@@ -146,7 +153,9 @@ impl RecordWriter {
         })
     }
 
-    /// Like [`Self::push_routed`], but copies the attributes to a buffer only to truncate them.
+    /// Logs a formatted record that has passed the levels and the rate limit, and copies its
+    /// attributes straight from the caller to the ring. Only a record that must be truncated is
+    /// first copied to a temporary buffer, and then logged with [`Self::push_routed`].
     #[inline(always)]
     pub(super) fn push_borrowed(
         &self,
@@ -167,8 +176,9 @@ impl RecordWriter {
         })
     }
 
-    /// Formats a message and logs it. If `may_fit` is set, this first tries to format it directly
-    /// into the ring.
+    /// Formats a message and logs it with the severity and stream in `route`. It is formatted
+    /// directly into the ring if possible, and otherwise on the heap. Pass `false` for `may_fit` to
+    /// skip the first attempt, if the message is known to be too long for it.
     #[inline(always)]
     pub(super) fn format(
         &self,
@@ -198,7 +208,9 @@ impl RecordWriter {
         self.push_routed(route, None, &[], body, false)
     }
 
-    /// Begins a record, and returns the address of `bytes_max` bytes for its message.
+    /// Begins a record with the severity and stream in `route`, and reserves `bytes_max` bytes in
+    /// the ring for its message. Returns the address of that space. The caller writes the message
+    /// there and then calls `Logger::commit` or `Logger::discard`.
     #[inline(always)]
     pub(super) fn claim(
         &self,
@@ -227,8 +239,9 @@ impl RecordWriter {
         room
     }
 
-    /// Logs an oversized record after shortening its message and its own attributes. The context
-    /// stays whole unless it leaves them less than a quarter of the limit.
+    /// Logs a record that exceeds `record.bytes_max`, after shortening its message and its own
+    /// attributes. The context attributes are shortened too only if less than a quarter of
+    /// `record.bytes_max` would otherwise remain for the rest.
     #[cold]
     fn push_truncated(&self, record: &Record<'_, Formatted<'_>>) -> Result<(), Code> {
         let InContext { mut context, body: Structured { mut fields, time, text } } = record.body;
@@ -296,16 +309,20 @@ impl RecordWriter {
         Record { severity, stream, ticks, key, attributes, body }
     }
 
-    /// Calls `then` with the context attributes to add to a record: this logger's own, those of the
-    /// thread's open scopes, and the thread's ID and name if `record.thread` is set. Returns `None`
-    /// if the call has interrupted an update of the thread's scopes.
+    /// Calls `then` with the context attributes to add to a record, and returns its result. They
+    /// are this logger's own, those of the thread's open scopes, and the thread's ID and name if
+    /// `record.thread` is set.
+    ///
+    /// Returns `None` without calling `then` in a signal handler that has interrupted an update of
+    /// the thread's scopes.
     #[inline(always)]
     pub(super) fn with_context<T>(&self, then: impl FnOnce(Section<'_>) -> Option<T>) -> Option<T> {
         scope::with_context(self.bound_fields(), self.core.sends_thread, then)
     }
 
-    /// Like [`RecordWriter::with_context`], but refuses the record as reentrant if this call has
-    /// interrupted an update of the thread's context.
+    /// Calls `then`, which writes a record, with the context attributes of this logger and thread
+    /// (see [`RecordWriter::with_context`]). If this runs in a signal handler that has interrupted
+    /// an update of these attributes, the record is instead refused as `Reentrant`.
     #[inline(always)]
     pub(super) fn in_context(
         &self,
@@ -336,7 +353,8 @@ impl RecordWriter {
     }
 }
 
-/// Returns a record without a body, for a message that is then written in place.
+/// Returns a record with an empty message. The caller writes it to the ring, and the message text
+/// is then written into the ring directly after it.
 fn empty_record<'a>(
     Route { severity, stream }: Route,
     ticks: u64,

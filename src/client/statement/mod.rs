@@ -50,14 +50,16 @@ pub const fn descriptor(
 #[inline(always)]
 pub fn ignore_counted(_result: Result<(), Code>) {}
 
-/// Converts the argument of a `{}` placeholder.
+/// Wraps the value for a `{}` placeholder in an `Argument`. A number, boolean or string keeps its
+/// type, so that the batcher can format it later. Any other value is kept as a `dyn Display`.
 #[inline]
 pub fn displayed<'a, T: Display + ?Sized>(value: &'a &T) -> Argument<'a> {
     scalar(Erased::new(value)).unwrap_or(Argument::Other(value))
 }
 
-/// Converts a named format argument so that it can also be logged as an attribute. Its type need
-/// not implement `Display`: anything but a number, boolean or string becomes null.
+/// Wraps a named format argument in an `Argument`, so that it can also be logged as an attribute.
+/// Anything but a number, boolean or string becomes null. There is no `Display` bound, because the
+/// format string may use the value only as `{name:?}`.
 #[inline]
 pub fn scalar_or_null<'a, T: ?Sized>(value: &&'a T) -> Argument<'a> {
     scalar(Erased::new(value)).unwrap_or(Argument::Null)
@@ -82,13 +84,15 @@ fn scalar<'a>(value: Erased<'_, 'a>) -> Option<Argument<'a>> {
 pub struct Buffer(Option<FieldsBuf>);
 
 impl Buffer {
-    /// Creates a buffer that costs nothing until it is used.
+    /// Creates an empty buffer for one attribute value. Its storage is initialized only if a value
+    /// has to be encoded.
     #[inline(always)]
     pub fn empty() -> Self {
         Self(None)
     }
 
-    /// Converts `name = value`.
+    /// Converts the value of a macro attribute written as `name = value` to an `Argument`. A value
+    /// that is not a scalar is encoded into this buffer.
     #[inline(always)]
     pub fn value<'a, T: ToValue + ?Sized>(&'a mut self, value: &'a T) -> Argument<'a> {
         match value.as_argument() {
@@ -97,12 +101,14 @@ impl Buffer {
         }
     }
 
-    /// Converts `name = %value`.
+    /// Formats the value of a macro attribute written as `name = %value` with `Display`. Returns
+    /// the text, which is stored in this buffer, as an `Argument`.
     pub fn display<T: Display + ?Sized>(&mut self, value: &T) -> Argument<'_> {
         self.encode(&|writer| writer.display(value))
     }
 
-    /// Converts `name = ?value`.
+    /// Formats the value of a macro attribute written as `name = ?value` with `Debug`. Returns the
+    /// text, which is stored in this buffer, as an `Argument`.
     pub fn debug<T: Debug + ?Sized>(&mut self, value: &T) -> Argument<'_> {
         self.encode(&|writer| writer.display(format_args!("{value:?}")))
     }

@@ -7,8 +7,8 @@ use crate::primitives::clock;
 
 /// Runs a log statement only the first time that it is reached.
 ///
-/// Like [`every_n!`](crate::every_n!) and [`every!`](crate::every!), it keeps one state for all
-/// threads, and counts a pass whether or not the statement's severity is enabled.
+/// All threads share one counter. Reaching the statement counts even if its severity is disabled.
+/// The same holds for [`every_n!`](crate::every_n!) and [`every!`](crate::every!).
 ///
 /// ```
 /// # let log = logdrive::Client::for_tests()?;
@@ -52,7 +52,8 @@ macro_rules! every {
     };
 }
 
-/// Expands to the state of one throttled statement.
+/// Declares the static counter or timer with which one use of `once!`, `every_n!` or `every!`
+/// decides whether to run its statement. Evaluates to a reference to that `Throttle`.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! throttle_state {

@@ -11,7 +11,7 @@ use crate::client::facade::adapter::{FILE, LINE};
 use crate::client::facade::scratch::Scratch;
 use crate::client::to_value::Bytes;
 
-/// The field with an event's text.
+/// The name of the field in which `tracing` passes an event's message.
 const MESSAGE: &str = "message";
 /// The attribute name for a span's field called `target`, which would otherwise be shadowed by the
 /// target of every event.
@@ -60,9 +60,11 @@ impl Fields<'_> {
         }
     }
 
-    /// Returns whether to also log `field` as the event's `exception.*` attributes. Only outputs
-    /// with typed attributes get them. They can describe only one exception, so this is `false` if
-    /// the event already has one or has its own `exception.*` or `error.*` fields.
+    /// Returns whether the error in `field` should also be logged as `exception.*` attributes.
+    ///
+    /// That is done only for events, and only if the output keeps the types of attributes. A record
+    /// can describe only one exception. The result is therefore `false` if one was already added,
+    /// or if the event has its own `exception.*` or `error.*` fields.
     fn wants_exception(&self, field: &Field) -> bool {
         self.scratch.sends_types
             && self.origin == Origin::Event

@@ -8,7 +8,8 @@ use tracing_subscriber::layer::{Context, Filter};
 use crate::client::Client;
 use crate::client::facade::tracing::severity;
 
-/// Disables the events and spans below the client's level, for one layer.
+/// A `tracing` filter that hides events and spans below the client's level from logdrive's layer.
+/// The subscriber's other layers still receive them.
 #[derive(Debug)]
 pub struct ClientLevel {
     client: Client,

@@ -38,7 +38,8 @@ use crate::record::{Severity, value};
 pub use level::ClientLevel;
 pub use make_writer::EventWriter;
 
-/// The name of all events that `tracing-log` makes.
+/// The event name that marks a record from the `log` crate. The `tracing-log` crate uses it when it
+/// converts such a record to a `tracing` event.
 const BRIDGED: &str = "log event";
 /// The prefix of the default name, `event FILE:LINE`, that the `tracing` macros give to an event
 /// without an explicit name.
@@ -55,7 +56,8 @@ where
     Layer::new(client).filtered()
 }
 
-/// Like [`Client::set_level`], and always makes `tracing` ask again which callsites are enabled.
+/// Sets the client's minimum severity with [`Client::set_level`]. It then rebuilds `tracing`'s
+/// cache of enabled callsites, even if the level has not changed.
 pub fn set_level(client: &Client, level: Severity) {
     client.set_level(level);
     callsite::rebuild_interest_cache();

@@ -61,8 +61,8 @@ impl Context {
         self.with_fields(field.fields())
     }
 
-    /// Adds `trace_id` and `span_id` in hexadecimal, which typed outputs map to their trace fields.
-    /// An ID of all zeros is invalid and is not added.
+    /// Adds the fields `trace_id` and `span_id` in hexadecimal. Outputs such as OTLP map them to
+    /// their own trace fields. An ID of all zeros is invalid and is not added.
     #[must_use]
     pub fn with_trace(self, trace_id: [u8; 16], span_id: [u8; 8]) -> Self {
         let mut fields = FieldsBuf::default();
@@ -138,8 +138,9 @@ pub struct Scope {
 
 #[doc(hidden)]
 impl Scope {
-    /// For bindings: keeps the scope open, and returns the token for [`Scope::exit`]. Returns
-    /// `None` if the scope could not be entered.
+    /// For bindings: consumes this guard without ending the scope. Returns a number that identifies
+    /// the scope, which the caller later passes to [`Scope::exit`] to end it. Returns `None` if the
+    /// scope could not be entered.
     pub fn into_token(mut self) -> Option<u64> {
         self.token.take()
     }
