@@ -20,13 +20,13 @@ use crate::spool::store::{CopiedRange, StoreWriter};
 use crate::spool::types::{Batch, CommitError, GROUP_BYTES_MAX, Group};
 use crate::sys::faults::{Point, crash_point};
 
-/// The numbers that the writer assigns next.
+/// The numbers that the writer gives to the next segment, group of batches and record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Next {
     pub segment: u64,
     pub group: u64,
     pub record: u64,
-    /// The number of batches committed so far.
+    /// The number of batches that the instance has committed to this spool since it was created.
     pub batches: u64,
 }
 
@@ -35,7 +35,8 @@ pub(crate) struct Next {
 pub(super) struct ActiveSegment {
     pub(super) store: StoreWriter,
     pub(super) number: u64,
-    /// The number of bytes that this process committed to earlier segments.
+    /// The total number of bytes that this process committed before it began this segment. Adding
+    /// the bytes in this segment gives the position that is reported to the reader.
     pub(super) start: u64,
     /// The offset after the last committed group.
     pub(super) end: usize,
@@ -107,8 +108,11 @@ impl ActiveSegment {
         committed
     }
 
-    /// Copies the group into the segment after its committed data, where the reader does not see it
-    /// yet. For an unmapped file, returns the written bytes.
+    /// Copies `group` into the segment after the committed data, where the reader does not see it
+    /// yet. `plan` holds the headers that were computed for the group.
+    ///
+    /// If the file is not memory-mapped, returns the written bytes, so that the reader need not
+    /// read them back from the file.
     pub(super) fn append(
         &mut self,
         instance: InstanceId,
@@ -187,7 +191,8 @@ impl ActiveSegment {
     }
 }
 
-/// The headers of a validated group that is about to be written.
+/// What is written to a segment besides a group's batches: the group's header, the read positions
+/// of its sources, and one header per batch.
 pub(super) struct PreparedGroup {
     pub(super) header: GroupHeader,
     pub(super) positions: Vec<SourcePosition>,
@@ -195,11 +200,12 @@ pub(super) struct PreparedGroup {
 }
 
 impl PreparedGroup {
-    /// Computes the headers for `group`. Fails if the group is too large, or its record numbers do
-    /// not continue at `next.record`.
+    /// Validates `group` and computes its headers. Fails if the group is too large, or if its
+    /// record numbers do not directly follow those of the previous group.
     ///
-    /// `unpublished` holds input read positions from earlier commits, which the inputs may not have
-    /// saved yet. The header repeats them, so that recovery needs to read only the newest group.
+    /// `unpublished` holds the read positions from earlier commits that the sources, such as rings,
+    /// may not have saved themselves yet. The new header repeats them, so that recovery finds all
+    /// positions in the newest group.
     pub(super) fn new(
         group: &Group<'_>,
         next: &Next,

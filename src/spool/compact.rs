@@ -16,7 +16,7 @@ use crate::spool::format::{
     SegmentHeader, array_at, u32_at, u64_at,
 };
 use crate::spool::frame::Frame;
-use crate::spool::ledger::{self, Ledger, OutcomeCounts, SLOT_BYTES};
+use crate::spool::ledger::{self, COPY_BYTES, Ledger, OutcomeCounts};
 use crate::spool::lost::LostRanges;
 use crate::spool::outcomes::Outcomes;
 use crate::spool::scan::ScanSource;
@@ -31,14 +31,15 @@ const OVERHEAD_BYTES: u64 = 8 << 10;
 const SEGMENTS_MAX: u64 = 8;
 const RANGE_BYTES: usize = 16;
 
-/// Chooses consecutive segments to compact, and returns their indices in `tracked`, or `None` if
-/// compaction would free too little space.
+/// Chooses consecutive segments to compact, and returns their indices in `tracked`. Returns `None`
+/// if compaction would free too little space. `segment_bytes` is the size of a full segment.
 ///
-/// A segment qualifies if it is small, or if at most half of it is still pending. In the second
-/// case it is skipped while it is being delivered, unless `is_urgent` is set.
+/// Three kinds of segment qualify:
 ///
-/// `evicted` is the number of a segment whose records were just dropped to meet the quota. It
-/// qualifies however much of it is still pending.
+/// * A segment of at most a quarter of the full size.
+/// * A segment of which at most half is still pending. Unless `is_urgent` is set, it must not be in
+///   the middle of being delivered.
+/// * The segment with the number `evicted`, whose records were just dropped to meet the quota.
 pub(super) fn choose(
     tracked: &VecDeque<SegmentState>,
     segment_bytes: u64,
@@ -67,7 +68,8 @@ pub(super) fn choose(
     })
 }
 
-/// The outcomes of the records that a compacted segment omits.
+/// The trailer of a compacted segment file. Compaction leaves out resolved records, so the trailer
+/// counts them by outcome, and lists the record ranges that the file still contains.
 #[derive(Debug, Default)]
 pub(super) struct Summary {
     /// The number of the first record in the segments that were compacted.
@@ -82,9 +84,10 @@ pub(super) struct Summary {
 }
 
 impl Summary {
-    /// Encodes the summary as a checksum, the counts and the record ranges of the copied batches.
-    /// The counts reuse the ledger's encoding, with `first_record` in place of its generation
-    /// number.
+    /// Encodes this trailer for the compacted segment `address`: a checksum, the outcome counts of
+    /// the omitted records, and the record range of each batch in the file.
+    ///
+    /// The counts are encoded as a `Ledger`. Its field for the write counter holds `first_record`.
     fn encode(&self, address: &Address) -> Vec<u8> {
         let account = Ledger {
             instance: address.instance,
@@ -116,8 +119,8 @@ impl Summary {
     }
 
     fn decode(bytes: &[u8], address: &Address) -> Option<Self> {
-        let (slot, ranges) = bytes.get(4..)?.split_at_checked(SLOT_BYTES)?;
-        let (first_record, account) = ledger::decode(&array_at(slot, 0))?;
+        let (copy, ranges) = bytes.get(4..)?.split_at_checked(COPY_BYTES)?;
+        let (first_record, account) = ledger::decode(&array_at(copy, 0))?;
         let ranges = ranges.chunks_exact(RANGE_BYTES);
         let kept: Vec<Range<u64>> = ranges.map(|it| u64_at(it, 0)..u64_at(it, 8)).collect();
         let bounds = kept.iter().flat_map(|it| [it.start, it.end]);
@@ -134,10 +137,12 @@ impl Summary {
     }
 }
 
-/// A smaller encoding of a partly completed `MIXED_KEYS` batch, for compaction. It omits the
-/// contents of the records that already have an outcome.
+/// A smaller replacement for a batch of which only some records are resolved, written during
+/// compaction. It omits the contents of the resolved records. Only batches whose records may go to
+/// different partitions (`MIXED_KEYS`) are reduced in this way.
 pub(crate) struct ThinnedFrame {
-    /// The range from the first to the last record that has no outcome yet.
+    /// The record numbers that the reduced batch covers: from the first to the last pending record
+    /// of the original batch.
     pub(crate) records: Range<u64>,
     pub(crate) header: [u8; BATCH_HEADER_BYTES],
     pub(crate) body: Vec<u8>,
@@ -159,8 +164,9 @@ impl CompactedFile {
         Self { file, address, end: DATA_START, summary }
     }
 
-    /// Appends a stored batch with its send state and per-record outcomes. If `thinned` is given,
-    /// its smaller contents are written instead.
+    /// Appends the batch `frame` to the file, with its send state and the `outcomes` of its
+    /// individual records. If `thinned` is given, that reduced version of the batch, which omits
+    /// resolved records, is written in place of the original.
     pub(super) fn push(
         &mut self,
         frame: &Frame,
@@ -210,8 +216,11 @@ impl CompactedFile {
         Ok(())
     }
 
-    /// Writes the summary and the header, and syncs the file. The sync ignores `spool.sync`,
-    /// because the rename that follows replaces data that may already be on the disk.
+    /// Completes the file with its header and with a trailer that counts the omitted records, and
+    /// syncs it. `replaced` lists the segments that were compacted into this file.
+    ///
+    /// The file is synced regardless of `spool.sync`, because the caller then renames it over a
+    /// segment whose data may already be safely on the disk.
     pub(super) fn finish<'a>(
         mut self,
         replaced: impl Iterator<Item = &'a SegmentState>,
@@ -238,6 +247,6 @@ impl CompactedFile {
 }
 
 fn put_words(bytes: &mut [u8], words: &[u64]) {
-    let slots = bytes.as_chunks_mut().0.iter_mut();
-    slots.zip(words).for_each(|(slot, word)| *slot = word.to_le_bytes());
+    let targets = bytes.as_chunks_mut().0.iter_mut();
+    targets.zip(words).for_each(|(target, word)| *target = word.to_le_bytes());
 }

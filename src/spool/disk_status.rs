@@ -5,23 +5,23 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::sys::mutex::Mutex;
 
-/// Whether the spool has fallen back to memory, and related counters. Any value can change at any
-/// time.
+/// Whether the spool keeps new segments in memory because its disk is failing, and how much data
+/// that has affected. Several threads update it, so two reads need not be consistent.
 #[derive(Debug, Default)]
 pub struct DiskStatus {
     /// Whether new segments are allocated in memory because the disk is failing. The writer or the
     /// reader sets this flag, and only the writer clears it.
     is_memory_mode: AtomicBool,
-    /// The number of times that memory mode was entered.
+    /// The number of times that the spool fell back from the disk to memory.
     memory_entries: AtomicU64,
     /// The total size in bytes of all segments that were created in memory.
     memory_created: AtomicU64,
-    /// The total size in bytes of the in-memory segments that have since been released, discarded
-    /// or copied to the disk.
+    /// The total size in bytes of all in-memory segments that were freed or copied to the disk.
+    /// Subtracting it from `memory_created` gives the size of those that exist only in memory.
     memory_ended: AtomicU64,
     segments_relocated: AtomicU64,
     lost_at_close: AtomicU64,
-    /// The error that last caused memory mode.
+    /// The error that last made the spool fall back from the disk to memory.
     why: Mutex<String>,
 }
 
@@ -32,7 +32,8 @@ impl DiskStatus {
         self.is_memory_mode.load(Ordering::Acquire)
     }
 
-    /// Returns the error that last caused memory mode, or an empty string.
+    /// Returns the error that last made the spool fall back from the disk to memory, or an empty
+    /// string if that never happened.
     pub fn why_memory_mode(&self) -> String {
         self.why.lock().clone()
     }
@@ -57,8 +58,8 @@ impl DiskStatus {
         self.segments_relocated.load(Ordering::Relaxed)
     }
 
-    /// Returns the number of pending records that were lost because they had no file when the spool
-    /// was closed.
+    /// Returns the number of pending records that were lost when the spool was closed, because
+    /// their segments were only in memory or their segment files had been removed.
     pub fn lost_at_close(&self) -> u64 {
         // Relaxed: a statistic.
         self.lost_at_close.load(Ordering::Relaxed)

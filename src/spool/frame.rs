@@ -31,7 +31,8 @@ impl Frame {
         std::str::from_utf8(topic).expect("the scan admits only topics in UTF-8")
     }
 
-    /// Returns the batch's partitioning value; see [`Batch::partition`](super::Batch::partition).
+    /// Returns the index of the partition that the batch must go to, or a special value such as -1
+    /// for any partition. [`Batch::partition`](super::Batch::partition) lists the special values.
     pub fn partition(&self) -> i32 {
         self.header.partition
     }

@@ -20,7 +20,8 @@ const MILLIS_PER_DAY: i64 = 86_400_000;
 /// The offset of the first record's timestamp in a Kafka batch header.
 const BASE_TIMESTAMP: usize = 27;
 
-/// How stored batches are assigned to queues. A destination can block each queue independently.
+/// How the spool's batches are divided into queues. If the destination cannot take the batches of
+/// one queue at present, the other queues are still delivered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[allow(clippy::enum_variant_names, reason = "they are read with the type's name")]
 pub(crate) enum Queueing {
@@ -119,9 +120,11 @@ pub(super) struct Run {
     pub(super) first: Entry,
     pub(super) last: Entry,
     pub(super) totals: FrameTotals,
-    /// The batches after `first` that have left the queue, each identified by its first record
-    /// number. They are skipped when the entries are read again from the segment. The outcomes in
-    /// the segment cannot serve this purpose, because a corrupt outcome reads as pending.
+    /// The first record number of each batch in this run that is already resolved. These batches
+    /// are skipped when the run's index entries are rebuilt from the segment file.
+    ///
+    /// The outcomes in the file cannot serve this purpose, because a corrupt outcome reads as
+    /// pending.
     pub(super) resolved: Vec<u64>,
     /// The index entry of each batch from `first` to `last`. Empty if the entries were evicted to
     /// save memory, in which case they must be read again from the segment.
@@ -130,15 +133,16 @@ pub(super) struct Run {
 
 #[derive(Debug, Default)]
 struct Queue {
-    /// The queue's batches in record order, divided into `Run`s. The map key is the record number
-    /// at which a run started when it was created, and does not change as its batches are removed.
+    /// The queue's batches in record order, divided into runs: consecutive batches from one
+    /// segment. Each key is the number of the run's original first record, even after that record
+    /// is resolved.
     runs: BTreeMap<u64, Run>,
     bytes: u64,
 }
 
 impl Queue {
-    /// Returns the first `Run` of batches that contains `record` or comes after it, with its key in
-    /// `runs`.
+    /// Finds the first run (consecutive batches from one segment) that contains the record number
+    /// `record` or comes after it. Returns the run's map key and the run.
     fn run_from(&mut self, record: u64) -> Option<(u64, &mut Run)> {
         let at_or_before = self.runs.range(..=record).next_back();
         let covering = at_or_before.filter(|(_, run)| run.last.records().end > record);
@@ -179,9 +183,11 @@ impl Index {
         self.loaded += 1;
     }
 
-    /// Records that a recovered batch is already complete, so that it is not queued when the
-    /// entries around it are read again from the segment. Call this instead of [`Index::insert`]
-    /// for a batch whose records all have an outcome.
+    /// Notes that all records of a recovered batch are already resolved. Call this instead of
+    /// [`Index::insert`] for such a batch.
+    ///
+    /// Index entries can be evicted from memory and rebuilt from the segment file. This note keeps
+    /// the batch from being queued then.
     pub(super) fn skip(&mut self, key: &QueueKey, entry: &Entry) {
         let queue = self.queues.get_mut(key);
         if let Some((_, run)) =

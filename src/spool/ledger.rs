@@ -1,10 +1,10 @@
-//! The ledger: the permanent record counts of released segments, in a file that holds two
-//! checksummed copies (slots).
+//! The ledger: the permanent record counts of the segments that were freed, in a file that holds
+//! two checksummed copies.
 //!
 //! Invariants:
 //!
-//! * The slots are written alternately, each with one `pwrite`, so one of them is always valid. The
-//!   higher generation wins.
+//! * The copies are written alternately, each with one `pwrite`, so one of them is always valid.
+//!   The higher generation wins.
 //! * The ledger is stored before a segment is reused, so a segment at or below `released_through`
 //!   holds nothing that is still needed.
 
@@ -26,26 +26,29 @@ pub(crate) const LEDGER_FILE: &str = "ledger";
 /// The persistent record counts of the segments that have been released, that is, freed after all
 /// their records got an outcome.
 ///
-/// `records` equals `counts.records()`, unless `account_unknown` is set.
+/// The counts by outcome add up to the total number of records, unless an earlier ledger file was
+/// lost.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Ledger {
     pub instance: InstanceId,
     /// The number of the last released segment, or 0 if there is none. That segment and all earlier
     /// ones hold nothing that is still needed.
     pub released_through: u64,
-    /// The number of the first group (one commit of batches) that is not in a released segment.
+    /// The number of the first group of batches after the segments that have been freed.
     pub next_group: u64,
     /// The number of records in released segments. Records are numbered from 0, so this is also the
     /// number of the first record after those segments.
     pub records: u64,
     /// The number of batches in released segments.
     pub batches: u64,
-    /// The outcomes of the records in released segments.
+    /// How many records of the freed segments were delivered, unconfirmed, dropped or damaged.
     pub counts: OutcomeCounts,
-    /// The number ranges of the most recently dropped or damaged records in released segments.
+    /// Which records of the freed segments were dropped or damaged, as ranges of record numbers.
+    /// Only the most recent ranges are kept.
     pub lost: LostRanges,
     /// Whether the record counts are unknown, because the previous ledger file was missing or
-    /// unreadable. The next release of a segment clears this flag.
+    /// unreadable. The flag is cleared when the next segment is freed, because that segment's
+    /// record numbers show how many records came before it.
     pub account_unknown: bool,
 }
 
@@ -75,8 +78,11 @@ impl OutcomeCounts {
         }
     }
 
-    /// Subtracts the counts of `other`, except for `damaged`. Each count stops at 0, because
-    /// `other` may have been read from a file that was corrupted after the counts were added.
+    /// Subtracts the delivered, unconfirmed and dropped counts of `other`. The `damaged` count is
+    /// left alone, because `other` holds saved outcomes of records, and damage is never saved as
+    /// one.
+    ///
+    /// A count never goes below 0, because a corrupt file can make `other` too large.
     pub(crate) fn subtract(&mut self, other: &OutcomeCounts) {
         self.delivered = self.delivered.saturating_sub(other.delivered);
         self.unconfirmed = self.unconfirmed.saturating_sub(other.unconfirmed);
@@ -145,7 +151,7 @@ impl LedgerFile {
     /// Writes the ledger over the older of the file's two copies, so that a torn write leaves the
     /// newer copy intact.
     pub(crate) fn store(&mut self, ledger: &Ledger) -> io::Result<()> {
-        let offset = SLOT_OFFSETS[usize::from(self.generation.is_multiple_of(2))];
+        let offset = COPY_OFFSETS[usize::from(self.generation.is_multiple_of(2))];
         self.file.write_all_at(&encode(self.generation, ledger), offset)?;
         if self.is_durable {
             self.file.sync()?;
@@ -159,11 +165,11 @@ impl LedgerFile {
 /// number.
 pub(crate) fn read(file: &dyn DiskFile) -> io::Result<Option<(u64, Ledger)>> {
     let mut found = Vec::new();
-    for offset in SLOT_OFFSETS {
-        let mut slot = [0; SLOT_BYTES];
-        match retry_read(|| file.read_exact_at(&mut slot, offset)) {
-            Ok(()) => found.extend(decode(&slot)),
-            // The older slot must not win only because the newer one is temporarily unreadable.
+    for offset in COPY_OFFSETS {
+        let mut copy = [0; COPY_BYTES];
+        match retry_read(|| file.read_exact_at(&mut copy, offset)) {
+            Ok(()) => found.extend(decode(&copy)),
+            // The older copy must not win only because the newer one is temporarily unreadable.
             Err(error) if is_transient_error(&error) => return Err(error),
             Err(_unreadable) => {}
         }
@@ -171,8 +177,8 @@ pub(crate) fn read(file: &dyn DiskFile) -> io::Result<Option<(u64, Ledger)>> {
     Ok(found.into_iter().max_by_key(|(generation, _)| *generation))
 }
 
-pub(super) fn encode(generation: u64, ledger: &Ledger) -> [u8; SLOT_BYTES] {
-    let mut bytes = [0; SLOT_BYTES];
+pub(super) fn encode(generation: u64, ledger: &Ledger) -> [u8; COPY_BYTES] {
+    let mut bytes = [0; COPY_BYTES];
     bytes[0..8].copy_from_slice(&MAGIC);
     bytes[12..16].copy_from_slice(&VERSION.to_le_bytes());
     bytes[16..32].copy_from_slice(&ledger.instance.0);
@@ -192,8 +198,8 @@ pub(super) fn encode(generation: u64, ledger: &Ledger) -> [u8; SLOT_BYTES] {
         .iter()
         .flat_map(|loss| [loss.records.start, loss.records.end, u64::from(loss.cause.number())]);
     let words = words.into_iter().chain(ledger.counts.dropped).chain(lost);
-    for (slot, word) in bytes[WORDS..].chunks_exact_mut(8).zip(words) {
-        slot.copy_from_slice(&word.to_le_bytes());
+    for (target, word) in bytes[WORDS..].chunks_exact_mut(8).zip(words) {
+        target.copy_from_slice(&word.to_le_bytes());
     }
     let crc = checksum::crc32c(&bytes[12..]);
     bytes[8..12].copy_from_slice(&crc.to_le_bytes());
@@ -203,7 +209,7 @@ pub(super) fn encode(generation: u64, ledger: &Ledger) -> [u8; SLOT_BYTES] {
 /// Decodes one stored copy of the ledger and its generation number, or returns `None` if it is
 /// invalid. Counts are checked even if the checksum matches, so that later additions cannot
 /// overflow.
-pub(super) fn decode(bytes: &[u8; SLOT_BYTES]) -> Option<(u64, Ledger)> {
+pub(super) fn decode(bytes: &[u8; COPY_BYTES]) -> Option<(u64, Ledger)> {
     let good = bytes[0..8] == MAGIC
         && u32_at(bytes, 8) == checksum::crc32c(&bytes[12..])
         && u32_at(bytes, 12) == VERSION;
@@ -242,14 +248,14 @@ pub(super) fn decode(bytes: &[u8; SLOT_BYTES]) -> Option<(u64, Ledger)> {
 const MAGIC: [u8; 8] = *b"LDLEDGR1";
 const VERSION: u32 = 3;
 pub(super) const LEDGER_BYTES: usize = 4096;
-const SLOT_OFFSETS: [u64; 2] = [0, 2048];
+const COPY_OFFSETS: [u64; 2] = [0, 2048];
 const WORDS: usize = 32;
 const COUNT_WORDS: usize = 9 + DROP_REASONS_MAX;
 /// The number of 64-bit words that store one range of lost records: its start, end and cause.
 const LOST_WORDS: usize = 3;
 const WORD_COUNT: usize = COUNT_WORDS + LOST_WORDS * RANGES_MAX;
-pub(super) const SLOT_BYTES: usize = WORDS + 8 * WORD_COUNT;
-const _: () = assert!(SLOT_BYTES <= LEDGER_BYTES / SLOT_OFFSETS.len());
+pub(super) const COPY_BYTES: usize = WORDS + 8 * WORD_COUNT;
+const _: () = assert!(COPY_BYTES <= LEDGER_BYTES / COPY_OFFSETS.len());
 
 #[cfg(test)]
 mod tests {
@@ -280,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn golden_bytes_of_a_slot() {
+    fn golden_bytes_of_a_copy() {
         let mut value = ledger(10);
         value.counts.dropped[15] = 0x55;
         let mut record_damage = |records, cause| {
@@ -320,7 +326,7 @@ mod tests {
         // If either copy is corrupt, the other one is used.
         file.store(&ledger(4)).unwrap();
         let bytes = std::fs::read(&path).unwrap();
-        for offset in SLOT_OFFSETS {
+        for offset in COPY_OFFSETS {
             let mut torn = bytes.clone();
             torn[usize::try_from(offset).unwrap() + 100] ^= 1;
             std::fs::write(&path, torn).unwrap();

@@ -1,6 +1,9 @@
 //! The reader's list of segments: opens, reads, releases and relocates their files, and updates the
 //! ledger.
 //!
+//! Writes to the send log, such as `save_batch`, also go through this module. The send log shares a
+//! file with the ledger, and this module owns that file and recreates it when it is lost.
+//!
 //! Invariants:
 //!
 //! * Segments are released in order, and the ledger counts a segment before its file is reused.
@@ -52,19 +55,18 @@ pub(super) struct SegmentLog {
     pub(super) ledger: Ledger,
     pub(super) send_log: SendLog,
     quarantine: Quarantine,
-    /// The segments that are not released yet, in order. Those that take no more writes and are
-    /// fully indexed come first.
+    /// The segments that have not been freed and counted in the ledger yet, oldest first.
     pub(super) tracked: VecDeque<SegmentState>,
     /// The bytes that were last read from a file that is not mapped.
     loaded: Option<SegmentBytes>,
-    /// The lowest number of a lost record whose loss is recorded only in memory.
+    /// The lowest number of a lost record whose loss is not saved in any file, and would therefore
+    /// be forgotten in a crash.
     pub(super) first_lost: Option<u64>,
     pub(super) unreadable: UnreadableRanges,
     pub(super) damages: VecDeque<Damage>,
     pub(super) error: Option<SpoolError>,
-    /// How many times the spool had fallen back to memory (`DiskStatus::memory_entries`) when all
-    /// segments were last known to be in working files. If that counter is higher now, some
-    /// segments may have to be copied to new files.
+    /// The number of disk failures that have been dealt with, by copying the affected segments to
+    /// new files. If `DiskStatus::memory_entries` is higher, some segments may still need copying.
     handled_failures: u64,
 }
 
@@ -127,7 +129,8 @@ impl SegmentLog {
         self.tracked.partition_point(|tracked| tracked.end.is_some())
     }
 
-    /// Returns the index in `tracked` of the first segment whose number is at least `segment`.
+    /// Returns the index, in the list of segments, of the first one whose number is at least
+    /// `segment`.
     pub(super) fn locate(&self, segment: u64) -> usize {
         self.tracked.partition_point(|tracked| tracked.number < segment)
     }
@@ -138,8 +141,9 @@ impl SegmentLog {
         record(segments.start)..record(segments.end)
     }
 
-    /// Marks `records` as damaged in the segment `tracked[at]`, and queues a damage report. With
-    /// `is_deferred`, the report is left until the segment is released.
+    /// Notes that `records`, of the segment at index `at`, are lost to corruption, and queues a
+    /// damage report for the sender. If `is_deferred` is set, no report is queued now, because one
+    /// follows when the segment is freed.
     pub(super) fn record_damage(&mut self, at: usize, records: Range<u64>, is_deferred: bool) {
         let (instance, cause) = (self.ledger.instance, Cause::Damaged);
         self.tracked[at].lost.add(Loss { instance, records: records.clone(), cause });
@@ -148,11 +152,12 @@ impl SegmentLog {
         }
     }
 
-    /// Marks each record range in `all` as damaged, in the already indexed segment `tracked[at]`.
+    /// Notes that the record ranges in `all`, of the segment at index `at`, are lost, and queues
+    /// damage reports for the sender. The reader must already have queued that segment's batches.
     ///
     /// `is_unread` means that the cause is a read error rather than corruption. If this process
-    /// wrote the segment, the report then waits until the segment is released, because a later
-    /// process may still be able to read it.
+    /// wrote the segment, reporting then waits until the segment is freed, because a later process
+    /// may still be able to read it.
     pub(super) fn record_all_damage(
         &mut self,
         at: usize,
@@ -169,10 +174,10 @@ impl SegmentLog {
     }
 }
 
-/// Reading segments.
+/// Opening segment files, finding the batches in them, and handling corrupt or unreadable data.
 impl SegmentLog {
-    /// Appends the segments that the writer has started since the last call to `tracked`. Returns
-    /// the total number of bytes that the writer has made visible to the reader.
+    /// Adds the segments that the writer has newly started to the list of segments. Returns the
+    /// total number of bytes that the writer has made visible to the reader.
     pub(super) fn receive(&mut self) -> u64 {
         // Loaded first, so that every segment up to this position is already in the queue.
         let published = self.shared.published();
@@ -221,9 +226,10 @@ impl SegmentLog {
         Ok(None)
     }
 
-    /// Lists the group headers and batches in a byte range of the segment `tracked[at]`. Checksums
-    /// are verified regardless of `trust`, unless this process wrote the segment and its mapping is
-    /// intact.
+    /// Lists the group headers and batches in the byte `range` of the segment at index `at`.
+    ///
+    /// `Trust::Own` asks to skip checksum verification. That is honored only if this process wrote
+    /// the segment and its memory mapping has lost no pages.
     pub(super) fn scan(
         &mut self,
         at: usize,
@@ -248,9 +254,12 @@ impl SegmentLog {
         self.scan(at, range, Trust::Nothing)
     }
 
-    /// Like [`SegmentLog::scan`], but for bytes that were indexed earlier. It also quarantines
-    /// corrupt bytes and counts failed reads. Returns `None` if the bytes are permanently
-    /// unreadable.
+    /// Lists the group headers and batches in a byte `range` that was already read once, of the
+    /// segment at index `at`. `trust` says whether checksums may be skipped, as for
+    /// [`SegmentLog::scan`]. Corrupt bytes are copied to the `quarantine/` directory.
+    ///
+    /// Returns `None` if the file is gone or truncated, or if reads have failed too often. After
+    /// other read errors, returns `Unavailable`, and the caller should try again later.
     pub(super) fn rescan(
         &mut self,
         at: usize,
@@ -290,7 +299,8 @@ impl SegmentLog {
         }
     }
 
-    /// Returns bytes that include `range`, from a cached copy if possible.
+    /// Returns a view of `segment` through which at least the bytes at the file offsets `range` can
+    /// be read. Bytes that are still cached from the last read or commit are not read again.
     fn read(&mut self, segment: &Arc<Segment>, range: &Range<usize>) -> io::Result<SegmentBytes> {
         let contains = |it: &&SegmentBytes| Arc::ptr_eq(&it.segment, segment) && it.contains(range);
         if let Some(bytes) = self.loaded.as_ref().filter(contains) {
@@ -307,8 +317,12 @@ impl SegmentLog {
 
 /// Access to the send log, which stores the sequence numbers of unacknowledged Kafka batches.
 impl SegmentLog {
-    /// Reads the send log and returns the Kafka batches in it. If the log is unreadable, their
-    /// records are sent again under new sequence numbers.
+    /// Reads the send log and returns the Kafka batches in it. `next_record` is the number after
+    /// the last recovered record; entries that refer to records from there on are stale and are
+    /// erased.
+    ///
+    /// If the send log is unreadable, the result is empty, so all pending records are sent under
+    /// new sequence numbers.
     pub(super) fn read_send_log(&mut self, next_record: u64) -> Vec<(EntryId, SavedBatch)> {
         let Some(file) = self.ledger_file.as_ref().map(LedgerFile::file) else { return Vec::new() };
         let mut saved = Vec::new();
@@ -333,10 +347,10 @@ impl SegmentLog {
 
     pub(super) fn save_batch(&mut self, id: Option<EntryId>, batch: &SavedBatch) -> EntryId {
         let id = id.unwrap_or_else(|| self.send_log.allocate(batch));
-        let file = self.ledger_file.as_ref().filter(|_| !is_broken(Canary::BindBeforeSend));
+        let file = self.ledger_file.as_ref().filter(|_| !is_broken(Canary::SaveSequenceBeforeSend));
         let stored = self.send_log.store(file.map(LedgerFile::file), id, batch);
         self.record_error("save a batch's sequence number in", stored);
-        crash_point(Point::Bound);
+        crash_point(Point::SequenceSaved);
         id
     }
 
@@ -347,10 +361,11 @@ impl SegmentLog {
     }
 }
 
-/// Releasing segments.
+/// Freeing the segments whose records are all resolved, and adding their counts to the ledger.
 impl SegmentLog {
-    /// Stores the final record counts of all remaining segments in the ledger, before a fully
-    /// drained spool is removed. `end` is the position after the last record.
+    /// Adds the record counts of every segment that is not freed yet to the ledger, before a fully
+    /// drained spool is removed. `end` holds the group, record and batch numbers at which the spool
+    /// ends.
     pub(super) fn release_all(&mut self, end: LogPosition) -> Result<(), SpoolError> {
         // Nothing could be delivered again, so a full disk need not accept a ledger first.
         let has_no_file =
@@ -406,10 +421,11 @@ impl SegmentLog {
         }
     }
 
-    /// Stores the ledger, in a new file if there is none.
+    /// Writes `ledger` to the ledger file, and creates that file first if it is missing.
     ///
-    /// If the whole directory was moved or removed, the open file is still used: delivered
-    /// segments must be released, and no other process will look for them.
+    /// If the spool's whole directory was moved or removed, the file that is still open is written
+    /// instead. Segments can be freed only after this write succeeds, and it does no harm that no
+    /// other process will find the file.
     pub(super) fn store_ledger(&mut self, ledger: &Ledger) -> io::Result<()> {
         let Directory { disk, path, .. } = &self.directory;
         let is_dir_gone = || matches!(disk.exists(path), Ok(false));
@@ -424,8 +440,8 @@ impl SegmentLog {
         }
     }
 
-    /// Returns the ledger as it will be once the first `segments` entries of `tracked` are
-    /// released. `end` is the position after the last record in those segments.
+    /// Returns what the ledger will contain once the oldest `segments` segments are freed. `end`
+    /// holds the group, record and batch numbers at which those segments end.
     fn ledger_after(&self, segments: usize, end: LogPosition) -> Ledger {
         let mut ledger = Ledger {
             next_group: end.group,
@@ -504,7 +520,9 @@ impl SegmentLog {
         Ok(scan)
     }
 
-    /// Offers the file of a segment that is no longer needed to the writer, or removes it.
+    /// Disposes of `content`, the file or memory of a segment that is no longer needed. If
+    /// `may_reuse` is set, an intact, full-sized file is handed to the writer for reuse as a new
+    /// segment. Otherwise the file is removed.
     fn recycle(&mut self, content: Content, may_reuse: bool) {
         let disk = Arc::clone(&self.directory.disk);
         let (removed, bytes) = match content {
@@ -539,7 +557,8 @@ impl SegmentLog {
 
 /// Moving segments out of memory, or away from a disk that has failed.
 impl SegmentLog {
-    /// Whether every segment is in a working file, so that none has to be copied to a new one.
+    /// Whether every segment is safely on the disk: none exists only in memory, and none is in a
+    /// file that had an I/O error or was removed.
     pub(super) fn is_fully_on_disk(&self) -> bool {
         let status = self.shared.disk_status();
         !status.is_memory_mode() && status.memory_entries() == self.handled_failures
@@ -559,10 +578,11 @@ impl SegmentLog {
         self.shared.disk_status().enter_memory_mode(&why);
     }
 
-    /// Switches the spool to `dir` because the old directory is no longer accessible.
+    /// Switches the spool to `dir` because the old directory is no longer accessible. New segments
+    /// are kept in memory until `dir` can be used, and `why` is reported as the reason for that.
     ///
-    /// The segments are copied later. They are then marked as released in the old directory's
-    /// ledger, so that no other process sends them again.
+    /// Open segments are copied to `dir` later. The old directory's ledger then marks the originals
+    /// as freed, so that no other process sends them again.
     pub(super) fn move_to(&mut self, dir: &Path, why: &str) {
         self.receive();
         self.tracked.iter().filter_map(SegmentState::segment).for_each(|s| s.mark_failed());
@@ -573,8 +593,9 @@ impl SegmentLog {
         self.shared.disk_status().enter_memory_mode(&why);
     }
 
-    /// Copies the oldest segment that needs a new file and takes no more writes, once the disk
-    /// accepts files again.
+    /// Copies one segment to a new file in the spool's directory: the oldest that exists only in
+    /// memory or whose file has failed. The newest segment is skipped, because it may still be
+    /// written to. Does nothing while the disk refuses new files.
     pub(super) fn relocate_next(&mut self) {
         let status = Arc::clone(self.shared.disk_status());
         let failures = status.memory_entries();
@@ -600,8 +621,8 @@ impl SegmentLog {
         }
     }
 
-    /// Recreates the ledger file if it is missing. Otherwise `Writer::has_removed_files` would
-    /// keep reporting that the spool's files were removed.
+    /// Recreates the ledger file if it is missing. The writer takes a missing ledger as a sign that
+    /// the spool's files were removed, and would otherwise keep reporting that.
     fn restore_ledger(&mut self) {
         if !self.directory.has(LEDGER_FILE) {
             let stored = self.store_ledger(&self.ledger.clone());
@@ -630,8 +651,9 @@ impl SegmentLog {
         }
     }
 
-    /// Copies the segment `tracked[at]` to a new file. If loaded batches still refer to the
-    /// original, it stays open, and later outcomes and send states are written to both.
+    /// Copies the segment at index `at` to a new file, because it exists only in memory or its file
+    /// has failed. If the sender still holds `Frame` handles into the original, that stays open
+    /// too, and later outcomes and send states are written to both.
     fn relocate(&mut self, at: usize) {
         self.loaded = None;
         let Content::Open(segment) = &mut self.tracked[at].content else { return };

@@ -17,7 +17,8 @@
 //!  (rings store their positions)
 //!  Writer::publish -----------------------------------> Reader::index      adds frames to queues
 //!                                                       Reader::find, Reader::load
-//!                                                       Reader::save_send_state or save_batch, then send
+//!                                                       Reader::save_send_state or save_batch,
+//!                                                       then send
 //!                                                       Reader::resolve_records
 //!  Writer::prepare <-- free segments <-- ledger <-- released --'
 //! ```
@@ -114,11 +115,13 @@ pub use crate::spool::types::*;
 pub(crate) use crate::spool::unreadable::ResolvedWatermark;
 pub use crate::spool::writer::Writer;
 
-/// A recovered spool, and the position that its previous owner had reached.
+/// A dead process's spool that was opened for delivery, and how far that process had got in reading
+/// its sources and numbering its records.
 #[derive(Debug)]
 pub struct Recovered {
-    /// The writer, which can commit further groups under the same instance unless
-    /// [`Report::tail_unknown`] is set.
+    /// The writer, which can commit further batches under the dead process's instance ID. It must
+    /// not do so if the end of the spool is corrupt ([`Report::tail_unknown`]), because record
+    /// numbers could then be used twice.
     pub writer: Writer,
     /// The reader, which returns the batches that still have to be delivered.
     pub reader: Reader,
@@ -282,8 +285,8 @@ pub(crate) fn remove_drained(mut writer: Writer, mut reader: Reader) -> Result<b
     Ok(true)
 }
 
-/// Builds the writer and the reader of a created or recovered spool. The writer continues numbering
-/// at `end`, and its first segment gets the number `segment`.
+/// Builds the writer and the reader of a created or recovered spool. `end` holds the numbers that
+/// the next group, record and batch get, and `segment` is the number of the next segment.
 fn start(log: SegmentLog, options: &Options, segment: u64, end: LogPosition) -> (Writer, Reader) {
     let next = Next { segment, group: end.group, record: end.record, batches: end.batches };
     let (directory, shared) = (log.directory.clone(), Arc::clone(&log.shared));

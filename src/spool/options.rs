@@ -23,9 +23,9 @@ pub struct Options {
     pub memory_bytes_max: u64,
     /// The space to leave free on the file system.
     pub headroom: Headroom,
-    /// Whether to reserve no room for later commits, as suits an orphaned spool. Recovery then
-    /// truncates the newest segment to its contents, and a new segment is only as large as its
-    /// first commit needs.
+    /// Whether to keep segment files as small as possible, instead of preallocating space for later
+    /// commits. This is meant for orphaned spools. Recovery truncates the newest segment to its
+    /// contents, and a new segment is only as large as its first commit needs.
     pub is_trimmed: bool,
 }
 
@@ -68,12 +68,12 @@ pub struct Headroom {
     /// less. Its first two segments, which it needs to make progress, are exempt unless `is_strict`
     /// is set.
     pub free_bytes_min: u64,
-    /// Whether `free_bytes_min` also applies to the spool's first two segments. If they would leave
-    /// too little free space, the spool then falls back to memory.
+    /// Whether even the spool's first two segments must leave the required space free. If this is
+    /// set and the disk has too little space for them, the spool keeps them in memory instead.
     pub is_strict: bool,
 }
 
-/// How segment files are written.
+/// Whether segment files are accessed through a memory mapping or with `pread` and `pwrite`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StoreKind {
     /// The files are memory-mapped.

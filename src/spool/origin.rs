@@ -7,8 +7,8 @@
 
 use crate::primitives::checksum;
 
-/// The bit that is set in every encoded `ClusterTopicId`. It distinguishes the value from the partition
-/// index that older logdrive versions stored in the same field.
+/// The bit that is set in every encoded `ClusterTopicId`. Older logdrive versions saved a partition
+/// index at the same place in a send state, and this bit tells the two apart.
 const KNOWN: u32 = 1 << 31;
 const CLUSTER_MASK: u32 = 0x7fff;
 const TOPIC_MASK: u32 = 0xffff;
@@ -18,7 +18,7 @@ const TOPIC_MASK: u32 = 0xffff;
 pub struct ClusterTopicId {
     /// The hash of the cluster ID, or 0 if that is unknown.
     cluster: u16,
-    /// The hash of the topic ID, or 0 if that is unknown.
+    /// A 16-bit hash of the UUID that Kafka assigned to the topic, or 0 if the UUID is unknown.
     topic: u16,
 }
 
@@ -42,13 +42,14 @@ impl ClusterTopicId {
         self.cluster != 0
     }
 
-    /// Encodes both hashes as the 32-bit word that is stored in the spool.
+    /// Packs the hashes of the cluster ID and the topic ID into 32 bits, for saving in the spool.
     pub(super) fn word(self) -> u32 {
         KNOWN | u32::from(self.cluster) << 16 | u32::from(self.topic)
     }
 
-    /// Decodes the result of `ClusterTopicId::word`. Older logdrive versions stored a partition index in
-    /// the same field, which decodes as an unknown cluster and topic.
+    /// Unpacks the hashes of the cluster ID and the topic ID from 32 bits that were saved in the
+    /// spool. Older logdrive versions saved a partition index in their place, which decodes as an
+    /// unknown cluster and topic.
     pub(super) fn from_word(word: u32) -> Self {
         if word & KNOWN == 0 {
             return Self::default();

@@ -13,15 +13,17 @@ use crate::spool::format::{
 use crate::spool::ledger::OutcomeCounts;
 use crate::spool::{DropReason, SplitProgress};
 
-/// A flag in [`SplitProgress::rewrite`] for a batch whose records were delivered out of order.
+/// A flag in [`SplitProgress::rewrite`] that is set if a batch's records were delivered out of
+/// order. It means that [`SplitProgress::time_ms`] holds a bitmap instead of a time.
 ///
-/// If it is set, only the `count` records from index `first` on can be pending. That range is
-/// divided into up to 64 equal slices, and [`SplitProgress::time_ms`] holds one bit per slice
-/// instead of a time. A clear bit means that the whole slice is delivered.
+/// The range of records that may still be pending is divided into up to 64 equal blocks, with one
+/// bit each. A clear bit means that every record of the block is delivered.
 const SPARSE: u16 = 1 << 7;
-/// The in-memory state for rejected records of which only the count was saved. That many records at
-/// the start of the batch get this state, which keeps the totals right. It is never written to a
-/// file.
+/// An in-memory outcome code that stands in for a rejection when the rejected record is unknown.
+///
+/// A send state saves only how many records of a batch were rejected, not which. When it is read
+/// back, the same number of records at the start of the batch get this code, which keeps the totals
+/// right. The code is never written to a file.
 const REJECTED_PLACEHOLDER: u8 = u8::MAX;
 
 /// The final outcome of a record.
@@ -65,7 +67,8 @@ impl Outcomes {
         Self { first_record, states, unresolved }
     }
 
-    /// Decodes an outcome table.
+    /// Decodes `table`, the bytes after a batch in its segment that hold the outcome of each
+    /// record. `records` is the range of the batch's record numbers.
     pub(crate) fn from_table(records: Range<u64>, table: &[u8]) -> Self {
         let words = table.as_chunks().0.iter().map(|word| u64::from_le_bytes(*word));
         let firsts = records.clone().step_by(OUTCOMES_PER_WORD);
@@ -75,8 +78,9 @@ impl Outcomes {
         Self::of(records.start, states)
     }
 
-    /// Rebuilds per-record outcomes from the approximation that `to_part` produced. A delivered
-    /// record may come back as pending, and is then sent again.
+    /// Rebuilds the outcome of each of a batch's `records` from `part`, the progress that was saved
+    /// in its send state. That progress is only approximate, so a delivered record may come back as
+    /// pending, and is then sent again.
     pub(crate) fn from_part(records: Range<u64>, part: SplitProgress) -> Self {
         let count = (records.end - records.start) as u32;
         let first = part.first.min(count.saturating_sub(1));
@@ -93,8 +97,9 @@ impl Outcomes {
         Self::of(records.start, states.collect())
     }
 
-    /// Encodes the words of the outcome table that cover `records`. Returns the index of the first
-    /// word, and the words.
+    /// Encodes the outcomes of `records` for the table that follows the batch in its segment. The
+    /// table consists of 64-bit words with 12 outcomes each. Returns the index of the first word
+    /// that must be overwritten, and the new words from there on.
     pub(super) fn table_words(&self, records: &Range<u64>) -> (usize, Vec<u64>) {
         let Range { start, end } = self.indices(records);
         let words = start / OUTCOMES_PER_WORD..end.div_ceil(OUTCOMES_PER_WORD);
@@ -106,12 +111,12 @@ impl Outcomes {
         (words.start, words.map(encode).collect())
     }
 
-    /// Approximates the outcomes in a fixed size, for a batch that has no room to store one per
-    /// record.
+    /// Summarizes the outcomes so that they fit in a send state, for a batch that has no table with
+    /// one outcome per record. The summary may show a resolved record as pending.
     ///
-    /// Also returns the `STATE_*` value to store for the batch as a whole. It applies to the
-    /// records whose outcome the approximation omits, and is `STATE_STORED` while any record is
-    /// pending.
+    /// Also returns the `STATE_*` constant to save for the batch as a whole. It is `STATE_STORED`
+    /// while any record is pending. After that, it is the outcome of the records that the summary
+    /// still shows as pending.
     pub(super) fn to_part(&self) -> (SplitProgress, u8) {
         // A part can only count delivered and rejected records, and needs a record to start at.
         let last = self.states.last();
@@ -183,8 +188,9 @@ impl Outcomes {
         counts
     }
 
-    /// Returns the ranges of dropped records with their reasons. Rejected records are left out if
-    /// only their count was saved, not their numbers.
+    /// Returns the ranges of dropped records with their reasons. Rejections that were read back
+    /// from a send state are left out, because it saves only how many records were rejected, not
+    /// which.
     pub(super) fn dropped(&self) -> impl Iterator<Item = (Range<u64>, DropReason)> {
         self.runs(&self.records()).filter_map(|(records, state)| {
             Some((records, *DropReason::ALL.get(usize::from(state.checked_sub(STATE_DROPPED)?))?))

@@ -12,13 +12,16 @@ use crate::spool::disk::{Directory, Disk};
 
 pub(crate) const QUARANTINE_DIR: &str = "quarantine";
 
-/// The limit on the total size of copied byte ranges, which is enough for several whole segments.
+/// The limit on the total size of the corrupt data that is copied out of segments and kept for
+/// inspection. It is enough for several whole segments.
 const BYTES_MAX: u64 = 64 << 20;
 
-/// The maximum number of quarantined files with the same base name.
+/// How many names (`NAME`, `NAME.1`, `NAME.2` and so on) are tried for a file that is put into the
+/// `quarantine/` directory. If all are taken, the operation fails.
 const SAME_NAME_MAX: u32 = 1000;
 
-/// The quarantine of one spool; the directory is created when it is first needed.
+/// A spool's `quarantine/` subdirectory, where corrupt or unrecognized data is kept for inspection
+/// instead of being deleted. It is created when it is first needed.
 #[derive(Debug)]
 pub(crate) struct Quarantine {
     disk: Arc<dyn Disk>,
@@ -27,8 +30,9 @@ pub(crate) struct Quarantine {
 }
 
 impl Quarantine {
-    /// Returns the quarantine of `spool`. Corrupt bytes are copied only while its total size,
-    /// including existing files, stays within `BYTES_MAX` and a quarter of `spool_bytes_max`.
+    /// Returns a handle to the `quarantine/` subdirectory of `spool`, which keeps corrupt data for
+    /// inspection. Corrupt bytes are copied there only while its total size stays within both 64
+    /// MiB and a quarter of the spool's quota, `spool_bytes_max`.
     pub(crate) fn of(spool: &Directory, spool_bytes_max: u64) -> Self {
         let (disk, dir) = (Arc::clone(&spool.disk), spool.path.join(QUARANTINE_DIR));
         let files = disk.list(&dir).unwrap_or_default();
@@ -37,7 +41,8 @@ impl Quarantine {
         Self { disk, dir, bytes_left: BYTES_MAX.min(spool_bytes_max / 4).saturating_sub(used) }
     }
 
-    /// Uses the quarantine of another spool directory from now on.
+    /// Keeps corrupt data in the `quarantine/` subdirectory of `spool_dir` from now on, because the
+    /// spool has moved there.
     pub(crate) fn move_to(&mut self, spool_dir: &Path) {
         self.dir = spool_dir.join(QUARANTINE_DIR);
     }

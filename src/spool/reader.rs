@@ -47,41 +47,45 @@ pub struct Reader {
     /// How many of the bytes that this process's writer has committed are indexed, across all
     /// segments.
     indexed: u64,
-    /// The number of the newest batch that was indexed.
+    /// The number of the newest batch that the reader has found in the segments so far.
     last_batch: Option<u64>,
     queueing: Queueing,
     index: Index,
-    /// The per-record outcomes of partly completed batches, keyed by each batch's first record
-    /// number. The `bool` is true if the segment also stores the exact outcomes, so that the entry
-    /// can be evicted and read again.
+    /// The outcome of each record, for batches of which only some records are resolved. The key is
+    /// the batch's first record number.
+    ///
+    /// The `bool` is true if the segment has a table with the same outcomes, so that the entry can
+    /// be evicted and read again. Otherwise the segment has only an approximation of them.
     outcomes: BTreeMap<u64, (Outcomes, bool)>,
     cached_outcomes: u64,
-    /// The record at which [`Reader::next`] continues.
+    /// The record number from which [`Reader::next`] searches for the next pending batch: the
+    /// number after the last batch that it returned.
     next_record: u64,
     /// The Kafka batches that an earlier process may have sent, until `take_saved_batches` returns
     /// them.
     saved: Vec<(EntryId, SavedBatch)>,
-    /// The send states and record ranges of pending batches, collected only from a spool that an
-    /// older logdrive version wrote. They hold the Kafka sequence numbers that are now kept in the
-    /// send log.
+    /// The record range and send state of each pending batch, if an older logdrive version wrote
+    /// the spool. Those versions had no send log, and saved Kafka sequence numbers in the send
+    /// states.
     legacy_send_states: Vec<(Range<u64>, SendState)>,
     /// The changes to the set of pending batches since the last `take_batch_changes`: a batch
     /// number, and `true` if it was added or `false` if it was removed. `None` if changes are not
     /// tracked.
     batch_changes: Option<Vec<(u64, bool)>>,
-    /// Whether the ledger was lost, and with it the count of records in released segments. The
-    /// first record number that indexing finds then gives that count.
+    /// Whether the ledger was lost, so that it is unknown how many records the freed segments held.
+    /// Records are numbered from 0, so the lowest record number in the remaining segments reveals
+    /// it.
     account_unknown: bool,
-    /// The position after the last record that recovery found. It is `None` once all recovered
-    /// segments are indexed, or if there were none.
+    /// The group, record and batch numbers at which the recovered data ends. It is `None` once the
+    /// reader has scanned all recovered segments, or if there were none.
     recovered_end: Option<LogPosition>,
-    /// Which records already had an outcome when the spool's previous owner died, as saved in its
-    /// arena.
+    /// The record number below which the spool's previous owner had resolved its records when it
+    /// died. That process kept this value up to date in its arena file.
     resolved_at_crash: ResolvedWatermark,
     /// Losses that the spool's previous owner may not have reported before it died.
     adopted_losses: LostRanges,
-    /// Loss reports that were taken over from other orphaned spools, which were deleted to save
-    /// space. They are reported together with this spool's own losses.
+    /// Ranges of lost records that belong to other orphaned spools. Those spools were deleted to
+    /// save space, so this one reports their losses together with its own.
     inherited_losses: Vec<Loss>,
 }
 
@@ -112,14 +116,16 @@ impl Reader {
         }
     }
 
-    /// Sets how stored batches are assigned to queues, and whether to collect changes for
-    /// [`Reader::take_batch_changes`]. Call this before anything is indexed.
+    /// Sets how batches are divided into queues. If `tracks_batches` is set, the reader also notes
+    /// each batch that becomes pending or is resolved, for [`Reader::take_batch_changes`]. Call
+    /// this before the reader scans any segment.
     pub(crate) fn configure(&mut self, queueing: Queueing, tracks_batches: bool) {
         self.queueing = queueing;
         self.batch_changes = tracks_batches.then(Vec::new);
     }
 
-    /// Returns the current record counts.
+    /// Returns how many records were committed to the spool since its creation, and how many of
+    /// them are pending, delivered, unconfirmed, dropped or damaged.
     pub fn totals(&self) -> Totals {
         let mut counts = self.log.ledger.counts;
         let mut unresolved = FrameTotals::default();
@@ -149,16 +155,17 @@ impl Reader {
         }
     }
 
-    /// Whether every published record has a final outcome and no read failure is outstanding. The
-    /// writer may still publish more records.
+    /// Whether every record that the writer has made visible so far is resolved, and no record that
+    /// could not be read back still waits to be reported as lost. The writer may add more records.
     pub fn is_drained(&self) -> bool {
         self.is_indexed() && self.index.queues().next().is_none() && self.log.unreadable.is_none()
     }
 
-    /// Whether some bytes that this process wrote to the spool could not be read back.
+    /// Whether this process wrote records to the spool that it could not read back, and has not yet
+    /// reported them as lost.
     ///
-    /// Their records count as damaged. The next process may still be able to read them, so they are
-    /// reported as lost only when their segment is released.
+    /// The statistics already count them as damaged. The loss report waits until their segment is
+    /// freed, because after a crash the next process may still be able to read them.
     pub fn has_unreadable_records(&self) -> bool {
         !self.log.unreadable.is_none()
     }
@@ -198,8 +205,8 @@ impl Reader {
         std::mem::take(&mut self.adopted_losses).into_iter().chain(inherited)
     }
 
-    /// Sets the losses of other, removed spools, which [`Reader::take_adopted_losses`] also
-    /// returns.
+    /// Hands this spool the `losses` of other orphaned spools that were deleted, so that they are
+    /// still reported. [`Reader::take_adopted_losses`] returns them with this spool's own.
     pub(crate) fn inherit_losses(&mut self, losses: Vec<Loss>) {
         self.inherited_losses = losses;
     }
@@ -209,12 +216,12 @@ impl Reader {
         self.log.error.take()
     }
 
-    /// Tells the reader that the crashed process had numbered all records below `record`. Those
-    /// that are missing from the spool count as damaged, unless they already had an outcome. If any
-    /// are missing, nothing more may be committed to this spool.
+    /// Tells the reader that the crashed process had used all record numbers below `record`.
+    /// Records that are missing from the spool count as damaged, unless they were already resolved.
+    /// If any are missing, nothing more may be committed to this spool.
     ///
-    /// The lost ranges are saved in the ledger, and the result is empty. If saving fails, they are
-    /// returned, and the caller must store them elsewhere.
+    /// The ranges of lost records are saved in the ledger. Returns the ranges that could not be
+    /// saved, which the caller must save elsewhere.
     pub fn expect_records_through(&mut self, record: u64) -> Vec<Loss> {
         let end = self.recovered_end.unwrap_or(self.position);
         let mut unstored = Vec::new();
@@ -244,8 +251,9 @@ impl Reader {
         unstored
     }
 
-    /// Tells the reader which records already had an outcome when the spool's previous owner died.
-    /// If any of them are missing from the spool, they count as unconfirmed rather than damaged.
+    /// Tells the reader which records the spool's previous owner had resolved before it died. Such
+    /// a record is not counted as damaged if it is missing from the spool. It counts as
+    /// unconfirmed, because its actual outcome is no longer known.
     pub fn set_resolved_watermark(&mut self, ended: ResolvedWatermark) {
         self.resolved_at_crash = ended;
     }
@@ -264,9 +272,11 @@ impl Reader {
 
 /// Indexing of recovered and newly published batches.
 impl Reader {
-    /// Adds the batches of one recovered segment, or else all newly published batches, to the
-    /// queues, and releases segments that are no longer needed. Returns true if another call can
-    /// index more immediately. Blocks on the disk.
+    /// Scans segments for batches that the reader has not seen yet, and adds them to the queues.
+    /// Also frees segments that are no longer needed. Blocks on the disk.
+    ///
+    /// One call scans at most one segment of a dead process, but everything that this process's
+    /// writer has made visible. Returns true if another call can scan more immediately.
     ///
     /// Corrupt data is skipped, counted and reported by [`Reader::take_damage`]. If memory or file
     /// descriptors run out, indexing stops and continues at the next call.
@@ -345,7 +355,8 @@ impl Reader {
         true
     }
 
-    /// Marks the segment `log.tracked[at]` as fully indexed, and moves on to the next one.
+    /// Notes that the segment at index `at` takes no more writes and that all its batches have been
+    /// scanned. Scanning continues at the start of the next segment.
     fn seal(&mut self, at: usize) {
         let mut position = self.position;
         let is_last_recovered = self.log.tracked.get(at + 1).is_none_or(|next| next.is_own);
@@ -364,9 +375,11 @@ impl Reader {
         (self.offset, self.position) = (DATA_START, position);
     }
 
-    /// Indexes and counts the batches that `scan` found in the segment `log.tracked[at]`, and
-    /// counts gaps in their record numbers as missing. `position` is the position before the
-    /// scanned bytes, and the result is the position after them.
+    /// Queues and counts the batches that `scan` found in the segment at index `at`. Records in the
+    /// gaps between their record numbers are counted as missing.
+    ///
+    /// `position` holds the group, record and batch numbers that are expected at the start of the
+    /// scanned bytes. Returns those that are expected after them.
     fn account(&mut self, at: usize, scan: Scan, mut position: LogPosition) -> LogPosition {
         let Scan { bytes, items, corrupt, summary } = scan;
         self.log.quarantine_ranges(&bytes, corrupt);
@@ -449,11 +462,11 @@ impl Reader {
         self.index.insert(key, entry);
     }
 
-    /// Advances `position` to record `next`, and counts the records in between as missing from
-    /// `log.tracked[at]`.
+    /// Advances `position`, the reader's progress through the record numbers, to the record `next`.
+    /// The skipped records should have been in the segment at index `at`, and count as missing.
     ///
-    /// A compacted segment omits completed records on purpose. For such a segment, `kept` lists the
-    /// ranges that it should contain, and only those can count as missing.
+    /// A compacted segment omits resolved records on purpose. For such a segment, `kept` lists the
+    /// record ranges that it should contain, and only those can count as missing.
     fn skip_to(
         &mut self,
         at: usize,
@@ -469,11 +482,12 @@ impl Reader {
         position.record = next;
     }
 
-    /// Advances `position` to record `next` across records that were not found, and counts them as
-    /// missing in `log.tracked[at]`.
+    /// Counts the records of a gap in the record numbers, in the segment at index `at`. The gap
+    /// runs from `position` to the record `next`, and `position` is advanced past it.
     ///
-    /// Records that the ledger lists as dropped count as dropped instead. Older logdrive versions
-    /// left such gaps when they deleted a segment to stay within the quota.
+    /// The records normally count as missing. Those that the ledger lists as dropped count as
+    /// dropped, because older logdrive versions left such gaps when they deleted a segment to meet
+    /// the quota.
     fn account_gap(&mut self, at: usize, position: &mut LogPosition, next: u64) {
         while position.record < next
             && let Some((dropped, reason)) =
@@ -514,7 +528,8 @@ impl Reader {
         self.queues().map(|(key, _)| key.clone()).collect()
     }
 
-    /// Returns the summary of a queue, or `None` if it has no pending batches.
+    /// Returns the oldest and newest pending batch of the queue `key` and its size in bytes, or
+    /// `None` if it has no pending batches.
     pub(crate) fn queue(&self, key: &QueueKey) -> Option<QueueInfo> {
         self.index.queue(key)
     }
@@ -612,8 +627,9 @@ impl Reader {
         }
     }
 
-    /// Reads the index entries of the batches in `run` from their segment again, after they were
-    /// evicted to save memory. Batches that can no longer be found count as damaged.
+    /// Rebuilds the index entries of `run`, a series of consecutive batches of the queue `key`, by
+    /// reading their segment again. The entries had been evicted to save memory. Batches that can
+    /// no longer be found count as damaged.
     fn load_run(&mut self, key: &QueueKey, run: &Run) -> Result<(), Unavailable> {
         let at = self.log.locate(run.first.segment);
         let extent = run.first.extent().start..run.last.extent().end;
@@ -665,12 +681,12 @@ impl Reader {
         let entry = self.find(&self.queueing.key_of(frame), frame.first_record()).ok().flatten();
         let entry = entry.filter(|entry| entry.records() == frame.records());
         let entry = entry.ok_or(io::ErrorKind::NotFound)?;
-        if !is_broken(Canary::BindBeforeSend) {
+        if !is_broken(Canary::SaveSequenceBeforeSend) {
             let segment = self.open(&entry);
             let stored = segment.and_then(|it| it.set_send_state(entry.extent().start, send_state));
             self.log.record_error("save a batch's sequence number in", stored);
         }
-        crash_point(Point::Bound);
+        crash_point(Point::SequenceSaved);
         Ok(())
     }
 
@@ -804,11 +820,11 @@ impl Reader {
         self.cached_outcomes = 0;
     }
 
-    /// Returns the numbers of the completed records in batches that also still have pending
+    /// Returns the number of each resolved record whose batch is still pending because of its other
     /// records.
     ///
-    /// Only outcomes that are held in memory are considered. A `MIXED_KEYS` batch may therefore be
-    /// omitted, because its outcomes are read from the segment on demand.
+    /// Only outcomes that are held in memory are considered. Batches whose records go to different
+    /// partitions may be omitted, because their outcomes are read from the segment on demand.
     pub(crate) fn resolved_in_part(&self) -> impl Iterator<Item = u64> {
         self.outcomes.values().flat_map(|(outcomes, _)| {
             outcomes.records().filter(|it| outcomes.unresolved(&(*it..it + 1)).next().is_none())
@@ -818,7 +834,9 @@ impl Reader {
 
 /// Access to the send log, which stores the sequence numbers of unacknowledged Kafka batches.
 impl Reader {
-    /// Returns when the spool was created, in milliseconds since 1970, if it has a send log.
+    /// Returns when the spool was created, in milliseconds since 1970. The time is saved in the
+    /// send log's header, so it is `None` for a spool without one, such as that of an older
+    /// version.
     pub(crate) fn created_ms(&self) -> Option<i64> {
         self.log.send_log.created_ms
     }
@@ -829,27 +847,38 @@ impl Reader {
         self.log.set_created_ms(created_ms);
     }
 
-    /// Saves a Kafka batch in the send log before it is sent, or updates the entry `id`. If the
-    /// write fails, the records may be sent under other sequence numbers after a crash.
+    /// Saves a Kafka batch in the send log before it is sent, in a new entry or else in the
+    /// existing entry `id`. Returns the entry's ID, with which it can be updated or removed.
+    ///
+    /// A failed write is reported through `take_error`, and the batch can still be sent. After a
+    /// crash, its records may then be resent under other sequence numbers.
     pub(crate) fn save_batch(&mut self, id: Option<EntryId>, batch: &SavedBatch) -> EntryId {
         self.log.save_batch(id, batch)
     }
 
-    /// Removes a Kafka batch from the send log. If `is_delivered` is set, the caller must mark the
-    /// batch's records as delivered before it saves another batch, which may overwrite the entry.
+    /// Removes the entry `id` from the send log. `is_delivered` says whether its Kafka batch was
+    /// delivered.
+    ///
+    /// If so, the caller must resolve the batch's records before it saves another batch. Until they
+    /// are resolved, the removed entry is the only proof of delivery, and a new entry may overwrite
+    /// it.
     pub(crate) fn remove_batch(&mut self, id: EntryId, is_delivered: bool) {
         self.log.remove_batch(id, is_delivered);
     }
 
-    /// Makes [`Reader::take_saved_batches`] return the batches that are now in the send log.
+    /// Treats the Kafka batches that are now in the send log as if they had just been recovered.
+    /// [`Reader::take_saved_batches`] then returns them, to be resent with the same sequence
+    /// numbers.
     pub(crate) fn reload_saved_batches(&mut self) {
         self.saved = self.log.send_log.batches();
     }
 
     /// Takes the Kafka batches that an earlier process may have sent, so that they can be resent
-    /// with the same sequence numbers. No record is in two of the batches that have to be resent.
+    /// with the same sequence numbers. Each comes with its queue and the ID of its send log entry.
+    /// The batches that need resending do not overlap.
     ///
-    /// Returns `None` if their records are not yet indexed or cannot be read at present.
+    /// Returns `None` if the segments with their records have not been scanned yet, or cannot be
+    /// read at present.
     pub(crate) fn take_saved_batches(&mut self) -> Option<Vec<(QueueKey, EntryId, SavedBatch)>> {
         let mut records = self.saved.iter().flat_map(|(_, batch)| &batch.records);
         let may_have_send_states = self.queueing == Queueing::ByKey && self.created_ms().is_none();
@@ -885,8 +914,8 @@ impl Reader {
         Some(batches)
     }
 
-    /// Returns the key of a queue in which a record from the ranges `all` is still pending, or
-    /// `None` if none of those records is pending.
+    /// Finds the queue that holds the records whose numbers are in the ranges `all`. Returns `None`
+    /// if none of those records is still pending.
     fn queue_of(&mut self, all: &[Range<u64>]) -> Result<Option<QueueKey>, Unavailable> {
         for key in self.keys() {
             for records in all {
@@ -924,12 +953,16 @@ impl Reader {
         used.map(|at| (self.log.tracked[at].number, self.log.records_of(at..at + 1))).collect()
     }
 
-    /// Compacts one range of segments, which [`compact::choose`] selects using `is_urgent` and
-    /// `evicted`. Returns whether that freed space. Blocks on the disk.
+    /// Rewrites a few consecutive segments as one file without their resolved records. Returns
+    /// whether that freed space. Blocks on the disk.
     ///
-    /// `thin` is called for partly completed `MIXED_KEYS` batches, with the ranges of their pending
-    /// records. It can return a smaller encoding that omits the other records' contents, or `None`
-    /// to copy the batch unchanged.
+    /// [`compact::choose`] selects the segments. With `is_urgent`, it includes those that are in
+    /// the middle of being delivered. `evicted` is the number of a segment whose records were just
+    /// dropped to meet the quota, and which qualifies however full it is.
+    ///
+    /// `thin` is called for each partly resolved batch whose records go to different partitions,
+    /// with the ranges of its pending records. It returns a smaller encoding without the other
+    /// records' contents, or `None` to copy the batch unchanged.
     pub(crate) fn compact(
         &mut self,
         is_urgent: bool,
@@ -970,8 +1003,8 @@ impl Reader {
         self.log.tracked[at].file_bytes() < old_bytes
     }
 
-    /// Compacts one range of mostly delivered segments, copying their pending batches unchanged.
-    /// Returns whether that freed space.
+    /// Merges a few consecutive segments that are small, or at least half resolved, into one file
+    /// with only their pending batches. Returns whether that freed space.
     pub fn compact_sparse(&mut self) -> bool {
         self.compact(true, None, |_, _| None)
     }
@@ -1011,8 +1044,8 @@ impl Reader {
     }
 }
 
-/// Releasing segments, and moving them to new files. Most of these methods delegate to
-/// [`SegmentLog`].
+/// Freeing the segments whose records are all resolved, and copying segments to new files after a
+/// disk failure. Most of these methods delegate to [`SegmentLog`].
 impl Reader {
     /// Adds finished segments to the ledger and frees their files, oldest first. A segment is
     /// finished once it takes no more writes and all its records have an outcome.
@@ -1020,8 +1053,9 @@ impl Reader {
         self.log.release();
     }
 
-    /// Whether `segment` will be freed once all records in it and in earlier segments have an
-    /// outcome.
+    /// Whether resolving all records up to the end of the segment numbered `segment` would free its
+    /// space. It would not while the ledger cannot be written, unless the segment is only in
+    /// memory.
     pub fn would_release(&mut self, segment: u64) -> bool {
         self.log.would_release(segment)
     }
@@ -1037,8 +1071,9 @@ impl Reader {
         self.log.shared.disk_status().is_memory_mode()
     }
 
-    /// Whether every segment is in a working file. If not, call [`Reader::index`] periodically,
-    /// which copies the other segments to new files.
+    /// Whether every segment is safely on the disk, rather than only in memory or in a file that
+    /// has failed. If not, call [`Reader::index`] periodically, which copies such segments to new
+    /// files.
     pub fn is_fully_on_disk(&self) -> bool {
         self.log.is_fully_on_disk()
     }
@@ -1050,14 +1085,15 @@ impl Reader {
         self.log.handle_removed_files();
     }
 
-    /// Whether files with unresolved records were removed, and have not been replaced yet.
+    /// Whether another program has deleted a segment file that is still needed, and the spool has
+    /// not yet copied that segment to a new file.
     pub(crate) fn has_missing_files(&mut self) -> bool {
         self.log.receive();
         self.log.tracked.iter().any(|tracked| self.log.is_file_missing(tracked))
     }
 
-    /// Switches the spool to `dir` because the old directory is no longer accessible. `why` is
-    /// reported as the reason for using memory in the meantime.
+    /// Switches the spool to `dir` because the old directory is no longer accessible. New segments
+    /// are kept in memory until `dir` can be used, and `why` is reported as the reason for that.
     pub fn move_to(&mut self, dir: &Path, why: &str) {
         self.log.move_to(dir, why);
     }

@@ -55,7 +55,7 @@ pub(crate) struct RecoveredSegments {
     pub tail: TailScan,
     /// Number of the next segment.
     pub next_segment: u64,
-    /// The total size in bytes of the segment files in `tracked`.
+    /// The total size in bytes of the segment files that recovery has kept.
     pub segment_bytes: u64,
     pub report: Report,
     /// The length to which the newest segment can be truncated, if it is undamaged.
@@ -242,8 +242,11 @@ fn scan_tail(
     Ok((TailScan { tail_unknown, ..TailScan::default() }, None))
 }
 
-/// Scans a whole segment file. Returns the byte ranges that hold committed data, the record and
-/// batch numbers at which that data ends, and whether the file can safely be truncated after it.
+/// Scans the whole segment file at `path`, and returns three results:
+///
+/// * The byte ranges that hold committed data.
+/// * The group, record and batch numbers that follow that data.
+/// * Whether the file can safely be truncated after that data.
 fn scan_segment(
     directory: &Directory,
     path: &Path,
@@ -278,7 +281,8 @@ fn set_aside(
     Ok(())
 }
 
-/// The files of a spool other than its segments. The ledger must be last.
+/// The names of a spool's files other than its segments, in the order in which they are removed.
+/// The ledger goes last, so that the record counts stay correct after a crash in between.
 const OTHER_FILES: [&str; 3] = [NEW_SEGMENT_FILE, COPY_FILE, LEDGER_FILE];
 
 /// Removes every file of a spool except the quarantine and the lock. The ledger goes last, so that
@@ -363,16 +367,18 @@ impl FileInfo {
 struct RecoveryPlan {
     /// The files that may hold pending records, as a map from segment number to file index.
     keep: BTreeMap<u64, usize>,
-    /// The files to remove, because their segments were already released or were replaced by a
-    /// compacted segment.
+    /// The files to remove, as indices into the list of files found. Their segments were already
+    /// freed, or were replaced by a compacted segment.
     free: Vec<usize>,
-    /// Files to quarantine.
+    /// The files to move to the `quarantine/` directory, each as its index in the list of files
+    /// found, with the reason.
     set_aside: Vec<(usize, SetAsideReason)>,
     /// A segment number above all that were found.
     next_segment: u64,
 }
 
-/// Decides which segment files to keep, remove or quarantine, without any I/O.
+/// Decides which of the segment `files` to keep, remove or quarantine, without any I/O.
+/// `released_through` is the number of the last segment that the ledger lists as freed.
 fn plan(files: &[FileInfo], instance: InstanceId, released_through: u64) -> RecoveryPlan {
     let mut plan = RecoveryPlan { next_segment: released_through + 1, ..RecoveryPlan::default() };
     for (index, file) in files.iter().enumerate() {
@@ -418,7 +424,9 @@ fn plan(files: &[FileInfo], instance: InstanceId, released_through: u64) -> Reco
     plan
 }
 
-/// Returns the file's segment number, or the reason to quarantine it.
+/// Returns the file's segment number, or the reason to quarantine it. `released_through` is the
+/// number of the last segment that the ledger lists as freed. Files up to that number may have a
+/// torn header, because they were being reused.
 fn identify(
     file: &FileInfo,
     instance: InstanceId,

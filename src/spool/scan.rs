@@ -18,8 +18,10 @@ use crate::spool::format::{
 use crate::spool::types::SendState;
 use crate::sys::faults::{Canary, is_broken};
 
-/// The bytes of a segment file, as input for a scan. A scan never requests the parts of a valid
-/// batch that can change after the commit.
+/// The bytes of a segment file, as input for a scan.
+///
+/// A scan never requests the outcome or send state of a valid batch. Those bytes can change after
+/// the commit, so they must not be borrowed.
 pub trait ScanSource {
     /// Length of the file.
     fn bytes_len(&self) -> usize;
@@ -41,7 +43,7 @@ impl ScanSource for [u8] {
 /// Whether a scan of a segment verifies checksums.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Trust {
-    /// This process wrote the bytes, so only lengths are checked.
+    /// This process wrote the segment, so the scan checks lengths but skips the checksums.
     Own,
     /// The bytes may be torn or corrupt, so the scan verifies checksums as well as lengths.
     Nothing,
@@ -50,9 +52,9 @@ pub enum Trust {
 /// A valid group header or stored batch that a scan found, and its offset.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Found {
-    /// The offset in the segment.
+    /// The byte offset in the segment file at which the group header or batch starts.
     pub offset: usize,
-    /// The decoded header.
+    /// Whether a group header or a batch was found, with the fields of its header.
     pub item: Item,
 }
 
@@ -66,7 +68,7 @@ pub enum Item {
 }
 
 impl Found {
-    /// Returns the offset after the item.
+    /// Returns the byte offset in the segment file just after this group header or batch.
     pub fn end(&self) -> usize {
         match self.item {
             Item::Group(header) => self.offset + header.header_bytes(),
@@ -75,8 +77,9 @@ impl Found {
     }
 }
 
-/// Returns the first valid group header or stored batch in `range`. Any bytes before it are
-/// corrupt.
+/// Returns the first valid group header or batch in the byte `range` of a segment. Any bytes before
+/// it are corrupt. `trust` says whether checksums are verified. They also cover `address`, which
+/// identifies the segment.
 pub fn next_item<S: ScanSource + ?Sized>(
     source: &S,
     address: &Address,
@@ -100,10 +103,10 @@ pub fn next_item<S: ScanSource + ?Sized>(
 /// its header page gives, and every complete group beyond that length.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sections {
-    /// The ranges, in order.
+    /// The byte ranges of the segment file that hold committed data, in ascending order.
     pub ranges: VecDeque<Range<usize>>,
-    /// Whether the stored committed length is valid and within the file. If not, the whole data
-    /// area is one range.
+    /// Whether the length of the committed data, as given in the segment's header page, is intact
+    /// and fits in the file. If not, everything after the header page is treated as committed.
     pub committed_fits: bool,
 }
 
@@ -145,7 +148,8 @@ impl Sections {
     }
 }
 
-/// The end of an instance's log, as found in its newest segment.
+/// Where the data in a recovered spool ends, as found by scanning its newest segment: the next
+/// group, record and batch numbers, and the last read positions of the sources.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TailScan {
     /// The number of valid group headers and batches that the scan found.
@@ -156,7 +160,8 @@ pub struct TailScan {
     pub next_group: u64,
     /// Number of the record that comes next.
     pub next_record: u64,
-    /// The number of batches that the instance has committed.
+    /// The total number of batches that were committed to the spool, up to the end of the scanned
+    /// segment.
     pub batches: u64,
     /// Whether the end of the segment is corrupt. If so, records numbered `next_record` or higher
     /// may have existed, and those numbers must not be reused.
@@ -215,18 +220,21 @@ impl TailScan {
     }
 }
 
-/// Decodes the two stored copies of a batch's send state. Returns the index, generation and
-/// contents of the newest valid copy.
+/// Returns the current send state of the batch at `offset` of the segment `address`, or `None` if
+/// it has no valid one.
+///
+/// `words` holds the batch's two places for a send state, which are written alternately. The result
+/// is the index of the newer valid one, its write counter and its contents.
 pub(crate) fn newest_send_state(
     address: &Address,
     offset: usize,
     words: &[[u64; SEND_STATE_WORDS]; 2],
 ) -> Option<(usize, u32, SendState)> {
-    let slots = [0, 1].map(|slot| {
-        let decoded = format::decode_send_state(address, offset, &words[slot]);
-        decoded.map(|(generation, send_state)| (slot, generation, send_state))
+    let copies = [0, 1].map(|copy| {
+        let decoded = format::decode_send_state(address, offset, &words[copy]);
+        decoded.map(|(generation, send_state)| (copy, generation, send_state))
     });
-    match slots {
+    match copies {
         // Serial-number comparison: the generation may wrap.
         [Some(first), Some(second)] => {
             let second_is_newer = second.1.wrapping_sub(first.1).cast_signed() > 0;
@@ -236,7 +244,7 @@ pub(crate) fn newest_send_state(
     }
 }
 
-/// Whether a scan with this level of `trust` omits checksum verification.
+/// Whether a scan skips checksum verification, which it does for data that this process wrote.
 fn skips_checksums(trust: Trust) -> bool {
     trust == Trust::Own || is_broken(Canary::Checksum)
 }
@@ -273,8 +281,10 @@ fn frame_at<S: ScanSource + ?Sized>(
 }
 
 /// Returns the end offset of a complete group that starts before `committed_end` and ends after it,
-/// if there is one. Such a group shows that the stored committed length is stale, from an earlier
-/// use of the file.
+/// if there is one. `source` holds the segment `address`, and is read up to the offset `end`.
+///
+/// `committed_end` is where the segment's header page says that the committed data ends. A group
+/// that crosses it shows that this value is left over from an earlier use of the file.
 fn straddling_group_end<S: ScanSource + ?Sized>(
     source: &S,
     address: &Address,

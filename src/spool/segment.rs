@@ -49,8 +49,9 @@ pub(crate) struct Segment {
     path: Option<PathBuf>,
     /// Whether an I/O error has occurred on the segment's file. The writer shares this flag.
     has_failed: Arc<AtomicBool>,
-    /// A copy of this segment in a new file, if one was made while loaded batches still referred to
-    /// the original. If that file fails too, the copy gets a copy of its own.
+    /// A copy of this segment in a new file. It is set if the segment had to move out of memory or
+    /// a failed file while the sender still held `Frame` handles into it. If the new file fails,
+    /// the copy gets a copy of its own.
     copy: OnceLock<Box<Segment>>,
 }
 
@@ -66,9 +67,9 @@ pub(crate) struct SegmentBytes {
 pub(crate) struct FrameState {
     /// The outcome of the batch as a whole, as one of the `STATE_*` values.
     pub state: u8,
-    /// The batch's current send state, or `None` if none is saved. Two copies are written
-    /// alternately, so the tuple also says which copy is current (0 or 1) and gives its write
-    /// counter.
+    /// The batch's current send state, or `None` if none is saved. A batch has two places for it,
+    /// which are written alternately. The tuple holds the index of the current place (0 or 1), its
+    /// write counter, and the send state.
     newest: Option<(usize, u32, SendState)>,
 }
 
@@ -92,7 +93,8 @@ impl ScanSource for SegmentBytes {
 }
 
 impl SegmentBytes {
-    /// Wraps a byte range of `segment` that is already in memory.
+    /// Creates a view of `segment` that reads from `copy`, a range of its bytes that is already in
+    /// memory. This is for segments that are not memory-mapped.
     pub(crate) fn copied(segment: Arc<Segment>, copy: CopiedRange) -> Self {
         Self { segment, copy: Some(Arc::new(copy)) }
     }
@@ -109,7 +111,8 @@ impl SegmentBytes {
         self.copy.is_some()
     }
 
-    /// Whether this view includes all bytes of `range`.
+    /// Whether all bytes at the segment offsets `range` can be read through this value. That is
+    /// always true for a mapped segment.
     pub(crate) fn contains(&self, range: &Range<usize>) -> bool {
         self.copy.as_ref().is_none_or(|copy| copy.contains(range))
     }
@@ -168,8 +171,9 @@ impl Segment {
         format::committed_bytes(word)
     }
 
-    /// Returns the compaction fields of the segment's header, or `None` if the header is invalid or
-    /// the segment is not compacted.
+    /// If compaction produced this segment, returns the number of the last segment that it replaces
+    /// and the offset of its trailer. Returns `None` for other segments, or if the header is
+    /// invalid.
     pub(super) fn compacted(&self) -> Option<format::Compacted> {
         let mut header = [0; format::SEGMENT_HEADER_BYTES];
         self.view.read_into(0, &mut header).ok()?;
@@ -216,14 +220,15 @@ impl Segment {
         self.newest_copy().path.as_ref().is_some_and(|path| disk.is_missing(path))
     }
 
-    /// Marks the segment for copying to a new file. Its mapping stays readable.
+    /// Notes that the segment's file has failed or is gone, so that the segment is later copied to
+    /// a new file. Its mapping stays readable.
     pub(crate) fn mark_failed(&self) {
         // Release: pairs with the load in `needs_relocation`.
         self.newest_copy().has_failed.store(true, Ordering::Release);
     }
 
-    /// Attaches `copy`, a copy of this segment in a new file. Later outcomes and send states are
-    /// written to it as well, because it is the file that recovery will read.
+    /// Registers `copy` as this segment's replacement in a new file. Later outcomes and send states
+    /// are written to both, because recovery will read only the new file.
     pub(super) fn set_copy(&self, copy: Segment) {
         let first = self.newest_copy().copy.set(Box::new(copy));
         debug_assert!(first.is_ok(), "a segment with a copy wants no other one");
@@ -238,11 +243,11 @@ impl Segment {
     pub(crate) fn frame_state(&self, offset: usize) -> FrameState {
         // All words are read together, because an unmapped file needs a system call per read.
         let words: [u64; FRAME_WORDS_BYTES / 8] = self.view.words(offset + FRAME_STATE);
-        let slots = FRAME_SEND_STATES.map(|slot| {
-            let first = (slot - FRAME_STATE) / 8;
+        let copies = FRAME_SEND_STATES.map(|copy| {
+            let first = (copy - FRAME_STATE) / 8;
             std::array::from_fn(|index| words[first + index])
         });
-        let newest = scan::newest_send_state(&self.address, offset, &slots);
+        let newest = scan::newest_send_state(&self.address, offset, &copies);
         FrameState { state: format::state_number(words[0]), newest }
     }
 
@@ -262,16 +267,16 @@ impl Segment {
     ///
     /// As for [`StoreReader::store_words`]. This process still sees the new value.
     pub(crate) fn set_send_state(&self, offset: usize, send_state: &SendState) -> io::Result<()> {
-        let (slot, generation) = match self.frame_state(offset).newest {
-            Some((slot, generation, _)) => (1 - slot, generation.wrapping_add(1)),
+        let (copy, generation) = match self.frame_state(offset).newest {
+            Some((copy, generation, _)) => (1 - copy, generation.wrapping_add(1)),
             None => (0, 1),
         };
         let words = format::encode_send_state(&self.address, offset, generation, send_state);
-        let at = offset + FRAME_SEND_STATES[slot];
-        // The first word, with the checksum, is stored last, so a torn slot is invalid.
+        let at = offset + FRAME_SEND_STATES[copy];
+        // The first word, with the checksum, is stored last, so a torn copy is invalid.
         if cfg!(feature = "crash_points") {
             self.store_words(at + 8, &words[1..])?;
-            crash_point(Point::HalfBound);
+            crash_point(Point::SequenceHalfSaved);
         }
         self.store_words(at, &words)
     }
@@ -324,9 +329,10 @@ pub(crate) struct FreeSegment {
 pub(crate) struct Activated {
     /// The writer's handle, which appends to the segment.
     pub writer: StoreWriter,
-    /// The reader's handle to the segment.
+    /// The handle through which the spool's `Reader` reads the segment.
     pub segment: Segment,
-    /// The flag that the writer sets after an I/O error.
+    /// A flag that the spool's `Writer` sets after an I/O error on the segment's file. The segment
+    /// then takes no more writes, and the `Reader` copies it to a new file.
     pub has_failed: Arc<AtomicBool>,
 }
 

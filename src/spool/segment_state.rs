@@ -7,12 +7,14 @@ use crate::spool::ledger::OutcomeCounts;
 use crate::spool::lost::LostRanges;
 use crate::spool::segment::Segment;
 
-/// A segment that is not released yet.
+/// What the reader knows about one segment until it is freed: where its bytes are, and how many of
+/// its records are pending or have each outcome.
 #[derive(Debug)]
 pub(crate) struct SegmentState {
     pub number: u64,
-    /// The number of the last segment that this one replaces if it is compacted, or else its own
-    /// number.
+    /// The highest segment number that this segment covers. It is normally the segment's own
+    /// number. If compaction merged several segments into this one, it is the number of the last of
+    /// them.
     pub last: u64,
     pub content: Content,
     /// Whether this process wrote the segment, so that its checksums need not be verified.
@@ -22,17 +24,19 @@ pub(crate) struct SegmentState {
     /// The outcome counts of the segment's records, except for those in batches that still have
     /// pending records.
     pub counts: OutcomeCounts,
-    /// The outcome counts of the completed records in batches that also still have pending records.
+    /// The outcome counts for partly resolved batches. A batch's counts move from here to `counts`
+    /// once its last record is resolved.
     pub partial: OutcomeCounts,
-    /// The value of `partial.records()` right after compaction wrote this segment. `live_bytes`
-    /// assumes that those records no longer take any space.
+    /// How many records of partly resolved batches were already resolved when compaction wrote this
+    /// segment. Compaction omits their contents, so they are assumed to take no space.
     pub partial_at_compaction: u64,
     pub lost: LostRanges,
     /// The log position after the segment's last batch. `None` until the segment takes no more
     /// writes and is fully indexed.
     pub end: Option<LogPosition>,
-    /// Whether a record in this segment has got an outcome since the last time that compaction
-    /// found nothing to do. Such a segment is still being delivered, so compacting it can wait.
+    /// Whether the segment is in the middle of being delivered, so that compacting it can wait. The
+    /// flag is set when one of its records is resolved, and cleared when a compaction attempt finds
+    /// nothing to do.
     pub is_changing: bool,
     /// The number of consecutive failed reads of the segment.
     pub failed_reads: u32,
@@ -83,7 +87,8 @@ impl FrameTotals {
     }
 }
 
-/// A position in the log of an instance: the numbers of the next group, record and batch.
+/// A position in a spool's sequence of records, given as the numbers of the group, record and batch
+/// that come next.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LogPosition {
     pub group: u64,

@@ -1,11 +1,15 @@
-//! The send log: the records and sequence numbers of every unacknowledged Kafka batch, so that the
-//! same batch can be resent after a crash (invariant I4 in docs/design.md).
+//! The send log: the records and sequence numbers of unacknowledged Kafka batches, so that the same
+//! batch can be resent after a crash (invariant I4 in docs/design.md).
 //!
 //! A Kafka batch takes records from many frames, and a frame of mixed keys feeds many batches, so a
 //! frame's own send state cannot describe it. The log is a table of checksummed entries after the
 //! ledger, in the same file. A batch is saved with one write before it is sent, and marked as
 //! delivered with another before its records are resolved. Recovery completes an interrupted
-//! resolution, so a crash cannot leave a batch partly resolved.
+//! resolution, so a crash cannot leave a saved batch partly resolved.
+//!
+//! Batches without sequence numbers are not saved. A batch is also sent unsaved if the ledger file
+//! does not exist, cannot be written or has reached its size limit. After a crash, its records may
+//! then be duplicated.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -24,8 +28,8 @@ const ENTRY_MAGIC: [u8; 4] = *b"LDB1";
 /// The offset, within an entry, of the 8 bytes that hold the batch's outcome. The checksum excludes
 /// them, so that one write can update the outcome.
 const STATE: usize = 8;
-/// The length of the send log's header, and also of the fixed part of each entry, which its record
-/// ranges follow.
+/// The length in bytes of the send log's header. An entry starts with fixed fields of the same
+/// length, which are followed by its record ranges.
 const HEAD_BYTES: usize = 64;
 const RANGE_BYTES: usize = 12;
 const FIRST_ENTRY: usize = LEDGER_BYTES + HEAD_BYTES;
@@ -34,27 +38,33 @@ const FIRST_ENTRY: usize = LEDGER_BYTES + HEAD_BYTES;
 const FILE_BYTES_MAX: usize = 32 << 20;
 /// The only outcomes that can be saved for a Kafka batch in the send log.
 const OUTCOMES: [Resolution; 2] = [Resolution::Delivered, Resolution::Dropped(DropReason::InDoubt)];
-/// The bit of `SplitProgress::rewrite` with which older logdrive versions stored
-/// [`Evidence::Stored`].
+/// A flag that older logdrive versions set in the `rewrite` field of a send state. It means that
+/// the broker is known to have appended the batch, like [`Evidence::Appended`].
 const PASSED: u16 = 1 << 6;
 
-/// What the producer can conclude if Kafka answers a resent batch with OUT_OF_ORDER_SEQUENCE. In
-/// some cases, that error proves that the broker has appended an earlier attempt.
+/// What the sender knows about whether a Kafka broker has appended an unacknowledged batch.
+///
+/// A broker can answer a resent batch with OUT_OF_ORDER_SEQUENCE either because earlier records are
+/// missing, or because it already has the batch and no longer recognizes the duplicate. The sender
+/// uses this value to tell the two cases apart.
+///
+/// This Kafka concept is defined in the spool because it is part of each send log entry. A process
+/// that resends the batch after a crash needs it, and could not work it out again.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Evidence {
-    /// The error proves nothing, because the batch was never split and no later batch is known to
-    /// be stored.
+    /// Nothing shows whether the broker has appended the batch: it was never split, and no later
+    /// batch of the same producer has been acknowledged.
     #[default]
     Inconclusive = 0,
     /// The batch is one part of a larger batch that was split after it got its sequence numbers.
-    /// The broker recognizes a duplicate only of the whole batch, so the error can prove that this
-    /// part is stored.
+    /// The broker recognizes a duplicate only of the whole batch. If it answers this part with
+    /// OUT_OF_ORDER_SEQUENCE, that can therefore prove that it has already appended the part.
     SplitPart = 1,
-    /// The error proves that the batch is stored, because the broker has appended a later batch of
-    /// the same producer in sequence.
-    Stored = 2,
-    /// The error proves nothing. A later batch was appended, but the broker may have forgotten the
-    /// producer by then, and would have accepted any sequence number.
+    /// The broker has appended the batch. This is known because it has acknowledged a later batch
+    /// of the same producer, and it accepts no gaps in the sequence numbers.
+    Appended = 2,
+    /// The broker has acknowledged a later batch, but that does not prove that it has appended this
+    /// one. It may have forgotten the producer, and would then have accepted any sequence number.
     Overtaken = 3,
 }
 
@@ -69,13 +79,16 @@ pub(crate) struct SavedBatch {
     pub(crate) epoch: i16,
     pub(crate) base_sequence: i32,
     pub(crate) origin: ClusterTopicId,
-    /// How the batch's codec and timestamps were changed for sending, so that a resend has the same
-    /// bytes. `sender::batch::Encoding` defines the values of this field and of `time_ms`.
+    /// How the batch was changed for sending, so that a resend has the same bytes; 0 means
+    /// unchanged. Bits 0 to 3 select another codec. Bits 4 and 5 say whether the timestamps are
+    /// capped at, or set to, the time in the `time_ms` field.
     pub(crate) rewrite: u16,
     pub(crate) time_ms: i64,
-    /// The lowest Kafka offset that this batch can get if the broker has appended all earlier
-    /// batches of the same producer. If the batch is acknowledged with a lower offset, the sender
-    /// must not infer that the earlier ones were appended.
+    /// The lowest Kafka offset at which the broker is expected to append this batch, leaving room
+    /// for the producer's earlier batches.
+    ///
+    /// An acknowledgement normally proves that those earlier batches were appended too. With an
+    /// offset below this one, it does not.
     pub(crate) offset_min: i64,
     pub(crate) evidence: Evidence,
     /// The batch's outcome, if it is known. A crash may have prevented storing it for each record.
@@ -112,7 +125,7 @@ impl SavedBatch {
             (first < COUNT_MAX && count > 0).then(|| first..first + count)
         };
         let evidence =
-            [Evidence::Inconclusive, Evidence::SplitPart, Evidence::Stored, Evidence::Overtaken];
+            [Evidence::Inconclusive, Evidence::SplitPart, Evidence::Appended, Evidence::Overtaken];
         let state = format::state_number(u64_at(bytes, STATE));
         Some(Self {
             records: bytes[HEAD_BYTES..].chunks(RANGE_BYTES).map(range).collect::<Option<_>>()?,
@@ -133,14 +146,16 @@ impl SavedBatch {
         self.records.iter().map(|records| records.end - records.start).sum()
     }
 
-    /// Converts the state that older logdrive versions saved into send log entries. Those versions
-    /// kept Kafka sequence numbers in the send state of each stored batch (frame). `frames` has the
-    /// record range and send state of each pending frame that has one, in order.
+    /// Builds send log entries for a spool of an older logdrive version, which saved Kafka sequence
+    /// numbers in the send state of each spool frame. `frames` has the record range and send state
+    /// of each pending frame that has one, in order.
     ///
-    /// One Kafka batch could merge several frames. Their send states were written from the last
-    /// frame to the first before sending, so a batch that lacks any of them was never sent and is
-    /// skipped. A batch's outcome was saved in its first frame before any frame was marked as
-    /// complete.
+    /// Those versions could merge several frames into one Kafka batch. They saved the send state of
+    /// every frame, from last to first, before sending it. If one is missing, the batch was
+    /// therefore never sent, and is skipped.
+    ///
+    /// The exception is a batch whose first frame holds an outcome, which is always kept. That
+    /// outcome was saved before any of the batch's frames was marked as resolved.
     pub(super) fn from_send_states(frames: &[(Range<u64>, SendState)]) -> Vec<Self> {
         let mut batches: BTreeMap<u64, (Self, u32)> = BTreeMap::new();
         for (records, send_state) in frames {
@@ -155,7 +170,7 @@ impl SavedBatch {
                 rewrite: part.rewrite & !PASSED,
                 time_ms: part.time_ms,
                 evidence: if part.rewrite & PASSED != 0 {
-                    Evidence::Stored
+                    Evidence::Appended
                 } else {
                     Evidence::Inconclusive
                 },
@@ -211,13 +226,15 @@ pub(crate) struct SendLog {
     /// The entries that can be reused, keyed by the bytes that they take in the file. That size is
     /// a power of two and never changes.
     free: BTreeMap<usize, Vec<EntryId>>,
-    /// The total capacity of all entries, used or not.
+    /// The number of bytes of the file that have been allocated to entries so far, including
+    /// entries that are now free for reuse. The next new entry goes after them.
     used_bytes: usize,
 }
 
 impl SendLog {
-    /// Reads the send log, which follows the ledger in `file`. Returns it together with the Kafka
-    /// batches that it lists.
+    /// Reads the send log from `file`, and returns it with the Kafka batches that it lists. The
+    /// ledger and the send log share this file: the ledger comes first, and the send log takes the
+    /// rest.
     pub(crate) fn read(file: &dyn DiskFile) -> io::Result<(Self, Vec<(EntryId, SavedBatch)>)> {
         let mut bytes = vec![0; (file.bytes_len()? as usize).min(FILE_BYTES_MAX)];
         file.read_exact_at(&mut bytes, 0)?;
@@ -244,7 +261,8 @@ impl SendLog {
         self.entries.iter().filter_map(|(id, it)| Some((*id, SavedBatch::decode(it)?))).collect()
     }
 
-    /// Writes the whole send log, both its header and all entries, to the ledger file `file`.
+    /// Writes the send log's header and all its entries to `file`. The send log shares that file
+    /// with the ledger, whose bytes at the start are left unchanged.
     pub(super) fn write_all(&self, file: &dyn DiskFile) -> io::Result<()> {
         if let Some(created_ms) = self.created_ms {
             let mut header = [&HEADER_MAGIC[..], &[0; 12], &created_ms.to_le_bytes()].concat();
@@ -265,8 +283,9 @@ impl SendLog {
 
     /// Saves `batch` in the entry `id`, and writes it to `file` if there is one.
     ///
-    /// An update of an existing entry must not change its record ranges. Only the first 64 bytes
-    /// then differ, so a process crash cannot leave the entry half written.
+    /// An update of an existing entry must not change its record ranges. Only the entry's 64 bytes
+    /// of fixed fields then differ. They never cross a page boundary, so a process crash cannot
+    /// leave them half written.
     pub(super) fn store(
         &mut self,
         file: Option<&dyn DiskFile>,

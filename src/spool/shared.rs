@@ -24,12 +24,12 @@ pub(crate) struct SharedState {
     /// The total number of bytes, across all segments, that the writer has made visible to the
     /// reader.
     published: AtomicU64,
-    /// The number of published records.
+    /// The total number of records that the writer has made visible to the reader.
     records: AtomicU64,
-    /// The number of published batches.
+    /// The total number of batches that the writer has made visible to the reader.
     batches: AtomicU64,
-    /// The size of this spool in bytes above which `is_crowded` is true. It is half the quota,
-    /// minus the size of the application's other spools.
+    /// The size of this spool, in bytes, at which the application's spools together fill half of
+    /// their quota. It tells the sender when to compact segments.
     crowded_above_bytes: AtomicU64,
     /// Set when the writer will commit nothing more.
     is_closed: AtomicBool,
@@ -75,7 +75,8 @@ impl SharedState {
         *self.new_dir.lock() = Some(dir.to_owned());
     }
 
-    /// Takes the new directory, if the spool has moved. Called by the writer.
+    /// If the reader has moved the spool to another directory since the last call, returns that
+    /// directory. The spool's `Writer` calls this to learn where to create its next segments.
     pub(crate) fn take_new_dir(&self) -> Option<PathBuf> {
         self.new_dir.lock().take()
     }
@@ -88,7 +89,8 @@ impl SharedState {
         }
     }
 
-    /// Takes the cached group if it includes `range` of `segment`. Called by the reader.
+    /// Takes the cached copy of the bytes that the writer committed last, if it includes the byte
+    /// `range` of `segment`. This saves the reader from reading them back from the file.
     pub(crate) fn take_newest(&self, segment: u64, range: &Range<usize>) -> Option<CopiedRange> {
         let mut newest = self.newest.lock();
         let is_wanted = |(number, copied): &mut (u64, CopiedRange)| {
@@ -119,8 +121,9 @@ impl SharedState {
         self.published.load(Ordering::Acquire)
     }
 
-    /// Returns the numbers of published records and batches. Both are at least as new as the last
-    /// result of [`SharedState::published`].
+    /// Returns the total numbers of records and batches that the writer has made visible to the
+    /// reader. If the caller has just called [`SharedState::published`], the counts cover at least
+    /// the bytes that it returned.
     pub(crate) fn counts(&self) -> (u64, u64) {
         (self.records.load(Ordering::Relaxed), self.batches.load(Ordering::Relaxed))
     }
@@ -146,8 +149,8 @@ impl SharedState {
         self.free.pop()
     }
 
-    /// Returns the number of segments that wait for reuse. The other thread may change it at any
-    /// time.
+    /// Returns the number of freed segments that wait for reuse. The reader adds segments and the
+    /// writer takes them, on different threads, so the result may be outdated at once.
     pub(crate) fn free_count(&self) -> usize {
         self.free.len()
     }
@@ -159,7 +162,8 @@ impl SharedState {
         self.created_bytes.load(Ordering::Relaxed).saturating_sub(removed)
     }
 
-    /// Sets the spool size above which `is_crowded` returns true. Called by the writer.
+    /// Sets the size of this spool, in bytes, above which the application's spools together use
+    /// more than half of their quota. Called by the writer.
     pub(crate) fn set_crowded_above(&self, bytes: u64) {
         // Relaxed: a hint for when to compact.
         self.crowded_above_bytes.store(bytes, Ordering::Relaxed);
@@ -177,8 +181,10 @@ impl SharedState {
         self.is_closed.store(true, Ordering::Release);
     }
 
-    /// Whether the writer will publish nothing more. The reader must call this before
-    /// [`SharedState::published`], so that the position it then loads is final.
+    /// Whether the writer has closed the spool, and will make no more data visible to the reader.
+    ///
+    /// The reader must call this before it loads the amount of visible data with
+    /// [`SharedState::published`]. In the other order, it could miss the last commit.
     pub(crate) fn is_closed(&self) -> bool {
         // Acquire: pairs with `close`.
         self.is_closed.load(Ordering::Acquire)

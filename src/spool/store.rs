@@ -26,7 +26,8 @@ use crate::sys::append::{AppendReader, AppendWriter, append_pair};
 use crate::sys::mapping::Mapping;
 use crate::sys::mutex::Mutex;
 
-/// The storage of a segment that has neither a writer nor a reader.
+/// The file or memory of a segment, while it has a single owner. Before the segment is used,
+/// `split` turns this into one handle for appending and one for reading.
 #[derive(Debug)]
 pub(crate) enum Store {
     Mapped(Mapping),
@@ -213,7 +214,8 @@ impl StoreWriter {
         }
     }
 
-    /// Ends writing below the offset `through`, so that the reader may borrow those bytes.
+    /// Declares the bytes before the offset `through` (exclusive) final. The writer must not write
+    /// to them again, and the reader may borrow them.
     pub(crate) fn freeze(&mut self, through: usize) {
         match self {
             StoreWriter::Mapped(writer) => writer.freeze(through),
@@ -305,8 +307,8 @@ impl StoreReader {
         }
     }
 
-    /// Copies the bytes at `offset` into `target`. Unlike with `slice`, the range may include
-    /// outcomes and send states, which can still change.
+    /// Copies the segment's bytes at `offset` into `target`. Because nothing is borrowed, the range
+    /// may include outcomes and send states, which can still change.
     pub(crate) fn read_into(&self, offset: usize, target: &mut [u8]) -> io::Result<()> {
         match self {
             StoreReader::Mapped(reader) | StoreReader::Memory(reader) => {
@@ -329,13 +331,14 @@ impl StoreReader {
         }
     }
 
-    /// Stores consecutive 64-bit words at `offset`. In a mapping, the first word is stored last, so
-    /// that it can hold a checksum of the others.
+    /// Writes consecutive 64-bit words at `offset`. The spool's reader uses this to save outcomes
+    /// and send states. If the segment is memory-mapped, the first word is written last, so that it
+    /// can hold a checksum of the others.
     ///
     /// # Errors
     ///
-    /// Fails if `pwrite` fails. This process still sees the new words, and the next call tries to
-    /// write them again.
+    /// Fails if `pwrite` fails. The words are then kept in memory, where later reads find them, and
+    /// the next call tries to write them again.
     pub(crate) fn store_words(&self, offset: usize, words: &[u64]) -> io::Result<()> {
         match self {
             StoreReader::Mapped(reader) | StoreReader::Memory(reader) => {
@@ -349,8 +352,8 @@ impl StoreReader {
         }
     }
 
-    /// Converts the reader back into an unshared `Store`. Returns the reader as the error if the
-    /// writer still exists.
+    /// Gives up this handle and returns sole ownership of the segment's file or memory, so that it
+    /// can be reused. Returns the handle as the error if the segment's `StoreWriter` still exists.
     pub(crate) fn into_store(self) -> Result<Store, StoreReader> {
         match self {
             StoreReader::Mapped(reader) => {
@@ -382,8 +385,9 @@ impl FileBytes {
         Ok(FileBytes { file, len, unsaved: Mutex::default() })
     }
 
-    /// Fills `target` from the file at `offset`, and then applies the updates that could not be
-    /// written to the file (`unsaved`). After an error, `target` holds what could be read.
+    /// Fills `target` from the file at `offset`. Where an earlier write to these bytes failed, the
+    /// value that it should have written is returned instead of the file's. After an error,
+    /// `target` holds what could be read.
     fn read_into(&self, offset: usize, target: &mut [u8]) -> io::Result<()> {
         let read = self.read_file(offset, target);
         for (at, word) in self.unsaved.lock().range(offset..offset + target.len().saturating_sub(7))

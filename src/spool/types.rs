@@ -10,8 +10,8 @@ pub(crate) use crate::primitives::loss::{DROP_REASONS_MAX, DropReason};
 use crate::spool::origin::ClusterTopicId;
 pub use crate::sys::file::Sync;
 
-/// The size limit of a group, which is the set of batches in one commit. If a segment can hold more
-/// than this, so can a group.
+/// The size limit in bytes of a group, which is the set of batches in one commit. If segments are
+/// configured to be larger than this, the capacity of a segment is the limit instead.
 ///
 /// A group that exceeds `Options::segment_bytes` gets a segment of its own size. The batcher
 /// encodes up to 2 MiB of records plus one more record at a time, which fits even if JSON escaping
@@ -23,9 +23,11 @@ pub(crate) const GROUP_BYTES_MAX: u64 = 32 << 20;
 pub struct Batch<'a> {
     /// The topic, at most 65,535 bytes.
     pub topic: &'a str,
-    /// The partition index, or a special value: -1 allows any partition, a lower value encodes the
-    /// hash of the records' key, and `MIXED_KEYS` means that the records may belong to different
-    /// partitions.
+    /// The index of the partition that the batch must go to, or one of these special values:
+    ///
+    /// * -1: any partition will do.
+    /// * Below -1: the value encodes the hash of the records' key, which selects the partition.
+    /// * `MIXED_KEYS`: the records have keys that may belong to different partitions.
     pub partition: i32,
     /// The highest severity of the batch's records.
     pub severity_max: u8,
@@ -90,35 +92,38 @@ pub struct SendState {
     pub batch_crc: u32,
     /// The cluster and topic in which the producer ID is valid.
     pub origin: ClusterTopicId,
-    /// How far the delivery of the batch has got, if its records are not all completed at once.
+    /// Which of the batch's records are already resolved, if only some of them are.
     pub part: SplitProgress,
 }
 
-/// A compact description of how far the delivery of one stored batch has got.
+/// A fixed-size description of which records are resolved, for a batch that is delivered in several
+/// parts.
 ///
-/// The records before `first` have an outcome, and the next `count` records form the current part.
-/// The default value stands for the whole, unchanged batch.
+/// It divides the batch into leading records that are all resolved, and a following range that is
+/// still being delivered. The default value means that no record is resolved.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SplitProgress {
-    /// The number of records before this part, which are all delivered or rejected.
+    /// The number of records at the start of the batch that are already delivered or rejected.
     pub first: u32,
-    /// The number of records in the part; 0 means the whole batch.
+    /// The number of records that are still being delivered, counted from the first unresolved one.
+    /// 0 means the whole batch.
     pub count: u32,
-    /// How many of the records before this part were rejected.
+    /// How many of the resolved records at the start of the batch were rejected by the destination.
     pub rejected: u32,
-    /// How the batch's codec and timestamps were changed for sending, as `sender::batch::Encoding`
-    /// defines; 0 means unchanged. One bit is instead the flag `outcomes::SPARSE`, which means that
-    /// `time_ms` holds a bitmap of pending records.
+    /// Flags. Bit 7 is set if records were delivered out of order, and `time_ms` then holds a
+    /// bitmap of the pending ones. In the other bits, older logdrive versions saved how the batch's
+    /// codec and timestamps were changed for sending.
     pub rewrite: u16,
-    /// The time for rewritten timestamps, in milliseconds since 1970. If `rewrite` has the flag
-    /// `outcomes::SPARSE`, this is a bitmap of pending records instead.
+    /// If records were delivered out of order, a bitmap that shows which blocks of records are
+    /// still pending. Older logdrive versions also used this field for the time that replaced the
+    /// records' timestamps for sending, in milliseconds since 1970.
     pub time_ms: i64,
 }
 
 /// The record counts of a spool over the whole life of its instance.
 ///
-/// `records = delivered + unconfirmed + dropped + damaged + stored_records`. Resolved records in
-/// recovered segments count as stored until those segments are indexed.
+/// `records = delivered + unconfirmed + dropped + damaged + stored_records`. After recovery, all
+/// records of a segment count as stored until the reader has scanned it, even resolved ones.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Totals {
     /// The number of records that the writer has committed and made visible to the reader.
@@ -137,7 +142,8 @@ pub struct Totals {
     pub stored_records: u64,
     /// Batches with records that have no final outcome yet.
     pub stored_batches: u64,
-    /// The size of the pending batches and of all data that is not yet indexed.
+    /// The size in bytes of the pending batches, plus all committed data that the reader has not
+    /// scanned yet.
     pub stored_bytes: u64,
 }
 
@@ -201,13 +207,14 @@ pub struct Report {
     pub segments: usize,
     /// The number of segments that were scanned to find the end of the log.
     pub segments_scanned: usize,
-    /// Files moved to the quarantine.
+    /// The corrupt or unrecognized files that were moved to the spool's `quarantine/` directory.
     pub set_aside: Vec<SetAside>,
-    /// Whether the ledger was missing or unreadable. The records of released segments then count as
-    /// unconfirmed.
+    /// Whether the ledger was missing or unreadable. The outcomes of the records in segments that
+    /// were already freed are then unknown, and those records count as unconfirmed.
     pub ledger_lost: bool,
-    /// Whether the end of the log is corrupt, so that record numbers from `Recovered::next_record`
-    /// on may have been used. Further records must then be committed under a new instance.
+    /// Whether the newest data in the spool is corrupt, so that the dead process's last record
+    /// number is unknown. Further records must then be committed under a new instance, or they
+    /// could reuse a number.
     pub tail_unknown: bool,
 }
 
@@ -221,7 +228,7 @@ pub enum SpoolError {
         name: &'static str,
         /// The option's invalid value.
         value: u64,
-        /// A description of the valid values.
+        /// The values that the option accepts, as a phrase for the error message.
         allowed: &'static str,
     },
     /// A file operation failed.
@@ -237,7 +244,7 @@ pub enum SpoolError {
     /// Nothing in the directory identifies an instance.
     #[error("{} is not a spool: it has no ledger, segment or instance ID", path.display())]
     NotASpool {
-        /// The directory.
+        /// The directory that was expected to hold a spool.
         path: PathBuf,
     },
 }
@@ -259,9 +266,11 @@ pub enum CommitError {
     /// The quota leaves no room for another segment until the reader releases one.
     #[error("the spool is full: {used_bytes} of {bytes_max} bytes of segments are in use")]
     Full {
-        /// Bytes of all segment files.
+        /// The total size in bytes of the spool's existing segments, or of those in memory if the
+        /// limit on memory was reached.
         used_bytes: u64,
-        /// The limit that another segment would exceed, in bytes.
+        /// The size limit in bytes that was reached: the spool's share of the quota, or its limit
+        /// on memory. If the disk has too little free space, this is the spool's current size.
         bytes_max: u64,
     },
     /// The group exceeds both [`GROUP_BYTES_MAX`] and the capacity of a segment, or a length does

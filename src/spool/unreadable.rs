@@ -7,23 +7,27 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-/// Describes which of an instance's records have a final outcome. The arena stores this, so that
-/// recovery can tell which missing records were lost.
+/// The record number up to which an instance has resolved its records, with the exceptions to that.
+///
+/// It is saved in the arena. If a record is missing from the spool after a crash, recovery uses it
+/// to tell whether the record was already resolved or is lost.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResolvedWatermark {
-    /// All records below this number have a final outcome, except those in `doubtful`.
+    /// All records below this number are resolved, except for any that could not be read back from
+    /// the disk.
     ///
-    /// The number does not advance past a lost record whose loss has been noted only in memory, so
-    /// that recovery can still report that loss.
+    /// The number stops at the first lost record whose loss is not saved in a file. After a crash,
+    /// recovery then finds that record missing and reports the loss.
     pub before: u64,
-    /// A range that spans all records that could not be read back from the disk. Records in it may
-    /// lack an outcome even if they are below `before`.
+    /// The smallest range of record numbers that includes every record that could not be read back
+    /// from the disk. Records in this range never count as resolved.
     pub doubtful: Range<u64>,
 }
 
 impl ResolvedWatermark {
-    /// Classifies `records` that recovery did not find in the spool. Returns how many of them had
-    /// an outcome before the crash, and the ranges of the others, which are lost.
+    /// Divides `records`, which recovery did not find in the spool, into resolved and lost ones. A
+    /// resolved record can be missing because its segment was only in memory, for example. Returns
+    /// the number of resolved records, and the ranges of the lost ones.
     pub fn split(&self, records: Range<u64>) -> (u64, Vec<Range<u64>>) {
         let clamp = |record: u64| record.clamp(records.start, records.end);
         let before = clamp(self.before);
@@ -55,8 +59,9 @@ impl UnreadableRanges {
         self.failed_segment = Some(segment);
     }
 
-    /// Notes that `records` are missing because of the last failed read. Returns false, and notes
-    /// nothing, if every failed read has already been matched with its records.
+    /// Attributes the missing `records` to the read that failed last, and returns true. Each failed
+    /// read is used only once. If none is left, returns false, because the records are missing for
+    /// another reason.
     pub(crate) fn take(&mut self, records: &Range<u64>) -> bool {
         let Some(segment) = self.failed_segment.take() else { return false };
         let known = std::mem::replace(&mut self.envelope, records.clone());
@@ -67,8 +72,9 @@ impl UnreadableRanges {
         true
     }
 
-    /// Removes and returns the next unreadable range whose segment has been released, with the
-    /// segment's number. Those records are now permanently lost.
+    /// Removes and returns the next range of unreadable records whose segment has been freed, with
+    /// that segment's number. Those records are now permanently lost. `released_through` is the
+    /// number of the last freed segment.
     pub(crate) fn next_lost(&mut self, released_through: u64) -> Option<(u64, Range<u64>)> {
         self.unreported.pop_front_if(|(segment, _)| *segment <= released_through)
     }

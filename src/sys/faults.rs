@@ -53,9 +53,9 @@ named! {
         GroupPublished = "group_published",
         /// A batch's send state, which holds its sequence number, is written to the spool except
         /// for the checksum that makes it valid.
-        HalfBound = "half_bound",
+        SequenceHalfSaved = "sequence_half_saved",
         /// A batch's sequence number is saved, but the batch is not sent.
-        Bound = "bound",
+        SequenceSaved = "sequence_saved",
         /// A server's acknowledgement of a batch is stored in the spool.
         Acknowledged = "acknowledged",
         /// The record counts of a finished segment are saved in the spool's ledger file, but the
@@ -99,7 +99,7 @@ named! {
         /// Dropped records are not counted in the statistics.
         Counter = "counter",
         /// A batch is sent without first saving its sequence number in the spool.
-        BindBeforeSend = "bind_before_send",
+        SaveSequenceBeforeSend = "save_sequence_before_send",
         /// A forked child does not detect the fork.
         ForkCheck = "fork_check",
         /// The directory is not synced after a new segment is named.

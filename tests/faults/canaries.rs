@@ -32,7 +32,7 @@ fn detected_by(canary: Canary) -> (&'static str, &'static [&'static str]) {
         Canary::Counter => {
             ("damage::intact_batches_are_recovered_from_damaged_spools", &["totals do not add up"])
         }
-        Canary::BindBeforeSend => (
+        Canary::SaveSequenceBeforeSend => (
             "crash_points::sequence_is_stored_before_its_batch_is_sent",
             &["the sequence was not stored"],
         ),

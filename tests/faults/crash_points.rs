@@ -56,8 +56,8 @@ fn workload_for(point: Point) -> Workload {
         | Point::GroupCommitted
         | Point::RingsReleased
         | Point::GroupPublished
-        | Point::HalfBound
-        | Point::Bound
+        | Point::SequenceHalfSaved
+        | Point::SequenceSaved
         | Point::Acknowledged
         | Point::LedgerStored => Workload::Logging,
         Point::RecoveryRead
@@ -209,8 +209,8 @@ fn sequence_is_stored_before_its_batch_is_sent() {
         let dir = env.spool_dir();
         let store = ["mmap", "file"][(run % 2) as usize];
         let options = format!("{OPTIONS}&spool.dir={}&spool.store={store}", dir.display());
-        let url = env.url_of_topic("bound", &[receiver.address], &options);
-        let environment = [("LOGDRIVE_CRASH_AT", Point::Bound.name())];
+        let url = env.url_of_topic("sequence", &[receiver.address], &options);
+        let environment = [("LOGDRIVE_CRASH_AT", Point::SequenceSaved.name())];
         let counters = env.memory_file("counters");
         let mut application = Application::start_with(0, &url, &counters, None, &environment);
         wait::until("a crash", || !application.is_running());
@@ -220,7 +220,7 @@ fn sequence_is_stored_before_its_batch_is_sent() {
         let view = spool::read(&slot, InstanceId::parse(name).unwrap()).unwrap();
         assert_eq!(view.bound.len(), 1, "the sequence was not stored: {view:?}");
         env.drain(&url);
-        let verdict = Delivered::read(&dirs, "bound").check(&[accepted], 0);
+        let verdict = Delivered::read(&dirs, "sequence").check(&[accepted], 0);
         verdict.assert_clean(&format!("run {run}, store {store}"));
         counts += verdict;
         row.complete(1);

@@ -21,8 +21,9 @@ pub(crate) const VERSION: u32 = 2;
 /// The format version of a compacted segment. It differs from `VERSION` so that older logdrive
 /// versions refuse the file, instead of reporting the records that it omits as damaged.
 const COMPACTED_VERSION: u32 = 3;
-/// The partition value of a stored batch whose keyed records may belong to different partitions.
-/// Such a batch ends with an outcome table, because its records are acknowledged separately.
+/// A marker that is used in place of a partition index, for a batch whose records have keys that
+/// may belong to different partitions. Those records are acknowledged separately, so in a segment
+/// the batch is followed by a table with the outcome of each record.
 pub(crate) const MIXED_KEYS: i32 = i32::MAX;
 /// The number of records whose outcomes fit in one 64-bit word of an outcome table.
 pub(crate) const OUTCOMES_PER_WORD: usize = 12;
@@ -72,7 +73,9 @@ pub struct Address {
 }
 
 impl Address {
-    /// Returns the checksum of the address and `offset`, which the caller extends with the data.
+    /// Returns the checksum of the instance ID, the segment number and `offset`. The checksum of
+    /// the data at `offset` continues from this value, so that the data is valid only in that
+    /// place.
     fn crc(&self, offset: usize) -> u32 {
         let crc = checksum::crc32c(&self.instance.0);
         let crc = checksum::extend(crc, &self.segment.to_le_bytes());
@@ -86,7 +89,7 @@ pub(crate) struct SegmentHeader {
     pub address: Address,
     /// Length of the file.
     pub segment_bytes: u64,
-    /// Set if the file replaces a range of segments.
+    /// Set if compaction produced this segment file, by merging one or more older segments.
     pub compacted: Option<Compacted>,
 }
 
@@ -96,7 +99,8 @@ pub(crate) struct Compacted {
     /// The number of the last segment that this file replaces. The file's own segment number is
     /// that of the first.
     pub last_segment: u64,
-    /// The offset of the summary of omitted records, which extends to the end of the file.
+    /// The file offset of the trailer that counts the records that compaction left out. The trailer
+    /// extends to the end of the file.
     pub summary_offset: u64,
 }
 
@@ -152,8 +156,8 @@ pub struct GroupHeader {
     pub group_bytes: u32,
     /// The number of batches in the group.
     pub batch_count: u16,
-    /// The number of input read positions (`SourcePosition`) that follow the fixed part of the
-    /// header.
+    /// The number of source read positions that follow the fixed part of the header. There is one
+    /// for each ring, or sidecar input, whose progress is committed with the group.
     pub ring_count: u32,
     /// Number of the group within the instance.
     pub number: u64,
@@ -269,9 +273,11 @@ pub struct FrameHeader {
     pub first_record: u64,
     /// The number of records in the batch.
     pub record_count: u32,
-    /// The partition index, or a special value: -1 allows any partition, a lower value encodes the
-    /// hash of the records' key, and `MIXED_KEYS` means that the records may belong to different
-    /// partitions.
+    /// The index of the partition that the batch must go to, or one of these special values:
+    ///
+    /// * -1: any partition will do.
+    /// * Below -1: the value encodes the hash of the records' key, which selects the partition.
+    /// * `MIXED_KEYS`: the records have keys that may belong to different partitions.
     pub partition: i32,
     /// The latest record timestamp, in milliseconds since 1970.
     pub max_timestamp: i64,
@@ -294,9 +300,10 @@ impl FrameHeader {
         })
     }
 
-    /// Encodes the header. Its checksum is derived from the body checksum that the batcher
-    /// computed, without reading the body, so a body that was corrupted since cannot get a valid
-    /// checksum.
+    /// Encodes the header of `batch`, which will be written at `offset` of the segment `address`.
+    ///
+    /// The header's checksum also covers the compressed records. They are not read again: the CRC
+    /// that the batcher computed for them is used, so that any corruption since then is detected.
     pub fn encode(
         &self,
         address: &Address,
@@ -350,8 +357,8 @@ impl FrameHeader {
         fits.then_some(header)
     }
 
-    /// Whether the checksum of the stored batch at `offset` is valid. `rest` holds the topic name,
-    /// the Kafka batch header and the compressed records.
+    /// Whether the checksum in `header` is valid for a batch at `offset` of the segment `address`.
+    /// `rest` holds the batch's topic name, Kafka batch header and compressed records.
     pub fn is_intact(
         address: &Address,
         offset: usize,
@@ -378,29 +385,35 @@ impl FrameHeader {
     }
 }
 
-/// Returns the length of `batch` as stored in a segment, including padding and any outcome table.
+/// Returns how many bytes `batch` takes in a segment, including headers, padding and, if it has
+/// one, the table with the outcome of each record.
 pub(crate) fn frame_bytes(batch: &Batch<'_>) -> usize {
     let body_end = FRAME_TOPIC + batch.topic.len() + BATCH_HEADER_BYTES + batch.body.len();
     body_end.next_multiple_of(ALIGNMENT) + table_bytes(batch.partition, batch.record_count)
 }
 
-/// Returns the length of a stored batch's table of per-record outcomes, or 0 if it has none.
+/// Returns the length in bytes of the table that follows a batch in a segment and holds the outcome
+/// of each record. Only a batch whose `partition` is `MIXED_KEYS` has one; for others, returns 0.
 pub(crate) fn table_bytes(partition: i32, record_count: u32) -> usize {
     let words = (record_count as usize).div_ceil(OUTCOMES_PER_WORD);
     if partition == MIXED_KEYS { (8 * words).next_multiple_of(ALIGNMENT) } else { 0 }
 }
 
-/// Packs the `states` of up to 12 consecutive records, starting at `first_record`, into one word of
-/// a batch's outcome table. Each state takes four bits, and the top 16 bits are a checksum, so that
-/// the records of a corrupt or stale word read as pending.
+/// Packs the outcomes of up to 12 consecutive records into 64 bits, as they are saved after a batch
+/// whose records are acknowledged separately. `states` has one `STATE_*` constant per record, and
+/// `first_record` is the number of the first.
+///
+/// Each outcome takes four bits. The top 16 bits are a checksum, so that corrupt or stale data
+/// reads as pending.
 pub(crate) fn outcome_word(first_record: u64, states: &[u8]) -> u64 {
     let code = |state: u8| state.checked_sub(STATE_DROPPED).map_or(state, |reason| 3 + reason);
     let codes = states.iter().rev().fold(0, |codes, state| codes << 4 | u64::from(code(*state)));
     codes | outcome_checksum(first_record, codes) << 48
 }
 
-/// Decodes a word that `outcome_word` encoded into one `STATE_*` value per record, starting at
-/// `first_record`. If the word is invalid, all of those records read as pending.
+/// Unpacks the saved outcomes of 12 consecutive records from `word`, and returns one `STATE_*`
+/// constant per record. `first_record` is the number of the first. If the checksum in `word` is
+/// wrong, all 12 read as pending.
 pub(crate) fn outcome_states(first_record: u64, word: u64) -> [u8; OUTCOMES_PER_WORD] {
     let states = std::array::from_fn(|index| match (word >> (4 * index) & 0xf) as u8 {
         code @ ..3 => code,
@@ -436,14 +449,17 @@ pub(crate) const FRAME_STATE: usize = FRAME_HEADER_BYTES;
 pub(crate) const FRAME_SEND_STATES: [usize; 2] =
     [FRAME_STATE + 16, FRAME_STATE + 16 + SEND_STATE_BYTES];
 
-/// The number of 64-bit words in one stored copy of a send state.
+/// The length of an encoded send state in 64-bit words. Each batch has room for two, which are
+/// written alternately so that a torn write leaves the previous one intact.
 pub(crate) const SEND_STATE_WORDS: usize = 7;
 
 pub(crate) const SEND_STATE_BYTES: usize = 8 * SEND_STATE_WORDS;
 
-/// Encodes the length of a segment's committed data, which is `bytes` from `DATA_START` on, as one
-/// word. The low half is the length in [`ALIGNMENT`] units and the high half is its complement, so
-/// that one store updates it and a flipped bit is detected.
+/// Encodes `bytes`, the length of a segment's committed data without the header page, in 64 bits so
+/// that one atomic store can update it.
+///
+/// The low half is the length in [`ALIGNMENT`] units. The high half is its complement, which
+/// reveals a flipped bit.
 pub(crate) fn committed_word(bytes: usize) -> u64 {
     let units = u32::try_from(bytes / ALIGNMENT).expect("a segment is at most 1 GiB");
     u64::from(units) | u64::from(!units) << 32
@@ -457,9 +473,11 @@ pub fn committed_bytes(word: u64) -> Option<usize> {
     ((word >> 32) as u32 == !units).then_some(units as usize * ALIGNMENT)
 }
 
-/// Encodes one of the two copies of the send state of the batch at `offset`. `generation` is a
-/// write counter that identifies the newer copy. It shares the first word with the checksum, and
-/// that word must be stored last.
+/// Encodes `send_state` for the batch at `offset` of the segment `address`.
+///
+/// A batch has two places for its send state, which are written alternately. `generation` counts
+/// the writes, to show which place is newer. The first word of the result holds this counter and
+/// the checksum. The caller must write that word last, so that a partial write is invalid.
 pub(crate) fn encode_send_state(
     address: &Address,
     offset: usize,
@@ -483,8 +501,9 @@ pub(crate) fn encode_send_state(
     words
 }
 
-/// Decodes one stored copy of a send state and its generation, or returns `None` if the copy is
-/// empty or torn.
+/// Decodes a send state that was saved for the batch at `offset` of the segment `address`. Returns
+/// it with its write counter, which is higher for later writes. Returns `None` if `words` were
+/// never written or fail their checksum.
 #[allow(clippy::cast_possible_truncation)]
 pub(crate) fn decode_send_state(
     address: &Address,
@@ -518,14 +537,15 @@ fn send_state_crc(address: &Address, offset: usize, generation: u32, words: &[u6
     words[1..].iter().fold(crc, |crc, word| checksum::extend(crc, &word.to_le_bytes()))
 }
 
-/// Encodes the word that stores a batch's outcome, by repeating the state in all eight bytes. A
-/// corrupt word reads as [`STATE_STORED`], so the batch is sent twice rather than lost.
+/// Encodes a batch's outcome for saving in its segment. `number` is a `STATE_*` constant, and is
+/// repeated in all eight bytes to reveal corruption. A corrupt value reads as [`STATE_STORED`]
+/// (pending), so the batch is sent twice rather than lost.
 pub(crate) fn state_word(number: u8) -> u64 {
     u64::from(number) * 0x0101_0101_0101_0101
 }
 
-/// Decodes the result of `state_word` into a `STATE_*` value. A corrupt word gives
-/// [`STATE_STORED`], which means pending.
+/// Decodes a batch's saved outcome, which is one `STATE_*` constant repeated in all eight bytes of
+/// `word`. A corrupt value gives [`STATE_STORED`], which means pending.
 pub(crate) fn state_number(word: u64) -> u8 {
     let number = word.to_le_bytes()[0];
     let known = matches!(number, STATE_DELIVERED | STATE_UNCONFIRMED | STATE_DROPPED..=STATE_MAX);
@@ -537,7 +557,8 @@ pub(crate) const STATE_STORED: u8 = 0;
 pub(crate) const STATE_DELIVERED: u8 = 1;
 /// The state of a batch or record that was sent, but whose outcome cannot be known.
 pub(crate) const STATE_UNCONFIRMED: u8 = 2;
-/// The state of a dropped batch or record is this value plus the number of its [`DropReason`].
+/// The base of the outcome codes that segment files use for dropped batches and records. The code
+/// is this value plus the number of the [`DropReason`].
 pub(crate) const STATE_DROPPED: u8 = 16;
 const STATE_MAX: u8 = STATE_DROPPED + 15;
 

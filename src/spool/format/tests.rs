@@ -221,7 +221,7 @@ fn golden_send_state() {
     assert_eq!(words[0] >> 32, 0x04f7_9fe9);
     assert_eq!(decode_send_state(&ADDRESS, 4224, &words), Some((6, send_state)));
     assert_eq!(decode_send_state(&ADDRESS, 4288, &words), None, "the address is covered");
-    assert_eq!(decode_send_state(&ADDRESS, 4224, &[0; 7]), None, "an empty slot");
+    assert_eq!(decode_send_state(&ADDRESS, 4224, &[0; 7]), None, "an empty copy");
 }
 
 #[test]

@@ -238,12 +238,12 @@ fn recovery_uses_the_newest_valid_send_state() {
         assert_eq!(recovered.reader.next().unwrap().send_state(), Some(send_state(sequence)));
         assert_eq!(recovered.reader.next().unwrap().send_state(), None);
     }
-    // Simulate a torn write of the newest copy, in slot 0. The previous copy is then used.
+    // Simulate a torn write of the newest copy, at index 0. The previous copy is then used.
     let torn = copy_dir(dir.path());
     let path = torn.path().join(segment::segment_name(1));
     let mut bytes = fs::read(&path).unwrap();
-    let slot = frames[0].offset() + format::FRAME_SEND_STATES[0];
-    bytes[slot..slot + 8].fill(0);
+    let newest = frames[0].offset() + format::FRAME_SEND_STATES[0];
+    bytes[newest..newest + 8].fill(0);
     fs::write(&path, bytes).unwrap();
     let mut recovered = recover(torn.path(), &options(4)).unwrap();
     assert_eq!(recovered.reader.next().unwrap().send_state(), Some(send_state(3)));

@@ -46,7 +46,7 @@ fn golden_bytes() {
         rewrite: 0x13,
         time_ms: -9,
         offset_min: 0x77,
-        evidence: Evidence::Stored,
+        evidence: Evidence::Appended,
         outcome: None,
     };
     let id = reader.save_batch(None, &batch);
@@ -196,7 +196,7 @@ fn legacy_send_states_of_single_frames_are_converted() {
         Some(SendState { producer_id: -1, ..bound(-1, SplitProgress::default()) }),
     ]);
     let expected = [
-        SavedBatch { evidence: Evidence::Stored, ..saved_batch(0, [0..10]) },
+        SavedBatch { evidence: Evidence::Appended, ..saved_batch(0, [0..10]) },
         SavedBatch { rewrite: 0x12, time_ms: 99, ..saved_batch(10, [22..25]) },
     ];
     for _ in 0..2 {

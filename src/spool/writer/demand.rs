@@ -7,8 +7,8 @@ use crate::primitives::ids::Moment;
 
 /// The size of a spool's first segment, which is also the smallest size that is preallocated.
 pub(crate) const FIRST_SEGMENT_BYTES: u64 = 64 << 10;
-/// The interval over which committed bytes are counted. Only the current and the previous interval
-/// affect the size of a segment.
+/// The length of the intervals in which committed bytes are counted. A new segment is sized to hold
+/// at least twice the bytes of the current and the previous interval, up to the configured size.
 const INTERVAL: Duration = Duration::from_secs(5);
 /// A new segment is at least `1 / BACKLOG_DIVISOR` of the size of the segments in use, up to the
 /// configured segment size. This keeps the number of files low as a backlog grows.
@@ -18,7 +18,8 @@ const BACKLOG_DIVISOR: u64 = 4;
 #[derive(Debug, Default)]
 pub(super) struct Demand {
     current_bytes: u64,
-    /// The bytes that were committed in the previous interval, or `None` during the first.
+    /// The bytes that were committed in the previous counting interval of about 5 seconds, or
+    /// `None` until the first interval has ended.
     previous_bytes: Option<u64>,
     started_at: Option<Moment>,
 }
@@ -35,7 +36,8 @@ impl Demand {
         }
     }
 
-    /// Whether nothing was committed for a whole interval.
+    /// Whether nothing was committed in the current or the previous counting interval, which means
+    /// for at least 5 seconds.
     pub(super) fn is_idle(&self) -> bool {
         self.previous_bytes == Some(0) && self.current_bytes == 0
     }

@@ -33,9 +33,11 @@ use demand::{Demand, FIRST_SEGMENT_BYTES};
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(100);
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(5);
 
-/// Once the spool is larger than this many full segments, the reader is far behind, so the writer
-/// lets the kernel reclaim the pages of each segment that it fills. A default spool on tmpfs never
-/// exceeds this size; reclaiming its pages would only cause page faults.
+/// The spool size, in full segments, above which the reader is considered far behind. The writer
+/// then lets the kernel reclaim the pages of each segment that it has filled.
+///
+/// A spool on tmpfs stays within this size by default. That is intended, because reclaiming its
+/// pages would only cause page faults.
 const BACKLOG_SEGMENTS: u64 = 16;
 
 /// The writing half of a spool, which commits batches. It is `Send`, and used by one thread at a
@@ -93,7 +95,7 @@ impl Writer {
         Arc::clone(self.shared.disk_status())
     }
 
-    /// How segment files are written.
+    /// Returns whether segment files are memory-mapped or written with `pwrite`.
     pub fn store(&self) -> StoreKind {
         self.directory.store
     }
@@ -123,8 +125,8 @@ impl Writer {
     /// should evict to make room for this one.
     ///
     /// Each spool may use two segments even beyond the quota, so many short-lived processes could
-    /// otherwise exceed it without limit. The result is at most the amount by which this spool has
-    /// grown beyond two minimum-sized segments.
+    /// otherwise exceed it without limit. A spool never asks for more than it uses itself, and its
+    /// first 128 KiB do not count.
     pub(crate) fn overdraft_bytes(&self, other_bytes: u64) -> u64 {
         let used_bytes = self.shared.used_bytes();
         let bytes_max = self.options.bytes_max.saturating_add(2 * self.options.segment_bytes);
@@ -132,8 +134,10 @@ impl Writer {
         (used_bytes + other_bytes).saturating_sub(bytes_max).min(grown_bytes)
     }
 
-    /// Sets the size of the other spools that share `bytes_max`. This spool may always have two
-    /// segments, the active one and the next, because it cannot release anything with fewer.
+    /// Sets the total size of the application's other spools, which share the quota with this one.
+    ///
+    /// However large they are, this spool may still use two segments. It needs both, because it can
+    /// free a segment only after it has started the next.
     pub fn set_other_bytes(&mut self, bytes: u64) {
         self.other_bytes = bytes;
         self.shared.set_crowded_above((self.options.bytes_max / 2).saturating_sub(bytes));
@@ -280,11 +284,13 @@ impl Writer {
         Err(SpoolError::io("sync a segment in", &self.directory.path)(source))
     }
 
-    /// Syncs the committed groups, except with [`Sync::None`]. Call it after the last commit.
+    /// Syncs all committed data that is not on the disk yet. Call it after the last commit. Does
+    /// nothing if syncing is turned off ([`Sync::None`]).
     ///
     /// # Errors
     ///
-    /// As for [`Writer::sync_due`].
+    /// Fails if the sync fails. As with [`Writer::sync_due`], it is not retried, because a retry
+    /// could falsely succeed. The segment is marked for copying to a new file instead.
     pub fn sync_rest(&mut self) -> Result<(), SpoolError> {
         match &mut self.active {
             Some(active) if self.options.sync != Sync::None => active
@@ -413,17 +419,20 @@ impl Writer {
         self.free_segment(self.within_quota(usual.max(needed), needed))
     }
 
-    /// Shortens a planned segment of `bytes` so that it fits in the remaining quota.
+    /// Returns the size for a new segment: the preferred size `bytes`, reduced to fit in the
+    /// remaining quota.
     ///
-    /// Returns `bytes` unchanged if the remaining quota is less than `needed_bytes` or the minimum
-    /// segment size, which leaves the decision to the quota check at allocation.
+    /// The segment must have at least `needed_bytes` and the minimum segment size. If the quota has
+    /// no room for that, `bytes` is returned unchanged, and the allocation then checks the quota
+    /// itself.
     fn within_quota(&self, bytes: u64, needed_bytes: u64) -> u64 {
         let rest = self.allowed_bytes(bytes).saturating_sub(self.shared.used_bytes());
         let rest = rest / FIRST_SEGMENT_BYTES * FIRST_SEGMENT_BYTES;
         if rest >= needed_bytes.max(FIRST_SEGMENT_BYTES) { bytes.min(rest) } else { bytes }
     }
 
-    /// Removes the files of all free segments. After an error, recovery removes the rest.
+    /// Removes the files of the empty segments that are kept ready for later commits. Stops at the
+    /// first error; any files that remain are removed when the spool is recovered.
     pub fn discard_free(&mut self) -> io::Result<()> {
         while let Some(free) = self.spare.take().or_else(|| self.shared.take_free()) {
             self.discard(free)?;
@@ -442,22 +451,26 @@ impl Writer {
     }
 
     /// Returns how many bytes this spool may use in total: the quota minus the size of the other
-    /// spools, but at least enough for the active segment and a next one of `bytes`.
+    /// spools. The result always leaves room for the active segment and for a new one whose size is
+    /// `bytes`.
     fn allowed_bytes(&self, bytes: u64) -> u64 {
         let rest = self.options.bytes_max.saturating_sub(self.other_bytes);
         rest.max(self.guaranteed_bytes(bytes))
     }
 
-    /// Returns how many bytes this spool may use even if the quota is exhausted: enough for the
-    /// active segment and a next one of `bytes`, each counted as at least full-sized. A spool needs
-    /// both, because a segment can be released only once it has a successor.
+    /// Returns how many bytes this spool may use even if the quota is exhausted. That is room for
+    /// two segments, because a segment can be freed only once it has a successor.
+    ///
+    /// The two are the active segment and a new one whose size is `bytes`. Each is counted with at
+    /// least the configured segment size.
     fn guaranteed_bytes(&self, bytes: u64) -> u64 {
         let active = self.active.as_ref().map_or(0, |active| active.store.len() as u64);
         active.max(self.options.segment_bytes) + bytes.max(self.options.segment_bytes)
     }
 
-    /// Returns a released segment, whose pages are still cached, or else a new one within the
-    /// quota. In memory mode, the new one is anonymous memory.
+    /// Returns an empty segment for the writer. It reuses a freed one if possible, because its
+    /// pages are still cached, and otherwise allocates one of size `bytes` within the quota. While
+    /// the disk is failing, the new segment is allocated in memory.
     fn free_segment(&mut self, bytes: u64) -> Result<FreeSegment, CommitError> {
         if !self.shared.disk_status().is_memory_mode() {
             match self.free_file(bytes) {
@@ -520,11 +533,12 @@ impl Writer {
         Ok(())
     }
 
-    /// Fails if a new file of `bytes` would leave less free disk space than `Options::headroom`
-    /// requires.
+    /// Fails if a new file of size `bytes` would leave less free disk space than
+    /// `Options::headroom` requires. The error is normally `Full`.
     ///
-    /// The error is normally `Full`. The spool's first two segments are checked only if the
-    /// headroom is strict, and fail with `Io`, so that the spool falls back to memory.
+    /// A spool cannot work without two segments, so the first two are exempt. If
+    /// `Headroom::is_strict` is set, they are checked too, but fail with `Io`, which makes the
+    /// spool fall back to memory.
     fn check_headroom(&self, bytes: u64) -> Result<(), CommitError> {
         let Headroom { free_bytes_min, is_strict } = self.options.headroom;
         let used_bytes = self.shared.used_bytes();
@@ -554,7 +568,8 @@ impl Writer {
         }
     }
 
-    /// Leaves memory mode if a file can be allocated, and otherwise backs off.
+    /// Tests whether the disk works again, after the spool has fallen back to memory. If a segment
+    /// file can be allocated, the spool returns to the disk. Otherwise the next attempt is delayed.
     fn try_disk(&mut self, now: Moment) {
         let retry_at = *self.retry_at.get_or_insert_with(|| now.after(self.retry_pause));
         if now < retry_at {
