@@ -115,7 +115,9 @@ pub mod ring {
 
 pub mod sender {
     pub mod load_balancer {
-        pub use crate::sender::load_balancer::{Action, Batch, Endpoint, LoadBalancer, Options};
+        pub use crate::sender::load_balancer::{
+            Action, BatchReservation, Endpoint, LoadBalancer, Options,
+        };
     }
     pub use crate::sender::producer::Sequence;
 }

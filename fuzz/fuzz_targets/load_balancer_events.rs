@@ -14,7 +14,7 @@ use logdrive::ids::EndpointId;
 use logdrive::ids::LaneId;
 use logdrive::ids::Moment;
 use logdrive::internals::sender::load_balancer::Action;
-use logdrive::internals::sender::load_balancer::Batch;
+use logdrive::internals::sender::load_balancer::BatchReservation;
 use logdrive::internals::sender::load_balancer::Endpoint;
 use logdrive::internals::sender::load_balancer::LoadBalancer;
 use logdrive::internals::sender::load_balancer::Options;
@@ -40,7 +40,7 @@ struct Driver {
     balancer: LoadBalancer,
     now: Moment,
     next_token: u64,
-    lanes: BTreeMap<LaneId, Vec<Batch>>,
+    lanes: BTreeMap<LaneId, Vec<BatchReservation>>,
 }
 
 impl Driver {
@@ -114,7 +114,7 @@ impl Driver {
     }
 
     fn assign(&mut self, bytes: u32, endpoints: Option<&[EndpointId]>) {
-        let batch = Batch { token: self.next_token, bytes, records: bytes / 100 };
+        let batch = BatchReservation { token: self.next_token, bytes, records: bytes / 100 };
         if let Some(lane) = self.balancer.assign(self.now, batch, endpoints, |_| true) {
             self.next_token += 1;
             self.lanes.entry(lane).or_default().push(batch);
@@ -149,7 +149,7 @@ impl Driver {
         }
     }
 
-    fn take(&mut self, lane: LaneId, position: u8) -> Option<Batch> {
+    fn take(&mut self, lane: LaneId, position: u8) -> Option<BatchReservation> {
         let batches = self.lanes.get_mut(&lane).filter(|batches| !batches.is_empty())?;
         Some(batches.remove(usize::from(position) % batches.len()))
     }

@@ -1,7 +1,7 @@
 //! The spools of this process and of earlier runs, as one ordered set of queues.
 //!
 //! Routers pull from the queues that they can send, and leave the others alone. A pulled record is
-//! *claimed* until it is resolved or released, and is not offered again. Records of a queue are
+//! *claimed* until it is resolved or requeued, and is not offered again. Records of a queue are
 //! offered oldest spool first, unless `spool.order` is `fresh_first`.
 //!
 //! Only `adoption.slots_max` adopted spools are open at a time. The others are *parked* (closed),
@@ -30,7 +30,8 @@ use crate::stats::refusal_reports::Fate;
 /// With `spool.order=fresh_first`, recent records are sent before older ones. A record counts as
 /// recent for at least one and at most two of these intervals after it enters the spool.
 const FRESH_INTERVAL: Duration = Duration::from_secs(1);
-/// How long newer spools wait for a spool that cannot be indexed for lack of file descriptors.
+/// The longest time that sending waits for an adopted spool whose files cannot be scanned, because
+/// the process is out of file descriptors. After that, the records of newer spools go first.
 const INDEXING_WAIT_MAX: Duration = Duration::from_secs(5);
 /// The maximum number of spools that are reopened at once when a read needs a closed spool. Adopted
 /// spools are closed temporarily to stay within `adoption.slots_max`.
@@ -48,9 +49,9 @@ pub(super) struct Offer {
     /// Whether this frame holds recent records and may be sent ahead of older ones. Only set with
     /// `spool.order=fresh_first`.
     is_fresh: bool,
-    /// Whether this frame holds old records and is offered only because its queue has no recent
-    /// ones. Old records have used up their share of the traffic, so other queues should go first.
-    /// Only set with `spool.order=fresh_first`.
+    /// Whether the router should serve other queues before it sends this frame. With
+    /// `spool.order=fresh_first`, old records get only a share of the traffic. This is set if the
+    /// frame is old and that share is used up, but its queue has no recent records to send instead.
     pub(super) is_out_of_turn: bool,
 }
 
@@ -66,8 +67,10 @@ struct Cursor {
 enum State {
     Open(Box<SpoolHandle>),
     /// The spool is closed temporarily, because at most `adoption.slots_max` adopted spools may be
-    /// open. A summary of its queues stays in memory, so that its records are still sent in order.
-    /// `is_recalled` is set once the sender has asked for the spool to be reopened.
+    /// open.
+    ///
+    /// `queues` keeps the size and the oldest and newest batch of each queue, so that records are
+    /// still sent in order. `is_recalled` is true if reopening has already been requested.
     Parked {
         queues: BTreeMap<QueueKey, QueueInfo>,
         totals: Box<Totals>,
@@ -90,7 +93,7 @@ struct Spool {
     has_losses: bool,
     /// When a router last read from the spool.
     used_at: Option<Moment>,
-    /// When indexing of the spool last made progress.
+    /// When the scan that finds the batches in the spool's files last made progress.
     indexed_at: Moment,
 }
 
@@ -171,14 +174,15 @@ impl Spool {
 struct FreshFirst {
     /// The percentage of sent frames that is reserved for old records.
     share: i64,
-    /// How far the old records are behind their `share`, in hundredths of a stored batch. While
-    /// this is positive, an old batch is sent next.
+    /// The balance that keeps old batches at `share` percent of the traffic. Sending a recent batch
+    /// adds `share`, and sending an old one subtracts `100 - share`. While the balance is positive,
+    /// an old batch is sent next.
     old_credit: i64,
-    /// The number of records that had been written to this process's spool at the start of the
-    /// previous `FRESH_INTERVAL`, and at the start of the current one. Records with numbers below
-    /// the first value are no longer recent.
+    /// Two samples of how many records this process has written to its spool, taken one
+    /// `FRESH_INTERVAL` apart, the older one first. A record counts as old, and loses its priority,
+    /// if it was written before the older sample.
     record_counts: [u64; 2],
-    /// When the current `FRESH_INTERVAL` began.
+    /// When the newer sample in `record_counts` was taken. The next is due `FRESH_INTERVAL` later.
     interval_started_at: Moment,
 }
 
@@ -190,7 +194,8 @@ pub(super) struct Backlog {
     slots_max: usize,
     fresh_first: Option<FreshFirst>,
     now: Moment,
-    /// Whether a read has failed since the last [`Backlog::refresh`], and should be tried again.
+    /// Whether a spool could not be read or opened in this iteration of the sender's event loop. If
+    /// so, the loop sets a timer to try again.
     pub(super) is_unavailable: bool,
     /// Kafka batches that an earlier process may have sent, as read from the send logs of adopted
     /// spools. The router takes them from here and resends them with their saved sequence numbers.
@@ -235,7 +240,9 @@ impl Backlog {
         }
     }
 
-    /// Takes over adopted spools and indexes new frames. Returns true if there is more to index.
+    /// Adds the spools that this process has newly adopted, and scans the open spools for batches
+    /// that are not in their queues yet. Returns true if the scan is unfinished, so the caller
+    /// should call this again at once.
     pub(super) fn refresh(&mut self, now: Moment) -> bool {
         (self.now, self.is_unavailable) = (now, false);
         self.mailbox.take().into_iter().for_each(|source| self.adopt(source));
@@ -303,19 +310,21 @@ impl Backlog {
         self.reader(spool).into_iter().for_each(|reader| reader.remove_batch(id, false));
     }
 
-    /// Whether the batches that earlier processes may have sent have been loaded from all adopted
-    /// spools. Kafka batches wait for this, so that they do not overtake those. A spool whose
-    /// indexing has stalled is not waited for.
+    /// Whether the send logs of all adopted spools have been read. New Kafka batches are held back
+    /// until then, because the unacknowledged batches of earlier processes must be resent first. A
+    /// spool whose files have been unreadable for `INDEXING_WAIT_MAX` is ignored.
     pub(super) fn is_restored(&self) -> bool {
         self.spools.values().all(|spool| spool.is_restored || !spool.is_loading(self.now))
     }
 
-    /// Lets adopted spools take turns at being open, since at most `adoption.slots_max` may be.
+    /// Closes and reopens adopted spools so that each gets a turn, since at most
+    /// `adoption.slots_max` may be open at a time.
     ///
-    /// If another spool is waiting to be opened, this passes an idle spool to `compact` and closes
-    /// it. Otherwise it asks to reopen closed spools as far as the limit allows. Returns false if a
-    /// spool is waiting and every open spool has records that are being sent, so that none can be
-    /// closed.
+    /// An idle spool is closed if another one is waiting to be opened. The `compact` callback runs
+    /// on it just before that. If no spool is waiting, closed spools are reopened up to the limit.
+    ///
+    /// Returns false if a spool is waiting but none can be closed, because all have records that
+    /// are being sent.
     pub(super) fn rotate(&mut self, mut compact: impl FnMut(&mut Reader)) -> bool {
         if !self.mailbox.parking().wants_slot {
             if self.mailbox.adoption_done() {
@@ -352,8 +361,8 @@ impl Backlog {
         true
     }
 
-    /// Asks to reopen the oldest of the temporarily closed spools that have a queue matching
-    /// `wanted`.
+    /// Requests that adopted spools be reopened, oldest first, if they were closed to stay within
+    /// `adoption.slots_max` and have a queue that matches `wanted`.
     ///
     /// Returns true if one will open soon. Returns false if there is no such spool, or if
     /// `adoption.slots_max` spools are already open and busy sending.
@@ -519,10 +528,12 @@ impl Backlog {
         Some(Offer { entry, selection, ..*previous })
     }
 
-    /// Looks for records that were skipped. Returns the first spool frame that still has records to
-    /// send between the given position and the queue's current read position.
+    /// Finds unsent records that the queue's read position has already passed. The search starts at
+    /// record number `record` of spool `first`, and returns the first spool frame that has such
+    /// records.
     ///
-    /// A Kafka partition uses this to catch up after a period in which it could not take records.
+    /// Reading skips the records of a Kafka partition that cannot take any. The partition uses this
+    /// method to fetch them later.
     pub(super) fn peek_passed(
         &mut self,
         key: &QueueKey,
@@ -543,8 +554,8 @@ impl Backlog {
         Ok(None)
     }
 
-    /// Returns the newest spool frame of a queue, or `None` if it has no records left to send or
-    /// cannot be read now.
+    /// Returns the unsent records of the queue's newest spool frame. Returns `None` if that frame
+    /// has no unsent records or cannot be read now.
     pub(super) fn peek_newest(&mut self, key: &QueueKey) -> Option<Offer> {
         let newest = |(id, spool): (&SpoolId, &Spool)| Some((*id, spool.queue(key)?.newest));
         let (id, entry) = self.spools.iter().rev().find_map(newest)?;
@@ -587,7 +598,8 @@ impl Backlog {
         Err(Unavailable)
     }
 
-    /// Moves the queue's cursor past a frame from [`Backlog::peek`] or [`Backlog::peek_after`].
+    /// Moves the queue's read position past the spool frame in `offer`, so that the next
+    /// [`Backlog::peek`] returns a later frame.
     pub(super) fn advance(&mut self, offer: &Offer) {
         if let Some(cursor) = self.cursor_mut(offer.selection.spool, &offer.selection.queue) {
             let end = offer.entry.records().end;
@@ -617,9 +629,9 @@ impl Backlog {
         }
     }
 
-    /// Marks the records as no longer being sent, but does not move the queue's read position back.
-    /// If that position is already past them, the caller must find them again with
-    /// [`Backlog::peek_passed`].
+    /// Marks the records as no longer being sent, and leaves the queue's read position unchanged.
+    /// Records behind that position are then found only by [`Backlog::peek_passed`]. Use `requeue`
+    /// instead to have them read again in the normal way.
     pub(super) fn unclaim(&mut self, selection: &Selection) {
         if let Some(spool) = self.spools.get_mut(&selection.spool) {
             selection.ranges.iter().for_each(|records| spool.unclaim(records));
@@ -628,15 +640,16 @@ impl Backlog {
 
     /// Gives back records that the router had taken for sending, and moves the queue's read
     /// position back so that they are offered again.
-    pub(super) fn release(&mut self, selection: &Selection) {
+    pub(super) fn requeue(&mut self, selection: &Selection) {
         self.unclaim(selection);
         if let Some(cursor) = self.cursor_mut(selection.spool, &selection.queue) {
             cursor.next = cursor.next.min(selection.position().1);
         }
     }
 
-    /// Loads the spool frame that holds `records`, from the spool and queue of `selection`. Returns
-    /// `None` if any of these records is unreadable or no longer pending.
+    /// Loads the spool frame that holds the record numbers `records`. `selection` only says which
+    /// spool and queue to look in. Returns `None` if any of the records is unreadable or no longer
+    /// pending.
     pub(super) fn load(
         &mut self,
         selection: &Selection,

@@ -16,7 +16,7 @@ use crate::outputs::session::{Answer, BatchInfo, RetryHint, Room, Scope, Sequenc
 use crate::primitives::ids::{LaneId, Moment};
 use crate::sender::backlog::Offer;
 use crate::sender::backoff::RETRY;
-use crate::sender::batch::{Batch, Encoding};
+use crate::sender::batch::{Encoding, PendingBatch};
 use crate::sender::context::{Context, Rejection};
 use crate::sender::load_balancer::{LaneState, LaneView, Target};
 use crate::sender::options::keeps_order;
@@ -34,34 +34,36 @@ use crate::stats::blocked::BlockedQueue;
 const PARTITION: i32 = 0;
 /// The number of batches in backoff at which the router stops reading from the backlog.
 const DELAYED_MAX: usize = 1 << 14;
-/// Limits the memory of a queue that is paused by its circuit breaker. Once this many of its
-/// batches wait for a retry, the queue tests the server with one of them instead of reading a newer
-/// batch from the spool.
+/// The maximum number of batches that a queue collects for retry while its circuit breaker pauses
+/// it. Each test of the server can read another batch from the spool. At this limit, the tests
+/// reuse the collected batches instead, which bounds their memory.
 const PROBED_MAX: usize = 1024;
 /// With `spool.order=strict`, the most by which a batch's timestamps may be ahead of an older batch
 /// that is still unacknowledged, in milliseconds. Loki refuses records that are more than an hour
 /// older than the newest record of the same Loki stream.
 const REORDER_MS_MAX: i64 = 10 * 60 * 1000;
-/// After this many failures, newer batches no longer wait for a batch to stay within
-/// `REORDER_MS_MAX` of it. Failures do not count while a circuit breaker pauses the whole queue.
+/// The number of failures after which a batch stops holding back much newer batches (see
+/// `REORDER_MS_MAX`), so that one bad batch cannot stall its queue. Failures do not count while a
+/// circuit breaker pauses the whole queue.
 const HOLDING_FAILURES_MAX: u32 = 4;
 
 /// A batch that the router has taken from the spool for sending, and the history of its attempts.
-struct PendingBatch {
-    batch: Batch,
+struct BalancedBatch {
+    batch: PendingBatch,
     /// The batch's original position in the backlog. Batches are sent in this order.
     position: Position,
     entry: Entry,
     history: RetryHistory,
     is_divisible: Option<bool>,
     sequence: Option<Sequence>,
-    /// How often this batch has failed while its queue was not paused and the server was not
-    /// overloaded. At [`HOLDING_FAILURES_MAX`], newer batches stop waiting for it.
+    /// The number of failures that are specific to this batch, as opposed to an outage or overload
+    /// of the server. At [`HOLDING_FAILURES_MAX`], newer batches may overtake this one without
+    /// limit.
     own_failures: u32,
 }
 
-impl PendingBatch {
-    fn new(batch: Batch, entry: Entry) -> Self {
+impl BalancedBatch {
+    fn new(batch: PendingBatch, entry: Entry) -> Self {
         let (position, history) = (batch.selection.position(), RetryHistory::default());
         Self {
             batch,
@@ -80,43 +82,44 @@ impl PendingBatch {
 }
 
 struct InFlight {
-    pending: PendingBatch,
+    pending: BalancedBatch,
     lane: LaneId,
     attempt: Attempt,
 }
 
 #[derive(Default)]
 struct Queue {
-    ready: BTreeMap<Position, PendingBatch>,
+    ready: BTreeMap<Position, BalancedBatch>,
     /// The number of this queue's batches that are in flight or backing off.
     outstanding: usize,
-    /// The unacknowledged batches that newer ones must not get too far ahead of; see
-    /// [`REORDER_MS_MAX`]. Each value is the batch's first timestamp in milliseconds and, if the
-    /// batch is in flight, its lane.
+    /// The unacknowledged batches that limit reordering: a batch whose timestamps are more than
+    /// [`REORDER_MS_MAX`] newer may not overtake them. Each value is the batch's first timestamp in
+    /// milliseconds, and its lane if it is in flight.
     holding: BTreeMap<Position, (i64, Option<LaneId>)>,
     /// When the queue began to fail, and the latest error.
     failure: Option<(Moment, String)>,
-    /// Whether the queue is catching up after a pause. It then has the oldest records and would
-    /// starve the other queues, so it sends at most every second batch while they have work.
+    /// Whether the queue is working off the records that piled up while its circuit breaker paused
+    /// it. The oldest records normally go first, so this queue would starve the others. It
+    /// therefore may not send twice in a row while another queue has a batch to send.
     is_catching_up: bool,
 }
 
 /// A summary of the responses from one read of a connection.
 #[derive(Default)]
 struct ReadSummary {
-    /// The number of batches that were in flight on the connection when the read began. If they
-    /// were sent in one request, they all get that request's status.
+    /// The number of batches that were in flight on the connection before the sender read these
+    /// responses from its socket. Batches that shared a request all get that request's status.
     batches: usize,
     is_overloaded: bool,
-    /// Whether a response has paused a queue and suggests that the whole server is failing, not
-    /// just one topic. The connection is then closed or drained.
+    /// Whether the responses suggest that the whole server is failing, not just one topic. If so,
+    /// the connection is closed, either at once or after its remaining responses.
     is_failing: bool,
 }
 
 /// Why a batch could not be sent now, which determines whether other batches are worth trying.
 #[derive(PartialEq, Eq)]
 enum NoRoom {
-    /// Only the batches of the same queue must wait.
+    /// The queue of the unsent batch cannot send now, but other queues may be able to.
     Queue,
     /// All batches must wait, because every lane is full.
     All,
@@ -125,7 +128,7 @@ enum NoRoom {
 pub(super) struct BalancedRouter {
     queues: BTreeMap<QueueKey, Queue>,
     /// Batches that are backing off, ordered by the time of their retry.
-    delayed: BTreeMap<(Moment, Position), PendingBatch>,
+    delayed: BTreeMap<(Moment, Position), BalancedBatch>,
     in_flight: HashMap<u64, InFlight>,
     breakers: Breakers,
     /// The test batches (probes) that are due but not sent yet. A queue that is paused by its
@@ -137,7 +140,8 @@ pub(super) struct BalancedRouter {
     /// Whether a batch must wait if its timestamps are more than [`REORDER_MS_MAX`] ahead of an
     /// unacknowledged batch. False for outputs with daily indices, which accept records of any age.
     limits_reordering: bool,
-    /// Whether the last batch came from a queue that is catching up.
+    /// Whether the last batch came from a queue that is working off old records after an outage. If
+    /// so, another queue goes next.
     was_catching_up: bool,
 }
 
@@ -223,8 +227,9 @@ impl BalancedRouter {
         }
     }
 
-    /// Returns the priority and location of the batch that a queue would send next, or `None` if
-    /// the queue has nothing to send. Batches that are ready for a retry come before new ones.
+    /// Describes the batch that the queue `key` would send next, so that the caller can choose
+    /// between queues. Returns `None` if the queue has nothing to send. Batches that are ready for
+    /// a retry come before new ones.
     fn head(&mut self, cx: &mut Context, key: &QueueKey) -> Option<Head> {
         let has_room = self.delayed.len() < DELAYED_MAX;
         let queue = self.queue(key);
@@ -248,22 +253,24 @@ impl BalancedRouter {
         })
     }
 
-    /// Creates a batch from the records of `offer`, and marks them as being sent. If `offer` is
-    /// `None`, removes and returns the queue's oldest batch that is ready for a retry.
+    /// Takes the next batch of the queue `key` for sending.
+    ///
+    /// If `offer` names unsent records in the spool, they become a new batch and are marked as
+    /// being sent. If it is `None`, the result is the oldest batch that is ready for a retry.
     fn take(
         &mut self,
         cx: &mut Context,
         key: &QueueKey,
         offer: Option<&Offer>,
-    ) -> Option<PendingBatch> {
+    ) -> Option<BalancedBatch> {
         let Some(offer) = offer else { return Some(self.queue(key).ready.pop_first()?.1) };
         cx.backlog.claim(&offer.selection);
-        Some(PendingBatch::new(Batch::new(offer.selection.clone()), offer.entry))
+        Some(BalancedBatch::new(PendingBatch::new(offer.selection.clone()), offer.entry))
     }
 
     /// Puts back a batch that could not be sent. If it was just read from the spool (`is_new`), its
     /// records return to the backlog. Otherwise it waits with its queue's other retries.
-    fn put_back(&mut self, cx: &mut Context, pending: PendingBatch, is_new: bool) {
+    fn put_back(&mut self, cx: &mut Context, pending: BalancedBatch, is_new: bool) {
         match is_new {
             true => cx.backlog.unclaim(&pending.batch.selection),
             false => self.enqueue(pending),
@@ -274,7 +281,7 @@ impl BalancedRouter {
         self.queues.entry(key.clone()).or_default()
     }
 
-    fn enqueue(&mut self, pending: PendingBatch) {
+    fn enqueue(&mut self, pending: BalancedBatch) {
         self.queue(&pending.batch.selection.queue).ready.insert(pending.position, pending);
     }
 
@@ -298,9 +305,11 @@ impl BalancedRouter {
         }
     }
 
-    /// Sends the test batches (probes) that are due, for queues that their circuit breakers have
-    /// paused on every connected server. A queue that is paused only on some servers probes them
-    /// with its regular batches in `send`.
+    /// Sends a test batch (probe) for each queue that circuit breakers have paused on all servers,
+    /// if the test is due. A success ends the pause.
+    ///
+    /// Queues that still have a working server are skipped here. They keep sending, and `send`
+    /// diverts one of their batches to the failed server as the test.
     fn send_probes(&mut self, cx: &mut Context) {
         for probe in std::mem::take(&mut self.probes) {
             let is_idle = |it: LaneView| {
@@ -324,15 +333,17 @@ impl BalancedRouter {
         }
     }
 
-    /// Chooses the batch with which a paused queue tests whether the server has recovered. If
-    /// `pulls_newest` is set, that may be the queue's newest batch in the spool. The returned flag
-    /// is true if the batch was just read from the spool, and false if it was waiting for a retry.
+    /// Chooses a batch for testing whether a failed server accepts a queue again. `pulls_newest`
+    /// allows reading the queue's newest batch from the spool for this purpose.
+    ///
+    /// Returns the batch and a flag, which is true if the batch was just read from the spool and
+    /// false if it was waiting for a retry.
     fn choose_probe(
         &mut self,
         cx: &mut Context,
         probe: &Probe,
         pulls_newest: bool,
-    ) -> Option<(PendingBatch, bool)> {
+    ) -> Option<(BalancedBatch, bool)> {
         let ready = &mut self.queue(&probe.queue).ready;
         // The best sample is a neighbour of a record that was accepted.
         let accepted = ready.values().rfind(|it| probe.is_sample && it.history.was_accepted);
@@ -353,13 +364,15 @@ impl BalancedRouter {
         Some((self.take(cx, &probe.queue, offer.as_ref())?, offer.is_some()))
     }
 
-    /// Sends a batch if a lane has room for it. Otherwise returns the batch in the error.
+    /// Sends a batch if a lane has room for it. Otherwise returns the batch in the error. If
+    /// `probe` is set, the batch tests whether the failed server that it names has recovered, and
+    /// goes only to that server.
     fn send(
         &mut self,
         cx: &mut Context,
-        mut pending: PendingBatch,
+        mut pending: BalancedBatch,
         probe: Option<&Probe>,
-    ) -> Result<(), (Box<PendingBatch>, NoRoom)> {
+    ) -> Result<(), (Box<BalancedBatch>, NoRoom)> {
         let key = pending.batch.selection.queue.clone();
         // The queue is paused on some servers only, so any of its batches can probe those.
         if probe.is_none()
@@ -399,12 +412,12 @@ impl BalancedRouter {
         let is_sample = probe.is_some_and(|probe| probe.is_sample);
         let Some((payload, flattens)) = self.build(cx, &mut pending, is_sample) else {
             cx.pool.handle_returned(cx.now, lane, reservation.token);
-            self.requeue(cx, pending, RETRY.shortest);
+            self.schedule_retry(cx, pending, RETRY.shortest);
             return Ok(());
         };
         self.number_batch(cx, &mut pending, &payload);
         probe.inspect(|probe| self.breakers.record_probe(cx.now, probe, reservation.token));
-        let PendingBatch { batch, sequence, history, .. } = &mut pending;
+        let BalancedBatch { batch, sequence, history, .. } = &mut pending;
         history.was_accepted = false;
         cx.transmit((lane, reservation.token), batch, payload, *sequence, (info, flattens));
         self.hold(&pending, Some(lane));
@@ -414,16 +427,16 @@ impl BalancedRouter {
         Ok(())
     }
 
-    /// Decides where a batch may be sent, so that it does not overtake an unacknowledged batch that
-    /// is more than [`REORDER_MS_MAX`] older.
+    /// Checks whether sending `pending` could overtake an unacknowledged batch that is more than
+    /// [`REORDER_MS_MAX`] older.
     ///
-    /// Returns `Ok(None)` if there is no such batch, so any lane will do. Returns `Ok(Some(lane))`
-    /// if all older batches are on `lane`, so this one may be added to their request. Returns `Err`
-    /// if the batch must wait.
+    /// Returns `Ok(None)` if it could not, so any lane will do. Otherwise the order is safe only if
+    /// `pending` travels in the same request as all older batches. The result is then
+    /// `Ok(Some(lane))` if those are all in flight on `lane`, and `Err` if `pending` must wait.
     fn request_to_join(
         &self,
         key: &QueueKey,
-        pending: &PendingBatch,
+        pending: &BalancedBatch,
     ) -> Result<Option<LaneId>, ()> {
         let mut older = self.queues[key].holding.range(..pending.position).map(|(_, it)| *it);
         match older.next() {
@@ -436,9 +449,10 @@ impl BalancedRouter {
         }
     }
 
-    /// Records whether newer batches must stay within `REORDER_MS_MAX` of this one. They no longer
-    /// must once it is finished or has failed too often. `lane` is where it is in flight, if it is.
-    fn hold(&mut self, pending: &PendingBatch, lane: Option<LaneId>) {
+    /// Updates the batch's entry in `Queue::holding`, which keeps much newer batches from
+    /// overtaking it. The entry is removed if the batch has no pending records left or has failed
+    /// too often. `lane` is the connection on which the batch is in flight, if any.
+    fn hold(&mut self, pending: &BalancedBatch, lane: Option<LaneId>) {
         let holds = self.limits_reordering
             && pending.own_failures < HOLDING_FAILURES_MAX
             && !pending.batch.selection.ranges.is_empty();
@@ -449,13 +463,16 @@ impl BalancedRouter {
         };
     }
 
-    /// Builds the payload of a batch's next attempt. The flag in the result is true if the records'
-    /// attributes must be flattened into one string field. Returns `None` if the spool is
+    /// Builds the bytes for the next attempt to send a batch. If `is_sample` is set, they hold only
+    /// one record where possible, as a test of the server.
+    ///
+    /// The returned flag is true if the records' attributes must be sent as one string field,
+    /// because the index has rejected their names or types. Returns `None` if the spool is
     /// unavailable, or if the batch is unreadable and was therefore dropped.
     fn build(
         &mut self,
         cx: &mut Context,
-        pending: &mut PendingBatch,
+        pending: &mut BalancedBatch,
         is_sample: bool,
     ) -> Option<(Payload, bool)> {
         let limit = cx.topic_metadata.batch_bytes_max(&pending.batch.selection.queue.topic);
@@ -490,7 +507,7 @@ impl BalancedRouter {
     /// If the batch is an unchanged spool frame, the number is saved with that frame, so that a
     /// retry after a crash uses the same number and the server recognizes it. For part of a frame
     /// nothing is saved; readers detect such duplicates by instance ID and record number.
-    fn number_batch(&mut self, cx: &mut Context, pending: &mut PendingBatch, payload: &Payload) {
+    fn number_batch(&mut self, cx: &mut Context, pending: &mut BalancedBatch, payload: &Payload) {
         let frame = if let Payload::Stored(frame) = payload { Some(frame) } else { None };
         let is_numbered = cx.settings.target.scheme.is_numbered;
         if pending.sequence.is_some() || !is_numbered && pending.batch.attempts > 0 {
@@ -528,7 +545,7 @@ impl BalancedRouter {
 
     /// Schedules the records of a batch that are still pending after an attempt, to be sent again
     /// after `pause`. Does nothing more if none are left.
-    fn requeue(&mut self, cx: &mut Context, pending: PendingBatch, pause: Duration) {
+    fn schedule_retry(&mut self, cx: &mut Context, pending: BalancedBatch, pause: Duration) {
         self.hold(&pending, None);
         if pending.batch.selection.ranges.is_empty() {
         } else if pause.is_zero() {
@@ -540,9 +557,11 @@ impl BalancedRouter {
     }
 }
 
-/// Describes the batch that a queue would send next: whether it has low priority
-/// (`Offer::is_out_of_turn`), its position in the backlog, and the spool frame to read it from. The
-/// frame is `None` if the batch is a retry that the router already holds.
+/// Describes the batch that a queue would send next.
+///
+/// The flag is true if other queues should go first, which happens to old records under
+/// `spool.order=fresh_first`. It is followed by the batch's position in the backlog, and by the
+/// spool frame to read it from. The frame is `None` for a retry, which the router already holds.
 type Head = (bool, Position, Option<Offer>);
 
 /// Whether the sequence number that is saved with a spool frame can be reused for a logdrive
@@ -697,16 +716,17 @@ impl BalancedRouter {
         let is_own_failure = !outcome.pause.is_zero() && !outcome.is_overloaded;
         pending.own_failures =
             if is_paused { 0 } else { pending.own_failures + u32::from(is_own_failure) };
-        self.requeue(cx, pending, outcome.pause);
+        self.schedule_retry(cx, pending, outcome.pause);
     }
 
-    /// Carries out the retry policy's decision for a batch with sequence numbers. If the batch is
-    /// sent again, it first waits for `pause`; the delay in `Verdict::Retry` is ignored.
+    /// Carries out `verdict`, the retry policy's decision for a batch with sequence numbers.
+    /// Records that are still pending afterwards are sent again after `pause`. That delay comes
+    /// from the circuit breakers, and overrides any delay in `verdict`.
     fn apply_verdict(
         &mut self,
         cx: &mut Context,
         (lane, token): (LaneId, u64),
-        mut pending: PendingBatch,
+        mut pending: BalancedBatch,
         verdict: Verdict,
         pause: Duration,
     ) {
@@ -735,9 +755,9 @@ impl BalancedRouter {
             Verdict::Rewrite(encoding) => batch.encoding = encoding,
             Verdict::Split(count) => {
                 let sequence = pending.sequence.and_then(|it| it.after(count));
-                self.enqueue(PendingBatch {
+                self.enqueue(BalancedBatch {
                     sequence,
-                    ..PendingBatch::new(batch.split_off(count), pending.entry)
+                    ..BalancedBatch::new(batch.split_off(count), pending.entry)
                 });
             }
             Verdict::Reject(reason, records) => {
@@ -759,7 +779,7 @@ impl BalancedRouter {
                 cx.pool.close(cx.now, lane, false);
             }
         }
-        self.requeue(cx, pending, pause);
+        self.schedule_retry(cx, pending, pause);
     }
 
     /// Returns the paused queues, each with the cause and duration of its failure.
@@ -775,7 +795,11 @@ impl BalancedRouter {
     }
 }
 
-/// Takes rejected records out of a selection, and drops them.
+/// Removes the rejected `records` from a batch's records (`selection`), and queues them to be saved
+/// as dead letters and dropped. `records` maps each record number to the server's error message.
+///
+/// `is_proven` means that the records are known to be at fault, rather than the server. Otherwise
+/// they are dropped only if their dead letters can be written.
 fn reject(
     cx: &mut Context,
     selection: &mut Selection,

@@ -13,11 +13,12 @@ pub(super) struct Encoding {
 }
 
 impl Encoding {
-    /// Packs the encoding into the `rewrite` and `time_ms` fields of a `SavedBatch`, so that a
-    /// retry after a crash is encoded in the same way.
+    /// Packs the replacement codec and timestamps into the `rewrite` and `time_ms` fields of a send
+    /// log entry, so that a retry after a crash is encoded in the same way.
     ///
-    /// Bits 0 to 3 of `rewrite` hold the codec's number plus 1, or 0 for the stored codec. Bits 4
-    /// and 5 hold the [`Times`] variant.
+    /// Bits 0 to 3 of `rewrite` hold the codec's number plus 1, or 0 if the codec is unchanged.
+    /// Bits 4 and 5 say whether the timestamps are kept (0), capped at `time_ms` (1) or set to it
+    /// (2).
     pub(super) fn to_stored(self) -> (u16, i64) {
         let (kind, time_ms) = match self.times {
             Times::Kept => (0, 0),
@@ -37,7 +38,7 @@ impl Encoding {
     }
 }
 
-/// The size, codec and timestamps of a batch's latest attempt.
+/// The size, codec and record timestamps of a batch as it was last sent.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Sent {
     pub(super) bytes: usize,
@@ -48,10 +49,10 @@ pub(super) struct Sent {
     pub(super) max_ms: i64,
 }
 
-/// Records that are sent together. The backlog does not offer them again until the router gives
-/// them back, and forgets them once their final outcome is stored.
+/// A batch that a router has taken from the backlog, and that has no final outcome yet. Its records
+/// stay in the spool, but are not put into another batch unless the router requeues them.
 #[derive(Debug)]
-pub(super) struct Batch {
+pub(super) struct PendingBatch {
     pub(super) selection: Selection,
     pub(super) encoding: Encoding,
     pub(super) attempts: u32,
@@ -67,15 +68,17 @@ pub(super) struct RetryState {
     pub(super) backoff: Backoff,
     /// Whether the server has reported a checksum error.
     pub(super) was_corrupt: bool,
-    /// How often this batch has failed with an unclassified error although the server had accepted
-    /// other batches since the previous one. Enough of these mark the batch as invalid.
+    /// How often this batch has failed with an error of unknown cause while the server worked for
+    /// other batches. A failure counts only if another batch was accepted since this batch's
+    /// previous such failure. At `SUSPICIONS_MAX`, this batch is treated as invalid.
     pub(super) suspicions: u32,
-    /// The server's total of accepted batches when this batch last failed with an unclassified
-    /// error. A higher total at the next failure shows that the server works for other batches.
+    /// How many batches the server had acknowledged when this batch last failed with an error of
+    /// unknown cause. If that number is higher at the next failure, the server works for other
+    /// batches.
     pub(super) accepted: Option<u64>,
 }
 
-impl Batch {
+impl PendingBatch {
     pub(super) fn new(selection: Selection) -> Self {
         Self {
             selection,

@@ -56,7 +56,8 @@ enum Body {
     /// The request has no separate body: it carries no records, or they are part of
     /// `Transmit::head`.
     None,
-    /// The records in their stored format.
+    /// The records as the body of a Kafka record batch, which is the spool's format. They are
+    /// written to the socket without re-encoding.
     Stored(Payload),
     /// The records, re-encoded in the protocol's format.
     Encoded(Vec<u8>),
@@ -83,15 +84,16 @@ enum WriteState {
 
 /// The state of the check that confirms delivery for a protocol without acknowledgements.
 ///
-/// Batches count as delivered if the server reads everything and then closes the connection. A
-/// server that is killed after its last read looks the same, except that its port no longer accepts
-/// connections. So the sender opens a second connection to tell the two cases apart.
+/// Batches count as delivered if the server reads everything and then closes the connection. But
+/// the connection also closes if the server is killed, perhaps before it has saved the records. The
+/// sender therefore opens a second connection: if that succeeds, the server is still running.
 enum CloseCheck {
     None,
-    /// The server has closed the connection, and the pool must open a second connection to it.
+    /// The server has closed the connection. The pool must now connect to it again, to check that
+    /// it is still running.
     Wanted,
     Connecting(Box<dyn Stream>),
-    /// The second connection has succeeded or failed.
+    /// The test connection to the server has succeeded or failed, so the check is over.
     Finished(Box<dyn Stream>),
 }
 
@@ -121,7 +123,8 @@ pub(crate) struct Connection {
     pub target: Target,
     /// The host name and port of the server, which may be behind a proxy.
     pub server: (String, u16),
-    /// The generation of the credentials with which the connection was opened.
+    /// How often the client's credentials had changed when this connection was opened. If they have
+    /// changed again since, the connection is replaced.
     pub generation: u32,
     /// Whether the connection has been reported to the load balancer as ready for batches.
     pub is_open: bool,
@@ -131,7 +134,8 @@ pub(crate) struct Connection {
     /// key is the token that identifies the send attempt.
     payloads: HashMap<u64, Payload>,
     outgoing: VecDeque<Outgoing>,
-    /// The job that is encoding the body of the last request in `outgoing`.
+    /// The background job that is encoding the body of the newest queued request, if there is one.
+    /// Writing waits until it has finished.
     encoding: Option<JobHandle>,
     /// The size of the batches that are not fully written to the socket, before any re-encoding.
     unwritten_bytes: usize,
@@ -140,7 +144,8 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Wraps a stream that is still connecting.
+    /// Wraps a socket that is still connecting to the address `target`. `server` is the host name
+    /// and port, and `generation` is the number of times that the credentials have changed so far.
     pub(crate) fn new(
         target: Target,
         server: (String, u16),
@@ -257,7 +262,8 @@ impl Connection {
         matches!(self.close_check, CloseCheck::Wanted)
     }
 
-    /// Starts the [`CloseCheck`] with a second stream to the same server.
+    /// Starts to check whether the server is still running after it has closed this connection.
+    /// `stream` is a new socket that is connecting to the same server; see [`CloseCheck`].
     pub(crate) fn start_close_check(&mut self, stream: Box<dyn Stream>) {
         self.close_check = CloseCheck::Connecting(stream);
     }

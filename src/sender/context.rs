@@ -10,7 +10,7 @@ use crate::coordination::topic_metadata::TopicMetadata;
 use crate::outputs::session::{Answer, BatchInfo, Outgoing, Retriable, RetryHint};
 use crate::primitives::ids::{LaneId, Moment};
 use crate::sender::backlog::Backlog;
-use crate::sender::batch::{Batch, Sent};
+use crate::sender::batch::{PendingBatch, Sent};
 use crate::sender::events::ServerError;
 use crate::sender::load_balancer;
 use crate::sender::payload::{Payload, PayloadBuilder};
@@ -21,8 +21,8 @@ use crate::sender::selection::{OWN, Selection};
 use crate::spool::send_log::EntryId;
 use crate::spool::{DropReason, Resolution};
 
-/// The slowest link speed that is allowed for. A batch that keeps timing out gets a longer
-/// acknowledgement deadline, but at most the extra time that its transfer takes at this speed.
+/// The slowest link speed that the sender supports. A batch that keeps timing out gets a longer
+/// acknowledgement deadline. The extension is limited to the batch's size divided by this speed.
 const BYTES_PER_SECOND_MIN: usize = 2_000;
 
 /// What the sender does when the server rejects a batch from this process's own spool.
@@ -51,8 +51,9 @@ pub(super) struct Rejection {
     pub(super) partition: i32,
     /// The server's reason for each record. Empty if the server did not identify the records.
     pub(super) reasons: Vec<String>,
-    /// Whether the records are proven invalid. If not, they are dropped only if their dead letters
-    /// can be written.
+    /// Whether the records are known to be at fault. This is false if the server has been failing
+    /// repeatedly, and so may be at fault itself. Such records stay pending unless they can be
+    /// saved as dead letters.
     pub(super) is_proven: bool,
 }
 
@@ -68,7 +69,8 @@ pub(super) struct Context {
     pub(super) settlements: Vec<Settlement>,
     /// The latest error of each topic, until the event loop emits it as an event.
     pub(super) errors: BTreeMap<String, ServerError>,
-    /// A description of the change, if the URL now leads to a different cluster.
+    /// A message saying that the URL now leads to a different Kafka cluster. It waits here until
+    /// the event loop adds it to the statistics.
     pub(super) cluster_change: Option<String>,
     /// When a server first rejected a batch as too large, which lowered a topic's size limit. All
     /// such limits are forgotten `metadata.age_max` later. `None` if no limit is lowered.
@@ -95,15 +97,16 @@ impl Context {
         at <= self.now
     }
 
-    /// Returns a request to the load balancer for room for a batch of about `bytes`. The request
-    /// carries a new token, the unique ID of this attempt to send the batch.
-    pub(super) fn reservation(&mut self, bytes: usize) -> load_balancer::Batch {
+    /// Creates the value with which the load balancer reserves room on a connection for a batch of
+    /// about `bytes`. It carries a new token, the unique ID of this attempt to send the batch.
+    pub(super) fn reservation(&mut self, bytes: usize) -> load_balancer::BatchReservation {
         self.last_token += 1;
-        load_balancer::Batch { token: self.last_token, bytes: bytes as u32, records: 0 }
+        load_balancer::BatchReservation { token: self.last_token, bytes: bytes as u32, records: 0 }
     }
 
-    /// Whether this process is a relay that passes a rejection of these records back to the client
-    /// that sent them, instead of searching for the invalid records itself.
+    /// Whether a rejection of the records in `selection` is passed back to the client that sent
+    /// them. Only a relay does that, and only for its own spool, not for adopted ones. Otherwise
+    /// the sender searches for the invalid records itself.
     pub(super) fn is_returned(&self, selection: &Selection) -> bool {
         self.rejection_mode == RejectionMode::Returned && selection.spool == OWN
     }
@@ -147,11 +150,12 @@ impl Context {
         self.settlements.extend(Some(settlement).filter(|it| !it.selection.ranges.is_empty()));
     }
 
-    /// Sends a batch on the lane that was reserved with `token`.
+    /// Sends a batch on `lane`, where the load balancer has reserved room for it under the attempt
+    /// ID `token`. If `flattens` is set, each record's attributes are sent as one string field.
     pub(super) fn transmit(
         &mut self,
         (lane, token): (LaneId, u64),
-        batch: &mut Batch,
+        batch: &mut PendingBatch,
         payload: Payload,
         sequence: Option<Sequence>,
         (info, flattens): (BatchInfo<'_>, bool),
@@ -171,7 +175,7 @@ impl Context {
         let records = payload.record_count();
         self.pool
             .balancer
-            .resize(lane, load_balancer::Batch { token, bytes: bytes as u32, records });
+            .resize(lane, load_balancer::BatchReservation { token, bytes: bytes as u32, records });
         if self.settings.target.scheme.is_numbered {
             // A batch that the server may already have cannot be split. In case the link has become
             // too slow for it, its deadline doubles with each lost attempt after the first.
@@ -189,12 +193,12 @@ impl Context {
     /// Decides what to do with a batch with sequence numbers after the server's `answer`. Also
     /// remembers any size limit, refused codec or throttling that the answer reveals.
     ///
-    /// `is_in_doubt` means that the server may have stored an earlier attempt without acknowledging
-    /// it.
+    /// `is_in_doubt` means that the server may have appended an earlier attempt without
+    /// acknowledging it.
     pub(super) fn decide_retry(
         &mut self,
         lane: LaneId,
-        batch: &mut Batch,
+        batch: &mut PendingBatch,
         answer: Answer,
         is_in_doubt: bool,
     ) -> Verdict {
@@ -226,7 +230,7 @@ impl Context {
     /// If `answer` is an error, records it in the server's statistics and emits an event. There is
     /// no event if a first attempt fails with an error that a backoff or a metadata refresh
     /// normally resolves.
-    pub(super) fn report_answer(&mut self, lane: LaneId, batch: &Batch, answer: &Answer) {
+    pub(super) fn report_answer(&mut self, lane: LaneId, batch: &PendingBatch, answer: &Answer) {
         let Some(reason) = answer.reason() else { return };
         let is_routine = batch.attempts == 1
             && matches!(

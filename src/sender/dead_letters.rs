@@ -71,7 +71,8 @@ struct DeadLetterFile {
 #[derive(Debug)]
 struct FullScan {
     at: Moment,
-    /// The largest file that the scan found. If it is gone, a replay has freed space. Checking that
+    /// The largest dead letter file at the time of the directory scan. Replaying dead letters
+    /// deletes their files, so if this one is gone, the quota may have room again. Checking that
     /// takes one system call instead of another scan.
     largest_file: Option<PathBuf>,
 }
@@ -151,7 +152,7 @@ impl DeadLetters {
         Ok(())
     }
 
-    /// Appends and syncs `parts`. After an error, `parts` holds those that are not stored.
+    /// Appends and syncs `parts`. After an error, `parts` holds those that are not saved.
     fn append(&mut self, dir: &Path, parts: &mut &[Payload]) -> io::Result<()> {
         if !self.open.get(dir).is_some_and(|letters| letters.segment.is_in_place()) {
             if self.open.len() >= OPEN_MAX {
@@ -207,8 +208,9 @@ impl DeadLetterFile {
     }
 }
 
-/// Returns the total size of the readable files three levels below `dir`, and the path of the
-/// largest one.
+/// Returns the total size of the dead letter files, which are at
+/// `dir/<instance>/<topic>-<partition>/`, and the path of the largest one. Unreadable entries are
+/// skipped.
 fn scan(dir: &Path) -> (u64, Option<PathBuf>) {
     let list = |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten();
     let mut total = 0;

@@ -42,7 +42,7 @@ struct WorkQueue {
     sender: Waker,
 }
 
-/// The encoder threads of one sender.
+/// The thread pool that encodes and compresses request bodies for one sender.
 pub(super) struct Encoders {
     shared: Arc<WorkQueue>,
     threads: Vec<Thread<()>>,

@@ -26,7 +26,8 @@ pub(crate) struct ServerError {
 pub(crate) struct EventEmitter {
     notifier: Notifier,
     known: BTreeMap<String, ReceiverState>,
-    /// The errors of each topic that were emitted since `errors_since`.
+    /// The error messages that each topic has emitted as events in the current `ERROR_INTERVAL`.
+    /// They are remembered in order to suppress repeats.
     errors: BTreeMap<String, Vec<String>>,
     errors_since: Moment,
 }
@@ -34,7 +35,8 @@ pub(crate) struct EventEmitter {
 /// The last reported state of a receiver.
 #[derive(Clone, Copy, Default)]
 struct ReceiverState {
-    /// `None` until the first connection succeeds or fails.
+    /// Whether the receiver was last reported as up (connected) or as down. `None` until the first
+    /// connection succeeds or fails.
     is_up: Option<bool>,
     /// The failure count at the last update. A higher count means a new failure.
     failures: u64,
@@ -45,7 +47,8 @@ impl EventEmitter {
         Self { notifier, known: BTreeMap::new(), errors: BTreeMap::new(), errors_since: Moment(0) }
     }
 
-    /// Reports that a server has refused records of `topic`, subject to [`ERROR_INTERVAL`].
+    /// Emits an event that a server has refused records of `topic`. Within each [`ERROR_INTERVAL`],
+    /// a topic emits the same error only once, and at most `ERRORS_MAX` different ones.
     pub(super) fn emit_error(&mut self, now: Moment, topic: String, error: ServerError) {
         if now.since(self.errors_since) >= ERROR_INTERVAL {
             self.errors.clear();

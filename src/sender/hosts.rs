@@ -21,12 +21,14 @@ pub(crate) struct Hosts {
     /// The discovery thread. `None` if the URL lists the hosts itself, or if the thread could not
     /// start.
     discovery: Option<discovery::Discovery>,
-    /// The primary hosts, indexed by ID. `None` is an unused ID.
+    /// The primary hosts: those that the URL or service discovery lists, as opposed to the fallback
+    /// hosts in the `standby` option. A host's index is its ID, and `None` marks an unused ID.
     known: Vec<Option<(String, u16)>>,
     starts_failed: u64,
     /// The standby hosts, in priority order.
     standby: Vec<load_balancer::Endpoint>,
-    /// How many standbys are in use.
+    /// How many of the fallback hosts in `standby` are in use, counted from the first. It is zero
+    /// unless all other hosts are failing.
     promoted: usize,
 }
 
@@ -106,7 +108,8 @@ impl Hosts {
         true
     }
 
-    /// Returns the primary hosts and the standbys that are in use.
+    /// Returns the endpoints to connect to: the hosts from the URL or from service discovery, and
+    /// any fallback hosts (the `standby` option) that currently replace them.
     pub(crate) fn endpoints(&self) -> Vec<load_balancer::Endpoint> {
         let numbered = self.known.iter().enumerate();
         let hosts = numbered.filter_map(|(index, host)| Some((index, host.as_ref()?)));
@@ -141,14 +144,16 @@ impl Hosts {
     }
 }
 
-/// The host index of the first standby, which is above the index of any primary.
+/// The number from which the fallback hosts in the `standby` option are numbered. Hosts from the
+/// URL or from service discovery are numbered from 0, so their endpoint IDs do not collide.
 const FIRST_STANDBY: usize = 1 << 16;
 
 /// The bit that is set in the endpoint ID of a host from the URL or from service discovery, and
 /// clear in that of a broker from Kafka metadata.
 const HOST: u32 = 1 << 31;
 
-/// Returns the endpoint ID of a host from the URL or from discovery.
+/// Returns the endpoint ID of a host from the URL or from service discovery. `index` is the host's
+/// position in the host list, or at least `FIRST_STANDBY` for a fallback host.
 pub(crate) fn host_endpoint(index: usize) -> EndpointId {
     EndpointId(HOST | index as u32)
 }

@@ -16,7 +16,11 @@
 //!
 //! * The [`backlog`] owns it until a router can send it. A blocked topic therefore waits on disk.
 //! * A [`router`] then *claims* it and keeps it in a batch that is queued, in flight or backing
-//!   off. The claim ends with a *settlement* (the final outcome), or with a release to the backlog.
+//!   off. The claim ends with a *settlement* (the final outcome), or when the router *requeues*
+//!   the record, which returns it to the backlog.
+//! * For Kafka, a claimed record that has a key first waits in memory, decompressed, until its
+//!   partition puts it into a batch. All partitions share `WINDOW_BYTES_MAX` of such memory. This
+//!   is only a copy, so the router can free it by requeuing the record.
 //!
 //! The connection pool holds only the bytes that it is writing. A *lane* is a connection that keeps
 //! its ID across reconnects, and a *token* identifies one attempt to send a batch. When a
@@ -124,8 +128,9 @@ const BLOCKED_AFTER: Duration = Duration::from_secs(1);
 pub(crate) struct Parts {
     /// The spool of this process.
     pub own: SpoolHandle,
-    /// The arena of this process, and the index at which it stores the progress of this sender's
-    /// destination. `None` for a relay, which has no arena.
+    /// The arena of this process, and the index of this sender's destination among the client's
+    /// destinations. The arena keeps the delivery progress of each. `None` for a relay, which has
+    /// no arena.
     pub arena: Option<(Arc<Arena>, usize)>,
     pub topic_metadata: Arc<TopicMetadata>,
     pub settings: Arc<Settings>,
@@ -169,7 +174,8 @@ pub(crate) struct Sender {
     user: u32,
     /// When to next check whether a failing spool disk works again.
     repair_at: Moment,
-    /// When the periodic cleanup runs next; see `EXPIRY_INTERVAL`.
+    /// When to next clear the cache of decompressed batches, and to forget outdated size and
+    /// timestamp limits.
     expire_at: Moment,
     seed: u64,
     is_running: bool,
@@ -269,7 +275,7 @@ impl Sender {
         self.awaits_adoption &= !self.is_adoption_done;
         let has_more = self.cx.backlog.refresh(now);
         if self.mailbox.take_eviction_request() {
-            self.router.release_unsent(&mut self.cx);
+            self.router.requeue_unsent(&mut self.cx);
             quota::make_space(&mut self.cx.backlog);
             // The batcher asks again if it still has no room.
             self.mailbox.take_eviction_request();
@@ -368,8 +374,11 @@ impl Sender {
         }
     }
 
-    /// Saves rejected records as dead letters, and then drops them from the spool. If the dead
-    /// letters cannot be saved, records that are not proven invalid return to the backlog instead.
+    /// Saves rejected records as dead letters, and then drops them from the spool with `resolution`
+    /// as their final outcome.
+    ///
+    /// If the dead letters cannot be saved, and the server rather than the records may be at fault
+    /// (`rejection.is_proven` is false), the records are requeued instead.
     fn reject(&mut self, selection: &Selection, resolution: Resolution, rejection: &Rejection) {
         let (mut runs, mut letters) = (Vec::new(), Vec::new());
         let mut reasons = &rejection.reasons[..];
@@ -394,7 +403,7 @@ impl Sender {
             self.dead_letters.keep(self.cx.now, instance, topic, partition, &letters).is_ok()
         });
         if !is_kept && !rejection.is_proven {
-            return self.cx.backlog.release(selection);
+            return self.cx.backlog.requeue(selection);
         }
         let kept = letters.iter().filter(|_| is_kept).map(Payload::record_count).sum::<u32>();
         self.counters.batch.dead_letters_lost.add((selection.record_count() - kept).into());
@@ -529,11 +538,11 @@ impl Sender {
         }
     }
 
-    /// Makes up for the bytes that this process has written beyond the spool quota, by evicting
-    /// about as many from adopted spools, which share that quota.
+    /// Brings the spools back within their shared quota after this process has exceeded it. It
+    /// evicts about as many bytes from the adopted spools as were written beyond the quota.
     ///
-    /// Does nothing if delivery is expected to free the space: if some adopted records have already
-    /// been delivered, or if the destination is up and no topic is blocked.
+    /// Does nothing if delivery is expected to free the space. That is the case if adopted records
+    /// have already been delivered, or if the destination is up and accepts every topic.
     fn repay_overdraft(&mut self) {
         let bytes = self.mailbox.take_overdraft_bytes();
         let is_stuck = |loads: &TopicLoads| !loads.is_online || loads.has_blocked();
@@ -541,7 +550,7 @@ impl Sender {
             && self.cx.backlog.adopted_delivered == 0
             && is_stuck(&self.mailbox.topic_loads())
         {
-            self.router.release_unsent(&mut self.cx);
+            self.router.requeue_unsent(&mut self.cx);
             quota::shrink_adopted(&mut self.cx.backlog, bytes);
         }
     }

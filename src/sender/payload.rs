@@ -69,8 +69,8 @@ impl Payload {
 pub(super) enum BuildError {
     /// The spool cannot be read at present, so the caller should try again later.
     Unavailable,
-    /// The records in `Selection::ranges[index]` are unreadable, or cannot be put into one batch
-    /// with the ranges before them. The value is that index.
+    /// The value is the index of one of the batch's record ranges. The records in that range are
+    /// unreadable, or cannot be merged into one batch with the ranges before it.
     Range(usize),
 }
 
@@ -80,8 +80,8 @@ impl From<Unavailable> for BuildError {
     }
 }
 
-/// A decompressed spool frame. If it was unpacked for keyed records, its memory counts towards
-/// `WINDOW_BYTES_MAX` until it is dropped.
+/// A decompressed spool frame. If it holds keyed records that wait for their Kafka partitions, its
+/// memory counts towards the limit on such records (`WINDOW_BYTES_MAX`) until it is freed.
 pub(super) struct UnpackedFrame {
     pub(super) unpacked: DecompressedBatch,
     spool: SpoolId,
@@ -125,8 +125,8 @@ pub(super) struct PayloadBuilder {
 }
 
 impl PayloadBuilder {
-    /// Returns how many bytes of the buffer for keyed records are in use: the memory of all frames
-    /// from [`PayloadBuilder::unpack_for_window`] that have not been dropped yet.
+    /// Returns the memory in bytes that is used by decompressed keyed records while they wait for
+    /// their Kafka partitions. No more of them are read once this reaches `WINDOW_BYTES_MAX`.
     pub(super) fn window_bytes(&self) -> usize {
         // Relaxed: only the sender thread uses the counter.
         self.window_bytes.load(Ordering::Relaxed)
@@ -134,9 +134,9 @@ impl PayloadBuilder {
 
     /// Decompresses a spool frame of keyed records, or returns `None` if it is corrupt.
     ///
-    /// Until the result is dropped, its memory counts towards `window_bytes`. So does an estimate
-    /// for the entries that will refer to it from the partitions' queues, at `piece_bytes` per
-    /// entry.
+    /// Until the result is freed, it counts towards the memory limit for keyed records
+    /// (`WINDOW_BYTES_MAX`). The partitions' queues need memory to track these records too, so an
+    /// estimate for that is added. `piece_bytes` is the size of one entry in such a queue.
     pub(super) fn unpack_for_window(
         &self,
         spool: SpoolId,
@@ -211,9 +211,8 @@ impl PayloadBuilder {
         annotated.or_else(|_| self.build(backlog, selection, Encoding::default(), &[])).ok()
     }
 
-    /// Whether the records may be split over several batches. That requires their stored batches to
-    /// carry the headers with the instance ID and record numbers, by which readers detect
-    /// duplicates.
+    /// Whether the records may be split over several batches. That requires an identity header in
+    /// each of their spool frames, so that readers can still detect duplicates after a split.
     pub(super) fn is_divisible(&mut self, backlog: &mut Backlog, selection: &Selection) -> bool {
         (0..selection.ranges.len()).all(|index| {
             self.load(backlog, selection, index).is_ok_and(|it| it.unpacked.has_identity())

@@ -43,7 +43,8 @@ const UNWRITTEN_BYTES_TOTAL: usize = 8 << 20;
 const NO_HANDSHAKE: &str =
     "the server accepts connections but does not respond; check that it speaks";
 
-/// Appended to the error when a server disconnects before it has acknowledged any batch.
+/// A hint that the server may require authentication. It is added to the error message if SASL is
+/// off and the server disconnects before it has acknowledged any batch.
 const SASL_HINT: &str =
     " before acknowledging anything; it may require authentication (sasl.mechanism)";
 
@@ -183,12 +184,13 @@ impl ConnectionPool {
     /// Chooses a connection for a batch and reserves room on it, or returns `None` if none has
     /// room. Only servers for which `allows` returns true are considered.
     ///
-    /// A connection that can add the batch to a request that it is about to send is preferred. If
-    /// `joins` is set, the batch may only be added to such a request on that lane.
+    /// It prefers a connection that has an unsent request which the batch can be added to. If
+    /// `joins` names a lane, the batch must be added to that lane's unsent request, or else is not
+    /// assigned.
     pub(super) fn assign(
         &mut self,
         now: Moment,
-        batch: load_balancer::Batch,
+        batch: load_balancer::BatchReservation,
         info: &BatchInfo<'_>,
         joins: Option<LaneId>,
         allows: impl Fn(Target) -> bool,
@@ -212,7 +214,7 @@ impl ConnectionPool {
     pub(super) fn assign_leader(
         &mut self,
         now: Moment,
-        batch: load_balancer::Batch,
+        batch: load_balancer::BatchReservation,
         info: &BatchInfo<'_>,
         leaders: &[EndpointId],
         partitions: &[i32],
@@ -231,8 +233,8 @@ impl ConnectionPool {
         Some((lane, index_of(lane)?))
     }
 
-    /// Passes a batch to its lane's session. If the session has just closed, the attempt is
-    /// reported through `take_lost`.
+    /// Passes a batch to its lane's session. If the session has just closed, the batch is treated
+    /// like one that was in flight on a lost connection, so the router retries it.
     pub(super) fn send(
         &mut self,
         now: Moment,
@@ -248,9 +250,9 @@ impl ConnectionPool {
         self.drain_full(now, lane);
     }
 
-    /// Starts to close the connection gracefully if its session takes no more batches. This applies
-    /// to protocols without acknowledgements, where only a clean close confirms that batches have
-    /// arrived.
+    /// Starts to close the connection gracefully if its session refuses further batches. That
+    /// happens when an HTTP connection is about to end, and with protocols that have no
+    /// acknowledgements, where it takes a clean close to confirm the batches sent so far.
     fn drain_full(&mut self, now: Moment, lane: LaneId) {
         if self.session(lane).is_some_and(|session| session.is_full()) {
             self.balancer.drain(now, lane);
@@ -269,9 +271,9 @@ impl ConnectionPool {
         self.balancer.handle_returned(now, lane, token);
     }
 
-    /// Returns the total number of batches that have been acknowledged. For Kafka, only the broker
-    /// of `lane` counts, because no other could have taken its batches. Otherwise all servers
-    /// count.
+    /// Returns how many batches have been acknowledged by the servers that could take the batches
+    /// of `lane`. For Kafka, that is only the lane's own broker. For other outputs, it is all
+    /// servers.
     pub(crate) fn acknowledged_batches(&self, lane: LaneId) -> u64 {
         let pinned = self.settings.target.scheme.routing == Routing::Partitions;
         let target = self.connection(lane).map(|connection| connection.target);
@@ -294,8 +296,9 @@ impl ConnectionPool {
         }
     }
 
-    /// Whether any connection that is ready and not throttled answers `info` with `wanted`. For
-    /// example, `Room::OtherTopic` asks whether a batch of another topic could be sent instead.
+    /// Asks each connection that is ready and not throttled whether it has room for the batch that
+    /// `info` describes. Returns true if any gives the answer `wanted`. For example, pass
+    /// `Room::OtherTopic` to find out whether a batch of another topic could be sent instead.
     pub(super) fn has_room(&self, info: &BatchInfo<'_>, wanted: Room) -> bool {
         let bytes = u32::try_from(info.bytes).unwrap_or(u32::MAX);
         self.balancer.lanes_with_room(bytes).any(|lane| {
@@ -377,9 +380,11 @@ impl ConnectionPool {
         }
     }
 
-    /// Whether the lane is opening a second connection, to find out whether its server closed the
-    /// first one normally or died. If so, every socket event must go to [`ConnectionPool::read`],
-    /// even if the socket is not readable.
+    /// Whether the lane is opening a test connection after its server has closed the previous one.
+    /// If the test succeeds, the server is still running, so the close was not caused by a crash.
+    ///
+    /// During the test, every socket event must go to [`ConnectionPool::read`], even if the socket
+    /// is not readable.
     pub(crate) fn is_checking_close(&self, lane: LaneId) -> bool {
         self.connection(lane).is_some_and(Connection::is_checking_close)
     }
@@ -618,9 +623,9 @@ impl ConnectionPool {
         self.failures.insert(address, reason);
     }
 
-    /// Checks whether the servers lack support for producer IDs. Returns true if at least one
-    /// connection is ready and none supports them, and then records the reason as each server's
-    /// last error.
+    /// Returns true if at least one connection is ready and no such connection supports producer
+    /// IDs. In that case, the lack of support also becomes each server's last error in the
+    /// statistics.
     pub(crate) fn record_missing_producer_support(&mut self) -> bool {
         let mut lacking = Vec::new();
         for lane in self.ids() {
@@ -707,8 +712,8 @@ impl ConnectionPool {
         self.set_endpoints(now);
     }
 
-    /// Updates the endpoints to include the current hosts from the URL or from service discovery.
-    /// Brokers that are known from Kafka metadata remain endpoints too.
+    /// Puts the current hosts from the URL or from service discovery into the list of endpoints, in
+    /// place of any earlier ones. Brokers that are known from Kafka metadata stay in the list.
     pub(crate) fn restore_hosts(&mut self, now: Moment) {
         self.hosts.replace_in(&mut self.endpoints);
         self.set_endpoints(now);

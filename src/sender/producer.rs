@@ -20,7 +20,7 @@ pub struct Sequence {
     pub producer_id: i64,
     /// The producer epoch. Sequence numbers restart at 0 in each epoch.
     pub epoch: i16,
-    /// The sequence number.
+    /// The sequence number of a batch's first record. The following records count up from it.
     pub next: i32,
 }
 
@@ -64,7 +64,7 @@ pub(super) struct ProducerIdManager {
     pub(super) state: Idempotence,
     /// When to request a producer ID next. `None` if no request is needed.
     request_at: Option<Moment>,
-    /// Whether a batch was accepted since the ID was denied.
+    /// Whether the server has accepted a batch since it refused to issue or accept a producer ID.
     has_written: bool,
 }
 
@@ -77,9 +77,11 @@ impl ProducerIdManager {
         Self { state, request_at: is_enabled.then_some(Moment(0)), has_written: false }
     }
 
-    /// Schedules a request for a new producer ID, if one is in use. `unusable` is the ID that the
-    /// server has refused: if that is no longer the current one, nothing happens. `None` replaces
-    /// any ID.
+    /// Discards the current producer ID and schedules a request for a new one. Does nothing if
+    /// there is no current ID.
+    ///
+    /// If `unusable` names an ID that the server has refused, the current ID is discarded only if
+    /// it is that one. Late errors for an old ID are therefore ignored.
     pub(super) fn replace(&mut self, unusable: Option<i64>) {
         if matches!(self.state, Idempotence::Enabled(it) if unusable.is_none_or(|id| id == it.id)) {
             (self.state, self.request_at) = (Idempotence::Pending, Some(Moment(0)));
@@ -102,8 +104,9 @@ impl ProducerIdManager {
         (self.state, self.request_at) = (Idempotence::Disabled, Some(now.after(DENIED_PAUSE)));
     }
 
-    /// Records that the server has accepted a batch. The first such batch after a denial triggers a
-    /// new producer ID request, because it usually means that permissions have changed.
+    /// Notes that the server has accepted a batch. If the server has refused a producer ID before,
+    /// the client's permissions may have been fixed since. So the first accepted batch triggers a
+    /// new request for an ID.
     pub(super) fn handle_written(&mut self, now: Moment) {
         if self.state == Idempotence::Disabled
             && self.request_at.is_some()

@@ -12,12 +12,11 @@ use crate::sender::backlog::Backlog;
 use crate::sender::selection::{OWN, Selection, SpoolId};
 use crate::spool::{DropReason, Frame, QueueKey, Reader, Resolution, ThinnedFrame};
 
-/// The pause after a compaction attempt that found nothing to compact. It ends early once a
-/// segment's worth of bytes has been delivered. A segment counts as idle if none of its records got
-/// a final outcome during the pause.
+/// How long to wait after a compaction attempt that found nothing to compact. The wait ends early
+/// once as many bytes as fit in a segment have been delivered.
 const IDLE_AFTER: Duration = Duration::from_millis(250);
-/// While the batcher urgently needs space, compaction is attempted this many times for each
-/// segment's worth of delivered bytes, instead of once.
+/// The factor by which compaction is attempted more often while the batcher urgently needs space.
+/// Normally, an attempt is due each time one segment size of data has been delivered.
 const URGENT_ATTEMPTS: u64 = 16;
 
 /// Compacts the spools while more than half of their quota is used, so that the space of delivered
@@ -75,12 +74,12 @@ fn spools_in_quota(backlog: &mut Backlog) -> Vec<SpoolId> {
     spools
 }
 
-/// Frees space in a full spool under `spool.full=drop_oldest`. The batcher repeats its request
-/// until it has room.
+/// Frees some space in a full spool under `spool.full=drop_oldest`. One call may not free enough,
+/// in which case the batcher asks the sender for space again.
 ///
-/// Compaction is tried first. Next, the large queues (at least half the size of the largest) lose
-/// their records in the oldest segment, except records that are being sent. As a last resort, the
-/// whole oldest segment is dropped.
+/// Compaction is tried first. Next, records are evicted from the oldest segment, but only from
+/// queues that are at least half as large as the largest one, and not while they are being sent. As
+/// a last resort, the whole oldest segment is dropped.
 pub(super) fn make_space(backlog: &mut Backlog) {
     if compact_any(backlog, true) {
         return;

@@ -56,8 +56,8 @@ impl Router {
         }
     }
 
-    /// Stops a file or standard stream output, and reports the records that it has written. Does
-    /// nothing for other outputs.
+    /// Stops a file or standard stream output, and marks the records that it has written as
+    /// delivered. Does nothing for other outputs.
     pub(super) fn shut(&mut self, cx: &mut Context) {
         if let Self::Local(router) = self {
             router.shut(cx);
@@ -106,8 +106,9 @@ impl Router {
         }
     }
 
-    /// Lets the router close, drain or throttle a lane, after all events from one read of it have
-    /// been handled.
+    /// Called after the router has handled all responses that were read from a lane's socket in one
+    /// go. If they show that the server is failing or overloaded, this closes the connection or
+    /// reduces the number of connections. Does nothing for Kafka and local outputs.
     pub(super) fn finish_events(&mut self, cx: &mut Context, lane: LaneId) {
         if let Self::Balanced(router) = self {
             router.finish_read(cx, lane);
@@ -123,8 +124,8 @@ impl Router {
         }
     }
 
-    /// Forgets what timestamp rejections before the time `oldest` have shown about each Kafka
-    /// topic, because the topic's limits may have changed.
+    /// Stops replacing the timestamps of new batches, for each Kafka topic whose last timestamp
+    /// rejection was before `oldest`. The topic's limits on timestamps may have changed since.
     pub(super) fn forget_rules(&mut self, oldest: Moment) {
         if let Self::Partitioned(router) = self {
             router.forget_time_rules(oldest);
@@ -141,14 +142,14 @@ impl Router {
 
     /// Frees the records that are buffered for Kafka partitions but are not part of a batch yet.
     /// They stay in the spool, where they can now be evicted to make room.
-    pub(super) fn release_unsent(&mut self, cx: &mut Context) {
+    pub(super) fn requeue_unsent(&mut self, cx: &mut Context) {
         if let Self::Partitioned(router) = self {
-            router.release_queued(cx);
+            router.requeue_buffered(cx);
         }
     }
 
-    /// Returns the number of acknowledgements at offsets that were already acknowledged, which is a
-    /// sign of data loss on a broker.
+    /// Returns how often a Kafka broker has put a new batch at an offset that it had already given
+    /// to an earlier one. That is a sign that the broker has lost data.
     pub(super) fn regressions(&self) -> u64 {
         if let Self::Partitioned(router) = self { router.regressions } else { 0 }
     }

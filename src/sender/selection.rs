@@ -13,7 +13,9 @@ pub(super) struct SpoolId {
 }
 
 impl SpoolId {
-    /// The ID of an adopted spool, which is lower than [`OWN`] whatever its creation time.
+    /// Returns the ID of an adopted spool. IDs sort by creation time, so that older spools are sent
+    /// first. An adopted spool always sorts before this process's spool ([`OWN`]), even if the
+    /// clock has gone backwards.
     pub(super) fn adopted(created_ms: i64, instance: InstanceId) -> Self {
         Self { created_ms: created_ms.min(i64::MAX - 1), instance }
     }
@@ -48,7 +50,8 @@ impl Selection {
         self.ranges.iter().cloned().flatten()
     }
 
-    /// Returns the backlog position of the first record.
+    /// Returns the spool and the record number of the first record in this set. Batches are ordered
+    /// by this pair.
     pub(super) fn position(&self) -> Position {
         (self.spool, self.ranges.first().map_or(0, |range| range.start))
     }
@@ -58,7 +61,7 @@ impl Selection {
         Self { spool: self.spool, queue: self.queue.clone(), ranges }
     }
 
-    /// Returns the number of records in the first `ranges` ranges.
+    /// Returns the number of records in `self.ranges[..ranges]`.
     pub(super) fn count_in(&self, ranges: usize) -> u32 {
         self.ranges[..ranges].iter().map(|range| (range.end - range.start) as u32).sum()
     }
@@ -75,7 +78,7 @@ impl Selection {
         self.with(ranges)
     }
 
-    /// Removes and returns the records that match.
+    /// Removes and returns the records whose record numbers satisfy `matches`.
     pub(super) fn extract(&mut self, matches: impl Fn(u64) -> bool) -> Self {
         let mut parts = [Vec::new(), Vec::new()];
         for range in &self.ranges {

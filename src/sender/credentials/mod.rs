@@ -53,7 +53,8 @@ pub enum CredentialsError {
     NoVariable(String),
     #[error("invalid secret from {0}: the first line must have 1 to 16384 bytes without NUL")]
     NoSecret(&'static str),
-    /// The value of a header, or the proxy password, cannot be read.
+    /// The secret value of a configured HTTP header, or the proxy password, cannot be read. The
+    /// first field says which of the two, and the second gives the cause.
     #[error("{0}: {1}")]
     Http(&'static str, String),
     #[error("sasl.token_command: {0}")]
@@ -119,8 +120,8 @@ pub(crate) struct HttpSecrets {
     pub proxy: Option<Secret>,
 }
 
-/// The settings that say where to read credentials from. `seen` holds what the last successful
-/// reload read, in order to detect changes.
+/// Reads the TLS, SASL and HTTP credentials from the places that the settings name. It remembers
+/// what it last read, in order to detect changes.
 struct CredentialSource {
     has_tls: bool,
     tls: TlsSettings,
@@ -157,8 +158,8 @@ pub(crate) struct CredentialReloader {
 }
 
 impl CredentialReloader {
-    /// Reads the credentials from files and the environment. A token command runs later, at the
-    /// first poll.
+    /// Reads the credentials from files and the environment. If `sasl.token_command` is set, that
+    /// command is not run here, but in the background once `CredentialReloader::poll` is called.
     pub(crate) fn start(settings: &Settings, waker: Waker) -> Result<Self, CredentialsError> {
         let mut source = CredentialSource::new(settings);
         let keyring = match &settings.sasl.token_command {

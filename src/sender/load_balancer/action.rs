@@ -21,8 +21,9 @@ pub enum Action {
         /// The server to connect to.
         target: Target,
     },
-    /// Send a request that the server answers, and report the response with `handle_progress`. If
-    /// the protocol has no such request, call `handle_progress` at once.
+    /// Check that an idle connection is alive. The pool must send a request that the server
+    /// answers, and call `LoadBalancer::handle_progress` when the response arrives. If the protocol
+    /// has no such request, the pool makes that call at once.
     Heartbeat {
         /// The lane on which to send the request.
         lane: LaneId,

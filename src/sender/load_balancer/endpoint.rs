@@ -58,7 +58,8 @@ pub(super) struct EndpointState {
     not_before: Moment,
     /// When the pending lookup started, if there is one.
     lookup_started_at: Option<Moment>,
-    /// The number of this endpoint's servers that are not removed.
+    /// The number of servers that this endpoint currently resolves to. Addresses that have
+    /// disappeared from DNS do not count.
     pub(super) addresses: usize,
 }
 
@@ -91,7 +92,8 @@ impl EndpointState {
         start_lookup
     }
 
-    /// Returns the time until which a lane waits for the pending lookup, if there is one.
+    /// Returns the time at which a lane stops waiting for this endpoint's DNS lookup and uses the
+    /// known addresses. Returns `None` if no lookup is in progress.
     pub(super) fn wait_until(&self) -> Option<Moment> {
         self.lookup_started_at.map(|lookup_started_at| lookup_started_at.after(RESOLVE_WAIT_MAX))
     }

@@ -18,18 +18,19 @@ use crate::sender::load_balancer::{CloseReason, Options};
 /// A client of a large cluster has many such connections.
 const QUIET_AFTER: Duration = Duration::from_secs(30);
 
-/// The round-trip time that `Options::in_flight_bytes_max` assumes. A lane whose round trip is N
-/// times as long may have N times as many bytes in flight, up to `Options::in_flight_growth_max`
-/// times.
+/// The round-trip time at which a lane's limit on bytes in flight starts to grow, so that distant
+/// servers are not slowed down. With a round trip N times as long, the limit is N times
+/// `Options::in_flight_bytes_max`. N is capped at `Options::in_flight_growth_max`.
 const BASE_ROUND_TRIP_MS: u128 = 7;
 /// The heartbeat interval of a lane that has had no batch for `QUIET_AFTER`. These heartbeats only
 /// keep the connection open: Azure's load balancers drop an idle one after 4 minutes, and brokers
 /// after 10.
 const QUIET_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(180);
 
-/// The identity and size of a batch in flight.
+/// The room that one attempt to send a batch takes up on a lane: the attempt's ID and the batch's
+/// size. The load balancer never sees the records themselves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Batch {
+pub struct BatchReservation {
     /// The caller's ID for this attempt, which must be unique among those in flight on a lane.
     pub token: u64,
     /// Bytes on the wire.
@@ -74,7 +75,7 @@ pub(super) enum Phase {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct InFlight {
-    pub(super) batch: Batch,
+    pub(super) batch: BatchReservation,
     pub(super) since: Moment,
 }
 
@@ -107,7 +108,8 @@ pub(super) struct Lane {
     pub(super) latency: Latency,
     /// The highest rate, in bytes per second, at which a batch was delivered on this connection.
     pub(super) proven_rate: f64,
-    /// The time that is added to the acknowledgement deadline of the batches in flight.
+    /// The time that is added to the acknowledgement deadline of the batches in flight. It is set
+    /// when a batch is resent after several unanswered attempts, in case the link is just slow.
     pub(super) extra_deadline: Duration,
     pub(super) recent: RecentLoad,
     pub(super) totals: Totals,
@@ -156,7 +158,8 @@ impl Lane {
         }
     }
 
-    /// Whether the lane counts towards the target number of lanes: it is neither idle nor retiring.
+    /// Whether the lane counts towards the target number of lanes. It does unless it is unused, or
+    /// is closing and will not reconnect.
     pub(super) fn is_wanted(&self) -> bool {
         self.phase != Phase::Idle && !self.is_retiring
     }
@@ -189,7 +192,7 @@ impl Lane {
         self.in_flight.front().map_or(Duration::ZERO, |oldest| now.since(oldest.since))
     }
 
-    pub(super) fn take(&mut self, now: Moment, batch: Batch) {
+    pub(super) fn take(&mut self, now: Moment, batch: BatchReservation) {
         self.in_flight.push_back(InFlight { batch, since: now.max(self.throttled_until) });
         self.in_flight_bytes += u64::from(batch.bytes);
         self.last_activity = now;
@@ -199,7 +202,7 @@ impl Lane {
     }
 
     /// Removes the batch with this token, if it is in flight on this lane.
-    pub(super) fn release(&mut self, token: u64) -> Option<InFlight> {
+    pub(super) fn remove_in_flight(&mut self, token: u64) -> Option<InFlight> {
         let position = self.in_flight.iter().position(|entry| entry.batch.token == token)?;
         let entry = self.in_flight.remove(position)?;
         self.in_flight_bytes -= u64::from(entry.batch.bytes);
@@ -279,9 +282,9 @@ mod tests {
         lane.phase = Phase::Ready;
         assert_eq!(lane.heartbeat_timer(&cluster), Some(start.after(QUIET_HEARTBEAT_INTERVAL)));
         assert_eq!(lane.heartbeat_timer(&Options::default()), Some(start.after(heartbeat)));
-        lane.take(start, Batch { token: 1, bytes: 1, records: 1 });
+        lane.take(start, BatchReservation { token: 1, bytes: 1, records: 1 });
         assert_eq!(lane.heartbeat_timer(&cluster), None, "the batch's answer is due");
-        lane.release(1).unwrap();
+        lane.remove_in_flight(1).unwrap();
         assert_eq!(lane.heartbeat_timer(&cluster), Some(start.after(heartbeat)));
         let later = start.after(QUIET_AFTER);
         lane.progress(later);

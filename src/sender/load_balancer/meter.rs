@@ -99,7 +99,7 @@ impl RecentLoad {
         *self = Self { bytes: self.bytes(now) + f64::from(bytes), at: now };
     }
 
-    /// Raises the recent load to `floor` bytes if it is lower.
+    /// Raises the count of recently assigned bytes to `floor` if it is lower.
     pub(super) fn raise(&mut self, now: Moment, floor: f64) {
         *self = Self { bytes: self.bytes(now).max(floor), at: now };
     }

@@ -80,7 +80,7 @@ pub use action::Action;
 pub(crate) use action::CloseReason;
 pub use endpoint::Endpoint;
 pub(crate) use endpoint::EndpointsError;
-pub use lane::Batch;
+pub use lane::BatchReservation;
 pub(crate) use lane::LaneState;
 pub use options::Options;
 pub(crate) use server::Target;
@@ -95,8 +95,8 @@ const REMOVED_KEPT_MAX: usize = 64;
 /// The minimum number of lanes if their number is chosen automatically. With two, a single server
 /// stays busy while one lane is at its in-flight limit or reconnects.
 const AUTOMATIC_LANES_MIN: usize = 2;
-/// How long the lanes that `scale_out` has added are kept without being needed. After each such
-/// period without a call of `scale_out`, one of them per server is closed.
+/// The interval at which lanes that were added under high load are closed again. Each time it
+/// passes without a request for more lanes, one such lane per server is closed.
 const SCALE_IN_AFTER: Duration = Duration::from_secs(30);
 /// The divisor that limits concurrent rebinds: at most one in this many lanes rebinds at a time.
 const REBINDING_SHARE: usize = 4;
@@ -124,10 +124,11 @@ pub struct LoadBalancer {
     actions: VecDeque<Action>,
     is_shutting_down: bool,
     answers: AckHistogram,
-    /// The number of lanes that `scale_out` has added, and the time from which `SCALE_IN_AFTER` is
-    /// counted: the last call of `scale_out`, or the last removal of unneeded lanes.
+    /// The number of lanes that were added because of high load, and when they were last needed or
+    /// last reduced. They are reduced `SCALE_IN_AFTER` after that time.
     extra_lanes: (usize, Moment),
-    /// The earliest time at which `scale_out` may add lanes again.
+    /// The earliest time at which lanes may be added under high load. It is postponed when a server
+    /// is overloaded.
     scales_out_at: Moment,
 }
 
@@ -201,8 +202,8 @@ impl LoadBalancer {
     /// Reports that the lane's connection is closed, whether or not an [`Action::Close`] asked for
     /// it. `clean` is true for a graceful close.
     ///
-    /// Returns the `Batch::token` of each batch that was in flight, oldest first. The outcome of
-    /// these batches is unknown.
+    /// Returns the `BatchReservation::token` of each batch that was in flight, oldest first. The
+    /// outcome of these batches is unknown.
     #[must_use = "the batches that were in flight have to be sent again"]
     pub fn handle_closed(&mut self, now: Moment, lane: LaneId, clean: bool) -> Vec<u64> {
         self.observe(now);
@@ -227,12 +228,12 @@ impl LoadBalancer {
         tokens
     }
 
-    /// Reports that the server has acknowledged the batch whose `Batch::token` is `token`. Returns
-    /// false, and does nothing, if that batch is not in flight on this lane.
+    /// Reports that the server has acknowledged the batch whose `BatchReservation::token` is
+    /// `token`. Returns false, and does nothing, if that batch is not in flight on this lane.
     pub fn handle_acknowledged(&mut self, now: Moment, lane: LaneId, token: u64) -> bool {
         self.observe(now);
         let now = self.now;
-        let Some((index, entry)) = self.release(lane, token) else { return false };
+        let Some((index, entry)) = self.remove_in_flight(lane, token) else { return false };
         let InFlight { batch, since } = entry;
         let lane = &mut self.lanes[index];
         lane.backoff.reset();
@@ -255,7 +256,7 @@ impl LoadBalancer {
     /// this `token` is in flight on the lane.
     pub fn handle_returned(&mut self, now: Moment, lane: LaneId, token: u64) -> bool {
         self.observe(now);
-        let Some((index, _)) = self.release(lane, token) else { return false };
+        let Some((index, _)) = self.remove_in_flight(lane, token) else { return false };
         self.lanes[index].last_activity = self.now;
         self.advance();
         true
@@ -418,8 +419,8 @@ impl LoadBalancer {
         }
     }
 
-    /// Detaches the lane from its server after its connection has ended. Returns the `Batch::token`
-    /// of each batch that was in flight.
+    /// Detaches the lane from its server after its connection has ended. Returns the
+    /// `BatchReservation::token` of each batch that was in flight.
     fn detach(&mut self, index: usize) -> Vec<u64> {
         // Pending actions for the closed connection must not apply to the next one.
         let lane = Self::lane_id(index);
@@ -428,7 +429,7 @@ impl LoadBalancer {
         self.set_phase(index, phase);
         let entries = std::mem::take(&mut self.lanes[index].in_flight);
         if let Some(server) = self.server_of(index) {
-            entries.iter().for_each(|entry| server.release(entry.batch.bytes));
+            entries.iter().for_each(|entry| server.remove_in_flight(entry.batch.bytes));
         }
         let lane = &mut self.lanes[index];
         lane.in_flight_bytes = 0;
@@ -437,11 +438,11 @@ impl LoadBalancer {
         entries.iter().map(|entry| entry.batch.token).collect()
     }
 
-    fn release(&mut self, lane: LaneId, token: u64) -> Option<(usize, InFlight)> {
+    fn remove_in_flight(&mut self, lane: LaneId, token: u64) -> Option<(usize, InFlight)> {
         let index = self.lane_index(lane)?;
-        let entry = self.lanes[index].release(token)?;
+        let entry = self.lanes[index].remove_in_flight(token)?;
         if let Some(server) = self.server_of(index) {
-            server.release(entry.batch.bytes);
+            server.remove_in_flight(entry.batch.bytes);
         }
         Some((index, entry))
     }
@@ -487,9 +488,9 @@ impl LoadBalancer {
         self.lanes[self.lane_index(lane)?].latency.lowest
     }
 
-    /// Returns how many bytes the lane could deliver in a quarter of the acknowledgement deadline,
-    /// at the best rate measured on its connection. That is a batch size that is unlikely to time
-    /// out, or 0 before the first acknowledgement.
+    /// Returns a batch size in bytes that is unlikely to time out on this lane, or 0 before the
+    /// lane's first acknowledgement. At the best rate measured on the connection, such a batch
+    /// takes a quarter of the acknowledgement deadline.
     pub(crate) fn proven_bytes(&self, lane: LaneId) -> usize {
         let rate = self.lane_index(lane).map_or(0.0, |index| self.lanes[index].proven_rate);
         (rate * (self.options.acknowledgement_deadline / 4).as_secs_f64()) as usize
@@ -601,7 +602,7 @@ impl LoadBalancer {
             && own.all(|(_, server)| server.state(self.now) != ServerState::Active)
     }
 
-    /// Returns the number of servers that are not removed.
+    /// Returns the number of addresses (servers) that all endpoints together currently resolve to.
     fn addresses(&self) -> usize {
         self.endpoints_by_id.values().map(|name| name.addresses).sum()
     }
@@ -640,8 +641,8 @@ impl LoadBalancer {
         }
     }
 
-    /// Forgets the oldest removed servers beyond [`REMOVED_KEPT_MAX`], unless a lane still uses
-    /// them.
+    /// Deletes the state of servers that have disappeared from DNS or from the host list. The
+    /// latest [`REMOVED_KEPT_MAX`] of them are kept, and so are those that a lane still uses.
     fn forget_removed(&mut self) {
         let is_used = |target| self.lanes.iter().any(|lane| lane.target == Some(target));
         let mut removed: Vec<(Moment, Target)> = self
@@ -670,7 +671,8 @@ impl LoadBalancer {
         }
     }
 
-    /// Returns the target number of lanes if they are not pinned to endpoints.
+    /// Returns how many lanes there should be, for a destination where any lane may connect to any
+    /// server. This is not used for Kafka, which has one lane per broker.
     fn shared_lanes_wanted(&self) -> usize {
         if self.is_shutting_down || self.endpoints_by_id.is_empty() {
             return 0;
@@ -855,7 +857,8 @@ impl LoadBalancer {
         }
     }
 
-    /// Returns the servers that can take another lane.
+    /// Returns the servers that can take another lane. If the lane may connect to only one
+    /// endpoint, as with a Kafka broker, `pinned` names that endpoint.
     fn eligible_servers(
         &self,
         pinned: Option<EndpointId>,
@@ -1077,7 +1080,7 @@ impl LoadBalancer {
     pub fn assign(
         &mut self,
         now: Moment,
-        batch: Batch,
+        batch: BatchReservation,
         endpoints: Option<&[EndpointId]>,
         accepts: impl Fn(LaneId) -> bool,
     ) -> Option<LaneId> {
@@ -1094,7 +1097,7 @@ impl LoadBalancer {
     }
 
     /// Corrects the size of the lane's newest batch, which was merged or split after `assign`.
-    pub fn resize(&mut self, lane: LaneId, batch: Batch) {
+    pub fn resize(&mut self, lane: LaneId, batch: BatchReservation) {
         let Some(index) = self.lane_index(lane) else { return };
         let lane = &mut self.lanes[index];
         let newest = lane.in_flight.back_mut().filter(|it| it.batch.token == batch.token);
@@ -1128,11 +1131,11 @@ impl LoadBalancer {
         ready.map(|(index, _)| Self::lane_id(index))
     }
 
-    /// Raises the count of recently assigned bytes of a newly connected lane, and of its server, to
-    /// the lowest count among the other ready lanes and their servers.
+    /// Keeps a newly connected lane from attracting a burst of batches.
     ///
-    /// `assign` breaks ties by that count, so the new lane would otherwise win every tie until it
-    /// had caught up.
+    /// `assign` breaks ties in favour of the fewest recently assigned bytes, and a new lane starts
+    /// with none. So its count is raised to the lowest count of the other ready lanes. The count of
+    /// its server is raised in the same way.
     fn level_recent_load(&mut self, index: usize) {
         let now = self.now;
         let others = || {

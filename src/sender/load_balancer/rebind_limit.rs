@@ -33,7 +33,7 @@ impl RebindLimit {
         self.records = self.records.map(|left| left.saturating_sub(u64::from(records)));
     }
 
-    /// Marks the limit as reached, so that the lane is due to rebind from `now` on.
+    /// Ends the connection's allowed lifetime at `now`, so that its lane is due to rebind.
     pub(super) fn exhaust(&mut self, now: Moment) {
         self.until = Some(now);
     }

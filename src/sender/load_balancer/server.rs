@@ -135,14 +135,17 @@ impl Server {
     }
 
     /// Counts a batch as no longer in flight, whatever its outcome.
-    pub(super) fn release(&mut self, bytes: u32) {
+    pub(super) fn remove_in_flight(&mut self, bytes: u32) {
         self.in_flight_batches -= 1;
         self.in_flight_bytes -= u64::from(bytes);
     }
 
-    /// Records that a batch that was in flight from `since` is acknowledged, which makes the server
-    /// healthy and adjusts its in-flight limit. `deadline` is the acknowledgement deadline. Call it
-    /// after [`Self::release`].
+    /// Handles the acknowledgement of a batch that was sent at `since`: marks the server as
+    /// healthy, and adjusts its limit on bytes in flight. `deadline` is the acknowledgement
+    /// deadline.
+    ///
+    /// The caller must first subtract the batch from the in-flight counts with
+    /// [`Self::remove_in_flight`].
     pub(super) fn acknowledge(
         &mut self,
         now: Moment,

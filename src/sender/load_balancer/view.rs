@@ -14,7 +14,7 @@ pub struct LaneView {
     pub id: LaneId,
     /// The lane's current state.
     pub state: LaneState,
-    /// The lane's server, in the states from `Connecting` to `Closing`.
+    /// The server that the lane is connecting or connected to. `None` if it has no connection.
     pub target: Option<Target>,
     /// The number of unacknowledged batches on the lane.
     pub in_flight_batches: usize,
@@ -23,7 +23,8 @@ pub struct LaneView {
     /// The smoothed time from assigning a batch to its acknowledgement, on the lane's current
     /// connection. `None` before the first acknowledgement.
     pub latency: Option<Duration>,
-    /// The totals that were acknowledged on all connections of the lane.
+    /// The batches, records and bytes that were acknowledged on this lane, over all its
+    /// connections.
     pub acknowledged: Totals,
     /// How often the lane has closed a connection to rebind.
     pub rebinds: u64,
@@ -47,7 +48,7 @@ pub struct ServerView {
     /// The smoothed time from assigning a batch to this server until its acknowledgement. `None`
     /// before the first acknowledgement.
     pub latency: Option<Duration>,
-    /// The totals that the server has acknowledged.
+    /// The batches, records and bytes that the server has acknowledged.
     pub acknowledged: Totals,
     /// How often a connection or connection attempt to the server has failed.
     pub failures: u64,

@@ -27,7 +27,7 @@ const STALLED_AFTER: Duration = Duration::from_secs(5);
 
 /// The spool frame that the writer thread is working on.
 struct InFlight {
-    /// The frame's records that are not written yet.
+    /// The records that were handed to the writer thread and are not written yet.
     selection: Selection,
     progressed_at: Moment,
 }
@@ -63,7 +63,7 @@ impl LocalRouter {
     /// Reports the records that the writer thread has written as delivered, or else gives it the
     /// next batch.
     ///
-    /// One call never does both. A log file's journal remembers a written batch so that a crash
+    /// One call never does both. A log file's redo log remembers a written batch so that a crash
     /// does not duplicate it, but the next write may overwrite that entry. The batch's outcome must
     /// therefore be stored in the spool before the next write starts.
     pub(super) fn dispatch(&mut self, cx: &mut Context) {
@@ -148,7 +148,7 @@ impl LocalRouter {
                 cx.settle(selection, None, Resolution::Dropped(DropReason::Unreadable));
             }
             Outcome::Failed(reason) => {
-                cx.backlog.release(&selection);
+                cx.backlog.requeue(&selection);
                 self.fail(cx, reason);
             }
         }

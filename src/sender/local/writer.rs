@@ -32,7 +32,7 @@ const STOP_TIMEOUT: Duration = Duration::from_millis(1500);
 pub(super) struct Job {
     pub(super) instance: InstanceId,
     pub(super) records: Range<u64>,
-    /// The number of records in the frame that precede `records`.
+    /// The number of records at the start of the batch in `body` that this job does not write.
     pub(super) skipped: usize,
     pub(super) header: [u8; HEADER_BYTES],
     pub(super) body: Vec<u8>,
@@ -41,14 +41,16 @@ pub(super) struct Job {
     pub(super) is_own: bool,
 }
 
-/// The result of a job. A failure applies only to the records that were not reported as written.
+/// How the writer thread's attempt to write one spool frame has ended. After a failure, the records
+/// that `Progress::records` has already counted remain written.
 pub(super) enum Outcome {
     Written,
     Unreadable,
     Failed(String),
 }
 
-/// The writer's progress since the sender last collected it.
+/// What the thread that writes to a file or standard stream has done since the sender last asked:
+/// the records and bytes that it has written, and whether it has finished its spool frame.
 #[derive(Default)]
 pub(super) struct Progress {
     pub(super) records: u64,
@@ -71,7 +73,9 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    /// Starts the writer thread, which wakes `sender` after each job.
+    /// Starts a thread that writes records to `place`, a file or standard stream. For a standard
+    /// stream, `pinned` is the handle that was taken when the client was opened. The thread wakes
+    /// `sender` each time it has finished a spool frame.
     pub(super) fn start(
         place: LocalTarget,
         pinned: Option<Arc<PinnedStream>>,
@@ -138,7 +142,7 @@ struct Worker {
 impl Worker {
     fn run(mut self, sender: &Waker) {
         while let Some(job) = self.next_job() {
-            // Unwind safety: the journal makes a retry safe at any point.
+            // Unwind safety: the redo log makes a retry safe at any point.
             let outcome = catch_unwind(AssertUnwindSafe(|| self.write(&job)))
                 .unwrap_or_else(|_| Err(io::Error::other("the writer has panicked")))
                 .unwrap_or_else(|error| Outcome::Failed(error.to_string()));

@@ -20,11 +20,13 @@ use crate::sender::load_balancer::Endpoint;
 /// bootstrap hosts from the URL and one additional known broker.
 const BOOTSTRAP_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How the cluster ID in a metadata response relates to the known one.
+/// The result of comparing the cluster ID in a metadata response with the ID of the cluster that
+/// the sender has used so far.
 #[derive(PartialEq, Eq)]
 pub(super) enum ClusterMatch {
     Same,
-    /// The URL leads to another cluster now.
+    /// The hosts in the URL now belong to a different cluster than before, and the sender switches
+    /// to it.
     Replaced,
     /// The broker belongs to a different cluster, and its connection has been closed.
     Foreign,
@@ -49,8 +51,9 @@ pub(super) struct Cluster {
 }
 
 impl Cluster {
-    /// Creates the state of an unknown cluster. `seed` selects the spare brokers, so that different
-    /// processes connect to different ones.
+    /// Creates the state of a cluster whose metadata is not known yet. Besides the partition
+    /// leaders, the sender connects to a few other brokers as a fallback for metadata requests.
+    /// `seed` selects these, so that different processes use different ones.
     pub(super) fn new(seed: u64) -> Self {
         Self { first_spare: seed as usize, ..Self::default() }
     }
@@ -60,7 +63,8 @@ impl Cluster {
         self.received_at = None;
     }
 
-    /// Marks the metadata as stale and resets the backoff.
+    /// Marks the metadata as stale, and cancels the delay between metadata requests, so that the
+    /// next request is due at once.
     pub(super) fn refresh_at_once(&mut self) {
         (self.received_at, self.request_at) = (None, Moment(0));
         self.backoff.reset();

@@ -21,7 +21,7 @@ use crate::outputs::session::{
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
 use crate::primitives::sort::{CollectTree, Sort};
 use crate::sender::backoff::RETRY;
-use crate::sender::batch::{Batch, Encoding};
+use crate::sender::batch::{Encoding, PendingBatch};
 use crate::sender::context::{Context, Rejection};
 use crate::sender::hosts::broker_endpoint;
 use crate::sender::load_balancer::LaneState;
@@ -35,14 +35,15 @@ use cluster::{Cluster, ClusterMatch};
 use partition::{NextBatch, Partition};
 use topic::{TimeRule, Topic};
 
-/// How long metadata is requested for a topic after its last record (Java's
-/// `metadata.max.idle.ms`). A topic that is no longer written should stay deleted.
+/// How long a topic stays in metadata requests after its last record (Java's
+/// `metadata.max.idle.ms`). A metadata request can make the broker create a topic, so requests for
+/// an unused topic could bring it back after it was deleted.
 const TOPIC_IDLE_MAX: Duration = Duration::from_secs(300);
 /// How long the metadata may report a topic as missing or refused before that is reported as an
 /// error. This gives the broker time to create the topic automatically.
 const CREATION_TIME: Duration = Duration::from_secs(1);
 /// A partition leader that leaves requests unanswered for this long is treated as unreachable,
-/// since it may have been replaced. Records that wait in memory for its partitions are released and
+/// since it may have been replaced. Records that wait in memory for its partitions are requeued and
 /// read from the spool again later, which frees the memory for other partitions.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 /// A partition leader counts as slow once its oldest unanswered request is this old.
@@ -54,25 +55,26 @@ const SLOW_AFTER: Duration = Duration::from_millis(100);
 /// A connection is replaced after this many "not the leader" responses that contradict the
 /// metadata, because its address may have led to a different broker.
 const NOT_LEADER_MAX: u32 = 3;
-/// The maximum number of record ranges in a batch. Each is a spool frame or a part of one.
+/// The maximum number of spool frames, or parts of frames, that are merged into one Kafka batch.
 const RANGES_MAX: usize = 1024;
 /// The longest round-trip time at which one partition can sustain 2 Gbit/s, given five batches of
 /// the default size in flight.
 ///
-/// If the actual round trip is a multiple of this value times the topic's partition count, batches
-/// grow by that multiple, up to [`GROWTH_MAX`] times `batch.bytes`.
+/// Longer round trips need larger batches. So `batch.bytes` is multiplied by
+/// `round trip / (this value * partition count)`, limited to between 1 and [`GROWTH_MAX`].
 const ROUND_TRIP_PER_PARTITION: Duration = Duration::from_millis(5);
 const GROWTH_MAX: usize = 4;
 /// The batch size limit in bytes until a connection has shown that it is fast enough for more. Even
 /// a slow link delivers a batch of this size before its acknowledgement deadline.
 const UNPROVEN_BYTES_MAX: usize = 64 << 10;
-/// A partition does not wait for more keyed records once this many bytes are queued. A batch of
-/// this size compresses about as well as a full one.
+/// Once a partition has this many bytes of keyed records queued, it sends them without waiting for
+/// a fuller batch. A batch of this size compresses about as well as a full one.
 const KEYED_BYTES: usize = 64 << 10;
 const NO_LEADER: &str = "the partition has no leader";
 const LEADER_UNREACHABLE: &str = "the leader of the partition is unreachable";
 
-/// The state of a connected broker, computed anew for each dispatch.
+/// A connected broker, and whether it responds and has room for more batches. This is computed anew
+/// each time the router looks for batches to send.
 struct Leader {
     endpoint: EndpointId,
     lane: LaneId,
@@ -81,28 +83,31 @@ struct Leader {
     is_full: bool,
 }
 
-/// The decompressed spool frame, if there is one, for each record range of a new batch.
+/// The decompressed spool frames from which a new batch is built, one for each entry of its
+/// `Selection::ranges`. An entry is `None` if its frame belongs to a single partition, and so did
+/// not need to be decompressed.
 type DecompressedBatch = Vec<Option<Arc<UnpackedFrame>>>;
 
 pub(super) struct PartitionedRouter {
     topics: BTreeMap<Arc<str>, Topic>,
     cluster: Cluster,
     pub(super) producer: ProducerIdManager,
-    /// The topic and the partition of each attempt in flight.
+    /// The topic and partition of each batch in flight, by the ID of the send attempt (its token).
     in_flight: HashMap<u64, (Arc<str>, i32)>,
     leaders: Vec<Leader>,
     /// When each lane last responded to a batch.
     responded_at: BTreeMap<LaneId, Moment>,
-    /// The connections to slow leaders (see `SLOW_AFTER`). No records are buffered for their
-    /// partitions until they respond.
+    /// The connections to brokers that have not responded for `SLOW_AFTER`. Until they respond, the
+    /// keyed records of their partitions stay in the spool, which leaves the shared memory buffer
+    /// to faster brokers.
     yielding: BTreeSet<LaneId>,
     /// Whether the last dispatch found records whose partition has no reachable leader.
     needs_metadata: bool,
     /// Whether the next dispatch must look for batches whose sequence numbers were assigned for
     /// another cluster, or for a deleted topic of the same name. Such batches need new numbers.
     checks_origins: bool,
-    /// Counts acknowledgements at offsets that were already acknowledged, a sign of broker data
-    /// loss.
+    /// How often a broker has put a new batch at an offset that it had already given to an earlier
+    /// one. That is a sign that the broker has lost data.
     pub(super) regressions: u64,
     /// A counter that rotates which topic is served first in a dispatch.
     turn: usize,
@@ -276,7 +281,7 @@ impl PartitionedRouter {
         // Taken out, so that a topic can be borrowed beside the rest of the router.
         let mut topics = std::mem::take(&mut self.topics);
         if std::mem::take(&mut self.checks_origins) {
-            topics.values_mut().for_each(|topic| topic.release_foreign(cx));
+            topics.values_mut().for_each(|topic| topic.requeue_foreign(cx));
         }
         let mut active: Vec<&mut Topic> = topics.values_mut().filter(|it| it.has_records).collect();
         let needed_metadata = std::mem::take(&mut self.needs_metadata);
@@ -297,10 +302,13 @@ impl PartitionedRouter {
 
     /// Frees the buffered keyed records that are not part of a batch yet. They stay in the spool,
     /// where they can now be evicted to make room.
-    pub(super) fn release_queued(&mut self, cx: &mut Context) {
+    pub(super) fn requeue_buffered(&mut self, cx: &mut Context) {
         for topic in self.topics.values_mut() {
             let keyed = topic.queue(QueueClass::Keyed);
-            topic.partitions.values_mut().for_each(|it| it.release_queued(&mut cx.backlog, &keyed));
+            topic
+                .partitions
+                .values_mut()
+                .for_each(|it| it.requeue_buffered(&mut cx.backlog, &keyed));
         }
     }
 
@@ -325,9 +333,12 @@ impl PartitionedRouter {
         }
     }
 
-    /// Finds the slow leaders whose partitions must stop buffering keyed records. This applies
-    /// while the buffer that all partitions share is full and a faster leader has records to send,
-    /// so that one slow broker does not delay the others.
+    /// Keeps one slow broker from filling the memory buffer for keyed records, which all partitions
+    /// share.
+    ///
+    /// If that buffer is full and a faster broker has records waiting, each broker that has not
+    /// responded for `SLOW_AFTER` is added to `self.yielding`. The records of its partitions then
+    /// stay in the spool until it responds.
     fn find_yielding(&mut self, cx: &mut Context) {
         let ages: Vec<Duration> =
             self.leaders.iter().map(|it| cx.pool.balancer.oldest_age(cx.now, it.lane)).collect();
@@ -369,7 +380,7 @@ impl PartitionedRouter {
                 set_failure(&mut partition.failure, cx.now, cause);
             }
             if !cx.is_due(partition.retry_at) || !is_open {
-                partition.release_queued(&mut cx.backlog, &keyed);
+                partition.requeue_buffered(&mut cx.backlog, &keyed);
             }
             // Nothing goes to a new leader while batches are in flight on the old connection.
             if let Some(lane) =
@@ -419,6 +430,8 @@ impl PartitionedRouter {
     ) -> Option<(usize, NextBatch)> {
         let is_open = |it: &Leader| Some(it.endpoint) == partition.leader && !it.is_full;
         let leader = self.leaders.iter().position(is_open)?;
+        // Despite its name, `lane.batches_in_flight_max` limits each Kafka partition, not the
+        // connection: a broker recognizes retries of only the last five batches per partition.
         let window = cx.settings.fleet.lane_batches_in_flight_max as usize;
         let turn = partition.next_to_send(
             cx.now,
@@ -442,7 +455,7 @@ impl PartitionedRouter {
             let bytes = match turn {
                 NextBatch::New if partition.queued.is_empty() => continue,
                 NextBatch::New => partition.queued.iter().take(RANGES_MAX).map(|it| it.bytes).sum(),
-                NextBatch::Waiting(_) => partition.bytes_in_flight(),
+                NextBatch::Waiting(_) => partition.unacknowledged_bytes(),
             };
             if turn == NextBatch::New && may_grow(cx, topic, partition, bytes) {
                 skipped.get_or_insert(index);
@@ -470,7 +483,8 @@ impl PartitionedRouter {
         let mut best: BTreeMap<usize, ((usize, u64), i32)> = BTreeMap::new();
         for partition in topic.partitions.values() {
             if let Some((leader, NextBatch::New)) = self.next_batch_of(cx, topic, partition) {
-                let candidate = ((partition.bytes_in_flight(), partition.used_at), partition.index);
+                let candidate =
+                    ((partition.unacknowledged_bytes(), partition.used_at), partition.index);
                 best.entry(leader).and_modify(|it| *it = candidate.min(*it)).or_insert(candidate);
             }
         }
@@ -507,9 +521,9 @@ impl PartitionedRouter {
         self.send(cx, topic, (index, batch), &[], reserved)
     }
 
-    /// Reserves room for a batch of about `bytes` on the connection to one of several partitions.
-    /// Each element of `places` is an index into `self.leaders` and a partition that this broker
-    /// leads.
+    /// Chooses one of the candidate partitions in `places`, and reserves room for a batch of about
+    /// `bytes` on the connection to its leader. Each candidate is a pair: the leader's index in
+    /// `self.leaders`, and the partition index.
     ///
     /// Returns the lane, the token that identifies the attempt, and the chosen partition, or `None`
     /// if no connection has room.
@@ -629,10 +643,10 @@ fn batch_bytes(cx: &Context, topic: &Topic, lane: LaneId) -> usize {
     wanted.min(proven).min(cx.bytes_max(&topic.name)).saturating_sub(HEADER_BYTES)
 }
 
-fn new_batch(cx: &Context, topic: &Topic, selection: Selection, first_ms: i64) -> Batch {
+fn new_batch(cx: &Context, topic: &Topic, selection: Selection, first_ms: i64) -> PendingBatch {
     let times =
         topic.time_rule.map_or(Times::Kept, |_| topic.times_for(first_ms, cx.pool.wall_ms()));
-    Batch { encoding: Encoding { codec: None, times }, ..Batch::new(selection) }
+    PendingBatch { encoding: Encoding { codec: None, times }, ..PendingBatch::new(selection) }
 }
 
 /// Forms a batch from a partition's queued keyed records. Returns the batch's index in the
@@ -763,7 +777,7 @@ impl PartitionedRouter {
         };
         cx.pool.handle_acknowledged(cx.now, lane, token);
         self.regressions +=
-            u64::from(partition.handle_stored(cx, (batch, lane), offset, resolution));
+            u64::from(partition.handle_acknowledged(cx, (batch, lane), offset, resolution));
         self.producer.handle_written(cx.now);
         (topic.probe_at, topic.failure) = (None, None);
     }
@@ -788,12 +802,12 @@ impl PartitionedRouter {
         partition.handle_failure(batch, false, false);
         // A batch is changed or dropped only after it has failed as the only one in flight. A
         // pipelined batch is therefore first retried alone, and gets the same response.
-        if !partition.was_alone(batch) || partition.mark_delivered_if_passed(cx, batch) {
+        if !partition.was_alone(batch) || partition.mark_delivered_if_appended(cx, batch) {
             return;
         }
         match verdict {
             Verdict::Rewrite(encoding) => {
-                let Batch { sent, encoding: refused, .. } = partition.batch(batch).batch;
+                let PendingBatch { sent, encoding: refused, .. } = partition.batch(batch).batch;
                 partition.rewrite(cx, batch, encoding);
                 if let Times::All(time_ms) = encoding.times
                     && refused.times != encoding.times
@@ -862,7 +876,7 @@ impl PartitionedRouter {
             RetryHint::Denied => {
                 self.cluster.invalidate();
                 // A denial can last for days, and should not keep spools open.
-                partition.can_release_all().then(|| partition.release_all(cx, &keyed));
+                partition.can_requeue_all().then(|| partition.requeue_all(cx, &keyed));
             }
             RetryHint::RefreshMetadata => {
                 self.cluster.invalidate();
@@ -889,8 +903,8 @@ impl PartitionedRouter {
         }
     }
 
-    /// Forgets what timestamp rejections before the time `oldest` have shown about each topic,
-    /// because the topic's limits may have changed. New batches then keep their timestamps again.
+    /// Stops replacing the timestamps of new batches, for each topic whose last timestamp rejection
+    /// was before `oldest`. The topic's limits on timestamps may have changed since.
     pub(super) fn forget_time_rules(&mut self, oldest: Moment) {
         for topic in self.topics.values_mut() {
             topic.time_rule.take_if(|rule| rule.learned_at < oldest);

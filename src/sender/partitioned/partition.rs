@@ -15,8 +15,8 @@
 //! 3. A batch that has sequence numbers is split, rewritten, renumbered or dropped only after it
 //!    has failed as the only batch in flight.
 //! 4. A batch counts as delivered only if the broker acknowledges it or its responses prove that it
-//!    is stored; see [`Evidence`]. Otherwise its records are sent again under new numbers, which
-//!    duplicates them if the batch was stored after all.
+//!    is appended; see [`Evidence`]. Otherwise its records are sent again under new numbers, which
+//!    duplicates them if the batch was appended after all.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -26,7 +26,7 @@ use std::time::Duration;
 use crate::outputs::session::Producer;
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
 use crate::sender::backlog::Backlog;
-use crate::sender::batch::{Batch, Encoding};
+use crate::sender::batch::{Encoding, PendingBatch};
 use crate::sender::context::Context;
 use crate::sender::payload::UnpackedFrame;
 use crate::sender::producer::{Idempotence, Sequence};
@@ -48,12 +48,14 @@ const RECORD_AGE_MS_MAX: i64 = 10 * 60 * 1000;
 pub(super) struct KeyedRun {
     pub(super) spool: SpoolId,
     pub(super) records: Range<u64>,
-    /// These records' share of the frame's compressed size, in bytes.
+    /// The estimated compressed size of the records in bytes: the size of their spool frame, scaled
+    /// by the fraction of its records that they make up.
     pub(super) bytes: usize,
     pub(super) frame: Option<Arc<UnpackedFrame>>,
 }
 
-/// The sequence numbers of a batch, and the related state that is saved in the spool's send log so
+/// The sequence numbers of a batch, the cluster and topic for which they are valid, and what is
+/// known about whether the broker has appended the batch. This is saved in the spool's send log, so
 /// that the batch can be resent after a crash.
 #[derive(Clone, Copy)]
 struct SavedSequence {
@@ -65,25 +67,26 @@ struct SavedSequence {
 }
 
 pub(super) struct PartitionBatch {
-    pub(super) batch: Batch,
+    pub(super) batch: PendingBatch,
     numbers: Option<SavedSequence>,
-    /// The lane and the token of the attempt in flight.
+    /// The connection on which the batch is in flight, and the unique ID of that send attempt.
+    /// `None` if the batch is not in flight.
     flight: Option<(LaneId, u64)>,
-    /// Set if the broker may have stored an attempt of this batch without acknowledging it.
+    /// Set if the broker may have appended an attempt of this batch without acknowledging it.
     ///
     /// The value is the sequence number that follows the last record of that attempt. If the batch
     /// was split after the attempt, this can be beyond the batch's own last record.
     in_doubt_end: Option<i32>,
-    /// Whether a retry of this batch got OUT_OF_ORDER_SEQUENCE, which leaves open whether an
-    /// earlier attempt was stored. The batch is not sent again until the responses to later batches
-    /// have decided that.
+    /// Whether a retry of this batch got OUT_OF_ORDER_SEQUENCE. That error does not say whether the
+    /// broker has appended an earlier attempt. The responses to later batches can show it, so this
+    /// batch is not sent again until they arrive.
     is_out_of_order: bool,
     /// Whether the broker's last response to this batch was that it is not the leader.
     was_not_leader: bool,
 }
 
 impl PartitionBatch {
-    fn new(batch: Batch) -> Self {
+    fn new(batch: PendingBatch) -> Self {
         Self {
             batch,
             numbers: None,
@@ -144,11 +147,11 @@ impl PartitionBatch {
     }
 }
 
-/// What a partition can send now.
+/// The batch that a partition sends next: an existing one, or a new one that is yet to be built.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum NextBatch {
-    /// A batch that is already formed and waits to be sent or retried, by its index in
-    /// `Partition::batches`.
+    /// An existing batch that waits to be sent or retried. The value is its index in the
+    /// partition's list of batches.
     Waiting(usize),
     New,
 }
@@ -166,18 +169,22 @@ pub(super) struct Partition {
     /// Records whose keys map to this partition, and that are not in a batch yet. They are sent
     /// after `batches`.
     pub(super) queued: VecDeque<KeyedRun>,
-    /// Whether more records may be added to `queued` at present.
+    /// Whether the partition takes more keyed records from the spool into memory. It does not while
+    /// it is retrying a batch, while its leader is unreachable or slow, or while writes are denied.
     pub(super) is_accepting: bool,
     /// The position of the first record for this partition that was left in the spool because the
     /// partition could not take it. Reading resumes there later. `None` if no record was skipped.
     pub(super) behind: Option<Position>,
-    /// The sequence of the next new batch.
+    /// The producer ID, epoch and sequence number for the next new batch. `None` until a batch has
+    /// been given sequence numbers.
     next: Option<Sequence>,
-    /// Whether sequence numbers were abandoned, so that the next batch must start a new epoch.
+    /// Whether the broker may never see some sequence numbers that were assigned, because their
+    /// batches are being renumbered. It would reject the numbers after such a gap, so the next
+    /// batch must start a new producer epoch.
     has_gap: bool,
-    /// The connection and time of the last acknowledgement. For `PIPELINING_TIME_MAX` afterwards,
-    /// several batches may be in flight on that connection. `None` if the broker may not remember
-    /// the producer ID, in which case batches are sent one at a time.
+    /// The connection and time of the last acknowledgement, if that shows that the broker knows the
+    /// current producer ID. Several batches may be in flight only on that connection, and only for
+    /// `PIPELINING_TIME_MAX` afterwards. While this is `None`, batches are sent one at a time.
     known: Option<(LaneId, Moment)>,
     /// The offset after the highest acknowledged one.
     next_offset: i64,
@@ -186,8 +193,8 @@ pub(super) struct Partition {
     pub(super) not_leader_count: u32,
     /// When the partition began to fail, and the latest error.
     pub(super) failure: Option<(Moment, String)>,
-    /// A value that increases whenever the partition sends a batch. Batches without keys prefer the
-    /// partition with the lowest value.
+    /// The ID of this partition's latest send attempt, plus a constant. IDs increase, so the lowest
+    /// value marks the least recently used partition, which is preferred for batches without keys.
     pub(super) used_at: u64,
 }
 
@@ -213,8 +220,8 @@ impl Partition {
         self.batches.iter().find_map(|it| Some(it.flight?.0))
     }
 
-    /// Whether the partition has a batch that is not in flight, or one with sequence numbers that
-    /// is in flight for at least the second time. It takes no new keyed records meanwhile.
+    /// Whether the partition has a batch that waits to be sent, or is resending a batch that has
+    /// sequence numbers. It takes no new keyed records meanwhile.
     pub(super) fn is_retrying(&self) -> bool {
         self.batches
             .iter()
@@ -225,7 +232,9 @@ impl Partition {
         self.batches.iter().filter(|it| it.flight.is_some()).count()
     }
 
-    pub(super) fn bytes_in_flight(&self) -> usize {
+    /// Returns the total size of the partition's batches as they were last sent. This includes
+    /// batches that wait for a retry, while a batch that was never sent counts as zero.
+    pub(super) fn unacknowledged_bytes(&self) -> usize {
         self.batches.iter().map(|it| it.batch.sent.bytes).sum()
     }
 
@@ -281,7 +290,7 @@ impl Partition {
     }
 
     /// Adds a batch after all others, and returns its index.
-    pub(super) fn push(&mut self, batch: Batch) -> usize {
+    pub(super) fn push(&mut self, batch: PendingBatch) -> usize {
         self.batches.push_back(PartitionBatch::new(batch));
         self.batches.len() - 1
     }
@@ -340,7 +349,8 @@ impl Partition {
             .or_else(|| self.batches.iter().position(is_same))
             .or_else(|| self.batches.iter().position(is_newer).filter(|_| self.lane().is_none()));
         let encoding = Encoding::from_stored(saved.rewrite, saved.time_ms);
-        let mut batch = PartitionBatch::new(Batch { encoding, ..Batch::new(selection) });
+        let mut batch =
+            PartitionBatch::new(PendingBatch { encoding, ..PendingBatch::new(selection) });
         batch.numbers =
             Some(SavedSequence { sequence, origin, entry: Some(entry), offset_min, evidence });
         batch.in_doubt_end = batch.end_sequence();
@@ -369,81 +379,90 @@ impl Partition {
         Some(index)
     }
 
-    /// Whether the response that has just arrived for the batch at `index` cannot have been caused
-    /// by another batch. That holds if no other batch is in flight and no earlier one waits for a
-    /// retry.
+    /// Whether the batch at `index`, which has just been answered, was the only one in flight, with
+    /// no earlier batch waiting for a retry. Otherwise its error may only be a consequence: when
+    /// one batch fails, the broker rejects the following ones as out of order.
     pub(super) fn was_alone(&self, index: usize) -> bool {
         self.lane().is_none() && self.batches.range(..index).all(|it| it.is_out_of_order)
     }
 
-    /// Records that an attempt of the batch at `index` has failed. `may_be_stored` means that the
-    /// broker may have stored the batch anyway, as after a timeout. `is_not_leader` means that the
-    /// broker has answered that it does not lead the partition.
+    /// Records that an attempt of the batch at `index` has failed. `may_be_appended` means that the
+    /// broker may have appended the batch anyway, as after a timeout. `is_not_leader` means that
+    /// the broker has answered that it does not lead the partition.
     pub(super) fn handle_failure(
         &mut self,
         index: usize,
-        may_be_stored: bool,
+        may_be_appended: bool,
         is_not_leader: bool,
     ) {
         let batch = &mut self.batches[index];
-        batch.in_doubt_end = if may_be_stored { batch.end_sequence() } else { batch.in_doubt_end };
+        batch.in_doubt_end =
+            if may_be_appended { batch.end_sequence() } else { batch.in_doubt_end };
         batch.was_not_leader = is_not_leader;
         self.known = None;
     }
 
-    /// Removes a batch that the broker has stored at `offset`, and reports its outcome. Returns
-    /// true if that offset was already acknowledged for another batch.
-    pub(super) fn handle_stored(
+    /// Removes the acknowledged batch at `index`, and reports `resolution` as its final outcome:
+    /// delivered, or unconfirmed with `acks=none`. `offset` is where the broker has appended it.
+    ///
+    /// Returns true if the broker had already given that offset to an earlier batch, which is a
+    /// sign that it has lost data.
+    pub(super) fn handle_acknowledged(
         &mut self,
         cx: &mut Context,
         (index, lane): (usize, LaneId),
         offset: Option<i64>,
         resolution: Resolution,
     ) -> bool {
-        let Some(stored) = self.batches.remove(index) else { return false };
-        let is_regression = stored.batch.attempts == 1
-            && !stored.is_in_doubt()
+        let Some(acknowledged) = self.batches.remove(index) else { return false };
+        let is_regression = acknowledged.batch.attempts == 1
+            && !acknowledged.is_in_doubt()
             && offset.is_some_and(|offset| offset < self.next_offset);
         if let Some(offset) = offset {
-            let end = offset.saturating_add(stored.batch.selection.record_count().into());
+            let end = offset.saturating_add(acknowledged.batch.selection.record_count().into());
             self.next_offset = if is_regression { end } else { end.max(self.next_offset) };
         }
-        let is_own = self.next.is_some_and(|next| stored.has_producer_of(next));
+        let is_own = self.next.is_some_and(|next| acknowledged.has_producer_of(next));
         let is_recent =
-            cx.pool.wall_ms().saturating_sub(stored.batch.sent.max_ms) < RECORD_AGE_MS_MAX;
+            cx.pool.wall_ms().saturating_sub(acknowledged.batch.sent.max_ms) < RECORD_AGE_MS_MAX;
         self.known = (is_own && is_recent).then_some((lane, cx.now));
         (self.failure, self.not_leader_count) = (None, 0);
-        if let Some(numbers) = stored.numbers {
+        if let Some(numbers) = acknowledged.numbers {
             let is_contiguous = offset.is_none_or(|offset| offset >= numbers.offset_min);
-            self.infer_earlier_stored(cx, index, numbers.sequence, is_contiguous);
+            self.infer_earlier_appended(cx, index, numbers.sequence, is_contiguous);
         }
-        cx.settle(stored.batch.selection, stored.numbers.and_then(|it| it.entry), resolution);
+        cx.settle(
+            acknowledged.batch.selection,
+            acknowledged.numbers.and_then(|it| it.entry),
+            resolution,
+        );
         is_regression
     }
 
-    /// Works out whether the first `count` batches are stored, given that the broker has
-    /// acknowledged a later batch with the sequence `stored`.
+    /// Works out whether the broker has appended the first `count` batches, given that it has
+    /// acknowledged a later batch whose sequence is `acknowledged`.
     ///
-    /// A broker that remembers a producer ID accepts no gaps in its sequence numbers, so the
-    /// earlier batches with that ID and epoch are normally stored too. This is not assumed if the
-    /// later batch's offset is too low for them to fit before it (`is_contiguous` is false), or if
-    /// the broker has just refused one of them because it was not the leader.
-    fn infer_earlier_stored(
+    /// A broker that remembers a producer ID accepts no gaps in its sequence numbers. So it has
+    /// normally appended the earlier batches with that ID and epoch too. There are two exceptions.
+    /// If `is_contiguous` is false, the later batch's offset shows that records are missing before
+    /// it. Or the broker has just refused one of the earlier batches because it was not the leader.
+    fn infer_earlier_appended(
         &mut self,
         cx: &mut Context,
         count: usize,
-        stored: Sequence,
+        acknowledged: Sequence,
         is_contiguous: bool,
     ) {
         let mut is_proven = is_contiguous;
-        for it in self.batches.range(..count).filter(|it| it.has_producer_of(stored)) {
+        for it in self.batches.range(..count).filter(|it| it.has_producer_of(acknowledged)) {
             is_proven &=
                 it.evidence().is_some_and(|it| it != Evidence::Overtaken) && !it.was_not_leader;
         }
         let mut proven = 0;
-        for earlier in self.batches.range_mut(..count).filter(|it| it.has_producer_of(stored)) {
+        for earlier in self.batches.range_mut(..count).filter(|it| it.has_producer_of(acknowledged))
+        {
             // The evidence is saved, because the batch that proves it is about to be removed.
-            let evidence = if is_proven { Evidence::Stored } else { Evidence::Overtaken };
+            let evidence = if is_proven { Evidence::Appended } else { Evidence::Overtaken };
             earlier.numbers.iter_mut().for_each(|numbers| numbers.evidence = evidence);
             earlier.save(self.index, &mut cx.backlog);
             earlier.is_out_of_order &= is_proven;
@@ -460,17 +479,19 @@ impl Partition {
 
     /// Handles OUT_OF_ORDER_SEQUENCE for a batch that was the only one in flight.
     ///
-    /// If no earlier attempt of the batch can have been stored, it simply gets new sequence
-    /// numbers. Otherwise the error may mean that the broker has the batch but does not recognize
-    /// the retry: it only recognizes exact repeats of a producer's last five batches, or of the
-    /// last one after a restart. To find out, the following batches with unknown outcomes are sent
-    /// first.
+    /// If no earlier attempt can have been appended, the batch simply gets new sequence numbers.
+    /// Otherwise the broker may have the batch without recognizing the retry. It only recognizes
+    /// exact repeats of a producer's last five batches, or of the last one after a restart.
+    ///
+    /// In that case the batch waits, and the following batches with unknown outcomes are resent.
+    /// The broker accepts no gaps, so if it acknowledges one of those, it normally has this batch
+    /// too.
     pub(super) fn handle_out_of_order(&mut self, cx: &mut Context, index: usize) {
         let batch = &self.batches[index];
         let Some((sequence, in_doubt_end)) = batch.sequence().zip(batch.in_doubt_end) else {
             return self.abandon_sequences(cx);
         };
-        if batch.evidence() == Some(Evidence::Stored) {
+        if batch.evidence() == Some(Evidence::Appended) {
             return self.mark_first_delivered(cx, index + 1);
         }
         let is_covered = |it: &&mut PartitionBatch| {
@@ -484,13 +505,14 @@ impl Partition {
         }
     }
 
-    /// Marks the leading batches that got OUT_OF_ORDER_SEQUENCE as delivered, if the last of them
-    /// was split off a larger batch. Returns whether it did.
+    /// Looks at the batches at the front of the partition that got OUT_OF_ORDER_SEQUENCE. If the
+    /// last of them is a part of a batch that was split, marks them all as delivered and returns
+    /// true.
     ///
-    /// These batches were retried in order, and the broker would have accepted the first one that
-    /// it lacks. It accepted none, so it has at least the start of the last one. That start can
-    /// only have arrived in an attempt that contained the whole of the last batch, so all of them
-    /// are stored.
+    /// The batches were retried in order, and the broker would have accepted the first one that it
+    /// lacks. It accepted none, so it has at least the first record of the last batch. Every
+    /// attempt that carried that record also carried the rest of that batch, and a broker appends
+    /// all of an attempt or nothing. So it has appended all of these batches.
     fn mark_delivered_if_split(&mut self, cx: &mut Context) -> bool {
         let count = self.batches.iter().take_while(|it| it.is_out_of_order).count();
         let mut evidence = self.batches.range(..count).map(PartitionBatch::evidence);
@@ -501,17 +523,19 @@ impl Partition {
     }
 
     /// Called when the broker refuses a retry of the batch at `index`. If the acknowledgement of a
-    /// later batch has already proven that an earlier attempt was stored, marks this batch and all
-    /// before it as delivered, and returns true.
-    pub(super) fn mark_delivered_if_passed(&mut self, cx: &mut Context, index: usize) -> bool {
-        let is_stored = self.batches[index].evidence() == Some(Evidence::Stored);
-        self.mark_first_delivered(cx, if is_stored { index + 1 } else { 0 });
-        is_stored
+    /// later batch has already proven that an earlier attempt was appended, marks this batch and
+    /// all before it as delivered, and returns true.
+    pub(super) fn mark_delivered_if_appended(&mut self, cx: &mut Context, index: usize) -> bool {
+        let is_appended = self.batches[index].evidence() == Some(Evidence::Appended);
+        self.mark_first_delivered(cx, if is_appended { index + 1 } else { 0 });
+        is_appended
     }
 
-    /// Removes the sequence numbers from the first batch that has any, and from all other batches
-    /// with the same producer ID and epoch. Their records will be sent under new numbers. No batch
-    /// may be in flight.
+    /// Removes the sequence numbers from all batches of one producer ID and epoch, so that their
+    /// records are sent under new numbers. If batches of several epochs are waiting, this applies
+    /// to the epoch that is first in line.
+    ///
+    /// Call this only while the partition has no batch in flight.
     pub(super) fn abandon_sequences(&mut self, cx: &mut Context) {
         let Some(sequence) = self.batches.iter().find_map(PartitionBatch::sequence) else { return };
         self.has_gap |= self.next.is_some_and(|next| next.has_same_producer(sequence));
@@ -539,8 +563,8 @@ impl Partition {
 
     /// Splits the batch at `index` in two after `count` records.
     ///
-    /// If the broker may have stored the batch without acknowledging it, each record keeps its
-    /// sequence number, so that the broker does not store it twice. Otherwise both parts get new
+    /// If the broker may have appended the batch without acknowledging it, each record keeps its
+    /// sequence number, so that the broker does not append it twice. Otherwise both parts get new
     /// numbers when they are sent.
     pub(super) fn split(&mut self, cx: &mut Context, mut index: usize, count: u32) {
         if !self.batches[index].is_in_doubt() {
@@ -576,7 +600,8 @@ impl Partition {
         self.batches[index].save(self.index, &mut cx.backlog);
     }
 
-    /// Removes and returns the matching records of a batch that has no sequence numbers.
+    /// Removes and returns the records of the batch at `index` whose record numbers satisfy
+    /// `matches`. The batch must have no sequence numbers.
     pub(super) fn extract(&mut self, index: usize, matches: impl Fn(u64) -> bool) -> Selection {
         let taken = self.batches[index].batch.selection.extract(matches);
         self.batches.retain(|it| !it.batch.selection.ranges.is_empty());
@@ -584,28 +609,29 @@ impl Partition {
     }
 
     /// Whether all batches can return to the backlog without the risk of a duplicate. That requires
-    /// that none is in flight or may have been stored without an acknowledgement.
-    pub(super) fn can_release_all(&self) -> bool {
+    /// that none is in flight or may have been appended without an acknowledgement.
+    pub(super) fn can_requeue_all(&self) -> bool {
         self.batches.iter().all(|it| it.flight.is_none() && !it.is_in_doubt())
     }
 
-    /// Returns all records to the backlog. Nothing may be in flight.
-    pub(super) fn release_all(&mut self, cx: &mut Context, keyed: &QueueKey) {
+    /// Returns all of the partition's records to the backlog. `keyed` identifies the topic's spool
+    /// queue for records with keys. Call this only while no batch is in flight.
+    pub(super) fn requeue_all(&mut self, cx: &mut Context, keyed: &QueueKey) {
         while self.batches.iter().any(|it| it.numbers.is_some()) {
             self.abandon_sequences(cx);
         }
         for PartitionBatch { batch, .. } in std::mem::take(&mut self.batches) {
             match batch.selection.queue.class {
                 QueueClass::Keyed => self.leave_behind(&mut cx.backlog, &batch.selection),
-                QueueClass::Plain | QueueClass::Day(_) => cx.backlog.release(&batch.selection),
+                QueueClass::Plain | QueueClass::Day(_) => cx.backlog.requeue(&batch.selection),
             }
         }
-        self.release_queued(&mut cx.backlog, keyed);
+        self.requeue_buffered(&mut cx.backlog, keyed);
     }
 
     /// Discards the buffered keyed records that are not in a batch yet, to free their memory. They
     /// stay in the spool, and are read again when the partition can take them.
-    pub(super) fn release_queued(&mut self, backlog: &mut Backlog, keyed: &QueueKey) {
+    pub(super) fn requeue_buffered(&mut self, backlog: &mut Backlog, keyed: &QueueKey) {
         for KeyedRun { spool, records, .. } in std::mem::take(&mut self.queued) {
             self.leave_behind(
                 backlog,
@@ -637,7 +663,7 @@ mod tests {
             let mut partition = Partition::new(0, 0);
             for (spool, records) in [(ADOPTED, 0..1), (second, 1..2)] {
                 let selection = Selection { spool, queue: queue.clone(), ranges: vec![records] };
-                partition.push(Batch::new(selection));
+                partition.push(PendingBatch::new(selection));
             }
             partition.set_in_flight(0, lane, 1);
             let next_batch = partition.next_to_send(Moment(0), lane, Idempotence::Disabled, 5);

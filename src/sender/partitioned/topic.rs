@@ -26,9 +26,11 @@ use crate::spool::{ClusterTopicId, DropReason, MIXED_KEYS, QueueClass, QueueKey,
 /// How long a partition must be missing from the metadata before it counts as deleted. Until then,
 /// the broker that answered may just have stale metadata.
 const GONE_AFTER: Duration = Duration::from_secs(10);
-/// The maximum length of a partition's queue when adding spool frames whose records all belong to
-/// that partition. Relays and earlier releases write such frames. They are queued without being
-/// decompressed, so `WINDOW_BYTES_MAX` does not limit them.
+/// The maximum number of single-partition spool frames that wait in a partition's in-memory queue.
+///
+/// Relays and earlier versions of logdrive write frames whose records all belong to one partition.
+/// These are queued without being decompressed, so the memory limit for decompressed records
+/// (`WINDOW_BYTES_MAX`) does not bound their number.
 const WHOLE_FRAMES_MAX: usize = 1024;
 
 /// Remembers that the broker has rejected this topic's timestamps, so that the timestamps of later
@@ -39,7 +41,8 @@ pub(super) struct TimeRule {
     /// The age in milliseconds of the batch whose timestamps were last rejected. Batches that are
     /// at least this old are sent with the current time instead.
     pub(super) age_ms: i64,
-    /// Whether even the current time was refused, so that timestamps must be omitted.
+    /// Whether batches are sent without timestamps. That is the last resort, after the broker has
+    /// also rejected a batch whose timestamps were replaced with the current time.
     pub(super) omits: bool,
 }
 
@@ -70,14 +73,15 @@ pub(super) struct Topic {
     pub(super) time_rule: Option<TimeRule>,
     /// The partition at which the next round of sending starts.
     pub(super) next_partition: i32,
-    /// Whether the last batch of keyed records read from the spool was at least half of
-    /// `batch.bytes`. That suggests a high log rate, so partitions may wait for more records.
+    /// Whether the topic seems to be logging at a high rate. If so, a partition may delay a small
+    /// batch, since more records will soon follow. The sign is that the last keyed batch read from
+    /// the spool was at least half of `batch.bytes`.
     pub(super) is_busy: bool,
     /// Whether the spool has more keyed records for this topic, which did not fit in the buffer
     /// that all partitions share (`WINDOW_BYTES_MAX`).
     pub(super) has_unread: bool,
-    /// Whether the last read from the spool fetched records that had been skipped earlier, rather
-    /// than new ones. The two kinds of read alternate.
+    /// Whether the last read from the spool went back for records that were skipped while their
+    /// partition could not take them. Such reads alternate with reads of new records.
     was_catching_up: bool,
     /// Randomizes the order in which partitions are first used, so that many processes do not all
     /// start with the same one.
@@ -124,8 +128,8 @@ impl Topic {
         matches!(self.refusal, Some((TopicState::Missing(_), _)))
     }
 
-    /// Forgets the partitions' leaders and sequences, because the topic or its cluster was
-    /// replaced.
+    /// Forgets the partitions' leaders and offsets, and makes their sequence numbers start afresh,
+    /// because the topic was recreated or its cluster replaced.
     pub(super) fn forget(&mut self) {
         (self.id, self.count, self.probe_at) = (None, None, None);
         (self.is_unnumbered, self.time_rule) = (false, None);
@@ -174,8 +178,9 @@ impl Topic {
         is_recreated
     }
 
-    /// Updates the partition count. It is lowered only after [`GONE_AFTER`], so that stale metadata
-    /// does not move keys to other partitions.
+    /// Updates the partition count from the metadata. A lower count takes effect only once the
+    /// extra partitions have been missing for [`GONE_AFTER`], so that stale metadata does not move
+    /// keys to other partitions.
     fn update_count(&mut self, cx: &mut Context, count: NonZeroU32) {
         let (keyed, mut is_changed) = (self.queue(QueueClass::Keyed), false);
         let mut is_certain = true;
@@ -184,7 +189,7 @@ impl Topic {
             let since = *partition.absent_since.get_or_insert(cx.now);
             let is_gone = cx.now.since(since) >= GONE_AFTER && partition.lane().is_none();
             if is_gone && partition.has_records() {
-                partition.release_all(cx, &keyed);
+                partition.requeue_all(cx, &keyed);
                 is_changed = true;
             }
             is_certain &= is_gone;
@@ -203,20 +208,20 @@ impl Topic {
     fn redistribute(&mut self, cx: &mut Context) {
         let keyed = self.queue(QueueClass::Keyed);
         for partition in self.partitions.values_mut() {
-            partition.release_queued(&mut cx.backlog, &keyed);
+            partition.requeue_buffered(&mut cx.backlog, &keyed);
             partition.behind = None;
         }
         cx.backlog.rewind(&keyed);
     }
 
-    /// Dissolves the batches of each partition that has sequence numbers from another cluster, or
-    /// from a deleted topic of the same name. Their records are read from the spool again and get
-    /// new numbers. Partitions with batches in flight are left for a later call.
-    pub(super) fn release_foreign(&mut self, cx: &mut Context) {
+    /// Returns all records of a partition to the backlog if it has sequence numbers from another
+    /// cluster, or from a deleted topic of the same name. The records are read from the spool again
+    /// and get new numbers. Partitions with batches in flight are left for a later call.
+    pub(super) fn requeue_foreign(&mut self, cx: &mut Context) {
         let (keyed, mut is_changed) = (self.queue(QueueClass::Keyed), false);
         for partition in self.partitions.values_mut() {
             if partition.has_foreign_numbers(self.origin) && partition.lane().is_none() {
-                partition.release_all(cx, &keyed);
+                partition.requeue_all(cx, &keyed);
                 is_changed = true;
             }
         }
@@ -238,11 +243,12 @@ impl Topic {
 
 /// Methods that distribute records with keys to their partitions.
 impl Topic {
-    /// Reads one spool frame of keyed records, and queues each record at its partition. Records for
-    /// a partition that cannot take them now are skipped. If `may_be_behind` is set, every second
-    /// call rereads a frame with skipped records.
+    /// Reads one spool frame of keyed records, and queues each record at its partition. Returns the
+    /// frame's size in bytes, or `None` if nothing can be read now.
     ///
-    /// Returns the frame's size in bytes, or `None` if nothing can be read now.
+    /// The records of a partition that cannot take them now are skipped. Set `may_be_behind` if a
+    /// partition is ready for records that were skipped earlier. Calls then alternate between going
+    /// back for those and reading new ones.
     pub(super) fn read_keyed(&mut self, cx: &mut Context, may_be_behind: bool) -> Option<usize> {
         let (keyed, count) = (self.queue(QueueClass::Keyed), self.count?);
         let first_catches_up = !self.was_catching_up;
@@ -259,8 +265,9 @@ impl Topic {
         None
     }
 
-    /// Returns the oldest spool frame with records that were skipped because their partition could
-    /// not take them. Only partitions that can take records now are considered.
+    /// Returns the oldest spool frame that must be read again, because a partition missed records
+    /// in it and can take them now. `keyed` identifies the topic's spool queue for records with
+    /// keys.
     fn peek_behind(&mut self, cx: &mut Context, keyed: &QueueKey) -> Option<Offer> {
         let accepting = self.partitions.values().filter(|it| it.is_accepting);
         let offer =
@@ -332,12 +339,12 @@ impl Topic {
         Some(entry.bytes as usize)
     }
 
-    /// Returns the partition for a spool frame whose records all go to one partition. `mark` is
-    /// stored with the frame, and is either a partition index or the encoded hash of the records'
-    /// key.
+    /// Returns the partition for a spool frame whose records all go to one partition. `mark` is the
+    /// frame's partition field, which holds either a partition index or an encoded key hash.
+    /// `count` is the topic's partition count.
     ///
-    /// If that partition has been deleted, the result is its index modulo `count`. The keys then
-    /// still reach their correct partition if the old partition count is a multiple of the new one.
+    /// If the frame names a partition that has been deleted, the result is `index % count`. Hashing
+    /// the keys anew would give the same result if the old count is a multiple of the new one.
     fn place_whole(&mut self, mark: i32, count: NonZeroU32, now: Moment) -> i32 {
         let index = partition_for(mark, count);
         let is_gone =

@@ -14,12 +14,13 @@ const GROWTH: usize = 4;
 pub(super) struct Suspicion {
     /// How often the record has failed when it was sent alone.
     pub(super) failures: u16,
-    /// How often the record has failed alone while the server was known to accept other records.
-    /// After enough of these failures, the record is dropped as invalid.
+    /// How often a request with only this record has failed while the server was known to accept
+    /// other records. After enough such failures, the record is dropped as invalid.
     pub(super) strikes: u8,
-    /// A value of the counter that numbers all send attempts, normally from when this record first
-    /// failed alone. Further failures count in `strikes` only once the server has accepted an
-    /// attempt with a higher number, which shows that the server itself works.
+    /// The send attempt after which the server must accept some request before this record is
+    /// blamed for its failures. Such a success shows that the server itself works. Attempts are
+    /// numbered across all batches, and this is first set when a request with only this record
+    /// fails.
     pub(super) since: u64,
 }
 
@@ -36,22 +37,24 @@ pub(super) struct Bisection {
     /// Whether the batch's records may be sent separately. If not, they are always sent together,
     /// and are all dropped if the batch is found to be invalid.
     pub(super) is_divisible: bool,
-    /// The records that the current attempt sends, as ascending indices into `records`.
+    /// The records that the current attempt sends, as ascending indices within the batch.
     pub(super) selected: Vec<u32>,
-    /// The index in `records` from which the records of the next attempt are chosen.
+    /// The index within the batch at which to start looking for records for the next attempt.
     cursor: usize,
     /// The maximum number of records in the next attempt.
     width: usize,
-    /// How many records of the last failed attempt have not been accepted since. If all of them are
-    /// accepted in smaller attempts, the failure was transient.
+    /// How many more records must be accepted to clear the last failure. It starts at the number of
+    /// records in the failed request, which are then resent in smaller requests. If it reaches
+    /// zero, none of them was invalid.
     failed_span: usize,
-    /// The total number of send attempts, of all batches, that had started when this batch last
-    /// failed. `None` until it fails.
+    /// The number of the sender's latest send attempt at the time when this batch last failed, or
+    /// `None` if it has not failed. The success of a later attempt shows that the server works.
     failed_after: Option<u64>,
 }
 
 impl Bisection {
-    /// Starts with all `records` selected.
+    /// Starts a search for invalid records among the record numbers `records`. The current attempt
+    /// is taken to contain all of them. `is_divisible` says whether they may be sent separately.
     pub(super) fn new(records: impl Iterator<Item = u64>, is_divisible: bool) -> Self {
         let records: Vec<Record> =
             records.map(|number| Record { number, ..Record::default() }).collect();
@@ -72,8 +75,10 @@ impl Bisection {
     }
 
     /// Chooses the records that the next attempt sends, preferring those that have failed least
-    /// often. If `is_sample` is set and the batch may be split, only the newest chosen record is
-    /// sent.
+    /// often.
+    ///
+    /// Set `is_sample` to test a server whose rejection would drop the records. If the batch may be
+    /// split, the choice is then reduced to its last record, so that at most one is lost.
     pub(super) fn select(&mut self, is_sample: bool) {
         let rank = |record: &Record| (record.suspicion.failures, !record.flattens);
         let order = (self.cursor..self.records.len()).chain(0..self.cursor);
@@ -109,16 +114,18 @@ impl Bisection {
         self.records[index as usize].number
     }
 
-    /// Limits later attempts to 1/`parts` as many records as the current attempt has. Returns false
-    /// if no smaller attempt is possible, because it has one record or the batch may not be split.
+    /// Divides the number of records per attempt by `parts`. Returns false if attempts cannot get
+    /// smaller, because the current one has a single record or the batch may not be split.
     pub(super) fn narrow(&mut self, parts: usize) -> bool {
         (self.width, self.failed_span) = (self.selected.len().div_ceil(parts), 0);
         self.is_divisible && self.selected.len() > 1
     }
 
-    /// Records that the server has processed the current attempt, and allows larger attempts again.
-    /// Returns true if records that failed earlier have now all been accepted, which shows that the
-    /// failure was transient.
+    /// Notes that the server has accepted the current attempt. Once all records of the last failed
+    /// attempt have been accepted, later attempts may carry more records.
+    ///
+    /// Returns true if this success shows that an earlier failure was transient, and not caused by
+    /// the records.
     pub(super) fn record_success(&mut self) -> bool {
         let was_suspect = self.suspicion().failures > 0;
         if was_suspect {
@@ -133,11 +140,13 @@ impl Bisection {
         was_suspect || clears_span
     }
 
-    /// Records that the current attempt has failed. If it had several records, later attempts are
-    /// 1/`parts` of its size. If it had one, the failure is counted against that record.
+    /// Notes that the current attempt has failed. If it had several records, the number of records
+    /// per attempt is divided by `parts`. If it had one, the failure is counted against that
+    /// record.
     ///
-    /// Returns true if that record has failed alone before. `attempts` is the total number of send
-    /// attempts so far, of all batches.
+    /// `attempts` is the number of the sender's latest send attempt. It is saved in order to tell
+    /// later whether the server has accepted anything since. Returns true if the attempt had a
+    /// single record, and that record has failed on its own before.
     pub(super) fn record_failure(&mut self, parts: usize, attempts: u64) -> bool {
         let previous = self.failed_after.replace(attempts);
         let is_repeated = self.width == 1 && self.failed_span == 0;
@@ -162,14 +171,15 @@ impl Bisection {
         failures > 0
     }
 
-    /// Returns the failure history of the first record of the current attempt.
+    /// Returns the failure counts of the record that was just sent. If several records were sent
+    /// together, the first one stands for all.
     pub(super) fn suspicion(&mut self) -> &mut Suspicion {
         &mut self.records[self.selected[0] as usize].suspicion
     }
 
-    /// Whether every remaining record has now failed alone at least as often as the record of the
-    /// current attempt. Records that fail alone are retried in turn, so this marks the end of a
-    /// round.
+    /// Whether all remaining records have had their turn in this round of retries. Records that
+    /// fail on their own are retried one after another. A round ends when none has fewer failures
+    /// than the record that was just sent.
     pub(super) fn ends_round(&mut self) -> bool {
         let failures = self.suspicion().failures;
         !self.is_divisible || self.open().all(|record| record.suspicion.failures >= failures)

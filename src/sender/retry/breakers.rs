@@ -15,10 +15,12 @@ use crate::sender::backoff::Limits;
 use crate::sender::load_balancer::Target;
 use crate::spool::QueueKey;
 
-/// How many consecutive failures a queue may have before its circuit breaker pauses it, if an
-/// invalid record may be their cause. Finding such a record takes several failed attempts.
+/// The number of consecutive failures that a circuit breaker tolerates if an invalid record may be
+/// their cause. It does not pause the queue at once, because finding that record takes several
+/// failed attempts.
 const SUSPECT_FAILURES_FREE: u32 = 2;
-/// The upper bound of a queue's first pause after failures that a record may have caused.
+/// The initial backoff of a queue that is paused because it may contain an invalid record. Random
+/// jitter can shorten the actual pause.
 const SUSPECT_BACKOFF_MIN: Duration = Duration::from_millis(10);
 
 /// The longest `Retry-After` that is honoured.
@@ -27,23 +29,25 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(300);
 /// A circuit breaker that has not been used for this long is removed, so that breakers for old
 /// topics and servers do not accumulate.
 const IDLE_MAX: Duration = Duration::from_secs(600);
-/// After a rejection that may not be retried, a paused queue tests the server with single records.
-/// Until this many consecutive failures, it avoids records that are much newer than its oldest; see
-/// `Probe::stays_near`.
+/// The number of consecutive non-retriable rejections after which the sender may test the server
+/// with a queue's newest record. Before that, it keeps to old records if the destination needs them
+/// in order; see `Probe::stays_near`.
 const NEAR_SAMPLES_MAX: u32 = 4;
 
 /// A server counts as working if it has accepted a batch within this time.
 const IN_USE_FOR: Duration = Duration::from_secs(30);
 
-/// When records fail and are then accepted unchanged, the servers count as unreliable for this many
-/// further successful attempts; see `Breakers::is_erratic`.
+/// The number of successful attempts that it takes to trust the servers again after a transient
+/// failure, meaning one that went away on a retry. Meanwhile, more failures are needed before a
+/// record is dropped as invalid.
 const TRANSIENT_PENALTY: u32 = 8;
 /// The upper limit of `Breakers::transient_penalty`.
 const TRANSIENT_PENALTY_MAX: u32 = 64;
 
-/// After a rejection that may not be retried, requests are limited to one batch. The limit grows by
-/// one each time this many batches are accepted. A rejection drops the whole request, so this
-/// bounds the share of valid records that the next one can cost.
+/// The number of accepted batches that raises a queue's limit on batches per request by one.
+///
+/// A non-retriable rejection drops all records of its request, so it resets that limit to one
+/// batch. Growing slowly bounds the share of valid records that another such rejection can cost.
 const ACCEPTED_PER_EXTRA_BATCH: usize = 16;
 
 /// One attempt to send a batch to a server. `number` comes from a counter that all queues share,
@@ -54,8 +58,8 @@ pub(crate) struct Attempt {
     number: u64,
 }
 
-/// The kind of a failure, which determines when the circuit breaker pauses the queue on that
-/// server.
+/// The kind of a failed attempt. It determines how soon the circuit breaker stops sending the
+/// batch's queue to the server that has failed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum FailureKind {
     /// The server has refused the request regardless of its records. The queue pauses at once.
@@ -63,11 +67,12 @@ pub(super) enum FailureKind {
     /// The server has refused individual records for a reason that is not their fault, such as a
     /// closed index. The queue pauses at once.
     ItemsUnavailable,
-    /// A record may be the cause. The queue pauses after a few consecutive failures.
+    /// An invalid record may have caused the failure. The circuit breaker stops sending the queue
+    /// only after a few consecutive failures.
     Suspect,
-    /// The server has rejected the request, and the protocol forbids a retry. The queue pauses at
-    /// once. It then tests the server with one record at a time, because each rejected record is
-    /// dropped.
+    /// The server has rejected the request, and the protocol forbids a retry, so its records are
+    /// dropped. The queue pauses at once. It then tests the server with single records, so that a
+    /// failed test loses only one.
     Unretriable,
 }
 
@@ -75,10 +80,12 @@ pub(super) enum FailureKind {
 struct Breaker {
     /// Consecutive failures. Requests that were in flight together count once.
     failures: u32,
-    /// The value of `Breakers::attempts` when `failures` was last incremented. Attempts up to this
-    /// number were already in flight then, so their failures are not counted again.
+    /// The number of the sender's latest send attempt at the time of the last counted failure.
+    /// Attempts up to this number were already in flight then, so their failures are not counted
+    /// again.
     failed_after: u64,
-    /// The highest `Attempt::number` that has succeeded, or 0 if none has.
+    /// The number of the latest send attempt of this queue that this server has accepted, or 0 if
+    /// it has accepted none. Attempts are numbered in the order in which they start.
     accepted: u64,
     accepted_at: Option<Moment>,
     /// When the queue may send its next test batch (probe) to this server. `None` if the queue is
@@ -90,17 +97,17 @@ struct Breaker {
     /// Whether the last failure was of the kind `FailureKind::Unavailable`, which does not depend
     /// on the records that were sent.
     is_unavailable: bool,
-    /// The number of records that the server has rejected individually since it last stored a
+    /// The number of records that the server has rejected individually since it last accepted a
     /// record.
     rejected: usize,
     used_at: Moment,
 }
 
-/// Counts the batches of a queue that were accepted since a rejection that may not be retried. The
-/// queue's requests start at one batch after such a rejection, and grow with this count.
+/// Limits the size of a queue's requests after a non-retriable rejection, which drops all records
+/// of a request. Requests restart at one batch each, and grow as batches are accepted.
 struct SlowStart {
-    /// The value of `Breakers::attempts` at the time of the rejection. Only attempts that started
-    /// later count in `accepted_batches`.
+    /// The number of the sender's latest send attempt at the time of the non-retriable rejection.
+    /// Only the success of a later attempt lets requests grow.
     rejected_after: u64,
     accepted_batches: usize,
 }
@@ -112,28 +119,34 @@ pub(crate) struct Probe {
     /// Whether to send the queue's newest batch instead of its oldest. Probes alternate between the
     /// two, because either may be the cause of the failures.
     pub(crate) takes_newest: bool,
-    /// Whether the probe carries only one record, because a rejection would drop its records.
+    /// Whether the test batch should hold only one record. This is set after a non-retriable
+    /// rejection, so that another such rejection loses as little as possible.
     pub(crate) is_sample: bool,
-    /// Whether to avoid sending a record that is much newer than the queue's oldest ones. A
-    /// destination that needs records in order could afterwards refuse the older ones as too old.
-    /// This is set for the first few failures, whose likeliest cause is a single invalid record.
+    /// Whether the test batch should come from the queue's oldest records if the destination needs
+    /// records in order. Once it has accepted a much newer record, it could refuse the rest as too
+    /// old.
+    ///
+    /// This is set for the first few non-retriable rejections in a row, whose likeliest cause is a
+    /// single invalid record.
     pub(crate) stays_near: bool,
 }
 
 pub(crate) struct Breakers {
     breakers: BTreeMap<QueueKey, BTreeMap<Target, Breaker>>,
-    /// The queues whose requests are limited to a few batches, after a rejection that may not be
-    /// retried. An entry is removed when its queue has no circuit breaker left.
+    /// The queues whose requests are limited to a few batches, because a non-retriable rejection
+    /// has dropped one of their requests. An entry is removed once its queue has been unused for at
+    /// least `IDLE_MAX`.
     slow_starts: BTreeMap<QueueKey, SlowStart>,
     /// When each server's `Retry-After` ends.
     throttled: BTreeMap<Target, Moment>,
     /// Whether any breaker may be paused. If this is false, the breakers need not be searched.
     may_be_paused: bool,
     attempts: u64,
-    /// How many more attempts must succeed before the servers count as reliable again. It is raised
-    /// whenever records fail and are then accepted unchanged.
+    /// How many more attempts must succeed before the servers are trusted again. It is raised
+    /// whenever a failure goes away on a retry. While it is above zero, more failures are needed
+    /// before a record is dropped as invalid.
     transient_penalty: u32,
-    /// Whether the latest outcome was a failure.
+    /// Whether the most recently evaluated send attempt, of any queue, has failed.
     pub(crate) is_failing: bool,
     swept_at: Moment,
     backoff: Limits,
@@ -174,8 +187,8 @@ impl Breakers {
         self.attempts
     }
 
-    /// Returns the highest `Attempt::number` that `server` has accepted for `queue`, or 0 if it has
-    /// accepted none.
+    /// Returns the number of the latest send attempt of `queue` that `server` has accepted, or 0 if
+    /// it has accepted none. Attempts are numbered in the order in which they start.
     pub(super) fn accepted(&self, queue: &QueueKey, server: Target) -> u64 {
         self.get(queue, server).map_or(0, |breaker| breaker.accepted)
     }
@@ -188,9 +201,8 @@ impl Breakers {
         self.may_be_paused && self.get(queue, server).is_some_and(|it| it.probe_at.is_some())
     }
 
-    /// Whether the queue has no server to send to, because its circuit breakers have paused it on
-    /// every server in `connected`. If `connected` is empty, it must be paused on at least one
-    /// other server.
+    /// Whether circuit breakers keep the queue from sending anywhere. That is the case if the queue
+    /// is paused on at least one server, and none of the `connected` servers is open to it.
     pub(crate) fn is_blocked(
         &self,
         queue: &QueueKey,
@@ -222,20 +234,21 @@ impl Breakers {
         all.any(|breaker| breaker.probe_at.is_none() && breaker.accepted > 0)
     }
 
-    /// Limits the queue's requests to one batch. They grow again as batches are accepted.
+    /// Limits the queue to one batch per request. The limit rises as its batches are accepted.
     pub(super) fn enter_slow_start(&mut self, queue: &QueueKey) {
         let start = SlowStart { rejected_after: self.attempts, accepted_batches: 0 };
         self.slow_starts.insert(queue.clone(), start);
     }
 
-    /// Returns the maximum number of batches in a request that includes a batch of `queue`. There
-    /// is a limit only after a rejection that may not be retried; otherwise this returns `None`.
+    /// Returns the maximum number of batches in a request that includes a batch of `queue`, or
+    /// `None` if there is no limit. A limit applies after a non-retriable rejection, to reduce the
+    /// records that another one would drop.
     pub(crate) fn batches_max(&self, queue: &QueueKey) -> Option<usize> {
         self.slow_starts.get(queue).map(|it| 1 + it.accepted_batches / ACCEPTED_PER_EXTRA_BATCH)
     }
 
     /// Records that `server` has rejected another `records` individual records of `queue`. Returns
-    /// how many it has rejected since it last stored a record of that queue.
+    /// how many it has rejected since it last accepted a record of that queue.
     pub(super) fn record_rejected(
         &mut self,
         now: Moment,
@@ -254,8 +267,8 @@ impl Breakers {
         self.transient_penalty > 0
     }
 
-    /// Records that records which had failed were then accepted unchanged. The fault was therefore
-    /// the server's, and `is_erratic` returns true for a while.
+    /// Notes a transient failure: the server has accepted the same records on a retry. For a while,
+    /// more failures are then needed before a record is dropped as invalid.
     pub(super) fn record_transient(&mut self) {
         self.transient_penalty =
             TRANSIENT_PENALTY_MAX.min(self.transient_penalty + TRANSIENT_PENALTY);
@@ -331,8 +344,8 @@ impl Breakers {
         added
     }
 
-    /// Postpones the next probe of a paused queue by `delay`, which is capped at `RETRY_AFTER_MAX`.
-    /// Returns the capped delay.
+    /// Waits at least `delay` before testing again whether `server` accepts `queue`, if the circuit
+    /// breaker has paused that queue. Returns the delay, which is capped at `RETRY_AFTER_MAX`.
     pub(super) fn delay_probe(
         &mut self,
         now: Moment,
@@ -350,11 +363,13 @@ impl Breakers {
         self.backoff.half_jitter(failures.saturating_sub(1), &mut self.random)
     }
 
-    /// Returns the test batches (probes) that paused queues may send now, and removes expired
-    /// `Retry-After` delays and unused breakers.
+    /// Returns the tests (probes) that are due. A queue that its circuit breaker has paused sends
+    /// one batch from time to time, to test whether the server has recovered.
     ///
-    /// A queue has at most one probe in flight per server. `is_in_flight` tells whether the attempt
-    /// with a given token is still unanswered.
+    /// A queue has at most one test in flight per server. `is_in_flight` takes the ID of a send
+    /// attempt, and returns whether it is still unanswered.
+    ///
+    /// This also removes expired `Retry-After` delays and unused breakers.
     pub(crate) fn poll_probes(
         &mut self,
         now: Moment,

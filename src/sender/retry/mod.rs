@@ -3,7 +3,7 @@
 //!
 //! A record is dropped only if the server identifies it as invalid, forbids a retry, or fails it
 //! when sent alone while accepting others. This file covers batches with sequence numbers, which
-//! are stored whole or not at all. [`unnumbered`] covers batches without them.
+//! are appended whole or not at all. [`unnumbered`] covers batches without them.
 
 pub(super) mod bisection;
 pub(super) mod breakers;
@@ -18,7 +18,7 @@ use crate::outputs::session::{
 };
 use crate::primitives::sort::CollectTree;
 use crate::sender::backoff::{Limits, RETRY};
-use crate::sender::batch::{Batch, Encoding};
+use crate::sender::batch::{Encoding, PendingBatch};
 use crate::spool::DropReason;
 
 /// The pause before a retry after the server has denied access. It is long, because only a change
@@ -33,13 +33,15 @@ const PAUSE_MAX: Duration = Duration::from_secs(10);
 const SUSPICIONS_MAX: u32 = 20;
 /// Kafka's timestamp of a record that has none.
 pub(super) const NO_TIME: i64 = -1;
-/// If the server rejects a batch's timestamps, they are replaced with the current time. If it
-/// rejects those too, and they are more than this many milliseconds old by then, they may just have
-/// aged, so they are replaced again.
+/// The age in milliseconds above which replaced timestamps count as outdated.
+///
+/// Rejected timestamps are replaced with the current time. If the retry is rejected too, the
+/// replacements may simply have become too old in the meantime. Above this age, they are therefore
+/// replaced once more.
 const REWRITTEN_AGE_MAX_MS: i64 = 1_000;
-/// After this many attempts, a batch whose timestamps are still rejected is sent without
-/// timestamps. Otherwise it could be retried forever on a slow link, where each attempt takes
-/// longer than [`REWRITTEN_AGE_MAX_MS`].
+/// The number of attempts after which the sender stops replacing a batch's rejected timestamps with
+/// the current time, and omits them instead. On a slow link, the replacements could otherwise be
+/// too old on every arrival, and the batch would be retried forever.
 const REWRITES_MAX: u32 = 8;
 
 /// What `decide` needs to know in addition to the batch and the server's response.
@@ -47,17 +49,17 @@ pub(super) struct RetryInputs {
     /// Whether the batch may be split between any two records, rather than only between spool
     /// frames.
     pub(super) is_divisible: bool,
-    /// Whether the server may have stored an earlier attempt without acknowledging it.
+    /// Whether the server may have appended an earlier attempt without acknowledging it.
     pub(super) is_in_doubt: bool,
     /// The number of batches that the server has accepted so far.
     pub(super) accepted: u64,
     pub(super) wall_ms: i64,
 }
 
-/// The action to take after the response to a batch with sequence numbers.
+/// What to do with a batch that has sequence numbers, once the server has responded to it.
 #[derive(Debug)]
 pub(super) enum Verdict {
-    /// The batch is stored, at this offset if the server reports one.
+    /// The server has appended the batch, at this offset if the server reports one.
     Delivered(Option<i64>),
     /// The batch was written, and the server sends no acknowledgements.
     Unconfirmed,
@@ -81,7 +83,7 @@ pub(super) fn is_too_large(answer: &Answer) -> bool {
 
 /// Decides what to do after the response to a batch with sequence numbers. Changes nothing but the
 /// batch's retry state.
-pub(super) fn decide(batch: &mut Batch, answer: Answer, inputs: &RetryInputs) -> Verdict {
+pub(super) fn decide(batch: &mut PendingBatch, answer: Answer, inputs: &RetryInputs) -> Verdict {
     match answer {
         Answer::Delivered(offset) => Verdict::Delivered(offset),
         Answer::Written => Verdict::Unconfirmed,
@@ -92,7 +94,7 @@ pub(super) fn decide(batch: &mut Batch, answer: Answer, inputs: &RetryInputs) ->
     }
 }
 
-/// Returns the verdict that retries a batch that the server has not stored.
+/// Returns the verdict that retries a batch that the server has not appended.
 fn retry(reason: String) -> Verdict {
     let retriable = Retriable {
         may_be_stored: false,
@@ -101,7 +103,7 @@ fn retry(reason: String) -> Verdict {
     Verdict::Retry(RETRY.shortest, retriable)
 }
 
-fn after_error(batch: &mut Batch, retriable: Retriable, inputs: &RetryInputs) -> Verdict {
+fn after_error(batch: &mut PendingBatch, retriable: Retriable, inputs: &RetryInputs) -> Verdict {
     let state = &mut batch.retry;
     let pause = match retriable.hint {
         RetryHint::Backoff | RetryHint::RefreshMetadata | RetryHint::Reconnect => {
@@ -123,7 +125,7 @@ fn after_error(batch: &mut Batch, retriable: Retriable, inputs: &RetryInputs) ->
     Verdict::Retry(pause, retriable)
 }
 
-fn after_rejection(batch: &mut Batch, rejected: Rejected, inputs: &RetryInputs) -> Verdict {
+fn after_rejection(batch: &mut PendingBatch, rejected: Rejected, inputs: &RetryInputs) -> Verdict {
     let rewritten = match rejected.fault {
         Fault::Size => {
             return bisect(batch, inputs.is_divisible, DropReason::TooLarge, &rejected.reason);
@@ -147,7 +149,7 @@ fn after_rejection(batch: &mut Batch, rejected: Rejected, inputs: &RetryInputs) 
         rejected.records.into_iter().filter_map(numbered).collect_tree();
     match named.keys().next().filter(|_| inputs.is_divisible) {
         // Resend the records before the first invalid one. The response shows whether an earlier
-        // attempt stored the whole batch.
+        // attempt appended the whole batch.
         Some(first) if inputs.is_in_doubt && *first != records[0] => {
             Verdict::Split(records.partition_point(|record| record < first) as u32)
         }
@@ -158,7 +160,7 @@ fn after_rejection(batch: &mut Batch, rejected: Rejected, inputs: &RetryInputs) 
 
 /// Returns the decision to split a rejected batch in half, in order to isolate the invalid records.
 /// If it cannot be split, returns the decision to drop its records with `reason` and `message`.
-fn bisect(batch: &Batch, is_divisible: bool, reason: DropReason, message: &str) -> Verdict {
+fn bisect(batch: &PendingBatch, is_divisible: bool, reason: DropReason, message: &str) -> Verdict {
     halve(batch, is_divisible).map_or_else(
         || {
             Verdict::Reject(
@@ -170,11 +172,12 @@ fn bisect(batch: &Batch, is_divisible: bool, reason: DropReason, message: &str) 
     )
 }
 
-/// Returns after how many records to split a batch in half, or `None` if it cannot be split.
+/// Returns the number of records in the first half of a batch that is to be split, or `None` if it
+/// cannot be split.
 ///
-/// A batch of several record ranges is split between two ranges. A batch of one range is split only
-/// if `is_divisible` is set.
-pub(super) fn halve(batch: &Batch, is_divisible: bool) -> Option<u32> {
+/// A batch that was merged from several spool frames, or parts of frames, is split between two of
+/// them. Any other batch is split only if `is_divisible` is set.
+pub(super) fn halve(batch: &PendingBatch, is_divisible: bool) -> Option<u32> {
     match (batch.selection.ranges.len(), batch.selection.record_count()) {
         (ranges @ 2.., _) => Some(batch.selection.count_in(ranges / 2)),
         (_, records @ 2..) if is_divisible => Some(records.div_ceil(2)),
@@ -184,7 +187,7 @@ pub(super) fn halve(batch: &Batch, is_divisible: bool) -> Option<u32> {
 
 /// Returns the codec to try after the server has refused the last one: first gzip, which is the
 /// most widely supported, and then no compression.
-fn next_codec(batch: &Batch) -> Option<Codec> {
+fn next_codec(batch: &PendingBatch) -> Option<Codec> {
     match batch.sent.codec? {
         Codec::Snappy | Codec::Lz4 | Codec::Zstd => Some(Codec::Gzip),
         Codec::Gzip => Some(Codec::None),
@@ -197,7 +200,7 @@ fn next_codec(batch: &Batch) -> Option<Codec> {
 ///
 /// First, timestamps in the future are lowered to the current time. Next, all are set to the
 /// current time. Finally they are omitted, in case the local clock is wrong.
-fn next_times(batch: &Batch, now_ms: i64) -> Option<Times> {
+fn next_times(batch: &PendingBatch, now_ms: i64) -> Option<Times> {
     match batch.encoding.times {
         Times::Kept if batch.sent.max_ms > now_ms => Some(Times::AtMost(now_ms)),
         Times::All(NO_TIME) => None,
@@ -220,10 +223,14 @@ mod tests {
         RetryInputs { is_divisible: true, is_in_doubt: false, accepted: 0, wall_ms: 0 };
 
     /// A batch of the records from 10 on, in frames of these sizes.
-    fn batch(frames: &[u64]) -> Batch {
+    fn batch(frames: &[u64]) -> PendingBatch {
         let next = |end: &mut u64, size| Some(std::mem::replace(end, *end + size)..*end);
         let queue = QueueKey { topic: "lines".into(), class: QueueClass::Plain };
-        Batch::new(Selection { spool: OWN, queue, ranges: frames.iter().scan(10, next).collect() })
+        PendingBatch::new(Selection {
+            spool: OWN,
+            queue,
+            ranges: frames.iter().scan(10, next).collect(),
+        })
     }
 
     fn rejection(fault: Fault, named: &[u32]) -> Answer {
@@ -245,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn named_records_are_dropped_unless_the_batch_may_be_stored() {
+    fn named_records_are_dropped_unless_the_batch_may_be_appended() {
         let answer = || rejection(Fault::Records, &[2, 4, 99]);
         let verdict = decide(&mut batch(&[3, 3]), answer(), &FACTS);
         assert_eq!(rejected(verdict), (DropReason::Rejected, vec![12, 14]));

@@ -20,33 +20,39 @@ use crate::spool::{DropReason, QueueKey};
 /// batches. After that, a wrong configuration is more likely than invalid records, so the relay
 /// keeps the batches and retries them itself.
 const RETURNED_FAILURES_MAX: u32 = 16;
-/// If an Elasticsearch index rejects more than this many documents in a row, even with their
-/// attributes in one string field, its mapping is assumed to be at fault. Further rejected
-/// documents are then retried instead of dropped.
+/// The number of documents in a row that an Elasticsearch index may reject before the index is
+/// blamed instead of the documents. Further rejected documents are then retried, not dropped.
+///
+/// Only documents that were already simplified count: their attributes were merged into one string
+/// field, which any sound index mapping accepts.
 const REJECTED_IN_A_ROW_MAX: usize = 1_000;
-/// A record is dropped as invalid after this many bulk responses have failed it with an
-/// unclassified error while the index accepted other records.
+/// The number of bulk responses that may report an error of unknown cause for a record before it is
+/// dropped as invalid. A response counts only if the index accepts other records.
 const ITEM_STRIKES_MAX: u32 = 10;
 
 /// The parameters of the search for a record that may have caused a failure.
 #[derive(Clone, Copy, PartialEq, Eq)]
 struct Search {
-    /// The number of unchanged retries before a failed request is divided.
+    /// How often a failed request is retried as it is, before it is split into smaller requests to
+    /// find an invalid record.
     plain_retries: u32,
     /// The number of parts that a failed request is divided into.
     parts: usize,
-    /// A record counts as invalid after failing alone this often while the server accepts others.
+    /// The number of failures after which a record is dropped as invalid. A failure counts only if
+    /// the request held no other record, and the server accepts other requests.
     strikes: u8,
 }
 
-/// How to search for the invalid record after the server has rejected a request as invalid.
+/// How to search for the invalid record after the server has rejected a request as invalid: split
+/// the request at once, and drop a record after few failures.
 ///
-/// Some servers store the valid records of a rejected request anyway, so each retry duplicates
-/// them. Splitting into many parts at once keeps most of them from being sent more than twice.
+/// Some servers keep the valid records of a rejected request, so each retry duplicates them. A
+/// split into many parts isolates the invalid record in fewer retries, and so causes fewer
+/// duplicates.
 const INVALID: Search = Search { plain_retries: 0, parts: 8, strikes: 2 };
-/// The search parameters after a server error or a lost connection. Such errors are usually
-/// unrelated to the records, so the request is first retried unchanged, and more failures are
-/// needed to blame a record.
+/// How to search for an invalid record after a server error or a lost connection. Such errors are
+/// usually unrelated to the records, so the request is first retried unchanged, and more failures
+/// are needed to blame a record.
 const ERROR: Search = Search { plain_retries: 1, parts: 4, strikes: 8 };
 
 /// The retry policy's state for one batch.
@@ -66,12 +72,13 @@ pub(crate) struct RetryHistory {
     /// How often this batch has failed as the only batch in its request, with an error that one of
     /// its records may have caused.
     lone_failures: u32,
-    /// How many responses have failed records of this batch with an unclassified error while other
-    /// records were accepted. At [`ITEM_STRIKES_MAX`], those records are dropped.
+    /// The number of responses that have reported an error of unknown cause for some records of
+    /// this batch, while the server accepted other records. At [`ITEM_STRIKES_MAX`], the failing
+    /// records are dropped.
     item_strikes: u32,
-    /// The total number of send attempts, of all batches, that had started when this batch first
-    /// failed. If a later attempt succeeds, the server works and the problem is specific to this
-    /// batch.
+    /// The number of the sender's latest send attempt at the time when this batch first failed. If
+    /// an attempt with a higher number succeeds, the server works and the problem is specific to
+    /// this batch.
     first_failed_after: Option<u64>,
 }
 
@@ -95,11 +102,11 @@ impl RetryHistory {
         self.bisection = Some(bisection);
     }
 
-    /// Chooses the records that the next attempt sends, or returns `None` if the batch is sent as a
-    /// whole. If `is_sample` is set, only one record is chosen where possible.
+    /// Returns the numbers of the records that the next attempt sends, or `None` if it simply sends
+    /// the whole batch. If `is_sample` is set, only one record is chosen where possible.
     ///
-    /// Returns the record numbers, and whether the records' attributes must be sent in one string
-    /// field.
+    /// The returned flag is true if the records' attributes must be merged into one string field,
+    /// because the index has rejected their names or types.
     pub(crate) fn select(&mut self, is_sample: bool) -> Option<(Vec<u64>, bool)> {
         let bisection = self.bisection.as_mut()?;
         bisection.select(is_sample);
@@ -119,10 +126,12 @@ pub(crate) struct AttemptOutcome {
     pub(crate) delivered: Vec<u64>,
     /// The server's reason for each rejected record, by record number.
     pub(crate) rejected: BTreeMap<u64, String>,
-    /// The records to count as rejected if the server reports only how many it has rejected, not
-    /// which. The last records of the request stand in for them.
+    /// The numbers of the records to count as rejected if the server reports how many it has
+    /// rejected, but not which. That many records are taken from the end of the attempt, so that
+    /// the totals are right.
     pub(crate) unnamed: Vec<u64>,
-    /// Why the rejected records are dropped, and whether they are proven to be invalid.
+    /// Why the rejected records are dropped, and whether they are known to be at fault. The flag is
+    /// false if the server has been failing repeatedly, and so may be at fault itself.
     pub(crate) rejection: Option<(DropReason, bool)>,
     /// The delay before this batch is retried. It does not affect the other batches of the queue.
     pub(crate) pause: Duration,
@@ -183,8 +192,9 @@ impl<'a> Evaluation<'a> {
         self.outcome
     }
 
-    /// Updates the circuit breakers after the response to a batch with sequence numbers. What
-    /// happens to the batch's records is decided separately, by [`decide`](super::decide).
+    /// Updates the circuit breakers after the response to a batch with sequence numbers. The result
+    /// only says how long to wait before a retry, and whether the server is overloaded. What
+    /// happens to the records is left to [`decide`](super::decide).
     pub(crate) fn of_numbered(mut self, answer: &Answer) -> AttemptOutcome {
         match answer {
             Answer::Retriable(retriable) => self.back_off_after(retriable),
@@ -210,13 +220,15 @@ impl<'a> Evaluation<'a> {
         self.breakers.record_failure(self.now, self.queue(), self.attempt, kind);
     }
 
-    /// Whether the server has accepted a batch of the queue that was sent after this one failed.
+    /// Whether the server works for the failing batch's queue in general. It does if it has
+    /// accepted an attempt of that queue that started after the batch's first failure.
     fn others_succeed(&mut self) -> bool {
         let since = *self.history.first_failed_after.get_or_insert(self.breakers.attempts());
         self.breakers.accepted(self.queue(), self.attempt.server) > since
     }
 
-    /// Records that the server has processed the request.
+    /// Marks the attempt as acknowledged, and reports the success to the circuit breakers. If the
+    /// same records have failed before, it also reports that failure as transient.
     fn accept(&mut self) {
         (self.outcome.is_acknowledged, self.history.was_accepted) = (true, true);
         self.breakers.record_success(self.now, self.queue(), self.attempt);
@@ -278,7 +290,9 @@ impl<'a> Evaluation<'a> {
         self.outcome.is_regrouped = true;
     }
 
-    /// Marks the records of the current attempt as rejected, so that they are dropped.
+    /// Marks the records of the current attempt as rejected, so that they are dropped. `is_proven`
+    /// means that they are known to be at fault, rather than the server. Otherwise they are dropped
+    /// only if their dead letters can be written.
     fn reject_selected(&mut self, message: &str, reason: DropReason, is_proven: bool) {
         for index in self.bisection().selected.clone() {
             let record = self.bisection().resolve(index);
@@ -324,7 +338,8 @@ impl<'a> Evaluation<'a> {
 
     /// Handles a failure that an invalid record may have caused, by making later attempts smaller:
     /// first fewer batches per request, then fewer records of this batch, until one record fails
-    /// alone. `reason` is the server's error message.
+    /// alone. `search` says how soon and into how many parts to split, and `reason` is the server's
+    /// error message.
     fn search(&mut self, search: Search, reason: &str) {
         if self.history.failures >= search.plain_retries {
             self.limit_requests(self.batches.div_ceil(search.parts));
@@ -339,8 +354,9 @@ impl<'a> Evaluation<'a> {
         self.back_off(FailureKind::Suspect);
     }
 
-    /// Handles a record that has failed again when sent alone. Drops the record if there is enough
-    /// evidence that it is invalid, and otherwise schedules a retry.
+    /// Handles a record that has failed again when sent alone. The failure counts against the
+    /// record only if the server accepts other records. After `search.strikes` such failures, or
+    /// more if the servers have been unreliable, the record is dropped. Until then, it is retried.
     fn handle_suspect(&mut self, search: Search, reason: &str) {
         self.breakers.is_failing = true;
         let is_paused = self.is_paused();

@@ -298,14 +298,16 @@ impl Handler<'_> {
         let mut outcome = partition.log.append(batch, &topic.limits, wall_ms);
         if [log::MESSAGE_TOO_LARGE, log::INVALID_TIMESTAMP].contains(&outcome.error) {
             let ids = batch.records.iter().filter_map(record_id);
-            self.cluster.rejected_retries.extend(ids.filter(|id| self.cluster.stored.contains(id)));
+            self.cluster
+                .rejected_retries
+                .extend(ids.filter(|id| self.cluster.appended.contains(id)));
         }
         let remark = match partition.log.entries.get(entries) {
             _ if outcome.error != 0 => return (outcome, ""),
             None => " (duplicate)",
             Some(entry) => {
                 partition.restarted.clear();
-                self.cluster.stored.extend(batch.records.iter().filter_map(record_id));
+                self.cluster.appended.extend(batch.records.iter().filter_map(record_id));
                 self.appended = Some(location);
                 if entry.is_unchecked { " (APPENDED, producer was unknown)" } else { " (APPENDED)" }
             }

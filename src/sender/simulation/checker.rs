@@ -1,8 +1,8 @@
 //! Checks the delivery guarantees against the brokers' logs and the client's public counters.
 //!
-//! * Every accepted record is stored once and unchanged, or is counted as dropped.
+//! * Every accepted record is appended once and unchanged, or is counted as dropped.
 //! * A key's records are in its partition, in the order in which they were logged.
-//! * `delivered` never exceeds the number of stored records.
+//! * `delivered` never exceeds the number of appended records.
 //! * No record is sent to another cluster.
 //! * A record that nothing blocks is delivered.
 //!
@@ -107,19 +107,20 @@ impl Checker {
         network: &Network,
         counts: Counts,
     ) -> Result<(), Violation> {
-        let (received, stored) = (network.foreign.received, &network.cluster.stored);
+        let (received, appended) = (network.foreign.received, &network.cluster.appended);
         if received > 0 {
             return violation(Kind::ForeignCluster, format!("it received {received} records"));
         }
-        if counts.delivered > stored.len() {
+        if counts.delivered > appended.len() {
             let absent = Trace::ranges(self.absent(&network.cluster));
-            let detail = format!("{counts:?}, but {} are stored; absent: {absent}", stored.len());
+            let detail =
+                format!("{counts:?}, but {} are appended; absent: {absent}", appended.len());
             return violation(Kind::FalseDelivery, detail);
         }
         Ok(())
     }
 
-    /// The records that are not stored, although nothing blocks them and they may not be dropped.
+    /// The records that are not appended, although nothing blocks them and they may not be dropped.
     pub(super) fn overdue(&self, cluster: &Cluster, now: u64) -> impl Iterator<Item = usize> {
         let absent = self.absent(cluster).filter(|id| self.drop_exception(cluster, *id).is_none());
         absent.filter(move |id| {
@@ -155,7 +156,7 @@ impl Checker {
     }
 
     fn absent(&self, cluster: &Cluster) -> impl Iterator<Item = usize> {
-        (0..self.accepted.len()).filter(|id| !cluster.stored.contains(id))
+        (0..self.accepted.len()).filter(|id| !cluster.appended.contains(id))
     }
 
     fn drop_exception(&self, cluster: &Cluster, id: usize) -> Option<Exception> {

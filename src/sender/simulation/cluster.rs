@@ -10,10 +10,10 @@ pub(super) struct Cluster {
     pub brokers: Vec<Broker>,
     pub topics: Vec<Topic>,
     /// The IDs of the records that were ever appended.
-    pub stored: BTreeSet<usize>,
-    /// The IDs of stored records whose retry the broker rejected as too large or for its
+    pub appended: BTreeSet<usize>,
+    /// The IDs of appended records whose retry the broker rejected as too large or for its
     /// timestamps. The broker checks those before duplicates, so the client did not learn that they
-    /// were stored.
+    /// were appended.
     pub rejected_retries: BTreeSet<usize>,
     /// Records that were sent to this cluster, whatever became of them.
     pub received: usize,
@@ -95,7 +95,7 @@ impl Cluster {
             id,
             brokers: ports.map(|port| Broker { port, ..Broker::default() }).collect(),
             topics: topics.collect(),
-            stored: BTreeSet::new(),
+            appended: BTreeSet::new(),
             rejected_retries: BTreeSet::new(),
             received: 0,
             next_producer_id: 0,

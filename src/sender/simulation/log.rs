@@ -75,7 +75,7 @@ impl Outcome {
     }
 }
 
-/// A stored record, with the history that decides which exceptions apply to it.
+/// An appended record, with the history that decides which exceptions apply to it.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub offset: i64,

@@ -14,8 +14,8 @@ use super::scenario::{Action, ClientAction, FAULT_MS_MAX, Location, Scenario};
 use super::trace::Trace;
 use crate::sys::mutex::Mutex;
 
-/// A client is stalled if nothing is stored, delivered or dropped for this long, beyond the longest
-/// fault. It covers an acknowledgement deadline and a new bootstrap.
+/// A client is stalled if nothing is appended, delivered or dropped for this long, beyond the
+/// longest fault. It covers an acknowledgement deadline and a new bootstrap.
 const STALL_TIMEOUT_MS: u64 = FAULT_MS_MAX + 90_000;
 /// More rounds than this in one virtual second are a busy loop.
 const ROUNDS_PER_SECOND_MAX: u32 = 20_000;
@@ -107,7 +107,7 @@ impl Run<'_> {
         &mut self,
         is_done: impl Fn(&Self) -> bool,
     ) -> Result<bool, Violation> {
-        let progress = |run: &Self| (run.counts(), run.network.lock().cluster.stored.len());
+        let progress = |run: &Self| (run.counts(), run.network.lock().cluster.appended.len());
         while !is_done(self) {
             let (before, deadline) = (progress(self), self.network.lock().now + STALL_TIMEOUT_MS);
             if !self.run_until(deadline, |run| is_done(run) || progress(run) != before)? {

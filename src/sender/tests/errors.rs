@@ -22,7 +22,7 @@ impl Harness {
         texts
     }
 
-    fn stored(&self) -> Vec<String> {
+    fn appended(&self) -> Vec<String> {
         let network = self.network.lock();
         let lines = network.receivers.iter().flat_map(|receiver| &receiver.lines);
         lines.map(|line| line.trim_matches(['<', '~', '>']).to_owned()).collect()
@@ -32,9 +32,9 @@ impl Harness {
         self.sender.counters.sender().dropped.iter().map(|(_, it)| *it as usize).sum()
     }
 
-    /// The records that are neither stored nor rejected.
+    /// The records that are neither appended nor rejected.
     fn missing<'a>(&self, records: &'a [String]) -> Vec<&'a String> {
-        let mut ended = BTreeSet::from_iter(self.stored());
+        let mut ended = BTreeSet::from_iter(self.appended());
         ended.extend(self.network.lock().script.unretriable.clone());
         records.iter().filter(|it| it.ends_with("good") && !ended.contains(*it)).collect()
     }
@@ -92,10 +92,10 @@ fn run_random_scenario(scheme: &'static str, seed: u64) {
     assert!(drains, "{context}: {:?}", harness.sender.counters.sender());
     assert_eq!(harness.missing(&blocked), [""; 0], "{context}");
 
-    let (stored, distinct) = (harness.stored(), BTreeSet::from_iter(harness.stored()));
+    let (appended, distinct) = (harness.appended(), BTreeSet::from_iter(harness.appended()));
     assert!(distinct.len() + harness.dropped() >= harness.next_record as usize, "{context}");
     if scheme == "kafka" || !loses_responses && scheme != "syslog" {
-        assert_eq!(stored.len() + harness.dropped(), harness.next_record as usize, "{context}");
+        assert_eq!(appended.len() + harness.dropped(), harness.next_record as usize, "{context}");
         assert!(
             servers > 1 || distinct.is_disjoint(&harness.network.lock().script.unretriable),
             "{context}"
@@ -132,12 +132,12 @@ fn a_backlog_of_many_batches_blocks_no_other_topic_and_arrives_in_order() {
         }
         harness.network.lock().script.is_blocked = false;
         harness.drain();
-        let mut stored = harness.stored().split_off(2);
+        let mut appended = harness.appended().split_off(2);
         if scheme != "kafka" {
-            stored.sort();
+            appended.sort();
             expected.sort();
         }
-        assert!(stored == expected, "{scheme}");
+        assert!(appended == expected, "{scheme}");
     }
 }
 
@@ -151,11 +151,11 @@ fn a_full_spool_drops_the_oldest_deferred_records() {
         harness.log(TOPIC, ["good"]);
         harness.advance(SECOND / 50);
     }
-    assert_eq!(harness.stored().len(), 500);
+    assert_eq!(harness.appended().len(), 500);
     harness.network.lock().script.is_blocked = false;
     harness.drain();
     assert!(harness.dropped() > 100 && harness.missing(&newest).is_empty());
-    assert_eq!(harness.stored().len() + harness.dropped(), 1_000);
+    assert_eq!(harness.appended().len() + harness.dropped(), 1_000);
 }
 
 #[test]
@@ -211,7 +211,7 @@ fn a_server_that_accepts_nothing_is_probed_and_the_backlog_is_kept() {
             let took = harness.drain();
             assert!(took < 40 * SECOND, "{scheme} {status}: {took:?}");
             let dropped = if (scheme, status) == ("otlp", "400 x") { 49 + requests } else { 0 };
-            assert_eq!((harness.dropped(), harness.stored().len()), (dropped, 1_500 - dropped));
+            assert_eq!((harness.dropped(), harness.appended().len()), (dropped, 1_500 - dropped));
         }
     }
 }
@@ -224,7 +224,7 @@ fn good_records_overtake_a_long_run_of_bad_ones() {
         let kinds = [[POISON; 200], ["good"; 200]].concat();
         kinds.chunks(batch_records).for_each(|kinds| drop(harness.log(TOPIC, kinds.to_vec())));
         harness.advance(60 * SECOND);
-        assert_eq!(harness.stored().len(), 200, "{batch_records}");
+        assert_eq!(harness.appended().len(), 200, "{batch_records}");
         assert!(harness.log_until(|harness| harness.dropped() == 200));
     }
 }
@@ -252,7 +252,7 @@ fn rejected_documents_cost_one_more_request() {
     let mut harness = Harness::with_fast_link("elasticsearch", "");
     harness.log(TOPIC, ["good", POISON].repeat(100));
     harness.drain();
-    assert_eq!((harness.stored().len(), harness.dropped()), (100, 100));
+    assert_eq!((harness.appended().len(), harness.dropped()), (100, 100));
     assert_eq!(harness.network.lock().script.requests, 2);
     let reason = &harness.sender.counters.sender().receivers[0].last_failure;
     assert_eq!(reason, "topic lines: 400 mapper_parsing_exception: bad lines 000001 poison!");
@@ -269,7 +269,7 @@ fn a_restart_resends_only_pending_records() {
     harness.network.lock().script.is_blocked = false;
     harness.adopt();
     harness.drain();
-    assert_eq!(harness.stored(), [0, 2, 4, 6, 3, 5].map(|index| all[index].clone()));
+    assert_eq!(harness.appended(), [0, 2, 4, 6, 3, 5].map(|index| all[index].clone()));
     let stats = harness.sender.counters.sender();
     assert_eq!((stats.adopted_delivered, stats.adopted_dropped), (2, 0));
 }
@@ -282,10 +282,10 @@ fn new_records_wait_for_the_spools_of_earlier_runs() {
     let mut harness = harness.restart();
     expected.extend(harness.log(TOPIC, ["good"]));
     harness.advance(SECOND);
-    assert_eq!(harness.stored(), [""; 0]);
+    assert_eq!(harness.appended(), [""; 0]);
     harness.adopt();
     harness.drain();
-    assert_eq!(harness.stored(), expected);
+    assert_eq!(harness.appended(), expected);
 }
 
 #[cfg(feature = "http")]
@@ -298,7 +298,7 @@ fn a_repeated_429_delays_only_its_topic() {
     harness.network.lock().script.status = None;
     let other = harness.log("other", ["good"]);
     harness.advance(28 * SECOND);
-    assert_eq!(harness.stored(), other);
+    assert_eq!(harness.appended(), other);
     assert!(harness.drain() < 2 * SECOND);
 }
 
@@ -322,7 +322,7 @@ fn deferred_records_that_were_overwritten_count_as_damaged() {
     harness.drain();
     let damaged = harness.sender.counters.sender().damaged as usize;
     assert!((1..20).contains(&damaged), "{damaged}");
-    assert_eq!(harness.stored().len() + harness.dropped() + damaged, 900);
+    assert_eq!(harness.appended().len() + harness.dropped() + damaged, 900);
     assert_eq!(harness.resolved_through(), Some(899));
 }
 
@@ -344,7 +344,7 @@ fn otlp_resumes_when_its_newest_record_is_accepted() {
     harness.advance(20 * SECOND);
     let newest = harness.log(TOPIC, [POISON, "good"]);
     harness.advance(21 * SECOND);
-    assert_eq!(harness.stored(), newest[1..]);
+    assert_eq!(harness.appended(), newest[1..]);
 }
 
 #[cfg(feature = "http")]
@@ -361,7 +361,7 @@ fn valid_otlp_batches_behind_rejected_ones_are_delivered() {
                 harness.advance(gap);
             }
             harness.advance(25 * SECOND);
-            assert_eq!(harness.stored().len(), good * good_records, "{bad} {good} {gap:?}");
+            assert_eq!(harness.appended().len(), good * good_records, "{bad} {good} {gap:?}");
             assert!(
                 harness.log_until(|harness| harness.dropped() >= bad.min(200)),
                 "{bad} {good} {gap:?}"
@@ -380,7 +380,7 @@ fn otlp_requests_grow_again_after_a_rejection() {
     harness.drain();
     let requests = harness.network.lock().script.requests;
     assert!((50..200).contains(&requests), "{requests}");
-    assert_eq!(harness.stored().len(), 3_000);
+    assert_eq!(harness.appended().len(), 3_000);
 }
 
 #[cfg(feature = "http")]
@@ -389,14 +389,14 @@ fn probes_of_a_bad_otlp_server_drop_nothing_while_another_works() {
     let mut harness = Harness::new(0, "otlp", 2, "&codec=none&lanes=2");
     harness.network.lock().next_fault_at = Moment(u64::MAX);
     harness.network.lock().script.status = Some("400 x");
-    assert!(harness.log_until(|harness| harness.dropped() > 0 && !harness.stored().is_empty()));
+    assert!(harness.log_until(|harness| harness.dropped() > 0 && !harness.appended().is_empty()));
     let dropped = harness.dropped();
     assert!(
         harness.log_until(|harness| harness.network.lock().script.unretriable.len() > dropped + 10)
     );
     harness.drain();
     assert!(dropped <= 2, "{dropped}");
-    assert_eq!(harness.stored().len() + dropped, harness.next_record as usize);
+    assert_eq!(harness.appended().len() + dropped, harness.next_record as usize);
 }
 
 #[cfg(feature = "http")]
@@ -410,10 +410,10 @@ fn one_success_during_an_outage_does_not_cause_a_drop() {
             harness.network.lock().script.exempt_request = Some(stray);
             harness.log(TOPIC, ["good"; 2]);
             harness.advance(300 * SECOND);
-            assert_eq!((harness.stored().len(), harness.dropped()), (1, 0), "{status} {stray}");
+            assert_eq!((harness.appended().len(), harness.dropped()), (1, 0), "{status} {stray}");
             harness.network.lock().script.status = None;
             harness.drain();
-            assert_eq!(harness.stored().len(), 2, "{status} {stray}");
+            assert_eq!(harness.appended().len(), 2, "{status} {stray}");
         }
     }
 }

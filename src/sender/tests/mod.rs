@@ -297,7 +297,7 @@ impl Network {
                 let partitions = topic.partitions.iter().map(|partition| {
                     let fault = if has_faults { self.rng.below(12) } else { u64::MAX };
                     let outcome = match fault {
-                        // The batch is not stored, and the response is an error.
+                        // The batch is not appended, and the response is an error.
                         0 => Err(ErrorCode::NotEnoughReplicas),
                         1 => Err(ErrorCode::LeaderNotAvailable),
                         fault => {
@@ -306,7 +306,7 @@ impl Network {
                                 (topic.name, partition.index),
                                 partition.records.unwrap(),
                             );
-                            // With fault 2, the batch is stored, but the response is an error.
+                            // With fault 2, the batch is appended, but the response is an error.
                             if fault == 2 { Err(ErrorCode::RequestTimedOut) } else { stored }
                         }
                     };
@@ -547,7 +547,7 @@ impl Stream for SimulatedStream {
 
 impl Harness {
     /// Sends batches while random faults occur, and checks that every record arrives. Returns the
-    /// lines that each receiver has stored.
+    /// lines that each receiver has appended.
     fn run(mut self, seed: u64) -> Vec<Vec<String>> {
         let mut rng = Rng(!seed);
         let mut committed = 0;

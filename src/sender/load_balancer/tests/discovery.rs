@@ -130,7 +130,8 @@ fn kafka_mode_keeps_one_lane_per_endpoint_and_obeys_the_leaders() {
         balancer.lanes().filter_map(|lane| lane.target).map(|target| target.endpoint.0).collect();
     endpoints_of_lanes.sort_unstable();
     assert_eq!(endpoints_of_lanes, [0, 1, 2]);
-    let batch = crate::sender::load_balancer::Batch { token: 1, bytes: 1000, records: 1 };
+    let batch =
+        crate::sender::load_balancer::BatchReservation { token: 1, bytes: 1000, records: 1 };
     let lane = balancer.assign(now, batch, Some(&[EndpointId(2)]), |_| true).unwrap();
     let target = balancer.lanes().find(|view| view.id == lane).and_then(|view| view.target);
     assert_eq!(target, Some(Target { endpoint: EndpointId(2), address: address(2) }));

@@ -3,7 +3,7 @@
 use super::simulation::*;
 use crate::primitives::ids::Moment;
 use crate::sender::load_balancer::server::ServerState;
-use crate::sender::load_balancer::{Action, Batch, CloseReason, LaneState, Options};
+use crate::sender::load_balancer::{Action, BatchReservation, CloseReason, LaneState, Options};
 
 #[test]
 fn a_dead_receiver_gets_no_batches_and_does_not_affect_the_others() {
@@ -76,7 +76,7 @@ fn a_stalled_lane_gets_nothing_new_even_when_the_healthy_one_is_full() {
     network.settle();
     let mut now = network.now;
     let balancer = &mut network.hosts[0].balancer;
-    let batch = |token| Batch { token, bytes: 1000, records: 1 };
+    let batch = |token| BatchReservation { token, bytes: 1000, records: 1 };
     let stalled = balancer.assign(now, batch(1_000_000), None, |_| true).unwrap();
     now = now.after(seconds(6));
     let placed: Vec<_> = (0..20)
@@ -94,7 +94,7 @@ fn deadlines_do_not_start_until_a_throttle_period_ends() {
     network.settle();
     let now = network.now;
     let balancer = &mut network.hosts[0].balancer;
-    let batch = |token| Batch { token, bytes: 1000, records: 1 };
+    let batch = |token| BatchReservation { token, bytes: 1000, records: 1 };
     let lane = balancer.assign(now, batch(1_000_000), None, |_| true).unwrap();
     let end = now.after(seconds(40));
     balancer.handle_throttled(now, lane, end);

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 
 use super::simulation::address;
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
-use crate::sender::load_balancer::{Action, Batch, Endpoint, LoadBalancer, Options};
+use crate::sender::load_balancer::{Action, BatchReservation, Endpoint, LoadBalancer, Options};
 
 #[derive(Clone, Debug)]
 enum Step {
@@ -76,7 +76,7 @@ struct Model {
     balancer: LoadBalancer,
     now: Moment,
     next_token: u64,
-    lanes: BTreeMap<LaneId, Vec<Batch>>,
+    lanes: BTreeMap<LaneId, Vec<BatchReservation>>,
 }
 
 impl Model {
@@ -99,7 +99,7 @@ impl Model {
                 }
             }
             Step::Assign { bytes, endpoint } => {
-                let batch = Batch { token: self.next_token, bytes, records: bytes / 10 };
+                let batch = BatchReservation { token: self.next_token, bytes, records: bytes / 10 };
                 let allowed = endpoint.map(|endpoint| [EndpointId(endpoint)]);
                 let allowed = allowed.as_ref().map(|allowed| allowed.as_slice());
                 if let Some(lane) = self.balancer.assign(now, batch, allowed, |_| true) {
@@ -174,7 +174,11 @@ impl Model {
         }
     }
 
-    fn take(&mut self, lane: LaneId, wanted: impl Fn(&Batch) -> bool) -> Option<Batch> {
+    fn take(
+        &mut self,
+        lane: LaneId,
+        wanted: impl Fn(&BatchReservation) -> bool,
+    ) -> Option<BatchReservation> {
         let batches = self.lanes.get_mut(&lane)?;
         let position = batches.iter().position(wanted)?;
         Some(batches.remove(position))

@@ -13,7 +13,9 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
-use crate::sender::load_balancer::{Action, Batch, CloseReason, Endpoint, LoadBalancer, Options};
+use crate::sender::load_balancer::{
+    Action, BatchReservation, CloseReason, Endpoint, LoadBalancer, Options,
+};
 
 pub(super) struct Receiver {
     pub(super) is_up: bool,
@@ -38,8 +40,8 @@ pub(super) struct Host {
     pub(super) balancer: LoadBalancer,
     connections: BTreeMap<LaneId, Connection>,
     closing: BTreeMap<LaneId, CloseReason>,
-    queue: VecDeque<(Batch, Moment)>,
-    sizes: BTreeMap<u64, Batch>,
+    queue: VecDeque<(BatchReservation, Moment)>,
+    sizes: BTreeMap<u64, BatchReservation>,
     next_token: u64,
     next_wake: Option<Moment>,
     offer_every: Duration,
@@ -286,7 +288,7 @@ impl Network {
             return;
         }
         let bytes = 50_000 + self.random.usize(..100_000) as u32;
-        let batch = Batch { token: host.next_token, bytes, records: bytes / 100 };
+        let batch = BatchReservation { token: host.next_token, bytes, records: bytes / 100 };
         host.next_token += 1;
         host.sizes.insert(batch.token, batch);
         host.queue.push_back((batch, self.now));
