@@ -35,7 +35,8 @@ struct ReadState {
     /// The chunk that was read last, as its index in the arena and its sequence number within the
     /// ring. It is `None` if the search must start from the ring's oldest chunk.
     chunk: Option<(u32, u64)>,
-    /// The last `position` that `Consumer::seal` has passed on to be committed to the spool.
+    /// The read position that was last added to a slice, to be committed to the spool with it. A
+    /// new position is added only once reading has advanced beyond this one.
     sealed: u64,
 }
 
@@ -47,7 +48,7 @@ struct ReadState {
 struct BacklogCount {
     /// The ring's read position when counting began. The count restarts once that position changes.
     from: u64,
-    /// The position and chunk at which counting resumes.
+    /// The position and chunk of the first ring frame that has not been counted in `records` yet.
     next: ReadState,
     records: u64,
 }
@@ -59,7 +60,7 @@ struct ReplacedArena {
     idle_polls: u32,
 }
 
-/// The read state of one destination.
+/// How far one destination has read each ring and each flight recorder buffer.
 #[derive(Clone, Default)]
 struct Reader {
     reads: Vec<ReadState>,
@@ -81,9 +82,10 @@ struct Reader {
 pub struct Consumer {
     arena: Arc<Arena>,
     destination: usize,
-    /// How far the current destination, which `select` chooses, has read each ring.
+    /// How far each ring has been read for the selected destination, whose index is `destination`.
     reader: Reader,
-    /// The state of the other destinations, by index.
+    /// The saved read positions of the destinations that are not selected, by destination index.
+    /// The selected destination's element is a placeholder.
     others: Vec<Reader>,
     /// Whether the arena belongs to this process, rather than being recovered.
     ///
@@ -93,9 +95,9 @@ pub struct Consumer {
     is_live: bool,
     /// Replaced arenas that calls in progress may still write to.
     replaced: Vec<ReplacedArena>,
-    /// The position at which the flight recorder buffers of a replacement arena start. It is the
-    /// highest position read from the buffers of any earlier arena, so that recovery does not
-    /// mistake new records for committed ones.
+    /// The highest byte position read from any flight recorder buffer of an arena that has since
+    /// been replaced. The buffers of the new arena start at this position instead of 0, so that
+    /// recovery does not mistake their records for ones that are already committed.
     recorder_start: u64,
 }
 
@@ -124,7 +126,9 @@ impl Consumer {
         Self::adopt_for(arena, 0, committed)
     }
 
-    /// Like [`Consumer::adopt`], for any of the arena's destinations.
+    /// Creates a consumer that recovers a dead process's arena for the destination with the index
+    /// `destination`. It skips the records below `committed`, the positions that the process had
+    /// committed to that destination's spool.
     pub(crate) fn adopt_for(
         arena: Arc<Arena>,
         destination: usize,
@@ -161,8 +165,9 @@ impl Consumer {
         std::iter::once(&mut self.reader).chain(&mut self.others)
     }
 
-    /// Returns the current destination's settings, whose level decides which records it gets.
-    /// Returns `None` if the arena has only one destination, which gets every record.
+    /// Returns the settings of the destination for which records are being read. Its level decides
+    /// which records it gets. Returns `None` if the arena has only one destination, which gets
+    /// every record.
     fn filter(&self) -> Option<&DestinationInfo> {
         self.arena.destination_infos().get(self.destination).filter(|_| self.arena.is_shared())
     }
@@ -184,8 +189,9 @@ impl Consumer {
             || self.drain_below(slice, limits, tails.as_deref())
     }
 
-    /// Drains the current arena's rings like [`Consumer::drain`]. If `tails` is given, it holds for
-    /// each ring the position at which to stop.
+    /// Appends published records from the rings of `self.arena` to `slice`, up to `limits`. Returns
+    /// `true` if more are waiting. If `tails` is given, it holds for each ring the position at
+    /// which to stop reading.
     fn drain_below(&mut self, slice: &mut Slice, limits: Limits, tails: Option<&[u64]>) -> bool {
         self.grow();
         let rings = self.reader.reads.len() as u32;
@@ -317,7 +323,9 @@ impl Consumer {
         self.replaced.iter_mut().for_each(ReplacedArena::mark);
     }
 
-    /// Returns whether all records published before the last `mark` call have been drained or lost.
+    /// Returns whether a flush can stop waiting for the rings. A flush first calls `mark` to note
+    /// how far they are written. This is `true` once all records up to there have been read or
+    /// lost.
     pub fn has_reached_mark(&self) -> bool {
         let mut marked = self.reader.reads.iter().zip(&self.reader.mark);
         (self.arena.is_lost() || marked.all(|(read, tail)| read.position >= *tail))
@@ -429,7 +437,8 @@ impl Consumer {
     }
 
     /// Joins the parts of a record that spans chunks, and appends them to `slice` as one ring
-    /// frame.
+    /// frame. `tail` is the end of the ring's published data. A record that continues beyond it is
+    /// `Damaged`.
     fn drain_fragments(
         &mut self,
         ring: RingId,
@@ -498,8 +507,11 @@ impl Consumer {
         Ok(found.0)
     }
 
-    /// Like [`Consumer::chunk_of`], but starts from the earlier chunk `known`. Returns the chunk's
-    /// index in the arena and its ordinal (sequence number) in the ring.
+    /// Finds the chunk of `ring` that holds `position`. Returns the chunk's index in the arena and
+    /// its sequence number within the ring.
+    ///
+    /// The search follows the links from `known`, an earlier chunk given as the same kind of pair,
+    /// or from the ring's oldest chunk if that is `None`.
     fn find_chunk(
         &self,
         ring: RingId,
@@ -524,7 +536,8 @@ impl Consumer {
         Err(Damaged)
     }
 
-    /// Returns the index and ordinal of the ring's oldest chunk that has not been freed.
+    /// Finds the ring's oldest chunk that has not been freed. Returns the chunk's index in the
+    /// arena and its sequence number within the ring.
     fn first_chunk(&self, ring: RingId) -> Result<(u32, u64), Damaged> {
         let head = self.arena.ring_word(ring, layout::RING_HEAD_CHUNK_AT).load_own();
         let first = self.arena.ring_word(ring, layout::RING_FIRST_CHUNK_AT);
@@ -606,10 +619,11 @@ impl Consumer {
         }
     }
 
-    /// Frees all chunks of a closed, empty ring, and then its entry.
+    /// Frees all chunks of a closed, empty ring, and then marks the ring as free for another
+    /// thread.
     ///
-    /// The ring's position is rounded up to a chunk boundary for the next thread that claims the
-    /// entry.
+    /// `tail` is the position after the ring's last record. The next thread starts at that
+    /// position, rounded up to a chunk boundary.
     fn free_ring(&mut self, ring: RingId, tail: u64) {
         let word = |at| self.arena.ring_word(ring, at);
         let mut first = self.first_chunk(ring);
@@ -658,8 +672,9 @@ impl ReplacedArena {
     }
 }
 
-/// Returns the position at which draining `ring` must stop: its entry in `tails`, or 0 if it has
-/// none. Without `tails` there is no limit.
+/// Returns the position at which reading `ring` must stop. `tails` holds that position for each
+/// ring, or is `None` for no limit. A ring that was first used after `tails` was collected gets 0,
+/// so it is not read at all.
 fn bound_of(ring: RingId, tails: Option<&[u64]>) -> u64 {
     tails.map_or(u64::MAX, |tails| tails.get(ring.0 as usize).copied().unwrap_or(0))
 }

@@ -29,27 +29,32 @@ pub(crate) const VERSION: u32 = 2;
 pub(crate) const HEADER_BYTES: usize = 4096;
 /// Offset of the magic; written last when an arena is made.
 pub(crate) const MAGIC_AT: usize = 0;
-/// Offset of the description (version, instance, sizes), see [`Description`].
+/// Offset in the arena's header of the encoded [`Description`], which holds the arena's format
+/// version, instance ID, and numbers of rings and chunks.
 pub(crate) const DESCRIPTION_AT: usize = 64;
-/// The size of the encoded `Description`, including its leading checksum.
+/// The size in bytes of an encoded `Description`, the header fields that identify an arena and give
+/// its dimensions. The size includes the leading checksum.
 pub(crate) const DESCRIPTION_BYTES: usize = 48;
-/// Offset of two clock calibrations of [`CALIBRATION_WORDS`] words each. The consumer overwrites
-/// the older one, so that a crash leaves the other intact.
+/// Offset in the arena's header of two clock calibrations, with which recovery converts record
+/// timestamps to Unix time. Each has [`CALIBRATION_WORDS`] words. The consumer overwrites the older
+/// one, so that a crash leaves the other intact.
 pub(crate) const CALIBRATION_AT: usize = 128;
-/// The number of words in a clock calibration: generation (0 while being written), ticks, Unix
-/// nanoseconds, and nanoseconds per tick.
+/// The number of `u64` values in a clock calibration, which converts raw clock readings (ticks) to
+/// Unix time. They are a sequence number (0 during an update), a clock reading, the Unix time of
+/// that reading in nanoseconds, and the nanoseconds per tick.
 pub(crate) const CALIBRATION_WORDS: usize = 4;
 /// Offset of the counters of records refused to threads without a ring, one per reason. Any thread
 /// adds to them atomically.
 pub(crate) const REFUSED_WITHOUT_RING_AT: usize = 256;
-/// Offset of one counter per refusal reason: how many of the refused records are already covered by
-/// a loss report, or need none. The counters are zero in arenas of earlier versions.
+/// Offset in the arena's header of an array with one counter for each `Refusal` reason. A counter
+/// says how many records refused for that reason are already covered by a loss report. It is
+/// `u64::MAX` if such refusals are never reported, and zero in arenas of earlier versions.
 pub(crate) const REPORTED_REFUSALS_AT: usize = 320;
-/// Offset of the number of streams, which is stored with release ordering after a new stream's
-/// name.
+/// Offset in the arena's header of the number of streams. A new stream's topic is written first,
+/// and this count is then raised with release ordering.
 pub(crate) const STREAM_COUNT_AT: usize = 384;
-/// Offset of the next record number to be assigned, which is 0 before the first commit. The
-/// consumer writes it.
+/// Offset in the arena's header of the number that the next record will get. The consumer writes
+/// this number, and it stays 0 until the first commit to the spool.
 pub(crate) const NEXT_RECORD_AT: usize = 448;
 /// Offset of a flag that is 1 once recovery has committed the record that reports the crash of the
 /// arena's process.
@@ -57,41 +62,47 @@ pub(crate) const CRASH_REPORTED_AT: usize = 456;
 /// Offset of the record number below which all records are delivered or reported as lost. The
 /// sender writes it, so it is on a separate cache line.
 pub(crate) const RESOLVED_AT: usize = 512;
-/// Offset of two words: the start and end of the range of records that the sender could not read
-/// from disk. Both are zero if there is no such range.
+/// Offset in the arena's header of two `u64` record numbers: the start and end of the range that
+/// the sender could not read from the spool. Recovery must not assume that these records were
+/// delivered. Both numbers are zero if there is no such range.
 pub(crate) const UNREADABLE_AT: usize = 520;
-/// Offset of the header word that says how many bytes of the ring directory are backed by memory.
-/// The value 0 means all of them.
+/// Offset of the header field that says how many bytes of the arena's table of rings are backed by
+/// memory. The value 0 means all of them.
 ///
 /// Recovery must not read beyond that length. Reading a hole through a mapping allocates memory,
 /// which raises SIGBUS if tmpfs is full.
 pub(crate) const RINGS_ALLOCATED_AT: usize = 1984;
-/// Like [`RINGS_ALLOCATED_AT`], for the descriptor table.
+/// Offset of the header field that says how many bytes of the arena's table of call-site
+/// descriptors are backed by memory. The value 0 means all of them. As with [`RINGS_ALLOCATED_AT`],
+/// recovery must not read beyond that length.
 pub(crate) const SITES_ALLOCATED_AT: usize = 1992;
 /// Offset of the client's `redact` option, which is stored before the first record so that recovery
 /// can apply it. The text is padded with zeros, and all zeros if the option is unset.
 pub(crate) const REDACT_AT: usize = 2048;
 const _: () = assert!(REDACT_AT + crate::record::redact::LIST_BYTES_MAX <= HEADER_BYTES);
 
-/// Offset of the instance ID in a section, the part of the arena that holds one destination's state
-/// if there are several destinations.
+/// Offset of a destination's instance ID within its *section*. An arena with several destinations
+/// has one section for each, which holds that destination's settings and progress.
 ///
-/// A section's first page mirrors the arena's header: the fields at [`REPORTED_REFUSALS_AT`],
-/// [`NEXT_RECORD_AT`] to [`UNREADABLE_AT`], and [`REDACT_AT`] have the same offsets in both.
+/// With a single destination, the arena's header holds this state instead. These fields therefore
+/// have the same offsets in a section as in the header: [`REPORTED_REFUSALS_AT`], [`REDACT_AT`],
+/// and those from [`NEXT_RECORD_AT`] to [`UNREADABLE_AT`].
 pub(crate) const SECTION_INSTANCE_AT: usize = 0;
 /// Offset of a destination's minimum severity, within that destination's part of the arena. It is
 /// one byte: the severity plus 1, or 0 if the destination uses the client's level.
 pub(crate) const SECTION_LEVEL_AT: usize = 16;
-/// Offset of the name under which a destination's slot directories are stored, within that
-/// destination's part of the arena. The name is padded with zeros.
+/// Offset of a destination's `name` option, padded with zeros. The offset is relative to that
+/// destination's part of the arena.
 pub(crate) const SECTION_NAME_AT: usize = 1024;
-/// Offset in a section of the topic of the destination's first stream, padded with zeros.
+/// Offset of a destination's default topic (that of stream 0), padded with zeros. The offset is
+/// relative to that destination's part of the arena.
 pub(crate) const SECTION_TOPIC_AT: usize = 1280;
 /// The size in bytes of each of the two text fields that the arena stores per destination: its name
 /// and its topic.
 pub(crate) const SECTION_TEXT_BYTES: usize = 256;
-/// Offset of an array in the part of the arena that belongs to one destination. It has a `u64` per
-/// ring: the position below which that ring's records are committed to the destination's spool.
+/// Offset of a destination's commit positions, one `u64` per ring. A ring's records below its
+/// position are in that destination's spool. The offset is relative to the destination's part of
+/// the arena.
 pub(crate) const SECTION_COMMITTED_AT: usize = HEADER_BYTES;
 
 /// The size of an entry in the stream directory, which holds a u64 length and the topic name.
@@ -101,33 +112,37 @@ pub(crate) const STREAM_NAME_BYTES_MAX: usize = TOPIC_BYTES_MAX;
 const _: () =
     assert!(8 + STREAM_NAME_BYTES_MAX <= STREAM_BYTES + 1 && STREAM_NAME_BYTES_MAX < STREAM_BYTES);
 
-/// Bytes of a ring's entry in the directory.
+/// The size in bytes of one entry in the arena's table of rings. An entry holds a ring's positions,
+/// chunk links, refusal counters and state.
 pub(crate) const RING_BYTES: usize = 256;
 /// Offset in a ring's entry of the position up to which records are published. The producer's words
 /// start here, on their own cache lines.
 pub(crate) const RING_TAIL_AT: usize = 0;
-/// Offset in a ring's entry of the index + 1 of the first chunk taken since the ring was claimed.
-/// The producer writes it.
+/// Offset of the link to a ring's first chunk, within its entry in the arena's table of rings. The
+/// link is the chunk's index plus 1, or 0 for none. The producer writes it when it takes its first
+/// chunk after claiming the ring.
 pub(crate) const RING_FIRST_CHUNK_AT: usize = 8;
 /// Offset in a ring's entry of the refusal counters, one per reason. The producer writes them.
 pub(crate) const RING_REFUSED_AT: usize = 16;
 /// The number of refusal counters that the format has room for.
 pub(crate) const REFUSAL_REASONS_MAX: usize = 8;
 const _: () = assert!(RING_REFUSED_AT + REFUSAL_REASONS_MAX * 8 <= RING_RELEASED_AT);
-/// Offset in a ring's entry of the position below which records are committed to the spool. The
-/// consumer's words start here, two cache lines after the producer's, because adjacent lines are
-/// prefetched in pairs.
+/// Offset of a ring's commit position, within its entry in the arena's table of rings. The records
+/// below that position are in the spool.
+///
+/// The fields that the consumer writes start here. They are two cache lines away from those that
+/// the producer writes, because CPUs prefetch adjacent lines in pairs.
 pub(crate) const RING_RELEASED_AT: usize = 128;
-/// Offset in a ring's entry of the index + 1 of the ring's oldest chunk that has not been freed.
-/// The consumer writes it.
+/// Offset of the link to a ring's oldest remaining chunk, within its entry in the arena's table of
+/// rings. The link is the chunk's index plus 1, or 0 until the consumer first writes it.
 pub(crate) const RING_HEAD_CHUNK_AT: usize = 136;
 /// Offset in a ring's entry of its [`state`]. A thread changes the state from free to live to
 /// closed, and the consumer changes it back to free.
 pub(crate) const RING_STATE_AT: usize = 192;
 
-/// States of a ring's entry.
+/// The lifecycle states of a ring, as stored in the arena's table of rings.
 pub(crate) mod state {
-    /// The entry is unused and has no chunks.
+    /// The ring is unused and has no chunks, so a thread may claim it.
     pub(crate) const FREE: u64 = 0;
     /// A running thread owns the ring.
     pub(crate) const LIVE: u64 = 1;
@@ -141,16 +156,18 @@ pub(crate) mod state {
 /// A buffer starts with control words laid out like a ring's directory entry, followed by blocks of
 /// [`CHUNK_PAYLOAD_BYTES`]. Padding makes its size `CHUNK_BYTES` times the number of blocks.
 pub(crate) mod recorder {
-    /// Header offset of the number of buffers, which is 0 without a flight recorder.
+    /// Offset in the arena's header of the number of flight recorder buffers. The number is 0 if
+    /// the flight recorder is off.
     pub(crate) const BUFFERS_AT: usize = 640;
     /// Offset in the arena's header of the number of blocks in each flight recorder buffer. A block
     /// is the unit in which old records are overwritten.
     pub(crate) const BLOCKS_AT: usize = 648;
-    /// Header offset of the number of buffers whose memory is allocated.
+    /// Offset in the arena's header of the number of flight recorder buffers that are backed by
+    /// memory.
     pub(crate) const USED_AT: usize = 656;
-    /// Offset in the arena's header of the initial write position of every flight recorder buffer.
-    /// It is 0, except in a replacement arena, whose positions must continue after those already
-    /// committed to the spool.
+    /// Offset in the arena's header of the byte position at which flight recorder buffers start
+    /// writing. The position is normally 0. In an arena that replaces a truncated or deleted one it
+    /// can be higher, so that recovery does not mistake new records for committed ones.
     pub(crate) const START_AT: usize = 664;
     /// Header offset of the ID of the logging process. The ID is set from the first record until
     /// the process ends normally, so recovery can detect a crash.
@@ -161,16 +178,19 @@ pub(crate) mod recorder {
     /// Offset in a flight recorder buffer of the position of its oldest valid record. The data
     /// below that position may have been overwritten.
     pub(crate) const FLOOR_AT: usize = 8;
-    /// Offset in a buffer's entry of one word per destination: the position below which that
-    /// destination has committed the buffer's records.
+    /// Offset in a flight recorder buffer of its commit positions, one `u64` per destination. The
+    /// buffer's records below such a position are in that destination's spool.
     pub(crate) const COMMITTED_AT: usize = 128;
     /// The state of a flight recorder buffer that its thread has passed to the batcher for
     /// delivery. The other states are `FREE` and `LIVE`, as for a ring.
     pub(crate) const HANDED_OVER: u64 = 2;
 
-    /// The minimum number of blocks in a flight recorder buffer. Each block leaves
-    /// `CHUNK_HEADER_BYTES` unused, and together these bytes must hold the buffer's control words,
-    /// which take `RING_BYTES`.
+    /// The minimum number of blocks in a flight recorder buffer. A block is the unit in which old
+    /// records are overwritten.
+    ///
+    /// A buffer takes `CHUNK_BYTES` per block, but blocks have no chunk header, so each leaves
+    /// `CHUNK_HEADER_BYTES` spare. With this many blocks, the spare bytes add up to the
+    /// `RING_BYTES` that the buffer's own header needs.
     pub(crate) const BLOCKS_MIN: usize = super::RING_BYTES / super::CHUNK_HEADER_BYTES;
 }
 
@@ -178,9 +198,11 @@ pub(crate) mod recorder {
 pub(crate) const CHUNK_BYTES: usize = 16 * 1024;
 /// The chunk limit, which caps an arena at 4 GiB.
 pub(crate) const CHUNKS_MAX: u32 = ((4 << 30) / CHUNK_BYTES) as u32;
-/// The descriptor table has this many bytes per chunk: 512 KiB for the default arena.
+/// Scales the table of call-site descriptors with the arena. The table's size in bytes is this
+/// number times the number of chunks, rounded up to a page and capped at `TABLE_BYTES_MAX`.
 const SITE_BYTES_PER_CHUNK: usize = 512;
-/// Bytes of a chunk's header: u64 ring, u64 ordinal, u64 next (index + 1).
+/// The size in bytes of a chunk's header. It holds three `u64` values: the owning ring, the chunk's
+/// sequence number within that ring, and the link to the next chunk. The rest is padding.
 pub(crate) const CHUNK_HEADER_BYTES: usize = 64;
 /// Offset of the owning ring's index in a chunk.
 pub(crate) const CHUNK_RING_AT: usize = 0;
@@ -200,13 +222,13 @@ pub(crate) const FRAME_ALIGN: usize = 8;
 
 /// The kinds of ring frames.
 pub(crate) mod kind {
-    /// One whole record.
+    /// The kind of a ring frame that holds one complete record.
     pub(crate) const WHOLE: u32 = 1;
     /// First part of a record that spans chunks.
     pub(crate) const FIRST: u32 = 2;
     /// A part of a record between its first and last parts.
     pub(crate) const MIDDLE: u32 = 3;
-    /// The last part of a record that spans chunks.
+    /// The kind of a ring frame that holds the last part of a record that spans chunks.
     pub(crate) const LAST: u32 = 4;
     /// Padding that fills the rest of a chunk.
     pub(crate) const PAD: u32 = 5;
@@ -218,7 +240,8 @@ pub(crate) const fn aligned(bytes: usize) -> usize {
     (bytes + FRAME_ALIGN - 1) & !(FRAME_ALIGN - 1)
 }
 
-/// Encodes the head of a ring frame.
+/// Encodes the 8-byte header of a ring frame. `kind` is one of the constants in the `kind` module,
+/// and says whether the frame holds a whole record, a part of one, or padding.
 #[inline(always)]
 pub(crate) const fn frame_head(kind: u32, payload_bytes: usize) -> u64 {
     (kind as u64) << 32 | payload_bytes as u64
@@ -230,23 +253,25 @@ pub(crate) const fn frame_parts(head: u64) -> (u32, usize) {
     ((head >> 32) as u32, (head & 0xffff_ffff) as usize)
 }
 
-/// The immutable part of an arena's header.
+/// The identity and dimensions of an arena, from which the offsets of its parts are computed. They
+/// are written to the arena's header once, when it is created.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Description {
     /// The instance that created the arena.
     pub instance: InstanceId,
-    /// The number of entries in the ring directory.
+    /// The number of rings that the arena has room for.
     pub ring_count: u32,
     /// The number of chunks.
     pub chunk_count: u32,
     /// The identity of the file in which the arena was created. Recovery compares it with the file
     /// that it has opened, to detect a copy.
     pub file: FileId,
-    /// The number of per-destination sections in the arena: one for each destination, or 0 if there
-    /// is only one destination.
+    /// The number of destinations if there are several, and otherwise 0. With several, the arena
+    /// has a separate region (a section) for the state of each.
     ///
-    /// It is stored in the upper half of the version field. A release without support for several
-    /// destinations therefore sees an unknown version, and does not try to recover the arena.
+    /// On disk, this number occupies the upper 16 bits of the format version. A release that
+    /// supports only one destination therefore sees an unknown version, and does not try to recover
+    /// the arena.
     pub sections: u16,
 }
 
@@ -265,7 +290,8 @@ impl Description {
         bytes
     }
 
-    /// Returns `None` if the checksum or version is wrong, or if a count exceeds its limit.
+    /// Parses the bytes that `encode` has produced. Returns `None` if the checksum or version is
+    /// wrong, or if the number of chunks or destinations exceeds its limit.
     pub(crate) fn decode(bytes: &[u8; DESCRIPTION_BYTES]) -> Option<Self> {
         let word = |at: usize| {
             u32::from_le_bytes([bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3]])
@@ -282,13 +308,14 @@ impl Description {
         Some(Self { instance, ring_count: word(24), chunk_count: word(28), file, sections })
     }
 
-    /// Offset of a ring's entry.
+    /// Returns the byte offset, from the start of the arena, of the table entry that holds the
+    /// positions and state of `ring`.
     #[inline(always)]
     pub(crate) const fn ring_at(&self, ring: RingId) -> usize {
         HEADER_BYTES + STREAMS_MAX * STREAM_BYTES + ring.0 as usize * RING_BYTES
     }
 
-    /// Offset of a chunk.
+    /// Returns the byte offset, from the start of the arena, of the chunk with the index `chunk`.
     #[inline(always)]
     pub(crate) const fn chunk_at(&self, chunk: u32) -> usize {
         self.chunks_at() + chunk as usize * CHUNK_BYTES
@@ -302,8 +329,9 @@ impl Description {
         (rings_end + 4095) & !4095
     }
 
-    /// Returns the offset of the table of call-site descriptors, which follows the last chunk.
-    /// Arenas in the formats without that table end here.
+    /// Returns the offset in the arena of the table of call-site descriptors, which follows the
+    /// last chunk. The formats `LDRING01` and `LDRING02` have no such table, so for them this
+    /// offset is the arena's size.
     pub(crate) const fn sites_at(&self) -> usize {
         self.chunk_at(self.chunk_count)
     }
@@ -325,14 +353,14 @@ impl Description {
         self.sites_at() + self.sites_bytes() + count * bytes
     }
 
-    /// Bytes of the arena without the flight recorder.
+    /// Returns the size of the arena in bytes, not counting any flight recorder buffers at its end.
     pub(crate) fn arena_bytes(&self) -> usize {
         self.end_of_sections(self.sections.into())
     }
 }
 
-/// Computes 32-bit FNV-1a, which is enough to detect a half-written description. It is part of the
-/// stored format.
+/// Computes the 32-bit FNV-1a checksum of `bytes`, which is enough to detect a half-written arena
+/// header. The algorithm is part of the file format.
 fn fold(bytes: &[u8]) -> u32 {
     bytes.iter().fold(0x811c_9dc5, |sum, byte| (sum ^ u32::from(*byte)).wrapping_mul(0x0100_0193))
 }

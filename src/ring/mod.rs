@@ -1,5 +1,5 @@
 //! Single-producer, single-consumer ring buffers: one per thread, in one mapped file (the *arena*)
-//! per process.
+//! per client.
 //!
 //! ```text
 //! thread --log()--> Producer --chunks--> Arena (MAP_SHARED, tmpfs) --Slice--> batcher (Consumer)

@@ -9,7 +9,8 @@ use crate::primitives::sync::{AtomicU32, AtomicU64, Ordering};
 use crate::ring::layout;
 use crate::sys::prefetch;
 
-/// The width in bits of the chunk index and of the stack length in a `Top`.
+/// The number of bits for a chunk index or a number of chunks. Each stack of free chunks packs one
+/// of each into its 64-bit head, `Top`.
 const COUNT_BITS: u32 = 19;
 const COUNT_MASK: u64 = (1 << COUNT_BITS) - 1;
 const _: () = assert!(layout::CHUNKS_MAX as u64 <= COUNT_MASK);
@@ -18,13 +19,14 @@ const _: () = assert!(layout::CHUNKS_MAX as u64 <= COUNT_MASK);
 /// allocated, and otherwise `cold`. The fields share a cache line.
 #[repr(C, align(64))]
 pub(crate) struct ChunkPool {
-    /// The [`Top`] of the stack of allocated chunks.
+    /// The head ([`Top`]) of the stack of free chunks that are backed by memory.
     warm: AtomicU64,
-    /// The [`Top`] of the stack of chunks that may not be allocated.
+    /// The head ([`Top`]) of the stack of free chunks that need memory allocated before use.
     cold: AtomicU64,
     /// Non-zero while no memory can be allocated. Unallocated chunks then do not count as free.
     exhausted: AtomicU32,
-    /// The links of both stacks: for each free chunk, the index + 1 of the chunk below it, or 0.
+    /// The links of the `warm` and `cold` stacks, indexed by chunk. For a free chunk, the element
+    /// is the index plus 1 of the next chunk down in its stack, or 0 at the bottom.
     below: Box<[AtomicU32]>,
 }
 
@@ -43,8 +45,9 @@ impl Top {
         (self.0 >> COUNT_BITS & COUNT_MASK) as u32
     }
 
-    /// Returns the value that replaces this one after a push or pop. `link` is the new top chunk's
-    /// index plus 1, and `free` is the new stack length. The ABA tag is incremented.
+    /// Returns the stack's new head after a push or pop, with the ABA tag incremented. `free` is
+    /// the new length of the stack. `link` is 0 if the stack is now empty, and otherwise the index
+    /// of its top chunk plus 1.
     fn followed_by(self, link: u32, free: u32) -> Self {
         let tag = (self.0 >> (2 * COUNT_BITS)).wrapping_add(1);
         Self(tag << (2 * COUNT_BITS) | u64::from(free) << COUNT_BITS | u64::from(link))
@@ -52,8 +55,8 @@ impl Top {
 }
 
 impl ChunkPool {
-    /// Creates a pool of the unallocated chunks `0..count`, with chunk 0 on top. `count` must not
-    /// exceed [`layout::CHUNKS_MAX`].
+    /// Creates a pool in which the chunks `0..count` are all free and not yet backed by memory.
+    /// Chunk 0 is handed out first. `count` must not exceed [`layout::CHUNKS_MAX`].
     pub(crate) fn new(count: u32) -> Self {
         let below = |chunk| if chunk + 1 < count { chunk + 2 } else { 0 };
         Self {
@@ -79,7 +82,7 @@ impl ChunkPool {
         (self.below.len() as u32).saturating_sub(self.warm() + len(&self.cold))
     }
 
-    /// Returns the number of free chunks that are allocated.
+    /// Returns the number of free chunks that are already backed by memory.
     pub(crate) fn warm(&self) -> u32 {
         len(&self.warm)
     }
@@ -95,7 +98,8 @@ impl ChunkPool {
         self.exhausted.load(Ordering::Relaxed) != 0
     }
 
-    /// Stops or resumes handing out chunks whose memory is not yet allocated.
+    /// Sets whether memory is exhausted. While `is_exhausted` is true, the pool hands out only
+    /// chunks that are already backed by memory.
     pub(crate) fn set_exhausted(&self, is_exhausted: bool) {
         // Relaxed: see `is_exhausted`.
         self.exhausted.store(is_exhausted.into(), Ordering::Relaxed);
@@ -111,13 +115,15 @@ impl ChunkPool {
             .or_else(|| self.take_warm(floor))
     }
 
-    /// Takes an already allocated chunk, unless that would leave fewer than `floor` chunks free.
+    /// Takes a free chunk that is already backed by memory. Returns `None` if there is none, or if
+    /// fewer than `floor` chunks would remain free.
     #[inline(always)]
     pub(crate) fn take_warm(&self, floor: u32) -> Option<u32> {
         self.pop(&self.warm, floor.saturating_sub(self.usable_cold()))
     }
 
-    /// Returns the allocated chunk that would be taken next, and prefetches its link in the stack.
+    /// Returns the index of the next free chunk that is backed by memory, without taking it. Also
+    /// prefetches the pool data that taking it will read.
     #[inline(always)]
     pub(crate) fn peek(&self) -> Option<u32> {
         // Relaxed: a hint.
@@ -126,9 +132,12 @@ impl ChunkPool {
         Some(chunk)
     }
 
-    /// Takes a free chunk that has no memory yet, unless fewer than `floor` such chunks would
-    /// remain, and calls `allocate` with its index. If that returns `false`, the pool hands out no
-    /// more unallocated chunks until `set_exhausted(false)` is called.
+    /// Takes a free chunk that needs memory, and calls `allocate` with its index to provide that
+    /// memory. Returns `None` if fewer than `floor` such chunks would remain, or if memory is
+    /// exhausted.
+    ///
+    /// If `allocate` returns `false`, the chunk is put back and memory counts as exhausted until
+    /// the caller resets that with `set_exhausted(false)`.
     #[cold]
     pub(crate) fn take_cold(&self, floor: u32, allocate: impl FnOnce(u32) -> bool) -> Option<u32> {
         if self.is_exhausted() {
@@ -148,8 +157,8 @@ impl ChunkPool {
         self.push(&self.warm, chunk);
     }
 
-    /// Passes one allocated free chunk to `deallocate`, and moves it to the unallocated chunks. No
-    /// ring can take the chunk while `deallocate` runs.
+    /// Gives up the memory of one free chunk, if any has memory, by calling `deallocate` with its
+    /// index. The chunk stays in the pool, but no ring can take it while `deallocate` runs.
     pub(crate) fn cool(&self, deallocate: impl FnOnce(u32)) {
         if let Some(chunk) = self.pop(&self.warm, 0) {
             deallocate(chunk);

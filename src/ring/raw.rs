@@ -86,7 +86,9 @@ impl Memory {
         unsafe { ptr::copy_nonoverlapping(bytes.as_ptr(), self.base.add(at), bytes.len()) }
     }
 
-    /// Appends `bytes` bytes from offset `at` to `target`. They must already be published.
+    /// Appends a copy of the arena's byte range `at..at + bytes` to `target`. The writer must
+    /// already have made that range visible to this thread, for example by a release store of its
+    /// ring's write position.
     #[inline]
     pub(super) fn read(&self, at: usize, bytes: usize, target: &mut Vec<u8>) {
         assert!(at <= self.bytes && bytes <= self.bytes - at, "read outside of the arena");
@@ -112,8 +114,9 @@ impl Memory {
     }
 }
 
-/// A range of atomic words in the arena. As with a [`Cursor`], the producer that holds the range
-/// also holds the arena, which keeps the memory mapped.
+/// A pointer to a range of atomic `u64` values in the arena. It has no lifetime, like a [`Cursor`].
+/// It stays valid because the `Producer` that stores it also owns an `Arc` of the arena, which
+/// keeps the memory mapped.
 pub(super) struct Words(*const [AtomicU64]);
 
 // SAFETY: it gives access only to atomics, in memory that is mapped for all threads.
@@ -203,7 +206,8 @@ impl Cursor {
         Mark(self.next)
     }
 
-    /// Returns to a mark from the same cursor and chunk, discarding what was written since.
+    /// Moves back to `mark`, a write position that this cursor's `mark` method has returned in the
+    /// same chunk. What was written since then is discarded.
     #[inline(always)]
     pub(super) fn rewind(&mut self, mark: Mark) {
         debug_assert!(mark.0.addr() <= self.next.addr(), "a mark lies behind the cursor");

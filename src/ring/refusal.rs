@@ -16,7 +16,8 @@ pub enum Refusal {
     Reentrant = 3,
     /// The thread could get neither a private ring nor the shared ring.
     TooManyThreads = 4,
-    /// A length does not fit its field, or the stream is unknown.
+    /// An argument is invalid. For example, an attribute name is longer than 65,535 bytes, or the
+    /// stream is unknown.
     Invalid = 5,
     /// The spool is nearly full, and its remaining space is reserved for more severe records.
     SpoolFull = 6,
@@ -25,7 +26,8 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// Every reason, in the order of its counter.
+    /// All reasons, ordered by their numeric values. The arena stores its refusal counters in the
+    /// same order.
     pub const ALL: [Refusal; layout::REFUSAL_REASONS_MAX] = [
         Refusal::RingFull,
         Refusal::TooLarge,

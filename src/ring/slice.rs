@@ -27,7 +27,7 @@ pub(super) struct Damaged;
 pub struct Limits {
     /// The total size of the ring frames in bytes. The last record may exceed this limit.
     pub bytes: usize,
-    /// The number of records.
+    /// The maximum number of records in a slice.
     pub records: u32,
 }
 
@@ -86,9 +86,12 @@ impl Slice {
         }
     }
 
-    /// Removes the newly appended records that the destination's level excludes. `known` is the
-    /// slice's size in bytes and record count before they were appended. Also clears the internal
-    /// [`StreamId::BELOW_LEVEL`] flag in the remaining records.
+    /// Filters the records at the end of the slice, removing those that the destination's level
+    /// excludes. `known` is the size in bytes and the record count of the leading part, which is
+    /// left as it is.
+    ///
+    /// The filtered records also lose the flag [`StreamId::BELOW_LEVEL`], which marks those that
+    /// only a more verbose destination wants.
     pub(super) fn select(&mut self, known: (usize, u32), destination_info: &DestinationInfo) {
         let (mut at, mut end, mut records) = (known.0, known.0, known.1);
         while let Some(head) = self.bytes[at..].first_chunk() {
@@ -111,9 +114,11 @@ impl Slice {
         self.truncate((end, records));
     }
 
-    /// Validates and counts the ring frames that were just copied to `self.bytes[start..]`. Keeps
-    /// complete records until `limits` is reached or a frame holds padding or part of a record, and
-    /// removes the remaining bytes.
+    /// Validates and counts the ring frames that were just copied to `self.bytes[start..]`.
+    ///
+    /// It stops at `limits`, at padding, or at a record that spans chunks, and removes the bytes
+    /// from there on. The result says how far the ring's read position advances, and whether a
+    /// record that spans chunks comes next.
     ///
     /// The bytes are untrusted. A frame that is cut off or has an unexpected kind is `Damaged`.
     pub(super) fn walk(&mut self, start: usize, limits: Limits) -> Result<Walked, Damaged> {
@@ -154,9 +159,11 @@ impl Slice {
         }
     }
 
-    /// Appends the records in `frames`, which are from a buffer of the flight recorder, and adds
-    /// `cause` to each as an attribute. Stops at `limits`, and returns how many bytes of `frames`
-    /// were consumed.
+    /// Appends the records in `frames`, which were copied from the flight recorder buffer with the
+    /// index `buffer`. Each gets the attribute `flight_recorder` with the value `cause`, the reason
+    /// for its delivery, such as "error" or "crash".
+    ///
+    /// Stops at `limits`, and returns how many bytes of `frames` were consumed.
     pub(super) fn push_recorded(
         &mut self,
         buffer: usize,
@@ -254,7 +261,8 @@ impl Slice {
         self.records == 0
     }
 
-    /// Returns the ticks of the first record, which is approximately the oldest.
+    /// Returns the timestamp of the first record, which is approximately the oldest, as a raw clock
+    /// reading (ticks). Returns `None` if the slice is empty.
     pub fn oldest_ticks(&self) -> Option<u64> {
         self.oldest_ticks
     }
@@ -335,7 +343,8 @@ fn merge_key(record: &&[u8]) -> (u64, usize) {
     (ticks_of(record).unwrap_or_default(), record.as_ptr().addr())
 }
 
-/// Returns the ticks of an encoded record, or `None` if it is too short.
+/// Returns the timestamp of an encoded record as a raw clock reading (ticks), or `None` if the
+/// record is too short to have one.
 pub(crate) fn ticks_of(record: &[u8]) -> Option<u64> {
     let ticks = record.get(record::HEAD_BYTES - 8..)?.first_chunk::<8>()?;
     Some(u64::from_le_bytes(*ticks))

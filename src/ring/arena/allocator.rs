@@ -13,14 +13,18 @@ use crate::ring::pool::ChunkPool;
 use crate::ring::position::SingleWriterAtomic;
 use crate::ring::raw::Memory;
 
-/// The ring directory and the descriptor table are allocated in multiples of this size.
+/// The arena's table of rings and its table of call-site descriptors get their memory in steps of
+/// this many bytes.
 const PREFIX_STEP_BYTES: usize = 4096;
-/// How many chunks a growing arena allocates in addition to one for each thread's ring. One is for
-/// the ring that the remaining threads share, one lets a ring continue when its chunk is full, and
-/// one covers rounding in the reserve for WARN and above.
+/// The number of chunks that are backed by memory in addition to one chunk per thread, in an arena
+/// that allocates on demand.
+///
+/// The first is for the ring that threads share if they cannot get their own. The second lets a
+/// ring continue when its chunk is full. The third makes up for rounding when the number of chunks
+/// reserved for WARN and above is computed.
 const EXTRA_CHUNKS: u32 = 3;
-/// The maximum number of chunks whose memory one `cool_down` call returns to the system. This
-/// bounds the consumer's pause to about 1 ms.
+/// The maximum number of free chunks whose memory is returned to the operating system at a time.
+/// This limits the resulting pause of the batcher to about 1 ms.
 const RETURNED_CHUNKS_MAX: u32 = 128;
 
 /// A table in the arena that is allocated incrementally from its start: the ring directory or the
@@ -44,7 +48,9 @@ pub(crate) struct Allocator<'a> {
 }
 
 impl Allocator<'_> {
-    /// Allocates what a new sparse arena needs for its first records.
+    /// Allocates the initial memory of an arena whose file is sparse. This covers the header, the
+    /// topic names, the first page of the ring and descriptor tables, the state of each
+    /// destination, and enough chunks for one thread to log.
     pub(super) fn allocate_start(&self) -> io::Result<()> {
         self.memory.allocate(0, self.description.ring_at(RingId(0)))?;
         for prefix in [Prefix::Rings, Prefix::Sites] {
@@ -59,8 +65,8 @@ impl Allocator<'_> {
         self.allocate_for_rings(1).then_some(()).ok_or_else(|| io::ErrorKind::StorageFull.into())
     }
 
-    /// Allocates enough chunks for `rings` private rings to make progress even if the arena never
-    /// grows again. Returns `false` if tmpfs has no room.
+    /// Backs enough chunks with memory that `rings` threads, each with its own ring, can keep
+    /// logging even if no more memory can be allocated later. Returns `false` if tmpfs has no room.
     pub(super) fn allocate_for_rings(&self, rings: u32) -> bool {
         while self.memory.is_sparse() && self.pool.warm() < self.spare_for_rings(rings) {
             let Some(chunk) = self.pool.take_cold(0, |it| self.allocate_chunk(it)) else {
@@ -72,14 +78,18 @@ impl Allocator<'_> {
     }
 
     /// Returns how many free chunks must be backed by memory so that each of `rings` rings can hold
-    /// a chunk, without using those reserved for WARN and above.
+    /// one. The result includes a margin, because records below WARN must leave some chunks free
+    /// for more severe ones.
     fn spare_for_rings(&self, rings: u32) -> u32 {
         let allocated = (rings + EXTRA_CHUNKS) * 200 / (200 - self.reserve_percent);
         allocated.saturating_sub(self.pool.used())
     }
 
-    /// Returns three values for the table that `prefix` selects: the offset of the header word that
-    /// stores how much of it is allocated, the table's own offset, and its full size in bytes.
+    /// Locates the table of rings or of call-site descriptors, as chosen by `prefix`.
+    ///
+    /// Returns `(length_at, table_at, table_bytes)`. `length_at` is the offset of the header field
+    /// that counts the table's allocated bytes. The other two are the table's offset in the arena
+    /// and its full size.
     fn locate(&self, prefix: Prefix) -> (usize, usize, usize) {
         let description = &self.description;
         match prefix {
@@ -96,8 +106,8 @@ impl Allocator<'_> {
         }
     }
 
-    /// Returns how many bytes at the start of the table that `prefix` selects are backed by memory.
-    /// Only those bytes may be accessed.
+    /// Returns how many leading bytes of one of the arena's tables are backed by memory. Only those
+    /// bytes may be accessed. `prefix` chooses the table of rings or of call-site descriptors.
     pub(super) fn allocated(&self, prefix: Prefix) -> usize {
         let (word, _, bytes) = self.locate(prefix);
         match self.memory.word(word).load_acquire() {
@@ -106,8 +116,9 @@ impl Allocator<'_> {
         }
     }
 
-    /// Allocates at least the first `bytes` of the table. Fails if the table is smaller than that
-    /// or tmpfs is full.
+    /// Backs at least the first `bytes` bytes of one of the arena's tables with memory. `prefix`
+    /// chooses the table of rings or of call-site descriptors. Fails if the table is smaller than
+    /// `bytes`, the arena may not grow, or tmpfs is full.
     pub(super) fn extend(&self, prefix: Prefix, bytes: usize) -> io::Result<()> {
         let (word, at, bytes_max) = self.locate(prefix);
         let allocated = self.allocated(prefix);
@@ -125,9 +136,8 @@ impl Allocator<'_> {
         Ok(())
     }
 
-    /// Backs `bytes` bytes at offset `at` with memory, for parts of the arena that have no
-    /// allocation method of their own, such as flight recorder buffers. Fails if the arena may not
-    /// grow or tmpfs is full.
+    /// Backs the arena's byte range `at..at + bytes` with memory, for example for a flight recorder
+    /// buffer. Fails if the arena may not grow or tmpfs is full.
     pub(in crate::ring) fn allocate_more(&self, at: usize, bytes: usize) -> io::Result<()> {
         match (self.memory.is_sparse(), self.pool.is_exhausted()) {
             (false, _) => Ok(()),
@@ -136,7 +146,9 @@ impl Allocator<'_> {
         }
     }
 
-    /// Allocates the whole ring directory. An arena needs this before it replaces another.
+    /// Backs the arena's whole table of rings with memory. This is needed before the arena replaces
+    /// one whose file was truncated or deleted, because each old ring's position is then written to
+    /// the table.
     pub(crate) fn allocate_directory(&self) -> io::Result<()> {
         self.extend(Prefix::Rings, self.locate(Prefix::Rings).2)
     }
@@ -155,8 +167,9 @@ impl Allocator<'_> {
         }
     }
 
-    /// Returns the memory of some free chunks to the system, if more than `chunks` free chunks are
-    /// allocated.
+    /// Returns the memory of surplus free chunks to the operating system, a limited amount per
+    /// call. At least `chunks` free chunks keep their memory, or more if the existing rings need
+    /// them.
     pub(crate) fn cool_down(&self, chunks: u32) {
         // Relaxed: a ring that is claimed meanwhile allocates for itself.
         let kept = chunks.max(self.spare_for_rings(self.rings_held.load(Ordering::Relaxed)));

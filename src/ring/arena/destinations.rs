@@ -20,19 +20,22 @@ use crate::ring::refusal::Refusal;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct DestinationInfo {
     pub instance: InstanceId,
-    /// The name under which the destination's slot directories are stored. The arena omits the name
-    /// if there is only one destination.
+    /// The destination's `name` option, by which recovery finds its slots. It is empty when read
+    /// from an arena with only one destination, which does not store it.
     pub name: String,
-    /// The topic of the first stream. The arena omits it if there is only one destination.
+    /// The destination's default topic, which is that of stream 0. It is empty when read from an
+    /// arena with only one destination, which does not store it.
     pub topic: String,
     /// The destination's minimum severity, or `None` if it follows the client's level.
     pub level: Option<Severity>,
-    /// The `redact` option.
+    /// The value of the `redact` option, which lists the attributes whose values must be hidden
+    /// before delivery. It is `None` if the option is unset.
     pub redact: Option<String>,
 }
 
 impl DestinationInfo {
-    /// Describes an arena's only destination, without redaction.
+    /// Returns the default settings for `instance`: an empty name and topic, the client's level,
+    /// and no attributes to redact. They suit an arena with a single destination.
     pub(crate) fn plain(instance: InstanceId) -> Self {
         Self { instance, name: String::new(), topic: String::new(), level: None, redact: None }
     }
@@ -90,7 +93,8 @@ impl DestinationInfo {
 #[derive(Clone, Copy)]
 pub(crate) struct Progress<'a> {
     pub(super) memory: &'a Memory,
-    /// The offset of the destination's state in `memory`.
+    /// The byte offset in the arena at which this destination's progress counters are based. It is
+    /// 0, the arena's header, if there is only one destination.
     pub(super) at: usize,
 }
 
@@ -99,8 +103,9 @@ impl<'a> Progress<'a> {
         self.memory.word(self.at + at)
     }
 
-    /// Returns the word that holds the position below which this destination has committed `ring`
-    /// to its spool. Only an arena with several destinations has this word.
+    /// Returns this destination's commit position for `ring`. The ring's records below that
+    /// position are in the destination's spool. Only an arena with several destinations stores this
+    /// value.
     pub(in crate::ring) fn committed(self, ring: RingId) -> &'a AtomicU64 {
         self.word(layout::SECTION_COMMITTED_AT + ring.0 as usize * 8)
     }
@@ -131,7 +136,8 @@ impl<'a> Progress<'a> {
         self.word(layout::NEXT_RECORD_AT).load_acquire()
     }
 
-    /// Stores the next record number. The batcher calls it before releasing the records' space.
+    /// Saves in the arena the number that the next record will get. The batcher calls this before
+    /// it frees the ring space of the records that it has just committed.
     pub(crate) fn store_next_record(self, next_record: u64) {
         self.word(layout::NEXT_RECORD_AT).store_release(next_record);
     }
@@ -146,10 +152,12 @@ impl<'a> Progress<'a> {
         (before, word(layout::UNREADABLE_AT)..word(layout::UNREADABLE_AT + 8))
     }
 
-    /// Stores that every record numbered below `record` is delivered or reported as lost, except
-    /// possibly those in `doubtful`, which the sender could not read from the spool.
+    /// Saves in the arena that every record numbered below `record` is delivered or reported as
+    /// lost. The records in `doubtful` may be exceptions, because the sender could not read them
+    /// from the spool.
     ///
-    /// Only the sender calls this. Each call's range must include the previous one.
+    /// Only the sender calls this. `doubtful` may only grow: it must contain the range that was
+    /// passed in the previous call.
     pub(crate) fn store_resolved_watermark(self, record: u64, doubtful: Range<u64>) {
         // The range is stored first, so that a crash never leaves an unreadable record below
         // `record` outside the range.

@@ -68,7 +68,7 @@ pub enum OpenError {
     Truncated {
         /// The size according to the header.
         expected: usize,
-        /// The size of the file.
+        /// The actual size of the truncated arena file in bytes.
         actual: usize,
     },
 }
@@ -82,21 +82,23 @@ pub struct Arena {
     /// 0 while any stream refuses low severities, which sends all records through the checks of the
     /// slow path.
     unchecked_bytes_max: AtomicUsize,
-    /// The maximum encoded size of a statement that the fast path stores unformatted. Longer ones
-    /// take the slow path. It is 0 while all statements must do so.
+    /// The size limit in bytes for statements on the fast path, which writes to the ring without
+    /// checking for backpressure. The batcher sets it to 0 while a spool is nearly full, so that
+    /// every statement goes through the checks of the slow path.
     statement_bytes_max: AtomicUsize,
     is_closed: AtomicBool,
     memory: Memory,
     description: Description,
-    /// While more chunks than this are free, less than a quarter of the arena is in use and any
-    /// ring may take a chunk, whatever its backlog.
+    /// The number of free chunks above which any ring may take a chunk, however many it already
+    /// holds. It is at least three quarters of all chunks.
     plenty_chunks: u32,
     reserve_percent: u32,
     record_bytes_max: usize,
-    /// The [`StreamSet`] of streams that admit only the severity `urgent_from` and above. The fast
-    /// path never reads this field.
+    /// The streams that currently refuse low-severity records because a spool is nearly full, as
+    /// the bits of a [`StreamSet`]. Only the slow path of a log call reads this field.
     limited: AtomicU64,
-    /// The lowest [`Severity`] that the streams in `limited` admit.
+    /// The lowest [`Severity`] that a stream still accepts while it is under backpressure from a
+    /// nearly full spool.
     urgent_from: AtomicU8,
     pool: ChunkPool,
     /// Rings `0..rings_used` have been claimed at least once.
@@ -105,9 +107,11 @@ pub struct Arena {
     rings_held: AtomicU32,
     /// Incremented whenever a ring is freed.
     rings_freed: AtomicU32,
-    /// The arena that replaced this one.
+    /// The arena that took over after this one's file was truncated or deleted, if that has
+    /// happened.
     successor: SetOnce<Arc<Arena>>,
-    /// The stream directory, which is shared with the arenas that this one has replaced.
+    /// The table that maps stream IDs to topics. A replacement for a lost arena shares this table
+    /// with the original, so that stream IDs stay valid.
     streams: Arc<Streams>,
     is_copy: bool,
     consumer_sleeps: AtomicBool,
@@ -135,20 +139,20 @@ const CHUNKS_MIN: u32 = 2;
 /// remain even if every thread holds one. A ring needs such a spare chunk to continue when its own
 /// is full.
 const SPARE_CHUNKS_DIVISOR: u32 = 8;
-/// A producer may take a new chunk without any admission check while less than
-/// `1 / PLENTY_USED_DIVISOR` of all chunks are in use.
+/// While less than `1 / PLENTY_USED_DIVISOR` of all chunks are in use, a ring may take another
+/// chunk regardless of the record's severity and of how many chunks it already holds.
 const PLENTY_USED_DIVISOR: u32 = 4;
 
-/// A ring with at most this many unreleased chunks counts as quiet, and may use the free chunks
-/// that busy rings must leave.
+/// A ring counts as quiet if its uncommitted records fill at most this many chunks, and otherwise
+/// as busy. When the arena is nearly full, the last free chunks go only to quiet rings.
 const QUIET_CHUNKS: u32 = 1;
-/// How quickly a busy ring loses access to the last free chunks. For each uncommitted chunk that it
-/// holds beyond `QUIET_CHUNKS`, it must leave this many more chunks free for other rings.
-/// `Arena::floor` caps the total.
+/// The number of chunks that a ring must leave free for other rings, for each chunk that it has
+/// filled with uncommitted records. This stops one busy thread from taking all chunks. A ring's
+/// first `QUIET_CHUNKS` chunks are not counted, and the total is capped.
 const HEADROOM_PER_CHUNK: u32 = 8;
-/// Keeps one busy thread from starving the others. A busy ring must leave free an additional
-/// `1 / HEADROOM_DIVISOR` of the arena's chunks, plus the same fraction of its own uncommitted
-/// chunks. See `Arena::floor`.
+/// Sizes the share of the arena that a busy ring must leave free, so that it cannot starve other
+/// threads. The share is up to `1 / HEADROOM_DIVISOR` of all chunks, plus the same fraction of the
+/// ring's uncommitted chunks. It comes on top of the chunks reserved for WARN and above.
 const HEADROOM_DIVISOR: u32 = 32;
 
 /// A clock calibration as stored in the header: ticks, Unix nanoseconds, and nanoseconds per tick
@@ -285,8 +289,9 @@ impl Arena {
         self.description.instance
     }
 
-    /// Returns whether the arena's file is a copy of the original file. The process that created
-    /// the arena may have kept using the original.
+    /// Returns whether recovery has opened a copy of the arena's file, such as a backup, instead of
+    /// the file in which the arena was created. A copy may be outdated, because the logging process
+    /// may have kept writing to the original.
     pub fn is_copy(&self) -> bool {
         self.is_copy
     }
@@ -352,18 +357,21 @@ impl Arena {
         self.description.sections > 0
     }
 
-    /// Returns the progress of the destination with this index in [`Arena::destination_infos`].
+    /// Returns the counters in which the arena tracks how far one destination has committed and
+    /// delivered the records. `destination` is an index into [`Arena::destination_infos`].
     pub(crate) fn progress(&self, destination: usize) -> Progress<'_> {
         Progress { memory: &self.memory, at: self.description.section_at(destination) }
     }
 
-    /// Returns the progress of every destination.
+    /// Returns, for each destination, the counters that track how far it has committed and
+    /// delivered this arena's records.
     pub(crate) fn all_progress(&self) -> impl Iterator<Item = Progress<'_>> {
         (0..self.destination_infos.len()).map(|destination| self.progress(destination))
     }
 
-    /// Returns the stream for topic `name`, adding it to the mapping if it is new. Returns `None`
-    /// if the directory is full or the name is too long.
+    /// Returns the ID of the stream for topic `name`, and stores the topic in the arena if it is
+    /// new. Returns `None` if the arena already has the maximum number of streams or the name is
+    /// too long.
     pub fn add_stream(self: &Arc<Self>, name: &str) -> Option<StreamId> {
         self.streams.add(name, || self.current().memory())
     }
@@ -373,8 +381,8 @@ impl Arena {
         self.streams.topics()
     }
 
-    /// Returns the table of each stream's topic. It is a copy in private memory, so it stays valid
-    /// even if the arena's file is truncated or deleted.
+    /// Returns the table that maps stream IDs to topics. The table is on the heap, so it stays
+    /// valid even if the arena's file is truncated or deleted.
     pub fn directory(&self) -> &Arc<Streams> {
         &self.streams
     }
@@ -436,12 +444,13 @@ impl Arena {
         let _has_slot = self.consumer_threads.iter().any(is_its);
     }
 
-    /// Announces that the consumer is about to sleep, or with `sleeps` false that it is awake.
-    /// Producers wake a sleeping consumer once the arena is half full.
+    /// Tells producers whether the consumer is about to sleep (`sleeps` is true) or is awake. They
+    /// wake a sleeping consumer once the arena is half full.
     ///
-    /// `free_before` is the number of free chunks before the last drain. Returns `false` if the
-    /// consumer should stay awake, because the arena is half full and fewer chunks are free now.
-    /// Being half full is no reason on its own, since each idle thread holds a chunk.
+    /// Returns `false` if the consumer should not go to sleep, because the arena is half full and
+    /// still filling. It counts as filling if the number of free chunks has dropped below
+    /// `free_before`, the number before the consumer last read the rings. Being half full is not
+    /// enough, since each idle thread holds a chunk.
     pub fn set_consumer_sleeps(&self, sleeps: bool, free_before: u32) -> bool {
         // Relaxed: ordered by the fence.
         self.consumer_sleeps.store(sleeps, Ordering::Relaxed);
@@ -474,16 +483,18 @@ impl Arena {
         self.pool.free() > self.floor(Severity::Info, self.pool.count())
     }
 
-    /// Takes a free chunk that is already backed by memory, and returns its index. Returns `None`
-    /// unless so many are free that any ring may take one for a record of any severity.
+    /// Takes a free chunk that is already backed by memory, and returns its index. This succeeds
+    /// only while most of the arena is free, so the caller need not check the record's severity or
+    /// how many chunks its ring holds.
     #[inline(always)]
     pub(super) fn take_plentiful_chunk(&self) -> Option<u32> {
         self.pool.take_warm(self.plenty_chunks)
     }
 
-    /// Takes a chunk unless that would leave fewer than `floor` free.
+    /// Takes a free chunk and returns its index, or `None` if fewer than `floor` would remain free.
     ///
-    /// If no allocated chunk is free, this allocates one and wakes the consumer to allocate more.
+    /// If none of the free chunks is backed by memory yet, this allocates memory for one, which can
+    /// fail too. It also wakes the consumer, which prepares more chunks in the background.
     #[inline]
     pub(super) fn take_chunk(&self, floor: u32) -> Option<u32> {
         self.pool.take(floor, |chunk| {
@@ -521,22 +532,24 @@ impl Arena {
     }
 
     /// Returns how many chunks must stay free when a ring takes one for a record of `severity`.
-    /// `backlog` is the number of that ring's chunks whose records are not yet committed.
+    /// `uncommitted_chunks` is how many chunks that ring has filled with records not yet in the
+    /// spool.
     ///
-    /// The result rises with the backlog, so a busy ring, which overloads the arena, is refused
-    /// before a quiet one. As chunks run out, records are refused in this order, where the reserve
-    /// is the share of chunks set aside for WARN and above:
+    /// The result rises with `uncommitted_chunks`, so a busy ring is refused before a quiet one. A
+    /// share of the chunks is reserved for WARN and above, half of it for quiet rings only. As the
+    /// arena fills, it therefore starts to refuse records in this order:
     ///
-    /// * below WARN from a busy ring,
-    /// * WARN and above from a busy ring, after using half of the reserve,
-    /// * below WARN from a quiet ring,
-    /// * WARN and above from a quiet ring, after using the other half.
-    pub(super) fn floor(&self, severity: Severity, backlog: u32) -> u32 {
+    /// 1. records below WARN from busy rings,
+    /// 2. all records from busy rings,
+    /// 3. records below WARN from quiet rings,
+    /// 4. all records.
+    pub(super) fn floor(&self, severity: Severity, uncommitted_chunks: u32) -> u32 {
         let reserve = self.reserve_chunks();
         let for_urgent = if severity >= Severity::Warn { 0 } else { reserve - reserve / 2 };
         let headroom = reserve / 2 + self.pool.count() / HEADROOM_DIVISOR;
-        let ramp = backlog.saturating_sub(QUIET_CHUNKS).saturating_mul(HEADROOM_PER_CHUNK);
-        for_urgent + headroom.min(ramp) + backlog / HEADROOM_DIVISOR
+        let ramp =
+            uncommitted_chunks.saturating_sub(QUIET_CHUNKS).saturating_mul(HEADROOM_PER_CHUNK);
+        for_urgent + headroom.min(ramp) + uncommitted_chunks / HEADROOM_DIVISOR
     }
 
     /// Returns the maximum size of an encoded record in bytes.
@@ -559,9 +572,9 @@ impl Arena {
         }
     }
 
-    /// Returns the maximum encoded size of a record on the fast path. It is 0 while a nearly full
-    /// spool restricts any stream, so that all records take the slow path, which checks their
-    /// severity.
+    /// Returns the size limit in bytes for encoded records on the fast path, which does not check
+    /// severity. The limit is 0 while any stream refuses low severities because a spool is nearly
+    /// full. All records then take the slow path, which does check.
     #[inline(always)]
     pub(super) fn unchecked_bytes_max(&self) -> usize {
         // Relaxed: see `admit_only_urgent`.
@@ -647,7 +660,8 @@ impl Arena {
         self.rings_freed.load(Ordering::Acquire)
     }
 
-    /// Counts a freed ring. The consumer calls it after marking the entry as free.
+    /// Lowers the count of rings in use, and signals threads without a ring to try claiming one
+    /// again. The consumer calls this after it has set a ring's state to `FREE`.
     pub(super) fn on_ring_freed(&self) {
         // Relaxed: a count.
         self.rings_held.fetch_sub(1, Ordering::Relaxed);
@@ -661,8 +675,9 @@ impl Arena {
         self.rings_freed.fetch_add(1, Ordering::Release);
     }
 
-    /// Claims a free directory entry, for one thread's own ring if `is_private_ring` is set and
-    /// otherwise for the ring that the remaining threads share.
+    /// Claims an unused ring and returns its ID, or `None` if no ring or no memory is available.
+    /// `is_private_ring` is true if the ring is for a single thread. It is false for the ring that
+    /// threads share if they cannot get their own.
     pub(super) fn claim_ring(&self, is_private_ring: bool) -> Option<RingId> {
         // Relaxed: a count. It is raised first, so that concurrent claims each allocate enough
         // chunks for all of them.
@@ -731,7 +746,8 @@ impl Arena {
         [word(newest, 1), word(newest, 2), word(newest, 3)]
     }
 
-    /// Returns the arena that accepts records now: this one, or its latest successor.
+    /// Returns the arena that accepts records now. That is this one, unless its file was truncated
+    /// or deleted and a new arena has replaced it.
     pub fn current(self: &Arc<Self>) -> &Arc<Self> {
         let mut arena = self;
         while let Some(next) = arena.successor.get() {
@@ -756,11 +772,12 @@ impl Arena {
         }
     }
 
-    /// Makes the empty arena `next` take this arena's place, and closes this one.
+    /// Closes this arena and makes the empty arena `next` take its place. Returns `next`, which is
+    /// now shared with the logging threads.
     ///
-    /// `positions` gives the starting position of each ring in `next`. None may be below the
-    /// position that the spool has stored for that ring, because recovery would skip the new
-    /// records as already committed.
+    /// `positions` gives, for each ring, the byte position at which it starts in `next`. A ring
+    /// must start at or after the position that the spool has committed for it. Otherwise recovery
+    /// would mistake its new records for committed ones and skip them.
     pub(super) fn replace(
         &self,
         mut next: Arena,
@@ -787,7 +804,8 @@ impl Arena {
         next
     }
 
-    /// Makes this arena and its successors refuse all records.
+    /// Makes this arena refuse all records. Any arena that has replaced it, after its file was
+    /// truncated or deleted, is closed too.
     ///
     /// Calls in progress may still succeed.
     pub fn close(&self) {
@@ -806,7 +824,8 @@ impl Arena {
         self.is_closed.load(Ordering::Acquire)
     }
 
-    /// Frees the memory of a closed arena and its successors, once the consumer has stopped.
+    /// Frees the memory of this closed arena and of any arenas that have replaced it. Call this
+    /// once the consumer has stopped.
     ///
     /// Dropping the arena is not enough: threads that have logged hold a reference until they exit,
     /// which in a server may be never.

@@ -20,7 +20,9 @@ pub(crate) struct SiteTable<'a> {
 }
 
 impl SiteTable<'_> {
-    /// Returns the currently allocated part of the descriptor table as atomic words.
+    /// Returns an atomic view of the descriptor table, in which a producer checks without a lock
+    /// whether a call site is already stored. The view covers only the part of the table that is
+    /// backed by memory at this time.
     pub(in crate::ring) fn words(&self) -> Words {
         self.memory.words(self.at, self.allocator.allocated(Prefix::Sites))
     }

@@ -63,11 +63,11 @@ impl Streams {
         streams
     }
 
-    /// Returns the stream for topic `name`, adding it if it is new. Returns `None` if the directory
-    /// is full or the name is too long.
+    /// Returns the ID of the stream for topic `name`, adding the stream if it is new. Returns
+    /// `None` if there are already `STREAMS_MAX` streams or the name is too long.
     ///
-    /// `current` returns the mapping of the current arena. It is called under the lock, so that the
-    /// arena cannot be replaced before the name is written.
+    /// `current` returns the memory of the arena in use, to which a new name is written. It is
+    /// called under the lock, so that the arena cannot be replaced before the name is written.
     pub(super) fn add<'a>(
         &self,
         name: &str,

@@ -12,8 +12,8 @@ use crate::ring::raw::Mark;
 pub struct Claim<'a> {
     producer: &'a mut Producer,
     bytes_max: usize,
-    /// The start of the ring frame and the number of record bytes written, or `None` before the
-    /// first `put`.
+    /// Where the record's ring frame starts in the chunk, and how many bytes of the record have
+    /// been written so far. It is `None` until writing begins.
     frame: Option<(Mark, usize)>,
 }
 
@@ -22,7 +22,8 @@ pub struct Claim<'a> {
 pub struct ClaimFull;
 
 impl<'a> Claim<'a> {
-    /// `producer` must have room at its cursor for a record of `bytes_max` encoded bytes.
+    /// Starts a record that is written directly into the ring of `producer`. The current chunk must
+    /// have room for a record of `bytes_max` encoded bytes.
     #[inline(always)]
     pub(super) fn new(producer: &'a mut Producer, bytes_max: usize) -> Self {
         Self { producer, bytes_max, frame: None }

@@ -40,12 +40,14 @@ use crate::ring::producer::claim::Claim;
 use crate::ring::producer::recording::Recording;
 use crate::ring::producer::reserve::Reserve;
 
-/// A log call that leaves less room than this in its chunk prefetches what `switch_chunk` needs.
+/// A chunk counts as nearly full once fewer than this many bytes are left in it. Log calls then
+/// prefetch the code and data for moving to the next chunk.
 const NEAR_END_BYTES: usize = 1024;
 /// How far ahead of the cursor a log call prefetches, unless the chunk is nearly full. This hides
 /// the TLB miss of the next page.
 const AHEAD_BYTES: usize = 512;
-/// About the size of [`Producer::switch_chunk`]'s machine code, in cache lines.
+/// How many cache lines of machine code are prefetched before a thread moves to a new chunk. This
+/// is about the size of [`Producer::switch_chunk`], which runs too rarely to stay in the cache.
 const CODE_LINES: usize = 12;
 /// The cache lines of a new chunk that are prefetched: its header and the first records.
 const CHUNK_LINES: usize = 4;
@@ -57,10 +59,12 @@ pub struct Producer {
     arena: Arc<Arena>,
     ring: RingId,
     cursor: Cursor,
-    /// The ring's entry in the directory.
+    /// This ring's entry in the arena's table of rings, which holds its positions, counters and
+    /// state.
     entry: Words,
-    /// The arena's table of call-site descriptors, as far as it was allocated when this producer
-    /// last checked. The fast path looks here to see whether a call site is already stored.
+    /// A view of the arena's table of call-site descriptors, in which the fast path checks whether
+    /// a call site is already stored. The table can grow beyond this view, so the view is refreshed
+    /// when a call site is not found.
     sites: Words,
     /// The fork generation of the process that claimed the ring. A forked child has another
     /// generation and must not touch the ring.
@@ -72,9 +76,9 @@ pub struct Producer {
     chunk: Option<u32>,
     open: Option<OpenClaim>,
     reserve: Reserve,
-    /// Whether the ring belongs to one thread, rather than being shared behind a lock. Only then
-    /// may application code write directly into the ring, since it could deadlock while holding
-    /// that lock.
+    /// Whether the ring belongs to one thread, rather than being shared behind a lock. Application
+    /// code may write directly only into a ring that is not shared. Running such code under the
+    /// shared ring's lock could deadlock.
     is_private_ring: bool,
     pub(super) fast_path: Option<FastPathCache>,
     /// Set if this producer writes to a buffer of the flight recorder instead of a ring.
@@ -85,12 +89,12 @@ pub struct Producer {
 /// producer, so that one thread-local lookup finds it.
 pub(super) struct FastPathCache {
     pub(super) client: u64,
-    /// One bit for each stream that may use the fast path. The first call for a stream takes the
-    /// slow path, which validates its handle.
+    /// One bit for each stream that may use the fast path. A stream's bit is set only after the
+    /// thread has logged to it on the slow path, which checks that the stream ID is valid.
     pub(super) streams: u64,
-    /// A copy of the bit set `streams`, or 0 while the thread has an open context scope, whose
-    /// attributes must be added to each record. A fast path that cannot add them tests this copy,
-    /// and so needs no separate check for a scope.
+    /// The streams for which a log call may skip the thread's context attributes, one bit each. It
+    /// equals `streams`, but is 0 while the thread has an open scope, whose attributes each record
+    /// must get. One bit test thus checks both the stream and the absence of a scope.
     pub(super) direct_streams: u64,
     pub(super) clock: Clock,
 }
@@ -98,8 +102,8 @@ const _: () = assert!(crate::primitives::ids::STREAMS_MAX <= u64::BITS as usize)
 
 /// Ring space reserved for one record between [`Producer::begin`] and [`Producer::finish`].
 ///
-/// The producer's own cursor is empty meanwhile, so the fast path needs no extra check. Other
-/// records take the slow path and are refused there.
+/// The producer's write cursor is moved here, and replaced with one that has no room. Any other
+/// record therefore fails the fast path's ordinary check for room, and the slow path refuses it.
 struct OpenClaim {
     /// The start of the reserved space, where `finish` writes the ring frame's header.
     start: Mark,
@@ -170,7 +174,8 @@ impl Producer {
         self.arena.is_closed()
     }
 
-    /// Returns the position after the last record.
+    /// Returns the ring's write position: the byte offset after the last record, counted through
+    /// all of the ring's chunks without wrapping around.
     pub(super) fn position(&self) -> u64 {
         self.position
     }
@@ -197,9 +202,11 @@ impl Producer {
         }
     }
 
-    /// Like [`Producer::push`], for a record that refers to the call-site descriptor `id`. Returns
-    /// `Ok(false)` without logging if formatting cannot be deferred; the caller must then format
-    /// the record itself.
+    /// Writes and publishes an unformatted record that refers to the call-site descriptor `id`, and
+    /// returns `Ok(true)`. The descriptor is first copied to the arena if necessary.
+    ///
+    /// Returns `Ok(false)` without logging if the descriptor does not fit, or if the record could
+    /// be too large once formatted. The caller must then format it and use [`Producer::push`].
     pub(crate) fn push_site<B: Body>(
         &mut self,
         record: &Record<'_, B>,
@@ -226,8 +233,11 @@ impl Producer {
         head.is_some_and(|head| head.load_acquire() == id.to_bits())
     }
 
-    /// The fast path of [`Producer::push_site`]. `head` holds the record's severity, stream and
-    /// timestamp in clock ticks. Returns `None` without logging if the record needs the slow path.
+    /// Writes and publishes a statement on the fast path, as the call-site ID `id` and its
+    /// unformatted `values`. `head` holds its severity, stream and timestamp in clock ticks.
+    ///
+    /// Returns `None` without logging if the slow path, [`Producer::push_site`], is needed, for
+    /// example because the arena does not have the call site's descriptor yet.
     #[inline(always)]
     pub(super) fn push_site_at_once(
         &mut self,
@@ -302,17 +312,16 @@ impl Producer {
             && (self.switch_chunk() || self.advance_outside_reserve())
     }
 
-    /// Moves to a new chunk in the common case, when plenty are free and no admission check is
-    /// needed. Otherwise returns `false` without any change, and the caller must use
-    /// `pad_and_advance`.
+    /// Moves to a new chunk in the common case that most of the arena is free. Otherwise returns
+    /// `false` without any change, and the caller must use the slower `pad_and_advance`.
     ///
     /// A thread switches once in a few hundred calls. By then the code and data for it have left
     /// the caches and the TLB, and each miss costs more than a whole call. So the switch is one
     /// short function, and the last calls in a chunk prefetch what it needs.
     ///
-    /// Invariant: this takes a chunk only if `pad_and_advance` would take it for a record of any
-    /// severity without checking the ring's backlog or waking the consumer. No chunk is taken
-    /// before it is needed.
+    /// Invariant: this takes a chunk only while so many are free that any ring may have one, for a
+    /// record of any severity, and the consumer need not be woken. No chunk is taken before it is
+    /// needed.
     #[inline(never)]
     fn switch_chunk(&mut self) -> bool {
         let is_plain = self.open.is_none() && self.reserve.from.is_none();
@@ -545,20 +554,26 @@ impl Producer {
         outcome
     }
 
-    /// Returns whether a record of this stream and severity is admitted. The flight recorder admits
-    /// every record, since it uses no spool space.
+    /// Returns `false` if a nearly full spool currently makes `stream` refuse records of
+    /// `severity`. Always returns `true` if this producer writes to a flight recorder buffer, since
+    /// that uses no spool space.
     fn admits(&self, stream: StreamId, severity: Severity) -> bool {
         self.recording.is_some() || self.arena.admits(stream, severity)
     }
 
-    /// Returns the size limit for a record. In the flight recorder, a record must fit one block.
+    /// Returns the size limit in bytes for an encoded record. In a flight recorder buffer, records
+    /// cannot be split, so the limit is at most what one chunk can hold.
     fn record_bytes_max(&self) -> usize {
         let block_bytes = layout::CHUNK_PAYLOAD_BYTES - layout::FRAME_HEAD_BYTES;
         self.arena.record_bytes_max().min(self.recording.map_or(usize::MAX, |_| block_bytes))
     }
 
-    /// Ensures that a ring frame of `frame_bytes`, at most one chunk, fits at the cursor. The
-    /// caller must call [`Producer::close_reserve`] afterwards.
+    /// Makes room for a ring frame of `frame_bytes`, which must fit one chunk, by moving to a new
+    /// chunk if necessary. `severity` decides whether chunks reserved for WARN and above may be
+    /// used.
+    ///
+    /// The caller must call [`Producer::close_reserve`] afterwards, so that less severe records
+    /// cannot use such a chunk.
     #[cold]
     fn make_room(&mut self, severity: Severity, frame_bytes: usize) -> Result<(), Refusal> {
         self.open_reserve(severity)?;
@@ -568,8 +583,11 @@ impl Producer {
         Ok(())
     }
 
-    /// Writes a record that spans chunks. It takes all chunks first, then writes the parts, and
-    /// publishes them together. The caller must call [`Producer::close_reserve`] afterwards.
+    /// Writes a record that spans chunks, whose encoded size is `bytes`. It takes all chunks first,
+    /// then writes the parts, and publishes them together.
+    ///
+    /// The last chunk may be one reserved for WARN and above. The caller must call
+    /// [`Producer::close_reserve`] afterwards, to keep less severe records out of it.
     fn push_fragments<B: Body>(
         &mut self,
         record: &Record<'_, B>,
@@ -578,7 +596,9 @@ impl Producer {
         const PART_BYTES: usize = layout::CHUNK_PAYLOAD_BYTES - layout::FRAME_HEAD_BYTES;
         let needed = bytes.div_ceil(PART_BYTES) as u32 + 1;
         let free = self.arena.pool().free();
-        if needed.saturating_add(self.arena.floor(record.severity, self.backlog())) > free {
+        if needed.saturating_add(self.arena.floor(record.severity, self.uncommitted_chunks()))
+            > free
+        {
             self.wake_if_half_used();
             let chunks = self.arena.description().chunk_count;
             let ever = chunks.saturating_sub(self.arena.floor(record.severity, 0));
@@ -611,8 +631,9 @@ impl Producer {
         Ok(())
     }
 
-    /// Writes the frame head for the next part of a record that spans chunks. Returns the part's
-    /// size: the rest of the chunk or of the record, whichever is less.
+    /// Writes the ring frame header for the next part of a record that spans chunks. `kind` is
+    /// `FIRST`, `MIDDLE` or `LAST`, and `rest` is the number of the record's bytes still to be
+    /// written. Returns how many of those fit in this part.
     fn begin_part(&mut self, kind: u32, rest: usize) -> usize {
         let room = self.cursor.remaining() - layout::FRAME_HEAD_BYTES;
         let part = rest.min(room);
@@ -632,8 +653,9 @@ impl Producer {
         Ok(())
     }
 
-    /// Frees the chunks linked after the current one, when too few were available for a record. An
-    /// idle thread must not hold more than one chunk.
+    /// Frees the unused chunks that are linked after the chunk being written. This undoes a failed
+    /// attempt to get all chunks for a large record, because an idle thread must not hold more than
+    /// one chunk.
     fn unlink_ahead(&self) {
         let Some(chunk) = self.chunk else { return };
         let link = self.arena.chunk_word(chunk, layout::CHUNK_NEXT_AT);
@@ -646,7 +668,9 @@ impl Producer {
         }
     }
 
-    /// Returns the chunk after `chunk`, taking and linking a new one if necessary.
+    /// Returns the index of the chunk that follows `chunk` in this ring, or of the ring's first
+    /// chunk if `chunk` is `None`. Takes and links a free chunk if necessary. Fails with `RingFull`
+    /// if none is available for a record of `severity`.
     fn next_chunk_of(&mut self, chunk: Option<u32>, severity: Severity) -> Result<u32, Refusal> {
         let (link, ordinal) = match chunk {
             Some(chunk) => (
@@ -658,15 +682,17 @@ impl Producer {
                 self.position / layout::CHUNK_PAYLOAD_BYTES as u64,
             ),
         };
-        let backlog = self.backlog();
+        let uncommitted_chunks = self.uncommitted_chunks();
         let found = match (link.load_own() as u32).checked_sub(1) {
             // An existing link may lead to a reserve chunk that was taken for a refused urgent
             // record.
-            Some(linked) if self.reserve.admits(&self.arena, backlog, ordinal, severity) => {
+            Some(linked)
+                if self.reserve.admits(&self.arena, uncommitted_chunks, ordinal, severity) =>
+            {
                 return Ok(linked);
             }
             Some(_reserved) => None,
-            None => self.reserve.take_chunk(&self.arena, backlog, ordinal, severity),
+            None => self.reserve.take_chunk(&self.arena, uncommitted_chunks, ordinal, severity),
         };
         let Some(next) = found else {
             self.arena.wake_consumer();
@@ -697,8 +723,9 @@ impl Producer {
         Ok(())
     }
 
-    /// Continues writing in the oldest block of the flight recorder buffer, overwriting its
-    /// records. Returns `false` if this producer writes to a ring instead.
+    /// Moves to the next chunk-sized block of this producer's circular flight recorder buffer. That
+    /// discards the block's records, which are the buffer's oldest. Returns `false` if this
+    /// producer writes to a ring instead.
     #[inline(never)]
     fn enter_next_block(&mut self) -> bool {
         let Some(recording) = self.recording else { return false };
@@ -732,7 +759,8 @@ impl Producer {
         self.enter(link.checked_sub(1).unwrap_or(chunk));
     }
 
-    /// Moves the cursor to the start of a chunk of this ring.
+    /// Starts writing at the beginning of the chunk with the index `next`, which must already
+    /// belong to this ring.
     #[inline(always)]
     fn enter(&mut self, next: u32) {
         let at = self.arena.description().chunk_at(next) + layout::CHUNK_HEADER_BYTES;
@@ -745,17 +773,18 @@ impl Producer {
             .map_or(0, |chunk| self.arena.chunk_word(chunk, layout::CHUNK_ORDINAL_AT).load_own())
     }
 
-    /// Makes the current chunk writable again if [`Producer::close_reserve`] has blocked it because
-    /// it is reserved for WARN and above. Fails with `RingFull` if a record of `severity` may not
-    /// use it.
+    /// Lets a record of `severity` be written to the current chunk, if that chunk is blocked
+    /// because it is reserved for WARN and above. Fails with `RingFull` if the record may not use
+    /// the chunk.
     ///
-    /// The caller must call [`Producer::close_reserve`] afterwards, even if the record is refused.
+    /// The caller must block the chunk again with [`Producer::close_reserve`] afterwards, even if
+    /// the record is refused.
     fn open_reserve(&mut self, severity: Severity) -> Result<(), Refusal> {
         if self.reserve.cursor.is_none() {
             return Ok(());
         }
-        let (backlog, ordinal) = (self.backlog(), self.ordinal_of_chunk());
-        if !self.reserve.admits(&self.arena, backlog, ordinal, severity) {
+        let (uncommitted_chunks, ordinal) = (self.uncommitted_chunks(), self.ordinal_of_chunk());
+        if !self.reserve.admits(&self.arena, uncommitted_chunks, ordinal, severity) {
             self.arena.wake_consumer();
             return Err(Refusal::RingFull);
         }
@@ -765,8 +794,9 @@ impl Producer {
         Ok(())
     }
 
-    /// Replaces the cursor with an empty one if the current chunk is reserved for WARN and above.
-    /// The next record then takes the slow path, which checks its severity.
+    /// Blocks the fast path from writing to the current chunk, if that chunk is reserved for WARN
+    /// and above. The chunk is made to look full, so the next record takes the slow path, which
+    /// checks its severity.
     #[inline]
     pub(super) fn close_reserve(&mut self) {
         if self.reserve.from.is_some() {
@@ -782,9 +812,9 @@ impl Producer {
     }
 
     /// Returns how many chunks this ring has filled with records that are not yet committed to the
-    /// spool. Returns 0 without checking while so many chunks are free that the number does not
-    /// matter.
-    fn backlog(&self) -> u32 {
+    /// spool. The number serves only to limit busy rings when free chunks are scarce. At other
+    /// times this skips the computation and returns 0.
+    fn uncommitted_chunks(&self) -> u32 {
         // Reading the consumer's word costs a cache miss, so it is avoided unless chunks are
         // scarce.
         if self.arena.is_roomy() {

@@ -19,19 +19,24 @@ impl Recording {
         Some(Self { buffer: arena.recorder().claim()?, is_dumped: false })
     }
 
-    /// Returns the words that a producer uses in place of a ring's directory entry.
+    /// Returns the header of this flight recorder buffer. The producer publishes its write position
+    /// there, as it otherwise does in the arena's table of rings.
     pub(super) fn entry(self, arena: &Arena) -> Words {
         arena.recorder().buffer(self.buffer).entry()
     }
 
-    /// Discards the oldest block, and returns a cursor over it for the record at `position`.
+    /// Discards the oldest chunk-sized block of this circular flight recorder buffer, and returns a
+    /// cursor for overwriting it. `position` is the write position of the next record.
     #[inline]
     pub(super) fn enter_block(self, arena: &Arena, position: u64) -> Cursor {
         arena.recorder().buffer(self.buffer).enter_block(position)
     }
 
-    /// Makes [`Recording::end`] deliver the buffer's records. Returns `false` if there are none, or
-    /// if `cause` is below FATAL and such deliveries have reached their rate limit.
+    /// Marks this flight recorder buffer for delivery when the thread gives it up with
+    /// [`Recording::end`]. `cause` is the severity of the record that triggers the delivery.
+    ///
+    /// Returns `false` if the buffer is empty, or if `cause` is below FATAL and such deliveries
+    /// have reached their rate limit.
     pub(super) fn dump_at_end(&mut self, arena: &Arena, cause: Severity) -> bool {
         let recorder = arena.recorder();
         self.is_dumped = recorder.buffer(self.buffer).has_records()
@@ -39,7 +44,8 @@ impl Recording {
         self.is_dumped
     }
 
-    /// Frees the buffer, or hands it to the batcher if its records are to be delivered.
+    /// Gives up this flight recorder buffer. It goes to the batcher if its records are to be
+    /// delivered, and is otherwise free for another thread at once.
     pub(super) fn end(self, arena: &Arena) {
         arena.recorder().buffer(self.buffer).leave(self.is_dumped);
         arena.on_buffer_freed();

@@ -7,57 +7,62 @@ use crate::ring::raw::Cursor;
 /// Tracks which of a ring's chunks came from the reserve, the share of the arena (`ring.reserve`)
 /// that is set aside for WARN and above.
 ///
-/// Invariant: a record below WARN cannot use these chunks until as many chunks are free as
-/// `Arena::floor` requires for such a record. The reserve is then full again, and they become
-/// ordinary chunks.
+/// Invariant: records below WARN stay out of these chunks while the arena is too full to give them
+/// a new chunk. Once enough chunks are free again, these become ordinary chunks.
 #[derive(Default)]
 pub(super) struct Reserve {
-    /// The sequence number, within the ring, of the first chunk that was taken from the reserve, or
-    /// `None` if there is none.
+    /// The sequence number, within the ring, of the first chunk that was taken from those reserved
+    /// for WARN and above. It is `None` if the ring has no such chunk.
     ///
-    /// All later chunks of the ring are from the reserve too, because taking an ordinary chunk
-    /// resets this field.
+    /// All later chunks of the ring are reserved ones too, because taking an ordinary chunk resets
+    /// this field.
     pub(super) from: Option<u64>,
-    /// Holds the producer's write cursor while its current chunk is reserved for WARN and above.
-    /// The producer has an empty cursor meanwhile, so every record takes the slow path, which
-    /// checks its severity.
+    /// The producer's real write cursor, set aside here while it points into a chunk reserved for
+    /// WARN and above. The producer is left with a cursor that has no room. Every record therefore
+    /// takes the slow path, which checks its severity.
     pub(super) cursor: Option<Cursor>,
 }
 
 impl Reserve {
-    /// Takes a free chunk, which gets the sequence number `ordinal` in the ring, and returns its
-    /// index. The chunks reserved for WARN and above are used only for such records, and only as a
-    /// last resort. `backlog` is the ring's number of uncommitted chunks.
+    /// Takes a free chunk for a record of `severity` and returns its index, or `None` if none is
+    /// available. A record of WARN or above gets a reserved chunk if no ordinary one is left.
+    ///
+    /// `ordinal` is the number that the new chunk will have in the ring's sequence of chunks.
+    /// `uncommitted_chunks` is how many chunks the ring has filled with records not yet in the
+    /// spool.
     pub(super) fn take_chunk(
         &mut self,
         arena: &Arena,
-        backlog: u32,
+        uncommitted_chunks: u32,
         ordinal: u64,
         severity: Severity,
     ) -> Option<u32> {
-        if let Some(chunk) = arena.take_chunk(arena.floor(Severity::Info, backlog)) {
+        if let Some(chunk) = arena.take_chunk(arena.floor(Severity::Info, uncommitted_chunks)) {
             self.from = None;
             return Some(chunk);
         }
         if severity < Severity::Warn {
             return None;
         }
-        let chunk = arena.take_chunk(arena.floor(severity, backlog))?;
+        let chunk = arena.take_chunk(arena.floor(severity, uncommitted_chunks))?;
         self.from.get_or_insert(ordinal);
         Some(chunk)
     }
 
     /// Returns whether a record of `severity` may be written to the ring's chunk with the sequence
-    /// number `ordinal`. A record below WARN may use a chunk from the reserve only once enough
-    /// chunks are free again. `backlog` is the ring's number of uncommitted chunks.
+    /// number `ordinal`. A chunk reserved for WARN and above refuses less severe records, until the
+    /// arena has room to give this ring an ordinary chunk again.
+    ///
+    /// `uncommitted_chunks` is how many chunks the ring has filled with records not yet in the
+    /// spool.
     pub(super) fn admits(
         &mut self,
         arena: &Arena,
-        backlog: u32,
+        uncommitted_chunks: u32,
         ordinal: u64,
         severity: Severity,
     ) -> bool {
-        if arena.pool().free() >= arena.floor(Severity::Info, backlog) {
+        if arena.pool().free() >= arena.floor(Severity::Info, uncommitted_chunks) {
             self.from = None;
         }
         severity >= Severity::Warn || !self.has(ordinal)

@@ -28,13 +28,14 @@ const BLOCK: u64 = layout::CHUNK_PAYLOAD_BYTES as u64;
 /// buffers take about half as much memory as the rings.
 const BUFFERS_MIN: usize = 8;
 const BUFFERS_MAX: usize = 1024;
-/// The maximum number of buffers that are delivered because of ERROR records between two calls of
-/// [`Recorder::allow_dumps`].
+/// The rate limit on flight recorder deliveries. An ERROR record causes its thread's buffer to be
+/// delivered, but at most this many times per period. The batcher starts a new period about once a
+/// second, with [`Recorder::allow_dumps`].
 const ERROR_DUMPS_MAX: u32 = 10;
 const _: () = assert!(COMMITTED_AT + DESTINATIONS_MAX * 8 <= layout::RING_STATE_AT);
 
-/// The location of the flight recorder's buffers in an arena, and the recorder state that need not
-/// survive a crash.
+/// The part of the flight recorder's state that is kept on the heap instead of in the arena's file:
+/// the offset, number and size of its buffers, and the counters and flags that threads share.
 #[derive(Default)]
 pub(super) struct Buffers {
     at: usize,
@@ -51,8 +52,9 @@ pub(super) struct Buffers {
 }
 
 impl Buffers {
-    /// Computes the layout of flight recorder buffers of `bytes` each. They go at the end of the
-    /// arena that `description` describes. There are no buffers if `bytes` is 0.
+    /// Computes where the flight recorder's buffers go, and how many there are, if each has `bytes`
+    /// bytes. They follow all other parts of the arena, whose dimensions are in `description`.
+    /// There are no buffers if `bytes` is 0.
     pub(super) fn new(description: &layout::Description, bytes: usize) -> Self {
         let (at, blocks) = (description.arena_bytes(), bytes / layout::CHUNK_BYTES);
         let count = (description.chunk_count as usize / 2).checked_div(blocks);
@@ -60,8 +62,9 @@ impl Buffers {
         Self { at, count, blocks, dumps_left: ERROR_DUMPS_MAX.into(), ..Self::default() }
     }
 
-    /// Returns the buffers that an arena's header describes, or `None` if they do not fit the
-    /// mapping.
+    /// Reads the number and size of the flight recorder's buffers from an arena's header. `at` is
+    /// the offset of the first buffer. Returns `None` if the values are invalid or the buffers
+    /// would extend beyond `memory`.
     pub(super) fn read(memory: &Memory, at: usize) -> Option<Self> {
         let [count, blocks] = [BUFFERS_AT, BLOCKS_AT].map(|at| memory.word(at).load_own() as usize);
         let bytes = count.checked_mul(blocks)?.checked_mul(layout::CHUNK_BYTES)?;
@@ -126,6 +129,7 @@ impl<'a> Recorder<'a> {
     }
 
     /// Takes a free buffer for the calling thread, and discards what another thread left in it.
+    /// Returns the buffer's index, or `None` if no buffer is available.
     pub(super) fn claim(self) -> Option<usize> {
         for index in 0..self.buffers.count {
             let buffer = self.buffer(index);
@@ -147,15 +151,16 @@ impl<'a> Recorder<'a> {
         None
     }
 
-    /// Checks the rate limit on flight recorder deliveries that ERROR records trigger. Counts one
-    /// delivery and returns `true`, or returns `false` if the limit is reached.
+    /// Returns whether an ERROR record may have its thread's flight recorder buffer delivered now.
+    /// Such deliveries are rate-limited, and a result of `true` counts towards the limit.
     pub(super) fn take_dump(self) -> bool {
         let take = |left: u32| left.checked_sub(1);
         // Relaxed: a counter.
         self.buffers.dumps_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok()
     }
 
-    /// Resets the rate limit on buffer deliveries that ERROR records cause.
+    /// Starts a new period of the rate limit, in which ERROR records may again trigger the delivery
+    /// of `ERROR_DUMPS_MAX` flight recorder buffers.
     pub(crate) fn allow_dumps(self) {
         // Relaxed: a counter.
         self.buffers.dumps_left.store(ERROR_DUMPS_MAX, Ordering::Relaxed);
@@ -167,7 +172,8 @@ impl<'a> Recorder<'a> {
         self.buffers.requests.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Counts a record that was too large for a block, or whose thread has no buffer.
+    /// Counts a record that the flight recorder could not keep, because it was too large (about one
+    /// chunk) or its thread has no buffer.
     pub(crate) fn count_skipped(self) {
         // Relaxed: a counter.
         self.buffers.skipped.fetch_add(1, Ordering::Relaxed);
@@ -192,9 +198,11 @@ impl<'a> Recorder<'a> {
         }
     }
 
-    /// Initializes the flight recorder of a replacement arena from `old`, that of the replaced
-    /// arena. Copies the count of skipped records and moves crash detection to the new arena.
-    /// `start` becomes the initial write position of each buffer.
+    /// Takes over from `old`, the flight recorder of the arena that this one replaces. `start`
+    /// becomes the initial write position of each buffer.
+    ///
+    /// The count of records that could not be kept carries over. The process ID moves from the old
+    /// arena to the new one, so that recovery reports a crash only for the new arena.
     pub(super) fn succeed(self, old: Recorder<'_>, start: u64) {
         self.word(START_AT).store_release(start);
         // Relaxed: the arena is not shared yet.
@@ -276,13 +284,14 @@ impl<'a> Buffer<'a> {
         self.state().load_acquire() == HANDED_OVER
     }
 
-    /// Returns whether the buffer's current thread has written any record to it.
+    /// Returns whether any record has been written to this buffer since a thread last claimed it.
     pub(super) fn has_records(self) -> bool {
         self.tail() > self.floor()
     }
 
-    /// Returns the buffer's entry, whose words a [`Producer`](crate::ring::Producer) uses like
-    /// those of a ring's entry.
+    /// Returns this buffer's header, which holds its positions and state. The write position is at
+    /// the same offset as in a ring's table entry, so that a [`Producer`](crate::ring::Producer)
+    /// can write to either.
     pub(super) fn entry(self) -> Words {
         self.memory.words(self.at, layout::RING_BYTES)
     }
@@ -309,8 +318,10 @@ impl<'a> Buffer<'a> {
         self.state().store_release(if is_dumped { HANDED_OVER } else { FREE });
     }
 
-    /// Replaces the content of `frames` with the bytes from `position` to `end` or to the end of
-    /// the block. Returns false if the buffer's thread may have overwritten them during the copy.
+    /// Replaces the content of `frames` with this buffer's bytes from `position` up to `end`. The
+    /// copy stops early at the end of a block, the chunk-sized unit in which the buffer is
+    /// overwritten. Returns `false` if the buffer's thread may have overwritten the bytes during
+    /// the copy.
     fn copy(self, position: u64, end: u64, frames: &mut Vec<u8>) -> bool {
         frames.clear();
         let bytes = (end - position).min(BLOCK - position % BLOCK);
@@ -325,12 +336,14 @@ impl<'a> Buffer<'a> {
 #[derive(Clone, Copy, Default)]
 struct Read {
     position: u64,
-    /// The last `position` that `Dumps::seal` has passed on to be committed to the spool.
+    /// The read position in this flight recorder buffer that was last added to a slice, to be
+    /// committed to the spool with it.
     sealed: u64,
-    /// Records below this position are to be delivered.
+    /// The byte position in the flight recorder buffer up to which its records are to be delivered.
+    /// It is the buffer's write position at the time when delivery was triggered.
     end: u64,
-    /// The position up to which a flush waits for this buffer to be read: the value of `end` when
-    /// the last flush started.
+    /// The byte position up to which the flight recorder buffer must be read for the latest flush
+    /// to finish. It covers the records that were waiting for delivery when that flush started.
     mark: u64,
     /// Why the records are delivered, such as "crash". Each record gets this as an attribute.
     cause: &'static str,
@@ -340,16 +353,18 @@ struct Read {
 #[derive(Clone, Default)]
 pub(super) struct Dumps {
     reads: Vec<Read>,
-    /// How many requests to deliver all buffers this reader has seen. A new one is pending if
-    /// `Buffers::requests` differs from this.
+    /// The number of explicit requests to deliver the whole flight recorder, as of the last check.
+    /// A new request is pending if the shared counter `Buffers::requests` differs from this.
     requests: u64,
 }
 
 impl Dumps {
-    /// Creates the reader that recovers a dead process's flight recorder buffers. It skips the
-    /// records below `committed`, the positions stored in that process's spool. If the process
-    /// crashed, all buffers are delivered, and otherwise only those already handed over for
-    /// delivery.
+    /// Creates the reader that recovers a dead process's flight recorder for the destination with
+    /// the index `destination`. It skips the records below `committed`, the positions stored in
+    /// that destination's spool.
+    ///
+    /// If the process crashed, all buffers are delivered. Otherwise only those are delivered that a
+    /// thread had passed to the batcher after logging an error.
     pub(super) fn adopt(
         recorder: Recorder<'_>,
         destination: usize,
@@ -365,8 +380,11 @@ impl Dumps {
         dumps
     }
 
-    /// Schedules for delivery the buffers that threads have handed over after an error. If
-    /// `cause_for_all` is set, all other buffers are scheduled too, with that cause.
+    /// Finds the flight recorder buffers that threads have passed to the batcher after logging an
+    /// error, and schedules their records for delivery.
+    ///
+    /// If `cause_for_all` is set, all other buffers are scheduled too. It is the reason for that,
+    /// such as "crash", which their records get as an attribute.
     fn find(&mut self, recorder: Recorder<'_>, cause_for_all: Option<&'static str>) {
         self.reads.resize(recorder.used(), Read::default());
         for (index, read) in self.reads.iter_mut().enumerate() {
@@ -384,8 +402,9 @@ impl Dumps {
         self.find(recorder, is_requested.then_some("dump"));
     }
 
-    /// Appends the records that are scheduled for delivery until `slice` is full. Returns whether
-    /// more are waiting.
+    /// Appends to `slice` the flight recorder's records whose delivery an error, a crash or a
+    /// request has triggered. `destination` is the index of the destination that they are read for.
+    /// Stops at `limits`, and returns whether more are waiting.
     pub(super) fn drain(
         &mut self,
         recorder: Recorder<'_>,
@@ -433,7 +452,8 @@ impl Dumps {
         }
     }
 
-    /// Remembers which records are scheduled for delivery now, so that a flush can wait for them.
+    /// Notes how far each flight recorder buffer must be read to cover all deliveries triggered so
+    /// far. A flush calls this when it starts, and then waits until those positions are reached.
     pub(super) fn mark(&mut self, recorder: Recorder<'_>) {
         self.find_requested(recorder);
         self.reads.iter_mut().for_each(|read| read.mark = read.end);

@@ -43,8 +43,9 @@ const CLIENTS_PER_THREAD_MAX: usize = 64;
 static NEXT_ID: AtomicU64 = AtomicU64::new(0);
 
 thread_local! {
-    /// The thread's ring for each registry ID. The table has no destructor; [`close_thread_rings`]
-    /// empties it when the thread exits.
+    /// This thread's rings, one for each client that it logs to, each paired with the unique `id`
+    /// of that client's `Registry`. The table has no destructor; [`close_thread_rings`] empties it
+    /// when the thread exits.
     static THREAD_RINGS: ManuallyDrop<RefCell<Vec<(u64, ThreadRing)>>> =
         const { ManuallyDrop::new(RefCell::new(Vec::new())) };
 }
@@ -66,11 +67,12 @@ fn set_in_scope(thread_rings: &mut [(u64, ThreadRing)], is_in_scope: bool) {
     }
 }
 
-/// Logs `record` on the fast path, with the current time in place of `record.ticks` and without
-/// context attributes.
+/// Tries to write `record` straight into the calling thread's ring (the fast path). The record gets
+/// the current time in place of `record.ticks`, and no context attributes. `client` is the number
+/// that identifies the client in the thread's table of rings.
 ///
-/// Returns `None` if nothing was logged and the caller must take the slow path, and `Some(false)`
-/// if the client was closed during the call.
+/// Returns `Some(true)` if the record is accepted, and `Some(false)` if the client was closed
+/// during the call. Returns `None` if nothing was logged and the caller must take the slow path.
 #[inline(always)]
 pub(crate) fn push_record<B: Body>(client: u64, record: Record<'_, B>) -> Option<bool> {
     with_bound::<false>(
@@ -105,8 +107,12 @@ pub(crate) fn push_site(
     )
 }
 
-/// Like [`push_site`], but also writes the attributes in `context`. These must include the
-/// attributes of the thread's open context scopes.
+/// Logs a statement on the fast path, as the call-site ID `id` and its unformatted `values`. Unlike
+/// [`push_site`], it adds the attributes in `context`, which must include those of the thread's
+/// open scopes.
+///
+/// Returns `Some(true)` if the record is accepted, and `Some(false)` if the client was closed
+/// during the call. Returns `None` if nothing was logged and the caller must take the slow path.
 #[inline(always)]
 pub(crate) fn push_site_in_context(
     client: u64,
@@ -125,12 +131,12 @@ pub(crate) fn push_site_in_context(
     )
 }
 
-/// The fast path of a log call. Finds the calling thread's producer for the client with the key
-/// `client`, and calls `push` with it and the current time in clock ticks. `push` returns whether
-/// it published a record.
+/// The fast path of a log call. Calls `push` with the calling thread's producer and the current
+/// time in clock ticks. `push` returns whether it published a record. `client` is the number that
+/// identifies the client in the thread's table of rings.
 ///
-/// `WRITES_CONTEXT` says whether `push` adds the attributes of the thread's context scopes. If it
-/// does not, it is not called while a scope is open.
+/// Set `WRITES_CONTEXT` if `push` adds the attributes of the thread's open scopes to the record.
+/// Without it, an open scope makes this function return `None`.
 ///
 /// Returns `Some(true)` if the record is accepted, `Some(false)` if the client was closed during
 /// the call, and `None` if nothing was published and the caller must take the slow path.
@@ -211,7 +217,8 @@ pub(crate) struct Registry {
     id: u64,
     /// The original arena. Use [`Arena::current`], since it may have been replaced.
     arena: Arc<Arena>,
-    /// Called before a thread gets a ring, because the background threads start lazily.
+    /// Starts the client's background threads if they are not running yet. It is called before a
+    /// thread gets a ring, so that they start only when something is logged.
     starter: Option<Starter>,
     shared_ring: SharedRing,
     /// The limiter for `site.rate_max`, with the clock for its summary records. The first
@@ -232,7 +239,8 @@ impl Registry {
         }
     }
 
-    /// A registry that calls `starter` before it hands out a ring.
+    /// Creates a registry that starts the client's background threads on demand, by calling
+    /// `starter` before it gives a thread a ring.
     pub(crate) fn with_starter(arena: Arc<Arena>, starter: Starter) -> Self {
         Self { starter: Some(starter), ..Self::new(arena) }
     }
@@ -248,9 +256,12 @@ impl Registry {
         self.arena.close();
     }
 
-    /// Counts a call of the call site with the hash `site`, and returns whether it is among the
-    /// first `rate_max` of the current one-second window. Once the client is closed this returns
-    /// true, so that the call is refused instead of suppressed.
+    /// Applies the rate limit per call site to one log call. Returns whether the call is among the
+    /// first `rate_max` from its call site in the current one-second window.
+    ///
+    /// `site` is a hash that identifies the call site. `label` describes the site for the record
+    /// that reports suppressed calls. Once the client is closed this returns `true`, so that the
+    /// call is refused instead of suppressed.
     #[inline(always)]
     pub(crate) fn is_within_rate<'a>(
         &self,
@@ -383,9 +394,10 @@ impl Registry {
             .unwrap_or_else(|| self.refuse(Refusal::TooManyThreads))
     }
 
-    /// Handles a log call that found the client's original arena closed. Fails if the client itself
-    /// is closed. If the arena was only replaced, drops the thread's ring in the old arena, so that
-    /// the thread claims one in the new arena.
+    /// Handles a log call that found `self.arena` closed, which has two possible causes. If the
+    /// client was closed, this fails. If a new arena has taken over because the file was truncated
+    /// or deleted, this drops the thread's old ring, so that the thread claims one in the new
+    /// arena.
     #[cold]
     fn leave_closed_ring(&self) -> Result<(), Refusal> {
         if self.arena().is_closed() {
@@ -422,8 +434,9 @@ impl Registry {
         ))
     }
 
-    /// Adds a ring to the thread's table and returns its index. Closed rings are removed, and so is
-    /// the oldest ring if the table is full.
+    /// Adds `thread_ring`, a ring paired with the ID of its `Registry`, to the calling thread's
+    /// list `thread_rings`, and returns its index there. Closed rings are removed first, and so is
+    /// the oldest ring if the list is full.
     fn add_thread_ring(
         thread_rings: &mut Vec<(u64, ThreadRing)>,
         thread_ring: (u64, ThreadRing),
@@ -507,9 +520,11 @@ impl Registry {
         })
     }
 
-    /// Like [`Producer::finish`], for space at `room` that was reserved in the calling thread's
-    /// flight recorder buffer. Returns `false` if the buffer has no such reservation or `bytes`
-    /// exceeds it.
+    /// Completes a record that the application has written at `room`, in space reserved in the
+    /// calling thread's flight recorder buffer. `bytes` is the length of its message, or `None` to
+    /// discard it, as in [`Producer::finish`].
+    ///
+    /// Returns `false` if the buffer has no such reservation or `bytes` exceeds it.
     pub(crate) fn finish_recorded(&self, room: *const u8, bytes: Option<usize>) -> bool {
         self.with_buffer(&mut |producer| producer.finish(room, bytes).is_ok(), false)
     }
@@ -521,10 +536,15 @@ impl Registry {
         self.with_buffer(&mut |producer| producer.dump_on_drop(cause), true);
     }
 
-    /// Runs `call` with the producer of the thread's flight recorder buffer and returns its result,
-    /// or `false` if the thread has no buffer. If `leaves` is set and `call` returns `true`, the
-    /// producer is then dropped, which gives up the buffer.
-    fn with_buffer(&self, call: &mut dyn FnMut(&mut Producer) -> bool, leaves: bool) -> bool {
+    /// Runs `call` with the `Producer` that writes to the calling thread's flight recorder buffer.
+    /// Returns the result of `call`, or `false` if the thread has no buffer.
+    ///
+    /// If `gives_up_buffer` is set and `call` returns `true`, the thread then gives up the buffer.
+    fn with_buffer(
+        &self,
+        call: &mut dyn FnMut(&mut Producer) -> bool,
+        gives_up_buffer: bool,
+    ) -> bool {
         THREAD_RINGS.with(|thread_rings| {
             let Ok(mut thread_rings) = thread_rings.try_borrow_mut() else { return false };
             // SeqCst: as in `record`.
@@ -534,7 +554,7 @@ impl Registry {
             };
             let ThreadRing::Own(producer) = &mut thread_rings[index].1 else { return false };
             let is_done = call(producer);
-            if is_done && leaves {
+            if is_done && gives_up_buffer {
                 thread_rings.remove(index);
             }
             is_done

@@ -12,21 +12,26 @@ use crate::record::value::{FieldsBuf, Value};
 use crate::record::{Record, SUPPRESSED_NAME, Severity, Structured};
 use crate::sys::intern::Interner;
 
-/// The size of the table of call sites. A site holds a bucket until a whole window passes without a
-/// call. Sites that find no free bucket are not limited.
+/// The number of buckets in the rate limiter's hash table. Each counts the log calls of one call
+/// site, and is freed after a one-second window without calls. A call site that finds no free
+/// bucket is not rate-limited.
 const BUCKETS: usize = 8192;
-/// The value of `Bucket::name` until the call site first exceeds the rate limit. Its name is stored
-/// only then, so that message templates that occur once do not fill the name table.
+/// Marks a call site whose name has not been stored, in `Bucket::name`. A name is needed only to
+/// report suppressed calls, so it is stored when the site first exceeds the rate limit. This keeps
+/// messages that occur once from using up the fixed space for names.
 const UNNAMED: u32 = 0;
 /// The value of `Bucket::name` for calls with neither a source location nor a message template.
 /// Their call sites cannot be told apart, so the rate limit never suppresses them.
 const UNLIMITED: u32 = u32::MAX;
 const WINDOW_NANOS: u64 = 1_000_000_000;
 const PROBES_MAX: usize = 32;
-/// The most bytes of the name of a site in a summary.
+/// The maximum length in bytes of a call site's name in the record that reports its suppressed
+/// calls. Longer names are truncated.
 const NAME_BYTES_MAX: usize = 200;
 
-/// The names of the sites, in at most 512 KiB of static memory, since log calls must not allocate.
+/// The names of the call sites that have exceeded the rate limit. A name is the site's `file:line`
+/// or, failing that, its message template. The names take at most 512 KiB of static memory, since
+/// log calls must not allocate.
 static NAMES: Interner<16_384> = Interner::new();
 
 #[derive(Default)]
@@ -39,16 +44,20 @@ struct Bucket {
     calls: AtomicU64,
     /// The number of suppressed calls that no summary record has reported yet.
     unreported: AtomicU64,
-    /// [`UNNAMED`], [`UNLIMITED`], or the index in [`NAMES`] plus 1.
+    /// The call site's name for reports of suppressed calls, as its index in [`NAMES`] plus 1. It
+    /// is [`UNNAMED`] until the site first exceeds the limit, and [`UNLIMITED`] if the calls cannot
+    /// be attributed to one site and are therefore never suppressed.
     name: AtomicU32,
 }
 
 /// Counts the calls of each call site to enforce `site.rate_max`, for one client in one process.
 pub(crate) struct RateLimiter {
     buckets: Box<[Bucket]>,
-    /// The number of suppressed calls that summary records have reported.
+    /// The number of suppressed calls that have already been reported. The limiter reports them by
+    /// logging one warning per call site at the end of each one-second window.
     reported: AtomicU64,
-    /// The [`Moment`] at which the current window ends.
+    /// The [`Moment`] at which the current one-second window ends and the call counts are due to be
+    /// reset.
     window_end: AtomicU64,
 }
 
@@ -68,7 +77,9 @@ impl RateLimiter {
         self.window_end.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
     }
 
-    /// Counts a call of the site with the hash `key`, and returns whether it is within the limit.
+    /// Counts a log call from the call site whose hash is `key`. Returns whether it is within the
+    /// limit of `rate_max` calls per site and one-second window. `label` describes the site for the
+    /// report of suppressed calls, and is called only when the site first exceeds the limit.
     #[inline]
     pub(crate) fn admits<'a>(
         &self,
@@ -153,7 +164,9 @@ impl RateLimiter {
     }
 }
 
-/// Stores the call site's name in `NAMES`, and returns the value for [`Bucket::name`].
+/// Builds a call site's name from `label` and stores it in `NAMES`. Returns its index there plus 1,
+/// to be kept in [`Bucket::name`]. Returns `UNLIMITED` if `label` identifies no call site, and an
+/// index without a name if `NAMES` is full.
 #[cold]
 fn intern_name(label: &Label<'_>) -> u32 {
     if !label.is_site() {

@@ -19,21 +19,23 @@ const TOKEN_BLOCK: u64 = 1 << 20;
 static NEXT_TOKEN_BLOCK: AtomicU64 = AtomicU64::new(TOKEN_BLOCK);
 
 thread_local! {
-    /// The thread's scopes and identity. [`clear`] frees them after the destructors of other
-    /// thread-locals have run, because those may log.
+    /// The attributes that this thread adds to its records: its ID and name, and those of each
+    /// scope that the application has entered on it. [`clear`] frees them after the destructors of
+    /// other thread-locals have run, because those may log.
     static CONTEXT: ManuallyDrop<RefCell<ThreadContext>> =
         const { ManuallyDrop::new(RefCell::new(ThreadContext::new())) };
 }
 
 struct ThreadContext {
-    /// The token and fields of each scope, outermost first. Each scope also contains the fields of
-    /// the outer ones. Entries from `depth` on are kept only to reuse their memory.
+    /// The thread's nested scopes, outermost first. Each has a unique token, which the application
+    /// passes to `exit` to end it, and its attributes, including those of the outer scopes. Only
+    /// the first `depth` entries are open; the rest are kept to reuse their memory.
     scopes: Vec<(u64, ContextBuf)>,
     depth: usize,
     last_token: u64,
-    /// The process's fork generation when the thread's ID and name were cached, or 0 if they never
-    /// were, and the cached attributes `thread.id` and `thread.name`. A fork changes the
-    /// generation, so the child reads them again.
+    /// A cache of the attributes `thread.id` and `thread.name`, preceded by the value of
+    /// `fork::generation()` when they were read (0 if never). A fork changes that value, so the
+    /// child process reads them again.
     identity: (u64, ContextBuf),
 }
 
@@ -155,7 +157,8 @@ pub(crate) fn current() -> ContextBuf {
     copy
 }
 
-/// Whether the thread has a scope, or is changing it.
+/// Returns whether the thread has entered a scope that adds attributes to its records. Also returns
+/// `true` if that cannot be checked, because this call has interrupted an update of the scopes.
 pub(super) fn is_active() -> bool {
     CONTEXT.with(|context| context.try_borrow().ok().is_none_or(|context| context.depth > 0))
 }

@@ -36,8 +36,11 @@ impl SharedRing {
         Producer::claim(arena.clone())
     }
 
-    /// Locks the ring that threads without their own share, and runs `call` with its producer. The
-    /// ring is claimed from `arena` on first use; returns `None` if that fails.
+    /// Locks the shared ring and runs `call` with its producer. `user` is the calling thread's
+    /// state, in which this saves the position after the thread's last record.
+    ///
+    /// The ring is claimed from `arena` on first use, or if the previous one is closed. Returns
+    /// `None` if that fails.
     pub(super) fn with(
         &self,
         arena: &Arc<Arena>,
@@ -60,14 +63,17 @@ impl SharedRing {
 pub(super) struct SharedRingUser {
     /// The position after the thread's last record in the shared ring.
     position: u64,
-    /// The value of `Arena::rings_freed` when the thread last failed to claim a ring.
+    /// The arena's count of freed rings at the thread's last failed attempt to claim a ring of its
+    /// own. Another attempt is worthwhile only once that count has changed.
     pub(super) freed: u32,
 }
 
 impl SharedRingUser {
-    /// Creates the state of a thread that has no ring of its own. It saves the arena's count of
-    /// freed rings, so call it before trying to claim a ring. Otherwise a ring that is freed just
-    /// after a failed attempt would go unnoticed.
+    /// Creates the state of a thread that has no ring of its own.
+    ///
+    /// Call this before trying to claim a ring. It notes how many rings the arena has freed so far,
+    /// and the thread retries when that number changes. If it were called afterwards, a ring freed
+    /// just after the failed attempt would go unnoticed.
     pub(super) fn of(arena: &Arena) -> Self {
         Self { position: 0, freed: arena.rings_freed() }
     }
