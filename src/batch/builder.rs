@@ -40,10 +40,10 @@ pub struct CommonHeaders {
     count: usize,
     bytes: Vec<u8>,
     /// The complete header section of a record that has only these headers: their count as a
-    /// varint, followed by the headers. It is padded with zeros to whole pieces, which are copied
-    /// without a `memcpy` call.
+    /// varint, followed by the headers. It is padded with zeros to a multiple of `PIECE_BYTES`,
+    /// because copying fixed-size blocks needs no `memcpy` call.
     end: Vec<[u8; PIECE_BYTES]>,
-    /// The length of `end` without its padding.
+    /// The size in bytes of the encoded header count and headers, without padding.
     end_bytes: usize,
 }
 
@@ -102,9 +102,9 @@ pub enum SealError {
 #[derive(Debug, Default)]
 pub struct Builder {
     records: Vec<u8>,
-    /// The offset in `records` and a hash of each piece of constant text, such as part of a format
-    /// string, that `push_rendered` has appended. The LZ4 compressor uses them to find matches
-    /// without searching.
+    /// Tells the LZ4 compressor where `records` is likely to repeat itself, so that it need not
+    /// search. Each entry has the offset and hash of fixed text that a plan wrote, such as part of
+    /// a format string.
     hints: Vec<Hint>,
     record_count: u32,
     base_timestamp: i64,
@@ -453,8 +453,8 @@ impl Builder {
         self.records.extend_from_slice(common_bytes);
     }
 
-    /// Appends `bytes[..count]`. Copying the whole fixed-size buffer and truncating avoids a
-    /// `memcpy` call.
+    /// Appends `bytes[..count]`. It copies all of `bytes` and then truncates: callers pass a slice
+    /// of constant length, so after inlining the copy needs no `memcpy` call.
     #[inline]
     fn append_start(&mut self, bytes: &[u8], count: usize) {
         let start = self.records.len();
@@ -479,8 +479,9 @@ fn nullable_bytes(bytes: Option<&[u8]>) -> usize {
     }
 }
 
-/// Builds a batch without the `logdrive.id` record header, because the golden test vectors have
-/// none.
+/// Builds a batch from `records` without adding the `logdrive.id` header, so that tests can compare
+/// it with reference bytes that lack this header. Appends the compressed body to `out`, and returns
+/// the batch's header and checksum.
 #[cfg(test)]
 pub(super) fn seal_without_identity<'a, H>(
     records: &[Record<'a, H>],

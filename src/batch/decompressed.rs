@@ -50,8 +50,8 @@ impl DecompressedBatch {
         Ok(batch)
     }
 
-    /// Like [`DecompressedBatch::new`], but also parses every record, and fails unless
-    /// `logdrive.id` headers give all of them a record number.
+    /// Decompresses a batch and, unlike [`DecompressedBatch::new`], parses every record. Fails if a
+    /// record is malformed, or if the `logdrive.id` headers do not give every record a number.
     pub(crate) fn verified(header: &[u8; HEADER_BYTES], body: &[u8]) -> Result<Self, SplitError> {
         let batch = Self::new(header, body)?;
         batch.records().try_for_each(|record| record.map(drop))?;
@@ -112,10 +112,12 @@ impl DecompressedBatch {
             .map_err(|problem| RecordError { index, problem })
     }
 
-    /// Returns the `logdrive.id` value for a copy of the records whose indices are in `part`. If
-    /// `part` spans several such headers, the value counts only the records under the first. The
-    /// `bool` is `true` if the record at `part.start` carries the original header. Returns `None`
-    /// if the batch has no valid `logdrive.id` headers.
+    /// Returns the `logdrive.id` value for a copy of the records whose indices are in `part`, or
+    /// `None` if the batch has no valid `logdrive.id` headers.
+    ///
+    /// Each such header numbers a run of consecutive records, and a merged batch has several runs.
+    /// The result covers `part` only up to the end of the run in which it starts. The `bool` says
+    /// whether `part` starts with the first record of that run, which carries the header.
     fn identity_of(&self, part: Range<u32>) -> Option<(BatchIdentity, bool)> {
         let run = self.runs.partition_point(|(first, _)| *first <= part.start).checked_sub(1)?;
         let (first, run) = self.runs[run];
@@ -135,10 +137,12 @@ impl DecompressedBatch {
     /// Appends the records whose indices are in `records` to the builder `to`, changed as `rewrite`
     /// says.
     ///
-    /// The records keep their record numbers: the first one copied from under each `logdrive.id`
-    /// header gets a new such header. The new header counts the remaining records under the
-    /// original one, but none from the index `identity_end` on. That index exceeds `records.end` if
-    /// the caller will append further records under the same header.
+    /// The records keep their record numbers. Each `logdrive.id` header numbers a run of
+    /// consecutive records, so the first record that is copied from each run gets a new header.
+    ///
+    /// `identity_end` is the index at which the caller will stop copying. A new header counts the
+    /// records up to that index or the end of its run, whichever comes first. `identity_end`
+    /// exceeds `records.end` if the caller will append the remaining records itself.
     pub(super) fn append(
         &self,
         to: &mut Builder,

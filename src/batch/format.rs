@@ -88,13 +88,13 @@ pub enum HeaderError {
     /// The length field is too small for a header.
     #[error("batch length {batch_length} is too small: a header alone has 49 bytes behind it")]
     Length {
-        /// The length field.
+        /// The batch length that the header states, which is too small.
         batch_length: i32,
     },
     /// The codec number is unknown.
     #[error("codec {codec} does not exist: 0 none, 1 gzip, 2 snappy, 3 lz4, 4 zstd")]
     Codec {
-        /// The three codec bits.
+        /// The unknown codec number, from the low three bits of the batch header's attributes.
         codec: u8,
     },
     /// The batch has the timestamp type `LogAppendTime`, which only a broker may set.
@@ -109,7 +109,7 @@ pub enum HeaderError {
     /// The record count is zero or negative.
     #[error("record count {record_count} is not positive")]
     RecordCount {
-        /// The count field.
+        /// The record count that the header states, which is zero or negative.
         record_count: i32,
     },
     /// The last offset delta is not the record count minus one.
@@ -117,7 +117,7 @@ pub enum HeaderError {
     LastOffsetDelta {
         /// The last offset delta field.
         last_offset_delta: i32,
-        /// The count field.
+        /// The record count that the header states.
         record_count: i32,
     },
     /// The batch has a producer ID but a negative producer epoch.
@@ -133,7 +133,7 @@ pub enum HeaderError {
     BaseSequence {
         /// The producer id field.
         producer_id: i64,
-        /// The sequence field.
+        /// The negative sequence number that the header states for the batch's first record.
         base_sequence: i32,
     },
 }

@@ -9,8 +9,9 @@ use crate::batch::format::HeaderError;
 use crate::batch::reader::RecordError;
 use crate::primitives::ids::BatchIdentity;
 
-/// The name of the header that keeps a rewritten record's original timestamp, in decimal
-/// milliseconds since the Unix epoch.
+/// The name of the header that keeps a record's original timestamp when logdrive changes that
+/// timestamp while copying the record to a new batch. Its value is in decimal milliseconds since
+/// the Unix epoch.
 pub const TIME_BEFORE_NAME: &[u8] = b"logdrive.time_ms";
 
 /// A complete batch that was built from some records of another batch. Its producer fields are not
@@ -49,7 +50,8 @@ impl Times {
     }
 }
 
-/// The changes to apply to copied records.
+/// The changes to make to records while they are copied from one batch into a new one: different
+/// timestamps, an extra header, or both. The default changes nothing.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Rewrite<'a> {
     /// How to rewrite the records' timestamps.
@@ -80,14 +82,14 @@ pub enum SplitError {
     /// The requested range is empty or exceeds the batch.
     #[error("records {start} to {end} are no part of a batch of {record_count}")]
     Range {
-        /// The start of the range.
+        /// The index of the first record that was requested.
         start: u32,
-        /// The exclusive end of the range.
+        /// The index after the last record that was requested.
         end: u32,
         /// The number of records in the batch.
         record_count: u32,
     },
-    /// A part could not be encoded as a new batch.
+    /// The selected records could not be encoded as a new batch.
     #[error(transparent)]
     Seal(#[from] SealError),
 }

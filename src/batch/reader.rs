@@ -39,13 +39,13 @@ pub enum RecordProblem {
     /// A length is below -1, or is -1 for a field that cannot be null.
     #[error("the length {length} is negative")]
     NegativeLength {
-        /// The length.
+        /// The negative length that was read for a record, key, value or header.
         length: i32,
     },
     /// A length exceeds the enclosing record or batch.
     #[error("a length of {length} bytes, of which only {left} are left")]
     LengthExceeded {
-        /// The length.
+        /// The length in bytes that the record, key, value or header claims to have.
         length: usize,
         /// The number of bytes that remain in the enclosing record or batch.
         left: usize,
@@ -56,7 +56,7 @@ pub enum RecordProblem {
     /// The number of headers is negative.
     #[error("the header count {count} is negative")]
     NegativeHeaderCount {
-        /// The count.
+        /// The negative number of headers that the record states.
         count: i32,
     },
     /// The record's length exceeds that of its fields.
@@ -241,8 +241,8 @@ fn take_any_length<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, RecordPr
 
 /// Consumes a byte string with a varint length prefix from `rest`. The length -1 gives `None`.
 ///
-/// Unlike `take_nullable`, it has no fast path for short strings, so it suits keys and values,
-/// which are often null or long.
+/// It has no fast path for short strings, because it is meant for record keys and values, which are
+/// often null or long.
 #[inline(always)]
 fn take_any_length_inline<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, RecordProblem> {
     let length = varint::read_i32(rest)?;

@@ -48,7 +48,8 @@ pub fn cut(
     DecompressedBatch::verified(header, body)?.cut(&[records], rewrite, compressor)
 }
 
-/// Like [`cut`], but builds one batch for each of `parts` and decompresses only once.
+/// Builds one new batch for each range of record indices in `parts`, with the records changed as
+/// `rewrite` says. Unlike repeated calls of [`cut`], it decompresses the original batch only once.
 pub fn cut_each(
     header: &[u8; HEADER_BYTES],
     body: &[u8],

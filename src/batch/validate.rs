@@ -28,7 +28,7 @@ pub enum BatchError {
     /// The length field does not match the size of the body.
     #[error("the batch length states a body of {stated} bytes, {actual} came")]
     Length {
-        /// The size according to the header.
+        /// The size in bytes that the body should have, according to the batch's header.
         stated: usize,
         /// The size of the body.
         actual: usize,

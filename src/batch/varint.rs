@@ -60,8 +60,8 @@ pub fn write(out: &mut [u8], at: usize, zigzagged: u64) -> usize {
     write_long(out, at, zigzagged)
 }
 
-/// Encodes a zig-zagged integer below 2^21 as a varint in the low bytes of a `u64`, first byte
-/// lowest. Returns that `u64` and the varint's length in bits: 8, 16 or 24.
+/// Encodes `zigzagged`, which must be zig-zag encoded and below 2^21, as a varint of up to three
+/// bytes. Returns those bytes as a little-endian `u64`, and their length in bits: 8, 16 or 24.
 #[inline]
 pub const fn word(zigzagged: u64) -> (u64, usize) {
     if zigzagged < 1 << 7 {
@@ -74,7 +74,7 @@ pub const fn word(zigzagged: u64) -> (u64, usize) {
     (two | 0x8000 | (zigzagged >> 14) << 16, 24)
 }
 
-/// Appends a zig-zagged integer.
+/// Appends `zigzagged` to `out` as a varint. The caller must already have zig-zag encoded it.
 #[inline(always)]
 pub fn append(out: &mut Vec<u8>, zigzagged: u64) {
     if zigzagged < 1 << 7 {

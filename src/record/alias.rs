@@ -2,18 +2,20 @@
 
 use crate::record::value::{Fields, Kind, Value};
 
-/// What an attribute describes.
+/// The meaning of an attribute that outputs recognize by its name, such as `service.name`. It
+/// decides which field of the output the attribute goes to, and with which type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Role {
-    /// The logger, which OpenTelemetry calls the instrumentation scope.
+    /// The attribute names the logger, which OpenTelemetry calls the instrumentation scope.
     Scope,
     Service,
     Host,
     TraceId,
     SpanId,
-    /// A string attribute without a special role.
+    /// The attribute, such as `thread.name`, only needs to be written as a string.
     String,
-    /// An integer, even if a binding passed its digits as a string.
+    /// The attribute, such as `process.pid`, is written as an integer, even if a binding passed its
+    /// digits as a string.
     Integer,
 }
 
@@ -27,7 +29,8 @@ pub(crate) struct Known {
     aliases: &'static [&'static str],
 }
 
-/// Aliases that applications also use for other things. `aliases=false` disables them.
+/// Alternative names for the logger, service and host attributes that applications also use for
+/// other things. With the option `aliases=false`, they are ordinary attribute names.
 const AMBIGUOUS: [&[u8]; 3] = [b"target", b"service", b"host"];
 
 pub(crate) const KNOWN: &[Known] = &[
@@ -54,9 +57,13 @@ const fn known(
     Known { role, otel, ecs, aliases }
 }
 
-/// Returns, for each of `fields`, the well-known attribute that it stands for, if any. If several
-/// compete for the same one, the first with an unambiguous name wins and the others keep their
-/// names. This is slow, so cache the result for each combination of names and types.
+/// Recognizes standard attributes, such as the service name or trace ID, by their names. Returns
+/// one entry for each of `fields`, which is `None` for an ordinary attribute.
+///
+/// The ambiguous names `target`, `service` and `host` are recognized only if `accepts_ambiguous` is
+/// set, and other names take precedence over them. Otherwise the first field with a given meaning
+/// wins, except that all trace and span IDs are recognized. This is slow, so cache the result for
+/// each combination of names and types.
 pub(crate) fn meanings(fields: Fields<'_>, accepts_ambiguous: bool) -> Vec<Option<&'static Known>> {
     let (mut meanings, mut taken) = (vec![None; fields.count()], Vec::new());
     for accepts_ambiguous in [false, accepts_ambiguous] {
@@ -78,8 +85,9 @@ pub(crate) fn meanings(fields: Fields<'_>, accepts_ambiguous: bool) -> Vec<Optio
     meanings
 }
 
-/// Returns the well-known attribute whose OpenTelemetry name, ECS name or alias is `name`. The
-/// aliases `target`, `service` and `host` match only if `accepts_ambiguous` is set.
+/// Looks up a standard attribute, such as the service name, by its OpenTelemetry name, its ECS
+/// name, or an alternative name such as `traceId`. The names `target`, `service` and `host` often
+/// mean something else, so they match only if `accepts_ambiguous` is set.
 pub(crate) fn resolve(name: &[u8], accepts_ambiguous: bool) -> Option<&'static Known> {
     if !accepts_ambiguous && AMBIGUOUS.contains(&name) {
         return None;
@@ -89,7 +97,9 @@ pub(crate) fn resolve(name: &[u8], accepts_ambiguous: bool) -> Option<&'static K
     })
 }
 
-/// Returns the value of an attribute with [`Role::Integer`], if it is an integer.
+/// Converts an integer, or a string of decimal digits, to an `i64`. Returns `None` for any other
+/// value, or if the number does not fit. It is used for attributes that must be integers
+/// ([`Role::Integer`]), such as `process.pid`.
 #[inline]
 pub(crate) fn integer(value: Value<'_>) -> Option<i64> {
     match value {

@@ -5,8 +5,9 @@ use std::fmt::{self, Display, Write as _};
 use crate::record::text::Text;
 use crate::record::value::{self, Fields, FieldsBuf, Value};
 
-/// A descriptor flag: outputs without typed attributes write a floating-point attribute as `1.0` or
-/// `1e300`, instead of as Rust displays it.
+/// A bit in a call-site descriptor's `flags`. If the output has no typed attributes, it makes
+/// floating-point attributes read `1.0` and `1e300`. Without it, they read `1` and a number of 301
+/// digits, as with Rust's `{}`.
 pub const C_DOUBLES: u8 = 2;
 
 /// The value of a format argument or attribute.
@@ -43,8 +44,9 @@ pub enum Argument<'a> {
 }
 
 impl<'a> Argument<'a> {
-    /// The inverse of [`Kind::argument`]. Returns `None` for `Argument::Other`, which must be
-    /// formatted in the log call.
+    /// Splits the argument into its type and the data that a ring stores for it: a 64-bit word or a
+    /// byte string. [`Kind::argument`] reverses this. Returns `None` for `Argument::Other`, which
+    /// must be formatted in the log call.
     #[inline(always)]
     pub(crate) fn to_raw(self) -> Option<(Kind, Raw<'a>)> {
         Some(match self {
@@ -94,10 +96,11 @@ impl<'a> Argument<'a> {
         }
     }
 
-    /// Appends this value to `out` as the attribute `name`. Unless `sends_types` is set, which
-    /// means that the output supports typed attributes, numbers and booleans become strings.
-    /// `flags` are the flags of the call's `Descriptor`, which select the text form of
-    /// floating-point numbers.
+    /// Appends this value to `out` as the attribute `name`.
+    ///
+    /// `sends_types` says whether the output supports typed attributes. If it does not, numbers and
+    /// booleans become strings. The `C_DOUBLES` bit in `flags` then selects `1.0` instead of `1`
+    /// for a floating-point number.
     #[doc(hidden)]
     #[inline]
     pub fn write_field(self, name: &str, sends_types: bool, flags: u8, out: &mut FieldsBuf) {
@@ -115,9 +118,11 @@ impl<'a> Argument<'a> {
         });
     }
 
-    /// Converts this argument to an attribute value and calls `take` with it. If `is_c_text` is
-    /// set, a floating-point number becomes a string such as `1.0`. Returns `None` for
+    /// Converts this argument to an attribute value and calls `take` with it. Returns `None` for
     /// `Argument::Other`, which must be formatted in the log call.
+    ///
+    /// `is_c_text` turns a floating-point number into a string such as `1.0`. It is set for C, C++
+    /// and Python log calls if the output does not support typed attributes.
     #[inline]
     pub(super) fn with_value<T>(
         self,
@@ -179,7 +184,7 @@ pub enum Kind {
     Text,
     /// Binary data.
     Bytes,
-    /// Encoded [`Fields`] without names.
+    /// An array. Its elements are encoded as [`Fields`] with empty names.
     Array,
     /// Encoded [`Fields`].
     Map,
@@ -239,7 +244,8 @@ impl Kind {
     }
 }
 
-/// A value without its type.
+/// The data of a format argument or attribute, as a log call copies it into the ring. Its type is
+/// stored separately, in the call site's descriptor.
 #[derive(Clone, Copy, Debug)]
 pub enum Raw<'a> {
     /// A fixed-size value.
@@ -248,8 +254,9 @@ pub enum Raw<'a> {
     Bytes(&'a [u8]),
 }
 
-/// Returns whether floating-point attributes become strings such as `1.0` or `1e300`. They do if
-/// the output does not support typed attributes and the descriptor's `flags` include [`C_DOUBLES`].
+/// Returns whether a call site's floating-point attributes are written in the text form of the C
+/// and Python bindings, such as `1.0` or `1e300`. This requires an output without typed attributes
+/// (`sends_types` is `false`), and a descriptor whose `flags` request it with [`C_DOUBLES`].
 pub(super) fn is_c_text(sends_types: bool, flags: u8) -> bool {
     !sends_types && flags & C_DOUBLES != 0
 }

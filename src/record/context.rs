@@ -17,7 +17,7 @@ const FIELDS_MAX: usize = 64;
 /// `BYTES_MAX` each: the logger, the thread's current scope, and the attributes that identify the
 /// thread.
 const SECTION_BYTES_MAX: usize = 3 * BYTES_MAX;
-/// The size of the section's length prefix.
+/// The size of the length prefix that precedes the context fields in an encoded record.
 const LENGTH_BYTES: usize = size_of::<u16>();
 
 /// The text that replaces a context value that does not fit.
@@ -27,8 +27,9 @@ const OMITTED_NAME: &[u8] = b"_truncated";
 /// The number of bytes that the attributes of a logger or scope may use. It leaves room within
 /// `BYTES_MAX` for the `_truncated` field, which marks that some were omitted.
 const ROOM_BYTES: usize = BYTES_MAX - (FIELD_HEAD_BYTES + OMITTED_NAME.len() + TRUNCATED.len());
-/// When nested scopes or loggers are combined, the outer attributes must leave up to this many
-/// bytes free for the inner ones, so that they cannot displace a trace ID, for example.
+/// The space that is set aside for the attributes of an inner scope or logger when they are merged
+/// with those of an outer one. It keeps large outer attributes from displacing a trace ID, for
+/// example. If the inner attributes are smaller than this, only their size is set aside.
 const RESERVED_BYTES: usize = 512;
 
 /// The encoded attributes that a record inherits from its logger, from its thread's current scope,
@@ -138,9 +139,9 @@ impl<B: Body> Body for InContext<'_, B> {
     }
 }
 
-/// Iterates over the context fields that become attributes of a record with the attributes `own`,
-/// skipping names that are already taken. Yields each field's index in `context`, and a `Fields`
-/// with only that field.
+/// Iterates over the `context` fields that a record inherits. A field is skipped if its name occurs
+/// in `own`, the record's own attributes, or earlier in `context`. Yields each field's index in
+/// `context`, and a `Fields` with only that field.
 pub(super) fn visible<'a>(
     own: Fields<'a>,
     context: Fields<'a>,
@@ -201,7 +202,8 @@ fn combine(outer: Fields<'_>, inner: Fields<'_>, out: &mut Vec<u8>) {
     }
 }
 
-/// Iterates over the name and the whole encoding of each field.
+/// Iterates over `fields`, and yields each field's name and its encoded bytes. Those bytes include
+/// the field's header, name and value.
 fn each(mut fields: Fields<'_>) -> impl Iterator<Item = (&[u8], &[u8])> {
     std::iter::from_fn(move || {
         let from = fields.0;

@@ -9,7 +9,7 @@ use crate::record::Severity;
 
 /// The maximum length in bytes of a string of directives, such as `info,db=debug`.
 const DIRECTIVES_BYTES_MAX: usize = 4096;
-/// Maximum number of `selector=level` rules in one text.
+/// The maximum number of rules, such as `db=debug`, in one comma-separated string of directives.
 const RULES_MAX: usize = 64;
 const SELECTOR_BYTES_MAX: usize = 256;
 
@@ -42,7 +42,8 @@ pub struct Origin<'a> {
     pub file: &'a [u8],
 }
 
-/// How a selector matches, from the least to the most specific.
+/// What the name in a level rule, such as `db` in `db=debug`, has matched. The variants are ordered
+/// from least to most specific, and the most specific match wins.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Match {
     Module,
@@ -97,7 +98,8 @@ impl Directives {
         self.default
     }
 
-    /// Replaces the default level and keeps the rules.
+    /// Sets the default level. Rules for individual loggers, modules and paths, such as `db=debug`,
+    /// are unchanged.
     pub fn set_default_level(&mut self, level: Severity) {
         self.default = Some(level);
     }
@@ -107,15 +109,18 @@ impl Directives {
         Self { default: None, rules: self.rules.clone() }
     }
 
-    /// The selectors with their thresholds.
+    /// Iterates over the rules, such as `db=debug`. Yields the logger, module or path that each
+    /// rule names, and the lowest severity that it enables.
     pub fn rules(&self) -> impl ExactSizeIterator<Item = (&str, Threshold)> {
         self.rules.iter().map(|(selector, threshold)| (selector.as_str(), *threshold))
     }
 
-    /// The threshold of the most specific rule that matches, or else the default, if there is one.
+    /// Returns the lowest severity that is logged for records from `origin`. It comes from the most
+    /// specific matching rule, or else from the default level. Returns `None` if there is neither.
     ///
-    /// From most to least specific, selectors match a file, a wildcard, a directory, a logger or a
-    /// module. Among selectors of the same kind, the longer one wins. This does not allocate.
+    /// A rule that names a file is the most specific. It is followed by a file pattern with `*`, a
+    /// directory, a logger and a module. Among rules of the same kind, the longer name wins. This
+    /// does not allocate.
     pub fn threshold(&self, origin: Origin<'_>) -> Option<Threshold> {
         most_specific(&mut self.rules(), origin).or(self.default.map(Threshold::from))
     }
@@ -278,7 +283,8 @@ fn is_within(name: &[u8], ancestor: &[u8]) -> bool {
     matches!(name.strip_prefix(ancestor), Some([] | [b'.' | b'$' | b'/', ..] | [b':', b':', ..]))
 }
 
-/// Fuzz harness: the first line is parsed, and the other lines are a logger, a module and a file.
+/// Fuzzes the parsing and matching of level directives. The first line of `input` is parsed as
+/// directives. The next three are the logger name, module and file whose level is then looked up.
 #[cfg(any(test, fuzzing))]
 pub fn fuzz(input: &[u8]) {
     let mut lines = input.split(|byte| *byte == b'\n');

@@ -12,7 +12,8 @@ pub(crate) struct Entry<'a> {
     /// names.
     pub(crate) severity: Option<&'a [u8]>,
     pub(crate) text: &'a [u8],
-    /// The record's attributes, including the logger name and the trace context (see `alias`).
+    /// The record's attributes. The logger name and the trace and span IDs are among them, and are
+    /// recognized by their attribute names.
     pub(crate) fields: Fields<'a>,
     /// The attributes of the process or source.
     pub(crate) resource: Fields<'a>,

@@ -30,7 +30,7 @@ pub fn format_string(input: &[u8]) {
         let call = Descriptor { dialect, format, arguments: 5, names: &[], location, flags: 0 };
         let (mut direct, mut deferred) = (Text::default(), Text::default());
         let expected = call.write_message(&arguments, POINT, &mut direct).ok();
-        let message = Message::record(&samples, |out| call.parse_format(out));
+        let message = Message::parse(&samples, |out| call.parse_format(out));
         let written = message.and_then(|message| message.write(&mut deferred, &arguments));
         assert_eq!(written.map(|()| deferred.as_bytes()), expected);
         assert!(deferred.as_bytes().len() < site::expanded_bytes_max(format.len()));

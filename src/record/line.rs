@@ -106,7 +106,9 @@ fn escape(out: &mut String, text: &[u8], is_escaped: impl Fn(char) -> bool) {
     }
 }
 
-/// Matches control characters, Unicode's line and paragraph separators, and bidirectional controls.
+/// Returns whether `character` could alter a terminal's display and so must be escaped. That
+/// applies to control characters, Unicode's line and paragraph separators, and the characters that
+/// override the text direction.
 pub(crate) fn controls_terminal(character: char) -> bool {
     character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }

@@ -18,10 +18,11 @@ use crate::record::text::{POINT, Text};
 pub(crate) enum Conversion {
     /// Rust's `{}`.
     Display,
-    /// Rust's `{:.2}`.
+    /// A Rust placeholder with a precision, such as `{:.2}`. The variant holds the precision.
     Precise(usize),
     Printf(printf::Conversion),
-    /// C++'s `{}`, which accepts every type.
+    /// A C++ `{}` placeholder without options, which accepts an argument of any type. `Style` says
+    /// whether to imitate the `fmt` library or `std::format`.
     PlainBraces(Style),
     Braces(Spec, Style),
 }
@@ -44,8 +45,9 @@ impl Conversion {
         }
     }
 
-    /// Returns a fast path that writes the same text as this conversion for common values of type
-    /// `kind`, or `Shortcut::None` if there is none. Precompiled plans (`record::plan`) use it.
+    /// Selects the specialized routine with which a plan formats common values of type `kind` for
+    /// this placeholder. The routine produces the same text as `Conversion::write`, only faster.
+    /// Returns `Shortcut::None` if there is no such routine.
     pub(super) fn shortcut(&self, kind: Kind) -> Shortcut {
         match (self, kind) {
             (Self::Display, _) => Shortcut::display(kind),
@@ -67,15 +69,15 @@ pub(crate) struct Placeholder {
     pub(super) conversion: Conversion,
 }
 
-/// The destination of a format string parser, which passes it the constant text and the
-/// placeholders in order. It either formats the message immediately, or collects the parts for a
-/// `Message`.
+/// Receives the literal text and the placeholders of a format string, in order, from its parser. It
+/// either formats the message immediately, or collects these parts so that later records can be
+/// formatted without parsing.
 pub(crate) struct Writer<'a> {
     text: &'a mut Text,
     arguments: &'a [Argument<'a>],
     point: &'a [u8],
-    /// If set, placeholders are collected here instead of being formatted, and `arguments` are only
-    /// samples of their types.
+    /// If set, placeholders are collected here instead of being formatted. `arguments` then holds
+    /// dummy values, which only serve to check that each placeholder accepts its argument's type.
     placeholders: Option<&'a mut Vec<Placeholder>>,
 }
 
@@ -126,10 +128,11 @@ pub(super) struct Message {
 }
 
 impl Message {
-    /// Parses a format string once, for use with many records. `parse` must run the format's parser
-    /// on the given writer. `samples` has a dummy value for each argument, which only supplies its
-    /// type. Returns `None` if parsing or an allocation fails.
-    pub(super) fn record(
+    /// Parses a format string once, so that many records can be formatted with the result. The
+    /// callback `parse` does the parsing, and must pass the literal text and placeholders to the
+    /// `Writer` that it receives. `samples` has a dummy value of the right type for each argument.
+    /// Returns `None` if parsing or an allocation fails.
+    pub(super) fn parse(
         samples: &[Argument<'_>],
         parse: impl FnOnce(&mut Writer<'_>) -> fmt::Result,
     ) -> Option<Self> {
@@ -140,7 +143,8 @@ impl Message {
         text.is_whole().then(|| Self { constants: text.as_bytes().to_vec(), placeholders: found })
     }
 
-    /// Returns each constant with the placeholder that follows it. The last constant has none.
+    /// Iterates over the pieces of literal text in the format string, each with the placeholder
+    /// that follows it. The last piece has no placeholder.
     pub(super) fn parts(&self) -> impl Iterator<Item = (&[u8], Option<&Placeholder>)> {
         let mut start = 0;
         self.placeholders.iter().map(Some).chain([None]).map(move |placeholder| {

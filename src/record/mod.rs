@@ -164,9 +164,9 @@ pub trait Body: Copy {
     /// Passes the encoded bytes to `put`, in pieces.
     fn encode(&self, put: impl FnMut(&[u8]));
 
-    /// Returns two things that the record's header needs: the `FLAG_*` bits to set for this body,
-    /// and the number of bytes at the start of the encoded body that are attributes instead of
-    /// message.
+    /// Returns `(flags, attribute_bytes)` for the record's header. `flags` are the `FLAG_*` bits
+    /// that this body needs. An encoded body may begin with attributes, and `attribute_bytes` is
+    /// their size.
     #[doc(hidden)]
     #[inline(always)]
     fn layout(&self) -> (u8, usize) {
@@ -382,16 +382,19 @@ pub enum ParseError {
     /// The severity number is unknown.
     #[error("severity {0} is unknown")]
     Severity(u8),
-    /// A flag is unknown.
+    /// The record's header has a flag bit that the parser does not support. The variant holds the
+    /// header's whole flags byte.
     #[error("flags {0:#04x} are unknown")]
     Flags(u8),
-    /// The statement is malformed, or was parsed without a [`Reader`].
+    /// The record is a statement that could not be formatted. Either it is malformed, or it was
+    /// passed to `RecordView::parse`; only a [`Reader`] can format statements.
     #[error("the statement has no text")]
     Statement,
 }
 
 impl<'a> RecordView<'a> {
-    /// Creates a plain record in the first stream, such as the placeholder for an unreadable one.
+    /// Creates a record with the message `body` and no key or attributes, in stream 0. It can stand
+    /// in for an unreadable record, for example.
     pub fn plain(severity: Severity, ticks: u64, body: &'a [u8]) -> Self {
         Self {
             severity,
@@ -405,8 +408,8 @@ impl<'a> RecordView<'a> {
         }
     }
 
-    /// Parses one record that fills `bytes` exactly. A statement, or a record with context, needs a
-    /// [`Reader`].
+    /// Parses one record that fills `bytes` exactly. Returns an error for a statement or a record
+    /// with context fields; use a [`Reader`] to read those.
     #[inline]
     pub fn parse(bytes: &'a [u8]) -> Result<Self, ParseError> {
         match Self::split(bytes)? {
@@ -416,8 +419,9 @@ impl<'a> RecordView<'a> {
         }
     }
 
-    /// Parses a record without formatting it. Also returns whether its body is a statement, and its
-    /// context fields.
+    /// Splits an encoded record into `(view, is_statement, context)`. If `is_statement` is set, the
+    /// view's body is a statement that still has to be formatted. `context` has the attributes that
+    /// the record inherits from its logger and thread, which the view does not include.
     #[inline]
     fn split(bytes: &'a [u8]) -> Result<(Self, bool, Fields<'a>), ParseError> {
         let (head, mut rest) =
@@ -517,7 +521,8 @@ impl Reader {
         &mut self.sites
     }
 
-    /// Like [`RecordView::parse`], but also handles statements and context.
+    /// Parses one record that fills `bytes` exactly. Unlike [`RecordView::parse`], it also formats
+    /// a statement, adds the inherited attributes, and applies the `redact` option if that is set.
     #[inline]
     pub fn read<'a>(&'a mut self, bytes: &'a [u8]) -> Result<RecordView<'a>, ParseError> {
         let (view, is_statement, context) = RecordView::split(bytes)?;

@@ -8,7 +8,8 @@ use crate::record::message::{Conversion, Writer};
 /// without bound.
 const PRECISION_DIGITS_MAX: usize = 2;
 
-/// Writes a format in which each `{}` is an argument, and nothing else is special.
+/// Writes a message to `out` by replacing each `{}` in `format` with the next of the arguments that
+/// `out` holds. All other text is copied unchanged.
 pub(super) fn write_holes(out: &mut Writer<'_>, mut format: &[u8]) -> fmt::Result {
     for position in 0..out.arguments().len() {
         let Some(at) = format.windows(2).position(|pair| pair == b"{}") else { break };

@@ -7,11 +7,11 @@ use std::hash::{BuildHasherDefault, Hasher};
 use crate::record::json::last_word;
 use crate::record::value::Fields;
 
-/// The limit on the total size in bytes of the keys in a `Shapes` cache, which encode attribute
-/// names and types. The cache is emptied when they exceed it. The cached values take a few times as
-/// much memory.
+/// The limit on the total size in bytes of the cache's keys, each of which lists a record's
+/// attribute names and types. The cache is emptied when the limit is exceeded. The cached values
+/// take a few times as much memory as the keys.
 const SIGNATURE_BYTES_MAX: usize = 256 << 10;
-/// 2^64 divided by the golden ratio.
+/// The multiplier that mixes the bits of a hash: 2^64 divided by the golden ratio.
 const HASH_FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// A cache of one `Plan` for each sequence of attribute names and types, so that an encoder decides
@@ -19,8 +19,8 @@ const HASH_FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
 /// the earlier.
 #[derive(Debug, Default)]
 pub(crate) struct Shapes<Plan> {
-    /// Each cached plan with its full key, by the hash of that key. The key, or signature, is a
-    /// sequence of words that encodes the attribute names and types.
+    /// Maps the hash of a sequence of attribute names and types to the encoded sequence and its
+    /// plan. The sequence is kept to detect hash collisions.
     plans: HashMap<u64, (Vec<u64>, Plan), BuildHasherDefault<FoldingHasher>>,
     bytes: usize,
     signature: Vec<u64>,
@@ -61,8 +61,8 @@ impl Hasher for FoldingHasher {
     }
 }
 
-/// Builds the cache key for `lists` in `signature`, as words that encode each attribute's name and
-/// type. Returns the key's hash.
+/// Encodes the name and type of each attribute in `lists` as 64-bit words, which replace the
+/// contents of `signature`. Returns a hash of those words, by which the plan is looked up.
 #[inline]
 fn sign(lists: &[Fields<'_>], signature: &mut Vec<u64>) -> u64 {
     let mut hash = 0_u64;

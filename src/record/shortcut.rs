@@ -7,11 +7,12 @@ use crate::record::text;
 
 /// Numbers of this many bits have at most 16 decimal digits.
 const DECIMAL_BITS_MAX: u32 = 53;
-/// The largest width that a shortcut pads to.
+/// The largest field width, such as the 8 in `%8d`, that the fast formatting routines support.
 pub(super) const WIDTH_MAX: usize = 32;
 
-/// The fast path with which a plan writes the common values of one placeholder, such as small
-/// integers or text that needs no escaping. Other values take the slow path, `Form::write`.
+/// Selects a fast formatting routine for one format argument or attribute in a plan. Each routine
+/// handles only common values, such as small integers or text that needs no escaping. Other values
+/// go through the slower, general formatting code.
 #[derive(Clone, Copy, Debug)]
 #[repr(u8)]
 pub(crate) enum Shortcut {
@@ -31,9 +32,11 @@ pub(crate) enum Shortcut {
     /// integer.
     Digits,
     Bool,
-    /// A non-negative integer in decimal, which fits in this many bits.
+    /// Writes a non-negative integer in decimal. The `u8` is a limit in bits: a value that needs
+    /// more goes through the general formatting code.
     Decimal(u8),
-    /// A signed integer in decimal, whose absolute value fits in this many bits.
+    /// Writes a signed integer in decimal. The `u8` is a limit in bits: a value whose magnitude
+    /// needs more goes through the general formatting code.
     Signed(u8),
     Integer(Integer),
     /// A double with `precision` decimals, right-aligned with spaces.
@@ -44,18 +47,20 @@ pub(crate) enum Shortcut {
     /// A double with the fewest digits that parse back to the same value. A whole number has no
     /// decimal point.
     Shortest,
-    /// Like `Shortest`, but a whole number ends in `.0`.
+    /// Writes a double with the fewest digits that parse back to the same value. A whole number
+    /// ends in `.0`.
     ShortestWithPoint,
-    /// Like `Shortest`, for C++'s `std::format`. Whole numbers from 100000 on are left to the slow
-    /// path, because `std::format` may write them with an exponent.
+    /// Writes a double with the fewest digits that parse back to the same value, as C++'s
+    /// `std::format` does. Whole numbers from 100000 on are left to the general formatting code,
+    /// because they may need an exponent.
     ShortestOfStdFormat,
 }
 
-/// A right-aligned integer.
+/// The options for formatting an integer right-aligned in a field, as `%08x` does.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Integer {
-    /// The fast path applies to values that fit in this many bits. Larger values and negative ones
-    /// are formatted by the slow path.
+    /// Only non-negative values that fit in this many bits are written by the fast integer routine.
+    /// All others go through the general formatting code.
     pub(super) bits: u8,
     pub(super) radix: Radix,
     pub(super) width: u8,
@@ -67,12 +72,13 @@ pub(crate) enum Radix {
     Decimal,
     LowerHex,
     UpperHex,
-    /// Lower case, with `0x` before the padding.
+    /// Lower-case hexadecimal with a `0x` prefix. Any padding follows the prefix, as in `0x00ff`.
     PrefixedHex,
 }
 
 impl Shortcut {
-    /// Returns the shortcut for Rust's `{}`.
+    /// Returns the fast routine that formats values of type `kind` as Rust's `{}` does, or
+    /// `Shortcut::None` if there is none.
     pub(super) fn display(kind: Kind) -> Self {
         match kind {
             Kind::Signed => Self::Signed(DECIMAL_BITS_MAX as u8),
@@ -100,8 +106,8 @@ impl Shortcut {
         }
     }
 
-    /// Turns `Decimal` into `Signed` if `kind` is a signed integer, so that negative values take
-    /// the fast path too. Returns any other shortcut unchanged.
+    /// If `kind` is a signed integer, replaces the routine for non-negative decimal integers with
+    /// the one that also handles negative values. Any other routine is returned unchanged.
     pub(super) fn with_sign(self, kind: Kind) -> Self {
         match (self, kind) {
             (Self::Decimal(bits), Kind::Signed) => Self::Signed(bits),

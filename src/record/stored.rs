@@ -60,9 +60,11 @@ pub(crate) fn decode(out: &mut FieldsBuf, letter: u8, name: &[u8], text: &[u8]) 
     out.push(name, value.unwrap_or(Value::String(text)));
 }
 
-/// Converts a Kafka header that an older version stored back into an attribute, and appends it to
-/// `out`. Those versions listed the names of JSON-valued attributes in a [`TYPED_NAME`] header,
-/// whose value is `typed`. All other attributes are strings, and that header itself is skipped.
+/// Converts the Kafka header `name`, with the value `text`, into an attribute and appends it to
+/// `out`. This reads the batches of older versions.
+///
+/// `typed` is a comma-separated list of the attributes whose values are JSON; all others are
+/// strings. Those versions stored the list in the header [`TYPED_NAME`], which is itself skipped.
 pub(crate) fn decode_listed(out: &mut FieldsBuf, typed: &[u8], name: &[u8], text: &[u8]) {
     if name != TYPED_NAME.as_bytes() {
         let is_json = !typed.is_empty() && typed.split(|byte| *byte == b',').any(|it| it == name);

@@ -10,7 +10,8 @@ const SHORT_BYTES: usize = 1024;
 /// The maximum precision that [`round_fixed`] supports.
 pub(super) const FIXED_PRECISION_MAX: usize = 9;
 
-/// A growable buffer that allocates only beyond [`SHORT_BYTES`] and survives a failed allocation.
+/// A growable byte buffer that allocates only beyond [`SHORT_BYTES`]. If an allocation fails, the
+/// appended bytes are dropped instead of aborting the process, and `is_whole` returns `false`.
 #[derive(Debug)]
 pub(crate) struct Text {
     short: [u8; SHORT_BYTES],
@@ -68,7 +69,8 @@ impl Text {
         }
     }
 
-    /// Appends several pieces that are mostly short.
+    /// Appends three byte strings in order. For short strings, this is faster than three calls of
+    /// `push`.
     #[inline(always)]
     pub(crate) fn push_all(&mut self, [first, second, third]: [&[u8]; 3]) {
         let end = self.used + first.len() + second.len() + third.len();
@@ -114,8 +116,9 @@ impl Text {
     /// Appends a float as `{}` would, with a fast path for the common case of at most three
     /// decimals.
     ///
-    /// The standard library prints the shortest digits that round-trip. No two decimals of up to 15
-    /// digits give the same double, so such a decimal that round-trips is that shortest form.
+    /// `{}` prints the shortest decimal that parses back to `number`. The fast path rounds to three
+    /// decimals, and checks that the result has at most 15 digits and converts back to `number`.
+    /// Only one decimal of up to 15 digits can do so, so both ways give the same text.
     pub(super) fn push_float(&mut self, number: f64) -> fmt::Result {
         let thousandths = (number * 1000.0).round();
         let is_short = thousandths != 0.0 && thousandths.abs() < 1e15;
@@ -161,8 +164,8 @@ pub(super) fn round_fixed(number: f64, precision: usize) -> Option<(u64, u64)> {
     Some((rounded / unit, rounded % unit))
 }
 
-/// Copies to the start of `room` and returns the rest. For 4 to 16 bytes, overlapping stores are
-/// faster than a call of `memcpy`.
+/// Copies `from` to the start of `room`, and returns the unused rest of `room`. For 4 to 16 bytes,
+/// it uses two overlapping stores, which are faster than a call of `memcpy`.
 #[inline(always)]
 fn copy_short<'a>(room: &'a mut [u8], from: &[u8]) -> &'a mut [u8] {
     #[inline(always)]

@@ -16,10 +16,11 @@ use crate::sys::mutex::Mutex;
 /// The maximum number of call sites without a descriptor that are counted individually. Records of
 /// further sites count as unidentified.
 const LABELLED_SITES_MAX: usize = 4096;
-/// The most bytes that are kept of a name, path or template.
+/// The maximum length in bytes of a call site's logger name, file path or format string in the
+/// volume statistics. Longer ones are truncated.
 const TEXT_BYTES_MAX: usize = 200;
-/// The number of records without a call-site descriptor that are attributed to their call sites
-/// exactly, in each drain of the rings. Further ones are sampled.
+/// Finding the call site of a record without a descriptor requires a scan of its attributes. In
+/// each slice, this many such records are all scanned. After that, only a random sample is.
 const EXACT_RECORDS: u32 = 64;
 /// When a `SiteCounter` samples records, it inspects one in this many on average.
 const SAMPLE_DISTANCE: u32 = 16;
@@ -80,8 +81,8 @@ struct Totals {
     /// The record and byte counts of each call site that has a descriptor, by the descriptor's
     /// index in the process-wide table.
     registered: Vec<Volume>,
-    /// The counts of call sites that have no registered descriptor and are recognized by their
-    /// records' attributes instead. The key is `Label::site_hash`.
+    /// The counts of call sites without a descriptor. The key is a hash of the attributes that
+    /// identify the site: its file and line, or else its logger name and format string.
     labelled: HashMap<u64, SiteCount>,
     unidentified: Volume,
 }
@@ -122,17 +123,18 @@ pub(crate) struct SiteCounter {
     /// The record and byte counts since the last `end_slice` of each call site that has a
     /// descriptor, by the descriptor's index in the process-wide table.
     registered: Vec<Volume>,
-    /// The indexes of the entries in `registered` that have counted a record since the last
-    /// `end_slice`.
+    /// The descriptor indexes of the call sites that have logged in the current slice. Only their
+    /// counts need to be added to the shared totals.
     touched: Vec<u16>,
     unidentified: Volume,
-    /// The number of records since the last `end_slice` that have attributes but no call-site
-    /// descriptor. Only these records are subject to sampling.
+    /// The number of records in the current slice that have attributes but no descriptor. Finding
+    /// their call site requires a scan of the attributes, so a large slice scans only a sample.
     seen: u32,
-    /// The number of records that were subject to sampling since the last sample. They are all
-    /// attributed to the call site of the next sampled record.
+    /// The number of records without a descriptor whose attributes were not scanned to find their
+    /// call site. They will be counted for the call site of the next record that is scanned.
     unsampled: u32,
-    /// The next record is sampled once `seen` reaches this value.
+    /// Selects the next record whose attributes are scanned to find its call site. It is that
+    /// record's ordinal among the slice's records that have attributes but no descriptor.
     next_sample: u32,
 }
 
@@ -199,9 +201,11 @@ impl SiteCounter {
         }
     }
 
-    /// Adds the local counts to the shared totals and resets them. Call it after encoding the
-    /// records from one drain of the rings. Records since the last sample are not added yet; the
-    /// next sample accounts for them.
+    /// Adds the local counts to the shared totals and resets them. Call it after encoding each
+    /// slice.
+    ///
+    /// In a large slice, the call site is looked up for only a sample of the records without a
+    /// descriptor. Those that were skipped since the last lookup are counted with the next one.
     pub(crate) fn end_slice(&mut self) {
         let mut totals = self.shared.0.lock();
         for index in self.touched.drain(..) {

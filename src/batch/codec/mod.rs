@@ -51,7 +51,7 @@ pub enum LevelError {
     /// The codec has no levels at all.
     #[error("codec {codec} has no levels, {level} was asked for")]
     NoLevels {
-        /// The codec.
+        /// The codec for which a level was requested.
         codec: Codec,
         /// The level asked for.
         level: i32,
@@ -59,13 +59,13 @@ pub enum LevelError {
     /// The level is outside the codec's range.
     #[error("level {level} of codec {codec} is outside {min}..={max}")]
     OutOfRange {
-        /// The codec.
+        /// The codec for which the level was requested.
         codec: Codec,
         /// The level asked for.
         level: i32,
-        /// The lowest level.
+        /// The lowest level that the codec supports.
         min: i32,
-        /// The highest level.
+        /// The highest level that the codec supports.
         max: i32,
     },
 }
@@ -74,7 +74,7 @@ pub enum LevelError {
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("{codec} failed to compress: {detail}")]
 pub struct CompressError {
-    /// The codec.
+    /// The codec that failed.
     pub codec: Codec,
     /// The error message of the codec's library.
     pub detail: String,
@@ -92,7 +92,7 @@ pub enum DecompressError {
     /// The body is corrupt or truncated.
     #[error("the {codec} body is damaged: {detail}")]
     Damaged {
-        /// The codec.
+        /// The codec with which decompression was attempted.
         codec: Codec,
         /// A description of the damage.
         detail: String,
@@ -100,7 +100,7 @@ pub enum DecompressError {
     /// Extra bytes follow the body's single compressed frame or gzip member.
     #[error("{bytes} bytes follow the {codec} body: a batch has exactly one frame")]
     TrailingBytes {
-        /// The codec.
+        /// The codec with which the body was compressed.
         codec: Codec,
         /// The number of extra bytes.
         bytes: usize,
@@ -154,9 +154,10 @@ impl FromStr for Codec {
     }
 }
 
-/// Tells the compressor where to look for a match. The uncompressed bytes at offset `at` probably
-/// repeat those at the previous hint with the same `key`, which is a hash of the constant text
-/// there. The compressor verifies the match, so a wrong hint only worsens the compression.
+/// Tells the compressor where a repetition is likely, so that it need not search. A hint has the
+/// offset (`at`) and a hash (`key`) of text that many records share, such as part of a format
+/// string. The compressor compares the bytes there with those at an earlier hint with the same
+/// hash, so a wrong hint only worsens the compression.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Hint {
     pub(super) at: u32,
@@ -289,7 +290,8 @@ pub fn decompress(
     })
 }
 
-/// A codec's error, to which [`decompress`] adds the codec and the limit.
+/// Why one codec's decoder failed. [`decompress`] turns it into a `DecompressError` by adding the
+/// codec or the limit on the decompressed size.
 #[derive(Debug)]
 enum Failure {
     LimitExceeded,

@@ -9,7 +9,9 @@ const DEFAULT_PRECISION: usize = 6;
 /// Hexadecimal digits in the fraction of a double.
 const FRACTION_DIGITS: usize = 13;
 
-/// Appends a `float` or `double`. Returns `None` if the specification does not apply to them.
+/// Appends `number` to `text`, formatted with the placeholder options in `spec`. `style` selects
+/// the C++ library to imitate. Returns `None` if the options are invalid for a floating-point
+/// number, as in `{:x}`.
 pub(super) fn write(
     text: &mut Text,
     number: impl zmij::Float + Into<f64>,
@@ -60,9 +62,11 @@ pub(super) fn write(
     written.ok()
 }
 
-/// Appends the non-negative `magnitude` as the C++ library `style` writes it for `{}`, with or
-/// without an exponent. `digits` must be the shortest text that parses back to `magnitude`. `point`
-/// follows the digits if they have no fraction, and is `.` or empty.
+/// Appends the non-negative `magnitude` for a plain `{}` placeholder. `style` selects the C++
+/// library to imitate, which decides when an exponent is used.
+///
+/// `digits` must be the shortest text that parses back to `magnitude`. Pass `.` as `point` to write
+/// a decimal point even without a fraction, and an empty string otherwise.
 fn write_shortest(
     text: &mut Text,
     magnitude: f64,

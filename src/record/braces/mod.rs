@@ -78,9 +78,10 @@ fn write_valid(out: &mut Writer<'_>, mut format: &[u8], style: Style) -> Option<
     Some(())
 }
 
-/// Writes the message for an invalid format. If the format has one `{}` per argument, those are
-/// filled in and other braces are plain text, as in `{"id": {}}`. Otherwise the format is written
-/// unchanged, followed by the arguments.
+/// Writes the message for an invalid format string. If the format has one `{}` per argument, those
+/// are filled in and other braces are plain text, as in `{"id": {}}`. Otherwise the format is
+/// written unchanged, followed by the arguments. `plain` is the conversion that turns each argument
+/// into text, as a bare `{}` does.
 fn write_invalid(out: &mut Writer<'_>, format: &[u8], plain: Conversion) -> fmt::Result {
     let holes = (0..format.len()).filter(|at| format[*at..].starts_with(b"{}"));
     if holes.clone().count() == out.arguments().len() {

@@ -4,7 +4,8 @@ use crate::record::argument::{Argument, Kind};
 use crate::record::shortcut::{Radix, Shortcut};
 use crate::record::text::Text;
 
-/// The largest width, and the largest precision of a number.
+/// The largest field width that a placeholder may request, such as the 8 in `{:8.2f}`. For a
+/// floating-point number, it also limits the precision, which is the 2 in that example.
 pub(super) const WIDTH_MAX: usize = 9999;
 
 /// The C++ formatting library whose output is reproduced. The libraries differ in details of
@@ -63,7 +64,7 @@ impl<'a> Operands<'a> {
     }
 }
 
-/// A format specification.
+/// The options of a placeholder in a C++ format string, such as `>8.2f` in `{:>8.2f}`.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Spec {
     /// The fill character in UTF-8. Its first byte determines its length.
@@ -79,7 +80,8 @@ pub(crate) struct Spec {
 
 impl Spec {
     /// Parses the part of a `{...}` placeholder that follows the argument index, such as `:>8.2f}`,
-    /// including the closing brace. Returns `None` if it is invalid.
+    /// including the closing brace. Returns `None` if it is invalid. `operands` supplies the call's
+    /// arguments for a width or precision that is itself a placeholder, as in `{:{}}`.
     pub(super) fn parse(input: &mut &[u8], operands: &mut Operands<'_>) -> Option<Self> {
         let mut spec = Self::default();
         if one_of(input, b":}")? == b'}' {
@@ -158,14 +160,18 @@ impl Spec {
         self.pad(text, start, columns, b'>');
     }
 
-    /// Pads infinity or NaN. {fmt} aligns them like strings, and never fills with zeros.
+    /// Pads the `inf` or `nan` in `text[start..]` to the field width. `style` selects the C++
+    /// library to imitate: the `fmt` library left-aligns these words by default, like strings, and
+    /// never pads them with zeros.
     pub(super) fn pad_non_finite(&self, text: &mut Text, start: usize, style: Style) {
         let (is_fmt, columns) = (style == Style::Fmt, text.as_bytes().len() - start);
         let spec = Self { fill: self.fill.filter(|fill| !is_fmt || fill[0] != b'0'), ..*self };
         spec.pad(text, start, columns, if is_fmt && !self.pads_with_zeros { b'<' } else { b'>' });
     }
 
-    /// Pads the value that begins at `start` and occupies `columns`.
+    /// Pads the formatted value in `text[start..]`, which is `columns` wide, to the field width.
+    /// `default_align` is `b'<'` (left) or `b'>'` (right), and applies if the placeholder specifies
+    /// no alignment.
     pub(super) fn pad(&self, text: &mut Text, start: usize, columns: usize, default_align: u8) {
         let Some(padding) = self.width.checked_sub(columns) else { return };
         let before = match self.align.unwrap_or(default_align) {

@@ -76,9 +76,9 @@ impl Encoder {
         out.push(b'}');
     }
 
-    /// Describes to `out` how to write the JSON documents of the records that have the message
-    /// format and attributes in `outline`. The resulting plan (a precompiled template) writes the
-    /// same bytes as [`Encoder::write`].
+    /// Adds the JSON document for a group of similar records to the plan that `out` is building.
+    /// `outline` has the message format and attributes that these records share. The finished plan
+    /// writes the same bytes as [`Encoder::write`].
     ///
     /// Returns `None` if no fixed template can write these documents, for example because their
     /// structure depends on the values.
@@ -220,9 +220,10 @@ impl Encoder {
     }
 }
 
-/// Appends one attribute to `out` as a JSON member, in the way that `step` says. If `others` is
-/// given, an attribute that is not a built-in field of the schema goes there instead. Exception
-/// attributes are skipped, because `write_exception` groups them in one object.
+/// Appends an attribute's `value` to `out` as a JSON member, with the key and encoding that `step`
+/// holds. If the second buffer `others` is given, `out` receives only the schema's built-in fields,
+/// and any other attribute is appended to `others`. Exception attributes are skipped, because
+/// `write_exception` groups them in one object.
 #[inline]
 fn write_member(
     out: &mut Vec<u8>,
@@ -271,9 +272,9 @@ fn severity_fields(schema: Schema, severity: Option<&[u8]>) -> Vec<u8> {
     out
 }
 
-/// Returns whether `value` keeps its usual JSON encoding in a field that `schema` defines as a
-/// string, instead of being converted to text. That applies to null and to binary data (base64),
-/// except in the plain schema.
+/// Returns whether `value` is exempt from conversion to text when it is written to a string field.
+/// Null stays `null` and binary data becomes base64. With `format=json` (`Schema::Plain`), no value
+/// is exempt.
 fn keeps_type(value: Value<'_>, schema: Schema) -> bool {
     matches!(value, Value::Null | Value::Bytes(_)) && schema != Schema::Plain
 }
@@ -306,9 +307,9 @@ fn write_exception(out: &mut Vec<u8>, schema: Schema, values: [Option<Value<'_>>
     out.push(b'}');
 }
 
-/// Returns a copy of `fields` in which each map whose name `schema` uses for an object of its own
-/// is replaced by its members under dotted names. For example, `host: {ip: x}` becomes
-/// `host.ip: x`, which can coexist with `host.name`.
+/// Returns a copy of `fields` in which maps that collide with a built-in object of `schema` are
+/// replaced by their members, under dotted names. For example, `host: {ip: x}` becomes
+/// `host.ip: x`, which can coexist with the built-in `host.name`.
 #[cold]
 fn flatten(schema: Schema, fields: Fields<'_>) -> FieldsBuf {
     fn add(out: &mut FieldsBuf, schema: Schema, name: &[u8], value: Value<'_>) {

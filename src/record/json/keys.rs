@@ -8,7 +8,8 @@ use crate::record::value::{Fields, Kind, Value};
 
 /// Maps up to this size are checked for duplicate keys pairwise, without allocation.
 const PAIRWISE_MAX: usize = 16;
-/// Dots after this many segments become underscores. Elasticsearch's default depth limit is 20.
+/// The maximum number of parts in a dotted key such as `a.b.c`. Further dots become underscores,
+/// because Elasticsearch nests one object per part and allows 20 levels by default.
 const SEGMENTS_MAX: usize = 16;
 
 pub(super) struct Key {

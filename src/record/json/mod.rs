@@ -26,11 +26,13 @@ use crate::record::value::{Fields, Value};
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Keys {
     Unchanged,
-    /// Renamed where Elasticsearch or a strict parser would reject the document.
+    /// Keys that Elasticsearch or a strict parser would reject are renamed. For example, a blank
+    /// key becomes `_`, and a duplicate gets a numeric suffix.
     Indexable,
 }
 
-/// Appends a value. Bytes become base64, and non-finite numbers become strings.
+/// Appends `value` to `out` as JSON. Binary data becomes base64, and non-finite numbers become
+/// strings. `keys` says whether the keys of maps are renamed to suit Elasticsearch.
 #[inline]
 pub(crate) fn write_value(out: &mut Vec<u8>, value: Value<'_>, keys: Keys) {
     match value {

@@ -15,13 +15,13 @@ const METADATA: &str = "_id _index _source _version _routing _type _seq_no _prim
     _ignored_source _field_names _nested_path _doc_count _size _tier _tsid _feature _index_mode \
     _data_stream_timestamp _inference_fields _ts_routing_hash";
 
-/// How one attribute is written.
+/// The key and encoding with which one attribute is written to a JSON document.
 #[derive(Debug)]
 pub(super) enum Step {
     Skip,
     Value(EncodedKey),
-    /// Writes the attribute under this key as a JSON string, because the schema defines the field
-    /// as one.
+    /// Writes the value as a JSON string, because the document format, such as ECS, defines the
+    /// field as a string. The variant holds the field's JSON key.
     String(EncodedKey),
     /// Writes a binary trace or span ID as a hexadecimal string under this key.
     Hexadecimal(EncodedKey),
@@ -29,18 +29,20 @@ pub(super) enum Step {
     /// value is written under the first key. Any other value is written under the second, such as
     /// `_process.pid`, so that it cannot conflict with the field's type.
     Integer(EncodedKey, EncodedKey),
-    /// A member of the exception object, by its index in [`EXCEPTION`].
+    /// Writes an exception's type (0), message (1) or stack trace (2) into the nested JSON object
+    /// that groups them. The number is an index into [`EXCEPTION`].
     Exception(usize),
 }
 
-/// The cached decisions on how to write all records that have the same attribute names and types as
-/// JSON. It has one `Step` for each attribute, followed by one for each resource attribute.
+/// The cached JSON keys and encodings for a record's attributes. Records with the same attribute
+/// names and types share one `Plan`. It has one `Step` for each attribute, followed by one for each
+/// resource attribute.
 #[derive(Debug, Default)]
 pub(super) struct Plan {
     pub(super) steps: Vec<Step>,
-    /// Whether a map attribute has a name that the schema uses for an object of its own, such as
-    /// `host`. The caller must then flatten such maps into dotted names and get the plan for the
-    /// result.
+    /// Whether a map attribute collides with a built-in object of the document format. For example,
+    /// a map called `host` collides with the object that holds `host.name`. The caller must then
+    /// flatten such maps into dotted names and get the plan for the result.
     pub(super) has_overlap: bool,
     /// The resource attributes of a recent record, in binary encoding. `resource_json` caches their
     /// JSON, which is reused for records with the same resource.
@@ -48,9 +50,9 @@ pub(super) struct Plan {
     pub(super) resource_json: Vec<u8>,
 }
 
-/// The three lists of fields whose names and types determine a `Plan`: the record's attributes, its
-/// resource attributes, and the members of its message if the `passthrough` option uses that as the
-/// document.
+/// The three lists of fields whose names and types determine a `Plan`. The first has the record's
+/// attributes and the second its resource attributes. The third has the members of the message if
+/// that is a JSON object and the `passthrough` option is set, and is otherwise empty.
 pub(super) type Shape<'a> = [Fields<'a>; 3];
 
 /// A JSON key, already encoded as `,"name":`.
@@ -136,9 +138,10 @@ impl Plan {
     }
 }
 
-/// Chooses the JSON field name and the encoding for the attribute named `given`, ignoring conflicts
-/// with other attributes. `known` is the well-known attribute that it stands for, if any. The
-/// caller fills in the keys of the returned `Step` once conflicts are resolved.
+/// Returns the JSON field name and the encoding for the attribute named `given`, ignoring conflicts
+/// with other attributes. `known` is set if it is a standard attribute, such as the trace ID.
+///
+/// The returned `Step` holds empty JSON keys. The caller sets them after resolving name conflicts.
 fn field(schema: Schema, known: Option<&Known>, given: &[u8], kind: Kind) -> (String, Step) {
     let unset = EncodedKey::default;
     if schema == Schema::Plain {

@@ -5,7 +5,8 @@ use crate::record::alias::{KNOWN, Known};
 /// The name of the string field that holds a record's attributes as JSON text. It is the fallback
 /// for records whose attributes conflict with the field types of an Elasticsearch index.
 pub(super) const FLAT_NAME: &str = "attributes_json";
-/// The attributes that become members of the exception object.
+/// The attributes that describe an exception. A JSON document groups them in one nested object,
+/// which is called `error` in ECS and `exception` in OpenTelemetry's format.
 pub(super) const EXCEPTION: [&str; 3] =
     ["exception.type", "exception.message", "exception.stacktrace"];
 
@@ -35,7 +36,8 @@ pub(crate) struct Style {
     pub(crate) needs_timestamp: bool,
 }
 
-/// The field names of a format.
+/// The keys that one JSON document format, such as ECS, uses for a record's time, severity, message
+/// and other built-in fields.
 pub(crate) struct Names {
     pub(crate) time: &'static str,
     pub(crate) severity: &'static str,
@@ -43,8 +45,8 @@ pub(crate) struct Names {
     pub(crate) text: &'static str,
     /// The name and value of the schema version field, which follows the message.
     pub(crate) version: Option<(&'static str, &'static str)>,
-    /// The dotted field names, such as `error.type`, under which this format writes the
-    /// [`EXCEPTION`] attributes, in the same order.
+    /// The dotted field names for an exception's type, message and stack trace, such as
+    /// `error.type`. They are in the order of [`EXCEPTION`].
     pub(super) exception: &'static [&'static str],
 }
 
@@ -100,9 +102,9 @@ impl Schema {
             .chain(indexed.into_iter().flatten())
     }
 
-    /// Returns the dotted names of all fields that this schema defines, such as `host.name`. No
-    /// attribute may turn one of them into an object, because an Elasticsearch index allows only
-    /// one type per field.
+    /// Returns the dotted names of all fields that this schema defines, such as `host.name`. An
+    /// attribute such as `host.name.short` must be renamed, because Elasticsearch does not allow
+    /// `host.name` to be both a value and an object.
     pub(super) fn scalars(self) -> impl Iterator<Item = &'static str> {
         let known = KNOWN.iter().map(move |known| self.name_of(known));
         self.fixed().chain(known).chain(self.names().exception.iter().copied())

@@ -83,7 +83,8 @@ pub(crate) fn plain_prefix<const ASCII: bool>(text: &[u8]) -> usize {
     text.len().saturating_sub(8) + first_special::<ASCII>(last_word(text)).unwrap_or(8)
 }
 
-/// Returns the last eight bytes, or all of a shorter text followed by zeros.
+/// Returns the last eight bytes of `text` as a little-endian integer. A shorter `text` is first
+/// padded with zeros at its end.
 #[inline(always)]
 pub(crate) fn last_word(text: &[u8]) -> u64 {
     let half = |bytes: &[u8; 4]| u64::from(u32::from_le_bytes(*bytes));

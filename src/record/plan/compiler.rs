@@ -8,11 +8,11 @@ use crate::record::plan::{
 };
 use crate::record::shortcut::Shortcut;
 
-/// The minimum length at which a piece of constant text is worth compressing on its own.
+/// The minimum length of constant text that the LZ4 compressor matches across call sites.
 ///
-/// Each piece has a key by which the LZ4 compressor finds its previous occurrence. From this length
-/// on, the key depends only on the text, so it matches across call sites. A shorter piece is worth
-/// matching only together with the value after it, so its key is specific to the call site.
+/// The compressor finds the previous occurrence of a plan's constant text by a hash. From this
+/// length on, the hash covers only that text. Shorter text is worth matching only together with the
+/// value after it, so its hash also covers the plan's earlier text, which identifies the call site.
 const SHARED_BYTES_MIN: usize = 8;
 
 /// Builds a `Plan`, the precompiled template for a group of similar records. The caller first
@@ -26,8 +26,8 @@ pub(crate) struct Compiler {
     steps: Vec<Step>,
     placeholders: Vec<Placeholder>,
     keys: Vec<u16>,
-    /// A running hash of all constant text so far. It distinguishes a short constant from the same
-    /// bytes at another call site (see `SHARED_BYTES_MIN`).
+    /// A running hash of all the fixed text that was added to the plan so far. The LZ4 compressor
+    /// uses it to tell a short text, such as `, `, from the same bytes at another call site.
     hash: u32,
     message: [Mark; 2],
     escape_bytes: usize,
@@ -56,8 +56,8 @@ impl Compiler {
         self.framed(placeholder, Framing::Header);
     }
 
-    /// Appends the log message of `outline` to the plan: its constant text and the placeholders for
-    /// its arguments, without quoting or escaping.
+    /// Appends the log message to the plan, without quoting or escaping. `outline` describes the
+    /// records that the plan will write, and supplies the message's literal text and placeholders.
     pub(crate) fn message(&mut self, outline: &Outline) {
         self.message[0] = self.mark();
         for (constant, placeholder) in outline.message() {

@@ -88,9 +88,9 @@ pub(super) fn thousandths(fraction: u64) -> ([u8; 4], usize) {
 /// Returns `true` if all formatters that print the shortest round-trip digits agree on `number`,
 /// which must be positive and normal. `false` means that they may differ.
 ///
-/// They differ only on a tie, when two shortest decimals are equally close to `number`. A tie
-/// requires that the exact decimal expansion has at most 18 significant digits, and a number with
-/// 26 or more binary places after the point has more.
+/// They differ only on a tie, when two shortest decimals are equally close to `number`. A tie is
+/// possible only if the exact decimal value has at most 18 significant digits. This function checks
+/// for at least 26 binary places after the point, which implies more than 18 such digits.
 #[inline(always)]
 pub(super) fn has_no_tie(number: f64) -> bool {
     let bits = number.to_bits();

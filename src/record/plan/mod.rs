@@ -18,7 +18,8 @@ pub(crate) use renderer::{Rendered, Renderer};
 
 use crate::record::shortcut::Shortcut;
 
-/// Constants are copied in pieces of this size, because a fixed size needs no call of `memcpy`.
+/// A plan copies its fixed text to the output in blocks of this many bytes, because a copy of fixed
+/// size needs no call of `memcpy`.
 const PIECE_BYTES: usize = 32;
 /// The maximum number of steps in a plan. Each step writes constant bytes and at most one value.
 const STEPS_MAX: usize = 256;
@@ -33,14 +34,14 @@ const WINDOW_BYTES: usize = 8 << 10;
 #[derive(Debug)]
 pub(crate) struct Plan {
     steps: Box<[Step]>,
-    /// The full description of each step's placeholder, which is needed when the step's fast path
-    /// (`Shortcut`) cannot write a value. The last step has no placeholder.
+    /// For each entry of `steps` except the last, which value it writes and in what format. This is
+    /// read only for values that the step's fast formatting routine cannot handle.
     placeholders: Box<[Placeholder]>,
-    /// For each step, a hash of its constant bytes. The LZ4 compressor uses it to find their
-    /// previous occurrence without searching.
+    /// For each entry of `steps`, a hash of the fixed text that it writes. The LZ4 compressor uses
+    /// the hash to find the previous occurrence of that text without searching.
     keys: Box<[u16]>,
-    /// The positions at which the log message starts and ends in the output. They are used to
-    /// report the message's length.
+    /// Where the log message starts and ends within a Kafka record that this plan writes. The two
+    /// positions are used to compute the message's length.
     message: [Mark; 2],
     /// The number of bytes that JSON escaping has added to the constant text of the log message. It
     /// is subtracted to report the message's unescaped length.
@@ -55,8 +56,8 @@ struct Step {
     first: [u8; PIECE_BYTES],
     more: Box<[[u8; PIECE_BYTES]]>,
     constant_bytes: u16,
-    /// Which of the record's values (format arguments and attributes) fills the placeholder, as an
-    /// index.
+    /// The index of the value that this step writes, among the record's format arguments and
+    /// attributes.
     at: u8,
     shortcut: Shortcut,
     framing: Framing,
@@ -66,18 +67,21 @@ struct Step {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Framing {
     None,
-    /// The value is escaped as the content of a JSON string. The quotes are in the constants.
+    /// The value is escaped as the content of a JSON string. The quotes are not added, because they
+    /// are part of the plan's fixed text.
     Escaped,
-    /// Like `Escaped`, for a value that is part of the log message. The bytes that escaping adds
-    /// are counted, so that the message's unescaped length can be reported.
+    /// The value is part of the log message, and is escaped as the content of a JSON string. The
+    /// bytes that escaping adds are counted, so that the message's unescaped length can be
+    /// reported.
     EscapedMessage,
-    /// The value becomes the value of a Kafka header, which needs a length prefix. The last byte of
-    /// the constant text before the value is reserved for that prefix.
+    /// The inserted bytes are the value of a Kafka header, so they get a length prefix. The plan
+    /// reserves one byte for that prefix, at the end of the fixed text that precedes them.
     Header,
 }
 
-/// A position in a plan's output, as a step index and a byte offset from the start of that step's
-/// output. Absolute positions differ between records, because their values differ in length.
+/// A position within a record that a plan writes. A plan is a list of steps, which each write fixed
+/// text and at most one value. Values differ in length between records, so the position is stored
+/// as a step's index and a byte offset from where that step starts writing.
 #[derive(Clone, Copy, Debug, Default)]
 struct Mark {
     step: u8,

@@ -16,16 +16,18 @@ pub(crate) struct Outline {
     /// The log message, as pieces of constant text. Each is paired with the placeholder that
     /// follows it, if there is one.
     message: Vec<(Vec<u8>, Option<Placeholder>)>,
-    /// The attributes. One whose value differs between records holds a sample value of its type.
+    /// The attributes that these records have. If an attribute's value differs between records, a
+    /// dummy value of the right type is stored here.
     fields: FieldsBuf,
-    /// For each attribute in `fields`, which of a record's values supplies it, or `None` if it is
-    /// the same for all records.
+    /// One entry per attribute. It has the index and type of the value that each record passes for
+    /// the attribute, or is `None` if the attribute is constant, such as the source location.
     variables: Vec<Option<Variable>>,
 }
 
 impl Outline {
-    /// Creates an outline with a call site's parsed format string `message` and no attributes yet.
-    /// `kinds` are the types of the values that the call site passes.
+    /// Starts the description of a call site's records, from which a plan is compiled. `message` is
+    /// the parsed format string, and `kinds` are the types of the values that the call site passes.
+    /// Attributes are added afterwards.
     pub(in crate::record) fn of_message(message: &Message, kinds: &[Kind]) -> Self {
         let parts = message.parts().map(|(constant, placeholder)| {
             let placeholder = placeholder.map(|argument| {
@@ -40,9 +42,9 @@ impl Outline {
         Self { message: parts.collect(), fields: FieldsBuf::unbounded(), variables: Vec::new() }
     }
 
-    /// Returns the outline for records whose message is already formatted, and whose attributes
-    /// have the same names and types as `fields`. Returns `None` if there are too many attributes,
-    /// or `push` rejects one.
+    /// Describes, for compiling a plan, the records whose message is already formatted and whose
+    /// attributes have the same names and types as `fields`. Returns `None` if there are too many
+    /// attributes, or if one is an array or map or has a reserved name.
     pub(crate) fn of_shape(fields: Fields<'_>) -> Option<Self> {
         let message = vec![(Vec::new(), Some(Placeholder::Message))];
         let mut outline = Self { message, fields: FieldsBuf::unbounded(), variables: Vec::new() };
@@ -54,10 +56,11 @@ impl Outline {
         (outline.variables.len() <= VALUES_MAX).then_some(outline)
     }
 
-    /// Adds the `context` fields, which a record inherits from its logger and thread, as
-    /// attributes, except for names that are already taken. `first` is the number of values that
-    /// the log call itself passes; the context's values are indexed after those. Returns `None` if
-    /// a plan cannot write one of the fields.
+    /// Adds the inherited attributes in `context`, except those whose names are already taken.
+    /// Returns `None` if a plan cannot write one of them.
+    ///
+    /// A plan numbers a record's values from 0, with those of the log call before those of the
+    /// context. `first` is the number of the first context value.
     pub(crate) fn push_context(&mut self, first: usize, context: Fields<'_>) -> Option<()> {
         let own = self.fields().as_bytes().to_vec();
         for (at, mut field) in context::visible(Fields::parse(&own)?, context) {
@@ -68,9 +71,9 @@ impl Outline {
         Some(())
     }
 
-    /// Adds an attribute. `variable` says which of a record's values supplies it; if that is
-    /// `None`, `value` is the same for all records. Returns `None` for a reserved name, an array or
-    /// a map, which plans do not support.
+    /// Adds an attribute. For a constant attribute, pass its `value` and no `variable`. Otherwise
+    /// `variable` says where each record stores the value, and `value` is only an example of its
+    /// type. Returns `None` for a reserved name, an array or a map, which plans do not support.
     pub(crate) fn push(
         &mut self,
         name: &[u8],
@@ -91,8 +94,8 @@ impl Outline {
         self.fields.fields()
     }
 
-    /// Returns which of a record's values supplies the attribute at `index`. Returns `None` if the
-    /// attribute is the same for all records, or if `index` is out of range.
+    /// Returns where each record stores the value of the attribute at `index`, and that value's
+    /// type. Returns `None` if the attribute is constant, or if `index` is out of range.
     pub(crate) fn variable(&self, index: usize) -> Option<Variable> {
         *self.variables.get(index)?
     }

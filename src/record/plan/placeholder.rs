@@ -14,7 +14,8 @@ pub(crate) enum Placeholder {
     Nanos,
     /// The time as a JSON string in RFC 3339 format.
     Timestamp,
-    /// A message that is already formatted.
+    /// The record's whole message, if the log call passed finished text instead of a format string
+    /// and arguments.
     Message,
     Value(Variable, Form),
 }
@@ -26,22 +27,24 @@ pub(crate) struct Variable {
     pub(in crate::record) at: u8,
     pub(in crate::record) kind: Kind,
     /// Whether a floating-point value becomes a string such as `1.0` or `1e300`. That applies to
-    /// the attributes of C and C++ log calls if the output does not support typed attributes.
+    /// the attributes of C, C++ and Python log calls if the output does not support typed
+    /// attributes.
     pub(in crate::record) is_c_text: bool,
 }
 
-/// The representation in which a plan writes one of a record's values.
+/// How a plan converts a format argument or attribute value to bytes: as text, as JSON, or in
+/// hexadecimal.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Form {
     /// A format argument in the log message, converted as its placeholder in the format string
     /// specifies.
     Argument(Conversion),
-    /// An attribute as text.
+    /// Writes an attribute's value as unquoted text, such as `abc`, `42` or `true`.
     Text,
-    /// An attribute as a JSON value.
+    /// Writes an attribute's value as JSON, such as `"abc"`, `42` or `null`.
     Json,
-    /// An attribute as a JSON integer. A string is accepted if it parses as one. For any other
-    /// value, the plan cannot write the record.
+    /// Writes an attribute's value as a JSON integer. A string is accepted if it parses as one. For
+    /// any other value, the record is encoded without the plan, which is slower.
     Integer,
     /// The bytes of an attribute in hexadecimal.
     Hexadecimal,
@@ -77,9 +80,12 @@ impl Placeholder {
 }
 
 impl Form {
-    /// Formats `argument` in this form and returns the bytes, or `None` if the form does not apply
-    /// to it. `text` and `json` are scratch buffers, which must be empty. If `is_c_text` is set, a
-    /// floating-point attribute is first converted to a string such as `1.0`.
+    /// Converts `argument` to text, JSON or hexadecimal, as `self` specifies, and returns the
+    /// bytes. Returns `None` if that conversion does not apply to the argument.
+    ///
+    /// `text` and `json` are scratch buffers, which must be empty. `is_c_text` first turns a
+    /// floating-point attribute into a string such as `1.0`, as C, C++ and Python log calls need
+    /// for outputs without typed attributes.
     pub(super) fn write<'a>(
         &self,
         argument: Argument<'_>,

@@ -13,23 +13,23 @@ use crate::record::site::Call;
 use crate::record::text::{self, Text};
 use crate::record::value::{Fields, Kind};
 
-/// The capacity of `Renderer::words`: a power of two above the maximum number of values in a
-/// record.
+/// The number of 64-bit words in which the renderer holds a record's format arguments and attribute
+/// values, one word each. It is a power of two above the maximum number of such values.
 const WORDS: usize = 64;
 const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
 /// The output of a plan: the value and the headers of a Kafka record.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rendered<'a> {
-    /// The value, the encoded number of headers, and the headers.
+    /// The Kafka record's value (its payload), followed by its header count and its headers.
     pub(crate) bytes: &'a [u8],
     pub(crate) value_bytes: usize,
     pub(crate) header_count: usize,
-    /// The length of the message without escapes.
+    /// The length in bytes that the log message had before JSON escaping.
     pub(crate) message_bytes: usize,
-    /// The offset in `bytes` of each piece of constant text. The same index in `keys` has a hash of
-    /// that piece, which helps the LZ4 compressor to find its previous occurrence. `keys` is empty
-    /// if the compressor should search without this help.
+    /// The offsets in `bytes` at which the plan wrote fixed text, such as parts of the format
+    /// string. They tell the LZ4 compressor where repetitions are likely. Only the first
+    /// `keys.len()` entries are used, each with the hash of its text from `keys`.
     pub(crate) starts: &'a [u16],
     pub(crate) keys: &'a [u16],
 }
@@ -42,14 +42,15 @@ pub(crate) struct Renderer {
     /// variable-length value, the low 32 bits are its length and the high 32 bits its offset in
     /// `Input::bytes`.
     words: [u64; WORDS],
-    /// The offset in `window` at which each step's output starts.
+    /// For each step of the plan, the offset in the output buffer at which it started writing the
+    /// current record.
     starts: [u16; STEPS_MAX],
     time: TimeText,
-    general: General,
+    slow_path: SlowPath,
 }
 
-/// The parts of the current record that a plan reads in addition to `Renderer::words`: its
-/// variable-length values, its message and its time.
+/// The data of the record that is being written: its strings and other variable-length values, its
+/// message and its time. Its fixed-size values are held by the `Renderer` instead.
 #[derive(Clone, Copy)]
 struct Input<'a> {
     /// The buffer that contains the record's variable-length values.
@@ -67,8 +68,8 @@ impl<'a> Input<'a> {
 
 impl Renderer {
     pub(crate) fn new() -> Box<Self> {
-        let (time, general) = Default::default();
-        Box::new(Self { window: [0; _], words: [0; _], starts: [0; _], time, general })
+        let (time, slow_path) = Default::default();
+        Box::new(Self { window: [0; _], words: [0; _], starts: [0; _], time, slow_path })
     }
 
     /// Writes the statement `call` with the `plan` that was compiled for its call site. `variable`
@@ -130,19 +131,23 @@ impl Renderer {
         Some(Rendered { keys: &[], ..self.rendered(plan, end) })
     }
 
-    /// Executes the steps of `plan`, which write one record into the buffer `window`. Returns the
-    /// record's length in bytes, or `None` if it does not fit or a value cannot be written.
+    /// Executes `plan` to write one record into the renderer's output buffer. Returns the record's
+    /// length in bytes, or `None` if it does not fit or a value cannot be written.
     #[inline(never)]
     fn run(&mut self, plan: &Plan, input: &Input<'_>) -> Option<usize> {
         let mut out = Output { window: &mut self.window, end: 0 };
-        self.general.escape_bytes = plan.escape_bytes;
+        self.slow_path.escape_bytes = plan.escape_bytes;
         for (index, step) in plan.steps.iter().enumerate() {
             self.starts[index % STEPS_MAX] = out.end as u16;
             out.constant(step);
             let (start, word) = (out.end, self.words[usize::from(step.at) % WORDS]);
             if out.shortcut(step, word, input, &mut self.time).is_none() {
-                let bytes =
-                    self.general.write(plan.placeholders.get(index)?, step.framing, word, input)?;
+                let bytes = self.slow_path.write(
+                    plan.placeholders.get(index)?,
+                    step.framing,
+                    word,
+                    input,
+                )?;
                 out.copy(bytes)?;
             }
             if step.framing == Framing::Header {
@@ -152,7 +157,8 @@ impl Renderer {
         (out.end <= OUTPUT_BYTES_MAX).then_some(out.end)
     }
 
-    /// Returns the output up to `end`. It is inlined so that the result stays in registers.
+    /// Returns the record that `plan` has just written, which is the first `end` bytes of the
+    /// renderer's buffer. It is inlined so that the result stays in registers.
     #[inline(always)]
     fn rendered<'a>(&'a self, plan: &'a Plan, end: usize) -> Rendered<'a> {
         let position = |mark: Mark| usize::from(self.starts[usize::from(mark.step)]) + mark.offset;
@@ -164,23 +170,24 @@ impl Renderer {
             keys: &plan.keys,
             message_bytes: position(plan.message[1])
                 - position(plan.message[0])
-                - self.general.escape_bytes,
+                - self.slow_path.escape_bytes,
         }
     }
 }
 
-/// The buffers of the slow path, which formats and escapes the values that a step's fast path
-/// (`Shortcut`) cannot write.
+/// Scratch buffers for formatting and escaping the values that a plan's fast routines cannot
+/// handle, such as strings that contain quotes.
 #[derive(Debug, Default)]
-struct General {
+struct SlowPath {
     text: Text,
     json: Vec<u8>,
     quoted: Vec<u8>,
-    /// The number of bytes that JSON escaping has added to the current message.
+    /// The number of bytes that JSON escaping has added to the log message of the record that is
+    /// being written. It is subtracted to report the message's original length.
     escape_bytes: usize,
 }
 
-impl General {
+impl SlowPath {
     #[inline(never)]
     fn write<'a>(
         &'a mut self,
@@ -228,7 +235,8 @@ fn is_plain_ascii(text: &[u8]) -> bool {
     text.iter().all(|byte| matches!(byte, b' '..=b'~') && !matches!(byte, b'"' | b'\\'))
 }
 
-/// A write position in the renderer's buffer. A method that returns `None` has not advanced `end`.
+/// Appends bytes to the buffer `window`, of which the first `end` bytes are already written. A
+/// method that returns `None` leaves `end` unchanged.
 struct Output<'a> {
     window: &'a mut [u8; WINDOW_BYTES + PIECE_BYTES],
     end: usize,

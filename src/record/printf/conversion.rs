@@ -120,8 +120,8 @@ impl Conversion {
         Ok(())
     }
 
-    /// Appends an integer, truncated to the size in the format, which may differ from the
-    /// argument's.
+    /// Appends `number`, first cast to the C integer type that the length modifier names, such as
+    /// `short` for `%hd`. The argument that was passed may have had a different size.
     fn push_integer(&self, text: &mut Text, number: u64) -> fmt::Result {
         let unused = 64 - 8 * self.bytes as u32;
         let unsigned = number << unused >> unused;

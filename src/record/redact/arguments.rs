@@ -14,8 +14,9 @@ pub(super) struct SecretArguments {
 }
 
 impl SecretArguments {
-    /// Finds the placeholders in `format` for whose name `is_secret` holds. Returns `None`, without
-    /// allocating, if no such name follows an opening brace.
+    /// Finds the placeholders to redact in the Rust format string `format`, such as `{password}`.
+    /// `is_secret` decides by the placeholder's name. A quick first scan returns `None`, without
+    /// allocating, if the format mentions no secret name.
     pub(super) fn find(format: &[u8], is_secret: impl Fn(&[u8]) -> bool) -> Option<Self> {
         if !format.split(|byte| *byte == b'{').skip(1).any(|rest| is_secret(name_in(rest))) {
             return None;
@@ -25,7 +26,8 @@ impl SecretArguments {
         Some(Self { literals, secrets })
     }
 
-    /// Returns the formatted `text` with the values of these arguments replaced.
+    /// Returns a copy of the formatted message `text`, in which the value of each secret
+    /// placeholder is replaced by `[REDACTED]`.
     pub(super) fn mask(&self, text: &[u8]) -> Vec<u8> {
         let (mut masked, mut copied) = (Vec::new(), 0);
         for at in &self.secrets {

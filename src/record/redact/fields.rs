@@ -9,8 +9,9 @@ use std::ops::Range;
 
 use crate::record::redact::{Names, REDACTED};
 
-/// How many levels of strings within strings are decoded. A string that is nested more deeply is
-/// redacted whole if it may contain a listed name.
+/// How many levels of quoting are decoded, as in JSON that is embedded in a JSON string. A string
+/// that is nested more deeply is replaced entirely if it may contain a name from the `redact`
+/// option.
 const QUOTING_DEPTH_MAX: usize = 4;
 /// The limit on the path of a nested field, such as `user.card.number`, when it is matched against
 /// the names to redact. Only this many bytes at the end of the parent's path are considered.
@@ -18,15 +19,15 @@ pub(super) const PATH_BYTES_MAX: usize = 256;
 
 struct Edit {
     value: Range<usize>,
-    /// The range of the scanned text that holds the quote to put around `[REDACTED]`, including any
-    /// backslashes that escape it. Quoting keeps JSON valid when a number or object is replaced.
-    /// The range is empty if no quotes are to be added.
+    /// Where in the scanned text to copy a quotation mark from, including any backslashes that
+    /// escape it. It is written before and after `[REDACTED]`, so that JSON stays valid when a
+    /// number or object is replaced. The range is empty if no quotes are needed.
     quote: Range<usize>,
 }
 
-/// Returns `text` with the value of each field inside it that `names` lists replaced by
-/// `[REDACTED]`. `parent` is the dotted path of the attribute whose value is `text`, or empty for a
-/// message.
+/// Searches `text` for fields such as `password=x` or `"password": "x"`. If a field's name is in
+/// `names`, its value is replaced by `[REDACTED]`. `parent` is the dotted path of the attribute
+/// whose value is `text`, or empty for a message.
 pub(super) fn redact<'a>(names: &Names, parent: &[u8], text: &'a [u8]) -> Cow<'a, [u8]> {
     if !names.may_occur_in(text) {
         return text.into();
@@ -196,9 +197,10 @@ fn after_colors(text: &[u8], mut at: usize) -> usize {
 /// replaces it, and the offset at which scanning resumes. An unterminated value extends to the end
 /// of the text.
 ///
-/// `quote` is the range of the key's closing quote, if any, which is reused to quote the
-/// replacement of an unquoted value. `is_nested` says that the value is inside brackets, where a
-/// comma or bracket ends it instead of white space.
+/// `quote` locates the closing quote of the value's key, and is empty for an unquoted key. An
+/// unquoted value is replaced with the same quotes, so `"pin": 1` becomes `"pin": "[REDACTED]"`.
+/// `is_nested` says that the value is inside brackets, where a comma or bracket ends it instead of
+/// white space.
 fn value_at(text: &[u8], start: usize, quote: Range<usize>, is_nested: bool) -> (Edit, usize) {
     let closing = |at| closing_quote(text, at).unwrap_or(text.len());
     if text.get(start).copied().is_some_and(is_quote) {

@@ -30,14 +30,15 @@ const ECHO_BYTES_MIN: usize = 4;
 pub struct Names(Vec<String>);
 
 impl Names {
-    /// Parses a comma-separated list.
+    /// Parses the value of the `redact` option: a comma-separated list of the names to redact.
     pub fn new(list: &str) -> Self {
         let names = list.split(',').map(str::trim).filter(|name| !name.is_empty());
         Self(names.map(str::to_ascii_lowercase).collect())
     }
 
-    /// Returns whether a listed name equals `path` or consecutive dot-separated segments of it,
-    /// ignoring ASCII case.
+    /// Returns whether the field with the dotted name `path` must be redacted. A name from the
+    /// `redact` option must match whole parts of the path, ignoring ASCII case. For example, `card`
+    /// and `user.card` match `user.card.number`, but `car` does not.
     pub fn contains(&self, path: &[u8]) -> bool {
         (0..path.len()).filter(|at| *at == 0 || path[at - 1] == b'.').any(|at| {
             self.0.iter().any(|name| {
@@ -48,8 +49,9 @@ impl Names {
         })
     }
 
-    /// Returns a redacted copy of a record's attributes and message. The message is also searched
-    /// for the sensitive values of `context`.
+    /// Returns a redacted copy of a record's attributes and message. `context` has the record's
+    /// inherited attributes. It is not returned, but its sensitive values are also replaced where
+    /// they occur in the message.
     pub(crate) fn redacted(
         &self,
         fields: Fields<'_>,
@@ -61,8 +63,9 @@ impl Names {
         (redactor.attributes, redactor.body)
     }
 
-    /// Returns the formatted `text` with the values of redacted named arguments replaced, or `None`
-    /// if `format` has no such argument.
+    /// Redacts the values of named placeholders, such as `{password}`, in a message. `text` is the
+    /// message that was formatted from the Rust format string `format`. Returns the redacted copy,
+    /// or `None` if `format` mentions no name to redact.
     pub(crate) fn mask_arguments(&self, format: &[u8], text: &[u8]) -> Option<Vec<u8>> {
         Some(SecretArguments::find(format, |name| self.contains(name))?.mask(text))
     }
@@ -90,8 +93,9 @@ impl Redactor {
         Self { names: Names::new(list), attributes: FieldsBuf::unbounded(), body: Vec::new() }
     }
 
-    /// Redacts `record`. `context` holds all of its context fields, including those that are not
-    /// among its attributes because their name is taken: the message may contain their values too.
+    /// Redacts the attributes and message of `record`. `context` must hold all of its inherited
+    /// attributes, even those that another attribute with the same name overrides, because their
+    /// values may still appear in the message.
     #[inline(never)]
     pub(super) fn apply<'a>(
         &'a mut self,

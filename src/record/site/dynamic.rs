@@ -15,7 +15,9 @@ const TABLE_BYTES_MAX: usize = 64 << 10;
 pub(super) const DESCRIPTOR_BYTES_MAX: usize = 512;
 const CACHE_ENTRIES: usize = 2048;
 
-/// Caches the IDs of dynamic descriptors, and limits their share of the process-wide table.
+/// Registers descriptors for format strings that are passed to a function such as `logdrive_logf`,
+/// whose caller cannot keep the ID. It caches their IDs, and limits the space that they take in the
+/// process-wide descriptor table.
 pub(super) struct DynamicSites {
     /// Recently registered descriptor IDs, indexed by a hash of the format string's address and the
     /// line number.
@@ -28,9 +30,11 @@ impl DynamicSites {
         Self { cache: [const { AtomicU64::new(0) }; _], used_bytes: AtomicUsize::new(0) }
     }
 
-    /// Returns the ID that is cached for `format` and `line`, or else caches and returns the result
-    /// of `register`. `is_match` must compare a cached ID with the descriptor, because hashes
-    /// collide and the string at an address can change.
+    /// Looks up a descriptor ID in the cache by the memory address of `format` and by `line`. On a
+    /// miss, calls `register` and caches its result.
+    ///
+    /// `is_match` must check that a cached ID really describes the current log call. Hashes can
+    /// collide, and the same memory may since have been reused for another format string.
     #[inline(always)]
     pub(super) fn get_or_register(
         &self,
@@ -50,7 +54,8 @@ impl DynamicSites {
     }
 
     /// Returns the index of the encoded descriptor `bytes` in the process-wide table, adding it if
-    /// it is new. Returns `None` if the table, or the share for dynamic descriptors, is full.
+    /// it is new. Returns `None` if the table is full, or if the descriptors added through this
+    /// method would exceed their limit of 64 KiB.
     pub(super) fn intern(&self, bytes: &[u8]) -> Option<u16> {
         REGISTERED.find(bytes).or_else(|| {
             let size = bytes.len().next_multiple_of(UNIT_BYTES);

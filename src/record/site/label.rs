@@ -10,7 +10,7 @@ use crate::record::value::Value;
 
 /// The name of the attribute that holds a logger's name.
 pub(crate) const LOGGER_NAME: &str = "logger";
-/// 2^64 divided by the golden ratio.
+/// The multiplier that mixes the bits of a hash: 2^64 divided by the golden ratio.
 const HASH_FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
 
 /// Identifies the call site of a record, for level directives, rate limits and volume counts.
@@ -28,8 +28,8 @@ impl<'a> Label<'a> {
         Self { origin, line: descriptor.location.line, template: descriptor.format }
     }
 
-    /// Builds a label from the attributes that bindings and framework adapters add, such as
-    /// `logger` and `code.file.path`.
+    /// Identifies a record's call site from the attributes that bindings and framework adapters
+    /// add, such as `logger` and `code.file.path`.
     pub(crate) fn of_attributes(attributes: impl Iterator<Item = (&'a [u8], Value<'a>)>) -> Self {
         let mut label = Self::default();
         for (name, value) in attributes {
@@ -61,13 +61,15 @@ impl<'a> Label<'a> {
         !self.origin.file.is_empty() && self.line > 0
     }
 
-    /// Returns whether the label identifies one call site, and not only a logger.
+    /// Returns whether a source location or a format string is known. Either identifies one call
+    /// site, which a logger name alone does not.
     pub(crate) fn is_site(&self) -> bool {
         self.has_location() || !self.template.is_empty()
     }
 
-    /// Returns a hash of the source location or, without one, of the logger name and template. The
-    /// location is preferred because a call site can build its template at run time.
+    /// Returns a hash that identifies the call site. It covers the file and line if they are known,
+    /// and otherwise the logger name and format string. The location is preferred because a call
+    /// site can build its format string at run time.
     pub(crate) fn site_hash(&self) -> u64 {
         match self.has_location() {
             true => hash(self.line.into(), self.origin.file),

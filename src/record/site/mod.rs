@@ -45,9 +45,9 @@ pub const VALUES_MAX: usize = 40;
 const DESCRIPTOR_BYTES_MAX: usize = 2048;
 /// The size in bytes of the process-wide table of call-site descriptors.
 pub(crate) const TABLE_BYTES_MAX: usize = 1 << 20;
-/// The maximum number of bytes that formatting adds to a statement, not counting arguments that
-/// appear twice. It allows for the text in the largest descriptor, and for each value being the
-/// longest possible number, both in the message and as an attribute.
+/// The allowance, in bytes, for the text that formatting adds to a statement. It covers the text of
+/// the largest descriptor, and the longest possible number for each value, both in the message and
+/// as an attribute. `expanded_bytes_max` separately allows for strings that appear in both places.
 const GROWTH_BYTES_MAX: usize = 24 << 10;
 
 /// A descriptor flag: the source location is sent only to outputs that support typed attributes.
@@ -68,10 +68,11 @@ pub enum Dialect {
     /// Each `{}` is replaced by the next argument. All other text, including `{{`, is copied
     /// unchanged.
     Holes = 2,
-    /// The format is the message.
+    /// The format string has no placeholders, and is logged unchanged as the message.
     Literal = 3,
-    /// The first argument is the already formatted message. The format string, if it is not empty,
-    /// only serves as the record's template, for options such as `template` and `redact`.
+    /// The log call passes the finished message as its first format argument. The format string may
+    /// be empty, and is never expanded. It is kept only for options that use it, such as `template`
+    /// and `redact`.
     Message = 4,
     /// The syntax of {fmt}.
     Fmt = 5,
@@ -110,7 +111,8 @@ pub struct Descriptor<'a> {
     pub names: &'a [&'a str],
     /// The source location of the call.
     pub location: Location<'a>,
-    /// A bit set of [`TYPED_LOCATION`] and [`C_DOUBLES`].
+    /// Flags for outputs without typed attributes. [`TYPED_LOCATION`] omits the source location
+    /// there, and [`C_DOUBLES`] writes a floating-point attribute as `1.0` instead of `1`.
     pub flags: u8,
 }
 
@@ -131,9 +133,12 @@ impl<'a> Descriptor<'a> {
         self.register_with(kinds, module, &mut [0; DESCRIPTOR_BYTES_MAX], &intern)
     }
 
-    /// Like [`Descriptor::register`], for callers that have nowhere to keep the ID and so register
-    /// on every log call. A process-wide cache makes repeated calls cheap. The descriptor must have
-    /// only unnamed format arguments, and no attributes.
+    /// Registers the descriptor for a caller that has nowhere to keep the ID, and so calls this on
+    /// every log call. A process-wide cache makes repeated calls cheap. The descriptor must have
+    /// only unnamed format arguments, whose types are `kinds`, and no attributes.
+    ///
+    /// Returns `None` if [`Descriptor::register`] would, or if the smaller size limits for such
+    /// descriptors are exceeded.
     #[inline]
     pub(crate) fn register_dynamic(&self, kinds: &[Kind]) -> Option<SiteId> {
         DYNAMIC.get_or_register(
@@ -181,8 +186,9 @@ impl<'a> Descriptor<'a> {
         SiteId::from_bits(shape | u64::from(intern(&buffer[..buffer.len() - unused])?))
     }
 
-    /// Returns whether the descriptor fits a log call that passes `values` format arguments and
-    /// attributes in total, and whether none of their names has the reserved prefix `logdrive.`.
+    /// Returns whether the descriptor is valid for a log call. `values` is the call's total number
+    /// of format arguments and attributes. The descriptor must have one name for each, and no name
+    /// may have the reserved prefix `logdrive.`.
     pub(crate) fn is_valid(&self, values: usize) -> bool {
         self.names.len() == values
             && self.arguments <= values
@@ -247,18 +253,18 @@ impl<'a> Descriptor<'a> {
         }
     }
 
-    /// Returns the format string for the `template` option, which sends it, and the `redact`
-    /// option, which looks for argument names in it. Returns `None` if the call site has a plain
-    /// message without a format string.
+    /// Returns the format string, or `None` if the call site logs a plain message. The `template`
+    /// option sends this string with the record, and the `redact` option looks for argument names
+    /// in it.
     pub(crate) fn template(&self) -> Option<&'a [u8]> {
         let is_plain =
             matches!((self.dialect, self.format), (Dialect::Literal, _) | (Dialect::Message, []));
         (!is_plain).then_some(self.format)
     }
 
-    /// Appends the source location to `out` as attributes. `sends_types` says whether the output
-    /// supports typed attributes. If it does not, nothing is appended for a descriptor with the
-    /// `TYPED_LOCATION` flag.
+    /// Appends the source location to `out` as attributes. A descriptor can restrict its location
+    /// to outputs with typed attributes, by its `TYPED_LOCATION` flag. `sends_types` says whether
+    /// the output is one of those.
     pub(crate) fn write_location(&self, sends_types: bool, out: &mut FieldsBuf) {
         if sends_types || self.flags & TYPED_LOCATION == 0 {
             for (name, value) in self.location.pairs(&mut itoa::Buffer::new()) {
@@ -287,8 +293,7 @@ struct Encoded<'a> {
     arguments: u8,
     format: &'a [u8],
     location: Location<'a>,
-    /// The number of entries in `rest` that are not yet parsed. Each has the type and name of one
-    /// format argument or attribute.
+    /// The number of format arguments and attributes whose type and name are not yet parsed.
     values: usize,
     rest: &'a [u8],
 }
@@ -388,7 +393,9 @@ impl SiteId {
             | (kinds.len() as u64) << Self::COUNT_SHIFT
     }
 
-    /// The inverse of [`SiteId::to_bits`]. Log calls refuse an ID that was never registered.
+    /// Restores an ID from the integer that [`SiteId::to_bits`] returned. Returns `None` only if
+    /// `bits` is zero. Other integers are not checked here, but log calls refuse an ID that was
+    /// never registered.
     #[inline(always)]
     pub fn from_bits(bits: u64) -> Option<Self> {
         NonZeroU64::new(bits).map(Self)
@@ -400,13 +407,14 @@ impl SiteId {
         self.0.get()
     }
 
-    /// Returns the number of values.
+    /// Returns how many format arguments and attributes the call site passes in total.
     #[inline(always)]
     pub fn count(self) -> usize {
         (self.to_bits() >> Self::COUNT_SHIFT) as usize % 64
     }
 
-    /// Returns whether the message depends on the decimal point of the C locale.
+    /// Returns whether the call site formats a floating-point argument with `printf` syntax. Its
+    /// message then depends on the decimal point of the current locale, which may be a comma.
     #[inline(always)]
     pub fn has_decimal_point(self) -> bool {
         self.to_bits() & Self::DECIMAL_POINT != 0
@@ -430,7 +438,8 @@ impl SiteId {
         self.to_bits() as u16
     }
 
-    /// The positions of the values that have a variable length.
+    /// Iterates over the indexes of the call site's format arguments and attributes that have a
+    /// variable length, such as strings.
     #[inline(always)]
     pub(crate) fn variable(self) -> impl Iterator<Item = usize> {
         let mut bits = self.to_bits() >> Self::VARIABLE_SHIFT;
@@ -444,8 +453,8 @@ impl SiteId {
 
 #[cfg(test)]
 impl Descriptor<'_> {
-    /// Returns the bytes of a descriptor table, as recovery would read it from an arena, that has
-    /// only this descriptor at index 0.
+    /// Builds a descriptor table that holds only this descriptor, at index 0, to test recovery from
+    /// an arena. `kinds` are the types of the call site's format arguments and attributes.
     pub(crate) fn stored(&self, kinds: &[Kind]) -> Vec<u8> {
         let mut table = vec![0; DESCRIPTOR_BYTES_MAX];
         self.register_with(kinds, b"", &mut table, &|_| Some(0)).unwrap();

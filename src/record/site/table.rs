@@ -31,9 +31,10 @@ struct Decoded {
     template: Option<Vec<u8>>,
     flags: u8,
     kinds: Vec<Kind>,
-    /// The source location as encoded fields.
+    /// The call site's file, line and function as attributes, in the binary encoding of `Fields`.
     location: Vec<u8>,
-    /// The position and name of each value that becomes an attribute.
+    /// The call site's attributes. Each has its index among the values that the log call passes,
+    /// and its name.
     attributes: Vec<(usize, String)>,
 }
 
@@ -91,9 +92,9 @@ impl Table {
         Some((kinds.len(), site::variable_bits(kinds)))
     }
 
-    /// Returns the `Outline`, from which a plan is compiled, and the format string of the call site
-    /// whose descriptor is at `index`. Returns `None` if the descriptor is missing, or has values
-    /// that plans do not support, such as arrays.
+    /// Looks up the descriptor at `index`, and returns the input for compiling its plan, together
+    /// with its format string. Returns `None` if the descriptor is missing, or has values that
+    /// plans do not support, such as arrays.
     pub(crate) fn outline(&mut self, index: u16) -> Option<(Outline, Option<&[u8]>)> {
         let sends_types = self.sends_types;
         let site = self.get(index)?;
@@ -138,7 +139,7 @@ impl Table {
             descriptor.write_location(self.sends_types, &mut self.fields);
             let attributes = descriptor.attributes(self.sends_types);
             Some(Decoded {
-                message: Message::record(&samples, |out| descriptor.parse_format(out))?,
+                message: Message::parse(&samples, |out| descriptor.parse_format(out))?,
                 template: descriptor.template().map(<[u8]>::to_vec),
                 flags: descriptor.flags,
                 kinds: kinds.to_vec(),

@@ -12,9 +12,9 @@ use crate::record::site::SiteId;
 use crate::record::value::{self, Fields};
 use crate::record::{self, Body, FLAG_CONTEXT, FLAG_STATEMENT, Severity};
 
-/// The value of the third byte of an encoded statement that refers to a registered call-site
-/// descriptor. Older versions stored the format string in each statement, and its `Dialect` in this
-/// byte.
+/// Marks an encoded statement as referring to a registered descriptor. The marker is the
+/// statement's third byte. Older versions had no descriptors, and used that byte for the syntax
+/// (`Dialect`) of the format string that followed.
 pub(super) const REGISTERED_DIALECT: u8 = 255;
 pub(super) const HEAD_BYTES: usize = 4;
 pub(super) const WORD_BYTES: usize = 8;
@@ -30,14 +30,15 @@ pub(crate) struct Call<'a> {
     /// The index of the call site's descriptor in the descriptor table.
     pub(crate) index: u16,
     pub(crate) words: &'a [[u8; WORD_BYTES]],
-    /// The variable-length values.
+    /// The contents of the call's strings and other variable-length values, concatenated in order.
+    /// Their lengths are in `words`.
     pub(crate) bytes: &'a [u8],
 }
 
 impl<'a> Call<'a> {
-    /// Parses an encoded statement that refers to a call-site descriptor and holds nothing but that
-    /// descriptor's values. Returns `None` for any other record, including one with a partitioning
-    /// key, separately encoded attributes or context fields.
+    /// Parses a record in the simplest statement form: a descriptor index, followed by the values
+    /// of the log call. Returns `None` for any other record, including one that also has a
+    /// partitioning key, context fields, or attributes that the descriptor does not declare.
     #[inline(always)]
     pub(crate) fn parse(record: &'a [u8]) -> Option<Self> {
         let (head, rest) = record.split_first_chunk()?;
@@ -53,15 +54,17 @@ impl<'a> Call<'a> {
         Some((Self::parse_parts::<FLAGS_IN_CONTEXT>(head, rest)?, context))
     }
 
-    /// Returns whether the header of the encoded `record` marks it as a statement that has context
-    /// fields (inherited from its logger or thread), and no other optional part.
+    /// Returns whether the header of the encoded `record` has exactly two flags set: those for a
+    /// statement and for context fields. A record with a partitioning key, for example, gives
+    /// `false`.
     #[inline(always)]
     pub(crate) fn has_context(record: &[u8]) -> bool {
         record.get(1) == Some(&FLAGS_IN_CONTEXT)
     }
 
     /// Returns the index of the call-site descriptor that the encoded `record` refers to. Returns
-    /// `None` if neither `Call::parse` nor `Call::parse_in_context` accepts the record.
+    /// `None` unless the record is a statement that consists only of that index, the log call's
+    /// values and optional context fields.
     #[inline(always)]
     pub(crate) fn index_of(record: &'a [u8]) -> Option<u16> {
         if record.get(1)? & FLAG_STATEMENT == 0 {
@@ -96,8 +99,8 @@ impl<'a> Call<'a> {
     }
 }
 
-/// Reusable buffers that combine a log call's values with those of its context fields (inherited
-/// from its logger or thread). A plan addresses both as one list, with the call's values first.
+/// Reusable buffers for appending a record's inherited attribute values to the format arguments and
+/// attributes of its log call. A plan can then refer to any of them by an index into one list.
 #[derive(Debug, Default)]
 pub(crate) struct ExtendedCall {
     words: Vec<[u8; WORD_BYTES]>,
@@ -105,9 +108,11 @@ pub(crate) struct ExtendedCall {
 }
 
 impl ExtendedCall {
-    /// Returns a copy of `call` with the values of the `context` fields appended to its own.
-    /// `variable` is the bit mask of the call's variable-length values, and is extended for the
-    /// appended ones. Returns `None` if there are more than 64 values in total.
+    /// Returns a copy of `call` with the values of the `context` fields appended. Returns `None` if
+    /// that makes more than 64 values.
+    ///
+    /// Bit `i` of `variable` says that value `i` has a variable length. This method sets the bits
+    /// for the strings and binary values that it appends.
     #[inline]
     pub(crate) fn of(
         &mut self,
@@ -139,8 +144,8 @@ pub trait Values: Copy {
     /// variable-length one.
     fn words(&self) -> impl ExactSizeIterator<Item = u64>;
 
-    /// Returns the bytes of the call's value at index `at`, which must have a variable length, as a
-    /// string has. Returns `None` if there is no valid value of that kind at `at`.
+    /// Returns the contents of the string or other variable-length value at index `at`. Returns
+    /// `None` if that value is missing, invalid or of fixed size.
     fn bytes(&self, at: usize) -> Option<&[u8]>;
 }
 
@@ -169,8 +174,10 @@ fn head(id: SiteId) -> [u8; HEAD_BYTES] {
 }
 
 /// Encodes a whole statement record for the call site `id` into `out`, and returns its size in
-/// bytes. It writes the same bytes as encoding a `Record` with a [`SiteBody`], but does not compute
-/// the size first. Returns `None` if `out` is too small or the values do not match `id`.
+/// bytes. Returns `None` if `out` is too small or the values do not match `id`.
+///
+/// This is the fast path of a log call. It writes the same bytes as the general encoder does for a
+/// [`SiteBody`], but does not compute the size first.
 #[inline(always)]
 pub(crate) fn encode_record(
     out: &mut [u8],

@@ -14,7 +14,8 @@ const CYCLE: Value<'_> = Value::String(b"[circular]");
 /// The value that replaces content beyond the depth limit or the size limit.
 const OMITTED: Value<'_> = Value::String(b"[truncated]");
 
-/// A reusable buffer of fields. Allocates only above 1,024 bytes, and survives a failed allocation.
+/// A reusable buffer for encoding attributes. It allocates only above 1,024 bytes. If an allocation
+/// fails, the buffer yields no fields until it is cleared, instead of aborting the process.
 #[derive(Debug)]
 pub struct FieldsBuf {
     bytes: Text,
@@ -48,7 +49,8 @@ impl FieldsBuf {
         Self { bytes: Text::default(), open, depth: 0, budget, is_full: false }
     }
 
-    /// Creates a buffer for input whose size is already bounded.
+    /// Creates a buffer that truncates arrays and maps only at the encoding's own limit of about
+    /// 128 MiB. Use it for input whose size was already checked.
     pub fn unbounded() -> Self {
         Self::with_budget(usize::MAX)
     }
@@ -60,7 +62,8 @@ impl FieldsBuf {
         (self.depth, self.is_full) = (0, false);
     }
 
-    /// Returns the completed fields. After a failed allocation there are none.
+    /// Returns the fields written so far, excluding an array or map that is still open. Returns no
+    /// fields if an allocation has failed.
     #[inline]
     pub fn fields(&self) -> Fields<'_> {
         let end = if self.depth > 0 { self.open[0].start as usize } else { self.len() };
@@ -135,19 +138,21 @@ impl FieldsBuf {
         self.attempt(|out| Parser::new(json).read_value(out, name.as_ref()))
     }
 
-    /// Like [`FieldsBuf::push_json`], but appends each member of a JSON object.
+    /// Parses the JSON object `json` and appends each of its members as a field. Like
+    /// [`FieldsBuf::push_json`], it returns `false` and appends nothing if the input is invalid or
+    /// exceeds the depth or size limit.
     #[must_use]
     pub fn push_json_members(&mut self, json: &[u8]) -> bool {
         self.attempt(|out| Parser::new(json).read_members(out))
     }
 
-    /// Starts a map if `kind` is `Kind::Map`, and otherwise an array. `identity` detects cycles: it
-    /// is the address of the application's object that is being converted, or 0 if that object
-    /// cannot contain itself.
+    /// Starts a field called `name`, which is a map if `kind` is `Kind::Map` and otherwise an
+    /// array. If this returns `true`, push the members and then call [`FieldsBuf::close`].
     ///
-    /// If this returns `true`, push the members and call [`FieldsBuf::close`]. It returns `false`
-    /// on a cycle, or at the depth limit or the size limit. The string `[circular]` or
-    /// `[truncated]` then marks the omission.
+    /// `identity` is the address of the application's object that is being converted, or 0 if that
+    /// object cannot contain itself. If an enclosing array or map has the same address, this writes
+    /// `[circular]` and returns `false`. At the depth or size limit, it marks the omission with
+    /// `[truncated]` and returns `false`.
     #[must_use]
     pub fn open(&mut self, name: impl AsRef<[u8]>, kind: Kind, identity: usize) -> bool {
         let name = name.as_ref();
@@ -193,8 +198,8 @@ impl FieldsBuf {
     }
 
     /// Returns whether the array or map attribute that is being written has room for another member
-    /// called `name`. The first time that it has not, a `[truncated]` member is written instead.
-    /// Always returns `true` outside an array or map.
+    /// called `name`. When it first runs out of room, a `[truncated]` member is written to mark the
+    /// omission. Always returns `true` outside an array or map.
     #[inline]
     fn admits(&mut self, name: &[u8]) -> bool {
         if self.depth > 0 && !self.is_full && self.room() < name.len() + 2 * size_of::<u64>() {

@@ -20,7 +20,8 @@ pub use buffer::FieldsBuf;
 use crate::record::json;
 use crate::record::text::Text;
 
-/// Bytes before the name of a field.
+/// The size of the header that starts each encoded field. The header holds the field's type and the
+/// lengths of its name and value.
 pub const FIELD_HEAD_BYTES: usize = 6;
 /// The deepest nesting of arrays and maps.
 pub const DEPTH_MAX: usize = 32;
@@ -83,7 +84,7 @@ pub enum Value<'a> {
     Unsigned(u64),
     /// A floating-point number.
     Double(f64),
-    /// Binary data: base64 in typed JSON documents.
+    /// Binary data. JSON formats that keep attribute types, such as ECS, write it as base64.
     Bytes(&'a [u8]),
     /// A sequence of values. The names of the fields are ignored.
     Array(Fields<'a>),
@@ -223,7 +224,8 @@ impl<'a> Fields<'a> {
         buffer.fields()
     }
 
-    /// Returns the name, the number of the kind, and the encoded value of the next field.
+    /// Consumes the next field without decoding its value. Returns its name, its type as a `Kind`
+    /// discriminant, and the bytes of its value.
     #[inline(always)]
     pub(super) fn next_encoded(&mut self) -> Option<(&'a [u8], u8, &'a [u8])> {
         let (&[a, b, c, d, e, f], rest) = self.0.split_first_chunk()?;

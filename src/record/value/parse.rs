@@ -24,7 +24,9 @@ impl<'a> Parser<'a> {
         self.value(out, name).is_some() && self.token().is_none()
     }
 
-    /// Like [`Parser::read_value`], but the text must be an object, whose members are appended.
+    /// Parses the whole text as a JSON object, and appends each member to `out`. Returns `false` if
+    /// the text is not a valid object or exceeds the limits of `out`. As with
+    /// [`Parser::read_value`], `out` may then hold a partial result.
     #[inline]
     pub(super) fn read_members(mut self, out: &mut FieldsBuf) -> bool {
         self.token() == Some(b'{') && self.members(out, b'}').is_some() && self.token().is_none()

@@ -37,19 +37,20 @@ const TOKEN_LENGTH_MAX: usize = 15;
 /// The initial distance in bytes between the input positions at which the search looks for a match.
 /// It grows by one after every 64 misses, so that incompressible data is skipped quickly.
 const STEP_BYTES: usize = 3;
-/// The number of bytes after the end of a match at which the search for the next match starts.
-const LEAD_BYTES: usize = 2;
+/// The number of bytes that the search skips after the end of a match. A match that starts in these
+/// bytes can still be found, because each match is extended backwards.
+const SKIP_BYTES: usize = 2;
 /// Blocks shorter than this are not searched for matches, and are written as literals.
 const BLOCK_BYTES_MIN: usize = 128;
-/// The unmatched input between the previous match and a match that a `Hint` predicts is searched
-/// only if it has at least this many bytes. A shorter stretch is usually a number, which rarely
-/// repeats.
+/// Between two matches that were predicted from a plan's fixed text, the encoder searches for other
+/// matches only if the gap has at least this many bytes. A shorter gap is usually a number, which
+/// rarely repeats.
 const GAP_BYTES_MIN: usize = 14;
-/// When the unmatched input before a `Hint` is searched, the search stops this many bytes before
-/// the hint's position.
+/// When the encoder searches the gap before a predicted match, it stops this many bytes before the
+/// start of that match.
 const GAP_END_BYTES: usize = 6;
-/// The number of entries in `Encoder::hinted`, which maps the key of a `Hint` to the offset where
-/// that key last occurred.
+/// The number of entries in the table that maps the hash of a plan's fixed text to the input offset
+/// where that text last occurred.
 const KEYS: usize = 1 << 13;
 /// The number of bytes that are compared at once to find the length of a match that a `Hint` has
 /// predicted. Such matches are constant text, which is often long.
@@ -62,10 +63,11 @@ pub(crate) struct Encoder<const IN: usize, const OUT: usize, const SLOTS: usize>
     /// `SPARE_BYTES`.
     padded: Box<[u8; IN]>,
     table: Box<[u16; SLOTS]>,
-    /// Maps the key of a `Hint` to the input offset of the latest hint with that key. Each offset
-    /// is also stored under the key plus the distance to the next hint. That finds an earlier
-    /// record in which the value after the constant text had the same length, and so is more likely
-    /// to be equal.
+    /// Maps the hash of a plan's fixed text to the input offset where that text last occurred.
+    ///
+    /// Each offset is stored a second time, under the hash plus the distance to the next fixed
+    /// text. That entry is preferred, because it finds an earlier record in which the value in
+    /// between had the same length, and so is more likely to be equal.
     hinted: Box<[u16; KEYS]>,
     output: Box<[u8; OUT]>,
 }
@@ -77,9 +79,9 @@ impl<const IN: usize, const OUT: usize, const SLOTS: usize> Encoder<IN, OUT, SLO
         Self { padded: zeroed(), table: zeroed(), hinted: zeroed(), output: zeroed() }
     }
 
-    /// Encodes the first `length` bytes of `input` as an LZ4 block, and returns the block. The
-    /// positions in `hints` are relative to the whole batch body, in which `input` starts at offset
-    /// `origin`.
+    /// Encodes the first `length` bytes of `input` as an LZ4 block, and returns the block. `hints`
+    /// mark positions that probably repeat earlier text, which saves searching. They are offsets in
+    /// the whole batch body, in which `input` starts at offset `origin`.
     pub(crate) fn encode(
         &mut self,
         input: &[u8],
@@ -116,7 +118,8 @@ impl<const IN: usize, const OUT: usize, const SLOTS: usize> Encoder<IN, OUT, SLO
     }
 }
 
-/// The block that is being encoded.
+/// The state of the encoder while it compresses one block. `IN` and `OUT` are the lengths of the
+/// input and output arrays, and `SLOTS` is the number of entries in the hash table.
 struct Block<'a, const IN: usize, const OUT: usize, const SLOTS: usize> {
     input: &'a [u8; IN],
     length: usize,
@@ -155,14 +158,14 @@ impl<const IN: usize, const OUT: usize, const SLOTS: usize> Block<'_, IN, OUT, S
     /// offset `last`, and writes each one with the literals before it.
     #[inline(always)]
     fn search(&mut self, last: usize) {
-        let mut from = (self.done + LEAD_BYTES).max(MATCH_BYTES_MIN);
+        let mut from = (self.done + SKIP_BYTES).max(MATCH_BYTES_MIN);
         while let Some((at, before)) = self.table.find(self.input, from, last) {
             self.push_match(at, before, seed_bytes(IN));
             // The next line is more likely to repeat this occurrence than the earlier one.
             for inside in [self.done - 2, self.done - 4, at + 1, at + 2] {
                 self.table.insert(self.input, inside);
             }
-            from = self.done + LEAD_BYTES;
+            from = self.done + SKIP_BYTES;
         }
     }
 
@@ -312,8 +315,9 @@ const fn is_wide(input_bytes: usize) -> bool {
     input_bytes - SPARE_BYTES > 1 << 16
 }
 
-/// Returns how many bytes at a position are hashed to find a match, for the encoder whose input
-/// array has `input_bytes`. This is also the shortest match that the search finds.
+/// Returns how many bytes at a position are hashed to find a match, which is also the length of the
+/// shortest match that the search finds. It depends on `input_bytes`, the size of the encoder's
+/// input array.
 const fn seed_bytes(input_bytes: usize) -> usize {
     if is_wide(input_bytes) { 5 } else { 8 }
 }
@@ -323,8 +327,9 @@ fn seed<const IN: usize>(input: &[u8; IN], at: usize) -> u64 {
     load(input, at) << (64 - 8 * seed_bytes(IN))
 }
 
-/// Returns how far a match can be extended backwards: the number of bytes, up to eight, that are
-/// equal just before the offsets `at` and `before`. Returns 0 if `before` is less than eight.
+/// Returns by how many bytes, up to eight, a match can be extended backwards. The match starts at
+/// offset `at` and repeats the input at the earlier offset `before`. Returns 0 if `before` is less
+/// than eight.
 #[inline(always)]
 fn same_before<const IN: usize>(input: &[u8; IN], at: usize, before: usize) -> usize {
     if before < 8 {

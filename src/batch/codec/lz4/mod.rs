@@ -33,7 +33,8 @@ const MAGIC: [u8; 4] = [0x04, 0x22, 0x4d, 0x18];
 /// checksums; blocks of up to 64 KiB; and the descriptor's own checksum.
 const OWN_DESCRIPTOR: [u8; 3] = [0x60, 0x40, 0x82];
 
-/// Like `OWN_DESCRIPTOR`, but for blocks of up to 256 KiB.
+/// The LZ4 frame descriptor for large blocks. Its bytes mean: version 1 with independent blocks and
+/// no checksums; blocks of up to 256 KiB; and the descriptor's own checksum.
 const WIDE_DESCRIPTOR: [u8; 3] = [0x60, 0x50, 0xfb];
 const END_MARK: [u8; 4] = [0; 4];
 const STORED: u32 = 1 << 31;
@@ -98,8 +99,10 @@ impl Compressor {
     }
 
     /// Compresses `input` into one LZ4 block. `with_lookahead` is `input` plus the bytes that
-    /// follow it, which the encoder may read ahead. `hints` has the hints for this block, and the
-    /// offset of `input` in the batch body, to which their positions are relative.
+    /// follow it, which the encoder may read ahead.
+    ///
+    /// `hints.0` lists positions in the batch body that probably repeat earlier text. `hints.1` is
+    /// the position of `input` in that body.
     fn encode(
         &mut self,
         with_lookahead: &[u8],
