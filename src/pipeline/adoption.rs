@@ -11,9 +11,9 @@
 //! * The work is done in small steps between the batcher's rounds, so that a large orphan does not
 //!   delay the client's own rings.
 //!
-//! Committing an orphan's rings needs space in its spool. If the disk refuses, the arena moves to a
-//! slot on tmpfs, and from a full tmpfs to one on disk, so both locations are searched. Orphans of
-//! other destinations are reported and left alone.
+//! Committing an orphan's rings needs space in its spool. If the disk has none, the arena moves to
+//! a slot on tmpfs, and from a full tmpfs to one on disk, so both locations are searched. Orphans
+//! of other destinations are reported and left alone.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -45,17 +45,18 @@ pub(crate) struct Adoption {
     /// Whether an adoption has failed since the last scan for orphans. If so, this process does not
     /// tell the others to skip their next scan, so that one of them can try the orphan.
     has_failed: bool,
-    /// The value of `Mailbox::scans_requested` when the latest scan for orphans began. That scan
-    /// satisfies all requests up to this number.
+    /// How many scans for orphans had been requested when the latest scan began. That scan
+    /// satisfies all of them, so only a higher count in the mailbox forces another.
     scans: u64,
-    /// Orphans that have an arena and have not been opened yet.
-    unsealed: Vec<Candidate>,
+    /// Orphans that still have an arena. They wait for their ring records to be committed to their
+    /// spools.
+    with_arena: Vec<Candidate>,
     /// Orphans that wait until fewer than `adoption.slots_max` spools are open.
     waiting: VecDeque<Candidate>,
     current: Option<(Candidate, Box<OpenOrphan>)>,
     /// Orphans that failed to be adopted or were empty, with the time of the attempt. Scans skip
     /// them for `RETRY_AFTER`.
-    refused: BTreeMap<InstanceId, Moment>,
+    postponed: BTreeMap<InstanceId, Moment>,
     /// Orphans that belong to another destination.
     others: BTreeSet<InstanceId>,
     /// Orphans found so far whose arena this version cannot read.
@@ -73,10 +74,10 @@ impl Adoption {
             listed_at: None,
             has_failed: false,
             scans: 0,
-            unsealed: Vec::new(),
+            with_arena: Vec::new(),
             waiting: VecDeque::new(),
             current: None,
-            refused: BTreeMap::new(),
+            postponed: BTreeMap::new(),
             others: BTreeSet::new(),
             unreadable: BTreeSet::new(),
         }
@@ -87,7 +88,7 @@ impl Adoption {
         self.searched = slot_dirs.searched();
         self.scan_throttle = ScanThrottle::new(&slot_dirs);
         self.slot_dirs = slot_dirs;
-        self.unsealed.clear();
+        self.with_arena.clear();
         self.waiting.clear();
         self.listed_at = None;
     }
@@ -109,10 +110,10 @@ impl Adoption {
             return true;
         }
         self.shared.mailbox.set_adopter();
-        if self.unsealed.is_empty() {
+        if self.with_arena.is_empty() {
             self.list_if_due();
         }
-        if let Some(candidate) = self.unsealed.pop() {
+        if let Some(candidate) = self.with_arena.pop() {
             self.begin(candidate);
             return true;
         }
@@ -179,7 +180,7 @@ impl Adoption {
         self.list(now);
         // Other processes may skip their scan only if this scan found nothing. A process that has
         // found work, has just started or is exiting may be gone before it finishes.
-        if !is_extra && self.unsealed.is_empty() && self.waiting.is_empty() && !self.has_failed {
+        if !is_extra && self.with_arena.is_empty() && self.waiting.is_empty() && !self.has_failed {
             self.scan_throttle.record_scan();
         }
         self.has_failed = false;
@@ -194,8 +195,8 @@ impl Adoption {
             candidates.extend(left.map(|instance| Candidate::new(index, instance)));
         }
         let is_there = |instance: &InstanceId| candidates.iter().any(|c| c.instance == *instance);
-        self.refused.retain(|instance, at| is_there(instance) && now.since(*at) < RETRY_AFTER);
-        candidates.retain(|candidate| !self.refused.contains_key(&candidate.instance));
+        self.postponed.retain(|instance, at| is_there(instance) && now.since(*at) < RETRY_AFTER);
+        candidates.retain(|candidate| !self.postponed.contains_key(&candidate.instance));
         let parking = self.shared.mailbox.parking();
         candidates.retain(|candidate| !parking.parked.contains(&candidate.instance));
         // Recalled spools keep their place in the queue.
@@ -203,9 +204,9 @@ impl Adoption {
         drop(parking);
         let (ours, others) = candidates.into_iter().partition::<Vec<_>, _>(|c| self.is_ours(c));
         let has_arena = |it: &Candidate| self.searched[it.slot_dirs].has_arena(it.instance);
-        let (unsealed, sealed) = ours.into_iter().partition::<Vec<_>, _>(has_arena);
-        self.unsealed = unsealed;
-        self.waiting.extend(sealed);
+        let (with_arena, without_arena) = ours.into_iter().partition::<Vec<_>, _>(has_arena);
+        self.with_arena = with_arena;
+        self.waiting.extend(without_arena);
         self.report_foreign(others);
     }
 
@@ -213,7 +214,9 @@ impl Adoption {
         self.searched[candidate.slot_dirs].is_ours(candidate.instance)
     }
 
-    /// Counts the orphans of other destinations, and emits one event for each new one.
+    /// Reports the orphans in `others`, which are not adopted because their records are meant for
+    /// another destination. Sets the `slots_elsewhere` counter to their number, and emits an event
+    /// for each one that the previous scan did not find.
     fn report_foreign(&mut self, others: Vec<Candidate>) {
         let others: BTreeSet<InstanceId> = others.iter().map(|other| other.instance).collect();
         for instance in others.difference(&self.others) {
@@ -238,7 +241,7 @@ impl Adoption {
                     self.report_unreadable(candidate.instance);
                 }
                 let moved = adopting.rings_moved_to();
-                self.unsealed.extend(moved.map(|instance| Candidate::new(rings_to, instance)));
+                self.with_arena.extend(moved.map(|instance| Candidate::new(rings_to, instance)));
                 self.current = Some((candidate, Box::new(adopting)));
             }
             Err(failure) => self.on_failure(candidate, failure),
@@ -253,12 +256,12 @@ impl Adoption {
         }
     }
 
-    /// Returns the index in `searched` of the directories in which to create a new slot for the
-    /// candidate's arena, should it need one. That is the candidate's own location, or the other
-    /// file system if `moves_rings` is set.
+    /// Chooses where to create a new slot if the orphan's arena has to move to one, and returns
+    /// that location as an index into `self.searched`. Normally it is where the orphan was found.
+    /// On a retry after a failure, it is the other one of `spool.dir` and `ring.dir`.
     ///
-    /// Each location has two entries in `searched`: one for the current directory layout, followed
-    /// by one for that of logdrive's first release. New slots always use the current layout.
+    /// `self.searched` lists each of these directories twice: with the current layout at an even
+    /// index, and then with the layout of logdrive's first release. New slots use the current one.
     fn arena_location(&self, candidate: Candidate) -> usize {
         let here = candidate.slot_dirs / 2 * 2;
         if candidate.moves_rings { self.searched.len() - 2 - here } else { here }
@@ -287,7 +290,7 @@ impl Adoption {
         };
         match finished {
             // Unknown files may keep the directory in place, so it is not reopened at every scan.
-            Ok(None) => self.refuse(candidate.instance),
+            Ok(None) => self.postpone(candidate.instance),
             // The rings are committed, so the spool is closed until there is room. Any process may
             // take it.
             Ok(Some(_closed)) if !self.has_room() => self.waiting.push_back(candidate),
@@ -306,39 +309,40 @@ impl Adoption {
 
     /// Counts a failed adoption and decides when to retry it.
     ///
-    /// If rings and spools have separate roots, the first error leads to an immediate retry that
-    /// moves the arena to a new slot under the other root. In all other cases, including a panic,
-    /// scans skip the slot for [`RETRY_AFTER`].
+    /// The orphan's file system may be full. So if `spool.dir` and `ring.dir` differ, the first
+    /// error leads to an immediate retry that commits the ring records to a new spool in the other
+    /// directory. In all other cases, including a panic, scans skip the slot for [`RETRY_AFTER`].
     fn on_failure(&mut self, candidate: Candidate, failure: Failure) {
         self.has_failed = true;
         let counters = &self.shared.counters.batch;
         match failure {
-            Failure::Refused(_kept) => {
+            Failure::Error(_kept) => {
                 counters.spool_errors.add(1);
                 if !candidate.moves_rings && self.searched.len() > 2 {
-                    return self.unsealed.push(Candidate { moves_rings: true, ..candidate });
+                    return self.with_arena.push(Candidate { moves_rings: true, ..candidate });
                 }
             }
             Failure::Panic => counters.panics.add(1),
         }
         counters.recovery_failures.add(1);
-        self.refuse(candidate.instance);
+        self.postpone(candidate.instance);
     }
 
-    fn refuse(&mut self, instance: InstanceId) {
+    fn postpone(&mut self, instance: InstanceId) {
         self.give_up(instance);
-        self.refused.insert(instance, self.shared.clock.moment());
+        self.postponed.insert(instance, self.shared.clock.moment());
     }
 }
 
 /// A slot that looked like an orphan during a scan.
 #[derive(Clone, Copy)]
 struct Candidate {
-    /// The index of the slot's location in `Adoption::searched`.
+    /// Where the slot was found, as an index into the scanned directories (`Adoption::searched`).
     slot_dirs: usize,
     instance: InstanceId,
-    /// Whether to move the arena to a new slot, from the disk to tmpfs or the reverse. This is set
-    /// for the retry after a failed adoption, since the spool's file system may be full.
+    /// Whether to commit the ring records to a new slot on the other file system (tmpfs instead of
+    /// the disk, or the reverse). It is set for the retry after a failed adoption, because the
+    /// orphan's own spool may have had no room for them.
     moves_rings: bool,
 }
 
@@ -349,7 +353,7 @@ impl Candidate {
 }
 
 enum Failure {
-    Refused(AdoptError),
+    Error(AdoptError),
     Panic,
 }
 
@@ -357,7 +361,7 @@ enum Failure {
 fn caught<T>(step: impl FnOnce() -> Result<T, AdoptError>) -> Result<T, Failure> {
     // Unwind safety: the slot and all state derived from it are dropped by the panic.
     match catch_unwind(AssertUnwindSafe(step)) {
-        Ok(outcome) => outcome.map_err(Failure::Refused),
+        Ok(outcome) => outcome.map_err(Failure::Error),
         Err(_panic) => Err(Failure::Panic),
     }
 }

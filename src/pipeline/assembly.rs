@@ -39,10 +39,11 @@ pub(crate) struct Stores {
 }
 
 impl Stores {
-    /// Creates a slot under `slot_dirs`, calls `add` to put further files such as the arena into
-    /// it, and then creates the spool.
+    /// Creates a slot under `slot_dirs`, with its spool and the resources that the sender needs.
+    /// `add` puts further files into the slot, such as the arena, and its result is passed on.
     ///
-    /// The spool comes last, so that a failure leaves nothing that is hard to remove.
+    /// The spool is created last, because the cleanup after a failure (`Slot::discard`) does not
+    /// delete spool files.
     pub(crate) fn make<T>(
         slot_dirs: &SlotDirs,
         settings: &Settings,
@@ -117,15 +118,17 @@ impl Stores {
         }
     }
 
-    /// Builds the spool writer, the sender, and the adoption of orphans under `slot_dirs`.
+    /// Returns the parts that a destination's threads run: the spool's writer, the sender, and the
+    /// `Adoption` that recovers the orphans under `slot_dirs`.
     ///
-    /// `arena` is the client's own arena. A relay has none.
+    /// `arena` is the client's own arena. A relay has none. `rejection_mode` says whether a batch
+    /// that the server rejects is dropped as a whole or split to deliver its valid records.
     pub(crate) fn assemble(
         self,
         shared: &DestinationContext,
         slot_dirs: SlotDirs,
         arena: Option<Arc<Arena>>,
-        refusals: RejectionMode,
+        rejection_mode: RejectionMode,
     ) -> (spool::Writer, Sender, Adoption) {
         let adoption =
             Adoption::new(shared.clone(), slot_dirs, self.adopt_options(&shared.settings));
@@ -134,7 +137,7 @@ impl Stores {
         let in_flight_bytes_total = self.in_flight_bytes_total(&shared.settings);
         let sender = Sender::new(sender::Parts {
             in_flight_bytes_total,
-            rejection_mode: refusals,
+            rejection_mode,
             own: SpoolHandle { reader: self.reader, writer: None, slot: self.slot },
             arena: arena.map(|arena| (arena, shared.destination)),
             topic_metadata: shared.topic_metadata.clone(),

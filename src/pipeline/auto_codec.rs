@@ -6,8 +6,8 @@
 
 use crate::config::Compression;
 
-/// The batcher counts as unable to keep up once this many consecutive reads of the rings and other
-/// sources have left records behind. A short burst of logging causes fewer.
+/// The batcher counts as unable to keep up after it has filled this many slices in a row, each time
+/// with more records still waiting. A short burst of logging does not reach this number.
 const FULL_SLICES_MIN: u32 = 8;
 /// A spool backlog above this size shows that the network is the bottleneck. A smaller backlog may
 /// just be in flight.

@@ -25,7 +25,8 @@ const RESERVE_DIVISOR: u64 = 10;
 const PAUSE_MIN: Duration = Duration::from_millis(1);
 /// The maximum backoff if the spool is full. It is short, since any acknowledgement can free space.
 const PAUSE_FULL_MAX: Duration = Duration::from_millis(32);
-/// The maximum backoff after an I/O error. It is longer, since each attempt costs system calls.
+/// The maximum backoff after an I/O error. It is longer than the one for a full spool, since each
+/// attempt costs system calls.
 const PAUSE_ERROR_MAX: Duration = Duration::from_millis(512);
 
 /// While the spool is so full that records below WARN are refused, the disk usage of the other
@@ -50,9 +51,10 @@ pub(crate) struct Backpressure {
     pause: Duration,
     only_urgent: bool,
     headroom: Headroom,
-    /// When the other slots' usage was last measured.
+    /// When the disk usage of the other slots that share the spool quota was last measured.
     checked_at: Moment,
-    /// When a commit last found the spool full. Cleared once an event has reported room again.
+    /// When a commit last found the spool full. It is reset to `None` when `Event::SpoolHasRoom` is
+    /// emitted.
     full_at: Option<Moment>,
 }
 
@@ -79,7 +81,8 @@ impl Backpressure {
         }
     }
 
-    /// Shares the quota with the slots under `slot_dirs` from now on.
+    /// Switches to the directories `slot_dirs` after this process's slot has moved there. From now
+    /// on, the other slots in those directories count against the spool quota.
     pub(crate) fn move_to(&mut self, slot_dirs: SlotDirs) {
         self.slot_dirs = slot_dirs;
     }
@@ -126,13 +129,14 @@ impl Backpressure {
         self.policy == SpoolFull::DropOldest
     }
 
-    /// Updates the state that decides whether new records are admitted. It tells `writer` how much
-    /// of the shared quota other slots use, and checks whether only the space reserved for WARN and
-    /// above is left. `is_blocked` is true while a failed commit awaits its retry.
+    /// Checks whether the spool is so full that only records of WARN and above may be accepted.
+    /// `is_blocked` is true while a failed commit awaits its retry.
     ///
-    /// Measuring the other slots is expensive, so it is skipped unless the result is needed. After
-    /// a measurement under `spool.full=drop_oldest`, this returns the number of bytes to evict from
-    /// orphans to meet the quota. Otherwise it returns `None`.
+    /// Other slots share the spool's quota, so this also measures their size and passes it to
+    /// `writer`. That is expensive, and is skipped unless the result is needed.
+    ///
+    /// Returns the number of bytes to evict from orphans to meet the quota. Returns `None` if
+    /// nothing was measured, or if the policy is not `spool.full=drop_oldest`.
     pub(crate) fn poll(
         &mut self,
         now: Moment,

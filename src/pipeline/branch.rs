@@ -21,8 +21,8 @@ use crate::ring::{Arena, Registry};
 use crate::sender::RejectionMode;
 use crate::slots::{Slot, SlotDirs};
 
-/// A branch (the stages of one destination) whose files exist but which is not yet connected to the
-/// rings.
+/// One destination of a client that is starting. Its slot, spool and encoders exist, but it is not
+/// connected to the rings yet.
 pub(super) struct Prepared {
     pub(super) stores: Stores,
     pub(super) shared: DestinationContext,
@@ -58,7 +58,8 @@ impl Prepared {
         Ok(Self { stores, shared, slot_dirs, encoders })
     }
 
-    /// Connects the destination to the `rings`, and builds its batcher, encoders and sender.
+    /// Builds this destination's batcher, which reads from `rings`, and its sender. Returns the
+    /// handles to the destination's threads and statistics.
     ///
     /// `others` are further sources of records, such as a sidecar's files. The threads start
     /// immediately if there are any, or if there are orphans to adopt. Otherwise the first record

@@ -52,6 +52,10 @@ struct State {
 
 impl Console {
     /// Creates the console output. Its thread starts when the first record is printed.
+    ///
+    /// `redact` lists the attributes whose values are hidden, as in the option of that name.
+    /// `sends_types` says whether a destination keeps attribute types. Both make the console read
+    /// records the way the encoder does.
     pub(crate) fn new(counters: Arc<Counters>, redact: Option<String>, sends_types: bool) -> Self {
         let reader = Reader::new(redact.as_deref()).with_sites(None, sends_types);
         Self { shared: Arc::default(), counters, has_thread: false, reader }

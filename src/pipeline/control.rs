@@ -1,4 +1,6 @@
-//! Applies the requests of the control file to a client. The main batcher polls once a second.
+//! Applies the control file to a client. Commands such as `logdrive level` write requests to that
+//! file, to change the settings of running processes. The main destination's batcher polls it once
+//! a second.
 
 use std::fmt::Write as _;
 use std::panic::RefUnwindSafe;
@@ -13,14 +15,18 @@ use crate::slots::SlotDirs;
 use crate::slots::control::{self, Request};
 use crate::sys::{file, uptime};
 
-/// The keys of the control file's requests for the level and the rate limit. Each is also the name
-/// of the option that it overrides.
+/// The name of the option that sets the log level. An entry with this key in the control file
+/// overrides that option.
 pub(crate) const LEVEL: &str = "level";
+/// The name of the option that limits each call site's rate. An entry with this key in the control
+/// file overrides that option.
 pub(crate) const RATE_MAX: &str = "site.rate_max";
-/// The key of the control file's request to deliver the records in the flight recorder.
+/// An entry with this key in the control file asks running clients to deliver the records in their
+/// flight recorders.
 pub(crate) const DUMP: &str = "dump";
-/// Each change through the control file is logged as a record. This is the maximum number of such
-/// records that wait for room in the rings. The oldest is discarded first.
+/// The maximum number of log messages about changed settings that may wait for room in the rings.
+/// One is logged whenever a command such as `logdrive level` changes a setting of the running
+/// client. The oldest is discarded first.
 const UNLOGGED_MAX: usize = 16;
 
 /// The settings from the control file that temporarily replace the application's own.
@@ -30,13 +36,17 @@ pub(crate) struct Overrides {
     pub rate_max: Option<u32>,
 }
 
-/// A client whose log calls are affected by the requests in the control file.
+/// A client whose level and rate limit can be changed while it runs. Commands such as
+/// `logdrive level` write the changes to a *control file*, which every process with that client
+/// name polls.
 pub(crate) trait Controlled: Send + Sync + RefUnwindSafe {
-    /// Applies `overrides` in place of the previous ones. Returns `false` if the new level rules
-    /// cannot be applied, because the process has reached its limit on different rules.
+    /// Sets the temporary level and rate limit in `overrides`, in place of any earlier ones.
+    /// Returns `false` if the level cannot be set, because a client can only use a limited number
+    /// of distinct sets of per-logger levels.
     fn apply(&self, overrides: &Overrides) -> bool;
 
-    /// Returns the values of [`LEVEL`] and [`RATE_MAX`] that are in effect.
+    /// Returns the current values of the options named by [`LEVEL`] and [`RATE_MAX`], as text and
+    /// in that order. They include any temporary changes.
     fn effective(&self) -> [String; 2];
 
     /// Requests delivery of the records in the flight recorder. Returns `false` if there is no
@@ -48,21 +58,26 @@ pub(crate) trait Controlled: Send + Sync + RefUnwindSafe {
     fn log_change(&self, text: &str) -> bool;
 }
 
-/// Polls the control file for one process and applies its requests to the client.
+/// Polls the control file, in which commands such as `logdrive level` leave requests for running
+/// processes, and applies them to the client. A request changes the level or the rate limit for a
+/// while, or asks for the records in the flight recorder.
 pub(super) struct Follower {
     path: PathBuf,
-    /// The requests from the latest valid file. They are kept so that they still expire while the
-    /// file is damaged.
+    /// The entries of the control file when it was last read successfully. They are kept so that
+    /// they still expire on time if the file becomes invalid.
     requests: Vec<Request>,
-    /// The requests that are in effect. `None` before the first poll, because a forked child may
-    /// have inherited any overrides.
+    /// The control file's level and rate limit entries that the client currently follows.
+    ///
+    /// It starts as `None`, so that the first poll applies the file even if it is empty. That
+    /// removes any temporary settings that a forked child has inherited from its parent.
     applied: Option<Vec<Request>>,
     error: Option<String>,
     unlogged: Vec<String>,
-    /// The system uptime up to which requests to dump the flight recorder are ignored. They either
-    /// predate this process or were already served.
+    /// A request for the flight recorder's records is ignored unless it was made after this time,
+    /// given as system uptime. Earlier requests predate this client or were already served.
     dumped_until: Duration,
-    /// The ID of the last served dump request, and whether the client had a flight recorder.
+    /// The ID of the last served request for the flight recorder's records, and whether the client
+    /// had a recorder to serve it from. Both are published for the command that made the request.
     dump: Option<(String, bool)>,
 }
 
@@ -108,7 +123,8 @@ impl Follower {
         self.path = slot_dirs.control_file();
     }
 
-    /// Reads the file and applies any change. Returns a warning once for each new error.
+    /// Reads the control file and applies any changed settings to `client`. If the file cannot be
+    /// read or applied, returns the text of a warning, but only once for the same error.
     pub(super) fn poll(&mut self, client: &dyn Controlled) -> Option<String> {
         let read = read(&self.path).map(|requests| self.requests = requests);
         let error = self.apply(client).and(read).err();
@@ -155,7 +171,9 @@ impl Follower {
         outcome
     }
 
-    /// Returns the applied requests and effective values as JSON, for `logdrive level`.
+    /// Returns a JSON object with the IDs of the control file's entries that were applied, the
+    /// client's current level and rate limit, and any error. `logdrive level` reads it from the
+    /// statistics file to confirm its change.
     pub(super) fn status(&self, client: &dyn Controlled) -> String {
         let mut out = String::from("{\"applied\":[");
         let dump = self.dump.iter().map(|(id, _)| id.clone());

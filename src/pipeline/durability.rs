@@ -24,7 +24,8 @@ pub(crate) struct DurabilityWarnings {
     notifier: Notifier,
     spool: Arc<DiskStatus>,
     spool_root: PathBuf,
-    /// How many fallbacks to memory have been reported.
+    /// How often the spool had fallen back from its files to memory when the last event was
+    /// emitted.
     fallbacks_reported: u64,
 }
 
@@ -74,7 +75,9 @@ impl DurabilityWarnings {
     }
 }
 
-/// Returns whether `user` is a systemd dynamic user whose default directories are deleted with it.
+/// Returns whether systemd will delete the rings and the spool when this service stops. That
+/// happens if the user ID `user` comes from `DynamicUser=`, and neither `ring.dir` nor `spool.dir`
+/// is set.
 pub(crate) fn is_ephemeral(settings: &Settings, user: u32) -> bool {
     let is_default = settings.spool.dir.is_none() && settings.ring.dir.is_none();
     is_default && DYNAMIC_USERS.contains(&user)

@@ -36,12 +36,13 @@ pub(crate) const RAW_BATCH_BYTES_MAX: usize = 2 << 20;
 const RATIO_AT_START: f64 = 2.0;
 /// The weight of each batch in the moving average of the compression ratio.
 const RATIO_WEIGHT: f64 = 0.2;
-/// The limit on the uncompressed bytes that all encoders together take on at a time in order to
-/// fill batches for many topics or partitions. Each encoder gets an equal share as its slice size.
+/// Slices are enlarged if their records are spread over many topics or partitions, so that batches
+/// still fill up. This limits the uncompressed size of such a slice, times the number of encoders.
 const SPREAD_BYTES_MAX: usize = 4 << 20;
 
-/// Records with keys are spread over a topic's partitions, so the batcher collects more of them at
-/// a time: one batch's worth of bytes for every this many partitions, as far as memory allows.
+/// Records with keys are spread over a topic's partitions, so the batcher collects larger slices
+/// for them. It aims for `partitions / PARTITIONS_PER_BATCH` times the size of one batch, as far as
+/// memory allows.
 const PARTITIONS_PER_BATCH: usize = 16;
 /// The approximate space that a spool frame needs in addition to the batch that it holds.
 const FRAME_OVERHEAD_BYTES: u64 = 256;
@@ -81,7 +82,8 @@ pub(crate) struct Ticket {
     pub first_record: u64,
     /// The clock calibration that converts the records' ticks to wall-clock time.
     pub calibration: Calibration,
-    /// Whether to compress with the configured codec.
+    /// Whether to compress the slice's batches with the configured codec. If not, they stay
+    /// uncompressed, which `codec=auto` chooses while the batcher cannot keep up.
     pub compresses: bool,
 }
 
@@ -101,8 +103,8 @@ pub(crate) struct SealedBatch {
 /// atomically.
 #[derive(Debug)]
 pub(crate) struct SealedGroup {
-    /// The sequence number, first record number and other parameters of the slice of records from
-    /// which these batches were encoded.
+    /// The parameters with which the batcher submitted these records for encoding. They give the
+    /// group's place in the commit order and the number of its first record.
     pub ticket: Ticket,
     batches: Vec<SealedBatch>,
     positions: Vec<SourcePosition>,
@@ -220,9 +222,8 @@ pub(crate) struct Encoder {
     open: Vec<OpenBatch>,
     /// The highest partition count among the streams that had keyed records in the last slice.
     keyed_partitions: usize,
-    /// The number of uncompressed bytes to collect for the next slice if its records are spread
-    /// over topics and partitions like those of the last one. More topics need more bytes to fill a
-    /// batch.
+    /// The size that the next slice needs to fill a batch, in uncompressed bytes. It is estimated
+    /// from the last slice: the more topics and partitions its records went to, the larger it is.
     spread_bytes: usize,
     arena_bytes: usize,
     spare_bodies: Vec<Vec<u8>>,
@@ -270,13 +271,14 @@ impl Encoder {
         })
     }
 
-    /// Makes a new encoder read the records of another process. `table` holds the call-site
-    /// descriptors from that process's arena.
+    /// Returns this encoder, set up for records that another process logged. `table` holds the
+    /// call-site descriptors from that process's arena. Call it before anything is encoded.
     pub(super) fn with_stored_sites(self, table: Arc<[u8]>) -> Self {
         Self { stored_sites: Some(table), ..self }
     }
 
-    /// Makes the encoder add the records and bytes of each call site to `counts` from now on.
+    /// Sets the shared counters in which the encoder tallies how many records and bytes each call
+    /// site has logged.
     pub(super) fn count_sites_in(&mut self, counts: Arc<SiteCounts>) {
         self.site_counter = SiteCounter::new(counts);
     }
@@ -308,13 +310,15 @@ impl Encoder {
             self.raw_batch_bytes().saturating_mul(spread).min(storable as usize).min(memory);
     }
 
-    /// Tells the encoder the size of the arena. Records occupy the arena until they are committed,
-    /// so a slice that is larger than one batch is limited to a quarter of this size.
+    /// Tells the encoder the size of the arena. The encoder may ask for larger slices to fill the
+    /// batches of several topics, but not for more than a quarter of the arena, because records
+    /// occupy the arena until they are committed.
     pub(super) fn set_arena_bytes(&mut self, bytes: usize) {
         self.arena_bytes = bytes;
     }
 
-    /// Empties the open batches, and frees the builders beyond [`BUILDER_BYTES_MAX`].
+    /// Prepares for the next slice by emptying the batch builders. They keep their buffers up to a
+    /// total of [`BUILDER_BYTES_MAX`] bytes, and the other buffers are freed.
     fn reset(&mut self) {
         self.keyed_partitions = 0;
         self.mapping.evict_plans();
@@ -348,8 +352,11 @@ impl Encoder {
         self.spare_bodies.truncate(SPARE_BODIES_MAX);
     }
 
-    /// Encodes all records of `slice` into a group of batches. The function is not inlined, so that
-    /// `.ci/c-package` can measure it.
+    /// Encodes all records of `slice` into a group of batches. `ticket` supplies the numbers for
+    /// the batches and records, the conversion of timestamps, and whether to compress.
+    ///
+    /// The function is not inlined, because `.ci/c-package` finds it by its symbol to count the
+    /// instructions that it executes.
     #[inline(never)]
     pub(crate) fn encode(
         &mut self,
@@ -496,7 +503,9 @@ impl Encoder {
         Ok(true)
     }
 
-    /// Appends a record that was read from `encoded`, or a placeholder if it is malformed.
+    /// Appends one record to its stream's batch. `encoded` is the record as the slice stores it,
+    /// and `read` is the result of parsing that. A malformed record is replaced by an ERROR record
+    /// which says that a record was unreadable.
     #[inline(always)]
     fn push(
         &mut self,
@@ -523,9 +532,11 @@ impl Encoder {
         Ok(())
     }
 
-    /// Appends `record` to its stream's batch, and returns the uncompressed bytes that it takes
-    /// there. `bytes` is an estimate of that size, which decides whether a new batch must be
-    /// started first.
+    /// Appends `record` to its stream's open batch, and returns by how many uncompressed bytes the
+    /// batch grew.
+    ///
+    /// `bytes` is an estimate of the record's size. If that does not fit, the batch is first sealed
+    /// and added to `group`, and the record starts a new one.
     #[inline]
     fn append(
         &mut self,

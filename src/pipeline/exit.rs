@@ -29,10 +29,11 @@ static HAS_HANDLER: AtomicBool = AtomicBool::new(false);
 #[derive(Default)]
 struct Open {
     unflushed: Vec<Weak<Mutex<Pipeline>>>,
-    /// Pipelines that are flushed and only remain to be closed. Either the exit handler has
-    /// delivered all of their own records, or a language binding has flushed them.
+    /// Pipelines that need no further flush at exit, but still have to be closed. Either their
+    /// flush at exit has succeeded, or a language binding has flushed them itself.
     flushed: Vec<Weak<Mutex<Pipeline>>>,
-    /// The part of [`TIMEOUT`] that exit flushes have already used.
+    /// How long flushing has delayed the exit of the process so far. It counts against the total
+    /// limit, [`TIMEOUT`].
     waited: Duration,
 }
 

@@ -8,18 +8,22 @@
 use crate::coordination::topic_loads::TopicLoads;
 use crate::ring::StreamSet;
 
-/// The spool space that is kept for topics that can be delivered while others are blocked, in
-/// segments. They need three: the one being written, one that awaits compaction, and the next one.
+/// The size of the *headroom*, in segments. The headroom is spool space that an undeliverable topic
+/// may not fill, so that the other topics keep working. Those need three segments: the one being
+/// written, one that awaits compaction, and the next one.
 const HEADROOM_SEGMENTS: u64 = 3;
-/// The space kept for topics that can be delivered is at least the spool quota divided by this. In
-/// a large spool, that also leaves room for the records that are already in the rings.
+/// In a large spool, the space that an undeliverable topic must leave to the others is raised to
+/// `quota / HEADROOM_DIVISOR`. The extra space absorbs the records that are already in the rings
+/// when the topic is restricted.
 const HEADROOM_DIVISOR: u64 = 10;
-/// A topic with a small backlog may always use the space that is kept for deliverable topics, even
-/// if it is blocked. A backlog is small if it is less than that space divided by this.
+/// A topic with a small backlog is never restricted in favor of other topics, even if it cannot be
+/// delivered. A backlog is small if it is below `Headroom::bytes / SMALL_DIVISOR`.
 const SMALL_DIVISOR: u64 = 8;
-/// While the spool is nearly full, the topic with the largest backlog may only store WARN and above
-/// once that backlog reaches the quota divided by this. The topic need not have failed, because its
-/// server may hang, or the spool may fill before the first response.
+/// In a nearly full spool, the topic with the largest backlog is treated as undeliverable if that
+/// backlog is at least `quota / LARGE_DIVISOR`. Its records below WARN are then refused.
+///
+/// Waiting for a delivery error is not enough, because the topic's server may hang, or the spool
+/// may fill before the first response.
 const LARGE_DIVISOR: u64 = 4;
 
 /// Keeps part of the spool free for topics that can be delivered, so that a blocked topic cannot
@@ -44,19 +48,22 @@ impl Headroom {
         self.limited
     }
 
-    /// Lets all streams store records of any severity again. This is called while the spool is not
-    /// nearly full, and always under `spool.full=drop_oldest`.
+    /// Lifts the restrictions that `limit` has put on streams, so that none has to refuse records
+    /// to leave spool space for other topics.
     pub(super) fn clear(&mut self) {
         self.limited = StreamSet::NONE;
     }
 
-    /// Decides which streams may no longer store records below WARN while the spool is nearly full,
-    /// and returns them. `topics` holds each stream's topic, indexed by stream ID.
+    /// Returns the streams that must refuse records below WARN, so that the rest of a nearly full
+    /// spool is left to other topics. `loads` has each topic's backlog and delivery state, and
+    /// `topics` holds each stream's topic, indexed by stream ID.
     ///
-    /// A stream whose topic is blocked or has the largest backlog is restricted, but only if
-    /// another topic can be delivered and so benefits. While no other topic can be delivered, as in
-    /// an outage, a restricted stream stays restricted. It would otherwise fill the space kept for
-    /// the others.
+    /// A stream is restricted if its topic cannot be delivered, or if its backlog is large and the
+    /// largest of all. A stream with a small backlog is never restricted.
+    ///
+    /// If no other topic can be delivered, as in an outage, a new restriction would help nobody, so
+    /// none is added. Existing ones stay, or their streams would fill the space kept for the
+    /// others.
     pub(super) fn limit(&mut self, loads: &TopicLoads, topics: &[String]) -> StreamSet {
         let largest = loads.topics.values().map(|load| load.bytes).max().unwrap_or(0);
         let flows = |topic: &String| loads.is_online && !loads.of(topic).is_blocked;

@@ -12,15 +12,17 @@ use crate::config::{Console, Settings, SpoolOrder};
 /// records, so that batches are larger and the spool holds more.
 const LAG_MIN: Duration = Duration::from_secs(2);
 
-/// The extended linger is this multiple of the configured one, up to [`EXTENDED_MAX`].
+/// While delivery is behind, the batcher waits this many times the configured `linger` for more
+/// records, but it does not extend the wait beyond [`EXTENDED_MAX`].
 const FACTOR: u32 = 10;
 const EXTENDED_MAX: Duration = Duration::from_millis(200);
 
-/// Returns how long the batcher may collect records before it encodes them. `lag` is the age of the
-/// oldest undelivered record.
+/// Returns how long the batcher may collect records before it encodes them. That is the `linger`
+/// option, which may be extended if `lag`, the age of the oldest undelivered record, shows that
+/// delivery is behind.
 ///
-/// `has_only_rings` is false in a sidecar. Its inputs are only acknowledged once they are
-/// committed, so it never waits longer than the configured `linger`.
+/// `has_only_rings` is false in a sidecar, where the wait is never extended. A sidecar acknowledges
+/// its input only after the commit, so a longer wait would delay the programs that send to it.
 pub(super) fn effective(settings: &Settings, has_only_rings: bool, lag: Duration) -> Duration {
     let linger = settings.batch.linger;
     let may_extend = has_only_rings

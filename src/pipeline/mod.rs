@@ -5,14 +5,19 @@
 //!                                    ^- Mailbox, FlushTracker, Counters -^
 //! ```
 //!
-//! [`Pipeline::start`] builds the stages, the first record starts the threads, and
-//! [`Pipeline::begin_stop`] ends them. `logdrive-batch` and `logdrive-send` always run; workers,
-//! console output and name resolution add threads as needed.
+//! [`Pipeline::start`] builds the stages. The threads start with the first record, or at once if
+//! there are orphans to adopt or sources besides the rings. From then on, each destination has a
+//! `logdrive-batch` and a `logdrive-send` thread, until [`Pipeline::begin_stop`] begins the
+//! shutdown. Parallel encoding, console output, events, warnings and name resolution add threads as
+//! needed.
 //!
-//! A client has one set of rings. Every later stage exists once per destination (`branch`).
+//! A client has one set of rings. Every later stage exists once per destination (`branch`). The
+//! *main destination* is the first one, which the client's own URL names.
 //!
-//! Records that are undelivered at shutdown stay in the slot. The next process with the same name
-//! recovers them (`adopt`).
+//! Records that are undelivered at shutdown or after a crash stay in the slot, and the next process
+//! with the same name recovers them. `adoption` finds such orphans, and `orphan` commits the
+//! records in their rings to their spools. `reclaim` does some of this while a client opens, and
+//! `recovery_wait` waits for the delivery at close and exit.
 
 use std::io;
 use std::sync::{Arc, Weak};
@@ -23,7 +28,7 @@ use crate::batch::LevelError;
 use crate::config::Settings;
 use crate::pipeline::branch::{Branch, Prepared};
 use crate::pipeline::control::Controlled;
-use crate::pipeline::recovery::RecoveryWaiter;
+use crate::pipeline::recovery_wait::RecoveryWaiter;
 use crate::pipeline::source::{RecordSource, Rings};
 use crate::pipeline::stop::{FlushRequest, Stopping, StoppingDestination};
 use crate::pipeline::telemetry::Telemetry;
@@ -49,7 +54,7 @@ mod branch;
 mod console;
 pub(crate) mod context;
 pub(crate) mod control;
-mod crash;
+mod crash_report;
 mod durability;
 pub(crate) mod encode;
 pub(crate) mod exit;
@@ -59,7 +64,7 @@ mod mapping;
 pub(crate) mod orphan;
 pub(crate) mod prepare;
 mod reclaim;
-pub(crate) mod recovery;
+pub(crate) mod recovery_wait;
 mod refusals;
 pub(crate) mod relay;
 pub(crate) mod source;
@@ -107,7 +112,8 @@ impl StartError {
 /// The rings of one client in one process, and the stages that deliver their records.
 pub(crate) struct Pipeline {
     registry: Arc<Registry>,
-    /// The stages of each destination. The main destination is first.
+    /// The threads and statistics of each destination. The first is the *main destination*, the one
+    /// that the client's own URL names.
     branches: Vec<Branch>,
 }
 
@@ -142,7 +148,8 @@ pub(crate) fn private_arena(settings: &Settings) -> Result<Arena, StartError> {
     arena.map_err(StartError::io("map the rings"))
 }
 
-/// Creates the files of all destinations, and the arena. A failure leaves none of them.
+/// Creates the slot, spool and encoders of each destination, and the arena that they share. Returns
+/// the destinations in order, the arena and its options. A failure leaves no files behind.
 fn prepare_branches(
     settings: &Arc<Settings>,
     clock: Clock,
@@ -224,12 +231,13 @@ impl Pipeline {
         &self.registry
     }
 
-    /// Sets the client to which the control file applies.
+    /// Registers the client whose level and rate limit commands such as `logdrive level` may change
+    /// at run time. The batcher polls a file for such changes (see `control`).
     pub(crate) fn control(&self, client: Weak<dyn Controlled>) {
         self.branches[0].telemetry.controlled.get_or_init(|| client);
     }
 
-    /// Returns whether the main destination's background threads were started.
+    /// Returns whether the background threads of the client's first destination were started.
     pub(crate) fn has_threads(&self) -> bool {
         !self.branches[0].threads.are_unstarted()
     }
@@ -290,17 +298,19 @@ impl Pipeline {
         Some(Stopping { destinations, main: self.telemetry() })
     }
 
-    /// Returns the main destination's metrics and warnings, which need no lock on the pipeline.
+    /// Returns a handle to the statistics and warnings of the client's first destination. The
+    /// caller can use it after releasing the mutex that guards the pipeline.
     pub(crate) fn telemetry(&self) -> Telemetry {
         self.branches[0].telemetry.clone()
     }
 
-    /// Like [`Pipeline::telemetry`], for every destination.
+    /// Returns a handle to the statistics and warnings of each destination. The first is the one
+    /// that [`Pipeline::telemetry`] returns.
     pub(crate) fn all_telemetry(&self) -> Vec<Telemetry> {
         self.branches.iter().map(|branch| branch.telemetry.clone()).collect()
     }
 
-    /// Returns the current statistics of the main destination.
+    /// Returns the current statistics of the client's first destination.
     pub(crate) fn snapshot(&self) -> Snapshot {
         self.snapshot_of(0)
     }

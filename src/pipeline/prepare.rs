@@ -39,10 +39,12 @@ const ARENA_BYTES_MIN: u64 = MIB;
 const SPOOL_BYTES_MAX: u64 = 64 * MIB;
 /// The smallest default segment size. It holds a typical batch of incompressible records.
 const SEGMENT_BYTES_MIN: u64 = 512 * KIB;
-/// A quarter of a tmpfs stays free for other programs, but at most this much.
+/// The upper limit on the space that logdrive leaves free on a tmpfs for other programs. Below this
+/// limit, it leaves a quarter of the tmpfs.
 const OTHERS_BYTES_MAX: u64 = 256 * MIB;
-/// The number of processes that always get a file for their arena, even if it uses the part of the
-/// tmpfs that is meant to stay free for other programs.
+/// Up to this many processes may put their arenas on one tmpfs, even if that takes space meant for
+/// other programs. Once the tmpfs is that full, further processes keep their rings in private
+/// memory, which does not survive a crash.
 const GUARANTEED_ARENAS: u64 = 16;
 /// The largest default quota of a spool on disk.
 pub(crate) const DISK_SPOOL_BYTES: u64 = 1024 * MIB;
@@ -113,7 +115,11 @@ pub(crate) fn make_arena(
     Ok((arena.map_err(StartError::io("map the rings"))?, options))
 }
 
-/// Creates an arena in a new file and passes it to `prepare`. A failure leaves no file.
+/// Creates an arena in a new file at `path`. A failure leaves no file.
+///
+/// `recorder_bytes` is the size of each thread's flight recorder buffer. If `is_sparse` is set, the
+/// file's space is allocated on demand instead of now. `prepare` does any further setup of the
+/// arena, and its failure removes the file too.
 pub(crate) fn create_arena(
     path: &Path,
     (destination_infos, recorder_bytes): (&[DestinationInfo], usize),
@@ -134,7 +140,8 @@ pub(crate) fn create_arena(
 }
 
 /// Returns whether the arena at `path` must not allocate more memory. That is the case if many
-/// processes share its tmpfs, and only the space that is kept for other programs is still free.
+/// processes share its tmpfs, and the free space has fallen below the amount that logdrive leaves
+/// for other programs.
 pub(crate) fn must_stop_growing(path: &Path) -> bool {
     let dir = path.parent().unwrap_or(path);
     let Ok(system) = FileSystem::of(dir) else { return false };
@@ -143,7 +150,8 @@ pub(crate) fn must_stop_growing(path: &Path) -> bool {
     share.free_bytes < share.others_bytes() && slots::count_beside(dir) > GUARANTEED_ARENAS
 }
 
-/// Creates empty topic metadata. Only Kafka partitions records by key.
+/// Creates an empty table of the topics' partition counts and batch size limits. The table also
+/// notes whether the output assigns records to partitions by their key, which only Kafka does.
 pub(crate) fn topic_metadata(settings: &Settings) -> Arc<TopicMetadata> {
     Arc::new(TopicMetadata::new(settings.target.scheme.routing == Routing::Partitions))
 }
@@ -196,8 +204,9 @@ pub(crate) fn spool_options(slot: &Slot, settings: &Settings) -> spool::Options 
     }
 }
 
-/// Returns the quota of the spools below `root`, regardless of how much of their file system is in
-/// use.
+/// Returns the size limit for all of an application's spools in the directory `root`. This is
+/// `spool.bytes_max` if that is set. Otherwise it is derived from the total size of the file
+/// system, without regard to how much of it is free.
 pub(crate) fn nominal_quota_bytes(root: &Path, settings: &Settings) -> u64 {
     let automatic = || match FileSystem::of(root) {
         Ok(system) if system.is_tmpfs() => {
@@ -212,7 +221,8 @@ pub(crate) fn nominal_quota_bytes(root: &Path, settings: &Settings) -> u64 {
     settings.spool.bytes_max.unwrap_or_else(automatic)
 }
 
-/// The space that a file system has for the spools that share a quota.
+/// The total and the available space of the file system that holds an application's spools. Their
+/// default quota on a disk is derived from it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Volume {
     /// The size of the file system, or `u64::MAX` if it reports none.
@@ -223,7 +233,8 @@ pub(crate) struct Volume {
 }
 
 impl Volume {
-    /// Measures `system`, which holds the spools of `settings`.
+    /// Takes the total and free space from `system`, the file system of the spool directory. The
+    /// space that the spools of the application in `settings` already occupy counts as available.
     pub(crate) fn new(system: &FileSystem, settings: &Settings) -> Self {
         if system.total_bytes == 0 {
             return Self { total_bytes: u64::MAX, available_bytes: u64::MAX };
@@ -251,7 +262,8 @@ impl Volume {
     }
 }
 
-/// The capacity of a tmpfs, as measured when a process starts.
+/// The measurements from which a process derives default arena and spool sizes on a tmpfs: its
+/// total and free space, the memory limit, and how many processes share it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct TmpfsBudget {
     /// The size of the tmpfs, or `u64::MAX` if it has no limit.
@@ -259,7 +271,8 @@ pub(crate) struct TmpfsBudget {
     free_bytes: u64,
     /// The memory limit of our control group, or `u64::MAX` if there is none.
     limit_bytes: u64,
-    /// The number of slots under the same root, including ours.
+    /// The number of slots that share the tmpfs, including ours. The slots of all applications in
+    /// the same `ring.dir` or `spool.dir` count.
     slots: u64,
 }
 
@@ -289,8 +302,9 @@ impl TmpfsBudget {
         }
     }
 
-    /// Returns the budget of all processes together: 3/4 of the tmpfs or 1/8 of the memory limit,
-    /// whichever is less.
+    /// Returns how many bytes the arenas and spools of all processes together should use on this
+    /// tmpfs. That is 3/4 of its size or 1/8 of the control group's memory limit, whichever is
+    /// less.
     fn common_bytes(&self) -> u64 {
         (self.total_bytes / 4 * 3).min(self.limit_bytes / 8)
     }

@@ -1,9 +1,10 @@
-//! Seals, evicts and merges orphans while a client opens, if they pile up or space is short.
+//! Frees the space of orphans while a client opens, if they pile up or space is short.
 //!
-//! To *seal* an orphan is to commit its ring records to its spool and remove its arena. Normally
-//! the background threads seal and evict. But in a crash loop, or with a fork per job, no process
-//! may live long enough, and each leaves another arena. What fails here is retried and reported by
-//! the background threads.
+//! It commits their ring records to their spools and removes their arenas, evicts records over the
+//! quota, and merges orphans that have no records left. Normally the background threads recover
+//! rings and evict. But in a crash loop, or with a fork per job, no process may live long enough,
+//! and each leaves another arena. What fails here is retried and reported by the background
+//! threads.
 
 use std::cell::OnceCell;
 use std::cmp::Reverse;
@@ -22,17 +23,20 @@ use crate::sys::file::FileSystem;
 use crate::sys::guard;
 use crate::{sender, spool};
 
-/// A starting client leaves up to this many orphans with an arena to its background threads, which
-/// keeps an ordinary restart fast. If there are more, it recovers some of their rings itself.
-const UNSEALED_MAX: usize = 8;
-/// The maximum number of orphans whose rings a starting client recovers itself, unless space is
-/// short. It is more than the one arena that this process may leave behind, so that the number of
-/// orphaned arenas shrinks even in a crash loop.
-const SEALED_PER_START: usize = 2;
-/// The maximum number of orphans that a starting client opens in each of its three cleanup steps:
-/// recovering rings, evicting records and merging empty orphans. This bounds the startup delay.
+/// If more than this many orphans still have an arena, a client recovers some of their rings while
+/// it opens. Otherwise its background threads do so later, which keeps an ordinary restart fast.
+const ORPHANED_ARENAS_MAX: usize = 8;
+/// The maximum number of orphans whose rings a client recovers while it opens, unless space is
+/// short. In a crash loop each process leaves one more arena behind, so it must remove at least two
+/// for their number to shrink.
+const RECOVERED_PER_START: usize = 2;
+/// The maximum number of orphans that a starting client opens in each of its three cleanup steps,
+/// which bounds the startup delay. The steps recover rings, evict records over the quota, and
+/// combine orphans that have nothing left but losses to report.
 const ATTEMPTS_MAX: usize = 64;
-/// A file system is short of space if less than half of it, and less than this, is free.
+/// The amount of free space that is ample on a file system of any size. A starting client frees
+/// orphans' space if less than a certain fraction of the file system is free, and this caps that
+/// threshold on large file systems.
 const AMPLE_BYTES: u64 = 512 << 20;
 
 /// A starting client evicts no orphaned records while the application has at most this many slots,
@@ -42,17 +46,22 @@ const AMPLE_BYTES: u64 = 512 << 20;
 /// restart. More slots indicate short-lived processes that keep exiting without delivering.
 const UNEVICTED_MAX: usize = 64;
 /// The maximum number of orphans whose records a starting client evicts. It is small to bound the
-/// startup delay, but more than the one orphan that this process may leave, so that the total
-/// shrinks.
+/// startup delay. It must be above one for the orphans to shrink, since each process may leave a
+/// new orphan behind.
 const EVICTED_PER_START: usize = 4;
 const MERGED_PER_START: usize = 2 * EVICTED_PER_START;
 /// The approximate space that the small files of an orphan without an arena occupy.
 const SLOT_OVERHEAD_BYTES: u64 = 16 << 10;
 
-/// Frees space that orphans below `slot_dirs` hold.
+/// Frees space that the orphans in the directories `slot_dirs` occupy, if they have piled up or
+/// space is short.
+///
+/// It commits their ring records and removes their arenas. Under `spool.full=drop_oldest`, it
+/// evicts the oldest records that exceed the quota. It also merges orphans that have no records
+/// left.
 pub(super) fn run(slot_dirs: &SlotDirs, settings: &Arc<Settings>, clock: &Clock) {
     let reclaimer = Reclaimer { slot_dirs, settings, clock, options: OnceCell::new() };
-    reclaimer.seal();
+    reclaimer.recover_rings();
     let is_filling = FileSystem::of(&slot_dirs.spool).is_ok_and(|system| {
         system.total_bytes > 0 && system.free_bytes < (system.total_bytes / 4).min(AMPLE_BYTES)
     });
@@ -71,9 +80,10 @@ struct Reclaimer<'a> {
 }
 
 impl Reclaimer<'_> {
-    /// Locks and opens the orphan `instance` in the directories `place`, and returns what `work`
-    /// returns for it. Returns `None` if another process has locked the orphan, or on an error or
-    /// panic.
+    /// Locks and opens the orphaned slot that has the ID `instance` and lies under `place`. Then
+    /// runs `work` on it and returns the result.
+    ///
+    /// Returns `None` if another process has locked the slot, or on an error or panic.
     fn with_orphan<T>(
         &self,
         place: &SlotDirs,
@@ -90,18 +100,19 @@ impl Reclaimer<'_> {
         catch_unwind(AssertUnwindSafe(work)).ok()?.ok()?
     }
 
-    fn seal(&self) {
+    fn recover_rings(&self) {
         let searched = self.slot_dirs.searched();
-        let unsealed = searched.iter().flat_map(|slot_dirs| {
+        let with_arena = searched.iter().flat_map(|slot_dirs| {
             slot_dirs.unsealed_orphans().into_iter().map(move |instance| (slot_dirs, instance))
         });
-        let unsealed = Vec::from_iter(unsealed);
-        let mut owed = unsealed.len().saturating_sub(UNSEALED_MAX).min(SEALED_PER_START);
-        for (place, instance) in unsealed.into_iter().take(ATTEMPTS_MAX) {
+        let with_arena = Vec::from_iter(with_arena);
+        let mut owed =
+            with_arena.len().saturating_sub(ORPHANED_ARENAS_MAX).min(RECOVERED_PER_START);
+        for (place, instance) in with_arena.into_iter().take(ATTEMPTS_MAX) {
             if owed == 0 && !self.is_short_of_space() {
                 return;
             }
-            let sealed = self.with_orphan(place, instance, |mut adopting| {
+            let recovered = self.with_orphan(place, instance, |mut adopting| {
                 while adopting.commit_next()? {}
                 // A corrupt arena is left to a background thread, which can report the damage.
                 if adopting.has_damaged_rings() {
@@ -109,7 +120,7 @@ impl Reclaimer<'_> {
                 }
                 adopting.finish().map(|_released| Some(()))
             });
-            owed = owed.saturating_sub(usize::from(sealed.is_some()));
+            owed = owed.saturating_sub(usize::from(recovered.is_some()));
         }
     }
 
@@ -121,8 +132,11 @@ impl Reclaimer<'_> {
         })
     }
 
-    /// Evicts the records of the oldest `orphans` while their total size exceeds the quota, and
-    /// updates their sizes. Each orphan counts as its segments plus `overhead_bytes`.
+    /// Evicts the records of the oldest orphans while all of them together exceed the spool quota
+    /// (`spool.bytes_max` or its default).
+    ///
+    /// `orphans` holds each orphan's ID and the bytes in its segments, oldest first. Those sizes
+    /// are updated. `overhead_bytes` is added per orphan to account for its other files.
     fn evict(&self, orphans: &mut [(InstanceId, u64)], overhead_bytes: u64) {
         let total: u64 = orphans.iter().map(|(_, bytes)| bytes + overhead_bytes).sum();
         let quota = prepare::nominal_quota_bytes(&self.slot_dirs.spool, self.settings);

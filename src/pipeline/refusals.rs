@@ -22,20 +22,22 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// undelivered, so that they do not fill the spool in an outage. Reports carry running totals, so
 /// the next one includes the calls that were refused meanwhile.
 const PERIODIC_PENDING_MAX: usize = 64;
-/// While this many reports of refused log calls are undelivered, not even a flush generates
-/// another.
+/// The hard limit on undelivered reports of refused log calls. A flush normally generates a report
+/// even while periodic reports are suspended, but not once this limit is reached.
 const PENDING_MAX: usize = 1_024;
 
-/// Returns the reasons that are reported, which are those caused by a lack of capacity.
+/// Returns the reasons for refusing a log call that are reported to the destination. They are the
+/// ones caused by a lack of capacity.
 ///
-/// Invalid calls are not reported, because existing programs make them and count the records that
-/// arrive. Calls after `close` cannot be reported.
+/// Invalid calls are left out for compatibility: a report is an extra record, which would break
+/// existing programs that check how many records arrive. Calls after `close` cannot be reported.
 fn reasons() -> impl Iterator<Item = Refusal> {
     [Refusal::RingFull, Refusal::TooManyThreads, Refusal::SpoolFull, Refusal::Starting].into_iter()
 }
 
-/// Appends a record that reports `refused` to `slice`. `reporter` is the instance whose spool will
-/// store it.
+/// Appends an ERROR record to `slice` that reports refused log calls. `refused` says which instance
+/// refused them, why, and how many in total. `reporter` is the instance whose spool will store the
+/// record, and `ticks` is the record's timestamp.
 fn push(slice: &mut Slice, refused: &Refused, reporter: InstanceId, ticks: u64) {
     let (Refused { instance, reason, total }, value) = (refused, refused.to_string());
     let records = records(*total);
@@ -73,9 +75,11 @@ impl Unreported {
         Self { arena: arena.clone(), destination, totals, count }
     }
 
-    /// Appends to `slice` one record per reason for which the dead process refused log calls
-    /// without reporting them. Appends nothing after `on_committed`. `reporter` is the instance
-    /// whose spool will store the records.
+    /// Appends records to `slice` that report the log calls that the dead process refused, one for
+    /// each reason. Once the reports are marked as committed, further calls append nothing.
+    ///
+    /// `reporter` is the instance whose spool will store the records, and `ticks` is their
+    /// timestamp.
     pub(super) fn report(&self, slice: &mut Slice, reporter: InstanceId, ticks: u64) {
         for &(reason, total) in &self.totals {
             let (instance, reason) = (
@@ -95,7 +99,8 @@ impl Unreported {
 
 #[derive(Clone, Copy, Default)]
 struct Count {
-    /// The arena's counter when it was last read.
+    /// The number of log calls that the current arena had refused for one reason, when its counter
+    /// was last read.
     seen: u64,
     /// The number of refused log calls that previous arenas counted. The counter restarts at 0 when
     /// the arena is replaced, for example because its file was deleted.
@@ -105,8 +110,8 @@ struct Count {
 
 /// Generates records that tell the destination how many log calls this process has refused.
 ///
-/// These reports are encoded separately from other records. The encoder therefore cannot reorder
-/// them among others, and their record numbers are known in advance.
+/// The reports get a slice of their own, so that their record numbers are known in advance. In a
+/// slice with other records, the encoder could change their order.
 pub(super) struct Reporter {
     /// The original arena. Use [`Arena::current`], since it may have been replaced.
     arena: Arc<Arena>,
@@ -114,8 +119,9 @@ pub(super) struct Reporter {
     counters: Arc<Counters>,
     counts: [Count; Refusal::ALL.len()],
     checked_at: Option<Moment>,
-    /// The reports that are not yet committed. Each entry has the report's record number, the
-    /// reason, and the arena's refusal count that the report covers.
+    /// The reports of refused log calls that are not in the spool yet. Each entry has the report's
+    /// record number, the reason for the refusals, and how many calls the arena had refused for
+    /// that reason when the report was made.
     uncommitted: VecDeque<(u64, Refusal, u64)>,
 }
 
@@ -126,11 +132,11 @@ impl Reporter {
         Self { arena, destination, counters, counts, checked_at: None, uncommitted }
     }
 
-    /// Checks the arena's counters for refused log calls that need a report. It does so once per
-    /// `INTERVAL`, or immediately if `is_flush` is set.
+    /// Reads the arena's counters of refused log calls, and marks a report as due for each counter
+    /// that has grown. It does so once per `INTERVAL`, or immediately if `is_flush` is set.
     ///
-    /// While the client is closing, only a flush checks, because nothing would wait for the
-    /// delivery of a later report.
+    /// The periodic reads stop once the client is closing. Closing only waits for the records up to
+    /// its last flush, so a report made after that might stay undelivered.
     pub(super) fn poll(&mut self, now: Moment, is_flush: bool) {
         let arena = self.arena.current();
         let is_due = self.checked_at.is_none_or(|at| now.since(at) >= INTERVAL);
@@ -182,8 +188,9 @@ impl Reporter {
     /// Notes that all records with a number below `next_record` are now in the spool. Returns how
     /// many of the newly committed records are reports of refused log calls.
     ///
-    /// `is_in_file` returns false if the spool has fallen back to memory. The refusals are then not
-    /// marked as reported in the arena, so that recovery reports them again after a crash.
+    /// The closure `is_in_file` tells whether the spool is writing to its files, as opposed to
+    /// memory. Only then are the refusals marked as reported in the arena. A report in memory would
+    /// be lost in a crash, so recovery must be able to repeat it.
     pub(super) fn on_committed(&mut self, next_record: u64, is_in_file: impl Fn() -> bool) -> u64 {
         let count = self.uncommitted.partition_point(|(number, ..)| *number < next_record);
         for (_, reason, total) in self.uncommitted.drain(..count).filter(|_| is_in_file()) {

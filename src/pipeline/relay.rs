@@ -61,7 +61,7 @@ pub(crate) enum IngestError {
     Unavailable(CommitError),
 }
 
-/// The reason why an accepted batch was dropped.
+/// The reason why a batch that the relay had stored in its spool was not forwarded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum DropCause {
     /// The next hop rejected the batch as too large.
@@ -84,12 +84,13 @@ pub(crate) struct Relay {
     shared: DestinationContext,
     slot_dirs: SlotDirs,
     writer: spool::Writer,
-    /// The number of the last accepted batch.
-    taken: Option<u64>,
+    /// The number that `ingest` gave to the last batch that it stored, or `None` before the first.
+    last_stored: Option<u64>,
     threads: Threads,
 }
 
-/// A view of the outcomes of accepted batches.
+/// A handle for asking whether a batch that the relay has stored is delivered, dropped or still
+/// pending.
 #[derive(Clone, Copy)]
 pub(crate) struct Progress<'a> {
     flush_tracker: &'a FlushTracker,
@@ -122,18 +123,20 @@ impl Progress<'_> {
     }
 }
 
-/// The final outcomes of a relay whose spool was deleted.
+/// The result of `Relay::discard`, which stops a relay and deletes its spool. It tells the caller
+/// which records were already delivered or dropped, and so need not be sent again.
 pub(crate) struct Discarded {
     flush_tracker: Arc<FlushTracker>,
-    /// The numbers of the records that were delivered or dropped although the rest of their batch
-    /// was not, which can happen if the sender splits a batch.
-    ended: BTreeSet<u64>,
+    /// The numbers of the delivered or dropped records in batches that were only partly resolved. A
+    /// batch can be left in that state if the sender splits it and sends the parts separately.
+    resolved_in_part: BTreeSet<u64>,
 }
 
 impl Discarded {
     /// Returns whether the record at `index` of batch `number` was delivered or dropped.
     pub(crate) fn is_resolved(&self, number: u64, index: u32) -> bool {
-        self.flush_tracker.is_resolved(number) || self.ended.contains(&(number + u64::from(index)))
+        self.flush_tracker.is_resolved(number)
+            || self.resolved_in_part.contains(&(number + u64::from(index)))
     }
 }
 
@@ -142,14 +145,14 @@ impl Relay {
     ///
     /// The sender thread calls `on_progress` whenever [`Relay::progress`] may have changed.
     ///
-    /// `refusals` says what happens to a batch that the next hop rejects. With
-    /// [`RejectionMode::Returned`], it is dropped as a whole, and the producer is told. A batch
-    /// from an adopted spool has no producer waiting, so it is always split to deliver its valid
-    /// records.
+    /// `rejection_mode` says what happens to a batch that the next hop rejects. With
+    /// [`RejectionMode::Returned`], it is dropped as a whole, and the client that sent it to the
+    /// relay is told. No client waits for a batch from an adopted spool, so such a batch is always
+    /// split to deliver its valid records.
     pub(crate) fn start(
         settings: Arc<Settings>,
         clock: Clock,
-        refusals: RejectionMode,
+        rejection_mode: RejectionMode,
         on_progress: impl Fn() + Send + Sync + 'static,
     ) -> Result<Self, StartError> {
         if !settings.destinations.is_empty() {
@@ -166,9 +169,9 @@ impl Relay {
         let topic_metadata = prepare::topic_metadata(&settings);
         let shared = stores.share(settings, clock, topic_metadata, flush_tracker);
         let (writer, sender, adoption) =
-            stores.assemble(&shared, slot_dirs.clone(), None, refusals);
+            stores.assemble(&shared, slot_dirs.clone(), None, rejection_mode);
         let threads = Threads::new(&shared, None, adoption, sender);
-        let relay = Self { shared, slot_dirs, writer, taken: None, threads };
+        let relay = Self { shared, slot_dirs, writer, last_stored: None, threads };
         relay.threads.start().map_err(|error| {
             // One of the threads may have started.
             relay.end_threads();
@@ -209,7 +212,7 @@ impl Relay {
         match self.writer.commit(&group) {
             Ok(_committed) => {
                 self.writer.publish();
-                self.taken = Some(number);
+                self.last_stored = Some(number);
                 self.shared.sender.wake();
                 self.shared.counters.batch.committed.add(u64::from(frame.record_count));
                 Ok(number)
@@ -238,7 +241,7 @@ impl Relay {
         }
     }
 
-    /// Returns a view of the outcomes of accepted batches.
+    /// Returns a handle for asking whether a stored batch is delivered, dropped or still pending.
     pub(crate) fn progress(&self) -> Progress<'_> {
         Progress { flush_tracker: &self.shared.flush_tracker, mailbox: &self.shared.mailbox }
     }
@@ -254,8 +257,9 @@ impl Relay {
     /// Returns true if no batch remains undelivered. Otherwise the next relay with the same name
     /// delivers the rest.
     pub(crate) fn stop(self, deadline: Duration) -> bool {
-        let is_answered =
-            self.taken.is_none_or(|last| self.shared.flush_tracker.wait_through(last, deadline));
+        let is_answered = self
+            .last_stored
+            .is_none_or(|last| self.shared.flush_tracker.wait_through(last, deadline));
         let Some(mut own) = self.join().and_then(Sender::into_own) else { return false };
         own.writer = Some(self.writer);
         match own.remove_drained() {
@@ -269,14 +273,14 @@ impl Relay {
     /// that has its own copy of those batches. The result tells it which records need no resending.
     pub(crate) fn discard(self) -> Discarded {
         let own = self.join().and_then(Sender::into_own);
-        let ended = own.iter().flat_map(|own| own.reader.resolved_in_part()).collect();
+        let resolved_in_part = own.iter().flat_map(|own| own.reader.resolved_in_part()).collect();
         if let Some(SpoolHandle { reader, slot, .. }) = own {
             drop((reader, self.writer));
             // A spool that stays is delivered by the next relay, which only causes duplicates.
             let _ = std::fs::remove_dir_all(slot.spool_dir());
             slot.discard();
         }
-        Discarded { flush_tracker: self.shared.flush_tracker, ended }
+        Discarded { flush_tracker: self.shared.flush_tracker, resolved_in_part }
     }
 
     fn join(&self) -> Option<Sender> {
@@ -287,8 +291,9 @@ impl Relay {
     }
 }
 
-/// Encodes the Kafka batch header with its producer ID, epoch, sequence number, base offset and
-/// checksum reset. The sender fills in its own producer fields when it forwards the batch.
+/// Encodes a copy of the Kafka batch header without the fields that the original sender set. The
+/// producer ID, epoch and sequence number become -1, and the base offset and checksum become 0. The
+/// relay's sender fills in its own producer fields when it forwards the batch.
 fn reset_header(header: &Header) -> [u8; HEADER_BYTES] {
     let sealed = Header {
         base_offset: 0,

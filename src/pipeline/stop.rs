@@ -8,7 +8,7 @@ use std::time::Duration;
 use crate::coordination::flush_tracker::FlushTracker;
 use crate::coordination::mailbox::SpoolHandle;
 use crate::pipeline::batcher::Batcher;
-use crate::pipeline::recovery::RecoveryWaiter;
+use crate::pipeline::recovery_wait::RecoveryWaiter;
 use crate::pipeline::telemetry::Telemetry;
 use crate::pipeline::threads::{BatcherThread, StoppingThread};
 use crate::primitives::clock::Clock;
@@ -34,8 +34,8 @@ impl FlushRequest {
         Self { clock, parts: Vec::new() }
     }
 
-    /// Asks a destination to commit all records accepted so far. The caller must then wake that
-    /// destination's batcher.
+    /// Includes one more destination in this flush. Through its `flush_tracker`, the destination is
+    /// asked to commit all records accepted so far. The caller must then wake its batcher.
     pub(super) fn add(&mut self, flush_tracker: &Arc<FlushTracker>) {
         self.parts.push((flush_tracker.clone(), flush_tracker.request()));
     }
@@ -157,6 +157,7 @@ impl StoppingDestination {
     }
 
     /// Joins the destination's threads and returns its spool and slot, or `None` if a thread hangs.
+    /// `rest` returns the time left until the deadline for closing.
     fn join(self, rest: &dyn Fn() -> Duration) -> Option<SpoolHandle> {
         let (runs, shared) = (self.runs(), &self.telemetry.shared);
         let ended = self.batcher.join_within(rest() + GRACE).and_then(|thread| thread.batcher);
@@ -191,7 +192,9 @@ impl StoppingDestination {
     }
 }
 
-/// Returns the spool's writer, or `None` if records remain in the rings and the slot must stay.
+/// Takes the spool's writer from a batcher that has stopped. Returns `None` if the rings still hold
+/// uncommitted records. Without the writer, the slot is not removed, so a later process can recover
+/// them.
 fn last_writer(batcher: Batcher) -> Option<spool::Writer> {
     let (mut writer, is_empty) = batcher.into_writer();
     if !is_empty {
@@ -201,8 +204,8 @@ fn last_writer(batcher: Batcher) -> Option<spool::Writer> {
     is_empty.then_some(writer)
 }
 
-/// Removes the client's slot if its spool is drained. Returns false if the slot must stay because
-/// it has records that can still be delivered. A failed removal returns true.
+/// Removes the client's slot if its spool is drained, and returns whether no deliverable records
+/// remain. The result is also true if deleting the files fails.
 fn remove_drained(own: SpoolHandle) -> bool {
     // Unreadable records are counted as damaged and left for the next process, since waiting would
     // not help.

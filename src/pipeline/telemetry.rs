@@ -24,8 +24,9 @@ use crate::sys::{file, process};
 
 /// The time between two writes of the statistics file.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The limits on the call sites in the statistics file: their number, and the size of their JSON.
+/// The maximum number of call sites that the statistics file lists. The busiest ones are chosen.
 const SITES_MAX: usize = 50;
+/// The statistics file lists no further call sites once their JSON exceeds this size.
 const SITES_BYTES_MAX: usize = 24 << 10;
 
 /// The statistics and warnings of one destination.
@@ -38,12 +39,14 @@ pub(crate) struct Telemetry {
     spool_bytes_max: u64,
     place_is_passing: bool,
     pub(crate) warnings: Arc<Warnings>,
-    /// The client to which the control file applies. Set only for the main destination.
+    /// The client whose level and rate limit commands such as `logdrive level` can change. It is
+    /// set only for the client's first destination, whose batcher polls for such changes.
     pub(super) controlled: Arc<OnceLock<Weak<dyn Controlled>>>,
 }
 
 impl Telemetry {
-    /// Creates the telemetry of the destination whose spool `writer` writes.
+    /// Creates the handle to one destination's statistics and warnings. `writer` belongs to that
+    /// destination's spool, and supplies its quota and disk status.
     pub(crate) fn new(
         shared: &DestinationContext,
         arena: &Arc<Arena>,
@@ -83,7 +86,9 @@ impl Telemetry {
         &self.shared.settings
     }
 
-    /// Issues the warnings that are due.
+    /// Checks the destination's statistics for problems such as lost records, and warns the
+    /// application of them. `check` says whether this is a periodic check, whose warnings are
+    /// rate-limited, or the final one at close or exit.
     pub(crate) fn warn(&self, check: Check) {
         self.warnings.check(&self.shared, &self.health(), check);
     }
@@ -97,7 +102,8 @@ impl Telemetry {
         health
     }
 
-    /// Replaces the list of a sidecar's sources that cannot work.
+    /// Sets which of a sidecar's sources the health report lists as failed. Each string has a
+    /// source's name and the cause of its failure.
     #[cfg(feature = "cli")]
     pub(crate) fn set_failed_sources(&self, failures: Vec<String>) {
         *self.shared.counters.failed_sources.lock() = failures;
@@ -164,8 +170,9 @@ impl Telemetry {
 /// warnings and polls the control file.
 pub(crate) struct StatsPublisher {
     telemetry: Telemetry,
-    /// The string that identifies this process (see `sys::process`). It has only digits and spaces,
-    /// so it needs no escaping in JSON.
+    /// The process ID, start time and other numbers by which tools tell whether the writer of the
+    /// statistics file is still running. It has only digits and spaces, so it needs no JSON
+    /// escaping.
     owner: String,
     writer: StatsFileWriter,
     written_at: Option<Moment>,
@@ -205,9 +212,10 @@ impl StatsPublisher {
         self.follower.iter_mut().for_each(|follower| follower.move_to(slot_dirs));
     }
 
-    /// Runs the periodic tasks that are due: it maintains the per-call-site rate limit, polls the
-    /// control file, issues warnings and writes the statistics file. `unread` returns a sidecar's
-    /// input backlog for the statistics.
+    /// Runs the periodic tasks that are due. It maintains the per-call-site rate limit, applies
+    /// changes made with `logdrive level`, issues warnings and writes the statistics file.
+    ///
+    /// `unread` returns how much of a sidecar's followed files is still unread, for the statistics.
     pub(crate) fn maintain(&mut self, unread: impl FnOnce() -> Option<Unread>) {
         self.registry.upgrade().inspect(|registry| registry.maintain_rate_limit());
         let now = self.telemetry.shared.clock.moment();
@@ -231,7 +239,7 @@ impl StatsPublisher {
         }
     }
 
-    /// Writes the statistics file now. `unread` is a sidecar's input backlog, if known.
+    /// Writes the statistics file now. `unread` describes a sidecar's unread input, if known.
     pub(crate) fn write(&mut self, unread: Option<Unread>) {
         let (mut health, unread) = (self.telemetry.health(), unread.map(as_json));
         let unread = unread.as_deref().unwrap_or("null");

@@ -7,14 +7,16 @@ use crate::record::value::Value;
 
 const HEX: &[u8; 16] = b"0123456789abcdef";
 
-/// A template ID as hexadecimal digits.
+/// The 64-bit hash of a log call's format string, as hexadecimal digits. With `template=id`, it
+/// identifies the statement that produced a record.
 pub(crate) type Digits = [u8; 16];
 
-/// Returns the name and value of the `template` attribute, which holds the format string of the log
-/// call or its hash. Returns `None` if `choice` disables it or the record has no format string.
+/// Returns the name and value of the `template` attribute to send with `record`. Depending on
+/// `choice`, the value is the log call's format string, or a hash of it that is written to
+/// `digits`. Returns `None` if `choice` disables the attribute or the format string is unknown.
 ///
-/// If the log call formatted the message itself, the format string is taken from the `template`
-/// attribute that the call added. `digits` is the buffer for the hash.
+/// A record that was already formatted by the log call can still supply its format string, as the
+/// value of an attribute that is also named `template`.
 #[inline]
 pub(crate) fn attribute<'a>(
     choice: Template,
@@ -31,8 +33,9 @@ pub(crate) fn attribute<'a>(
     Some((TEMPLATE_NAME.as_bytes(), value(choice, format, digits)))
 }
 
-/// Returns the value of the `template` attribute for the format string `format`: either the string
-/// itself or its ID, which is written to `digits`.
+/// Returns the value of the `template` attribute, which tells consumers which statement produced a
+/// record. If `choice` is `Template::Id`, the value is a hash of the format string `format`, and is
+/// written to `digits`. Otherwise it is `format` itself.
 pub(crate) fn value<'a>(choice: Template, format: &'a [u8], digits: &'a mut Digits) -> &'a [u8] {
     if choice != Template::Id {
         return format;

@@ -153,8 +153,8 @@ impl Threads {
         }
     }
 
-    /// Returns whether the threads are still waiting to be started, which includes after a failed
-    /// start.
+    /// Returns whether the threads have yet to be started. That is also the case if an attempt to
+    /// start them has failed.
     pub(crate) fn are_unstarted(&self) -> bool {
         // Acquire: pairs with the Release store in `start`.
         self.state.load(Ordering::Acquire) == PARKED

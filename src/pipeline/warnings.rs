@@ -58,7 +58,8 @@ impl Warnings {
         Arc::new(Self { is_enabled: settings.warnings, counters, state })
     }
 
-    /// Queues a warning for the next check.
+    /// Queues a warning. It is delivered by the next call to `check`, which the batcher makes once
+    /// a second.
     pub(super) fn add(&self, kind: WarningKind, message: String) {
         let mut state = self.state.lock();
         if self.is_enabled && state.pending.len() < PENDING_MAX {
@@ -66,7 +67,11 @@ impl Warnings {
         }
     }
 
-    /// Issues a destination's warnings that are due. A final check waits until they are written.
+    /// Generates warnings for the problems in `health`, the state of the destination `of`, and
+    /// starts delivering all queued warnings.
+    ///
+    /// If `check` is `Check::Final`, as at close or exit, the call also waits briefly until the
+    /// warnings have reached standard error or the callback.
     pub(super) fn check(self: &Arc<Self>, of: &DestinationContext, health: &Health, check: Check) {
         let mut state = self.state.lock();
         if self.is_enabled && (state.pending.len() < PENDING_MAX || check != Check::Periodic) {

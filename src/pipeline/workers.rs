@@ -32,7 +32,8 @@ const IDLE: Duration = Duration::from_millis(500);
 /// between attempts if encoding those fails too.
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_millis(100);
 
-/// Returns the number of encoders to use.
+/// Returns how many slices may be encoded into batches in parallel, each by its own `Encoder`. This
+/// is the `workers` option, or 1 for uncompressed text, which is only copied.
 pub(crate) fn encoder_count(settings: &BatchSettings) -> u32 {
     let only_copies = settings.codec == Codec::None && settings.format == Format::Text;
     if only_copies { 1 } else { settings.workers }
@@ -101,9 +102,11 @@ impl Workers {
         &self.sites
     }
 
-    /// Starts the threads. The calling thread is the one that is woken when a group is ready.
+    /// Starts the worker threads that encode slices. Call it on the batcher thread, because the
+    /// workers wake the calling thread whenever they finish a slice.
     ///
-    /// If some threads cannot be created, the others do the work. If none can, the caller does.
+    /// If only some threads can be created, those do all the encoding. If none can, `submit`
+    /// encodes each slice on the batcher thread.
     pub(crate) fn begin(&mut self) {
         // After a panic, the same thread calls this again, so the first value stays correct.
         let _same = self.shared.batcher.set(std::thread::current());
@@ -167,7 +170,8 @@ impl Workers {
         Some(done)
     }
 
-    /// Returns a committed group's buffers to an encoder.
+    /// Hands the buffers of a committed group back for reuse. With several worker threads,
+    /// whichever looks for work next takes them.
     pub(crate) fn recycle(&mut self, group: SealedGroup) {
         match &mut self.inline {
             Some(encoder) => encoder.recycle(group),
@@ -214,9 +218,9 @@ fn work(shared: &WorkQueue, encoder: &mut Encoder) {
     }
 }
 
-/// Encodes a slice. If that fails because of a bug or lack of memory, the records become
-/// placeholders, since their numbers are already assigned. Encoding the placeholders is retried
-/// until it succeeds.
+/// Encodes a slice. If that fails because of a bug or lack of memory, each record is replaced by an
+/// ERROR record which says that it was unreadable. Dropping the records instead would leave a gap
+/// in the record numbers. Encoding the replacements is retried until it succeeds.
 fn run(shared: &WorkQueue, encoder: &mut Encoder, job: Job) -> Done {
     let Job { slice, ticket } = job;
     // Unwind safety: the encoder clears its builders at the start of each slice.

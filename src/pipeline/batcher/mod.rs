@@ -41,17 +41,19 @@ use crate::sys::file;
 /// Once the rings or another source's buffer are this full, from 0 to 1, the batcher encodes the
 /// records that it has collected without waiting for `linger`. Their commit frees buffer space.
 const PRESSURE: f64 = 0.8;
-/// The threshold that applies in addition to `PRESSURE` if the client has several destinations. It
-/// is lower and has no minimum size, because the destinations share the rings: a few records that
-/// one has not committed can keep many records of the others from being freed.
+/// If the client has several destinations, the batcher stops waiting for `linger` once the rings
+/// are this full, from 0 to 1, however few records it has collected.
+///
+/// The destinations share the rings, so a few records that one has not committed can keep many
+/// records of the others from being freed.
 const SHARED_PRESSURE: f64 = 0.6;
 /// The buffer usage of the sources, from 0 to 1, below which the batcher polls less often.
 const LOW_USAGE: f64 = 0.125;
 /// How many times per `linger` period the batcher polls the rings and other sources while their
 /// usage is below [`LOW_USAGE`].
 const POLLS_PER_LINGER: u32 = 4;
-/// The minimum number of bytes that the batcher must have collected before full rings (see
-/// [`PRESSURE`]) make it encode them early. Committing fewer would free too little ring space.
+/// Nearly full rings (see [`PRESSURE`]) only cut the `linger` wait short if the slice has at least
+/// this many bytes. Committing a smaller slice would free too little ring space.
 const PRESSURE_BYTES_MIN: usize = 64 * 1024;
 /// The interval between checks that the spool's files still exist.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -76,12 +78,12 @@ pub(crate) struct Batcher {
     calibration: Calibration,
     next_ticket: u64,
     next_record: u64,
-    /// The number of slices that are committed to the spool. This is also the `Ticket::number` of
-    /// the next one to commit.
+    /// The number of slices that are committed to the spool. Slices are numbered from 0 and
+    /// committed in order, so this is also the number of the next one to commit.
     committed_tickets: u64,
     last_batch: Option<u64>,
-    /// The number of the last batch in the latest committed group that has an application's record
-    /// of severity ERROR or above.
+    /// Marks how far the spool holds application records of severity ERROR or above. Whenever a
+    /// group with such a record is committed, this is set to the number of the group's last batch.
     last_error_batch: Option<u64>,
     /// A group whose commit failed and will be retried.
     blocked: Option<SealedGroup>,
@@ -91,8 +93,9 @@ pub(crate) struct Batcher {
     /// The sequence number (`Ticket::number`) of the slice that holds the latest loss report, or
     /// `None` once that slice is committed to the spool.
     report: Option<u64>,
-    /// Whether the slice with the latest loss report also has application records of severity ERROR
-    /// or above. The encoded batches cannot tell, because the report is an ERROR record itself.
+    /// Whether the slice already had a record of severity ERROR or above when the latest loss
+    /// report was added to it. This is noted beforehand because the report is itself an ERROR
+    /// record, and must not be mistaken for an error of the application.
     report_has_errors: bool,
     checked_at: Option<Moment>,
     /// The effective user ID at the last check, to detect a change of user.
@@ -104,8 +107,9 @@ pub(crate) struct Batcher {
 /// completes even if the application keeps logging.
 struct Flush {
     request: u64,
-    /// The flush's records are all in the spool once `Batcher::committed_tickets` reaches this
-    /// number. It is `None` while some of them have not been handed to the encoders yet.
+    /// How many slices must have been committed in total for all of the flush's records to be in
+    /// the spool. It is `None` while some of those records have not been handed to the encoders
+    /// yet.
     ticket: Option<u64>,
 }
 
@@ -161,7 +165,8 @@ impl Batcher {
         }
     }
 
-    /// Starts the workers. The thread that runs [`Batcher::step`] must call this first.
+    /// Starts the worker threads that encode slices, if any are configured. The thread that runs
+    /// [`Batcher::step`] must call this first.
     pub(crate) fn begin(&mut self) {
         self.workers.begin();
     }
@@ -176,7 +181,8 @@ impl Batcher {
         (self.writer, self.blocked.is_none() && has_reached_mark(&self.sources))
     }
 
-    /// Returns the input that sources have yet to read, such as the rest of a followed file.
+    /// Returns statistics on how much of a sidecar's followed files is still unread, or `None` if
+    /// no source follows files.
     pub(crate) fn unread(&self) -> Option<Unread> {
         self.sources.iter().find_map(|source| source.unread())
     }
@@ -270,7 +276,10 @@ impl Batcher {
 
     /// Returns how long the batcher may collect records before it encodes them. This is the
     /// `linger` option, which may be extended while the sender is behind and the rings are nearly
-    /// empty. It is zero while a crash would lose the records that wait.
+    /// empty.
+    ///
+    /// It is zero if the arena's file was just deleted, because records in the rings would then not
+    /// survive a crash.
     fn linger(&self) -> Duration {
         if self.sources.iter().any(|source| source.is_unrecoverable()) {
             return Duration::ZERO;
@@ -528,7 +537,8 @@ impl Batcher {
             && (self.last_error_batch > flush_tracker.resolved() || mailbox.adopted_slots() > 0)
     }
 
-    /// Asks the sender to recreate the spool's files if they were deleted or the user has changed.
+    /// Asks the sender to recreate the spool's files if they were deleted, or if the process's
+    /// effective user ID has changed, as when a server drops its root privileges.
     fn check_files(&mut self) {
         let user = file::effective_user();
         let is_another = mem::replace(&mut self.user, user) != user;

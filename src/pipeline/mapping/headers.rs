@@ -19,12 +19,14 @@ pub(super) struct Headers {
     /// The encoded attributes of the latest record that had any. Consecutive records often have the
     /// same attributes, for example the lines of one file, and can then share cached headers.
     last_attributes: Vec<u8>,
-    /// The cached headers for `last_attributes`: one entry per severity, and a last entry without a
-    /// severity header. Each entry is filled when a record first needs it.
+    /// The encoded headers of records that repeat the attributes of the previous record. There is
+    /// one entry per severity, and a last entry without a severity header. Each is filled on first
+    /// use, and all are discarded when the attributes change.
     repeated: Option<Box<[Option<CommonHeaders>; Severity::ALL.len() + 1]>>,
 }
 
-/// Converts attributes to strings.
+/// Converts typed attributes to the string names and values of Kafka record headers. It holds the
+/// attributes that all of the client's records share, and a buffer for the result.
 #[derive(Debug)]
 struct Converter {
     resource: Resource,
@@ -33,11 +35,11 @@ struct Converter {
 }
 
 impl Converter {
-    /// Converts a record's own attributes to strings, without the attributes that all of the
-    /// client's records share.
+    /// Converts a record's own attributes to strings for its Kafka record headers. The caller adds
+    /// the attributes that all of the client's records share, which are encoded in advance.
     ///
-    /// Returns `None` if the record overrides a shared attribute or may add to the resource. The
-    /// cached headers of the shared attributes then do not apply, and the caller must use
+    /// Returns `None` if this record may need different shared attributes: it overrides one, or has
+    /// a `logdrive.*` attribute, which can carry resource attributes. The caller must then use
     /// `Converter::all`.
     fn own<'a>(&'a mut self, fields: Fields<'a>) -> Option<Fields<'a>> {
         if !self.stores_types {
@@ -53,7 +55,8 @@ impl Converter {
         Some(self.strings.fields())
     }
 
-    /// Converts a record's attributes to header strings, and adds the client-wide attributes.
+    /// Converts a record's attributes to strings for its Kafka record headers. The result includes
+    /// the attributes that all of the client's records share, such as the service name.
     fn all(&mut self, fields: Fields<'_>) -> Fields<'_> {
         self.strings.clear();
         if self.stores_types {
@@ -79,11 +82,13 @@ impl Headers {
         Self { converter, has_nanos, common, plain, last_attributes: Vec::new(), repeated: None }
     }
 
-    /// Returns whether a record with the timestamp `time`, which is `nanos` since the Unix epoch,
-    /// gets a header with its time in nanoseconds. Kafka's own timestamp only has milliseconds.
+    /// Returns whether a record needs a header with its time in nanoseconds, since Kafka's own
+    /// timestamp only has milliseconds. `time` is the record's timestamp as it was logged, and
+    /// `nanos` is the same time in nanoseconds since the Unix epoch.
     ///
-    /// The header is added if it is configured. It is also added if the output preserves attribute
-    /// types and the record came with its own wall-clock time that is not a whole millisecond.
+    /// With nanosecond timestamps configured, every record gets the header. Otherwise a record only
+    /// gets it if the output preserves attribute types, and `time` is an explicit wall-clock time
+    /// (not clock ticks) with a fraction of a millisecond.
     #[inline]
     pub(super) fn has_nanos(&self, time: Time, nanos: u64) -> bool {
         self.has_nanos
@@ -151,9 +156,11 @@ impl Headers {
         })
     }
 
-    /// The slow path of `push`, which encodes some or all headers for this record alone. It is
-    /// needed if the record has a nanosecond timestamp header, or other attributes than the
-    /// previous record.
+    /// Appends `record` to `builder` if its headers cannot all come from a cache. That is the case
+    /// if it has a nanosecond timestamp header, or different attributes from the previous record.
+    ///
+    /// `is_repeated` is true if `fields` are the previous record's attributes, so that the cached
+    /// headers for those can still be used.
     #[inline(never)]
     fn push_unique(
         &mut self,

@@ -78,8 +78,10 @@ impl Mapping {
     }
 
     /// Returns the message body for a record that logdrive generates itself, such as a loss report.
-    /// For Kafka's protocol with `format=text`, it is wrapped as `{"message":...}`, because
-    /// consumers may expect every value to be JSON.
+    ///
+    /// With `format=text`, Kafka consumers receive messages unchanged. If the application only logs
+    /// JSON messages, its consumers may fail on plain text. For that format and protocol, `message`
+    /// is therefore wrapped as `{"message":...}`.
     #[cold]
     pub(crate) fn notice(&self, message: &[u8]) -> Vec<u8> {
         if !self.wraps_notices {
@@ -123,8 +125,11 @@ impl Mapping {
         Some(rendered.message_bytes)
     }
 
-    /// Like [`Mapping::push_call`], for a log call that also has `context`: attributes that come
-    /// from the caller's logging context instead of the call's arguments.
+    /// Appends the unformatted log call `call` and its `context` attributes to `builder` by using a
+    /// plan, a precompiled encoder. Returns the length of the formatted message.
+    ///
+    /// As with [`Mapping::push_call`], `None` means that no plan applies. The caller must then
+    /// format the record and use `push`.
     pub(crate) fn push_call_in_context(
         &mut self,
         builder: &mut Builder,
@@ -243,11 +248,11 @@ impl Layout {
     }
 }
 
-/// Finishes the precompiled encoder that `out` builds: ends the Kafka record's value, and appends
-/// the severity header and the headers in `others`.
+/// Adds the last part of a Kafka record to the plan that `out` is compiling: the end of the value,
+/// the severity header, and the headers in `others`.
 ///
-/// A header without a [`Placeholder`] is constant. For the others, it says which part of each
-/// record supplies the value.
+/// If a header comes with a [`Placeholder`], the plan fills in its value from each record.
+/// Otherwise the value is the same for all records.
 fn compile_headers(
     out: &mut Compiler,
     severity: Severity,
@@ -266,8 +271,9 @@ fn compile_headers(
     }
 }
 
-/// Like [`add_template`], but for a precompiled encoder: adds the `template` attribute as a
-/// constant to `outline`, the description of a call site's records.
+/// Adds the `template` attribute to `outline`, the description of a call site from which its plan
+/// is compiled. `choice` selects the value: the call site's format string `format`, its hash, or no
+/// attribute at all. [`add_template`] does the same for records without a plan.
 ///
 /// Returns `None`, which prevents compilation, if the call site already has an attribute of that
 /// name or the attribute cannot be added.

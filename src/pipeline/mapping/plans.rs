@@ -40,11 +40,12 @@ struct Site {
 }
 
 /// The plans (precompiled encoders) of one call site, or of one list of attribute names and types.
-/// There is one per `Variant`, which is `None` if compilation failed.
+/// Records need separate plans if they differ in severity or in having a nanosecond timestamp
+/// header. A plan that failed to compile is stored as `None`, so that it is not tried again.
 #[derive(Debug, Default)]
 struct Variants {
-    /// Whether a record of this call site, or with these attribute names and types, was seen
-    /// before. Compiling an encoder for a single record would not pay off.
+    /// Whether a plan has been requested before. The first request compiles nothing, because a plan
+    /// does not pay off for a record that occurs only once.
     is_seen: bool,
     plans: Vec<(Variant, Option<Plan>)>,
 }
@@ -59,8 +60,9 @@ impl Plans {
     /// Returns the plan (the precompiled encoder) for the call site of `call`, and a mask in which
     /// bit `i` is set if the call's value `i` has a variable length, as a string does.
     ///
-    /// `compile` is called if the plan is not cached. Returns `None` if the record needs the
-    /// general encoder.
+    /// `variant` selects among the call site's plans, for example by severity. `table` holds the
+    /// call-site descriptors. `compile` is called if the plan is not cached. Returns `None` if
+    /// there is no plan, in which case the record must be formatted and encoded field by field.
     #[inline]
     pub(super) fn of_call(
         &mut self,
@@ -75,9 +77,11 @@ impl Plans {
         (site.layout.0 == call.words.len()).then_some((plan, site.layout.1))
     }
 
-    /// Like [`Plans::of_call`], for a log call that also has attributes from the caller's logging
-    /// `context`. Each combination of call site and context attribute names and types has its own
-    /// plan.
+    /// Returns the plan (the precompiled encoder) for a log call that has `context` attributes, and
+    /// a mask in which bit `i` is set if the call's value `i` has a variable length.
+    ///
+    /// A call site has separate plans for each list of context attribute names and types. The other
+    /// parameters and a result of `None` mean the same as for [`Plans::of_call`].
     #[inline]
     pub(super) fn of_call_in_context(
         &mut self,
@@ -125,8 +129,8 @@ impl Plans {
         self.shapes.get(&[fields], Variants::default).get(variant, &mut self.budget, compile)
     }
 
-    /// Clears the cache once `MISSES_MAX` records could not get a precompiled encoder because it
-    /// was full.
+    /// Discards all cached plans if the cache is full and many records (`MISSES_MAX`) have had to
+    /// do without a plan. This makes room for the plans that are needed now.
     pub(super) fn evict(&mut self) {
         if self.budget.misses >= MISSES_MAX {
             *self = Self::default();

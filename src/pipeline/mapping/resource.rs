@@ -11,14 +11,15 @@ use crate::record::value::{Fields, FieldsBuf, Value};
 pub(super) struct Resource {
     /// The attributes from the `attributes` option, followed by those that describe the process.
     common: FieldsBuf,
-    /// The number of entries in `common` that come from the option.
+    /// How many of the client-wide attributes come from the `attributes` option. They are the first
+    /// entries of the field `common`.
     configured: usize,
     own: FieldsBuf,
     merged: FieldsBuf,
 }
 
-/// Returns whether any attribute has a reserved name, in which case the record needs
-/// [`Resource::split`].
+/// Returns whether any attribute's name starts with `logdrive.`. Such attributes can carry resource
+/// attributes or type information, which [`Resource::split`] separates from the rest.
 #[inline]
 pub(super) fn has_reserved(fields: Fields<'_>) -> bool {
     fields.pairs().any(|(name, _)| is_reserved(name))

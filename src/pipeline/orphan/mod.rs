@@ -14,7 +14,7 @@ use thiserror::Error;
 
 use crate::config::Settings;
 use crate::coordination::mailbox::SpoolHandle;
-use crate::pipeline::crash::Crash;
+use crate::pipeline::crash_report::Crash;
 use crate::pipeline::encode::{EncodeError, Encoder, RAW_BATCH_BYTES_MAX, Ticket};
 use crate::pipeline::prepare;
 use crate::pipeline::refusals::Unreported;
@@ -104,9 +104,9 @@ pub(crate) struct OpenOrphan {
 impl OpenOrphan {
     /// Opens the spool and the rings of the orphan `slot`.
     ///
-    /// The arena is moved to a new slot under `slot_dirs` if its records cannot safely be appended
-    /// to this spool (see `OpenOrphan`). `moves_rings` forces that move, for a retry after a
-    /// failure.
+    /// The ring records normally go to the orphan's own spool. If that could reuse record numbers,
+    /// for example because the end of the spool is corrupt, the arena is instead moved to a new
+    /// slot under `slot_dirs`. `moves_rings` forces that move, for a retry after a failure.
     pub(crate) fn begin(
         slot: Slot,
         options: &Options,
@@ -123,7 +123,7 @@ impl OpenOrphan {
         // was only in memory. It is lost unless it was already resolved. A copied arena proves no
         // loss, since the original's spool may have the record.
         if let Some((_, reader)) = &mut spool {
-            reader.set_resolved_watermark(rings.ended.clone());
+            reader.set_resolved_watermark(rings.resolved_watermark.clone());
             if !rings.is_copy {
                 let unstored = reader.expect_records_through(rings.numbered.min(COUNT_MAX));
                 // The arena is about to go, and this process may die before it reports the loss. A
@@ -174,7 +174,8 @@ impl OpenOrphan {
         self.rings.as_ref().map_or(0, |rings| rings.unreported.count.min(rings.refused))
     }
 
-    /// Returns whether the arena is unreadable, in which case it and its slot are kept.
+    /// Returns whether the arena is corrupt or has an unknown version. Such an arena and its slot
+    /// are not deleted after recovery, since another version of logdrive may be able to read it.
     pub(crate) fn has_unreadable_rings(&self) -> bool {
         self.slot.has_unreadable_arena()
     }
@@ -204,9 +205,11 @@ impl OpenOrphan {
     }
 }
 
-/// Copies the sidecar's read positions, such as offsets in followed files, from each orphaned spool
-/// to a file of their own. The sidecar must call this before it resumes reading, because these
-/// positions can be newer than its checkpoints.
+/// Saves how far dead sidecars had read their inputs, such as offsets in followed files. The
+/// positions are copied from each orphaned spool to a separate file that outlives the spool.
+///
+/// A sidecar must call this before it resumes reading. A spool is updated with every commit, so it
+/// can be ahead of the last checkpoint that the dead sidecar wrote.
 pub(crate) fn keep_positions(slot_dirs: &SlotDirs, options: &Options) {
     for slot_dirs in slot_dirs.searched() {
         for slot in slot_dirs.orphans().into_iter().filter_map(|left| slot_dirs.adopt(left)) {
@@ -216,11 +219,14 @@ pub(crate) fn keep_positions(slot_dirs: &SlotDirs, options: &Options) {
     }
 }
 
-/// The sequence number of the spool's next commit, and the number of its next record.
+/// Where a spool's numbering continues: the number for its next group of batches, and the number
+/// for its next record.
 type Next = (u64, u64);
-/// The result of `open_spool`, which has three parts: the spool's writer and reader, if there is a
-/// spool; the read position up to which each ring or other source is committed; and the numbers of
-/// the next commit and record, unless there is no spool or its end is corrupt.
+/// What recovery finds in an orphan's spool.
+///
+/// The first element is the spool's writer and reader, or `None` if the slot has no spool. The
+/// second says how far each ring or other source was committed. The third holds the next group and
+/// record numbers, or is `None` if the spool is missing or its end is corrupt.
 type OpenedSpool = (Option<(spool::Writer, spool::Reader)>, Vec<SourcePosition>, Option<Next>);
 
 fn open_spool(slot: &Slot, options: &spool::Options) -> Result<OpenedSpool, AdoptError> {
@@ -237,7 +243,7 @@ fn open_spool(slot: &Slot, options: &spool::Options) -> Result<OpenedSpool, Adop
     }
 }
 
-/// Moves the arena of `from` to a new slot with an empty spool.
+/// Moves the arena of `from` to a new slot with an empty spool, and returns the new slot's ID.
 ///
 /// The move is a rename, so exactly one of the slots has the arena at any time.
 fn move_rings(
@@ -271,8 +277,9 @@ fn move_arena(from: &Slot, fresh: &Slot, options: &spool::Options) -> Result<(),
 /// Opens the arena of `slot`, and returns it with the index of the slot's destination among the
 /// arena's destinations. Returns `None` if there is no usable arena.
 ///
-/// An arena that is corrupt or of an unknown version is renamed and kept, together with the ring
-/// read `positions`, for a version that can read it.
+/// An arena that is corrupt or of an unknown version is renamed and kept, since another version of
+/// logdrive may be able to read it. `positions` says how far each ring was already committed, and
+/// is saved next to such an arena.
 fn open_arena(
     slot: &Slot,
     positions: &[SourcePosition],
@@ -331,7 +338,8 @@ fn with_redaction_of(
     Arc::new(settings)
 }
 
-/// Returns the clock calibration of the arena's owner, or the current one if it stored none.
+/// Returns the conversion from the clock ticks in the arena's records to wall-clock time. It is the
+/// one that the dead process stored in the arena, or is measured now with `clock` if there is none.
 fn calibration(arena: &Arena, clock: &Clock) -> Calibration {
     match arena.time_anchor() {
         [_, 0, _] => clock.calibrate(),
@@ -353,12 +361,12 @@ struct OrphanRings {
     refused: u64,
     unreported: Unreported,
     crash: Option<Crash>,
-    /// The number of records that the dead process had committed, according to the arena. Record
-    /// numbers below this are taken and must not be reused.
+    /// The next record number of the dead process, according to the arena. All lower numbers were
+    /// given to committed records and must not be reused.
     numbered: u64,
-    /// Which records had already been delivered or reported as lost when the process died,
-    /// according to the arena. If the spool lacks these records, they do not count as a new loss.
-    ended: spool::ResolvedWatermark,
+    /// The record number up to which the dead process had delivered its records or counted them as
+    /// lost, according to the arena. If the spool lacks such records, they are not a new loss.
+    resolved_watermark: spool::ResolvedWatermark,
     /// Whether the arena file is a copy of the one that its owner created. That process may have
     /// kept running and used further record numbers, so recovery must not continue its numbering.
     is_copy: bool,
@@ -380,17 +388,18 @@ impl OrphanRings {
         let (destination_info, progress) =
             (&arena.destination_infos()[destination], arena.progress(destination));
         // The record numbers in an arena that was moved here belong to another instance.
-        let (numbered, ended, is_copy) = match destination_info.instance == slot.instance() {
-            true => {
-                let (before, doubtful) = progress.resolved_watermark();
-                (
-                    progress.next_record(),
-                    spool::ResolvedWatermark { before, doubtful },
-                    arena.is_copy(),
-                )
-            }
-            false => Default::default(),
-        };
+        let (numbered, resolved_watermark, is_copy) =
+            match destination_info.instance == slot.instance() {
+                true => {
+                    let (before, doubtful) = progress.resolved_watermark();
+                    (
+                        progress.next_record(),
+                        spool::ResolvedWatermark { before, doubtful },
+                        arena.is_copy(),
+                    )
+                }
+                false => Default::default(),
+            };
         let mut consumer = Consumer::adopt_for(arena.clone(), destination, positions);
         let mut topics = arena.streams();
         if let Some(first) = topics.first_mut().filter(|_| arena.is_shared()) {
@@ -409,7 +418,7 @@ impl OrphanRings {
             unreported: Unreported::of(&arena, destination),
             crash: Crash::of(&arena, destination, positions),
             numbered,
-            ended,
+            resolved_watermark,
             is_copy,
             encoder: Encoder::new(
                 with_redaction_of(destination_info, &options.settings),

@@ -44,9 +44,9 @@ pub(crate) fn with_rings(
 /// rest of a followed file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Unread {
-    /// The number of followed files.
+    /// The number of files that the source follows, including those that it has read to the end.
     pub files: u64,
-    /// The total unread bytes in those files.
+    /// The number of unread bytes in all followed files together.
     pub bytes: u64,
     /// The files with the most unread bytes, each with its number of unread bytes.
     pub largest: Vec<(PathBuf, u64)>,
@@ -61,7 +61,8 @@ pub(crate) trait RecordSource: Send {
     /// drained.
     fn begin(&mut self, _slot: &Slot, _clock: Clock) {}
 
-    /// Gives the source the counters in which it counts the input that it refuses or drops.
+    /// Passes the destination's statistics counters to the source, so that it can count any input
+    /// that it refuses or drops.
     fn count_in(&mut self, _counters: &Arc<Counters>) {}
 
     /// Appends records to `slice` up to `limits`. Returns true if more are waiting.
@@ -88,8 +89,8 @@ pub(crate) trait RecordSource: Send {
     /// `has_reached_mark` to learn when all records up to that point are drained.
     fn mark(&mut self) {}
 
-    /// Returns whether all records that were accepted before the last call to `mark` have been
-    /// drained.
+    /// Returns whether the source has handed over all records that it had accepted when the current
+    /// flush began. The flush notes that point by calling `mark`.
     fn has_reached_mark(&self) -> bool {
         true
     }
@@ -112,8 +113,9 @@ pub(crate) trait RecordSource: Send {
 
     /// Does periodic work. It is called once per iteration of the batcher's loop.
     ///
-    /// Until the next call, the streams in `_limited` must refuse records with a severity below
-    /// `_from`. The set is empty unless the spool is nearly full.
+    /// It also passes on the current backpressure. `_limited` is a set of streams, and `_from` is
+    /// the lowest severity that they may accept until the next call. The set is empty unless the
+    /// spool is nearly full.
     fn maintain(&mut self, _now: Moment, _limited: StreamSet, _from: Severity) {}
 
     /// Returns the external input that is still unread, or `None` for in-memory sources.

@@ -31,20 +31,23 @@ use crate::{ring, slots};
 /// How often the batcher checks that the arena's file still exists, and stores the current clock
 /// calibration in it. Recovery needs that calibration to convert timestamps to wall-clock time.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// How long the rings count as unrecoverable after their file was found deleted. It spans the next
-/// check, and lets every destination drain the old arena once it has been replaced.
+/// After the arena's file is found deleted, the batchers commit records without lingering for this
+/// long, because a crash would lose what is in the rings. The period lasts beyond the next check of
+/// the file, and lets every destination drain the old arena once it has been replaced.
 const UNLINKED_PERIOD: Duration = Duration::from_secs(2);
 /// The limit on arena replacements per client. Each old arena keeps its address range until the
 /// client is dropped.
 const REPLACEMENTS_MAX: u32 = 64;
 
-/// One destination's access to the rings.
+/// The source through which one destination's batcher reads records from the client's rings. The
+/// sources of all destinations share one consumer.
 pub(crate) struct Rings {
     state: Arc<Mutex<State>>,
     destination: usize,
 }
 
-/// The rings' state for one destination.
+/// What is tracked for each destination that reads the rings: its commit progress, whether its
+/// batcher sleeps, and which log calls it needs refused.
 struct Destination {
     shared: DestinationContext,
     /// The arena's path in the destination's slot.
@@ -53,13 +56,14 @@ struct Destination {
     next_record: u64,
     /// The number of slices that were submitted for encoding and are not committed yet.
     uncommitted: u32,
-    /// The number of free arena chunks when this destination's batcher last drained the rings. If
-    /// there are fewer when it is about to sleep, and the arena is half full, it stays awake.
+    /// The number of free arena chunks when this destination's batcher last drained the rings. The
+    /// batcher skips its sleep if log calls have taken more chunks since then and the arena is half
+    /// full.
     free_before: u32,
     /// Whether the destination's batcher is asleep and wants producers to wake it.
     is_asleep: bool,
-    /// The streams that this destination restricts because its spool is nearly full, and the lowest
-    /// severity that those streams still accept.
+    /// The log calls to refuse because this destination's spool is nearly full. A call is refused
+    /// if its stream is in the set and its severity is below the given one.
     limit: (StreamSet, Severity),
 }
 
@@ -67,7 +71,8 @@ struct State {
     consumer: Consumer,
     destinations: Vec<Destination>,
     options: ring::Options,
-    /// Whether replacement arenas are sparse, like the original.
+    /// Whether the client's first arena was a sparse file, whose space is allocated on demand. If
+    /// that file is deleted or truncated, the arena that replaces it is created the same way.
     is_sparse: bool,
     replacements_left: u32,
     peak: RecentPeak,
@@ -76,14 +81,17 @@ struct State {
     /// When the arena's file was last checked, or `None` if the current arena has not been checked
     /// yet.
     checked_at: Option<Moment>,
-    /// When a check last found the arena's file deleted. It is cleared after `UNLINKED_PERIOD`.
+    /// When the arena's file was last found deleted, or `None` if that has not happened within
+    /// `UNLINKED_PERIOD`. While this is set, the batchers commit without lingering.
     unlinked_at: Option<Moment>,
 }
 
 impl Rings {
-    /// Returns a handle to the rings for each destination. `destinations` pairs each destination
-    /// with the arena's path in its slot. The file must exist at one of these paths, and is
-    /// hard-linked to the others.
+    /// Returns one record source per destination, all of which read the rings in `arena`.
+    ///
+    /// Each entry of `destinations` has a destination and the path at which its slot should hold
+    /// the arena's file. The file must already exist at one of these paths, and is hard-linked to
+    /// the rest.
     pub(crate) fn open(
         arena: Arc<Arena>,
         options: ring::Options,

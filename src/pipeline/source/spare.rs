@@ -4,15 +4,16 @@ use std::time::Duration;
 
 use crate::primitives::ids::Moment;
 
-/// The period over which peak usage is measured. Memory is released after it has been unused for
-/// one to two windows.
+/// The period over which the peak number of used arena chunks is measured. A chunk's memory is
+/// released after it has been unused for one to two such periods.
 const WINDOW: Duration = Duration::from_secs(10);
-/// The minimum number of arena chunks that stay allocated beyond the peak usage, during the first
-/// `WINDOW`. It is small, since the process may be short-lived.
+/// The minimum number of extra arena chunks that stay allocated, on top of the most that were
+/// recently in use. This value applies in the batcher's first seconds (one `WINDOW`), and is small
+/// because the process may be short-lived.
 const FIRST_MARGIN_CHUNKS: u32 = 2;
-/// The minimum number of arena chunks that stay allocated beyond the peak usage, after the first
-/// [`WINDOW`]. They have room for a record of the default `record.bytes_max`, even if tmpfs fills
-/// up.
+/// The minimum number of extra arena chunks that stay allocated, on top of the most that were
+/// recently in use. This value applies after the batcher's first seconds (one [`WINDOW`]). The
+/// chunks have room for a record of the default `record.bytes_max`, even if tmpfs fills up.
 const MARGIN_CHUNKS_MIN: u32 = 20;
 /// The maximum number of 16 KiB arena chunks that stay allocated beyond the recent peak usage,
 /// which amounts to 1 MiB.

@@ -7,18 +7,20 @@ use crate::primitives::ids::{PartId, SourceId, SourcePosition, StreamId};
 use crate::record::{Record, Severity};
 use crate::ring::{Arena, Slice, slice};
 
-/// A dummy read position that is committed to the spool atomically with the record that reports a
-/// crash. If recovery is interrupted and starts again, it finds this position and does not repeat
-/// the report.
+/// A marker in the spool which says that the crash has been reported. It has the form of a source's
+/// read position, because those are committed atomically with the records. If recovery is
+/// interrupted and starts again, it finds the marker and does not repeat the report.
 const REPORTED: SourcePosition =
     SourcePosition { part: PartId { source: SourceId::CRASH, index: 0 }, place: 1 };
 
-/// A crash that is not yet reported to a destination.
+/// The crash of an orphan's process, which recovery still has to report to one destination with a
+/// FATAL record.
 pub(super) struct Crash {
     arena: Arc<Arena>,
     destination: usize,
     pid: u64,
-    /// The latest time, in clock ticks, at which the process is known to have run.
+    /// The latest time at which the crashed process is known to have run, in ticks of the clock
+    /// that stamped its records.
     ticks: u64,
 }
 
@@ -39,10 +41,11 @@ impl Crash {
         crash.unless_in(committed).filter(|_| !arena.progress(destination).is_crash_reported())
     }
 
-    /// Must be called with each slice of records recovered from the dead process's rings. It tracks
-    /// the newest timestamp, as the last time at which the process is known to have run.
+    /// Appends the FATAL record that reports the crash to `slice`, if `is_last` says that this is
+    /// the last slice recovered from the dead process's rings.
     ///
-    /// If `is_last` is set, it appends the FATAL record that reports the crash to `slice`.
+    /// Call it for the earlier slices too, because the report gives the newest timestamp of all as
+    /// the time at which the process last ran. `calibration` converts that to wall-clock time.
     pub(super) fn report(&mut self, slice: &mut Slice, is_last: bool, calibration: &Calibration) {
         let times = slice.encoded_records().filter_map(slice::ticks_of);
         self.ticks = times.fold(self.ticks, u64::max);
@@ -68,9 +71,10 @@ impl Crash {
         slice.note(REPORTED);
     }
 
-    /// Returns `None`, and marks the crash as reported in the arena, if the spool's read positions
-    /// `committed` include `REPORTED`. Otherwise the crash is still unreported, and this returns
-    /// `self`.
+    /// Returns `self` if the crash still has to be reported. If the report is already in the spool,
+    /// notes that in the arena and returns `None`.
+    ///
+    /// `committed` holds the spool's read positions, which include a marker once it has the report.
     pub(super) fn unless_in(self, committed: &[SourcePosition]) -> Option<Self> {
         if committed.contains(&REPORTED) {
             self.arena.progress(self.destination).mark_crash_reported();

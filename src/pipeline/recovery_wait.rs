@@ -1,19 +1,21 @@
 //! Waits for the delivery of orphaned spools, at close and at exit.
 //!
-//! The recovery itself is elsewhere: `adoption` finds orphans, `adopt` commits their ring records,
+//! The recovery itself is elsewhere: `adoption` finds orphans, `orphan` commits their ring records,
 //! and `spool::recovery` checks their files.
 
 use std::time::Duration;
 
 use crate::pipeline::context::DestinationContext;
 
-/// How long recovery may make no progress before the wait ends.
+/// Closing or exiting stops waiting for the delivery of orphaned spools after this long without
+/// progress.
 const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
-/// A handle for waiting until the orphans found by a scan are delivered.
+/// A handle with which an exiting process waits until the records in orphaned spools are delivered.
 pub(crate) struct RecoveryWaiter {
-    /// The destinations that have orphans, or threads to look for them.
+    /// The destinations to wait for. A destination is left out if its background threads are not
+    /// running, since only they deliver orphaned spools.
     pub(super) destinations: Vec<DestinationContext>,
 }
 
@@ -30,7 +32,9 @@ impl RecoveryWaiter {
         self.destinations.iter().filter(|shared| !wait(shared)).count() == 0
     }
 
-    /// Like [`RecoveryWaiter::wait`], for one destination.
+    /// Waits until one destination has delivered its orphaned spools, and returns true if none
+    /// remains. Like [`RecoveryWaiter::wait`], it returns false after `deadline` or if progress
+    /// stalls.
     pub(super) fn wait_for(shared: &DestinationContext, deadline: Duration) -> bool {
         let DestinationContext { counters, clock, mailbox, .. } = shared;
         let start = clock.moment();
