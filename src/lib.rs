@@ -43,7 +43,7 @@
 //! ├── pipeline/     background threads, batching, crash recovery
 //! ├── batch/        Kafka RecordBatch v2 and compression
 //! ├── spool/        persistent queues of batches, compaction, the send log
-//! ├── sender/       backlog, routers, exactly-once delivery, retries
+//! ├── sender/       backlog, routers, sequence numbers, retries
 //! ├── outputs/      protocols: Kafka, Elasticsearch, OTLP, HTTP, syslog; lines for local outputs
 //! ├── transport/    sockets, TLS, DNS, discovery; files and standard streams
 //! │                 SUPPORT
@@ -102,7 +102,9 @@
 // queue            The waiting batches of one topic, or of its keyed records or one daily index.
 // resolved         Delivered, or counted as lost. A resolved record is never sent again.
 // router           The part of the sender that assigns batches to connections and retries them.
-// send log         The spool file with the sequence numbers of unacknowledged Kafka batches.
+// sealed           Closed to further appends. It is said of slices, batches and segments.
+// send log         The part of the ledger's file that has the sequence numbers of
+//                  unacknowledged Kafka batches.
 // send state       The sequence number or partial progress that is saved in a spool frame.
 // session          The protocol state of one connection. It performs no I/O.
 // slice            The records that the batcher has collected for one round of encoding.

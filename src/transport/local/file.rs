@@ -229,7 +229,7 @@ fn lock(path: &Path) -> io::Result<RedoLog> {
     if !dir.is_dir() {
         fs::create_dir_all(dir).map_err(|error| failed("create the directory", dir, &error))?;
     }
-    RedoLog::lock(&redo_log).map_err(|error| failed("open the journal", &redo_log, &error))
+    RedoLog::lock(&redo_log).map_err(|error| failed("open the redo log", &redo_log, &error))
 }
 
 fn directory(path: &Path) -> &Path {

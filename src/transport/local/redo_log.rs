@@ -3,7 +3,7 @@
 //! A write is stored here before it begins, so the next writer can complete it after a crash. A
 //! *receipt* lists records that are in the log file until their spool has stored that outcome, so
 //! that they are not written twice. Neither depends on whether the log file is later rotated or
-//! removed. The layout is under "File journal" in docs/file-formats.md.
+//! removed. The layout is under "File redo log" in docs/file-formats.md.
 
 use std::fs::Metadata;
 use std::io;
