@@ -65,7 +65,7 @@ pub(super) fn run(slot_dirs: &SlotDirs, settings: &Arc<Settings>, clock: &Clock)
     let is_filling = FileSystem::of(&slot_dirs.spool).is_ok_and(|system| {
         system.total_bytes > 0 && system.free_bytes < (system.total_bytes / 4).min(AMPLE_BYTES)
     });
-    let mut orphans = slot_dirs.sealed_orphans(if is_filling { 1 } else { UNEVICTED_MAX });
+    let mut orphans = slot_dirs.orphans_without_arena(if is_filling { 1 } else { UNEVICTED_MAX });
     if settings.spool.full == SpoolFull::DropOldest && !orphans.is_empty() {
         reclaimer.evict(&mut orphans, if is_filling { SLOT_OVERHEAD_BYTES } else { 0 });
     }
@@ -103,7 +103,7 @@ impl Reclaimer<'_> {
     fn recover_rings(&self) {
         let searched = self.slot_dirs.searched();
         let with_arena = searched.iter().flat_map(|slot_dirs| {
-            slot_dirs.unsealed_orphans().into_iter().map(move |instance| (slot_dirs, instance))
+            slot_dirs.orphans_with_arena().into_iter().map(move |instance| (slot_dirs, instance))
         });
         let with_arena = Vec::from_iter(with_arena);
         let mut owed =

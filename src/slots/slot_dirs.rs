@@ -295,7 +295,7 @@ impl SlotDirs {
     }
 
     /// Lists the orphans of our destination that still have an arena.
-    pub(crate) fn unsealed_orphans(&self) -> Vec<InstanceId> {
+    pub(crate) fn orphans_with_arena(&self) -> Vec<InstanceId> {
         let mut instances = instances_in(&self.folder(&self.spool));
         instances.retain(|it| self.has_arena(*it) && self.is_reclaimable(*it));
         instances
@@ -306,7 +306,7 @@ impl SlotDirs {
     ///
     /// Returns an empty list without examining any slot if the application has at most `count_min`
     /// slots.
-    pub(crate) fn sealed_orphans(&self, count_min: usize) -> Vec<(InstanceId, u64)> {
+    pub(crate) fn orphans_without_arena(&self, count_min: usize) -> Vec<(InstanceId, u64)> {
         let mut instances = instances_in(&self.folder(&self.spool));
         if instances.len() <= count_min {
             return Vec::new();
@@ -568,9 +568,9 @@ pub(crate) fn count_beside(dir: &Path) -> u64 {
     let slots = folders.flat_map(|folder| {
         instances_in(&folder).into_iter().map(move |instance| folder.join(instance.to_string()))
     });
-    let is_sealed =
+    let has_only_a_spool =
         |slot: &Path| !slot.join(ARENA_FILE).exists() && slot.join(LEDGER_FILE).exists();
-    slots.filter(|slot| !is_sealed(slot)).count() as u64
+    slots.filter(|slot| !has_only_a_spool(slot)).count() as u64
 }
 
 /// Returns the root directory for slots that is used if `ring.dir` is not set. It is a per-user

@@ -110,7 +110,7 @@ fn mixed_lifetimes_lose_nothing_and_stay_within_the_quota() {
 fn crash_loop_in_an_outage_uses_bounded_space() {
     let row = Row::begin("34", "one-line crashes in an outage", 100, 1_000);
     let runs = row.runs() as u32;
-    // With arenas of a fixed size, the ones that await sealing can be told from the rest.
+    // With arenas of a fixed size, the ones that await recovery can be told from the rest.
     let container = Container::new(runs, &format!("{OPTIONS}&ring.bytes_max=1MiB"));
     container.run(0, &format!("crashes 0 {runs}"));
     let used = container.used_bytes();
@@ -126,7 +126,7 @@ fn short_jobs_share_one_quota_and_report_their_losses() {
     const JOBS: u64 = 130;
     let container = Container::new(1, &format!("{OPTIONS}&codec=none&spool.bytes_max=16MiB"));
     container.run(0, &format!("bulk 0 {JOBS}"));
-    // The quota, the arenas that await sealing, and the small files of each job.
+    // The quota, the arenas that await recovery, and the small files of each job.
     let used = container.used_bytes();
     assert!(used <= 24 * MIB, "{used} bytes");
     // About 50 jobs were evicted, and one slot holds the losses of all of them.
