@@ -61,7 +61,7 @@
 //! └── cli/          subcommands of the binary
 //! ```
 //!
-//! The top of `src/lib.rs` also defines the terms that the comments use.
+//! A comment below this text, in `src/lib.rs`, defines the internal terms.
 //!
 //! # Logging panics
 //!
@@ -88,6 +88,7 @@
 // backlog          All records that wait in a sender's own spool and in those it has adopted.
 // chunk            A 16 KiB block of an arena. A ring is a linked list of chunks.
 // context          The attributes that a record inherits from its logger, scope and thread.
+// control file     The file through which `logdrive level` and `dump` reach running processes.
 // descriptor       A call site's format string, attribute names and location, stored once.
 // destination      One URL that a client delivers to, with its own spool, batcher and sender.
 // endpoint         A host name and port. Each address that it resolves to is a server.
@@ -107,6 +108,7 @@
 //                  unacknowledged Kafka batches.
 // send state       The sequence number or partial progress that is saved in a spool frame.
 // session          The protocol state of one connection. It performs no I/O.
+// settlement       The final outcome of some records, on its way from a router to their spool.
 // slice            The records that the batcher has collected for one round of encoding.
 // source           What the batcher reads records from: the rings, or a sidecar's inputs.
 

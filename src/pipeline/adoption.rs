@@ -191,8 +191,8 @@ impl Adoption {
         let mut candidates = Vec::new();
         for (index, slot_dirs) in self.searched.iter().enumerate() {
             slot_dirs.remove_unfinished();
-            let left = slot_dirs.orphans().into_iter();
-            candidates.extend(left.map(|instance| Candidate::new(index, instance)));
+            let orphans = slot_dirs.orphans().into_iter();
+            candidates.extend(orphans.map(|instance| Candidate::new(index, instance)));
         }
         let is_there = |instance: &InstanceId| candidates.iter().any(|c| c.instance == *instance);
         self.postponed.retain(|instance, at| is_there(instance) && now.since(*at) < RETRY_AFTER);

@@ -63,8 +63,8 @@ pub(crate) trait Controlled: Send + Sync + RefUnwindSafe {
 /// while, or asks for the records in the flight recorder.
 pub(super) struct Follower {
     path: PathBuf,
-    /// The entries of the control file when it was last read successfully. They are kept so that
-    /// they still expire on time if the file becomes invalid.
+    /// The requests from commands such as `logdrive level`, as last read from the file at `path`.
+    /// They are kept so that they still expire on time if the file becomes invalid.
     requests: Vec<Request>,
     /// The control file's level and rate limit entries that the client currently follows.
     ///

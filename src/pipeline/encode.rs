@@ -16,7 +16,7 @@ use crate::config::Settings;
 use crate::coordination::topic_metadata;
 use crate::coordination::topic_metadata::TopicMetadata;
 use crate::outputs::kafka::murmur2::partition_of;
-use crate::pipeline::mapping::Mapping;
+use crate::pipeline::mapping::RecordMapper;
 use crate::primitives::clock::Calibration;
 use crate::primitives::ids::{BatchIdentity, InstanceId, STREAMS_MAX, SourcePosition, StreamId};
 use crate::primitives::names::{HOST_NAME, PROCESS_ID};
@@ -214,7 +214,7 @@ pub(crate) struct Encoder {
     reader: Option<Reader>,
     /// The call-site descriptors of a recovered arena.
     stored_sites: Option<Arc<[u8]>>,
-    mapping: Mapping,
+    mapping: RecordMapper,
     site_counter: SiteCounter,
     /// The batches that are being filled. A stream's records without a key go to the index that
     /// equals its stream ID. Records that are partitioned by key go to that index plus
@@ -252,7 +252,7 @@ impl Encoder {
                 origin.push(PROCESS_ID, Value::Unsigned(pid.into()));
             }
         }
-        let mapping = Mapping::new(&settings.batch, origin.fields(), settings.target.scheme);
+        let mapping = RecordMapper::new(&settings.batch, origin.fields(), settings.target.scheme);
         let ratio = if codec == Codec::None { 1.0 } else { RATIO_AT_START };
         Ok(Self {
             keyed_partitions: 0,

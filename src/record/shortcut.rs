@@ -23,7 +23,7 @@ pub(crate) enum Shortcut {
     Timestamp,
     Message,
     Text,
-    /// ASCII text, padded with spaces.
+    /// Writes ASCII text, padded with spaces.
     PaddedText {
         width: u8,
         is_left: bool,
@@ -39,13 +39,13 @@ pub(crate) enum Shortcut {
     /// needs more goes through the general formatting code.
     Signed(u8),
     Integer(Integer),
-    /// A double with `precision` decimals, right-aligned with spaces.
+    /// Writes a double with `precision` decimals, right-aligned with spaces.
     Fixed {
         precision: u8,
         width: u8,
     },
-    /// A double with the fewest digits that parse back to the same value. A whole number has no
-    /// decimal point.
+    /// Writes a double with the fewest digits that parse back to the same value. A whole number has
+    /// no decimal point.
     Shortest,
     /// Writes a double with the fewest digits that parse back to the same value. A whole number
     /// ends in `.0`.

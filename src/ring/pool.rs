@@ -3,7 +3,7 @@
 //! *Warm* chunks have memory, and *cold* chunks may have none yet. Warm ones are taken first, last
 //! in first out, so that a chunk is reused while it is in the cache.
 //!
-//! The pool is in private memory, because recovery only reads an arena.
+//! The pool is in private memory, because recovery never allocates chunks.
 
 use crate::primitives::sync::{AtomicU32, AtomicU64, Ordering};
 use crate::ring::layout;

@@ -569,7 +569,7 @@ type Head = (bool, Position, Option<Offer>);
 fn is_for_receivers(send_state: &SendState) -> bool {
     send_state.producer_id >= 0
         && send_state.partition == PARTITION
-        && !send_state.origin.has_cluster()
+        && !send_state.cluster_topic.has_cluster()
         && send_state.part == SplitProgress::default()
 }
 

@@ -39,7 +39,8 @@ pub(crate) enum RejectionMode {
 pub(super) struct Settlement {
     pub(super) selection: Selection,
     /// The entry in the spool's send log that saves the batch's sequence numbers, if there is one.
-    /// It is removed when the outcome is stored.
+    /// The entry is then marked as delivered, so it must be `None` unless the broker has appended
+    /// the batch.
     pub(super) entry: Option<EntryId>,
     pub(super) resolution: Resolution,
     /// The details of the rejection, if the server has rejected the records.
@@ -65,7 +66,7 @@ pub(super) struct Context {
     pub(super) payloads: PayloadBuilder,
     pub(super) topic_metadata: Arc<TopicMetadata>,
     pub(super) rejection_mode: RejectionMode,
-    /// The final outcomes that the event loop has not stored yet.
+    /// Records that were delivered or rejected, until the event loop writes that to their spool.
     pub(super) settlements: Vec<Settlement>,
     /// The latest error of each topic, until the event loop emits it as an event.
     pub(super) errors: BTreeMap<String, ServerError>,

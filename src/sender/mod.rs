@@ -30,9 +30,13 @@
 //!
 //! Kafka and logdrive receivers get *numbered* batches, which carry a producer ID and a sequence
 //! number. These are saved in the spool before the first attempt and reused by every retry, so the
-//! server recognizes a duplicate. That fails if the saved numbers are lost, or if the server has
-//! forgotten or refuses the producer. `partitioned/partition.rs` has the rules for Kafka, and
-//! docs/kafka.md lists the exceptions.
+//! server recognizes a duplicate. That fails if the saved numbers are lost, if the server has
+//! forgotten or refuses the producer, or if it rejects the numbers without showing whether it has
+//! the batch. The records are then sent under new numbers. `partitioned/partition.rs` has the rules
+//! for Kafka, and docs/kafka.md lists the exceptions.
+//!
+//! A batch that is sent to Kafka need not be one that the batcher wrote. Small spool frames are
+//! merged, and a frame of keyed records is divided among the partitions.
 //!
 //! Other network outputs have no sequence numbers. Elasticsearch detects duplicates by document
 //! ID; elsewhere a retry after an unknown outcome can duplicate records.
@@ -365,6 +369,7 @@ impl Sender {
         for settlement in std::mem::take(&mut self.cx.settlements) {
             let Settlement { selection, entry, resolution, rejection } = settlement;
             if let Some((entry, reader)) = entry.zip(self.cx.backlog.reader(selection.spool)) {
+                // Only a batch that the broker has appended is settled with its entry.
                 reader.remove_batch(entry, true);
             }
             match rejection.filter(|_| !self.cx.is_returned(&selection)) {

@@ -20,7 +20,8 @@ pub struct Sequence {
     pub producer_id: i64,
     /// The producer epoch. Sequence numbers restart at 0 in each epoch.
     pub epoch: i16,
-    /// The sequence number of a batch's first record. The following records count up from it.
+    /// The next sequence number to assign. A batch that takes it gives it to its first record, and
+    /// its other records count up from there.
     pub next: i32,
 }
 

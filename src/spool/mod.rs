@@ -70,6 +70,7 @@ use crate::spool::segment_state::LogPosition;
 use crate::spool::shared::SharedState;
 
 mod active;
+mod cluster_topic_id;
 mod compact;
 mod contents;
 mod disk;
@@ -81,7 +82,6 @@ pub(crate) mod ledger;
 mod log;
 mod lost;
 mod options;
-mod origin;
 pub(crate) mod outcomes;
 mod quarantine;
 mod reader;
@@ -97,6 +97,7 @@ mod types;
 mod unreadable;
 mod writer;
 
+pub(crate) use crate::spool::cluster_topic_id::ClusterTopicId;
 pub(crate) use crate::spool::compact::ThinnedFrame;
 pub(crate) use crate::spool::disk_status::DiskStatus;
 pub(crate) use crate::spool::format::{MIXED_KEYS, SEGMENT_BYTES_MAX};
@@ -105,7 +106,6 @@ pub(crate) use crate::spool::index::{Entry, QueueClass, QueueInfo, QueueKey, Que
 pub(crate) use crate::spool::log::Unavailable;
 pub(crate) use crate::spool::options::Headroom;
 pub use crate::spool::options::{Options, StoreKind};
-pub(crate) use crate::spool::origin::ClusterTopicId;
 pub use crate::spool::outcomes::Resolution;
 pub(crate) use crate::spool::quarantine::QUARANTINE_DIR;
 pub use crate::spool::reader::Reader;

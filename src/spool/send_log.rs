@@ -57,8 +57,8 @@ pub(crate) enum Evidence {
     #[default]
     Inconclusive = 0,
     /// The batch is one part of a larger batch that was split after it got its sequence numbers.
-    /// The broker recognizes a duplicate only of the whole batch. If it answers this part with
-    /// OUT_OF_ORDER_SEQUENCE, that can therefore prove that it has already appended the part.
+    /// The broker recognizes only the whole batch as a duplicate. If it has appended that batch, it
+    /// answers this part with OUT_OF_ORDER_SEQUENCE, so the error need not mean missing records.
     SplitPart = 1,
     /// The broker has appended the batch. This is known because it has acknowledged a later batch
     /// of the same producer, and it accepts no gaps in the sequence numbers.
@@ -78,7 +78,7 @@ pub(crate) struct SavedBatch {
     pub(crate) producer_id: i64,
     pub(crate) epoch: i16,
     pub(crate) base_sequence: i32,
-    pub(crate) origin: ClusterTopicId,
+    pub(crate) cluster_topic: ClusterTopicId,
     /// How the batch was changed for sending, so that a resend has the same bytes; 0 means
     /// unchanged. Bits 0 to 3 select another codec. Bits 4 and 5 say whether the timestamps are
     /// capped at, or set to, the time in the `time_ms` field.
@@ -104,7 +104,9 @@ impl SavedBatch {
         bytes.extend(self.rewrite.to_le_bytes());
         let count = self.records.len() as u32;
         let (sequence, partition) = (self.base_sequence as u32, self.partition as u32);
-        bytes.extend([sequence, partition, self.origin.word()].map(u32::to_le_bytes).concat());
+        bytes.extend(
+            [sequence, partition, self.cluster_topic.word()].map(u32::to_le_bytes).concat(),
+        );
         bytes.extend([self.time_ms, self.offset_min].map(i64::to_le_bytes).concat());
         bytes.extend([count, self.evidence as u32].map(u32::to_le_bytes).concat());
         for records in &self.records {
@@ -134,7 +136,7 @@ impl SavedBatch {
             rewrite: u16::from_le_bytes(array_at(bytes, 26)),
             base_sequence: u32_at(bytes, 28).cast_signed(),
             partition: u32_at(bytes, 32).cast_signed(),
-            origin: ClusterTopicId::from_word(u32_at(bytes, 36)),
+            cluster_topic: ClusterTopicId::from_word(u32_at(bytes, 36)),
             time_ms: u64_at(bytes, 40).cast_signed(),
             offset_min: u64_at(bytes, 48).cast_signed(),
             evidence: *evidence.get(u32_at(bytes, 60) as usize)?,
@@ -166,7 +168,7 @@ impl SavedBatch {
                 producer_id,
                 epoch,
                 base_sequence,
-                origin: send_state.origin,
+                cluster_topic: send_state.cluster_topic,
                 rewrite: part.rewrite & !PASSED,
                 time_ms: part.time_ms,
                 evidence: if part.rewrite & PASSED != 0 {
@@ -302,8 +304,8 @@ impl SendLog {
     /// Removes a batch from the send log. In the file, its entry is marked as delivered if
     /// `is_delivered` is set, and erased otherwise.
     ///
-    /// The next allocation may overwrite the entry, so the caller must first store the outcome of a
-    /// delivered batch's records.
+    /// The next allocation may overwrite the entry. After this call and before it saves another
+    /// batch, the caller must therefore store the outcome of a delivered batch's records.
     pub(super) fn remove(
         &mut self,
         file: Option<&dyn DiskFile>,

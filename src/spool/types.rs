@@ -7,7 +7,7 @@ use std::{fmt, io};
 pub(crate) use crate::primitives::ids::BATCH_HEADER_BYTES;
 use crate::primitives::ids::{InstanceId, SourcePosition};
 pub(crate) use crate::primitives::loss::{DROP_REASONS_MAX, DropReason};
-use crate::spool::origin::ClusterTopicId;
+use crate::spool::cluster_topic_id::ClusterTopicId;
 pub use crate::sys::file::Sync;
 
 /// The size limit in bytes of a group, which is the set of batches in one commit. If segments are
@@ -91,7 +91,7 @@ pub struct SendState {
     /// batch as it is sent.
     pub batch_crc: u32,
     /// The cluster and topic in which the producer ID is valid.
-    pub origin: ClusterTopicId,
+    pub cluster_topic: ClusterTopicId,
     /// Which of the batch's records are already resolved, if only some of them are.
     pub part: SplitProgress,
 }

@@ -19,8 +19,8 @@ const QUEUE_MAX: usize = 1024;
 #[derive(Debug)]
 pub(crate) struct Resolved {
     pub endpoint: EndpointId,
-    /// The host name that was looked up. The ID in `endpoint` may have been assigned a different
-    /// host while the lookup ran.
+    /// The host name that was looked up. Endpoint IDs are reused when the list of hosts changes, so
+    /// the caller must check that `endpoint` still refers to this host.
     pub host: String,
     pub port: u16,
     /// All IPv4 and IPv6 addresses of the host, or the error of the lookup.

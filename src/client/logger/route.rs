@@ -11,9 +11,9 @@ pub struct Route {
 }
 
 impl Route {
-    /// Recreates a `Route` from the severity and stream of a call that has passed the levels and
-    /// the rate limit. This lets a language binding carry it through its host language as two
-    /// integers. `stream` must come from `stream_bits`.
+    /// Recreates a `Route` that a language binding has passed through its host language as two
+    /// integers. `stream` must be the result of [`Route::stream_bits`]. The level and the rate
+    /// limit were checked when the original was created, and are not checked again.
     pub fn from_parts(severity: Severity, stream: u16) -> Self {
         Self { severity, stream: StreamId(stream) }
     }

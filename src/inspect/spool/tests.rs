@@ -72,7 +72,7 @@ fn what_waits_is_counted_beside_a_living_owner_and_what_is_resolved_is_not() {
             base_sequence,
             partition: 4,
             batch_crc: 1,
-            origin: ClusterTopicId::default(),
+            cluster_topic: ClusterTopicId::default(),
             part: SplitProgress::default(),
         };
         reader.save_send_state(&frame, &send_state).unwrap();

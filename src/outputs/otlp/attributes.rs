@@ -27,10 +27,9 @@ pub(super) struct Group {
 #[derive(Default)]
 pub(super) struct Attributes {
     source: (Vec<u8>, Naming),
-    /// The encoded protobuf fields for the OTLP message that the attributes belong to: `LogRecord`
-    /// for a record, or `Resource` for a resource. Attributes that need special placement, such as
-    /// the scope name, are kept in the other fields of this struct.
-    pub(super) own: Vec<u8>,
+    /// The ordinary attributes in protobuf encoding, ready to be copied into an OTLP `LogRecord` or
+    /// `Resource` message. It excludes those that OTLP puts elsewhere, such as the scope name.
+    pub(super) encoded: Vec<u8>,
     /// The encoded `KeyValue` for each of `service.name`, `host.name` and `process.pid`
     /// ([`PROCESS_ATTRIBUTES`]), which always go into the OTLP resource. An entry is empty if that
     /// attribute is not set.
@@ -78,7 +77,7 @@ impl Attributes {
     ) {
         fields.as_bytes().clone_into(&mut self.source.0);
         self.source.1 = naming;
-        self.own.clear();
+        self.encoded.clear();
         self.default_instance.clear();
         self.origin.iter_mut().for_each(Vec::clear);
         for group in [&mut self.resource, &mut self.scope] {
@@ -109,21 +108,21 @@ impl Attributes {
                 }
                 (Placement::TraceId, _) if take_id(&mut self.trace_id, value) => {}
                 (Placement::SpanId, _) if take_id(&mut self.span_id, value) => {}
-                _ => protobuf::put_pair(&mut self.own, field, key, value),
+                _ => protobuf::put_pair(&mut self.encoded, field, key, value),
             }
         }
         if field == OF_RECORD
             && self.trace_id.is_some()
             && let Some(flags) = fields.get("trace_flags").and_then(trace_flags)
         {
-            protobuf::put_fixed32(&mut self.own, 8, flags.into());
+            protobuf::put_fixed32(&mut self.encoded, 8, flags.into());
         }
     }
 
     fn encode_relayed(&mut self, name: &[u8], value: Value<'_>) {
         let (Value::Map(members) | Value::Array(members)) = value else { return };
         match str::from_utf8(name).unwrap_or_default() {
-            relay::RECORD_NAME => relay::put_fields(&mut self.own, relay::LOG_RECORD, members),
+            relay::RECORD_NAME => relay::put_fields(&mut self.encoded, relay::LOG_RECORD, members),
             relay::RESOURCE_NAME => {
                 relay::put_fields(&mut self.resource.inner, relay::RESOURCE, members);
                 relay::put_fields(&mut self.resource.outer, relay::RESOURCE_LOGS, members);
@@ -134,7 +133,7 @@ impl Attributes {
             }
             relay::SCOPE_ATTRIBUTES_NAME => protobuf::put_map(&mut self.scope.inner, 3, members),
             relay::BODY_NAME => {
-                members.for_each(|(_, body)| protobuf::put_value(&mut self.own, 5, body));
+                members.for_each(|(_, body)| protobuf::put_value(&mut self.encoded, 5, body));
                 self.replaces_body = true;
             }
             _ => {}

@@ -142,7 +142,7 @@ impl<'a> Request<'a> {
             for (own, common) in record.origin.iter().zip(&resource.origin) {
                 out.extend_from_slice(if own.is_empty() { common } else { own });
             }
-            out.extend_from_slice(&resource.own);
+            out.extend_from_slice(&resource.encoded);
             out.extend_from_slice(&record.resource.inner);
             if !record.is_relayed {
                 let is_pod = POD_NAMES.iter().any(|name| fields.get(name).is_some());
@@ -177,7 +177,7 @@ impl<'a> Request<'a> {
 
     fn put_record(&mut self, entry: &Entry<'_>, id: Option<&Id>) {
         let Self { out, record, resource, severity: (severity, severity_fields), .. } = self;
-        let message = Open::new(out, 2, RECORD_OVERHEAD + entry.text.len() + record.own.len());
+        let message = Open::new(out, 2, RECORD_OVERHEAD + entry.text.len() + record.encoded.len());
         if !record.is_relayed {
             protobuf::put_fixed64(out, 1, entry.nanos);
             protobuf::put_fixed64(out, 11, entry.nanos);
@@ -199,7 +199,7 @@ impl<'a> Request<'a> {
         if let Some(span_id) = record.span_id.or(resource.span_id) {
             protobuf::put_bytes(out, 10, &span_id);
         }
-        out.extend_from_slice(&record.own);
+        out.extend_from_slice(&record.encoded);
         if let Some(id) = id.filter(|_| !record.has_id) {
             out.extend_from_slice(&self.id_head);
             out.extend_from_slice(id);

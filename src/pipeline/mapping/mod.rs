@@ -38,7 +38,7 @@ const NANOS_PER_MILLI: u64 = 1_000_000;
 
 /// Converts records to Kafka records in the configured format, and appends them to batches.
 #[derive(Debug)]
-pub(crate) struct Mapping {
+pub(crate) struct RecordMapper {
     template: Template,
     with_template: FieldsBuf,
     layout: Layout,
@@ -56,7 +56,7 @@ enum Layout {
     Document(Box<Documents>),
 }
 
-impl Mapping {
+impl RecordMapper {
     /// Creates the mapping for the output that `scheme` selects. `origin` holds attributes that
     /// describe this process, such as the host name. Every record gets them in addition to the
     /// configured attributes.
@@ -103,7 +103,7 @@ impl Mapping {
     /// precompiled encoder. Returns the length of the formatted message.
     ///
     /// Returns `None` if no plan applies. The caller must then format the record and pass it to
-    /// [`Mapping::push`].
+    /// [`RecordMapper::push`].
     #[inline]
     pub(crate) fn push_call(
         &mut self,
@@ -128,7 +128,7 @@ impl Mapping {
     /// Appends the unformatted log call `call` and its `context` attributes to `builder` by using a
     /// plan, a precompiled encoder. Returns the length of the formatted message.
     ///
-    /// As with [`Mapping::push_call`], `None` means that no plan applies. The caller must then
+    /// As with [`RecordMapper::push_call`], `None` means that no plan applies. The caller must then
     /// format the record and use `push`.
     pub(crate) fn push_call_in_context(
         &mut self,
@@ -404,7 +404,7 @@ mod tests {
     fn mapped_record(batch: &BatchSettings, record: &RecordView<'_>) -> String {
         let (mut builder, mut out) = (Builder::default(), Vec::new());
         let calibration = Calibration { ticks: 0, wall_nanos: 7_000_000, nanos_per_tick: 1 << 32 };
-        let mut mapping = Mapping::new(batch, Fields::default(), &KAFKA);
+        let mut mapping = RecordMapper::new(batch, Fields::default(), &KAFKA);
         // Repeated records take cached paths, which must write the same bytes as the first.
         (0..3).for_each(|_| mapping.push(&mut builder, record, &calibration));
         let identity = BatchIdentity {
@@ -451,7 +451,7 @@ mod tests {
         for scheme in crate::outputs::SCHEMES {
             let notice = |format| {
                 let batch = BatchSettings { format, ..BatchSettings::default() };
-                Mapping::new(&batch, Fields::default(), scheme).notice(b"lost")
+                RecordMapper::new(&batch, Fields::default(), scheme).notice(b"lost")
             };
             let is_kafka = ["kafka", "receivers"].contains(&scheme.name);
             let expected = if is_kafka { r#"{"message":"lost"}"# } else { "lost" };

@@ -95,7 +95,7 @@ fn placeholder(rng: &mut Rng, dialect: Dialect, kind: Kind) -> &'static str {
     word(rng, choices)
 }
 
-fn settings(rng: &mut Rng) -> (Mapping, bool) {
+fn settings(rng: &mut Rng) -> (RecordMapper, bool) {
     let mut scheme = &KAFKA;
     let format = pick(rng, &[Format::Text, Format::Text, Format::Json, Format::Otel, Format::Ecs]);
     if format == Format::Text {
@@ -110,10 +110,10 @@ fn settings(rng: &mut Rng) -> (Mapping, bool) {
         ..BatchSettings::default()
     };
     let sends_types = scheme.makes_documents || matches!(format, Format::Otel | Format::Ecs);
-    (Mapping::new(&settings, Fields::default(), scheme), sends_types)
+    (RecordMapper::new(&settings, Fields::default(), scheme), sends_types)
 }
 
-fn push_without_plan(mapping: &mut Mapping, builder: &mut Builder, record: &RecordView<'_>) {
+fn push_without_plan(mapping: &mut RecordMapper, builder: &mut Builder, record: &RecordView<'_>) {
     let fields = add_template(&mut mapping.with_template, mapping.template, record);
     mapping.layout.push(builder, record, fields, wall_nanos(record.time(), &CLOCK), false);
 }
@@ -269,7 +269,7 @@ fn hints_keep_the_compression_of_many_call_sites() {
     }));
     for format in [Format::Text, Format::Ecs] {
         let settings = BatchSettings { format, ..BatchSettings::default() };
-        let mut mapping = Mapping::new(&settings, Fields::default(), &KAFKA);
+        let mut mapping = RecordMapper::new(&settings, Fields::default(), &KAFKA);
         let (mut table, mut builder) = (Table::new(None, true), Builder::default());
         let rng = &mut Rng::with_seed(1);
         for number in 0..4_000 {
@@ -319,7 +319,7 @@ fn a_plan_declines_a_call_that_does_not_match_its_descriptor() {
     let (dialect, format, location) = (Dialect::Holes, b"user {}", Location::NONE);
     let site = Descriptor { dialect, format, arguments: 1, names: &[""], location, flags: 0 };
     let mut table = Table::new(Some(site.stored(&[Kind::Text]).into()), false);
-    let mut mapping = Mapping::new(&BatchSettings::default(), Fields::default(), &KAFKA);
+    let mut mapping = RecordMapper::new(&BatchSettings::default(), Fields::default(), &KAFKA);
     let mut push = |index, lengths: &[u64]| {
         let words = &Vec::from_iter(lengths.iter().map(|length| length.to_le_bytes()));
         let (severity, stream) = (Severity::Info, StreamId(0));

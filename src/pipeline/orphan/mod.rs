@@ -213,7 +213,8 @@ impl OpenOrphan {
 pub(crate) fn keep_positions(slot_dirs: &SlotDirs, options: &Options) {
     for slot_dirs in slot_dirs.searched() {
         for slot in slot_dirs.orphans().into_iter().filter_map(|left| slot_dirs.adopt(left)) {
-            // An error is reported later, when the slot is adopted.
+            // Opening the spool saves its positions. An error is reported later, when the slot is
+            // adopted.
             let _kept = open_spool(&slot, &options.spool);
         }
     }

@@ -18,8 +18,9 @@ use crate::record::message::{Conversion, Writer};
 /// Rendering stops once the message exceeds this size, which is above the largest record.
 const TEXT_BYTES_MAX: usize = 2 << 20;
 
-/// Writes the message for a C++ format string to `out`. If the format is invalid, `write_invalid`
-/// writes a fallback message that still includes every argument.
+/// Formats a message from the C++ format string `format`. `out` holds the call's arguments and
+/// receives the text. If the format is invalid, a fallback message is written that still shows
+/// every argument.
 pub(super) fn write(out: &mut Writer<'_>, format: &[u8], style: Style) -> fmt::Result {
     if write_valid(out, format, style).is_some() {
         return Ok(());

@@ -256,8 +256,8 @@ fn copy(to: &mut [u8], from: &[u8]) {
 pub(crate) struct SiteBody<V> {
     id: SiteId,
     values: V,
-    /// The total size of the variable-length values. It is a `u32`, so that adding it to other
-    /// sizes cannot overflow.
+    /// The total size of the variable-length values. It is limited to a `u32`, so that the
+    /// record's total size can be computed in a `usize` without overflow checks.
     variable_bytes: u32,
 }
 

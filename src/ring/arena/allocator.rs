@@ -35,7 +35,8 @@ pub(super) enum Prefix {
     Sites,
 }
 
-/// A view of an arena that decides which of its bytes are backed by memory.
+/// Allocates memory for the parts of an arena's sparse file before they are written, and frees the
+/// memory of unused chunks. It borrows its state from the `Arena`.
 #[derive(Clone, Copy)]
 pub(crate) struct Allocator<'a> {
     pub(super) memory: &'a Memory,

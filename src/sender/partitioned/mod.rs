@@ -432,12 +432,12 @@ impl PartitionedRouter {
         let leader = self.leaders.iter().position(is_open)?;
         // Despite its name, `lane.batches_in_flight_max` limits each Kafka partition, not the
         // connection: a broker recognizes retries of only the last five batches per partition.
-        let window = cx.settings.fleet.lane_batches_in_flight_max as usize;
+        let in_flight_max = cx.settings.fleet.lane_batches_in_flight_max as usize;
         let turn = partition.next_to_send(
             cx.now,
             self.leaders[leader].lane,
             self.idempotence(topic),
-            window,
+            in_flight_max,
         )?;
         (topic.probe_at.is_none_or(|at| at <= cx.now)).then_some((leader, turn))
     }
@@ -552,19 +552,19 @@ impl PartitionedRouter {
         &mut self,
         cx: &mut Context,
         topic: &mut Topic,
-        (index, batch): (i32, usize),
+        (partition_index, batch_index): (i32, usize),
         unpacked: &[Option<Arc<UnpackedFrame>>],
         (lane, token): (LaneId, u64),
     ) -> bool {
-        let (name, origin, state) =
-            (Arc::clone(&topic.name), topic.origin, self.idempotence(topic));
-        let partition = topic.partition(index);
-        let may_send = !partition.follows_other_spool(batch);
-        let mut payload = may_send.then(|| build(cx, partition, batch, unpacked)).flatten();
+        let (name, cluster_topic, state) =
+            (Arc::clone(&topic.name), topic.cluster_topic, self.idempotence(topic));
+        let partition = topic.partition(partition_index);
+        let may_send = !partition.follows_other_spool(batch_index);
+        let mut payload = may_send.then(|| build(cx, partition, batch_index, unpacked)).flatten();
         if payload.is_some()
-            && partition.batch(batch).sequence().is_none()
+            && partition.batch(batch_index).sequence().is_none()
             && let Idempotence::Enabled(producer) = state
-            && !partition.assign(batch, producer, origin, &mut cx.backlog)
+            && !partition.assign(batch_index, producer, cluster_topic, &mut cx.backlog)
         {
             payload = None;
             partition.lane().is_none().then(|| self.producer.replace(Some(producer.id)));
@@ -574,14 +574,19 @@ impl PartitionedRouter {
             cx.pool.handle_returned(cx.now, lane, token);
             return false;
         };
-        partition.set_in_flight(batch, lane, token);
+        partition.set_in_flight(batch_index, lane, token);
         partition.used_at = token + u64::from(u16::MAX);
-        let batch = partition.batch(batch);
-        let info = BatchInfo { topic: &name, partition: index, bytes: 0, batches_max: usize::MAX };
+        let batch = partition.batch(batch_index);
+        let info = BatchInfo {
+            topic: &name,
+            partition: partition_index,
+            bytes: 0,
+            batches_max: usize::MAX,
+        };
         let sequence = batch.sequence();
         cx.transmit((lane, token), &mut batch.batch, payload, sequence, (info, false));
         topic.probe_at = topic.probe_at.map(|_| cx.now.after(DENIED_PAUSE));
-        self.in_flight.insert(token, (name, index));
+        self.in_flight.insert(token, (name, partition_index));
         cx.wake_by(cx.now.after(SILENCE_MAX));
         true
     }

@@ -60,7 +60,7 @@ pub(super) struct KeyedRun {
 #[derive(Clone, Copy)]
 struct SavedSequence {
     sequence: Sequence,
-    origin: ClusterTopicId,
+    cluster_topic: ClusterTopicId,
     entry: Option<EntryId>,
     offset_min: i64,
     evidence: Evidence,
@@ -129,7 +129,7 @@ impl PartitionBatch {
             producer_id,
             epoch,
             base_sequence: next,
-            origin: numbers.origin,
+            cluster_topic: numbers.cluster_topic,
             rewrite,
             time_ms,
             offset_min: numbers.offset_min,
@@ -243,14 +243,14 @@ impl Partition {
     }
 
     /// Returns which batch the partition may send on `lane` now, or `None` if it must wait. `state`
-    /// says whether new batches get sequence numbers, and `window` is the maximum number of batches
+    /// says whether new batches get sequence numbers, and `in_flight_max` is the limit on batches
     /// in flight.
     pub(super) fn next_to_send(
         &self,
         now: Moment,
         lane: LaneId,
         state: Idempotence,
-        window: usize,
+        in_flight_max: usize,
     ) -> Option<NextBatch> {
         let index = self.batches.iter().position(|it| it.flight.is_none() && !it.is_out_of_order);
         let next_batch = index.map_or(NextBatch::New, NextBatch::Waiting);
@@ -260,7 +260,7 @@ impl Partition {
             (None, Idempotence::Pending) => has_numbers,
             (None, _) => true,
             _ if index.is_some_and(|index| self.follows_other_spool(index)) => false,
-            _ if has_numbers || earlier >= window || self.in_flight() != earlier => false,
+            _ if has_numbers || earlier >= in_flight_max || self.in_flight() != earlier => false,
             (Some(used), Idempotence::Disabled) => {
                 used == lane && self.batches.iter().all(|it| it.numbers.is_none())
             }
@@ -296,8 +296,8 @@ impl Partition {
     }
 
     /// Gives the batch at `index` the partition's next sequence numbers, and saves them in the
-    /// spool for crash recovery. `origin` identifies the cluster and topic for which they are
-    /// valid.
+    /// spool for crash recovery. `cluster_topic` identifies the cluster and topic for which they
+    /// are valid.
     ///
     /// Returns false if a new epoch is needed and cannot start: either batches are still in flight,
     /// or the epochs are exhausted and a new producer ID is needed.
@@ -305,7 +305,7 @@ impl Partition {
         &mut self,
         index: usize,
         producer: Producer,
-        origin: ClusterTopicId,
+        cluster_topic: ClusterTopicId,
         backlog: &mut Backlog,
     ) -> bool {
         let count = self.batches[index].batch.selection.record_count();
@@ -323,7 +323,7 @@ impl Partition {
         let offset_min = self.next_offset.saturating_add(earlier.map(i64::from).sum());
         let evidence = Evidence::Inconclusive;
         self.batches[index].numbers =
-            Some(SavedSequence { sequence, origin, entry: None, offset_min, evidence });
+            Some(SavedSequence { sequence, cluster_topic, entry: None, offset_min, evidence });
         self.batches[index].save(self.index, backlog);
         true
     }
@@ -336,8 +336,15 @@ impl Partition {
     /// Adds a batch that an earlier process saved in the spool and may have sent. It keeps its
     /// sequence numbers, which determine its place among the other batches.
     pub(super) fn restore(&mut self, selection: Selection, entry: EntryId, saved: &SavedBatch) {
-        let SavedBatch { producer_id, epoch, base_sequence, origin, offset_min, evidence, .. } =
-            *saved;
+        let SavedBatch {
+            producer_id,
+            epoch,
+            base_sequence,
+            cluster_topic,
+            offset_min,
+            evidence,
+            ..
+        } = *saved;
         let sequence = Sequence { producer_id, epoch, next: base_sequence };
         let is_same = |it: &PartitionBatch| it.has_producer_of(sequence);
         let is_earlier =
@@ -351,16 +358,25 @@ impl Partition {
         let encoding = Encoding::from_stored(saved.rewrite, saved.time_ms);
         let mut batch =
             PartitionBatch::new(PendingBatch { encoding, ..PendingBatch::new(selection) });
-        batch.numbers =
-            Some(SavedSequence { sequence, origin, entry: Some(entry), offset_min, evidence });
+        batch.numbers = Some(SavedSequence {
+            sequence,
+            cluster_topic,
+            entry: Some(entry),
+            offset_min,
+            evidence,
+        });
         batch.in_doubt_end = batch.end_sequence();
         self.batches.insert(index.unwrap_or(self.batches.len()), batch);
     }
 
     /// Whether any batch has sequence numbers that are invalid for the current cluster and topic,
-    /// which `origin` identifies. That happens if the cluster was replaced or the topic recreated.
-    pub(super) fn has_foreign_numbers(&self, origin: ClusterTopicId) -> bool {
-        self.batches.iter().filter_map(|it| it.numbers).any(|it| it.origin.differs_from(origin))
+    /// which `cluster_topic` identifies. That happens if the cluster was replaced or the topic
+    /// recreated.
+    pub(super) fn has_foreign_numbers(&self, cluster_topic: ClusterTopicId) -> bool {
+        self.batches
+            .iter()
+            .filter_map(|it| it.numbers)
+            .any(|it| it.cluster_topic.differs_from(cluster_topic))
     }
 
     /// Forgets sequences and offsets, because the topic was recreated or the cluster replaced.

@@ -52,7 +52,7 @@ pub(super) struct Topic {
     id: Option<[u8; 16]>,
     /// The topic ID before the topic was recreated, which a lagging broker may still report.
     previous_id: Option<[u8; 16]>,
-    pub(super) origin: ClusterTopicId,
+    pub(super) cluster_topic: ClusterTopicId,
     /// The metadata error that prevents writing, and when it was first seen.
     pub(super) refusal: Option<(TopicState, Moment)>,
     /// The partition count that is used to map keys to partitions. `None` until it is known.
@@ -95,7 +95,7 @@ impl Topic {
             name,
             id: None,
             previous_id: None,
-            origin: ClusterTopicId::default(),
+            cluster_topic: ClusterTopicId::default(),
             refusal: None,
             count: None,
             partitions: BTreeMap::new(),
@@ -153,7 +153,7 @@ impl Topic {
             self.forget();
         }
         self.id = new.id.or(self.id);
-        self.origin = ClusterTopicId::new(cluster, self.id.as_ref());
+        self.cluster_topic = ClusterTopicId::new(cluster, self.id.as_ref());
         self.refusal = match (&new.state, self.refusal.take()) {
             (TopicState::Open | TopicState::Creating, _) => None,
             (state, Some((before, since))) if *state == before => Some((before, since)),
@@ -220,7 +220,7 @@ impl Topic {
     pub(super) fn requeue_foreign(&mut self, cx: &mut Context) {
         let (keyed, mut is_changed) = (self.queue(QueueClass::Keyed), false);
         for partition in self.partitions.values_mut() {
-            if partition.has_foreign_numbers(self.origin) && partition.lane().is_none() {
+            if partition.has_foreign_numbers(self.cluster_topic) && partition.lane().is_none() {
                 partition.requeue_all(cx, &keyed);
                 is_changed = true;
             }

@@ -241,8 +241,8 @@ impl Breakers {
     }
 
     /// Returns the maximum number of batches in a request that includes a batch of `queue`, or
-    /// `None` if there is no limit. A limit applies after a non-retriable rejection, to reduce the
-    /// records that another one would drop.
+    /// `None` if there is no limit. A limit applies after the server has permanently rejected a
+    /// request, so that fewer records are dropped if it rejects the next request too.
     pub(crate) fn batches_max(&self, queue: &QueueKey) -> Option<usize> {
         self.slow_starts.get(queue).map(|it| 1 + it.accepted_batches / ACCEPTED_PER_EXTRA_BATCH)
     }

@@ -3,6 +3,9 @@
 //!
 //! A failure pauses one queue on one server. If that server has accepted other batches of the queue
 //! since, only the failed batch backs off. Acknowledged records are not sent again.
+//!
+//! Batches for logdrive receivers have sequence numbers, but use the same backoff rules through
+//! `Evaluation::of_numbered`.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

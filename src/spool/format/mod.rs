@@ -13,7 +13,7 @@
 
 use crate::primitives::checksum;
 use crate::primitives::ids::{InstanceId, PartId, SourceId, SourcePosition};
-use crate::spool::origin::ClusterTopicId;
+use crate::spool::cluster_topic_id::ClusterTopicId;
 use crate::spool::types::{BATCH_HEADER_BYTES, Batch, DropReason, SendState, SplitProgress};
 
 /// The version of all layouts in this file.
@@ -493,7 +493,7 @@ pub(crate) fn encode_send_state(
         epoch | rewrite | u64::from(send_state.base_sequence.cast_unsigned()) << 32,
         u64::from(send_state.partition.cast_unsigned()) | u64::from(send_state.batch_crc) << 32,
         u64::from(part.first) | u64::from(part.count) << 32,
-        u64::from(send_state.origin.word()) | u64::from(part.rejected) << 32,
+        u64::from(send_state.cluster_topic.word()) | u64::from(part.rejected) << 32,
         part.time_ms.cast_unsigned(),
     ];
     let crc = send_state_crc(address, offset, generation, &words);
@@ -520,7 +520,7 @@ pub(crate) fn decode_send_state(
         base_sequence: ((words[2] >> 32) as u32).cast_signed(),
         partition: (words[3] as u32).cast_signed(),
         batch_crc: (words[3] >> 32) as u32,
-        origin: ClusterTopicId::from_word(words[5] as u32),
+        cluster_topic: ClusterTopicId::from_word(words[5] as u32),
         part: SplitProgress {
             first: words[4] as u32,
             count: (words[4] >> 32) as u32,

@@ -198,7 +198,7 @@ fn golden_send_state() {
         base_sequence: 0x22,
         partition: -1,
         batch_crc: 0x33,
-        origin: ClusterTopicId::from_word(0x8044_0099),
+        cluster_topic: ClusterTopicId::from_word(0x8044_0099),
         part: SplitProgress {
             first: 0x55,
             count: 0x66,

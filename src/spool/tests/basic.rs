@@ -227,7 +227,7 @@ fn recovery_uses_the_newest_valid_send_state() {
         base_sequence: sequence,
         partition: 5,
         batch_crc: 0xdead_beef,
-        origin: ClusterTopicId::default(),
+        cluster_topic: ClusterTopicId::default(),
         part: SplitProgress::default(),
     };
     for sequence in 0..5 {

@@ -152,7 +152,7 @@ impl Run {
                 base_sequence,
                 partition: 2,
                 batch_crc: base_sequence.cast_unsigned(),
-                origin: ClusterTopicId::default(),
+                cluster_topic: ClusterTopicId::default(),
                 part: SplitProgress::default(),
             };
             let (span, bound) = self.spanned(|| reader.save_send_state(frame, &send_state));

@@ -49,7 +49,7 @@ fn the_spool_moves_to_the_disk_once_its_directory_is_usable() {
             base_sequence: 3,
             partition: 0,
             batch_crc: 4,
-            origin: ClusterTopicId::default(),
+            cluster_topic: ClusterTopicId::default(),
             part: Default::default(),
         };
         reader.save_send_state(&second, &send_state).unwrap();

@@ -42,7 +42,7 @@ fn golden_bytes() {
         producer_id: 0x11,
         epoch: -2,
         base_sequence: 0x22,
-        origin: ClusterTopicId::from_word(0x8044_0099),
+        cluster_topic: ClusterTopicId::from_word(0x8044_0099),
         rewrite: 0x13,
         time_ms: -9,
         offset_min: 0x77,

@@ -65,9 +65,10 @@ pub(crate) struct Encoder<const IN: usize, const OUT: usize, const SLOTS: usize>
     table: Box<[u16; SLOTS]>,
     /// Maps the hash of a plan's fixed text to the input offset where that text last occurred.
     ///
-    /// Each offset is stored a second time, under the hash plus the distance to the next fixed
-    /// text. That entry is preferred, because it finds an earlier record in which the value in
-    /// between had the same length, and so is more likely to be equal.
+    /// In a record, fixed text alternates with argument values. Each offset is stored under two
+    /// keys: the text's hash alone, and the hash combined with the distance to the next fixed text.
+    /// The second key is tried first. It finds an earlier record whose following argument had the
+    /// same length, so the match is more likely to continue through that argument.
     hinted: Box<[u16; KEYS]>,
     output: Box<[u8; OUT]>,
 }

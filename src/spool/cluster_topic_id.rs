@@ -84,9 +84,10 @@ mod tests {
 
     #[test]
     fn an_origin_round_trips_and_a_legacy_value_decodes_as_unknown() {
-        for origin in [ClusterTopicId::new(Some("here"), Some(&[7; 16])), ClusterTopicId::default()]
+        for cluster_topic in
+            [ClusterTopicId::new(Some("here"), Some(&[7; 16])), ClusterTopicId::default()]
         {
-            assert_eq!(ClusterTopicId::from_word(origin.word()), origin);
+            assert_eq!(ClusterTopicId::from_word(cluster_topic.word()), cluster_topic);
         }
         for index_of_a_partition in [0, 1, 4711, 1 << 20] {
             assert_eq!(ClusterTopicId::from_word(index_of_a_partition), ClusterTopicId::default());
