@@ -267,8 +267,12 @@ impl<'a> Source<'a> {
     /// Relies on rustfmt: an `impl` block without a trait begins with one line.
     fn distant_methods(&self, at: usize) -> Option<String> {
         let rest = self.code[at].strip_prefix("impl").filter(|rest| !has_word(rest, "for"))?;
-        let rest = if rest.starts_with('<') { rest.split_once("> ")?.1 } else { rest };
-        let name = rest.trim_start().split([' ', '<']).next()?;
+        let (rest, mut depth) = (rest.replace("->", ""), 0);
+        let after_generics = rest.find(|c| {
+            depth += i32::from(c == '<') - i32::from(c == '>');
+            depth == 0 && c == ' '
+        })?;
+        let name = rest[after_generics + 1..].split([' ', '<']).next()?;
         let defines = |line: &String| {
             ["struct ", "enum ", "union "]
                 .iter()

@@ -191,7 +191,7 @@ fn is_document(value: &[u8], style: Style, members: &mut FieldsBuf) -> bool {
 
 /// Appends `json`, which must be valid JSON, so that it stays on one line and cannot control a
 /// terminal. ASCII characters below the space become spaces, and other terminal control characters
-/// become `\uXXXX` escapes.
+/// become `\u` escapes.
 fn append_json(out: &mut Vec<u8>, json: &[u8]) {
     if line::is_printable_ascii(json) {
         return out.extend_from_slice(json);

@@ -103,7 +103,8 @@ impl Prepared {
             backpressure,
             durability,
         );
-        let threads = Arc::new(Threads::new(&shared, Some((batcher, publisher)), adoption, sender));
+        let batcher = Some(Box::new((batcher, publisher)));
+        let threads = Arc::new(Threads::new(&shared, batcher, adoption, sender));
         if starts_now {
             // If the threads cannot be started now, the first record tries again.
             let _tried_again = threads.start();

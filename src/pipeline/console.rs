@@ -32,7 +32,7 @@ pub(crate) struct Console {
     shared: Arc<ConsoleBuffer>,
     counters: Arc<Counters>,
     has_thread: bool,
-    reader: Reader,
+    reader: Box<Reader>,
 }
 
 #[derive(Default)]
@@ -57,7 +57,7 @@ impl Console {
     /// `sends_types` says whether a destination keeps attribute types. Both make the console read
     /// records the way the encoder does.
     pub(crate) fn new(counters: Arc<Counters>, redact: Option<String>, sends_types: bool) -> Self {
-        let reader = Reader::new(redact.as_deref()).with_sites(None, sends_types);
+        let reader = Box::new(Reader::new(redact.as_deref()).with_sites(None, sends_types));
         Self { shared: Arc::default(), counters, has_thread: false, reader }
     }
 

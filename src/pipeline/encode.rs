@@ -211,7 +211,8 @@ pub(crate) struct Encoder {
     topic_metadata: Arc<TopicMetadata>,
     compressor: Compressor,
     /// The record parser. It is moved out while a slice is encoded, and recreated after an error.
-    reader: Option<Reader>,
+    /// It is boxed because encoders are created on the application's stack, which may be small.
+    reader: Option<Box<Reader>>,
     /// The call-site descriptors of a recovered arena.
     stored_sites: Option<Arc<[u8]>>,
     mapping: RecordMapper,
@@ -405,8 +406,8 @@ impl Encoder {
             self.open[STREAMS_MAX + stream].raw_bytes_max = raw_bytes_max;
         }
         let mut reader = self.reader.take().unwrap_or_else(|| {
-            Reader::new(self.settings.batch.redact.as_deref())
-                .with_sites(self.stored_sites.clone(), self.settings.sends_types())
+            let reader = Reader::new(self.settings.batch.redact.as_deref());
+            Box::new(reader.with_sites(self.stored_sites.clone(), self.settings.sends_types()))
         });
         // Keyed records are sorted by partition, so that the sender copies them in runs.
         let counts =

@@ -161,7 +161,7 @@ impl StoppingDestination {
     fn join(self, rest: &dyn Fn() -> Duration) -> Option<SpoolHandle> {
         let (runs, shared) = (self.runs(), &self.telemetry.shared);
         let ended = self.batcher.join_within(rest() + GRACE).and_then(|thread| thread.batcher);
-        let ended = ended.map(|(batcher, publisher)| (last_writer(batcher), publisher));
+        let ended = ended.map(|parts| (last_writer(parts.0), parts.1));
         shared.mailbox.stop_sender();
         shared.sender.wake();
         let (writer, mut publisher) = ended?;

@@ -35,8 +35,9 @@ const STOPPED: u8 = 3;
 /// The state of the batcher thread, which alternates between batching and adopting orphans.
 pub(crate) struct BatcherThread {
     /// The batcher and its statistics publisher. `None` in a relay, where the thread only adopts
-    /// orphans.
-    pub batcher: Option<(Batcher, StatsPublisher)>,
+    /// orphans. It is boxed because opening and closing move it across the application's stack,
+    /// which is only 128 KiB in a default musl thread.
+    pub batcher: Option<Box<(Batcher, StatsPublisher)>>,
     adoption: Adoption,
 }
 
@@ -97,7 +98,7 @@ impl Threads {
     /// Prepares the threads of a destination. No thread runs until [`Threads::start`] is called.
     pub(crate) fn new(
         shared: &DestinationContext,
-        batcher: Option<(Batcher, StatsPublisher)>,
+        batcher: Option<Box<(Batcher, StatsPublisher)>>,
         adoption: Adoption,
         sender: Sender,
     ) -> Self {
@@ -205,7 +206,9 @@ impl Drop for Threads {
 
 impl BatcherThread {
     fn run(&mut self) {
-        let Some((batcher, publisher)) = &mut self.batcher else { return self.adoption.run() };
+        let Some((batcher, publisher)) = self.batcher.as_deref_mut() else {
+            return self.adoption.run();
+        };
         batcher.begin();
         loop {
             if let Some(moved) = batcher.take_moved() {

@@ -85,8 +85,15 @@ impl Warnings {
                 state.pending.push_back(warning);
             }
         }
-        self.notify(&mut state);
-        if check != Check::Periodic
+        let is_notified = self.notify(&mut state);
+        if check != Check::Periodic && !is_notified {
+            // This is the last chance to report a loss. The callback is bypassed, because the
+            // caller may hold a lock that it takes.
+            let pending = std::mem::take(&mut state.pending);
+            drop(state);
+            let _no_other_channel =
+                stderr::write_within(&String::from_iter(pending.iter().map(line)), DRAIN_TIMEOUT);
+        } else if check != Check::Periodic
             && state.dispatcher.is_none_or(|id| id != std::thread::current().id())
         {
             // The thread is joined, so that it outlives neither an unloaded plugin nor a leak check
@@ -110,17 +117,21 @@ impl Warnings {
         self.state.lock().sink = WarningSink::Stderr;
     }
 
-    fn notify(self: &Arc<Self>, state: &mut State) {
+    /// Starts the delivery of the pending warnings. Returns false if that needs a thread and none
+    /// can be started.
+    fn notify(self: &Arc<Self>, state: &mut State) -> bool {
         if state.pending.is_empty() || state.is_dispatching {
-            return;
+            return true;
         }
         if let WarningSink::Polled(notify) = &state.sink {
-            return notify.call(&());
+            notify.call(&());
+            return true;
         }
         let (warnings, _blocked) = (self.clone(), signals::block_all());
         // If the thread cannot be started, the next check retries.
         *state.thread = thread::start("logdrive-warn", move || warnings.dispatch()).ok();
         state.is_dispatching = state.thread.is_some();
+        state.is_dispatching
     }
 
     fn dispatch(&self) {
@@ -134,11 +145,15 @@ impl Warnings {
                 }
             } else {
                 drop(state);
-                let message = warning.message.replace(char::is_control, " ");
-                let _no_other_channel = stderr::write(format!("logdrive: {message}\n").as_bytes());
+                let _no_other_channel = stderr::write(line(&warning).as_bytes());
             }
             state = self.state.lock();
         }
         (state.is_dispatching, state.dispatcher) = (false, None);
     }
+}
+
+/// Formats `warning` as one line for standard error.
+fn line(warning: &Warning) -> String {
+    format!("logdrive: {}\n", warning.message.replace(char::is_control, " "))
 }

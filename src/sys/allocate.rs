@@ -100,7 +100,7 @@ pub(crate) fn deallocate(file: &File) -> io::Result<()> {
 
 /// Allocates the first `bytes` of a file by writing zeros, for file systems without `fallocate`.
 fn write_zeros(file: &File, bytes: u64) -> io::Result<()> {
-    let zeros = [0u8; 64 * 1024];
+    let zeros = vec![0; 64 * 1024];
     let mut at = 0;
     while at < bytes {
         let part = usize::try_from(bytes - at).unwrap_or(usize::MAX).min(zeros.len());

@@ -1,7 +1,4 @@
-//! Keeps the shared object that contains this code loaded.
-//!
-//! Threads, the SIGBUS handler and thread-exit destructors point into it. Our own shared libraries
-//! are linked with `-z nodelete`, but a plugin that embeds the crate or the static library is not.
+//! Calls into the dynamic loader.
 
 use std::mem::MaybeUninit;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,6 +8,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 static IS_PINNED: AtomicBool = AtomicBool::new(false);
 
 /// Makes `dlclose` leave this code in place. Takes the dynamic loader's lock on the first call.
+///
+/// Threads, the SIGBUS handler and thread-exit destructors point into this code. Our own shared
+/// libraries are linked with `-z nodelete`, but a plugin that embeds the crate or the static
+/// library is not.
 pub(crate) fn pin() {
     // Relaxed: only elects one thread, and the host cannot unload code that this thread is running.
     if cfg!(any(miri, target_feature = "crt-static")) || IS_PINNED.swap(true, Ordering::Relaxed) {
@@ -29,4 +30,47 @@ pub(crate) fn pin() {
         // SAFETY: only clears this thread's error state.
         unsafe { libc::dlerror() };
     }
+}
+
+/// Returns how much of a new thread's stack the C library may use for the thread-local variables of
+/// the application and its libraries. Takes the dynamic loader's lock on the first call.
+#[cfg(all(target_env = "gnu", not(miri)))]
+pub(super) fn thread_local_bytes() -> usize {
+    use std::sync::atomic::AtomicUsize;
+
+    /// The result, or 0 if it is not known yet. The space is fixed when the program starts.
+    static BYTES: AtomicUsize = AtomicUsize::new(0);
+
+    unsafe extern "C" fn add(
+        module: *mut libc::dl_phdr_info,
+        _size: usize,
+        sum: *mut libc::c_void,
+    ) -> libc::c_int {
+        // SAFETY: the loader passes a valid description, and `sum` is the `usize` below.
+        let (module, sum) = unsafe { (&*module, &mut *sum.cast::<usize>()) };
+        for index in 0..usize::from(module.dlpi_phnum) {
+            // SAFETY: the module has `dlpi_phnum` program headers.
+            let header = unsafe { &*module.dlpi_phdr.add(index) };
+            if header.p_type == libc::PT_TLS {
+                *sum += (header.p_memsz + header.p_align) as usize;
+            }
+        }
+        0
+    }
+
+    // Relaxed: every thread computes an equally good value.
+    let mut bytes = BYTES.load(Ordering::Relaxed);
+    if bytes == 0 {
+        // SAFETY: `add` uses its last argument as a `usize`, and only during this call.
+        unsafe { libc::dl_iterate_phdr(Some(add), (&raw mut bytes).cast()) };
+        // Relaxed: as above.
+        BYTES.store(bytes, Ordering::Relaxed);
+    }
+    bytes
+}
+
+/// Returns 0, because only glibc takes thread-local variables out of the requested stack size.
+#[cfg(not(all(target_env = "gnu", not(miri))))]
+pub(super) fn thread_local_bytes() -> usize {
+    0
 }

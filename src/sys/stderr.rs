@@ -4,6 +4,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::AsRawFd;
 use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
 use crate::sys::stream;
 
@@ -40,4 +41,21 @@ pub(crate) fn write(bytes: &[u8]) -> io::Result<()> {
         return Err(io::Error::from_raw_os_error(libc::EBADF));
     }
     stream::borrow(libc::STDERR_FILENO).write_all(bytes)
+}
+
+/// Like [`write()`], but for an application's thread, which must neither hang nor get SIGPIPE.
+/// Fails if standard error has no reader, or is not writable within `timeout`.
+pub(crate) fn write_within(text: &str, timeout: Duration) -> io::Result<()> {
+    let timeout_ms = libc::c_int::try_from(timeout.as_millis()).unwrap_or(libc::c_int::MAX);
+    // A writable pipe has room for this many bytes.
+    for piece in text.as_bytes().chunks(libc::PIPE_BUF) {
+        let mut entry = libc::pollfd { fd: libc::STDERR_FILENO, events: libc::POLLOUT, revents: 0 };
+        // SAFETY: `entry` is one valid entry.
+        unsafe { libc::poll(&raw mut entry, 1, timeout_ms) };
+        if entry.revents != libc::POLLOUT {
+            return Err(io::ErrorKind::WouldBlock.into());
+        }
+        write(piece)?;
+    }
+    Ok(())
 }

@@ -111,36 +111,37 @@ pub(crate) fn start<T: Send + 'static>(
 /// those of the first thread that logs, which may be real-time or spin on a dedicated core.
 fn set_scheduling(attributes: *mut libc::pthread_attr_t) {
     if matches!(os::scheduling_policy(), libc::SCHED_FIFO | libc::SCHED_RR) {
-        // SAFETY: the attributes are initialised. Their default policy is SCHED_OTHER.
-        unsafe { libc::pthread_attr_setinheritsched(attributes, libc::PTHREAD_EXPLICIT_SCHED) };
+        // glibc takes whatever is not set explicitly from the calling thread, despite the defaults.
+        // SAFETY: the attributes are initialised, and all zeros is the parameter for priority 0.
+        unsafe {
+            libc::pthread_attr_setinheritsched(attributes, libc::PTHREAD_EXPLICIT_SCHED);
+            libc::pthread_attr_setschedpolicy(attributes, libc::SCHED_OTHER);
+            libc::pthread_attr_setschedparam(attributes, &std::mem::zeroed());
+        }
     }
-    set_affinity(attributes);
-}
-
-/// Sets `attributes` so that the new thread gets the main thread's CPU affinity, which is the one
-/// that `taskset` and containers configure.
-///
-/// Does nothing if the calling thread already has that affinity, because a seccomp filter (such as
-/// systemd's for `@resources`) may kill the process for calling `sched_setaffinity`.
-#[cfg(target_env = "gnu")]
-fn set_affinity(attributes: *mut libc::pthread_attr_t) {
-    let (Some(main), Some(own)) = (affinity_of(std::process::id()), affinity_of(0)) else { return };
-    // SAFETY: both sets are initialised.
-    if !unsafe { libc::CPU_EQUAL(&main, &own) } {
+    #[cfg(target_env = "gnu")]
+    if let Some(cores) = main_affinity() {
         // SAFETY: the attributes are initialised; the set is copied.
         unsafe {
-            libc::pthread_attr_setaffinity_np(attributes, size_of_val(&main), &raw const main)
+            libc::pthread_attr_setaffinity_np(attributes, size_of_val(&cores), &raw const cores)
         };
     }
 }
 
-/// Does nothing, because only glibc has a thread attribute for CPU affinity. The new thread
-/// inherits the caller's affinity.
-#[cfg(not(target_env = "gnu"))]
-fn set_affinity(_attributes: *mut libc::pthread_attr_t) {}
+/// Returns the main thread's CPU affinity, which is the one that `taskset` and containers
+/// configure.
+///
+/// Returns `None` if the calling thread already has that affinity, because a seccomp filter (such
+/// as systemd's for `@resources`) may kill the process for calling `sched_setaffinity`.
+#[cfg(target_os = "linux")]
+fn main_affinity() -> Option<libc::cpu_set_t> {
+    let (main, own) = (affinity_of(std::process::id())?, affinity_of(0)?);
+    // SAFETY: both sets are initialised.
+    (!unsafe { libc::CPU_EQUAL(&main, &own) }).then_some(main)
+}
 
 /// Returns the CPU set of a thread; 0 is the calling thread.
-#[cfg(target_env = "gnu")]
+#[cfg(target_os = "linux")]
 fn affinity_of(thread: u32) -> Option<libc::cpu_set_t> {
     // SAFETY: all zeros is a valid, empty set.
     let mut cores = unsafe { std::mem::zeroed::<libc::cpu_set_t>() };
@@ -163,8 +164,9 @@ fn create(
         return Err((start, io::Error::from_raw_os_error(code)));
     }
     set(attributes.as_mut_ptr());
+    let stack_bytes = STACK_BYTES + super::module::thread_local_bytes();
     // SAFETY: the attributes are initialised. If the size is refused, the default stays.
-    unsafe { libc::pthread_attr_setstacksize(attributes.as_mut_ptr(), STACK_BYTES) };
+    unsafe { libc::pthread_attr_setstacksize(attributes.as_mut_ptr(), stack_bytes) };
     let argument = Box::into_raw(start);
     let mut id = MaybeUninit::uninit();
     // SAFETY: `id` has room, the attributes are initialised; `enter` owns the argument if this
@@ -187,6 +189,12 @@ extern "C" fn enter(argument: *mut libc::c_void) -> *mut libc::c_void {
     // SAFETY: `create` has passed ownership of this box to this thread.
     let start = unsafe { Box::from_raw(argument.cast::<Start>()) };
     os::set_thread_name(&start.name);
+    // Only glibc has a thread attribute for the CPU affinity.
+    #[cfg(all(target_os = "linux", not(target_env = "gnu")))]
+    if let Some(cores) = main_affinity() {
+        // SAFETY: `cores` has the given size. After a failure the inherited affinity stays.
+        unsafe { libc::sched_setaffinity(0, size_of_val(&cores), &raw const cores) };
+    }
     // Unwind safety: `join` returns no result, and the panic hook has reported the panic.
     if let Err(payload) = catch_unwind(AssertUnwindSafe(start.body)) {
         // Dropping the payload could panic again, and unwind into C.
@@ -266,7 +274,7 @@ mod tests {
     }
 
     /// Returns the scheduling policy and the CPU affinity of the calling thread.
-    fn place() -> (String, String) {
+    fn scheduling() -> (String, String) {
         let read =
             |file: &str| std::fs::read_to_string(format!("/proc/thread-self/{file}")).unwrap();
         let (stat, status) = (read("stat"), read("status"));
@@ -276,10 +284,10 @@ mod tests {
         (policy.to_owned(), cores.to_owned())
     }
 
-    #[allow(clippy::disallowed_methods, reason = "a thread of the host's, whose end is waited for")]
+    #[allow(clippy::disallowed_methods, reason = "an application's thread, which is joined")]
     #[test]
     fn new_threads_do_not_inherit_real_time_scheduling_or_affinity() {
-        let everywhere = place();
+        let everywhere = scheduling();
         let host = std::thread::spawn(|| {
             // SAFETY: a set of bits, and a structure of numbers.
             let (mut core, mut priority) = unsafe { std::mem::zeroed::<(_, libc::sched_param)>() };
@@ -289,8 +297,10 @@ mod tests {
             assert_eq!(unsafe { libc::sched_setaffinity(0, size_of_val(&core), &core) }, 0);
             priority.sched_priority = 1;
             // SAFETY: of the calling thread. Only the superuser may.
-            unsafe { libc::sched_setscheduler(0, libc::SCHED_FIFO, &priority) };
-            (place(), start("test", place).unwrap().join().unwrap())
+            unsafe {
+                libc::pthread_setschedparam(libc::pthread_self(), libc::SCHED_FIFO, &priority)
+            };
+            (scheduling(), start("test", scheduling).unwrap().join().unwrap())
         });
         let (pinned, ours) = host.join().unwrap();
         assert_ne!(pinned, everywhere, "one core of several, or the policy");
@@ -322,7 +332,7 @@ mod tests {
         assert_eq!(unsafe { libc::prctl(libc::PR_SET_SECCOMP, mode, &raw const filter) }, 0);
     }
 
-    #[allow(clippy::disallowed_methods, reason = "a thread of the host's, whose end is waited for")]
+    #[allow(clippy::disallowed_methods, reason = "an application's thread, which is joined")]
     #[test]
     fn affinity_is_not_set_if_the_caller_has_that_of_the_main_thread() {
         let host = std::thread::spawn(|| {

@@ -84,7 +84,7 @@ fn methods_outside_their_file() {
         "//! a\nstruct Pools;\nimpl<T: Into<u8>> Pool<T> {\n}",
         "of Pool belong",
     );
-    clean("src/ring/a.rs", "//! a\npub struct Pool<T>(T);\nimpl<T> Pool<T> {\n}");
+    clean("src/ring/a.rs", "//! a\npub struct Pool<T>(T);\nimpl<T: Fn() -> u8> Pool<T> {\n}");
     clean("src/ring/a.rs", "//! a\nimpl Drop for Arena {\n}");
 }
 

@@ -267,6 +267,24 @@ fn what_was_logged_before_and_in_exit_handlers_arrives_without_a_flush() {
 }
 
 #[test]
+fn threads_start_in_a_host_with_large_thread_local_data() {
+    let receiver = Receiver::start();
+    let program = support::compile("c/thread_limits.c", &[], receiver.path());
+    support::succeed(Command::new(program).args([&receiver.url(), "large"]));
+    assert_eq!(receiver.verified(), 1);
+}
+
+#[test]
+fn refused_records_are_reported_although_no_thread_can_be_started() {
+    let receiver = Receiver::start();
+    let program = support::compile("c/thread_limits.c", &[], receiver.path());
+    let output = support::run(Command::new(program).args([&receiver.url(), "none"]));
+    let warnings = String::from_utf8(output.stderr).unwrap();
+    assert!(output.status.success(), "{warnings}");
+    assert!(warnings.contains("logdrive: refused 1 record (starting)"), "{warnings}");
+}
+
+#[test]
 fn a_process_ends_in_bounded_time_while_its_threads_log() {
     let receiver = Receiver::start();
     let program = support::compile("c/exit_while_logging.c", &[], receiver.path());

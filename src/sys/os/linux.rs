@@ -81,8 +81,8 @@ pub(crate) const UNREADABLE: &[c_int] = &[libc::EFAULT, libc::EHWPOISON];
 
 /// Returns the calling thread's scheduling policy.
 pub(crate) fn scheduling_policy() -> c_int {
-    // SAFETY: no memory is touched.
-    let policy = unsafe { libc::sched_getscheduler(0) };
+    // SAFETY: no memory is touched. musl's wrapper for this call always fails.
+    let policy = unsafe { libc::syscall(libc::SYS_sched_getscheduler, 0) } as c_int;
     policy & !libc::SCHED_RESET_ON_FORK
 }
 
