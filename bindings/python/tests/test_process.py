@@ -289,3 +289,46 @@ if sys.version_info >= (3, 14):
     else:
         # The interpreters share the module itself, and the one lock; nobody asks it.
         assert output == "imported\n"
+
+
+if sys.version_info < (3, 12):
+    # Later versions refuse the import.
+    SUBINTERPRETER = """
+import _xxsubinterpreters as interpreters, sys
+def run(program):
+    inner = interpreters.create(isolated=False)
+    setup = "import logdrive, logging; handler = logdrive.Handler(url); logging.root.addHandler(handler)"
+    # CPython's _decimal prints a warning when a second interpreter loads it.
+    interpreters.run_string(inner, "import sys; sys.modules['_decimal'] = None")
+    interpreters.run_string(inner, setup, {"url": sys.argv[1]})
+    interpreters.run_string(inner, program)
+    interpreters.destroy(inner)
+"""
+
+    def test_subinterpreters_end_after_a_handler_has_logged(programs, receiver):
+        source = SUBINTERPRETER + """
+for number in range(2):
+    run(f"logging.error('interpreter %d', {number})")
+"""
+        programs.run(source, receiver.url())
+        assert receiver.messages() == ["interpreter 0", "interpreter 1"]
+
+    def test_a_subinterpreter_ends_after_a_close_during_an_outage(programs, receiver):
+        receiver.kill()
+        source = SUBINTERPRETER + """run("logging.error('stored'); handler.close()")"""
+        programs.run(source, receiver.url() + "&close.deadline=500ms&warnings=false")
+
+    def test_a_subinterpreter_follows_level_changes_when_it_logs(programs, receiver):
+        source = SUBINTERPRETER + """
+run('''
+import os, subprocess, time
+logging.error("started")
+for change, is_enabled in (("debug", True), ("--reset", False)):
+    command = [os.environ["BINARY"], "level", "shop", change, "--dir", os.environ["LOGDRIVE_RING_DIR"]]
+    subprocess.run(command, check=True, capture_output=True)
+    while logging.root.isEnabledFor(logging.DEBUG) != is_enabled:
+        logging.error("waiting")
+        time.sleep(0.02)
+''')
+"""
+        programs.run(source, receiver.url(name="shop"))

@@ -10,6 +10,7 @@ from typing import Any
 from logdrive import _exit, _formatting, _levels, _native, _stall, _trace
 from logdrive._client import Client
 from logdrive._errors import Error
+from logdrive._interpreter import IS_SUBINTERPRETER
 from logdrive._native import Logger
 from logdrive._reports import Reports
 
@@ -60,7 +61,7 @@ class Handler(_native.RecordHandler, logging.Handler):
         self._extras = extras
         self._redacts = target._redacts
         self._thread_name = thread_name
-        self._needs_emit = extras is False or self._redacts or thread_name
+        self._needs_emit = extras is False or self._redacts or thread_name or IS_SUBINTERPRETER
         self._stalls = _stall.StallDetector()
         self._bind(target, location, self._needs_emit)
         _levels.register(self)
@@ -77,6 +78,8 @@ class Handler(_native.RecordHandler, logging.Handler):
     def emit(self, record: logging.LogRecord) -> None:
         """Formats and sends a record."""
         try:
+            if IS_SUBINTERPRETER:
+                _levels.poll()
             # The core needs the original values, to remove them from the message too.
             shown = _formatting.redact_record(record, self.target._is_redacted) if self._redacts else record
             is_custom = self._has_custom_format()

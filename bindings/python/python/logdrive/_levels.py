@@ -5,6 +5,7 @@ that appear later follow at once, and a revert has nothing to restore.
 
 A handler's first record starts a thread that follows them. Before that, directives may only lower
 levels: nothing would revert a raised one, while a lowered one lets that first record through.
+A subinterpreter gets no thread: it stays in that state, and its records call `poll`.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ import weakref
 from typing import Any
 
 from logdrive import _exit
+from logdrive._interpreter import IS_SUBINTERPRETER
 
 _INTERVAL_SECONDS = 0.25
 _NUMBERS = {"trace": 1, "debug": 10, "info": 20, "warn": 30, "error": 40, "fatal": 50, "off": 1000}
@@ -41,6 +43,7 @@ _is_wrapped = False
 _updating = _allocate_lock()
 # Held while the thread runs.
 _running = _allocate_lock()
+_next_poll = 0.0
 
 
 def register(handler: Any) -> None:
@@ -52,6 +55,8 @@ def register(handler: Any) -> None:
 
 def follow(handler: Any) -> None:
     """Called at a handler's first record in each process."""
+    if IS_SUBINTERPRETER:
+        return
     _handlers[_reference(handler)] = True
     if _running.acquire(blocking=False):
         try:
@@ -60,6 +65,15 @@ def follow(handler: Any) -> None:
             # The interpreter is shutting down, or has no thread to spare.
             _handlers[_reference(handler)] = False
             _running.release()
+
+
+def poll() -> None:
+    """Applies the current directives, at most once per interval."""
+    global _next_poll
+    now = time.monotonic()
+    if now >= _next_poll:
+        _next_poll = now + _INTERVAL_SECONDS
+        update()
 
 
 def _reference(handler: Any) -> weakref.ref[Any]:

@@ -7,6 +7,7 @@ import time
 from typing import Any
 
 from logdrive._client import Client
+from logdrive._interpreter import IS_SUBINTERPRETER
 from logdrive._native import Logger
 
 # Time to reconnect before a failed connection counts as an outage.
@@ -42,7 +43,7 @@ def close_in_background(client: Client, timeout: float | None) -> None:
     """Returns when the client refuses records. The interpreter waits for the thread at exit."""
     thread = threading.Thread(target=client.close, args=(timeout,), name="logdrive-close", daemon=False)
     # A thread that starts after the main thread has ended is not joined.
-    if threading.main_thread().is_alive():
+    if threading.main_thread().is_alive() and not IS_SUBINTERPRETER:
         try:
             thread.start()
         except RuntimeError:
