@@ -1,10 +1,14 @@
 package io.logdrive;
 
 import java.io.BufferedReader;
+import java.io.ByteArrayOutputStream;
 import java.io.File;
+import java.io.FileInputStream;
+import java.io.FileOutputStream;
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.InputStreamReader;
+import java.io.OutputStream;
 import java.net.URL;
 import java.net.URLConnection;
 import java.nio.charset.StandardCharsets;
@@ -32,6 +36,9 @@ import java.util.zip.CheckedInputStream;
  *       {@code /var/tmp}, whichever lets code be mapped first. The copy is deleted once it is
  *       loaded; its own name lets each class loader load one.
  * </ol>
+ *
+ * <p>Files are read and written with {@code java.io} streams. On Java 8, an interrupt closes those
+ * of {@link Files}, and a failed load is permanent.
  */
 final class NativeLibrary {
   static final String PATH_PROPERTY = "logdrive.library.path";
@@ -56,6 +63,8 @@ final class NativeLibrary {
   }
 
   private static String load() {
+    // The class loader may read resources through interruptible channels.
+    boolean wasInterrupted = Thread.interrupted();
     String failure;
     try {
       failure = find();
@@ -64,6 +73,10 @@ final class NativeLibrary {
       }
     } catch (Throwable cause) { // an UnsatisfiedLinkError is an Error, and nothing may reach the application
       failure = cause.toString();
+    } finally {
+      if (wasInterrupted) {
+        Thread.currentThread().interrupt();
+      }
     }
     if (failure != null) {
       System.err.println(
@@ -172,8 +185,10 @@ final class NativeLibrary {
     Path copy = own.resolve(own.getFileName() + ".so");
     try {
       CRC32 checksum = new CRC32();
-      long size = Files.copy(new CheckedInputStream(library, checksum), copy);
-      String property = COPIES_PROPERTY + size + "." + checksum.getValue();
+      try (OutputStream file = new FileOutputStream(copy.toFile())) {
+        transfer(new CheckedInputStream(library, checksum), file);
+      }
+      String property = COPIES_PROPERTY + Files.size(copy) + "." + checksum.getValue();
       List<String> copies = new ArrayList<>(Arrays.asList(System.getProperty(property, "").split(File.pathSeparator)));
       copies.remove("");
       for (String earlier : copies) {
@@ -188,6 +203,13 @@ final class NativeLibrary {
       // The mapping keeps the file's bytes.
       Files.deleteIfExists(copy);
       Files.deleteIfExists(own);
+    }
+  }
+
+  private static void transfer(InputStream from, OutputStream to) throws IOException {
+    byte[] buffer = new byte[8192];
+    for (int length = from.read(buffer); length >= 0; length = from.read(buffer)) {
+      to.write(buffer, 0, length);
     }
   }
 
@@ -222,9 +244,15 @@ final class NativeLibrary {
   }
 
   private static boolean isMusl() throws IOException {
-    Path maps = Paths.get("/proc/self/maps");
-    return Files.exists(maps)
-        && new String(Files.readAllBytes(maps), StandardCharsets.ISO_8859_1).contains("ld-musl");
+    File maps = new File("/proc/self/maps");
+    if (!maps.exists()) {
+      return false;
+    }
+    try (InputStream file = new FileInputStream(maps)) {
+      ByteArrayOutputStream text = new ByteArrayOutputStream();
+      transfer(file, text);
+      return text.toString("ISO-8859-1").contains("ld-musl");
+    }
   }
 
   /** An older library on the path would misread what these classes pass. */

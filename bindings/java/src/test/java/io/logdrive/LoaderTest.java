@@ -9,9 +9,13 @@ import static org.junit.jupiter.api.Assumptions.assumeTrue;
 import io.logdrive.support.Program;
 import io.logdrive.support.Receiver;
 import java.io.IOException;
+import java.io.InputStream;
 import java.lang.ref.WeakReference;
+import java.net.URISyntaxException;
 import java.net.URL;
 import java.net.URLClassLoader;
+import java.nio.channels.Channels;
+import java.nio.channels.FileChannel;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
@@ -48,6 +52,30 @@ class LoaderTest {
     try (Stream<Path> left = Files.list(dir.resolve("made/for/it"))) {
       assertEquals(List.of(), left.toList());
     }
+  }
+
+  @Test
+  void anInterruptedThreadLoadsTheLibraryAndStaysInterrupted() throws Exception {
+    URL path = Native.class.getProtectionDomain().getCodeSource().getLocation();
+    // Reads through an interruptible channel, as the streams of Files do on Java 8.
+    ClassLoader own =
+        new URLClassLoader(new URL[] {path}, ClassLoader.getPlatformClassLoader()) {
+          @Override
+          public InputStream getResourceAsStream(String name) {
+            try {
+              return Channels.newInputStream(FileChannel.open(Path.of(getResource(name).toURI())));
+            } catch (IOException | URISyntaxException unreadable) {
+              throw new AssertionError(unreadable);
+            }
+          }
+        };
+    Thread.currentThread().interrupt();
+    try (AutoCloseable client = open(own)) {
+      assertEquals("OK", log(client, "interrupted"));
+    } finally {
+      assertTrue(Thread.interrupted(), "the interrupt was lost");
+    }
+    assertEquals(List.of("interrupted"), receiver.texts());
   }
 
   /** macOS and Windows, as far as Linux can play them. */
