@@ -70,15 +70,15 @@ public final class Client implements AutoCloseable {
   }
 
   /** A client without the native library. {@code failure} is null on platforms that have none. */
-  Client(String failure, Fallback fallback) {
+  Client(String failure, Map<String, String> options) {
     this.failure = failure;
-    this.fallback = fallback;
     handle = 0;
     sendsTemplates = false;
     sendsTypes = false;
     nestedBytesMax = 0;
     warnings = null;
     whenDisabled = failure == null ? Code.OK : Code.UNAVAILABLE;
+    fallback = new Fallback(options, whenDisabled);
     logger = new Logger(this, 0, null);
   }
 
@@ -184,7 +184,7 @@ public final class Client implements AutoCloseable {
   /** Like {@link #flush}, and also reports whether records were dropped or refused. */
   public FlushResult flushChecked(Duration deadline) {
     if (!hasLibrary()) {
-      return new FlushResult(whenDisabled, 0, 0);
+      return fallback.flushChecked();
     }
     ByteBuffer reply = Native.reply(Native.flushChecked(handle, millis(deadline)));
     return reply.hasRemaining()
@@ -226,7 +226,10 @@ public final class Client implements AutoCloseable {
 
   /** Returns a snapshot of the metrics. Takes a lock and allocates. */
   public Stats stats() {
-    byte[] lines = hasLibrary() ? Native.stats(handle) : null;
+    if (!hasLibrary()) {
+      return fallback.stats();
+    }
+    byte[] lines = Native.stats(handle);
     return new Stats(lines == null ? new byte[0] : lines);
   }
 

@@ -3,6 +3,7 @@ package io.logdrive;
 import java.io.FileDescriptor;
 import java.io.FileOutputStream;
 import java.io.PrintStream;
+import java.nio.charset.StandardCharsets;
 import java.time.Instant;
 import java.time.temporal.ChronoUnit;
 import java.util.ArrayList;
@@ -31,7 +32,16 @@ final class Fallback {
   /** Null unless {@code redact} is set. */
   private final Pattern secrets;
 
-  Fallback(Map<String, String> options) {
+  /** {@code UNAVAILABLE} after a load failure; {@code OK} on a platform that has no library. */
+  private final Code code;
+
+  private long unavailable;
+  private long invalid;
+  /** The refusals up to the last successful checked flush. */
+  private long reported;
+
+  Fallback(Map<String, String> options, Code code) {
+    this.code = code;
     String url = options.getOrDefault("url", System.getenv().getOrDefault("LOGDRIVE_URL", ""));
     Matcher memory = MEMORY.matcher(url);
     memoryTopic = !memory.matches() ? null : memory.group(1).isEmpty() ? "tests" : memory.group(1);
@@ -47,6 +57,9 @@ final class Fallback {
   }
 
   synchronized void log(LoggedRecord record) {
+    if (code == Code.UNAVAILABLE) {
+      unavailable++;
+    }
     Map<String, String> attributes = new LinkedHashMap<>(record.attributes());
     attributes.replaceAll((name, value) -> redact(name).equals(name) ? redact(value) : REDACTED);
     String text = redact(record.text());
@@ -61,6 +74,24 @@ final class Fallback {
     line.append(' ').append(record.severity()).append(' ').append(text);
     attributes.forEach((name, value) -> line.append(' ').append(name).append('=').append(value));
     OUT.println(trace == null ? line : line.append(System.lineSeparator()).append(trace.trim()));
+  }
+
+  synchronized void countInvalid() {
+    invalid++;
+  }
+
+  synchronized FlushResult flushChecked() {
+    long refused = unavailable + invalid - reported;
+    if (code == Code.OK) {
+      reported += refused;
+    }
+    return new FlushResult(code, 0, refused);
+  }
+
+  synchronized Stats stats() {
+    String lines = "\nrefused " + (unavailable + invalid);
+    lines += "\nrefused.unavailable " + unavailable + "\nrefused.invalid " + invalid;
+    return new Stats(lines.getBytes(StandardCharsets.UTF_8));
   }
 
   synchronized List<LoggedRecord> takeRecords() {

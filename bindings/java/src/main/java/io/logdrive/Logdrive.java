@@ -45,7 +45,7 @@ public final class Logdrive {
     StringBuilder words = new StringBuilder();
     options.forEach((name, value) -> append(words, name, value));
     if (NativeLibrary.failure() != null) {
-      return new Client(NativeLibrary.isForPlatform() ? NativeLibrary.failure() : null, new Fallback(options));
+      return new Client(NativeLibrary.isForPlatform() ? NativeLibrary.failure() : null, options);
     }
     byte[] error = new byte[ERROR_BYTES];
     long handle = Native.open(words.toString().getBytes(StandardCharsets.UTF_8), error);

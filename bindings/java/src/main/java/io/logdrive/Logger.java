@@ -206,7 +206,9 @@ public final class Logger {
 
   /** For adapters: counts an event that could not be encoded as a refused record. */
   public void countInvalid() {
-    if (handle != 0) {
+    if (handle == 0) {
+      client.fallback.countInvalid();
+    } else {
       Native.countInvalid(handle);
     }
   }

@@ -6,7 +6,8 @@ import java.util.LinkedHashMap;
 import java.util.Map;
 
 /**
- * A snapshot of a client's metrics. Empty for a closed client or without the native library.
+ * A snapshot of a client's metrics. Empty for a closed client. Without the native library, it has
+ * only the refused records.
  *
  * <p>After a successful flush of an idle client, {@code accepted + adopted_stored = delivered +
  * unconfirmed + dropped + damaged + stored}. The {@code adopted_*} metrics count records recovered

@@ -12,7 +12,7 @@ class BoundFieldsTest {
 
   @Test
   void everyFormOfCallAddsThemAndTheNewestValueWins() {
-    for (Client client : List.of(Logdrive.open(URL), new Client(null, new Fallback(Map.of("url", URL))))) {
+    for (Client client : List.of(Logdrive.open(URL), new Client(null, Map.of("url", URL)))) {
       Attributes reused = new Attributes().put("user", "ada").put("ratio", 1e10);
       Logger request = client.stream("audit").with(reused);
       reused.clear().put("user", "eve");

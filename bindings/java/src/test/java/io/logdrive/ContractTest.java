@@ -67,7 +67,7 @@ class ContractTest {
 
   @Test
   void theFallbackCapturesAndRedactsToo() {
-    Client client = new Client("no library", new Fallback(Map.of("url", "memory://?redact=password")));
+    Client client = new Client("no library", Map.of("url", "memory://?redact=password"));
     client.logger().log(Severity.INFO, "login", "password", "sesame", "user", Map.of("password", "sesame"));
     assertEquals("[INFO login {password=[REDACTED], user={password [REDACTED]}]", client.takeRecords().toString());
   }

@@ -78,6 +78,24 @@ class LoaderTest {
     assertEquals(List.of("interrupted"), receiver.texts());
   }
 
+  @Test
+  void withoutTheLibraryRecordsCountAsRefused() throws Exception {
+    String failed = losses("-Dlogdrive.library.path=" + dir.resolve("absent.so"));
+    assertTrue(failed.contains("first UNAVAILABLE, dropped 0, refused 4\n"), failed);
+    assertTrue(failed.contains("second UNAVAILABLE, dropped 0, refused 4\n"), failed);
+    assertTrue(failed.contains("refused 4, unavailable 3, invalid 1\n"), failed);
+
+    // Where the console is the destination, only the invalid record is lost.
+    String console = losses("-Dos.name=Mac OS X");
+    assertTrue(console.contains("first OK, dropped 0, refused 1\n"), console);
+    assertTrue(console.contains("second OK, dropped 0, refused 0\n"), console);
+    assertTrue(console.contains("refused 1, unavailable 0, invalid 1\n"), console);
+  }
+
+  private String losses(String option) throws IOException {
+    return Program.output(Program.java(List.of(option), "losses", receiver.url()));
+  }
+
   /** macOS and Windows, as far as Linux can play them. */
   @Test
   void withoutALibraryForThePlatformRecordsGoToTheConsole() throws Exception {

@@ -52,7 +52,7 @@ class ValuesTest {
   void untypedFormatsPrintValuesAsJavaDoes() {
     List<Object> values =
         Arrays.asList(1.0, 1e10, "text", 0.1f, Double.NEGATIVE_INFINITY, new BigDecimal("1.50"), -7, true, null, List.of(1));
-    Client fallback = new Client("no library", new Fallback(Map.of("url", "memory://")));
+    Client fallback = new Client("no library", Map.of("url", "memory://"));
     for (Client client : List.of(Logdrive.open("memory://"), fallback)) {
       for (Attributes attributes : List.of(new Attributes(), client.logger().attributes())) {
         values.forEach(value -> attributes.put("is " + value, value));

@@ -7,6 +7,7 @@ import io.logdrive.Code;
 import io.logdrive.Logdrive;
 import io.logdrive.Logger;
 import io.logdrive.Severity;
+import io.logdrive.Stats;
 import io.logdrive.logback.LogdriveAppender;
 import java.io.IOException;
 import java.nio.MappedByteBuffer;
@@ -31,6 +32,7 @@ public final class Workload {
     switch (arguments[0]) {
       case "say" -> say(url);
       case "console" -> console(url);
+      case "losses" -> losses(url);
       case "hook" -> hook(url);
       case "halt" -> halt(url);
       case "forever" -> forever(url, Path.of(arguments[2]));
@@ -72,6 +74,23 @@ public final class Workload {
     logger.addAppender(appender);
     logger.error("by Logback", new IllegalStateException("on purpose"));
     context.stop();
+  }
+
+  /** Logs three records, one below the level and an invalid one, and prints the counts. */
+  private static void losses(String url) {
+    Client client = Logdrive.open(url);
+    client.setLevel(Severity.INFO);
+    client.logger().info("plain");
+    client.logger().with("user", 7).info("bound");
+    client.stream("other").info("other stream");
+    client.logger().debug("below the level");
+    client.logger().countInvalid();
+    System.out.println("first " + client.flushChecked(Duration.ZERO));
+    System.out.println("second " + client.flushChecked(Duration.ZERO));
+    Stats stats = client.stats();
+    System.out.printf(
+        "refused %d, unavailable %d, invalid %d%n",
+        stats.refused(), stats.value("refused.unavailable"), stats.value("refused.invalid"));
   }
 
   /** Logs from shutdown hooks, which nobody orders, and closes nothing. */
