@@ -44,6 +44,7 @@ impl Stores {
     ///
     /// The spool is created last, because the cleanup after a failure (`Slot::discard`) does not
     /// delete spool files.
+    #[inline(never)]
     pub(crate) fn make<T>(
         slot_dirs: &SlotDirs,
         settings: &Settings,

@@ -41,6 +41,10 @@ impl Prepared {
     ///
     /// `pid` is the process ID to attach to the records, or `None` if they come from other
     /// processes.
+    ///
+    /// This runs on the application's stack, which is only 128 KiB in a default musl thread. The
+    /// steps with large temporary values are `#[inline(never)]`, so that their frames do not add
+    /// up. `.ci/c-package` measures the total.
     pub(super) fn new(
         settings: Arc<Settings>,
         clock: Clock,

@@ -59,6 +59,7 @@ const SLOT_OVERHEAD_BYTES: u64 = 16 << 10;
 /// It commits their ring records and removes their arenas. Under `spool.full=drop_oldest`, it
 /// evicts the oldest records that exceed the quota. It also merges orphans that have no records
 /// left.
+#[inline(never)]
 pub(super) fn run(slot_dirs: &SlotDirs, settings: &Arc<Settings>, clock: &Clock) {
     let reclaimer = Reclaimer { slot_dirs, settings, clock, options: OnceCell::new() };
     reclaimer.recover_rings();
@@ -100,6 +101,7 @@ impl Reclaimer<'_> {
         catch_unwind(AssertUnwindSafe(work)).ok()?.ok()?
     }
 
+    #[inline(never)]
     fn recover_rings(&self) {
         let searched = self.slot_dirs.searched();
         let with_arena = searched.iter().flat_map(|slot_dirs| {
@@ -137,6 +139,7 @@ impl Reclaimer<'_> {
     ///
     /// `orphans` holds each orphan's ID and the bytes in its segments, oldest first. Those sizes
     /// are updated. `overhead_bytes` is added per orphan to account for its other files.
+    #[inline(never)]
     fn evict(&self, orphans: &mut [(InstanceId, u64)], overhead_bytes: u64) {
         let total: u64 = orphans.iter().map(|(_, bytes)| bytes + overhead_bytes).sum();
         let quota = prepare::nominal_quota_bytes(&self.slot_dirs.spool, self.settings);
@@ -162,6 +165,7 @@ impl Reclaimer<'_> {
     ///
     /// Each would otherwise occupy a slot until its losses are reported, which may take a whole
     /// outage.
+    #[inline(never)]
     fn merge(&self, empty: Vec<InstanceId>) {
         let counted = empty.into_iter().map(|it| (self.slot_dirs.inherited_loss_count(it), it));
         let mut counted = Vec::from_iter(counted.filter(|(count, _)| *count < LOSSES_FULL));

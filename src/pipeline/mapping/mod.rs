@@ -56,20 +56,27 @@ enum Layout {
     Document(Box<Documents>),
 }
 
+impl Layout {
+    #[inline(never)]
+    fn new(settings: &BatchSettings, origin: Fields<'_>, scheme: &Scheme) -> Self {
+        let stores_types = scheme.makes_documents;
+        let resource = Resource::new(settings, origin);
+        let has_nanos = settings.timestamps == Timestamps::Nanoseconds;
+        match settings.format {
+            Format::Text => Self::Headers(Headers::new(resource, stores_types, has_nanos).into()),
+            Format::Json => Documents::layout(Schema::Plain, settings, resource),
+            Format::Otel => Documents::layout(Schema::Otel, settings, resource),
+            Format::Ecs => Documents::layout(Schema::Ecs, settings, resource),
+        }
+    }
+}
+
 impl RecordMapper {
     /// Creates the mapping for the output that `scheme` selects. `origin` holds attributes that
     /// describe this process, such as the host name. Every record gets them in addition to the
     /// configured attributes.
     pub(crate) fn new(settings: &BatchSettings, origin: Fields<'_>, scheme: &Scheme) -> Self {
-        let stores_types = scheme.makes_documents;
-        let resource = Resource::new(settings, origin);
-        let has_nanos = settings.timestamps == Timestamps::Nanoseconds;
-        let layout = match settings.format {
-            Format::Text => Layout::Headers(Headers::new(resource, stores_types, has_nanos).into()),
-            Format::Json => Documents::layout(Schema::Plain, settings, resource),
-            Format::Otel => Documents::layout(Schema::Otel, settings, resource),
-            Format::Ecs => Documents::layout(Schema::Ecs, settings, resource),
-        };
+        let layout = Layout::new(settings, origin, scheme);
         let wraps_notices = settings.format == Format::Text && scheme.protocol == KAFKA.protocol;
         let with_template = FieldsBuf::unbounded();
         let (plans, renderer) = (Plans::default(), Renderer::new());

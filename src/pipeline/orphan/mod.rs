@@ -351,7 +351,7 @@ fn calibration(arena: &Arena, clock: &Clock) -> Calibration {
 struct OrphanRings {
     instance: InstanceId,
     consumer: Consumer,
-    encoder: Encoder,
+    encoder: Box<Encoder>,
     calibration: Calibration,
     topics: Vec<String>,
     next_group: u64,
@@ -426,7 +426,8 @@ impl OrphanRings {
                 topic_metadata,
                 None,
             )?
-            .with_stored_sites(arena.sites().snapshot()),
+            .with_stored_sites(arena.sites().snapshot())
+            .into(),
             // The first release used the same file name for a corrupt arena that it had already
             // read.
             is_damaged: was_aside && consumer.is_drained(),

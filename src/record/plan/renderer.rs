@@ -67,6 +67,7 @@ impl<'a> Input<'a> {
 }
 
 impl Renderer {
+    #[inline(never)]
     pub(crate) fn new() -> Box<Self> {
         let (time, slow_path) = Default::default();
         Box::new(Self { window: [0; _], words: [0; _], starts: [0; _], time, slow_path })
