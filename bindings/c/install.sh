@@ -32,6 +32,11 @@ fi
 version=$(sed -n '/^\[workspace.package\]/,/^version/s/^version = "\(.*\)"/\1/p' "$repository/Cargo.toml")
 # As build.rs names it.
 soname=$(readelf -d "$built/liblogdrive.so" | sed -n 's/.*SONAME.*\[\(.*\)\]/\1/p')
+case $(readelf --file-header "$built/liblogdrive.so") in
+*X86-64*) processor=x86_64 ;;
+*AArch64*) processor=aarch64 ;;
+*) processor= ;;
+esac
 
 mkdir -p "$prefix/lib/pkgconfig" "$prefix/include" "$prefix/share/cmake/logdrive"
 "$repository/packaging/install-stripped.sh" "$built/liblogdrive.so" "$prefix/lib/liblogdrive.so.$version"
@@ -40,6 +45,8 @@ ln -sf "$soname" "$prefix/lib/liblogdrive.so"
 "$package/localize.sh" "$built/liblogdrive.a" "$prefix/lib/liblogdrive.a"
 install -m 644 "$repository"/include/* "$prefix/include/"
 install -m 644 "$package"/cmake/* "$prefix/share/cmake/logdrive/"
+echo "set(_logdrive_processor $processor)" >"$prefix/share/cmake/logdrive/logdrive-processor.cmake"
+chmod 644 "$prefix/share/cmake/logdrive/logdrive-processor.cmake"
 install -D -m 644 "$package/tsan.supp" "$prefix/share/logdrive/tsan.supp"
 install -D -m 644 -t "$prefix/share/doc/logdrive" "$repository"/LICENSE*
 # Libs.private is what `rustc --print native-static-libs` says on Linux with glibc, but for -lgcc_s:

@@ -1,31 +1,43 @@
-# find_package(logdrive) gives logdrive::logdrive, the shared library, and where there is an archive
-# logdrive::static. Found beside the installation's pkg-config file, so it may be moved as a whole.
-if(NOT TARGET logdrive::logdrive)
-  get_filename_component(_logdrive_prefix "${CMAKE_CURRENT_LIST_DIR}/../../.." ABSOLUTE)
-  find_path(_logdrive_include logdrive.h PATHS "${_logdrive_prefix}/include" NO_DEFAULT_PATH NO_CACHE)
-  file(GLOB _logdrive_shared
-    "${_logdrive_prefix}/lib/liblogdrive.so" "${_logdrive_prefix}/lib*/liblogdrive.so"
-    "${_logdrive_prefix}/lib/*/liblogdrive.so")
-  file(GLOB _logdrive_archive
-    "${_logdrive_prefix}/lib/liblogdrive.a" "${_logdrive_prefix}/lib*/liblogdrive.a"
-    "${_logdrive_prefix}/lib/*/liblogdrive.a")
-  if(NOT _logdrive_include OR NOT _logdrive_shared)
-    set(logdrive_FOUND FALSE)
-    set(logdrive_NOT_FOUND_MESSAGE "no logdrive.h or liblogdrive.so below ${_logdrive_prefix}")
-    return()
+# find_package(logdrive) gives logdrive::logdrive, the shared library, and logdrive::static, the
+# archive. Without a shared library, both are the archive.
+#
+# Paths are relative to this file, so the installation may be moved. find_path and file(GLOB) would
+# apply the sysroot, cache their result or read the prefix as a pattern.
+if(TARGET logdrive::logdrive)
+  return()
+endif()
+get_filename_component(_logdrive_prefix "${CMAKE_CURRENT_LIST_DIR}/../../.." ABSOLUTE)
+
+# install.sh uses lib; cargo-c uses the distribution's directory.
+foreach(_logdrive_dir lib "lib/${CMAKE_LIBRARY_ARCHITECTURE}" lib64 lib32)
+  set(_logdrive_library "${_logdrive_prefix}/${_logdrive_dir}/liblogdrive")
+  if(EXISTS "${_logdrive_library}.so" OR EXISTS "${_logdrive_library}.a")
+    break()
   endif()
-  list(GET _logdrive_shared 0 _logdrive_shared)
+  unset(_logdrive_library)
+endforeach()
+if(NOT DEFINED _logdrive_library OR NOT EXISTS "${_logdrive_prefix}/include/logdrive.h")
+  set(logdrive_FOUND FALSE)
+  set(logdrive_NOT_FOUND_MESSAGE "no logdrive.h or liblogdrive below ${_logdrive_prefix}")
+  return()
+endif()
+
+set(_logdrive_archives logdrive::static)
+if(EXISTS "${_logdrive_library}.so")
   add_library(logdrive::logdrive SHARED IMPORTED)
   set_target_properties(logdrive::logdrive PROPERTIES
-    IMPORTED_LOCATION "${_logdrive_shared}"
-    INTERFACE_INCLUDE_DIRECTORIES "${_logdrive_include}")
-  if(_logdrive_archive)
-    list(GET _logdrive_archive 0 _logdrive_archive)
-    find_package(Threads REQUIRED)
-    add_library(logdrive::static STATIC IMPORTED)
-    set_target_properties(logdrive::static PROPERTIES
-      IMPORTED_LOCATION "${_logdrive_archive}"
-      INTERFACE_INCLUDE_DIRECTORIES "${_logdrive_include}"
+    IMPORTED_LOCATION "${_logdrive_library}.so"
+    INTERFACE_INCLUDE_DIRECTORIES "${_logdrive_prefix}/include")
+else()
+  list(APPEND _logdrive_archives logdrive::logdrive)
+endif()
+if(EXISTS "${_logdrive_library}.a")
+  find_package(Threads REQUIRED)
+  foreach(_logdrive_target IN LISTS _logdrive_archives)
+    add_library(${_logdrive_target} STATIC IMPORTED)
+    set_target_properties(${_logdrive_target} PROPERTIES
+      IMPORTED_LOCATION "${_logdrive_library}.a"
+      INTERFACE_INCLUDE_DIRECTORIES "${_logdrive_prefix}/include"
       INTERFACE_LINK_LIBRARIES "Threads::Threads;${CMAKE_DL_LIBS};m")
-  endif()
+  endforeach()
 endif()
