@@ -1,4 +1,4 @@
-"""Writes the third-party notices of one package, and narrows its SBOM to the same crates.
+"""Writes the third-party notices of one package, and fits its SBOM to what is linked.
 
 Usage: legal.py SBOM OUTPUT_DIRECTORY TARGET MANIFEST CARGO_TREE_ARGUMENT...
 
@@ -13,6 +13,8 @@ import subprocess
 import sys
 from pathlib import Path
 from typing import Any
+
+import ziglang
 
 Json = dict[str, Any]
 Crate = tuple[str, str]
@@ -71,10 +73,37 @@ def narrowed(sbom: Json, crates: set[Crate]) -> Json:
     return {**sbom, "components": components, "dependencies": dependencies}
 
 
+def version_in(text: str) -> str:
+    return re.findall(r"\d+\.\d+\.\d+", text)[0]
+
+
+def add_runtimes(sbom: Json, target: str) -> None:
+    """Adds what the toolchain links in, which cargo does not know."""
+    root = sbom["metadata"]["component"]
+    zig = Path(ziglang.__path__[0])
+    rustc = subprocess.check_output(["rustc", "--version"], text=True)
+    # Zig takes its libunwind from the same LLVM release as its clang.
+    clang = subprocess.check_output([zig / "zig", "cc", "--version"], text=True)
+    runtimes = [("rust-std", rustc, "MIT OR Apache-2.0"), ("llvm-libunwind", clang, "Apache-2.0 WITH LLVM-exception")]
+    # The libraries use the system's musl.
+    if target.endswith("-musl") and root["type"] == "application":
+        runtimes.append(("musl", (zig / "lib/libc/musl/src/internal/version.h").read_text(encoding="utf-8"), "MIT"))
+    direct = next(each for each in sbom["dependencies"] if each["ref"] == root["bom-ref"])
+    for name, banner, licence in runtimes:
+        version = version_in(banner)
+        purl = f"pkg:generic/{name}@{version}"
+        sbom["components"].append({
+            "type": "library", "bom-ref": purl, "name": name, "version": version, "scope": "required",
+            "licenses": [{"expression": licence}], "purl": purl,
+        })
+        direct["dependsOn"].append(purl)
+
+
 def main() -> None:
     sbom, output, target, manifest, *selection = sys.argv[1:]
     crates = linked_crates(target, manifest, selection)
     document = narrowed(json.loads(Path(sbom).read_text(encoding="utf-8")), crates)
+    add_runtimes(document, target)
     name = document["metadata"]["component"]["name"]
     Path(output, f"{name}.cdx.json").write_text(json.dumps(document, indent=2), encoding="utf-8")
     Path(output, f"NOTICES-{name}.txt").write_text(notices(manifest, crates), encoding="utf-8")

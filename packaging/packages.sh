@@ -10,7 +10,7 @@ package_platform() {
     use_platform "$1"
     # Apart from the command, so that its features stay out of the libraries.
     cargo build --locked --profile dist -p logdrive-c -p logdrive-java
-    [[ $1 != *-musl ]] || static=(-C target-feature=+crt-static -C link-self-contained=no)
+    [[ $1 != *-musl ]] || static=(-C target-feature=+crt-static -C link-self-contained=no -C link-arg=-pie)
     cargo rustc --locked --profile dist --features "$command_features" --bin logdrive -- "${static[@]}"
     package_archive "$1"
     [[ $1 == *-musl ]] || package_deb "$1"
@@ -77,12 +77,18 @@ package_archive() {
 
 # cargo-deb takes its files from a target directory, as package.metadata.deb lists them.
 package_deb() {
-    local root=$work/logdrive-$version-$1 staged=$work/deb/$1/dist
+    local root=$work/logdrive-$version-$1 staged=$work/deb/$1/dist tree=$work/deb/$1/tree
     mkdir -p "$staged"
     cp -r "$root/bin/logdrive" "$root/share" "$staged/"
     add_legal "$staged/legal" "$1" Cargo.toml --features "$command_features"
     CARGO_TARGET_DIR=$work/deb cargo deb --locked --no-build --no-strip --profile dist --target "$1" \
-        --fast --compress-type gz --compress-system --output "$packages"
+        --fast --compress-type gz --compress-system --output "$tree.deb"
+    # cargo-deb writes no md5sums, and wraps the crate's description, which is too long for a synopsis.
+    dpkg-deb --raw-extract "$tree.deb" "$tree"
+    sed -zi 's/\(\nDescription:\).*\(\n logdrive receives\)/\1 crash-safe log receiver and shipper\2/' \
+        "$tree/DEBIAN/control"
+    (cd "$tree" && find usr -type f -print0 | sort -z | xargs -0 md5sum >DEBIAN/md5sums)
+    dpkg-deb --root-owner-group -Zgzip --build "$tree" "$packages"
 }
 
 package_wheel() {

@@ -4,6 +4,7 @@
 all_platforms=({x86_64,aarch64}-unknown-linux-{gnu,musl})
 glibc_floor=2.17
 tools=$target_dir/package-tools
+zig_cc=$PWD/packaging/zig-cc.sh
 rust=1.96.0
 # Outside the checkout: otherwise cargo gives the standard library's sources another path in the
 # Python workspace than in ours, and each build invalidates the other's dependencies.
@@ -33,12 +34,8 @@ zig_target() {
 use_platform() {
     local variable=${1//-/_} cc=$tools/cc/$1
     mkdir -p "$tools/cc"
-    echo '#!/bin/sh' >"$cc.new"
-    cat >>"$cc.new" <<SH
-# Zig would remove the symbol table too, which the debug archive needs.
-for argument; do shift; [ "\$argument" = -Wl,--strip-debug ] || set -- "\$@" "\$argument"; done
-exec cargo-zigbuild zig cc -- -target $(zig_target "$1") "\$@"
-SH
+    printf '#!/bin/sh\nexec "%s" "%s" %s "$@"\n' "$zig_cc" "$llvm/llvm-objcopy" "$(zig_target "$1")" \
+        >"$cc.new"
     chmod +x "$cc.new"
     mv "$cc.new" "$cc"
     # Cargo locks its directory: with one per C library, two platforms can be built at a time.
@@ -46,8 +43,16 @@ SH
     export "CC_$variable=$cc" "CARGO_TARGET_${variable^^}_LINKER=$cc"
     # conda-forge has no standard library for these targets, so it is built from source.
     export RUSTC_BOOTSTRAP=1 CARGO_UNSTABLE_BUILD_STD=std,panic_unwind
+    local rustflags=() cflags=() map
     # Without this, rustc refuses to build shared libraries for musl.
+    [[ $1 != *-musl ]] || rustflags=(-C target-feature=-crt-static)
+    # Keeps this machine's paths out of panic messages and debug information. The last match applies.
+    for map in "$(pwd -P)=/logdrive" "$target_dir=/target" "$(realpath "$tools/python")=/python" \
+        "${CARGO_HOME:-$HOME/.cargo}=/cargo" "$sysroot=/rust"; do
+        rustflags+=("--remap-path-prefix=$map")
+        cflags+=("-ffile-prefix-map=$map")
+    done
     local flags=CARGO_TARGET_${variable^^}_RUSTFLAGS
-    [[ $1 != *-musl ]] || export "$flags=-C target-feature=-crt-static ${!flags:-}"
+    export "$flags=${rustflags[*]} ${!flags:-}" "CFLAGS_$variable=${cflags[*]}"
     built=$CARGO_TARGET_DIR/$1/dist
 }

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # A platform's packages are complete, and their binaries are stripped and need only its C library.
+checkout=$(cd "$(dirname "$0")/../../.." && pwd -P)
 . "$(dirname "$0")/../person"
 
 processor=${platform%%-*}
@@ -13,8 +14,23 @@ refuse() {
     exit 1
 }
 
+build_id() {
+    readelf --notes "$1" 2>/dev/null | sed -n 's/.*Build ID: //p'
+}
+
+check_paths() {
+    local paths=(-e "${CARGO_HOME:-$HOME/.cargo}/registry/" -e /logdrive/rust- -e /package-tools/)
+    # The name that the build gives to the checkout.
+    [ "$checkout" = /logdrive ] || paths+=(-e "$checkout/src/")
+    if grep -aoF "${paths[@]}" "$1" | sort -u | grep .; then
+        refuse "$1 contains those paths of the build machine"
+    fi
+}
+
 check_binary() {
     local needed newest
+    [[ $(build_id "$1") == *[1-9a-f]* ]] || refuse "$1 has no build ID"
+    check_paths "$1"
     [[ $(readelf --file-header "$1") == *"$machine"* ]] || refuse "$1 is not for $machine"
     [[ ! $(readelf --sections --wide "$1") =~ \.symtab|\.debug_info ]] || refuse "$1 is not stripped"
     needed=$(readelf --dynamic "$1" | sed -n 's/.*NEEDED.*\[\(.*\)\]/\1/p')
@@ -34,19 +50,23 @@ check_library() {
 
 check_legal() {
     local text
-    for text in 'The logdrive developers' 'Meta Platforms' 'Brian Smith' '"bomFormat": "CycloneDX"'; do
+    for text in 'The logdrive developers' 'Meta Platforms' 'Brian Smith' '"bomFormat": "CycloneDX"' \
+        pkg:generic/rust-std@ pkg:generic/llvm-libunwind@; do
         grep -rqF "$text" "$1" || refuse "$1 has no licence, notice or SBOM with '$text'"
     done
 }
 
 check_binary logdrive/bin/logdrive
 check_library logdrive/lib/liblogdrive.so
+check_paths logdrive/lib/liblogdrive.a
 check_legal logdrive/share/doc
 diff <(readelf --syms --wide logdrive/lib/liblogdrive.a | awk '$5 ~ /GLOBAL|WEAK/ && $7 != "UND" { print $8 }' | sort) \
     <(readelf --dyn-syms --wide logdrive/lib/liblogdrive.so | awk '$8 ~ /^logdrive_/ { print $8 }' | sort)
 tar -xzf "$packages"/logdrive-*-"$platform"-debug.tar.gz -C logdrive --strip-components 1
 for symbols in logdrive/{bin,lib}/.debug/*; do
     [[ $(readelf --sections "$symbols" 2>/dev/null) == *.symtab* ]] || refuse "$symbols has no symbols"
+    binary=${symbols/.debug\//}
+    [ "$(build_id "$symbols")" = "$(build_id "${binary%.debug}")" ] || refuse "$symbols has another build ID"
 done
 
 unzip -q "$packages"/logdrive-*-"$wheel"*_"$processor".whl -d wheel
@@ -60,8 +80,13 @@ check_legal jar/META-INF
 if [[ $platform == *-musl ]]; then
     [[ ! $(readelf --program-headers --dynamic logdrive/bin/logdrive) =~ INTERP|NEEDED ]] ||
         refuse "the musl command is not static"
+    [[ $(readelf --file-header logdrive/bin/logdrive) =~ Type:\ +DYN ]] || refuse "the musl command is not PIE"
+    grep -qF pkg:generic/musl@ logdrive/share/doc/logdrive/logdrive.cdx.json || refuse "the SBOM lacks musl"
 else
-    dpkg-deb --extract "$packages"/logdrive_*_"$debian".deb deb
+    dpkg-deb --raw-extract "$packages"/logdrive_*_"$debian".deb deb
+    (cd deb && md5sum --check --quiet DEBIAN/md5sums)
+    [[ $(sed -n '/^Description:/{n;p}' deb/DEBIAN/control) == ' logdrive '* ]] || refuse "the synopsis is split"
+    grep -q '^Copyright: ' deb/usr/share/doc/logdrive/copyright || refuse "the .deb names no copyright holder"
     cmp deb/usr/bin/logdrive logdrive/bin/logdrive
     check_legal deb/usr/share/doc
 fi
