@@ -12,6 +12,9 @@ package_platform() {
     cargo build --locked --profile dist -p logdrive-c -p logdrive-java
     [[ $1 != *-musl ]] || static=(-C target-feature=+crt-static -C link-self-contained=no -C link-arg=-pie)
     cargo rustc --locked --profile dist --features "$command_features" --bin logdrive -- "${static[@]}"
+    # Only Zig's runtime has debug information, in a DWARF version that makes Valgrind 3.19 abort.
+    "$llvm/llvm-objcopy" --strip-debug "$built/logdrive"
+    "$llvm/llvm-objcopy" --strip-debug "$built/liblogdrive.so"
     package_archive "$1"
     [[ $1 == *-musl ]] || package_deb "$1"
     package_wheel "$1"

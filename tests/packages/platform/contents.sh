@@ -65,6 +65,7 @@ diff <(readelf --syms --wide logdrive/lib/liblogdrive.a | awk '$5 ~ /GLOBAL|WEAK
 tar -xzf "$packages"/logdrive-*-"$platform"-debug.tar.gz -C logdrive --strip-components 1
 for symbols in logdrive/{bin,lib}/.debug/*; do
     [[ $(readelf --sections "$symbols" 2>/dev/null) == *.symtab* ]] || refuse "$symbols has no symbols"
+    [[ $(readelf --sections "$symbols" 2>/dev/null) != *.debug_info* ]] || refuse "$symbols has DWARF"
     binary=${symbols/.debug\//}
     [ "$(build_id "$symbols")" = "$(build_id "${binary%.debug}")" ] || refuse "$symbols has another build ID"
 done
