@@ -1,7 +1,9 @@
-//! What a batch costs: ns per record to push, MB/s per codec to seal, to check and to walk.
+//! Measures the cost of building a batch: nanoseconds to append a record and, for each codec, the
+//! throughput in MB/s of building and compressing a batch and of validating it.
 //!
-//! `cargo bench --bench batch`. Reads the lines of `../shared/data/loghub` where present, made-up
-//! ones otherwise. Best of several rounds; compare within one run only.
+//! Run with `cargo bench --bench batch`. The input is the log files in `../shared/data/loghub` if
+//! they exist, and synthetic lines otherwise. Each result is the best of several rounds. Compare
+//! results only within one run.
 
 use std::fs;
 use std::hint::black_box;

@@ -1,18 +1,24 @@
-//! What a log call costs its caller: paced, open loop, by the time stamp counter.
+//! Measures the latency of a log call with the CPU's timestamp counter. The load is open loop:
+//! calls follow a fixed schedule, regardless of how long earlier calls took.
 //!
-//! `cargo bench --features cli --bench call -- [--quick] [--date D] [--rounds N] [--threads 1,4]
-//! [--cold] [--format F] [--beside PROGRAM,...]`, where the programs measure other calls
-//! (benches/compare/quill.sh). 100,000 calls per second in all, at times fixed beforehand; a real
-//! `logdrive receive` takes the records meanwhile. The cases take turns; each figure is the median
-//! over the rounds of that round's figure, and the best round's beside it. The first row measures
-//! nothing but the timer, which is in every other row too. With fewer threads than cores a thread
-//! spins from call to call; with more it gives its core away, so that its caches cool down.
+//! Run with `cargo bench --features cli --bench call -- [--quick] [--date D] [--rounds N]
+//! [--threads 1,4] [--cold] [--format F] [--beside PROGRAM,...]`. `--beside` names other benchmark
+//! programs whose results are added to the table (see benches/compare/quill.sh).
 //!
-//! With `--cold` there are 2,000 calls per second, as of a program that has done other work since
-//! the last one: before each, 4 MiB of other memory are read.
+//! The threads together make 100,000 calls per second, and a `logdrive receive` process receives
+//! the records. Each round runs every case once. The table shows the median of each statistic over
+//! the rounds, and next to it the lowest value of any round. The first row is the overhead of the
+//! timer, which every other row includes.
 //!
-//! Percentiles are multiples of the step in which the counter moves. `mid` is finer: the mean of
-//! the middle half of the calls, which begin anywhere within a step.
+//! With fewer threads than cores, a thread spins between calls. Otherwise it yields the CPU, so its
+//! caches become cold.
+//!
+//! `--cold` simulates a program that does other work between log calls. It makes 2,000 calls per
+//! second and reads 4 MiB of unrelated memory before each.
+//!
+//! Percentiles are multiples of the counter's resolution. The `mid` column is more precise: it is
+//! the mean of the samples between the 25th and 75th percentiles, and the calls start at varying
+//! offsets from a counter increment.
 
 mod support;
 
@@ -26,26 +32,29 @@ use logdrive::clock::Clock;
 use logdrive::{Client, Config, Severity};
 use support::{Options, Receiver, median};
 
-/// Calls per second over all threads, and where each begins with cold caches.
+/// Total calls per second across all threads. `COLD_RATE` applies with `--cold`.
 const RATE: u64 = 100_000;
 const COLD_RATE: u64 = 2_000;
-/// What is read between those: more than a core's own caches hold.
+/// Bytes read before each call with `--cold`. This exceeds the size of a core's private caches.
 const OTHER_BYTES: usize = 4 << 20;
 const LINE_BYTES: usize = 200;
-/// Lines that take turns: an application's text is warm, since it has just written it.
+/// The number of distinct messages. It is small so that they stay in the CPU cache, like a message
+/// that an application has just built.
 const LINES: usize = 64;
 const PATHS: [&str; 4] =
     ["/api/v1/cart/items", "/api/v1/orders/checkout", "/healthz", "/static/app.js"];
 const PERCENTILES: [f64; 4] = [0.5, 0.9, 0.99, 0.999];
-/// Nanoseconds: the mean of the middle half, then those at each percentile.
+/// Latencies in nanoseconds: the interquartile mean, followed by one value for each of
+/// `PERCENTILES`.
 type Figures = [f64; 1 + PERCENTILES.len()];
-/// Calls begin up to so many short pauses late, so that they begin anywhere within a step.
+/// The number of different short delays that are inserted before calls, so that the calls start at
+/// varying offsets from a counter increment.
 const PAUSES: usize = 16;
-/// Closer than this to its time a call is waited for without giving the core away.
+/// A thread spins instead of yielding when its next call is due within this many nanoseconds.
 const SPIN_NANOS: u64 = 5_000;
 const DEADLINE: Duration = Duration::from_secs(20);
 
-/// What is called.
+/// The kind of log call to measure.
 #[derive(Clone, Copy)]
 enum Case {
     Timer,
@@ -127,7 +136,7 @@ fn main() {
     receiver.stop();
 }
 
-/// The cases that another program measures, and their figures.
+/// Runs another benchmark program and returns the name and latencies of each case that it prints.
 fn measured_by(program: &str, url: &str, arguments: &[String]) -> Vec<(String, Figures)> {
     let output = Command::new(program)
         .env("BENCH_URL", url)
@@ -161,9 +170,9 @@ struct Bench {
     client: Client,
     clock: Clock,
     lines: Vec<u8>,
-    /// Calls per second over all threads.
+    /// Total calls per second across all threads.
     rate: u64,
-    /// What is read before each.
+    /// Memory that is read before each call to evict the CPU caches. Empty without `--cold`.
     other: Vec<u8>,
 }
 
@@ -174,7 +183,7 @@ impl Bench {
         let mut samples: Vec<u64> = std::thread::scope(|scope| {
             let handles: Vec<_> = (0..threads)
                 .map(|thread| {
-                    // The threads' times interleave evenly.
+                    // The threads' schedules interleave, so the calls are evenly spaced overall.
                     let work = move || self.paced(case, start, thread as u64, threads as u64, each);
                     std::thread::Builder::new().spawn_scoped(scope, work).expect("a thread starts")
                 })
@@ -200,7 +209,7 @@ impl Bench {
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let always = (threads as usize) < cores;
         let spin = if always { u64::MAX } else { (SPIN_NANOS as f64 * ticks_per_nano) as u64 };
-        // The first calls take the thread's ring and touch its memory.
+        // Allow 10 ms for warm-up calls, which allocate the thread's ring and touch its pages.
         let first = start + (10e6 * ticks_per_nano) as u64;
         for warm in 0..100 {
             self.call(case, warm);
@@ -266,7 +275,8 @@ impl Bench {
         black_box(outcome).expect("the ring is never full at this rate");
     }
 
-    /// The step in which the counter was mostly seen to move: figures are multiples of it.
+    /// Returns the counter's resolution in nanoseconds, estimated as the median nonzero difference
+    /// between consecutive readings.
     fn step_nanos(&self) -> f64 {
         let steps = (0..100_000).map(|_| {
             let before = self.clock.ticks();
@@ -281,7 +291,7 @@ impl Bench {
     }
 }
 
-/// A nanosecond or two for each of `count`.
+/// Busy-waits for `count` iterations of one or two nanoseconds each.
 fn pause_shortly(count: usize) {
     let mut value = count as u64;
     for _ in 0..count {

@@ -1,12 +1,16 @@
-//! Acknowledged records per second, CPU time per record, memory: a client and `logdrive receive`.
+//! Measures throughput in acknowledged records per second, CPU time per record and memory use while
+//! a client sends to `logdrive receive`.
 //!
-//! `cargo bench --features cli --bench end_to_end -- [--quick] [--date D] [--runs N] [--records N]
-//! [--bytes 100,200] [--codec lz4,none] [--threads 1,4] [--workers 1,2] [--validate header,records]
-//! [--link MB/S] [--set name=value&name=value]`. Runs of all cells take turns, and each cell shows
-//! its median. With `--link` the network between the two carries so many megabytes a second.
+//! Run with `cargo bench --features cli --bench end_to_end -- [--quick] [--date D] [--runs N]
+//! [--records N] [--bytes 100,200] [--codec lz4,none] [--threads 1,4] [--workers 1,2]
+//! [--validate header,records] [--link MB/S] [--set name=value&name=value]`.
 //!
-//! The receiver writes to tmpfs and shares the machine with the client. The texts are those of
-//! [`support::corpus`]; every record also carries its severity.
+//! Each combination of options is one row of the table. The runs of all combinations are
+//! interleaved, and each row shows the medians. `--link` limits the bandwidth from the client to
+//! the receiver, in megabytes per second.
+//!
+//! The receiver writes to tmpfs and runs on the same machine as the client. The messages come from
+//! [`support::corpus`], and every record also carries its severity.
 
 mod support;
 
@@ -19,7 +23,7 @@ const OPTIONS: [&str; 12] = [
     "quick", "date", "runs", "records", "bytes", "codec", "threads", "workers", "validate", "link",
     "set", "help",
 ];
-/// First argument of a run's own process.
+/// The first argument that makes this executable perform a single run as a child process.
 const RUN: &str = "run";
 
 struct Cell {

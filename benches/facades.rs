@@ -1,9 +1,11 @@
-//! What a facade adds to a log call: `log`, `tracing`, `slog` beside `Logger`, each timed alone.
+//! Compares the latency of a log call through the `log`, `tracing` and `slog` adapters with that of
+//! a direct `Logger` call. Each call is timed individually.
 //!
-//! `cargo bench --features cli,log,slog,tracing --bench facades -- [--quick] [--date D]`. A real
-//! `logdrive receive` takes the records meanwhile. Calls come in bursts of 64 with a pause, so that
-//! the rings never fill; the cases take turns; each figure is the median over the rounds of that
-//! round's percentile. The first row is the timer alone, which is in every other row too.
+//! Run with `cargo bench --features cli,log,slog,tracing --bench facades -- [--quick] [--date D]`.
+//! A `logdrive receive` process receives the records. Calls are made in bursts of 64 with pauses in
+//! between, so that the rings never fill. Each round runs every case once, and the table shows the
+//! median of each percentile over the rounds. The first row is the overhead of the timer, which
+//! every other row includes.
 
 mod support;
 
@@ -90,7 +92,7 @@ impl Bench {
         }
     }
 
-    /// The percentiles of one round, in nanoseconds.
+    /// Runs one round of `case` and returns the latency at each of `PERCENTILES`, in nanoseconds.
     fn round(&self, case: usize, bursts: usize) -> [f64; PERCENTILES.len()] {
         let nanos_per_tick = self.clock.calibrate().nanos_per_tick as f64 / (1_u64 << 32) as f64;
         let mut samples = Vec::with_capacity(bursts * BURST_CALLS);
@@ -116,7 +118,7 @@ impl Bench {
             0 => {}
             1 => {
                 let pairs: [(&str, &[u8]); 2] = [("target", b"facades"), ("status", b"200")];
-                // Counted, and looked at in the end.
+                // The client counts refused calls, and `main` asserts that there were none.
                 let _counted = self.client.log_with(Severity::Info, "request served", &pairs);
             }
             2 => tracing::debug!(number, "request served"),

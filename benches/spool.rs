@@ -1,7 +1,9 @@
-//! What one batch costs from its commit to its resolution, as when receivers keep up.
+//! Measures the time to commit one batch to the spool, read it back and mark it as delivered. The
+//! spool never holds a backlog, as is the case when the receivers keep up.
 //!
-//! Behind a mapping and behind `pwrite`, batch by batch in turns, in memory (tmpfs) and in the
-//! directory of `TMPDIR`. Prints the medians and how many times a mapping `pwrite` takes.
+//! Batches alternate between a memory-mapped spool and one that is written with `pwrite`. The
+//! benchmark runs on tmpfs and in `TMPDIR`. It prints both medians and the ratio of the `pwrite`
+//! time to the memory-mapped time.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -59,7 +61,7 @@ impl Spool {
         Self { dir, writer, reader }
     }
 
-    /// The time that one batch takes.
+    /// Commits one batch, reads it back and marks it as delivered. Returns the elapsed time.
     #[allow(clippy::disallowed_methods, reason = "a benchmark reads the clock")]
     fn pass(&mut self, number: u64, body: &[u8]) -> Duration {
         self.writer.prepare(Moment(0));
@@ -73,7 +75,7 @@ impl Spool {
             max_timestamp: 0,
             header: &[0; 61],
             body,
-            // Compared only after a crash.
+            // The checksum is only verified during crash recovery.
             body_crc: 0,
         };
         let group = Group { first_record: number, positions: &[], batches: &[batch] };

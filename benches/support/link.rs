@@ -1,4 +1,5 @@
-//! A network of limited speed between a client and a receiver, in threads of the bench itself.
+//! A TCP proxy that limits the bandwidth from a client to a receiver. It runs on threads of the
+//! benchmark process.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -7,18 +8,19 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 const PIECE_BYTES: usize = 64 << 10;
-/// So much of a pause that took too long is made up for.
+/// If a thread oversleeps, the link catches up on at most this much lost time.
 const SLACK: Duration = Duration::from_millis(2);
 
-/// What the connections of one link share.
+/// The bandwidth limit that all connections through one proxy share.
 struct Link {
     bytes_per_second: f64,
-    /// When the last piece will have passed.
+    /// The time at which all data submitted so far will have been transmitted.
     free_at: Mutex<Instant>,
 }
 
-/// Opens a link to `receiver` that carries so many bytes a second towards it, over all its
-/// connections; the address of our end. It stays open as long as the process lives.
+/// Starts a proxy for `receiver` and returns the address that clients connect to. Traffic towards
+/// the receiver is limited to `bytes_per_second` across all connections. The proxy runs until the
+/// process exits.
 pub fn open(receiver: SocketAddr, bytes_per_second: f64) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a port is free");
     let address = listener.local_addr().expect("it listens");
@@ -51,7 +53,7 @@ impl Link {
 
 fn carry((mut from, mut to): (TcpStream, TcpStream), delay: impl Fn(usize)) {
     let mut piece = vec![0; PIECE_BYTES];
-    // Either side may be gone at the end of a run.
+    // Errors are expected, because either side may disconnect at the end of a run.
     while let Ok(count @ 1..) = from.read(&mut piece) {
         delay(count);
         if to.write_all(&piece[..count]).is_err() {

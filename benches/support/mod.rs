@@ -1,7 +1,9 @@
-//! What the benches share: the machine's line, the corpus, a receiver's process, a process's use.
+//! Shared benchmark helpers: a description of the machine, command-line options, test messages, a
+//! receiver process, and CPU and memory measurements.
 //!
-//! Every measured run is a process of its own (this executable again, told so by its first
-//! argument), so that neither memory nor CPU time of one run shows up in the next.
+//! Throughput benchmarks perform each run in a child process, so that its memory use and CPU time
+//! do not affect the next run. The child is the same executable, and its first argument selects
+//! that mode.
 
 #![allow(dead_code, reason = "each bench uses a part of it")]
 
@@ -14,12 +16,14 @@ use std::process::{Child, Command, Stdio};
 pub mod link;
 pub mod shipping;
 
-/// Bytes of a corpus: far above any codec's window, and less than the last-level cache.
+/// The size of the corpus: much larger than any codec's window, but smaller than the last-level
+/// cache.
 const CORPUS_BYTES: usize = 16 << 20;
-/// `USER_HZ`, the unit of CPU time in `/proc/<pid>/stat`; 100 wherever we build for.
+/// `USER_HZ`, the unit of CPU time in `/proc/<pid>/stat`. It is 100 on all supported targets.
 const TICKS_PER_SECOND: f64 = 100.0;
 
-/// CPU model, cores, kernel and compiler, for the head of a table.
+/// Returns the CPU model, core count, kernel, compiler and load average as a line to print above a
+/// table of results.
 pub fn machine() -> String {
     let first_line = |path: &str, start: &str| {
         let text = fs::read_to_string(path).unwrap_or_default();
@@ -36,13 +40,14 @@ pub fn machine() -> String {
     format!("{model}, {cores} cores, Linux {kernel}, {rustc}; load average {load}")
 }
 
-/// Options as `--name value` or `--flag`; what cargo adds by itself is ignored.
+/// Command-line options of the form `--name value` or `--flag`. The `--bench` flag that Cargo adds
+/// is ignored.
 pub struct Options {
     given: Vec<(String, String)>,
 }
 
 impl Options {
-    /// Reads the command line; an option that is not in `known` ends the program with their list.
+    /// Parses the command line. If an option is not in `known`, prints the known options and exits.
     pub fn read(known: &[&str]) -> Self {
         let mut given = Vec::new();
         let mut words = std::env::args().skip(1).filter(|word| word != "--bench").peekable();
@@ -58,17 +63,19 @@ impl Options {
         Self { given }
     }
 
-    /// The value of `name`, empty for a flag; none where it was not given.
+    /// Returns the value of the option `name`, which is empty for a flag, or `None` if the option
+    /// was not given.
     pub fn value(&self, name: &str) -> Option<&str> {
         self.given.iter().rev().find(|(known, _)| known == name).map(|(_, value)| value.as_str())
     }
 
-    /// Whether `name` was given.
+    /// Returns whether the option `name` was given.
     pub fn has(&self, name: &str) -> bool {
         self.value(name).is_some()
     }
 
-    /// The comma-separated values of `name`, or those of `default`.
+    /// Parses the option `name` as a comma-separated list, or `default` if the option was not
+    /// given.
     pub fn list<T: std::str::FromStr>(&self, name: &str, default: &str) -> Vec<T> {
         let text = self.value(name).unwrap_or(default);
         let parse =
@@ -77,11 +84,12 @@ impl Options {
     }
 }
 
-/// Lines of exactly `line_bytes` bytes, back to back, about 16 MiB of them.
+/// Returns about 16 MiB of messages, each exactly `line_bytes` long, without separators.
 ///
-/// Lines of `../shared/data/loghub` in their order where it is there, made-up ones otherwise. A
-/// line too long is cut, one too short is joined with those behind it, so every record begins as a
-/// line begins. The files hold 3.5 MB, so nothing repeats within the 64 KiB that LZ4 looks back.
+/// The text comes from the log files in `$LOGHUB` or `../shared/data/loghub`, in order, or is
+/// synthetic if there are none. A long line is truncated and a short one is joined with the
+/// following lines, so every message starts at the start of a line. The files hold 3.5 MB, so
+/// cycling through them adds no repetition within LZ4's 64 KiB window.
 pub fn corpus(line_bytes: usize) -> Vec<u8> {
     let manifest = env!("CARGO_MANIFEST_DIR");
     let beside = ["../shared/data/loghub", "../../../shared/data/loghub"];
@@ -135,19 +143,20 @@ fn made_up_line(number: u64) -> String {
     )
 }
 
-/// A receiver in a process of its own, its files on tmpfs; both are gone when it is dropped.
+/// A receiver that runs in a child process and stores its files on tmpfs, if available. Dropping
+/// this value kills the process and deletes the files.
 pub struct Receiver {
     child: Child,
     dir: PathBuf,
-    /// Where it listens.
+    /// The address that the receiver listens on.
     pub address: SocketAddr,
 }
 
-/// What a receiver did in its life.
+/// The totals of a receiver process over its lifetime.
 pub struct Received {
-    /// Records that it stored.
+    /// The number of records that the receiver stored.
     pub records: u64,
-    /// User and system time, in seconds.
+    /// User and system CPU time, in seconds.
     pub cpu_seconds: f64,
 }
 
@@ -171,7 +180,7 @@ impl Receiver {
         Self { child, dir, address }
     }
 
-    /// Stops it and says what it did.
+    /// Stops the receiver with SIGTERM and returns its totals.
     pub fn stop(mut self) -> Received {
         let cpu_seconds = cpu_seconds(&self.child.id().to_string());
         let id = self.child.id().to_string();
@@ -189,23 +198,26 @@ impl Receiver {
 
 impl Drop for Receiver {
     fn drop(&mut self) {
-        // It may have ended already, and its files with it.
+        // Ignore errors: the process may already have exited, and the directory may not exist.
         let _ended = self.child.kill();
         let _reaped = self.child.wait();
         let _removed = fs::remove_dir_all(&self.dir);
     }
 }
 
-/// User and system time of a process so far, all its threads, those that ended too; to 10 ms.
+/// Returns the user and system CPU time of `process` (a PID or `self`) in seconds, with a
+/// resolution of 10 ms. Threads that have exited are included.
 pub fn cpu_seconds(process: &str) -> f64 {
     let stat = fs::read_to_string(format!("/proc/{process}/stat")).unwrap_or_default();
-    // Behind the name, which may hold anything, utime and stime are the 12th and 13th words.
+    // The process name may contain any character, so count fields from its closing parenthesis:
+    // utime and stime are the 12th and 13th after it.
     let behind_name = stat.rsplit(')').next().unwrap_or_default();
     let words = behind_name.split_whitespace().skip(11).take(2);
     words.filter_map(|ticks| ticks.parse::<f64>().ok()).sum::<f64>() / TICKS_PER_SECOND
 }
 
-/// Resident MiB of this process, without shared memory: arenas and segments are that on tmpfs.
+/// Returns the resident memory of this process in MiB, excluding shared memory. Arenas and spool
+/// segments on tmpfs count as shared memory.
 pub fn private_mib() -> f64 {
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let kib = |name: &str| {
@@ -215,7 +227,7 @@ pub fn private_mib() -> f64 {
     (kib("RssAnon:") + kib("RssFile:")) / 1024.0
 }
 
-/// Median of `values`, which are sorted by it.
+/// Sorts `values` in place and returns their median, or NaN if there are none.
 pub fn median(values: &mut [f64]) -> f64 {
     values.sort_by(f64::total_cmp);
     values.get(values.len() / 2).copied().unwrap_or(f64::NAN)

@@ -1,4 +1,5 @@
-//! One run of logdrive: records of one size from some threads, until all are acknowledged.
+//! Measures one throughput run: threads log records of a fixed size, and the run ends when all
+//! records are acknowledged.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -10,21 +11,21 @@ use logdrive::{Client, Config, Severity};
 
 use super::{corpus, cpu_seconds, private_mib};
 
-/// Far above what any run takes: a run that is stuck ends with a message.
+/// A timeout that is much longer than any normal run, so that a stuck run fails with a message.
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// What is sent, and how.
+/// The workload and client settings of a run.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Load {
-    /// Bytes of a record's text.
+    /// The length of each message in bytes.
     pub bytes: usize,
-    /// `lz4`, `none`, or another codec's name.
+    /// The name of the compression codec, such as `lz4` or `none`.
     pub codec: String,
-    /// Threads that log.
+    /// The number of threads that log.
     pub threads: usize,
-    /// Threads that compress.
+    /// The number of threads that compress batches.
     pub workers: usize,
-    /// Records in all.
+    /// The total number of records across all threads.
     pub records: usize,
 }
 
@@ -52,27 +53,29 @@ impl FromStr for Load {
     }
 }
 
-/// What a run took.
+/// The time and resources that a run used.
 #[derive(Clone, Debug, Default)]
 pub struct Used {
-    /// From the first record to the last acknowledgement.
+    /// The time from the first log call to the last acknowledgement.
     pub seconds: f64,
-    /// User and system time of the client's process meanwhile.
+    /// The user and system CPU time of the client's process during the run.
     pub cpu_seconds: f64,
-    /// Resident memory of the process at full rate, the corpus, arena and spool left out.
+    /// The resident memory of the process just after the last log call, excluding the corpus, arena
+    /// and spool.
     pub memory_mib: f64,
-    /// Bytes of texts by bytes on the wire.
+    /// The compression ratio: message bytes divided by bytes on the wire. It is 0 if not measured.
     pub ratio: f64,
 }
 
 impl Used {
-    /// One line that [`Used::from_child`] reads.
+    /// Prints the measurements as one line, which [`Used::from_child`] parses in the parent
+    /// process.
     pub fn print(&self) {
         let Self { seconds, cpu_seconds, memory_mib, ratio } = self;
         println!("used {seconds} {cpu_seconds} {memory_mib} {ratio}");
     }
 
-    /// Runs `command` and reads its line.
+    /// Runs `command` and parses the measurements that it prints.
     pub fn from_child(command: &mut Command) -> Self {
         let output = command.output().expect("a run can be started");
         let text = String::from_utf8_lossy(&output.stdout);
@@ -88,9 +91,10 @@ impl Used {
     }
 }
 
-/// Runs `log` in each of the load's threads, once for each record, then `finish` once.
+/// Calls `log` once per record, spread over `load.threads` threads, and then calls `finish`.
+/// Returns the time and resources that this took.
 ///
-/// `log` gets a line and does not return before it was taken.
+/// `log` receives a message and must block until the producer has accepted it.
 pub fn measure(load: &Load, log: impl Fn(&[u8]) + Sync, finish: impl FnOnce()) -> Used {
     let corpus = corpus(load.bytes);
     let lines = corpus.len() / load.bytes;
@@ -121,12 +125,13 @@ pub fn measure(load: &Load, log: impl Fn(&[u8]) + Sync, finish: impl FnOnce()) -
     }
 }
 
-/// Sends `load` to the receiver at `address`; panics where a record was not acknowledged.
+/// Sends `load` to the receiver at `address`. Panics if a record is not acknowledged.
 pub fn run(load: &Load, address: SocketAddr, extra: &str) -> Used {
     run_at(load, &format!("receivers://{address}/bench"), extra)
 }
 
-/// A client for `load` that was connected, and has started every thread of its own.
+/// Opens a client for `load` and delivers one warm-up record, so that the client is connected and
+/// its background threads are running. `extra` holds more URL options, each starting with `&`.
 pub fn client(load: &Load, target: &str, extra: &str) -> Client {
     let url = format!(
         "{target}?codec={}&workers={}&name=bench-{}&ring.full=block&\

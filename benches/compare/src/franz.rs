@@ -1,4 +1,4 @@
-//! franz-go, the fastest producer for Kafka that we know: a program of Go's.
+//! Runs a Go program that sends with franz-go, the fastest Kafka producer that we know of.
 
 use std::path::Path;
 use std::path::PathBuf;
@@ -8,7 +8,7 @@ use crate::support::corpus;
 use crate::support::shipping::Load;
 use crate::support::shipping::Used;
 
-/// Builds it beside this program.
+/// Builds the Go program into the directory of this executable.
 pub fn build() {
     let built = Command::new("go")
         .args(["build", "-o"])
@@ -19,7 +19,7 @@ pub fn build() {
     assert!(built.success(), "franz-go cannot be built");
 }
 
-/// Sends `load` as fast as it goes; panics where a record was not acknowledged.
+/// Sends `load` as fast as possible. Panics if a record is not acknowledged.
 pub fn run(load: &Load, bootstrap: &str, linger: &str) -> Used {
     let file = std::env::temp_dir().join(format!("logdrive-bench-{}", std::process::id()));
     std::fs::write(&file, corpus(load.bytes)).expect("there is room for the corpus");

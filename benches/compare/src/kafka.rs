@@ -1,12 +1,17 @@
-//! logdrive, librdkafka and the Java producer against the same Apache Kafka, taking turns.
+//! Compares logdrive, librdkafka and the Java producer in interleaved runs against the same Apache
+//! Kafka cluster.
 //!
-//! `cargo run --release --manifest-path benches/compare/Cargo.toml --bin kafka -- [--quick] [--date
-//! D] [--runs N] [--records N] [--bytes 200] [--codec lz4] [--linger 5] [--partitions 6] [--brokers
-//! 1] [--seconds 10]`. Starts the brokers itself (tests/peers). All with acks=all and idempotence,
-//! the same texts, a fresh topic each. First the rate, as fast as each goes; then p50 and p99 from
-//! the call to the acknowledgement at 10,000 records a second: the rivals' from their callbacks,
-//! logdrive's from its count of delivered records, looked at every 0.2 ms, so up to that much too
-//! high. The Java producer's start and first records are left out.
+//! Run with `cargo run --release --manifest-path benches/compare/Cargo.toml --bin kafka --
+//! [--quick] [--date D] [--runs N] [--records N] [--bytes 200] [--codec lz4] [--linger 5]
+//! [--partitions 6] [--brokers 1] [--seconds 10]`. The benchmark starts the brokers with the
+//! scripts in tests/peers. Every producer uses acks=all and idempotence, and sends the same
+//! messages to a new topic.
+//!
+//! Each producer is measured twice: for maximum throughput, and for the p50 and p99 latency from
+//! call to acknowledgement at 10,000 records per second. librdkafka and Java report
+//! acknowledgements through callbacks. For logdrive, the count of delivered records is polled every
+//! 0.2 ms, so its latencies can be too high by that much. The Java producer's startup and warm-up
+//! records are not measured.
 
 mod rival;
 #[path = "../../support/mod.rs"]
@@ -43,10 +48,10 @@ const SENDERS: [&str; 4] =
 const RIVAL: usize = 1;
 const PER_SECOND: usize = 10_000;
 const DEADLINE: Duration = Duration::from_secs(60);
-/// Pause between two looks at what is delivered.
+/// The interval at which logdrive's count of delivered records is polled.
 const PAUSE: Duration = Duration::from_micros(200);
 
-/// Brokers of Apache Kafka 4.
+/// A cluster of Apache Kafka 4 brokers, managed by a child process.
 struct Cluster {
     child: Child,
     answers: BufReader<std::process::ChildStdout>,
@@ -89,7 +94,7 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        // The end of its input ends it.
+        // The child process exits when its standard input is closed.
         drop(self.child.stdin.take());
         let _reaped = self.child.wait();
     }
@@ -100,7 +105,7 @@ fn peers_dir() -> PathBuf {
     std::env::var_os("PEERS_DIR").map_or_else(default, PathBuf::from)
 }
 
-/// What one sender took, run by run.
+/// The measurements of one producer, with one element per run.
 #[derive(Default)]
 struct Figures {
     rates: Vec<f64>,
@@ -143,7 +148,7 @@ fn main() {
     let load = Load { bytes, codec, threads: 1, workers: 1, records };
     warm_up(&mut cluster, &load, partitions, brokers, &linger);
     for turn in 0..runs {
-        // Somebody else is the first one in each turn.
+        // Rotate the order, so that a different producer goes first in each run.
         for place in (0..SENDERS.len()).map(|sender| (sender + turn) % SENDERS.len()) {
             let figures = &mut table[place];
             for per_second in [0, PER_SECOND] {
@@ -168,7 +173,7 @@ fn main() {
     print(&mut table);
 }
 
-/// Has the brokers compiled what they run most, so that nobody's figures hold that.
+/// Sends unmeasured traffic so that the brokers' JIT compilation does not affect the results.
 fn warm_up(cluster: &mut Cluster, load: &Load, partitions: usize, brokers: usize, linger: &String) {
     let topic = "bench-warm".to_owned();
     cluster.create(&topic, partitions, brokers.min(3));
@@ -207,7 +212,8 @@ impl Figures {
             self.rates.push(load.records as f64 / used.seconds / 1e6);
             self.cpu.push(used.cpu_seconds / load.records as f64 * 1e6);
         } else {
-            // A run with a pace prints its latencies in the last two places.
+            // A rate-limited run reports its p50 and p99 latencies in the last two fields of
+            // `Used`.
             self.p50_ms.push(used.memory_mib);
             self.p99_ms.push(used.ratio);
         }
@@ -229,7 +235,7 @@ fn run(sender: &str, load: &str, bootstrap: &str, topic: &str, linger: &str, per
     }
 }
 
-/// Calls `send` with each record when it is due.
+/// Calls `send` with the index and message of each record, at a rate of `per_second`.
 #[allow(clippy::disallowed_methods, reason = "a benchmark reads the clock by its nature")]
 fn at_pace(load: &Load, per_second: usize, mut send: impl FnMut(usize, &[u8])) {
     let corpus = corpus(load.bytes);
@@ -282,7 +288,7 @@ fn logdrive_latency(load: &Load, target: &str, extra: &str, per_second: usize) {
     print_latencies(latencies);
 }
 
-/// Notes how long each record took.
+/// Collects the time from send to acknowledgement of each record, in seconds.
 #[derive(Default)]
 struct Latencies(Mutex<Vec<f64>>);
 

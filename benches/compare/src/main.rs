@@ -1,10 +1,12 @@
-//! logdrive, librdkafka and franz-go against the same receiver (`receive --validate header`),
-//! taking turns. Needs Go and CMake.
+//! Compares logdrive, librdkafka and franz-go in interleaved runs against the same kind of receiver
+//! (`logdrive receive --validate header`). Requires Go and CMake.
 //!
-//! `cargo run --release --manifest-path benches/compare/Cargo.toml -- [--quick] [--date D] [--runs
-//! N] [--records N] [--bytes 100,200] [--codec lz4,none] [--threads 1,4] [--linger 5]`. Prints
-//! medians with their range, then the ratios. All send acks=all and the same texts; logdrive
-//! with the severity as a header, kept in its spool until it is acknowledged.
+//! Run with `cargo run --release --manifest-path benches/compare/Cargo.toml -- [--quick] [--date D]
+//! [--runs N] [--records N] [--bytes 100,200] [--codec lz4,none] [--threads 1,4] [--linger 5]`.
+//!
+//! Prints the medians, the range of the throughput and the ratios to franz-go. Every producer sends
+//! the same messages with acks=all. logdrive also sends the severity as a record header, and keeps
+//! each record in its spool until it is acknowledged.
 
 #[path = "../../support/mod.rs"]
 mod support;
@@ -25,11 +27,11 @@ use support::shipping;
 use support::shipping::Load;
 use support::shipping::Used;
 
-/// First argument of the processes of a run.
+/// The first arguments that make this executable act as the producer or the receiver of a run.
 const RUN: &str = "run";
 const RECEIVE: &str = "receive";
 
-/// Who sends.
+/// The producer library to measure, with its settings.
 #[derive(Clone, Copy, PartialEq)]
 enum Sender {
     Logdrive { workers: usize },
@@ -45,7 +47,7 @@ const SENDERS: [(Sender, &str); 5] = [
     (Sender::Librdkafka { is_idempotent: true }, "librdkafka, idempotent"),
 ];
 
-/// The figures of one sender under one load.
+/// The measurements of one producer under one load, with one element per run.
 #[derive(Default)]
 struct Figures {
     rates: Vec<f64>,
@@ -158,7 +160,7 @@ fn run(sender: &str, load: &str, address: &str, linger: &str) {
     used.print();
 }
 
-/// What `logdrive receive --validate header` does, without its other options.
+/// Runs a receiver that is equivalent to `logdrive receive --validate header`, until SIGTERM.
 fn receive(listen: &str, dir: &str) {
     let options = logdrive::receiver::Options {
         validate: Validation::Header,

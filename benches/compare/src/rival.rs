@@ -1,4 +1,4 @@
-//! librdkafka, set up for throughput as its own documentation says.
+//! Runs librdkafka, configured for throughput as its documentation recommends.
 
 use std::time::Duration;
 
@@ -14,15 +14,16 @@ use crate::support::shipping::Used;
 use crate::support::shipping::measure;
 
 const DEADLINE: Duration = Duration::from_secs(60);
-/// Pause when the queue is full, as long as logdrive's call pauses then.
+/// The delay before a retry when librdkafka's queue is full. A blocked logdrive call retries at the
+/// same interval.
 const PAUSE: Duration = Duration::from_micros(200);
 
-/// The library's version.
+/// Returns the version of librdkafka.
 pub fn version() -> String {
     rdkafka::util::get_rdkafka_version().1
 }
 
-/// What every run has set.
+/// Returns the librdkafka settings that all runs share.
 pub fn settings(load: &Load, bootstrap: &str, linger: &str, is_idempotent: bool) -> ClientConfig {
     let mut config = ClientConfig::new();
     config
@@ -31,15 +32,16 @@ pub fn settings(load: &Load, bootstrap: &str, linger: &str, is_idempotent: bool)
         .set("enable.idempotence", if is_idempotent { "true" } else { "false" })
         .set("compression.codec", &load.codec)
         .set("linger.ms", linger)
-        // More than fits one message set anyway, so that bytes limit it, as in logdrive.
+        // High enough that only the byte limit bounds a batch, as in logdrive.
         .set("batch.num.messages", "1000000");
     config
 }
 
-/// Sends `load` as fast as it goes; panics where a record was not acknowledged.
+/// Sends `load` as fast as possible. Panics if librdkafka refuses a record for a reason other than
+/// a full queue, or if a flush times out.
 pub fn run(load: &Load, topic: &str, mut settings: ClientConfig) -> Used {
     let producer: BaseProducer = settings
-        // No event per record, only for those that failed: the cheapest way to use it.
+        // Request delivery reports only for failed records, which is the cheapest mode.
         .set("delivery.report.only.error", "true")
         .create()
         .expect("the configuration is right");
@@ -52,7 +54,7 @@ pub fn run(load: &Load, topic: &str, mut settings: ClientConfig) -> Used {
             record = returned;
         }
     };
-    // Connected before the clock runs.
+    // Establish the connection before the measurement starts.
     send(b"warm");
     producer.flush(DEADLINE).expect("the peer answers");
     measure(load, send, || producer.flush(DEADLINE).expect("everything is acknowledged in time"))
