@@ -1,7 +1,7 @@
-//! The demo's own account: what each thread logged, and whether just that was received.
+//! Tracks what each thread logged, and verifies that the receivers stored exactly those lines.
 //!
-//! Every line ends with its thread and number, and the account keeps a hash of each line as it was
-//! logged: so every single line that is missing, repeated or changed is found.
+//! Every line ends with its thread index and line number, and a hash of each line is saved when it
+//! is logged. This detects every missing, duplicated or corrupted line.
 
 use std::error::Error;
 use std::hash::{DefaultHasher, Hasher};
@@ -11,25 +11,25 @@ use logdrive::inspect::catalogue::Catalogue;
 use logdrive::inspect::records;
 use logdrive::inspect::records::ReadError;
 
-/// The lines that one thread logged: the hash of line 0, of line 1 and so on.
+/// The hashes of the lines that one thread logged, indexed by line number.
 #[derive(Debug, Default)]
 pub struct Logged {
     hashes: Vec<u64>,
 }
 
 impl Logged {
-    /// How many lines, and the number of the next one.
+    /// Returns the number of lines logged so far, which is also the number of the next line.
     pub fn count(&self) -> u64 {
         self.hashes.len() as u64
     }
 
-    /// Notes the next line.
+    /// Saves the hash of the next line.
     pub fn add(&mut self, line: &[u8]) {
         self.hashes.push(hash(line));
     }
 }
 
-/// What comes of the comparison, in lines.
+/// The result of comparing the logged lines with the received ones, as line counts.
 #[derive(Debug, Default)]
 pub struct Verdict {
     pub logged: u64,
@@ -45,7 +45,7 @@ impl Verdict {
     }
 }
 
-/// Reads the receivers' directories as `logdrive cat` does, and compares.
+/// Reads the receivers' directories as `logdrive cat` does, and compares the records with `logged`.
 pub fn compare(logged: &[Logged], dirs: &[PathBuf]) -> Result<Verdict, Box<dyn Error>> {
     let catalogue = Catalogue::of(dirs, None)?;
     let mut verdict = Verdict {
@@ -63,7 +63,7 @@ pub fn compare(logged: &[Logged], dirs: &[PathBuf]) -> Result<Verdict, Box<dyn E
         });
         match place {
             Some(is_seen) => verdict.duplicated += u64::from(std::mem::replace(is_seen, true)),
-            // Nobody logged this line.
+            // The line matches none that was logged.
             None => verdict.corrupted += 1,
         }
         Ok::<_, ReadError>(())
@@ -78,7 +78,7 @@ fn hash(line: &[u8]) -> u64 {
     hasher.finish()
 }
 
-/// Thread and number from the end of a line, where punctuation may follow them.
+/// Parses the `THREAD-NUMBER` ID at the end of a line. Punctuation may follow the ID.
 fn parse_mark(line: &[u8]) -> Option<(usize, usize)> {
     let is_mark = |byte: &u8| byte.is_ascii_digit() || *byte == b'-';
     let end = line.iter().rposition(is_mark)? + 1;

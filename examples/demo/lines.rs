@@ -1,4 +1,5 @@
-//! Where the lines come from: made up (web access, JSON, Java), or from files.
+//! Provides the lines that the demo logs: either synthetic web access, JSON and Java log lines, or
+//! lines read from files.
 //!
 //! Every line ends with `id=THREAD-NUMBER` or a JSON field of that name.
 
@@ -22,22 +23,22 @@ const AGENTS: [&str; 3] = [
 ];
 const STATUSES: [u16; 8] = [200, 200, 200, 200, 200, 304, 404, 502];
 
-/// All lines there are to log.
+/// The demo's input, which all logging threads share.
 pub struct Lines {
-    /// Empty where they are made up.
+    /// The lines of the input files. Empty if the lines are synthetic.
     from_files: Vec<Vec<u8>>,
     description: String,
 }
 
 impl Lines {
-    /// The lines of these files; made-up ones where none is named.
+    /// Reads the lines of `files`. If `files` is empty, synthetic lines are used instead.
     pub fn of(files: &[String]) -> Result<Self, Box<dyn Error>> {
         let mut from_files = Vec::new();
         for file in files {
             let bytes = std::fs::read(file).map_err(|error| format!("{file}: {error}"))?;
             let mut lines: Vec<_> =
                 bytes.split(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect();
-            // What stands behind the last newline is a line only if there is something.
+            // A trailing newline does not start another line.
             lines.pop_if(|line| line.is_empty());
             from_files.append(&mut lines);
         }
@@ -49,19 +50,19 @@ impl Lines {
         Ok(Self { from_files, description })
     }
 
-    /// What they are, in words.
+    /// Returns a description of the input for display.
     pub fn description(&self) -> &str {
         &self.description
     }
 
-    /// The lines of one thread.
+    /// Returns a line generator for the thread with this index.
     pub fn source(&self, thread: u32) -> Source<'_> {
         let (time, line) = (UtcMillis(0).to_string(), Vec::new());
         Source { lines: self, thread, time, random: u64::from(thread), line }
     }
 }
 
-/// Makes the lines of one thread, without an allocation per line.
+/// Generates the lines of one thread, without allocating for each line.
 pub struct Source<'a> {
     lines: &'a Lines,
     thread: u32,
@@ -71,12 +72,12 @@ pub struct Source<'a> {
 }
 
 impl Source<'_> {
-    /// The time that the next lines tell, in nanoseconds since 1970.
+    /// Sets the timestamp of subsequent synthetic lines, in nanoseconds since the Unix epoch.
     pub fn set_time(&mut self, wall_nanos: u64) {
         self.time = UtcMillis((wall_nanos / 1_000_000).cast_signed()).to_string();
     }
 
-    /// Line `number` of the thread.
+    /// Returns the thread's next line, with `number` in its ID.
     pub fn next_line(&mut self, number: u64) -> &[u8] {
         self.line.clear();
         if self.lines.from_files.is_empty() {
@@ -126,7 +127,7 @@ impl Source<'_> {
         written.expect("writing into a vector cannot fail");
     }
 
-    /// A number below `bound`; splitmix64 (Steele, Lea and Flood 2014) is random enough.
+    /// Returns a pseudorandom number below `bound`, using splitmix64 (Steele, Lea and Flood 2014).
     fn pick(&mut self, bound: u64) -> u64 {
         self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.random ^ (self.random >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

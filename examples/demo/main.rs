@@ -2,9 +2,9 @@
 //! restarted in the middle; then every line is read back from the receivers' files and compared
 //! with what was logged.
 //!
-//! With FILEs as arguments the threads log those lines, again and again; without, they make up web,
-//! JSON and Java log lines. Runs for about 20 seconds at a steady rate and exits with 0 only if no
-//! line is missing, repeated or changed.
+//! If files are given as arguments, the threads log their lines repeatedly. Otherwise they log
+//! synthetic web, JSON and Java log lines. The demo runs for about 20 seconds at a steady rate, and
+//! exits with status 0 only if no line is refused, missing, duplicated or corrupted.
 
 mod account;
 mod lines;
@@ -28,12 +28,12 @@ use crate::screen::Screen;
 const THREADS: u32 = 8;
 /// Lines that each thread logs per second.
 const RATE: u64 = 20_000;
-/// Lines between two rests of a thread: 2.5 ms.
+/// The number of lines that a thread logs between sleeps. At `RATE`, that is one burst per 2.5 ms.
 const BURST: u64 = 50;
 const RUN: Duration = Duration::from_secs(16);
 const KILL_AT: Duration = Duration::from_secs(5);
 const RESTART_AT: Duration = Duration::from_secs(9);
-/// How long the end may take to get everything acknowledged.
+/// How long the final flush waits for all records to be acknowledged.
 const FLUSH_DEADLINE: Duration = Duration::from_secs(20);
 const TICK: Duration = Duration::from_millis(50);
 
@@ -74,7 +74,7 @@ fn demo(files: &[String]) -> Result<bool, Box<dyn Error>> {
             })
             .collect();
         let watched = watch(&mut screen, &mut receivers, &client, clock, &is_stopping);
-        // Also when the watching failed: the threads must end before the error is told.
+        // Stop the threads even if `watch` failed: they must exit before its error is returned.
         is_stopping.store(true, Ordering::Relaxed);
         let logged = threads.into_iter().map(|thread| thread.join().expect("it does not panic"));
         let logged = logged.collect();
@@ -93,9 +93,10 @@ fn demo(files: &[String]) -> Result<bool, Box<dyn Error>> {
     Ok(verdict.is_clean() && stats.refused_total() == 0)
 }
 
-/// A client of all three receivers, and the directory of its rings and spool.
+/// Opens a client that sends to all three receivers. Also returns the temporary directory that
+/// holds its rings and spool.
 fn open(receivers: &Receivers) -> Result<(Client, tempfile::TempDir), Box<dyn Error>> {
-    // In memory where there is such a place: a log call must never wait for a disk.
+    // Prefer tmpfs, because a log call must never wait for a disk.
     let shared_memory = std::path::Path::new("/dev/shm");
     let rings = tempfile::tempdir_in(shared_memory).or_else(|_| tempfile::tempdir())?;
     let mut config = Config::new();
@@ -104,7 +105,8 @@ fn open(receivers: &Receivers) -> Result<(Client, tempfile::TempDir), Box<dyn Er
     Ok((Client::start(&config)?, rings))
 }
 
-/// What each thread does: logs at its rate until the time is over.
+/// Logs `RATE` lines per second until `RUN` has elapsed or `is_stopping` is set. Returns the hashes
+/// of the accepted lines.
 fn log_lines(
     thread: u32,
     client: &Client,
@@ -119,7 +121,7 @@ fn log_lines(
         source.set_time(clock.wall_nanos());
         for _ in 0..BURST {
             let line = source.next_line(logged.count());
-            // A refusal would be told here and not counted as logged; the verdict shows it.
+            // A refused line is not counted as logged. The final summary reports refusals.
             if client.log(Severity::Info, line).is_ok() {
                 logged.add(line);
             }
@@ -130,7 +132,7 @@ fn log_lines(
     logged
 }
 
-/// Shows how it goes, and kills and restarts a receiver meanwhile.
+/// Displays progress until the run ends, and kills and restarts the third receiver on schedule.
 fn watch(
     screen: &mut Screen,
     receivers: &mut Receivers,

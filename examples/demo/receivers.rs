@@ -1,4 +1,5 @@
-//! Three receivers: two embedded in this process, the third in a process of its own, to be killed.
+//! Runs the demo's three receivers. Two are embedded in this process, and the third runs in a child
+//! process so that it can be killed.
 
 use std::error::Error;
 use std::io;
@@ -11,11 +12,11 @@ use std::time::Duration;
 
 use logdrive::receiver::{Options, Receiver};
 
-/// First argument of the process that is to be killed.
+/// The first argument that makes this executable run as the third receiver.
 pub const CHILD: &str = "--as-receiver";
 const STOP_DEADLINE: Duration = Duration::from_secs(5);
 
-/// The three receivers, each with a directory of its own below a temporary one.
+/// The three receivers. Each stores its files in its own subdirectory of a temporary directory.
 pub struct Receivers {
     embedded: Vec<Receiver>,
     child: Option<Child>,
@@ -37,19 +38,19 @@ impl Receivers {
         Ok(Self { embedded, child: Some(child), addresses, root })
     }
 
-    /// Where the client finds them.
+    /// Returns a client URL that lists all three receivers.
     pub fn url(&self) -> String {
         let addresses: Vec<_> = self.addresses.iter().map(SocketAddr::to_string).collect();
         format!("receivers://{}/demo", addresses.join(","))
     }
 
-    /// Their addresses, and whether each is running.
+    /// Returns each receiver's address and whether it is running.
     pub fn states(&self) -> impl Iterator<Item = (SocketAddr, bool)> {
         let is_running = [true, true, self.child.is_some()];
         self.addresses.iter().copied().zip(is_running)
     }
 
-    /// Kills the third with SIGKILL, in the middle of whatever it does.
+    /// Kills the third receiver with SIGKILL, so that it cannot shut down cleanly.
     pub fn kill(&mut self) -> io::Result<()> {
         if let Some(mut child) = self.child.take() {
             child.kill()?;
@@ -58,14 +59,14 @@ impl Receivers {
         Ok(())
     }
 
-    /// Starts the third again, where it was.
+    /// Restarts the third receiver with the same address and directory.
     pub fn restart(&mut self) -> Result<(), Box<dyn Error>> {
         let (child, _) = start_child(self.addresses[2], &dir(self.root.path(), 3))?;
         self.child = Some(child);
         Ok(())
     }
 
-    /// Stops them all.
+    /// Stops all receivers and returns their directories.
     pub fn stop(&mut self) -> Result<Vec<PathBuf>, Box<dyn Error>> {
         for receiver in self.embedded.drain(..) {
             receiver.shutdown(STOP_DEADLINE)?;
@@ -87,7 +88,8 @@ fn start_child(address: SocketAddr, dir: &Path) -> Result<(Child, SocketAddr), B
     let mut child = Command::new(std::env::current_exe()?)
         .args([CHILD, &address.to_string()])
         .arg(dir)
-        // Ctrl-C is for the demo, which then stops its receivers.
+        // A separate process group keeps Ctrl-C from reaching the child. The demo handles the
+        // signal and then stops its receivers.
         .process_group(0)
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
@@ -100,7 +102,8 @@ fn start_child(address: SocketAddr, dir: &Path) -> Result<(Child, SocketAddr), B
     Ok((child, address))
 }
 
-/// What that program does: receives until its standard input is closed, also by its parent's death.
+/// Runs the receiver in the child process until standard input is closed, which also happens if the
+/// parent dies.
 pub fn run_child(address: &str, dir: &str) -> Result<(), Box<dyn Error>> {
     let receiver = Receiver::start(Options::new(address.parse()?, dir))?;
     println!("{}", receiver.local_addr());

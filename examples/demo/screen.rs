@@ -1,4 +1,5 @@
-//! What the user sees: a table that is redrawn in place, or without a terminal some lines.
+//! Displays the demo's progress: as a table that is redrawn in place on a terminal, and as periodic
+//! status lines otherwise.
 
 use std::fmt::Write as _;
 use std::io;
@@ -11,17 +12,17 @@ use crate::account::Verdict;
 use crate::receivers::Receivers;
 use crate::{RATE, THREADS};
 
-/// Pause between two drawings, on a terminal and elsewhere.
+/// The interval between updates: `REDRAW` on a terminal, and `REPRINT` otherwise.
 const REDRAW: Duration = Duration::from_millis(200);
 const REPRINT: Duration = Duration::from_secs(2);
-/// The rate that is shown is the mean of this long.
+/// The period over which the displayed delivery rate is averaged.
 const RATE_WINDOW: Duration = Duration::from_secs(1);
 const BAR_CELLS: f64 = 30.0;
 
-/// The terminal, or a file or pipe.
+/// The progress display on standard output, which may be a terminal, a file or a pipe.
 pub struct Screen {
     is_terminal: bool,
-    /// Lines of the table that stands there, to go back over.
+    /// The height of the last table drawn. The cursor moves up this many lines to redraw it.
     drawn_lines: usize,
     drawn_at: Option<Duration>,
     rate: f64,
@@ -43,7 +44,7 @@ impl Screen {
         }
     }
 
-    /// Tells that something happened.
+    /// Reports an event, such as a receiver restart, with the time since the demo started.
     pub fn event(&mut self, elapsed: Duration, text: &str) {
         let line = format!("{:>5.1} s  {text}", elapsed.as_secs_f64());
         if !self.is_terminal {
@@ -52,7 +53,7 @@ impl Screen {
         self.events.push(line);
     }
 
-    /// Shows the figures, if it is time to or if they are the last ones.
+    /// Displays the statistics if an update is due, or unconditionally if `last` is true.
     pub fn show(&mut self, stats: &Snapshot, receivers: &Receivers, elapsed: Duration, last: bool) {
         let pause = if self.is_terminal { REDRAW } else { REPRINT };
         if !last && self.drawn_at.is_some_and(|at| elapsed.saturating_sub(at) < pause) {
@@ -74,7 +75,7 @@ impl Screen {
         }
         self.drawn_lines = table.lines().count();
         let mut out = io::stdout().lock();
-        // A terminal that is gone does not stop the demo: its exit code still tells.
+        // Ignore a closed terminal: the exit status still reports the demo's result.
         let _gone = out.write_all(screen.as_bytes()).and_then(|()| out.flush());
     }
 
@@ -165,7 +166,7 @@ impl Screen {
         table
     }
 
-    /// Tells how the comparison ended.
+    /// Prints the result of comparing the logged lines with the received ones.
     pub fn verdict(&self, verdict: &Verdict, stats: &Snapshot) {
         let Verdict { logged, read, missing, duplicated, corrupted } = verdict;
         let refused = stats.refused_total();
@@ -178,18 +179,18 @@ impl Screen {
     }
 }
 
-/// Lines that were accepted and not acknowledged yet: in a worker, in the spool, on the wire.
+/// Returns the number of accepted lines that are neither acknowledged nor dropped yet.
 fn waiting(stats: &Snapshot) -> u64 {
     stats.accepted.saturating_sub(stats.sender.delivered + stats.dropped_total())
 }
 
-/// Percent of all that was acknowledged.
+/// Returns `records` as a percentage of the records that all receivers have acknowledged.
 fn share(stats: &Snapshot, records: u64) -> f64 {
     let total: u64 = stats.sender.receivers.iter().map(|one| one.records).sum();
     100.0 * records as f64 / total.max(1) as f64
 }
 
-/// A number with commas, as in 1,234,567.
+/// Formats a number with thousands separators, as in 1,234,567.
 fn grouped(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::new();

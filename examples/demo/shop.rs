@@ -1,4 +1,5 @@
-//! The service of `make demo-control`: one noisy statement, and a database module at DEBUG.
+//! The example service for `make demo-control`. It has one high-volume log statement, and a `db`
+//! logger that logs at DEBUG level.
 
 use std::time::Duration;
 

@@ -1,7 +1,8 @@
 //! A shop that logs its orders into Elasticsearch: `orders URL ORDER...`.
 //!
-//! The numbers and names in a statement are fields of its document. `run.sh` beside this file has a
-//! sidecar ship the shop's access log to the same index, and finds all that is about one order.
+//! The arguments of each log statement become fields of its Elasticsearch document. `run.sh` in
+//! this directory also ships the shop's access log to the same index with a sidecar, and then
+//! queries for all records about one order.
 
 use std::error::Error;
 use std::time::Duration;

@@ -14,7 +14,7 @@ use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::layer::SubscriberExt;
 use tracing_subscriber::util::SubscriberInitExt;
 
-/// Threads that serve requests.
+/// The number of threads that serve requests.
 const WORKERS: usize = 4;
 
 fn main() -> Result<(), Box<dyn Error + Send + Sync>> {
@@ -24,7 +24,7 @@ fn main() -> Result<(), Box<dyn Error + Send + Sync>> {
 
     let client = Client::open(&url)?;
     let guard = facade::Guard::new(&client);
-    // What libraries log to debug themselves stays out.
+    // The INFO filter excludes the debug output of libraries.
     let layer = facade::tracing::layer(&client);
     tracing_subscriber::registry().with(LevelFilter::INFO).with(layer).init();
 
@@ -50,7 +50,7 @@ fn serve(server: &Server, worker: usize) {
         let stops = *request.method() == Method::Post && path == "/stop";
         answer(request, if stops || path == "/" { 200 } else { 404 });
         if stops {
-            // Each waiting worker is woken to find that it is over.
+            // Unblock every worker, so that its `recv` fails and its loop ends.
             (0..WORKERS).for_each(|_| server.unblock());
         }
     }
