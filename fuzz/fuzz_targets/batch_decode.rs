@@ -1,8 +1,9 @@
-//! Bytes from a stranger, taken for a batch: nothing may panic or grow past the limit, and what
-//! validates must read the same again after it was built anew.
+//! Decodes arbitrary bytes as a Kafka record batch. Decoding must not panic, and decompression must
+//! stay within its size limit. A batch that passes validation must yield the same records after it
+//! is rebuilt.
 //!
-//! Input: the 61 bytes of a header, then the body. Lengths and CRC are put right, or the fuzzer
-//! would never get past them; so is the magic.
+//! The input is a 61-byte batch header followed by the body. The magic byte, length and CRC are
+//! corrected, because the fuzzer would otherwise never get past those checks.
 
 #![no_main]
 
@@ -43,7 +44,8 @@ fuzz_target!(|data: &[u8]| {
     rebuild(&header, records);
 });
 
-/// The header with magic, length and CRC as the body wants them.
+/// Returns `header` with a valid magic byte, and with a length and CRC that match `body`. Returns
+/// `None` if the header still cannot be decoded.
 fn put_right(header: &[u8; HEADER_BYTES], body: &[u8]) -> Option<[u8; HEADER_BYTES]> {
     let mut bytes = *header;
     bytes[16] = 2;

@@ -1,7 +1,7 @@
-//! Bytes that are compressed and read again are the same, whatever they are.
+//! Checks that any data is unchanged after compression and decompression with LZ4 and Snappy.
 //!
-//! Input: pieces with a length and a number of repeats before each, so that the fuzzer gets
-//! matches at all distances, and blocks of every length.
+//! The input is a sequence of byte strings, each preceded by its length and a repeat count. This
+//! lets the fuzzer produce matches at all distances and blocks of every length.
 
 #![no_main]
 
@@ -10,7 +10,7 @@ use logdrive::batch::Codec;
 use logdrive::batch::Compressor;
 use logdrive::batch::decompress;
 
-/// Several blocks of every codec.
+/// The size limit of the uncompressed data. It spans several blocks of each codec.
 const RECORDS_BYTES_MAX: usize = 200_000;
 
 fuzz_target!(|data: &[u8]| {

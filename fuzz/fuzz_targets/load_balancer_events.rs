@@ -1,7 +1,10 @@
-//! Events in any order, fitting or not, against the balancer: nothing panics, every token is in
-//! exactly one place, windows hold, no timer lies in the past, and shutdown always ends.
+//! Feeds the load balancer an arbitrary sequence of events, including events that are invalid in
+//! its current state. Checks that it never panics, accounts for each in-flight batch on exactly one
+//! connection, respects the in-flight limits, never sets a timer in the past, and always completes
+//! its shutdown.
 //!
-//! Input: 4 bytes of options, then one event per 3 bytes (kind, lane or endpoint, argument).
+//! The input is 4 bytes of options, followed by 3 bytes per event: the event kind, a connection or
+//! endpoint ID, and an argument.
 
 #![no_main]
 
@@ -107,7 +110,8 @@ impl Driver {
         let addresses: Vec<SocketAddr> = (argument >> 4..(argument >> 4) + (argument & 7))
             .map(|last| SocketAddr::from(([10, 0, 0, last], 9092)))
             .collect();
-        // An answer that fits; for an endpoint that is gone one that does not.
+        // Answer the DNS query for the endpoint. If the load balancer does not know the endpoint,
+        // this simulates a stale answer.
         let known = self.balancer.endpoint(endpoint).cloned();
         let asked = known.unwrap_or(Endpoint { id: endpoint, host: "gone".to_owned(), port: 1 });
         self.balancer.handle_resolved(self.now, &asked, &addresses);

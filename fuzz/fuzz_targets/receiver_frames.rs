@@ -1,8 +1,9 @@
-//! Bytes from a stranger, taken for what a client sends to our receiver: nothing may panic, no
-//! frame may pass the limit, what a request borrows must lie within its frame, and every refusal
-//! must be expressible.
+//! Decodes arbitrary bytes as the Kafka requests that a client sends to a receiver. Decoding must
+//! not panic, and no request frame may exceed the size limit. The record data of a Produce request
+//! must not be larger than its frame, and every error response must be encodable.
 //!
-//! Input: one byte that chooses how the stream is cut, then the stream.
+//! The first input byte selects the size of the reads that the stream is split into. The rest of
+//! the input is the stream.
 
 #![no_main]
 
@@ -18,8 +19,8 @@ use logdrive::internals::outputs::kafka::wire::frame::FrameBuffer;
 const FRAME_BYTES_MAX: u32 = 1 << 16;
 
 fuzz_target!(|data: &[u8]| {
-    // The stream, for the framing, and the same bytes as one frame, for the requests: the fuzzer
-    // would rarely guess a size and a request together.
+    // Use the bytes both as a stream, to test framing, and as a single frame, to test request
+    // decoding. The fuzzer would rarely guess a valid length prefix and a valid request together.
     let Some((cut, stream)) = data.split_first() else { return };
     handle_frame(stream);
     let mut buffer = FrameBuffer::new(FRAME_BYTES_MAX);

@@ -1,5 +1,6 @@
-//! Record bytes as they lie in a ring: any bytes parse to a record or to an error, and what parses
-//! encodes back to the same bytes. A statement has a text, or is refused.
+//! Parses arbitrary bytes as a record in the format that rings use. Parsing, which includes
+//! formatting a statement, must return a record or an error without panicking. A parsed record must
+//! keep its message, key and attributes when it is encoded and parsed again.
 
 #![no_main]
 

@@ -1,9 +1,10 @@
-//! Any bytes as a segment: the scan neither panics nor loops, and finds only what lies inside.
+//! Scans arbitrary bytes as a spool segment. The scan must terminate without panicking, and
+//! everything that it finds must be in order and within the segment's bounds.
 //!
-//! Checksums keep random bytes out, so the input is also read as a recipe: a good segment is built
-//! from it and harmed by it, and whatever the scan then gives must be in order and within bounds.
-//! A second recipe gives a compacted segment and a send log with valid checksums and any contents.
-//! Recovery must account for every record in them.
+//! Random bytes rarely pass the checksums, so the input is used in two more ways. First, it
+//! determines how a valid segment is built and then corrupted before another scan. Second, it
+//! supplies arbitrary contents for a compacted segment and a send log that have valid checksums.
+//! Recovery must account for every record in those.
 #![no_main]
 
 use std::fs;
@@ -42,7 +43,8 @@ fuzz_target!(|input: &[u8]| {
     recover(input).expect("the temporary directory is writable");
 });
 
-/// A segment of one group per input byte, up to 32, its first byte saying how long the body is.
+/// Builds a valid segment with one single-batch group for each of the first 32 bytes of `recipe`.
+/// Each byte gives the length of that batch's body.
 fn build(recipe: &[u8]) -> Vec<u8> {
     let mut bytes = vec![0; DATA_START];
     let header = [0; 61];
@@ -100,10 +102,11 @@ fn walk(bytes: &[u8], committed: Option<usize>) {
     TailScan::of(bytes, &ADDRESS, &sections);
 }
 
-/// Recovers a spool that is built from the recipe, and delivers all of it.
+/// Builds a spool from `recipe`, recovers it and marks every batch as delivered. Checks that the
+/// outcome counts add up to the number of records.
 fn recover(recipe: &[u8]) -> std::io::Result<()> {
     let dir = std::env::temp_dir().join(format!("logdrive-fuzz-spool-{}", std::process::id()));
-    // Left by a run that failed.
+    // Remove the directory if a failed run left it behind.
     let _ = fs::remove_dir_all(&dir);
     fs::DirBuilder::new().mode(0o700).create(&dir)?;
     let options = Options::default();
@@ -113,7 +116,7 @@ fn recover(recipe: &[u8]) -> std::io::Result<()> {
     for entry in recipe.chunks(80).take(4) {
         let mut fields = entry.to_vec();
         fields.resize(112, 0);
-        // The number of ranges.
+        // Bytes 40..44 of a send log entry hold its number of ranges. Limit it to what fits.
         let ranges = usize::from(fields[40] % 6);
         fields[40..44].copy_from_slice(&(ranges as u32).to_le_bytes());
         let crc = crc32c(&fields[..48 + 12 * ranges]).to_le_bytes();
@@ -135,12 +138,15 @@ fn recover(recipe: &[u8]) -> std::io::Result<()> {
     fs::remove_dir_all(&dir)
 }
 
-/// A compacted segment with a frame of mixed keys per ten input bytes. Its summary is right until
-/// the rest of the input changes it.
+/// Builds a compacted segment. The first byte of `recipe` says how many of the following bytes
+/// describe batches, at ten bytes each. Every batch is marked as having mixed keys, so it has a
+/// table of per-record outcomes. The remaining bytes alter the segment's otherwise correct summary
+/// before its checksum is computed.
 fn build_compacted(recipe: &[u8]) -> Vec<u8> {
     let (frames, changes) = recipe[1..].split_at(usize::from(recipe[0]).min(recipe.len() - 1));
     let mut bytes = vec![0; DATA_START];
-    // The words of a ledger slot, which the kept ranges follow.
+    // The summary starts with 217 words in the ledger's format. The record range of each batch in
+    // the segment is appended to them.
     let mut summary = vec![0; 217];
     summary[1] = ADDRESS.segment;
     for frame in frames.chunks_exact(10) {
