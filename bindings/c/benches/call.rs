@@ -1,7 +1,7 @@
-//! One call of `logdrive_log` through the shared library against the Rust call, in turns.
+//! Compares the cost of `logdrive_log`, called through the shared library, with the Rust log call.
 //!
-//! The limit is 1.3 times the Rust call. Bursts are shorter than a ring, and each waits until the
-//! one before was drained, so that the call is measured and not what follows it.
+//! The C call should take at most 1.3 times as long. The two alternate in bursts that fit in a
+//! ring. The rings are drained after each round, so the timing excludes any backpressure.
 #![allow(
     clippy::unwrap_used,
     clippy::disallowed_methods,
@@ -30,19 +30,22 @@ type Open = extern "C" fn(*const c_char, *mut *mut c_void, *mut c_char, usize) -
 type Stats = extern "C" fn(*mut c_void, *mut u64) -> i32;
 type Stream = extern "C" fn(*mut c_void, *const c_char, *mut *mut c_void) -> i32;
 
-/// What a C program has after `dlopen`: the same indirect call as through its linkage table.
+/// The shared library, loaded with `dlopen`. Calling it through a function pointer costs the same
+/// indirect call that a dynamically linked C program makes.
 struct Library(*mut c_void);
 
 impl Library {
     fn open() -> Self {
         let path = std::env::var_os("BENCH_LIBRARY").map_or_else(support::library, Into::into);
         let path = CString::new(path.as_os_str().as_bytes()).unwrap();
-        // SAFETY: a library of ours, whose initialisers do nothing.
+        // SAFETY: this is logdrive's own library, whose initializers do nothing.
         let handle = unsafe { libc::dlopen(path.as_ptr(), libc::RTLD_NOW) };
         assert!(!handle.is_null(), "cannot load {path:?}");
         Self(handle)
     }
 
+    /// Looks up the exported function `name`. Panics if there is none.
+    ///
     /// # Safety
     /// `T` is the type of the function `name`.
     unsafe fn function<T: Copy>(&self, name: &std::ffi::CStr) -> T {
@@ -54,7 +57,7 @@ impl Library {
     }
 }
 
-/// Nanoseconds per call of one burst.
+/// Runs `call` `BURST` times, and returns the mean time per call in nanoseconds.
 fn burst(mut call: impl FnMut()) -> f64 {
     let start = Instant::now();
     for _ in 0..BURST {
@@ -63,7 +66,7 @@ fn burst(mut call: impl FnMut()) -> f64 {
     start.elapsed().as_nanos() as f64 / BURST as f64
 }
 
-/// Polls until both batchers have drained the rings.
+/// Polls until `is_drained` returns `true`. Panics after ten seconds.
 fn wait_until(is_drained: impl Fn() -> bool) {
     let start = Instant::now();
     while !is_drained() {
@@ -80,7 +83,7 @@ fn median(mut figures: Vec<f64>) -> f64 {
 fn main() {
     let dir = tempfile::tempdir_in("/dev/shm").unwrap();
     let path = dir.path().display();
-    // Nobody listens there: records go as far as the spool.
+    // Nothing listens on this port, so the records stay in the spool.
     let url = format!(
         "receivers://127.0.0.1:1/bench?ring.dir={path}&spool.dir={path}/s&ring.bytes_max=64MiB&close.deadline=0"
     );
@@ -95,7 +98,7 @@ fn main() {
         )
     };
     let (mut client, mut logger) = (ptr::null_mut(), ptr::null_mut());
-    // Names of their own: two copies of the library must not adopt each other's slots.
+    // The clients have different names, so that neither adopts the other's slot.
     let c_url = CString::new(format!("{url}&name=c")).unwrap();
     let mut error = [0u8; 256];
     let opened = open(c_url.as_ptr(), &mut client, error.as_mut_ptr().cast(), error.len());
@@ -114,7 +117,7 @@ fn main() {
         let sent = BURST * rust_ns.len() as u64;
         wait_until(|| rust.stats().accepted == sent);
         wait_until(|| {
-            // logdrive_stats: its size first, `accepted` as the third of its 64-bit words.
+            // `logdrive_stats` starts with its size, and `accepted` is its third 64-bit word.
             let mut words = [0u64; 15];
             words[0] = size_of_val(&words) as u64;
             assert_eq!(stats(client, words.as_mut_ptr()), 0);

@@ -1,6 +1,7 @@
-//! What the library costs a C or C++ program beside the call: size per artefact, start-up, threads,
-//! memory, and the key-value call of the C++ header. `cargo bench -p logdrive-c --bench footprint`,
-//! which takes some seconds.
+//! Measures what the library costs a C or C++ program: library sizes, startup time, threads,
+//! memory, and the time of a C++ log call with attributes.
+//!
+//! Run it with `cargo bench -p logdrive-c --bench footprint`. It takes a few seconds.
 #![allow(clippy::unwrap_used, reason = "a bench may fail")]
 
 #[path = "../tests/support/mod.rs"]

@@ -1,4 +1,4 @@
-//! The cost of a call with the spdlog sink, beside spdlog's asynchronous file logger.
+//! Compares the cost of a log call through the spdlog sink with spdlog's asynchronous file logger.
 #![allow(clippy::unwrap_used, reason = "a bench may fail")]
 
 #[path = "../tests/support/mod.rs"]

@@ -108,8 +108,11 @@ pub(crate) unsafe fn store<T>(at: *mut T, value: T) -> Result<(), Code> {
     Ok(())
 }
 
-/// Accepts a struct from a newer header only if its unknown members are zero, like the kernel's
-/// `copy_struct_from_user`. A request for an unsupported feature must fail.
+/// Checks that every byte of the caller's `size`-byte struct beyond the end of `T` is zero.
+///
+/// A caller that was compiled with a newer header may pass a larger struct. A nonzero extra member
+/// requests a feature that this library lacks, so the call fails with `InvalidArgument`. Linux's
+/// `copy_struct_from_user` applies the same rule.
 ///
 /// # Safety
 /// `at` points to `size` readable bytes.
@@ -127,10 +130,13 @@ pub(crate) unsafe fn rest_is_zero<T>(at: *const T, size: usize) -> Result<(), Co
     if rest.iter().all(|byte| *byte == 0) { Ok(()) } else { Err(Code::InvalidArgument) }
 }
 
-/// No struct of any version is larger, so a greater `struct_size` must be uninitialized.
+/// The largest `struct_size` that a caller may pass. No version of any struct is this large, so a
+/// greater value means that the caller did not initialize the member.
 pub(crate) const STRUCT_BYTES_MAX: usize = 4096;
 
-/// Reads a struct that starts with its `struct_size`, and may come from a newer header.
+/// Copies a struct from the caller. Its first member is its size in bytes, which may exceed the
+/// size of `T` if the caller was compiled with a newer header. Returns `InvalidArgument` if `at` is
+/// NULL, the struct is too small, or a member that `T` lacks is not zero.
 ///
 /// # Safety
 /// `at` is NULL or points to as many bytes as its first `u32` says.
@@ -150,7 +156,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_is_cut_between_characters_and_always_ended() {
+    fn text_is_truncated_at_a_character_boundary_and_nul_terminated() {
         for (size, expected) in [(1, ""), (2, "a"), (3, "a"), (4, "aé"), (9, "aéz")] {
             let mut buffer = [b'#' as c_char; 10];
             // SAFETY: the buffer has at least `size` bytes.

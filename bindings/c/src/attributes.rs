@@ -11,7 +11,8 @@ use logdrive_core::{Code, Context, Logger, Severity};
 
 use crate::{arguments, codes};
 
-/// A longer name of a context field is cut.
+/// The maximum length in bytes of the name of an attribute that is attached to a child logger or a
+/// scope. Longer names are truncated.
 const CONTEXT_NAME_BYTES_MAX: u64 = 1024;
 
 /// A key-value pair of a record. Zero-initialize it, or use the constructors in logdrive_macros.h.
@@ -54,12 +55,13 @@ pub struct CallSite {
     pub function_length: u64,
 }
 
-/// The attributes of a source location.
+/// The maximum number of attributes that a source location adds: file, line and function.
 const LOCATION_PAIRS: usize = 3;
 
 type Pair<'a> = (&'a str, &'a [u8]);
 
-/// The attributes of one call, or the members of an array or map.
+/// An array of attributes that a C caller has passed: either those of one log call, or the members
+/// of an array or map value.
 ///
 /// The unsafe methods require that, unless NULL, `first` points to `count` attributes of their
 /// `struct_size` and `site` to a call site, and that the pointers in these are valid.
@@ -75,7 +77,8 @@ impl Passed {
         Self { first, count: count as usize, site: std::ptr::null() }
     }
 
-    /// Logs a record with these attributes. The result is as for `handles::log`.
+    /// Logs the message `text` with these attributes. The outer error reports invalid arguments.
+    /// The inner result is that of the log call itself.
     ///
     /// # Safety
     /// See [`Passed`].
@@ -119,7 +122,8 @@ impl Passed {
         Ok(logger.log_borrowed(severity, key, time, text, pairs))
     }
 
-    /// Copies the attributes, with their types.
+    /// Copies the attributes into a `Context` for a child logger or a scope. Values keep their
+    /// types.
     ///
     /// # Safety
     /// See [`Passed`].
@@ -141,7 +145,8 @@ impl Passed {
         Ok(Context::from_fields(fields.fields()))
     }
 
-    /// Appends the members as an array or map. `out` limits the depth, which bounds the recursion.
+    /// Appends these attributes to `out` as the members of one array or map, according to `kind`.
+    /// `out` limits the nesting depth, which bounds the recursion.
     ///
     /// # Safety
     /// See [`Passed`].
@@ -171,6 +176,8 @@ impl Passed {
         Ok(())
     }
 
+    /// Returns a copy of the attribute at index `at`.
+    ///
     /// # Safety
     /// See [`Passed`]; `at` is below `count`.
     #[inline(always)]
@@ -188,6 +195,8 @@ impl Passed {
 }
 
 impl Attribute {
+    /// Returns the value of a string or binary attribute.
+    ///
     /// # Safety
     /// `text` points to `text_length` bytes, for as long as `'a`.
     unsafe fn bytes<'a>(&self) -> Result<&'a [u8], Code> {
@@ -195,6 +204,9 @@ impl Attribute {
         unsafe { arguments::bytes(self.text, self.text_length as usize) }
     }
 
+    /// Appends this attribute's value to `out` under `name`. If `is_typed` is `false`, a number or
+    /// boolean is converted to a string.
+    ///
     /// # Safety
     /// `text` is valid for the attribute's kind.
     unsafe fn write(&self, name: &str, is_typed: bool, out: &mut FieldsBuf) -> Result<(), Code> {
@@ -230,6 +242,8 @@ pub(crate) unsafe fn name<'a>(at: *const c_char, length: u64) -> Result<&'a str,
     str::from_utf8(name).or(Err(Code::InvalidArgument))
 }
 
+/// Converts a C source location. NULL yields an empty location.
+///
 /// # Safety
 /// `site` is NULL or points to a call site whose strings are valid for as long as `'a`.
 pub(crate) unsafe fn location<'a>(site: *const CallSite) -> Result<Location<'a>, Code> {

@@ -14,8 +14,9 @@ use crate::levels::{LOGDRIVE_LEVELS_COUNT, LOGDRIVE_LEVELS_SHIFT};
 /// The maximum number of child loggers that exist at one time in a process.
 pub const LOGDRIVE_CHILD_LOGGERS_MAX: usize = 65536;
 
-/// A handle has this top byte, which no address or other handle has, then a serial number, and
-/// then the bits that select its client's levels.
+/// The top byte of every child logger's handle, which no address or other handle has.
+///
+/// The bits below it hold a serial number, followed by the client's index in the level tables.
 const MARK: usize = 0x1e << MARK_SHIFT;
 const MARK_SHIFT: u32 = 56;
 const SERIAL_SHIFT: usize = LOGDRIVE_LEVELS_SHIFT + LOGDRIVE_LEVELS_COUNT.ilog2() as usize;
@@ -25,7 +26,7 @@ static SLOTS: [Slot; LOGDRIVE_CHILD_LOGGERS_MAX] = [const { Slot::new() }; _];
 static NEXT_SERIAL: AtomicUsize = AtomicUsize::new(0);
 
 struct Slot {
-    /// 0 while the slot is free.
+    /// The handle of the child logger in this table entry, or 0 while the entry is free.
     handle: AtomicUsize,
     child: ArcSwapOption<Child>,
 }
@@ -40,7 +41,8 @@ pub(crate) struct Child {
     handle: usize,
     /// The handle of the client.
     pub(crate) client: usize,
-    /// The handle of its stream's own logger.
+    /// The handle of the stream's logger from which this child was derived, directly or through
+    /// other child loggers.
     pub(crate) root: usize,
     pub(crate) logger: Logger,
 }

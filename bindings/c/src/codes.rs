@@ -95,7 +95,7 @@ pub const LOGDRIVE_FORMAT_STD: i32 = 5;
 /// The maximum number of attributes per call.
 pub const LOGDRIVE_ATTRIBUTES_MAX: usize = 32;
 
-/// The kind with this number.
+/// Converts a `LOGDRIVE_KIND_*` constant to the value type that it stands for.
 #[inline]
 pub(crate) fn kind(number: u32) -> Result<Kind, Code> {
     Ok(match number {
@@ -114,7 +114,7 @@ pub(crate) fn kind(number: u32) -> Result<Kind, Code> {
     })
 }
 
-/// The severity with this number.
+/// Converts a `LOGDRIVE_SEVERITY_*` constant to a `Severity`.
 #[inline(always)]
 pub(crate) fn severity(number: i32) -> Result<Severity, Code> {
     u8::try_from(number).ok().and_then(Severity::from_number).ok_or(Code::InvalidArgument)
@@ -166,9 +166,9 @@ static TEXTS: [&CStr; 15] = [
 mod tests {
     use super::*;
 
-    /// The source of this file declares exactly the numbers of the core, and their texts.
+    /// The constants in this file and their descriptions match `Code` and `Severity`.
     #[test]
-    fn constants_are_those_of_the_core() {
+    fn constants_match_the_rust_codes_and_severities() {
         let source = include_str!("codes.rs");
         assert_eq!(TEXTS.len(), Code::ALL.len());
         for code in Code::ALL {

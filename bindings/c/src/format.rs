@@ -1,4 +1,4 @@
-//! Formats with their arguments, for `logdrive_macros.h` and `logdrive.hpp`.
+//! Logs a format string with its arguments, for `logdrive_macros.h` and `logdrive.hpp`.
 
 use std::ffi::{CStr, c_char};
 use std::mem::MaybeUninit;
@@ -30,6 +30,8 @@ pub struct Value {
 }
 
 impl Value {
+    /// Converts this C value to a format argument, which borrows any string.
+    ///
     /// # Safety
     /// `text` points to `text_length` bytes, for as long as `'a`.
     #[inline(always)]
@@ -80,6 +82,9 @@ pub unsafe extern "C" fn logdrive_log_format(
     })
 }
 
+/// Logs the format string `values[0]` with the remaining values as its arguments. The outer error
+/// reports invalid arguments. The inner result is that of the log call itself.
+///
 /// # Safety
 /// As [`logdrive_log_format`].
 unsafe fn log(
@@ -124,7 +129,9 @@ pub(crate) fn has_default_decimal_point() -> bool {
     unsafe { *libc::nl_langinfo(libc::RADIXCHAR).cast::<u8>() == b'.' }
 }
 
-/// Returns the decimal point of the calling thread's locale, for use during the current call.
+/// Returns the decimal point of the calling thread's locale, or "." without consulting the locale
+/// if `is_needed` is `false`. Use the result only during the current log call, because a change of
+/// locale invalidates it.
 pub(crate) fn decimal_point<'a>(is_needed: bool) -> &'a [u8] {
     if !is_needed {
         return b".";

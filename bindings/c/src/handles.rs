@@ -50,18 +50,21 @@ struct Table(BTreeMap<usize, Entry>);
 
 /// The high 16 bits of every handle, which put it above all valid addresses.
 const MARK: usize = 0x1d5e << 48;
-/// The distance between handles. Those of a client's loggers lie in the gap after its own.
+/// The difference between consecutive configuration or client handles. The values between a
+/// client's handle and the next one are reserved for the handles of that client's stream loggers.
 const STEP: usize = 1 << levels::LOGDRIVE_LEVELS_SHIFT;
-/// Set in the handle of a logger.
+/// The bit that distinguishes the handle of a stream's logger from that of its client.
 const LOGGER: usize = STEP / 2;
-/// A logger's stream number starts here, so that handles are aligned like any pointer.
+/// The bit position of the stream ID in a logger's handle. The bits below it are zero, so that
+/// handles are aligned like real pointers.
 const STREAM_SHIFT: u32 = 4;
 const STREAM_BITS: usize = LOGGER - (1 << STREAM_SHIFT);
 
-/// `None` while nothing is open, so that leak checkers find nothing at exit.
+/// The process-wide table of open handles. It is `None` instead of an empty table while nothing is
+/// open, so that leak checkers find no allocation at exit.
 static TABLE: ArcSwapOption<Table> = ArcSwapOption::const_empty();
 /// The number of handles issued so far.
-static GIVEN: AtomicUsize = AtomicUsize::new(0);
+static ISSUED: AtomicUsize = AtomicUsize::new(0);
 
 impl Table {
     /// Returns a snapshot of the table.
@@ -69,8 +72,8 @@ impl Table {
         TABLE.load_full().unwrap_or_default()
     }
 
-    /// Replaces the table with a copy that `body` has modified. `body` runs again after a
-    /// concurrent change.
+    /// Replaces the global table with a copy that `body` has modified. If another thread replaces
+    /// the table first, `body` is called again with a fresh copy.
     fn change<T>(mut body: impl FnMut(&mut Table) -> Result<T, Code>) -> Result<T, Code> {
         loop {
             let current = TABLE.load_full();
@@ -112,7 +115,7 @@ impl Table {
 /// otherwise invalid.
 fn absent(handle: usize) -> Code {
     // Relaxed: the call that returned the handle had already incremented the counter.
-    let given = GIVEN.load(Ordering::Relaxed);
+    let given = ISSUED.load(Ordering::Relaxed);
     let number = (handle ^ MARK) / STEP;
     let is_logger = (handle & !STREAM_BITS) % STEP == LOGGER;
     let was_given = (handle.is_multiple_of(STEP) || is_logger) && (1..=given).contains(&number);
@@ -122,7 +125,7 @@ fn absent(handle: usize) -> Code {
 /// Returns a new, unique handle.
 fn next_handle() -> usize {
     // Relaxed: only uniqueness matters.
-    MARK | ((GIVEN.fetch_add(1, Ordering::Relaxed) + 1) * STEP)
+    MARK | ((ISSUED.fetch_add(1, Ordering::Relaxed) + 1) * STEP)
 }
 
 fn add(handle: usize, entry: &Entry) -> Result<usize, Code> {
@@ -143,8 +146,10 @@ pub(crate) fn config(handle: *const ConfigHandle) -> Result<Arc<Config>, Code> {
     Table::now().config(handle).cloned()
 }
 
-/// Modifies a configuration atomically. Nothing changes if `body` fails or the handle is invalid.
-/// `body` runs again after a concurrent change.
+/// Modifies a configuration atomically. The outer error reports an invalid handle, and the inner
+/// one comes from `body`. Nothing changes in either case.
+///
+/// `body` is called again if another thread changes the handle table at the same time.
 pub(crate) fn change_config<E>(
     handle: *const ConfigHandle,
     mut body: impl FnMut(&mut Config) -> Result<(), E>,
@@ -173,7 +178,7 @@ pub(crate) fn add_client(client: OpenClient) -> Result<*mut ClientHandle, Code> 
     add(handle, &Entry::Client(client))?;
     core.set_shortcut_key((handle | LOGGER) as u64);
     core.watch_levels(Box::new(move |thresholds| {
-        // After closing, the byte may belong to another client.
+        // Once the client is closed, its entry in the level tables may belong to another client.
         if Table::now().find(handle).is_ok() {
             levels::update(handle, thresholds);
         }
@@ -234,7 +239,8 @@ pub(crate) fn add_child(
     Ok(std::ptr::without_provenance_mut(handle))
 }
 
-/// Returns the stream's logger that a child logger derives from, or else the handle itself.
+/// Given a child logger, returns the handle of the stream's logger that it was derived from, or
+/// NULL if the child was freed. Any other handle is returned unchanged.
 pub(crate) fn root_of(handle: *const LoggerHandle) -> *mut LoggerHandle {
     let root = match children::is_child(handle.addr()) {
         true => children::get(handle.addr()).map_or(0, |child| child.root),
@@ -250,7 +256,7 @@ pub(crate) fn remove_child(handle: *const LoggerHandle) -> Result<(), Code> {
     }
 }
 
-/// Returns a logger or child logger, and the handle of its client.
+/// Looks up a stream's logger or a child logger. Returns its client's handle and the logger.
 fn find_logger(table: &Table, handle: usize) -> Result<(usize, Logger), Code> {
     match children::is_child(handle) {
         true => children::get(handle).map(|child| (child.client, child.logger.clone())),
@@ -268,10 +274,10 @@ pub(crate) fn with_logger<T>(
     recent::with_logger(handle as u64, || look_up(handle), body)
 }
 
-/// Runs `body` if the severity is enabled.
+/// Runs `body` with the logger behind `handle`, if `severity` is enabled.
 ///
-/// The outer error of `body` is for invalid arguments, and is counted here. The core has counted
-/// the inner one.
+/// `body` returns an outer error for invalid arguments, which this function counts as a refused
+/// record. Its inner result is that of the log call, which counts its own refusals.
 #[inline(always)]
 pub(crate) fn log(
     handle: *const LoggerHandle,
@@ -286,7 +292,9 @@ pub(crate) fn log(
     })
 }
 
-/// Returns the fast path of a handle, if the severity is valid and can take it.
+/// Returns a `Shortcut`, with which a call writes to the thread's ring or flight recorder without
+/// looking up the `Logger`. Returns `None` if `severity` is invalid, or if the client's levels
+/// require the full checks for it.
 #[inline(always)]
 pub(crate) fn shortcut(handle: *const LoggerHandle, severity: i32) -> Option<(Shortcut, Severity)> {
     let severity = codes::severity(severity).ok()?;
@@ -299,7 +307,10 @@ pub(crate) fn shortcut(handle: *const LoggerHandle, severity: i32) -> Option<(Sh
     Some((shortcut, severity))
 }
 
-/// The key of a child logger matches no client, so its calls take the second path.
+/// Splits a logger's handle into the client key and stream ID that a `Shortcut` consists of.
+///
+/// For a child logger, the key matches no client. The shortcut then declines every call, and the
+/// caller falls back to looking up the `Logger`.
 #[inline(always)]
 fn shortcut_of(handle: *const LoggerHandle) -> Shortcut {
     let stream = (handle.addr() & STREAM_BITS) >> STREAM_SHIFT;
@@ -309,7 +320,7 @@ fn shortcut_of(handle: *const LoggerHandle) -> Shortcut {
 /// Finds a logger in the table, and remembers it for the thread's next call.
 #[cold]
 fn look_up(handle: usize) -> Result<Logger, Code> {
-    // Evicting a closed client from the cache closes its descriptors.
+    // Evicting a closed client from the cache closes its file descriptors.
     let _held = cancel::hold_off();
     let table = Table::now();
     let (_, logger) = find_logger(&table, handle)?;
@@ -327,7 +338,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn foreign_closed_and_mistaken_handles_are_told_apart() {
+    fn closed_handles_are_distinguished_from_invalid_ones() {
         let config = add_config(Config::new()).unwrap();
         assert!(super::config(config).is_ok());
         assert_eq!(client(config.cast()).err(), Some(Code::InvalidArgument));
@@ -344,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn no_change_is_lost_where_threads_change_the_table_and_one_configuration() {
+    fn concurrent_table_and_configuration_changes_are_not_lost() {
         let shared = add_config(Config::new()).unwrap().addr();
         std::thread::scope(|scope| {
             for thread in 0..4 {

@@ -1,7 +1,9 @@
-//! The table that `logdrive_is_enabled` reads inline: a byte per client, with a bit per severity.
+//! The level tables, which let a log call check its severity without looking up its client.
 //!
-//! Some bits of a handle select the byte. It is 0 while no client owns it. Further tables have the
-//! severities that can take the fast path, to the rings or to the flight recorder.
+//! Each table has one byte per client, selected by some bits of the handle, and one bit per
+//! severity. `LEVELS` holds the enabled severities, and `logdrive_is_enabled` reads it inline. A
+//! byte of it is 0 while no client owns it. `DIRECT` and `RECORDED` hold the severities that can
+//! take the fast path to the rings and to the flight recorder, respectively.
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
@@ -14,9 +16,10 @@ pub const LOGDRIVE_LEVELS_COUNT: usize = 1024;
 /// A logger's index in that table is (handle >> LOGDRIVE_LEVELS_SHIFT) % LOGDRIVE_LEVELS_COUNT.
 pub const LOGDRIVE_LEVELS_SHIFT: usize = 11;
 
-/// The index that a NULL handle maps to, which no client may use.
+/// The index in the level tables that a NULL handle maps to. No client may use it.
 const UNUSED: usize = 0;
-/// For clients that find no free byte. It enables everything, and leaves the check to the call.
+/// The index in the level tables that clients share when all other entries are taken. It reports
+/// every severity as enabled, so the log call itself has to check the client's level.
 const SHARED: usize = LOGDRIVE_LEVELS_COUNT - 1;
 
 static LEVELS: [AtomicU8; LOGDRIVE_LEVELS_COUNT] = [const { AtomicU8::new(0) }; _];
@@ -38,27 +41,34 @@ fn bits_of(is_set: &dyn Fn(Severity) -> bool) -> u8 {
     Severity::ALL.into_iter().map(|it| u8::from(is_set(it)) << it as u8).sum()
 }
 
-/// Returns whether the tables have the client's actual levels.
+/// Returns whether the client has an entry of its own in the level tables. If not, it uses the
+/// shared overflow entry, which does not reflect its levels.
 fn is_exact(handle: usize) -> bool {
     index(handle) != SHARED
 }
 
-/// Returns whether a call is enabled for every origin, and has no rate limit.
+/// Returns whether a call of this severity can take the fast path to the thread's ring. That
+/// requires that the severity is enabled for every logger name and source file, and that no rate
+/// limit applies.
 #[inline(always)]
 pub(crate) fn is_direct(handle: usize, severity: Severity) -> bool {
     // Relaxed: a filter that publishes nothing.
     u32::from(DIRECT[index(handle)].load(Ordering::Relaxed)) >> severity as u32 & 1 != 0
 }
 
-/// Returns whether a call goes to the flight recorder for every origin.
+/// Returns whether calls of this severity go only to the flight recorder, whatever their logger
+/// name or source file, and can take the fast path there.
 #[inline(always)]
 pub(crate) fn is_recorded(handle: usize, severity: Severity) -> bool {
     // Relaxed: see `is_direct`.
     u32::from(RECORDED[index(handle)].load(Ordering::Relaxed)) >> severity as u32 & 1 != 0
 }
 
-/// Takes new handles until one maps to a free byte, or to the shared byte for the second time. The
-/// byte enables every severity until [`update`] is called.
+/// Reserves an entry in the level tables for a new client, and returns the client's handle.
+///
+/// A handle determines its entry, so this calls `next_handle` until a handle maps to a free one. If
+/// a full pass over the table finds none, the client gets the shared overflow entry. The entry
+/// enables every severity until [`update`] is called.
 pub(crate) fn claim(mut next_handle: impl FnMut() -> usize) -> usize {
     let mut has_wrapped = false;
     loop {
@@ -76,8 +86,10 @@ pub(crate) fn claim(mut next_handle: impl FnMut() -> usize) -> usize {
     }
 }
 
-/// Copies the levels of an open client. Its byte is never 0, because the default level enables
-/// FATAL.
+/// Stores an open client's current levels in its entry of the level tables.
+///
+/// A byte of 0 in `LEVELS` marks a free entry. This never stores 0 there, because FATAL is always
+/// enabled.
 pub(crate) fn update(handle: usize, thresholds: Thresholds) {
     let enabled = bits_of(&|it| thresholds.lowest.allows(it));
     let (at, set) = (index(handle), |old: u8| (old != 0).then_some(enabled));
@@ -90,7 +102,7 @@ pub(crate) fn update(handle: usize, thresholds: Thresholds) {
     }
 }
 
-/// Frees the byte of a closed client.
+/// Frees a closed client's entry in the level tables for reuse.
 pub(crate) fn release(handle: usize) {
     if is_exact(handle) {
         // Relaxed: see `is_direct`.

@@ -60,7 +60,10 @@ pub struct Raw {
     pub data: *const std::ffi::c_void,
 }
 
-/// The caller's values. Invariant: there are `count`, and they have the kinds of their descriptor.
+/// The array of values that a C caller passes to one log call.
+///
+/// Invariant: `first` points to `count` values, each of the type that the call's descriptor
+/// declares for it.
 #[derive(Clone, Copy)]
 struct RawValues {
     first: *const Raw,
@@ -68,8 +71,11 @@ struct RawValues {
 }
 
 impl RawValues {
+    /// Wraps the caller's array. Returns `None` if `first` is NULL although `count` is not 0.
+    ///
     /// # Safety
-    /// Unless `first` is NULL, the invariant holds for as long as the result is used.
+    /// Unless `first` is NULL, it points to `count` values of the types that the call's descriptor
+    /// declares, for as long as the result is used.
     #[inline(always)]
     unsafe fn new(first: *const Raw, count: usize) -> Option<Self> {
         if first.is_null() {
@@ -145,6 +151,8 @@ pub unsafe extern "C" fn logdrive_log_registered(
     })
 }
 
+/// The slow path of `logdrive_log_registered`, for calls that its fast path has declined.
+///
 /// # Safety
 /// As for [`logdrive_log_registered`].
 #[inline(never)]
@@ -159,8 +167,11 @@ unsafe fn log_registered_slowly(
     log_values_slowly(handle, severity, SiteId::from_bits(id).and_then(with_values))
 }
 
-/// Logs a registered call that the fast path has declined. `call` is `None` if its ID or values are
-/// invalid. If only an open scope was in the way, this does not look up the logger.
+/// Logs a call with a registered descriptor, after the fast path has declined it. `call` holds the
+/// descriptor's ID and the values, or is `None` if either is invalid.
+///
+/// The fast path declines every call while the thread has an open context scope, so this first
+/// tries a variant that supports scopes. Only if that declines too does it look up the `Logger`.
 #[inline(always)]
 pub(crate) fn log_values_slowly(
     handle: *mut LoggerHandle,
@@ -235,7 +246,8 @@ fn log_described(
     })
 }
 
-/// Validates a descriptor and passes it to `then` in the core's form.
+/// Validates a C descriptor, converts it to the Rust type, and calls `then` with the result and the
+/// types of its values.
 ///
 /// # Safety
 /// As for [`logdrive_register`].
@@ -287,7 +299,8 @@ fn dialect(number: i32) -> Result<Dialect, Code> {
     })
 }
 
-/// Provides `count` elements, on the stack unless there are unusually many.
+/// Calls `then` with a temporary slice of `count` copies of `fill`. The slice is on the stack
+/// unless `count` exceeds `VALUES_MAX`.
 fn with_scratch<E: Copy, T>(count: usize, fill: E, then: impl FnOnce(&mut [E]) -> T) -> T {
     let (mut few, mut many) = ([fill; VALUES_MAX], Vec::new());
     then(few.get_mut(..count).unwrap_or_else(|| {

@@ -37,8 +37,11 @@ pub struct Statement {
     pub id: u64,
 }
 
-/// The registers of a call. Invariant: those that `places` names are initialized, and for a string
-/// the word is the length of its entry in `strings`.
+/// The format arguments of one call, as they arrived in CPU registers: four integers or pointers,
+/// followed by four doubles.
+///
+/// Invariant: each element of `words` that `Statement::places` refers to is initialized. For a
+/// string, that element holds the length, and the same index of `strings` holds the pointer.
 struct Registers {
     words: [MaybeUninit<u64>; PLACES],
     strings: [MaybeUninit<*const c_char>; PLACES],
@@ -129,10 +132,12 @@ fn bits(real: MaybeUninit<f64>) -> MaybeUninit<u64> {
 }
 
 impl Registers {
-    /// Establishes the invariant for strings. NULL is logged as `printf` logs it.
+    /// Moves the pointer of each string argument from `words` to `strings`, and stores the string's
+    /// length in its place. NULL becomes "(null)", as in `printf`.
     ///
     /// # Safety
-    /// Each place that is marked as a string holds NULL or a C string, and occurs once.
+    /// Each register that `places` marks as a string holds NULL or a C string, and `places` refers
+    /// to it only once.
     #[inline(always)]
     unsafe fn measure_strings(&mut self, places: u32) {
         let mut marks = places & STRING_BITS;

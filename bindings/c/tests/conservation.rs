@@ -1,6 +1,5 @@
-//! C and C++ programs with four threads, whose receiver is killed and comes back, and which are
-//! killed themselves: exactly what their calls returned from is there, by `logdrive verify` and
-//! line by line.
+//! Checks that C and C++ programs with four threads lose no accepted record when the receiver or
+//! the program itself is killed. Delivery is checked with `logdrive verify` and line by line.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
 mod support;
@@ -14,10 +13,12 @@ use support::Receiver;
 
 const THREADS: usize = 4;
 const PROGRAMS: [&str; 2] = ["c/conserve.c", "cpp/conserve.cpp"];
-/// Nothing is refused or dropped: whoever finds no room waits.
+/// URL options that make a log call wait for space, so that no record is refused or dropped.
 const NEVER_DROP: &str = "&name=conserve&ring.full=block&ring.full_deadline=50s&spool.full=block\
      &backoff.min=5ms&backoff.max=200ms";
 
+/// Starts a test program that logs `records` records per thread. Returns the process and its
+/// witness file, in which each thread counts its accepted records and which survives a kill.
 fn start(source: &str, receiver: &Receiver, records: u64) -> (Child, PathBuf) {
     let program = support::compile(source, &[], receiver.path());
     let witness = receiver.path().join("witness");
@@ -35,6 +36,7 @@ fn start(source: &str, receiver: &Receiver, records: u64) -> (Child, PathBuf) {
     (child, witness)
 }
 
+/// Reads the number of accepted records of each thread from the witness file.
 fn witnessed(witness: &Path) -> Vec<u64> {
     let bytes = fs::read(witness).unwrap();
     bytes.chunks_exact(8).map(|word| u64::from_le_bytes(word.try_into().unwrap())).collect()
@@ -47,7 +49,8 @@ fn wait_for(witness: &Path, count: u64) {
     });
 }
 
-/// Per thread, how many of its lines arrived; they have to be 0, 1, 2 and so on.
+/// Returns the number of delivered records of each thread. Panics unless each thread's records are
+/// numbered 0, 1, 2 and so on.
 fn arrived(receiver: &Receiver) -> [u64; THREADS] {
     let mut counts = [0; THREADS];
     for line in receiver.lines(&[]).lines() {
@@ -60,7 +63,7 @@ fn arrived(receiver: &Receiver) -> [u64; THREADS] {
 }
 
 #[test]
-fn a_receiver_that_is_killed_and_comes_back_costs_nothing() {
+fn no_record_is_lost_when_the_receiver_is_killed_and_restarted() {
     const RECORDS: u64 = 20_000;
     for source in PROGRAMS {
         let mut receiver = Receiver::start();
@@ -75,7 +78,7 @@ fn a_receiver_that_is_killed_and_comes_back_costs_nothing() {
 }
 
 #[test]
-fn a_killed_program_loses_nothing_that_its_calls_returned_from() {
+fn a_killed_program_loses_no_accepted_record() {
     for source in PROGRAMS {
         let receiver = Receiver::start();
         let (mut program, witness) = start(source, &receiver, u64::MAX);
@@ -89,7 +92,8 @@ fn a_killed_program_loses_nothing_that_its_calls_returned_from() {
         let arrived = arrived(&receiver);
         assert_eq!(receiver.verified(), arrived.iter().sum::<u64>(), "{source}");
         for (arrived, witnessed) in arrived.into_iter().zip(witnessed) {
-            // The last one may have been accepted without its witness.
+            // A thread may have been killed after its last record was accepted, but before it
+            // updated the witness file.
             assert!((witnessed..=witnessed + 1).contains(&arrived), "{arrived} of {witnessed}");
         }
     }

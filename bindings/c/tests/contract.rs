@@ -1,4 +1,4 @@
-//! The behaviour that docs/sdk.md promises for every language, in C and C++.
+//! Checks that C and C++ have the behavior that docs/sdk.md specifies for every language.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
 mod support;
@@ -19,7 +19,7 @@ fn closed_port(receiver: &Receiver) -> (String, (TcpListener, TcpStream)) {
 }
 
 #[test]
-fn c_keeps_the_contract() {
+fn c_follows_the_sdk_contract() {
     let receiver = Receiver::start();
     let (down, _sockets) = closed_port(&receiver);
     let program = support::compile("c/contract.c", &[], receiver.path());
@@ -28,7 +28,7 @@ fn c_keeps_the_contract() {
 }
 
 #[test]
-fn cpp_keeps_the_contract_without_exceptions() {
+fn cpp_follows_the_sdk_contract_without_exceptions() {
     let receiver = Receiver::start();
     let (down, _sockets) = closed_port(&receiver);
     let mut program =

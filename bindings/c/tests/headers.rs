@@ -1,4 +1,4 @@
-//! The headers and the library's face: every standard, every compiler, every exported symbol.
+//! Checks the headers with each supported compiler and standard, and the library's exports.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
 mod support;
@@ -10,7 +10,7 @@ const C: &[&str] = &["c99", "c11", "c17", "c2x"];
 const CPP: &[&str] = &["c++11", "c++14", "c++17", "c++20"];
 const MODERN_CPP: &[&str] = &["c++17", "c++20", "c++2b"];
 
-/// Compiles a source of `tests/` without linking; what the compiler wrote, if it refused.
+/// Compiles a source file under `tests/` without linking it. The error holds the compiler's output.
 fn check(compiler: &str, standard: &str, source: &str, options: &[&str]) -> Result<(), String> {
     let mut command = support::compiler(compiler);
     command.arg(format!("-std={standard}")).args(options).args([
@@ -24,12 +24,12 @@ fn check(compiler: &str, standard: &str, source: &str, options: &[&str]) -> Resu
     if output.status.success() { Ok(()) } else { Err(format!("{command:?}: {text}")) }
 }
 
-/// Compilers as (C, C++).
+/// Pairs of a C compiler and the matching C++ compiler.
 const COMPILERS: [(&str, &str); 3] =
     [("gcc", "g++"), ("clang", "clang++"), ("clang-19", "clang++-19")];
 
 #[test]
-fn headers_compile_cleanly_as_every_standard() {
+fn headers_compile_without_warnings_under_every_standard() {
     for (c, cpp) in COMPILERS {
         for cut_off in ["-DLOGDRIVE_LEVEL_MIN=0", "-DLOGDRIVE_LEVEL_MIN=6", "-DLOGDRIVE_LOCATION=0"]
         {
@@ -59,7 +59,7 @@ fn calls_compile_in_functions_for_another_architecture() {
 }
 
 #[test]
-fn a_wrong_format_does_not_compile_even_where_the_level_is_cut_off() {
+fn mismatched_format_does_not_compile_even_if_its_level_is_compiled_out() {
     for cut_off in ["-DLOGDRIVE_LEVEL_MIN=0", "-DLOGDRIVE_LEVEL_MIN=6"] {
         let refused = check("gcc", "c11", "c/header.c", &["-DWRONG_FORMAT", cut_off]).unwrap_err();
         assert!(refused.contains("-Werror=format"), "{refused}");
@@ -75,7 +75,7 @@ fn mismatched_format_does_not_compile_as_cpp20() {
 }
 
 #[test]
-fn a_level_that_is_cut_off_leaves_no_text_in_the_program() {
+fn compiled_out_level_leaves_no_strings_in_the_object_file() {
     let dir = tempfile::tempdir().unwrap();
     for (level, is_there) in [("-DLOGDRIVE_LEVEL_MIN=5", true), ("-DLOGDRIVE_LEVEL_MIN=6", false)] {
         let object = dir.path().join("header.o");
@@ -92,8 +92,8 @@ fn a_level_that_is_cut_off_leaves_no_text_in_the_program() {
 fn exactly_the_documented_symbols_are_exported() {
     let text =
         support::succeed(Command::new("nm").args(["-D", "--defined-only"]).arg(support::library()));
-    // What begins so is the linker's, for a crate that only the binary has; .ci/c-package looks at
-    // the library as users build it.
+    // The linker adds symbols that start with `__` for a crate that only the binary uses.
+    // .ci/c-package checks the library as users build it.
     let symbols = text.lines().filter_map(|line| line.split(' ').nth(2));
     let mut exported: Vec<_> = symbols.filter(|symbol| !symbol.starts_with("__")).collect();
     exported.sort_unstable();
@@ -112,7 +112,7 @@ fn the_library_has_a_soname_and_is_never_unloaded() {
     assert!(text.contains("NODELETE"), "{text}");
 }
 
-/// `make header-generate` rewrites it.
+/// If this fails, run `make header-generate` to regenerate the header.
 #[test]
 fn the_header_is_what_cbindgen_makes_of_the_entries() {
     let package = support::package();
@@ -120,7 +120,7 @@ fn the_header_is_what_cbindgen_makes_of_the_entries() {
     let bindings = cbindgen::generate_with_config(package, config).unwrap();
     let mut written = Vec::new();
     bindings.write(&mut written);
-    // Rust's word for what the caller has to keep.
+    // Replaces Rust's "Safety" heading with a term that C programmers know.
     let written =
         String::from_utf8(written).unwrap().replace(" * # Safety\n", " * Preconditions:\n");
     let header = support::root().join("include/logdrive.h");

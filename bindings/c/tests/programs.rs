@@ -1,4 +1,5 @@
-//! C and C++ programs against a receiver: what was accepted is there, and nothing crashes.
+//! Runs C and C++ programs against a receiver, and checks that they do not crash and that every
+//! accepted record is delivered.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
 mod support;
@@ -34,7 +35,7 @@ fn every_way_to_log_arrives_exactly() {
 }
 
 #[test]
-fn attributes_and_places_travel_with_the_record() {
+fn records_carry_their_attributes_and_source_location() {
     let receiver = Receiver::start();
     let program = support::compile("c/everything.c", &[], receiver.path());
     support::succeed(Command::new(program).arg(receiver.url()).arg("8"));
@@ -56,7 +57,7 @@ fn attributes_and_places_travel_with_the_record() {
 }
 
 #[test]
-fn attributes_keep_their_types_in_objects() {
+fn attributes_keep_their_types_in_the_otel_format() {
     let receiver = Receiver::start();
     let program = support::compile("c/everything.c", &[], receiver.path());
     let url = format!("{}&format=otel", receiver.url());
@@ -69,7 +70,7 @@ fn attributes_keep_their_types_in_objects() {
 }
 
 #[test]
-fn formats_have_the_text_that_the_c_library_makes_of_them() {
+fn printf_formats_produce_the_same_text_as_snprintf() {
     formats_match_snprintf("c/formats.c");
     formats_match_snprintf("cpp/printf.cpp");
 }
@@ -88,15 +89,16 @@ fn formats_match_snprintf(source: &str) {
 }
 
 #[test]
-fn everything_under_address_sanitizer_which_is_proven_to_look() {
+fn address_sanitizer_reports_only_a_deliberate_overflow() {
     let asan = ["-fsanitize=address,undefined", "-fno-sanitize-recover=all"];
     everything(&asan, 80, &[]);
     let receiver = Receiver::start();
-    // With files of its own: what it leaves would be the next program's to deliver.
+    // A separate directory, or the next program would adopt and deliver this one's records.
     let elsewhere = Receiver::start();
     let bad = support::compile("c/bad_arguments.c", &asan, elsewhere.path());
     support::succeed(Command::new(bad).arg(unreachable(&elsewhere)));
-    // Without the other sanitizer, which would stop the program first.
+    // A deliberate overflow proves that AddressSanitizer is active. UBSan is left out, because it
+    // would stop the program first.
     let proof = ["-fsanitize=address", "-DPROVE_SANITIZER"];
     let program = support::compile("c/everything.c", &proof, receiver.path());
     let output = support::run(Command::new(program).arg(receiver.url()).arg("8"));
@@ -105,7 +107,7 @@ fn everything_under_address_sanitizer_which_is_proven_to_look() {
 }
 
 #[test]
-fn everything_under_valgrind_which_is_proven_to_look() {
+fn valgrind_reports_only_a_deliberate_leak() {
     let valgrind = [
         "valgrind",
         "-q",
@@ -123,7 +125,7 @@ fn everything_under_valgrind_which_is_proven_to_look() {
     assert!(output.status.code() == Some(9) && text.contains("4,321"), "{}: {text}", output.status);
 }
 
-/// A URL where nobody listens: port 1 of this machine.
+/// Returns the receiver's URL with its address replaced by a local port on which nothing listens.
 fn unreachable(receiver: &Receiver) -> String {
     let url = receiver.url();
     let (_, rest) = url.split_once("/c-tests").unwrap();
@@ -138,7 +140,7 @@ fn every_bad_argument_of_every_function_gives_a_code() {
 }
 
 #[test]
-fn threads_that_logged_end_after_the_library_was_closed() {
+fn threads_that_logged_can_exit_after_dlclose() {
     let receiver = Receiver::start();
     let program = support::compile("c/unload.c", &[], receiver.path());
     let mut command = Command::new(program);
@@ -155,7 +157,7 @@ fn a_plugin_with_the_static_library_leaves_no_dangling_handler() {
     linker.args(["open_url", "stream", "log", "close"].map(|name| format!("-ulogdrive_{name}")));
     linker.arg("-Wl,--version-script").arg(support::package().join("tests/c/plugin.map"));
     support::succeed(linker.arg(support::library().with_extension("a")).args(["-lm", "-ldl"]));
-    // The program takes nothing from the shared library.
+    // `--as-needed` drops the shared library, from which this program uses no symbol.
     let program = support::compile("c/unload_plugin.c", &["-Wl,--as-needed"], receiver.path());
     support::succeed(Command::new(program).arg(plugin).arg(receiver.url()));
     assert_eq!(receiver.verified(), 1);
@@ -169,7 +171,7 @@ fn refused_socket_options_do_not_stop_delivery() {
     assert_eq!(receiver.verified(), 1);
 }
 
-/// The number of record locks that a process holds.
+/// Returns the number of file locks that a process holds.
 fn locks_of(pid: u32) -> usize {
     let locks = std::fs::read_to_string("/proc/locks").unwrap();
     locks.lines().filter(|line| line.split_whitespace().nth(4) == Some(&pid.to_string())).count()
@@ -204,7 +206,7 @@ fn children_of_a_fork_end_and_the_parent_loses_nothing() {
 }
 
 #[test]
-fn a_cancelled_thread_ends_behind_the_call_that_it_is_in() {
+fn thread_cancellation_is_deferred_until_the_call_returns() {
     let receiver = Receiver::start();
     let program = support::compile("c/cancel.c", &[], receiver.path());
     let options = "ring.bytes_max=1MiB&ring.full=block&ring.full_deadline=1ms&spool.full=block\
@@ -213,7 +215,7 @@ fn a_cancelled_thread_ends_behind_the_call_that_it_is_in() {
 }
 
 #[test]
-fn no_child_of_a_fork_waits_for_a_lock_of_a_thread_that_it_does_not_have() {
+fn forked_children_do_not_deadlock_on_inherited_locks() {
     const CHILDREN: u64 = 25;
     const RECORDS: u64 = 20;
     let receiver = Receiver::start();
@@ -228,7 +230,7 @@ fn no_child_of_a_fork_waits_for_a_lock_of_a_thread_that_it_does_not_have() {
 }
 
 #[test]
-fn two_copies_of_one_name_in_one_process_leave_each_other_alone() {
+fn two_library_copies_with_the_same_client_name_do_not_interfere() {
     const RECORDS: u64 = 500;
     let receiver = Receiver::start();
     let program = support::compile("c/two_copies.c", &[], receiver.path());
@@ -241,18 +243,19 @@ fn two_copies_of_one_name_in_one_process_leave_each_other_alone() {
 }
 
 #[test]
-fn destructors_of_threads_and_of_the_program_log() {
+fn thread_local_and_static_destructors_can_log() {
     let receiver = Receiver::start();
     let program = support::compile("cpp/destructors.cpp", &[], receiver.path());
     support::succeed(Command::new(program).arg(receiver.url()));
     let lines = receiver.lines(&[]);
     let count = |text: &str| lines.lines().filter(|line| *line == text).count();
     assert_eq!((count("thread"), count("main"), count("thread-local")), (3, 1, 4), "{lines}");
-    // Static destructors run behind our handler: stored, and sent by the next process of the name.
+    // Static destructors run after logdrive's exit handler, so their records are stored but not
+    // sent. `logdrive drain` delivers them.
     support::wait_until("what was stored is sent", || {
         let mut drain = Command::new(support::tool());
         drain.arg("drain").arg(receiver.path().join("spool"));
-        // It ends with 1 while something is left.
+        // The exit status is ignored, because it is 1 while records remain.
         support::run(drain.args(["--to", &receiver.url(), "--deadline", "50s"]));
         receiver.verified() == 9
     });
@@ -285,10 +288,10 @@ fn refused_records_are_reported_although_no_thread_can_be_started() {
 }
 
 #[test]
-fn a_process_ends_in_bounded_time_while_its_threads_log() {
+fn exit_does_not_hang_while_other_threads_log() {
     let receiver = Receiver::start();
     let program = support::compile("c/exit_while_logging.c", &[], receiver.path());
-    // `run` kills what takes a minute.
+    // `succeed` kills the program and fails if it runs for more than a minute.
     support::succeed(Command::new(program).arg(receiver.url()));
 }
 
@@ -300,13 +303,13 @@ fn a_signal_handler_logs_or_is_refused_as_reentrant() {
 }
 
 #[test]
-fn every_way_to_log_from_cpp_arrives_exactly() {
+fn every_cpp_log_call_is_delivered_exactly_once() {
     let variants: [(&str, &[&str]); 5] = [
         ("g++", &["-std=c++17"]),
         ("g++", &["-std=c++20"]),
         ("g++", &["-std=c++17", "-fsanitize=address"]),
         ("g++", &["-std=c++17", "-DLOGDRIVE_USE_FMT", "-lfmt"]),
-        // The first compiler and library of Debian 12 with <format>.
+        // Clang 19 with libc++ is the oldest toolchain in Debian 12 that has <format>.
         ("clang++-19", &["-std=c++20", "-stdlib=libc++", "-DNEEDS_FORMAT"]),
     ];
     for (compiler, options) in variants {
@@ -314,13 +317,13 @@ fn every_way_to_log_from_cpp_arrives_exactly() {
         let source = "cpp/everything.cpp";
         let program = support::compile_with(compiler, source, options, receiver.path());
         let accepted = support::succeed(Command::new(program).arg(receiver.url()));
-        // One more of the client that was opened first.
+        // The program's count excludes one record, which it logs through an earlier client.
         assert_eq!(accepted.trim().parse(), Ok(receiver.verified() - 1), "{options:?}");
     }
 }
 
 #[test]
-fn a_literal_of_cpp_is_filled_in_and_no_other_text_is_parsed() {
+fn cpp_treats_only_literals_as_format_strings() {
     let long = "x".repeat(2000);
     let expected = [
         (r#"{},"value":"user ada bought a hat"}"#, 1),
@@ -362,7 +365,7 @@ fn a_literal_of_cpp_is_filled_in_and_no_other_text_is_parsed() {
 }
 
 #[test]
-fn cpp_calls_have_the_text_of_fmt_and_std_format() {
+fn cpp_formats_produce_the_same_text_as_fmt_and_std_format() {
     for (compiler, options) in [
         ("g++", ["-DLOGDRIVE_USE_FMT", "-lfmt", "-O1"]),
         ("clang++-19", ["-std=c++20", "-stdlib=libc++", "-O0"]),
@@ -374,7 +377,7 @@ fn cpp_calls_have_the_text_of_fmt_and_std_format() {
 }
 
 #[test]
-fn a_callback_that_throws_is_told_when_the_receiver_comes_and_goes() {
+fn a_throwing_callback_still_gets_receiver_up_and_down_events() {
     for options in [&["-std=c++17"][..], &["-std=c++17", "-fsanitize=address,undefined"]] {
         let mut receiver = Receiver::start();
         let program = support::compile("cpp/events.cpp", options, receiver.path());
@@ -395,7 +398,7 @@ fn the_example_servers_log_every_request() {
     for (source, package) in servers {
         let receiver = Receiver::start();
         let flags = support::package_flags(package);
-        // Headers of others are not held to our warnings.
+        // `-isystem` exempts third-party headers from the strict warnings.
         let flags: Vec<_> = flags.iter().map(|flag| flag.replace("-I", "-isystem")).collect();
         let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
         let program = support::compile(source, &flags, receiver.path());

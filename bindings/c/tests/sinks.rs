@@ -1,5 +1,6 @@
-//! The sinks for C++ frameworks, each compared with the framework's own file: without logdrive,
-//! with it, before an abort, and while the server stalls.
+//! Tests the sinks for C++ logging frameworks by comparing the delivered records with the
+//! framework's own log file. Each program runs without logdrive, with it, with a stalled server,
+//! and with an abort at the end.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod support;
@@ -12,7 +13,7 @@ use std::process::Command;
 use serde_json::Value;
 use support::Receiver;
 
-/// Only a flush delivers within this `linger`.
+/// URL options with a `linger` so long that records are delivered only by a flush.
 const OPTIONS: &str = "format=otel&linger=10s&name=sinks";
 
 /// A line in glog's layout: `I1226 01:02:03.456789 4711 file.cpp:12] text`.
@@ -48,7 +49,8 @@ impl Line {
     }
 }
 
-/// Runs a program of `tests/sinks`, and returns the lines of its file.
+/// Runs a program from `tests/sinks`, and returns the lines of the framework's own log file. `end`
+/// tells the program how to terminate: "exit" or "abort".
 fn run(program: &Path, end: &str, url: Option<&str>) -> Vec<Line> {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("own.log");
@@ -57,12 +59,12 @@ fn run(program: &Path, end: &str, url: Option<&str>) -> Vec<Line> {
     fs::read_to_string(file).unwrap().lines().filter_map(Line::parse).collect()
 }
 
-/// Compares what has arrived with the file, and returns the records.
+/// Asserts that the delivered records match the lines of the log file, and returns the records.
 fn assert_delivered(receiver: &Receiver, file: &[Line]) -> Vec<Value> {
     let records: Vec<Value> =
         receiver.lines(&[]).lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let events = records.iter().filter(|it| !is_stack_trace(it)).filter_map(Line::of_record);
-    // Only the order within a thread is kept.
+    // Both lists are sorted, because order is preserved only within a thread.
     let mut delivered: Vec<_> = events.collect();
     let mut expected: Vec<_> = file.iter().collect();
     delivered.sort_by(|a, b| (&a.time, &a.event).cmp(&(&b.time, &b.event)));
@@ -75,7 +77,8 @@ fn is_stack_trace(record: &Value) -> bool {
     record["body"].as_str().unwrap().starts_with("*** Check failure stack trace")
 }
 
-/// Runs every comparison, and returns the records of the run that aborts.
+/// Tests the sink for `framework` in every scenario. Returns the records that were delivered in the
+/// scenario that aborts.
 fn compare(framework: &str, flags: &[String]) -> Vec<Value> {
     let dir = tempfile::tempdir().unwrap();
     let flags: Vec<_> =
@@ -109,7 +112,8 @@ fn compare(framework: &str, flags: &[String]) -> Vec<Value> {
     assert_delivered(&receiver, &file)
 }
 
-/// The flags for the newest versions, which `tests/peers/setup.sh cpp-loggers` installs.
+/// Returns the compiler flags for the newest framework versions, followed by `others`.
+/// `tests/peers/setup.sh cpp-loggers` installs those versions.
 fn newest(others: &[&str]) -> Vec<String> {
     let peer = peer().display().to_string();
     let paths = ["-isystem{}/include", "-L{}/lib", "-Wl,-rpath,{}/lib"];
@@ -129,12 +133,12 @@ fn warning(records: &[Value]) -> &Value {
 }
 
 #[test]
-fn the_oldest_spdlog_delivers_what_its_file_has() {
+fn oldest_spdlog_sink_matches_the_log_file() {
     compare("spdlog", &support::package_flags("spdlog"));
 }
 
 #[test]
-fn the_newest_spdlog_delivers_what_its_file_has_and_its_context() {
+fn newest_spdlog_sink_matches_the_log_file_and_sends_context() {
     let flags = ["-DSPDLOG_COMPILED_LIB", "-DSPDLOG_FMT_EXTERNAL", "-lspdlog", "-lfmt"];
     let records = compare("spdlog", &newest(&flags));
     assert_eq!(warning(&records)["user"], "ada");
@@ -142,17 +146,17 @@ fn the_newest_spdlog_delivers_what_its_file_has_and_its_context() {
 }
 
 #[test]
-fn the_oldest_glog_delivers_what_its_file_has() {
+fn oldest_glog_sink_matches_the_log_file() {
     compare("glog", &support::package_flags("libglog"));
 }
 
 #[test]
-fn the_newest_glog_delivers_what_its_file_has() {
+fn newest_glog_sink_matches_the_log_file() {
     compare("glog", &newest(&["-DGLOG_USE_GLOG_EXPORT", "-lglog"]));
 }
 
 #[test]
-fn abseil_delivers_what_it_prints_and_its_stack_trace() {
+fn abseil_sink_matches_the_log_output_and_sends_the_stack_trace() {
     let mut pkg_config = Command::new("pkg-config");
     pkg_config.env("PKG_CONFIG_LIBDIR", peer().join("lib/pkgconfig")).arg("--libs-only-l");
     let libraries =
@@ -162,6 +166,6 @@ fn abseil_delivers_what_it_prints_and_its_stack_trace() {
 }
 
 #[test]
-fn quill_delivers_what_its_file_has_and_its_named_arguments() {
+fn quill_sink_matches_the_log_file_and_sends_named_arguments() {
     assert_eq!(warning(&compare("quill", &newest(&[])))["user"], "ada");
 }

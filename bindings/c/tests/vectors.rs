@@ -1,5 +1,5 @@
-//! The shared test vectors from Rust, C and C++ through every output, delivered by the program
-//! itself and by `logdrive drain` after `kill -9`.
+//! Logs the shared test vectors from Rust, C and C++, and checks what each output delivers. The
+//! records are sent once by the program itself, and once by `logdrive drain` after `kill -9`.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 #![allow(clippy::disallowed_methods, reason = "a scoped server thread would outlive a failure")]
 
@@ -20,13 +20,14 @@ use prost::Message;
 use serde_json::{Value, json};
 use support::Receiver;
 
-/// The first round registers the call sites, and the second takes the fast path. C's third round
-/// has no descriptors.
+/// How often each program logs every vector. The first round registers the call sites, and the
+/// second takes the fast path. In C, the third round logs without descriptors.
 const ROUNDS: usize = 3;
 
-/// Logs with a URL, given as scheme, address and options.
+/// A function that logs all vectors to a URL, given as its scheme, address and options.
 type Program<'a> = &'a dyn Fn(&str, &str, &str);
-/// Messages, and the attribute that is named like each.
+/// The delivered records. Each is a pair of the message, which is a vector's name, and the value of
+/// the attribute with that name.
 type Records = Vec<(String, Value)>;
 
 mod rust {
@@ -133,7 +134,7 @@ fn check(records: Records, matches: impl Fn(&Value, &Value) -> bool) {
     assert_eq!(records.len(), ROUNDS * vectors.len());
 }
 
-/// Unlike `==`, this tells 0.0 from -0.0.
+/// Compares two values. Unlike `==`, this distinguishes 0.0 from -0.0.
 fn same(a: &Value, b: &Value) -> bool {
     a == b && a.as_f64().map(f64::to_bits) == b.as_f64().map(f64::to_bits)
 }
@@ -153,7 +154,8 @@ fn as_json(vector: &Value) -> Value {
     }
 }
 
-/// The spelling of a double is that of its language.
+/// Returns whether `found`, from an output that sends attributes as text, represents `vector`.
+/// Doubles are compared by value, because each language formats them differently.
 fn matches_text(vector: &Value, found: &Value) -> bool {
     // `logdrive cat` prints a header that is not UTF-8 as base64.
     let Some(text) = found.as_str() else { return *found == json!({"base64": as_json(vector)}) };
@@ -188,7 +190,7 @@ fn via_receiver(program: Program<'_>, scheme: &str, format: &str) -> Records {
     objects.map(read).collect()
 }
 
-/// Returns the request bodies, concatenated.
+/// Runs `program` against a mock HTTP server, and returns the request bodies, concatenated.
 fn via_http(program: Program<'_>, scheme: &str) -> Vec<u8> {
     let server = std::sync::Arc::new(tiny_http::Server::http("127.0.0.1:0").unwrap());
     let (requests, is_bulk) = (server.clone(), scheme == "elasticsearch");

@@ -1,4 +1,4 @@
-//! For tests that compile C and C++: the library, compilers, programs, a receiver.
+//! Helpers that build the library, compile and run C and C++ programs, and start a receiver.
 
 #![allow(dead_code, reason = "each test file uses a part of it")]
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
@@ -13,17 +13,18 @@ mod build;
 
 use build::{build, profile_dir};
 
-/// `bindings/c`.
+/// Returns the path of `bindings/c`.
 pub fn package() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// The repository.
+/// Returns the root directory of the repository.
 pub fn root() -> &'static Path {
     package().ancestors().nth(2).unwrap()
 }
 
-/// `liblogdrive.so`; benches get it as it is made for others.
+/// Builds `liblogdrive.so` once, and returns its path. Benchmarks and other release builds get the
+/// `dist` profile, with which the library is shipped.
 pub fn library() -> PathBuf {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
     let built = BUILT.get_or_init(|| {
@@ -35,31 +36,31 @@ pub fn library() -> PathBuf {
     built.clone()
 }
 
-/// The `logdrive` binary.
+/// Builds the `logdrive` binary once, and returns its path.
 pub fn tool() -> PathBuf {
     static BUILT: OnceLock<()> = OnceLock::new();
     BUILT.get_or_init(|| build(&profile_dir(), &["--bin", "logdrive"]));
     profile_dir().join("logdrive")
 }
 
-/// Warnings that are errors, in every program of ours.
+/// The warning flags for every test program. Any warning is an error.
 const STRICT: &[&str] = &["-Wall", "-Wextra", "-Wpedantic", "-Wconversion", "-Wshadow", "-Werror"];
 
-/// A compiler's command with our warnings and headers; the caller adds the rest.
+/// Returns a command for the compiler `name`, with strict warnings and logdrive's include path.
 pub fn compiler(name: &str) -> Command {
     let mut compiler = Command::new(name);
     compiler.args(STRICT).arg("-I").arg(root().join("include"));
     compiler
 }
 
-/// Compiles a program of `tests/`, or one of `examples/`, and links it to the library; `options`
-/// are the compiler's.
+/// Compiles a program under `tests/` or `examples/` into `dir`, links it with the shared library,
+/// and returns its path. `options` are additional compiler flags.
 pub fn compile(source: &str, options: &[&str], dir: &Path) -> PathBuf {
     let name = if source.ends_with(".c") { "gcc" } else { "g++" };
     compile_with(name, source, options, dir)
 }
 
-/// As [`compile`] with a compiler of choice.
+/// Like [`compile`], with the compiler `name`.
 pub fn compile_with(name: &str, source: &str, options: &[&str], dir: &Path) -> PathBuf {
     let standard = if source.ends_with(".c") { "-std=c11" } else { "-std=c++17" };
     let program = dir.join(source.replace(['/', '.'], "-"));
@@ -72,21 +73,21 @@ pub fn compile_with(name: &str, source: &str, options: &[&str], dir: &Path) -> P
         if source.starts_with("examples/") { root().into() } else { package().join("tests") };
     compiler.arg(folder.join(source)).arg("-o").arg(&program);
     compiler.arg(&library).arg(format!("-Wl,-rpath,{}", profile_dir().display()));
-    // Behind the source, which needs them.
+    // Libraries must follow the source file that uses them.
     compiler.args(libraries).args(["-pthread", "-ldl"]);
     let output = compiler.output().unwrap();
     let text = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{compiler:?}: {text}");
-    // The soname is what a program looks for.
+    // The dynamic loader looks the library up by its soname.
     let versioned = profile_dir().join(soname());
     if !versioned.exists() {
-        // Another test may have been faster.
+        // Another test may have created the link in the meantime.
         let _exists = std::os::unix::fs::symlink(&library, &versioned);
     }
     program
 }
 
-/// The name that programs find the library by.
+/// Returns the library's soname, by which the dynamic loader finds it.
 pub fn soname() -> String {
     let output = Command::new("readelf").arg("-d").arg(library()).output().unwrap();
     let text = String::from_utf8(output.stdout).unwrap();
@@ -94,9 +95,9 @@ pub fn soname() -> String {
     line.split(['[', ']']).nth(1).unwrap().to_owned()
 }
 
-/// Waits until `is_met`; fails after a minute, naming what was waited for.
+/// Polls until `is_met` returns `true`. After a minute, panics with `what` in the message.
 pub fn wait_until(what: &str, mut is_met: impl FnMut() -> bool) {
-    // Not by a clock: those are `logdrive::clock`'s alone.
+    // Counts iterations, because only `logdrive::clock` may read the time.
     for _ in 0..12_000 {
         if is_met() {
             return;
@@ -106,13 +107,14 @@ pub fn wait_until(what: &str, mut is_met: impl FnMut() -> bool) {
     panic!("not within a minute: {what}");
 }
 
-/// What pkg-config says of a package, as words for a compiler; fails where it is not installed.
+/// Returns the compiler and linker flags of a pkg-config package. Panics if it is not installed.
 pub fn package_flags(package: &str) -> Vec<String> {
     let text = succeed(Command::new("pkg-config").args(["--cflags", "--libs", package]));
     text.split_whitespace().map(str::to_owned).collect()
 }
 
-/// Runs a command to its end; fails with what it wrote where its status is not 0.
+/// Runs a command and returns its standard output. If the command fails, panics with its standard
+/// error.
 pub fn succeed(command: &mut Command) -> String {
     let output = run(command);
     let text = String::from_utf8_lossy(&output.stderr);
@@ -120,7 +122,7 @@ pub fn succeed(command: &mut Command) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Runs a command to its end, or kills it after a minute: a program that hangs is a failure.
+/// Runs a command and returns its output. Aborts it after a minute, so that a hang fails the test.
 pub fn run(command: &mut Command) -> Output {
     let mut limited = Command::new("timeout");
     limited.args(["--signal=ABRT", "60"]).arg(command.get_program()).args(command.get_args());
@@ -133,7 +135,7 @@ pub fn run(command: &mut Command) -> Output {
     limited.output().unwrap()
 }
 
-/// A `logdrive receive` process with a directory; killed when dropped.
+/// A `logdrive receive` process with a temporary directory. Dropping it kills the process.
 pub struct Receiver {
     child: Child,
     address: String,
@@ -147,7 +149,7 @@ impl Receiver {
         Self { child, address, dir }
     }
 
-    /// Starts it again at its old address, as after a crash.
+    /// Restarts the receiver with the same address and directory.
     pub fn start_again(&mut self) {
         (self.child, _) = Self::spawn(&self.address, self.dir.path());
     }
@@ -162,13 +164,14 @@ impl Receiver {
         (child, address)
     }
 
-    /// SIGKILL.
+    /// Kills the receiver with SIGKILL, and waits for it to exit.
     pub fn kill(&mut self) {
         self.child.kill().unwrap();
         self.child.wait().unwrap();
     }
 
-    /// A URL for a program whose files lie in the receiver's directory, apart from other tests.
+    /// Returns a client URL for this receiver. It places the rings and the spool in the receiver's
+    /// temporary directory, which isolates them from other tests.
     pub fn url(&self) -> String {
         let dir = self.dir.path().display();
         format!("receivers://{}/c-tests?ring.dir={dir}/ring&spool.dir={dir}/spool", self.address)
@@ -182,7 +185,8 @@ impl Receiver {
         self.dir.path()
     }
 
-    /// What `logdrive verify` found: nothing damaged or missing (or it fails), and so many records.
+    /// Runs `logdrive verify` on the received data, and returns the number of records. Panics if
+    /// any are damaged or missing.
     pub fn verified(&self) -> u64 {
         let text = succeed(
             Command::new(tool()).args(["verify", "--json"]).arg(self.dir.path().join("in")),
@@ -192,7 +196,7 @@ impl Receiver {
         digits.parse().unwrap()
     }
 
-    /// Everything that arrived, as `logdrive cat` prints it.
+    /// Returns all received records, as `logdrive cat` prints them with `arguments`.
     pub fn lines(&self, arguments: &[&str]) -> String {
         succeed(Command::new(tool()).arg("cat").args(arguments).arg(self.dir.path().join("in")))
     }
@@ -200,7 +204,7 @@ impl Receiver {
 
 impl Drop for Receiver {
     fn drop(&mut self) {
-        // A process of ours that is gone already is as good as killed.
+        // Errors are ignored, because the process may have exited already.
         let _gone = self.child.kill();
         let _reaped = self.child.wait();
     }
