@@ -14,14 +14,16 @@ const NAME_BYTES_MAX: usize = u16::MAX as usize;
 const NAME_SHOWN_CHARS: usize = 60;
 const RESERVED_PREFIX: &[u8] = b"logdrive.";
 
-/// Checks names and converts values as they are added.
+/// A builder for the attributes of one record. It validates names and converts Python values as
+/// they are added.
 pub(crate) struct Attributes<'a> {
     fields: &'a mut FieldsBuf,
     defects: &'a mut Defects,
     sends_types: bool,
     /// Whether the application has supplied the trace context itself.
     has_trace: bool,
-    /// A formatter's JSON output, whose members are not sent a second time.
+    /// The record's message, if a `logging.Formatter` has rendered it as a JSON object. Attributes
+    /// whose names already appear as keys in it are skipped, so that they are not sent twice.
     document: Option<&'a str>,
 }
 
@@ -114,7 +116,8 @@ impl<'a> Attributes<'a> {
         values::push_typed(self.fields, self.defects, name, value)
     }
 
-    /// Adds a span from [`crate::trace`], unless the record already has one.
+    /// Adds `trace_id` and `span_id` from `ids`, a `TRACE-SPAN` string from [`crate::trace`]. Does
+    /// nothing if the application has already supplied a trace ID.
     pub(crate) fn put_span(&mut self, ids: &Bound<'_, PyAny>) {
         if let Some(ids) = Text::of(ids).ok().filter(|_| !self.has_trace) {
             let ids = ids.bytes().split(|byte| *byte == b'-');
@@ -124,7 +127,9 @@ impl<'a> Attributes<'a> {
         }
     }
 
-    /// Prefixes a reserved name with an underscore, and shortens a long one.
+    /// Adds an attribute whose name is not allowed, under a corrected name, and records the error.
+    /// A name that starts with "logdrive." gets a leading underscore, and an overlong one is
+    /// truncated.
     #[cold]
     fn put_renamed(&mut self, name: &[u8], value: &Bound<'_, PyAny>) -> PyResult<()> {
         let prefix = if name.starts_with(RESERVED_PREFIX) { "_" } else { "" };
@@ -140,7 +145,8 @@ impl<'a> Attributes<'a> {
     }
 }
 
-/// Returns whether a keyword is an attribute whatever its value.
+/// Returns whether a keyword argument with this name and a scalar value always becomes a plain
+/// attribute. It does not if logdrive interprets the name, as it does `exc_info`.
 pub(crate) fn is_ordinary(name: &str) -> bool {
     !matches!(name, "exc_info" | "stack_info" | "stacklevel" | "otelTraceID" | "otelSpanID")
 }

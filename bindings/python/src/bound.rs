@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use logdrive_core::internals::record::value::{Fields, FieldsBuf};
 
-/// Encoded attributes. Empty for a logger that has none.
+/// The encoded attributes that `Logger.bind` has attached to a logger, if any.
 #[derive(Clone, Default)]
 pub(crate) struct BoundFields(Option<Arc<FieldsBuf>>);
 
@@ -18,7 +18,8 @@ impl BoundFields {
         self.0.as_ref().map(|buffer| buffer.fields()).unwrap_or_default()
     }
 
-    /// These attributes and `newer`, which replaces those of the same name.
+    /// Returns these attributes followed by `newer`. If a name is in both, `newer` takes
+    /// precedence.
     pub(crate) fn merged(&self, newer: Fields<'_>) -> FieldsBuf {
         let mut merged = FieldsBuf::unbounded();
         for (name, value) in self.fields().filter(|(name, _)| newer.get(name).is_none()) {

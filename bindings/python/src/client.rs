@@ -13,7 +13,8 @@ use crate::lazy::LazyClient;
 use crate::logger;
 use crate::logger::Logger;
 
-/// Severity, topic, key, message and attributes.
+/// A record of a `memory://` client, as returned to Python: its severity, topic, key, message and
+/// attributes.
 type Captured = (&'static str, String, Option<String>, String, Vec<(String, String)>);
 
 /// The native half of `logdrive.Client`.

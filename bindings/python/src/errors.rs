@@ -5,7 +5,7 @@ use pyo3::prelude::*;
 
 const MODULE: &str = "logdrive._errors";
 
-/// The exception for an error.
+/// Converts a logdrive error to the Python exception class that corresponds to its code.
 pub(crate) fn exception(py: Python<'_>, error: &Error) -> PyErr {
     let class = match error.code() {
         Code::Configuration => "ConfigurationError",

@@ -49,26 +49,29 @@ pub(crate) struct LazyClient {
     sends_templates: bool,
     sends_types: bool,
     waits_for_room: bool,
-    /// The byte budget of one array or map attribute.
+    /// The approximate size in bytes at which an array or map attribute is truncated.
     pub(crate) nested_bytes_max: usize,
-    /// The default level, which the client gets when it starts.
+    /// The default level as a `Severity` number. It is passed on to the client when that starts.
     level: AtomicU8,
-    /// The lowest level that the other options enable. It and `override_floor` apply until the
-    /// client starts.
+    /// The lowest severity number that a per-logger rule, a destination's own level or the flight
+    /// recorder enables. Until the client starts, `is_enabled` checks it in addition to `level`.
     configured_floor: u8,
+    /// Like `configured_floor`, for the levels that were set with the `logdrive level` command.
     override_floor: AtomicU8,
-    /// Whether `logdrive level` can reach it.
+    /// Whether the `logdrive level` command can change this client's levels at run time.
     pub(crate) follows_control: bool,
     pub(crate) is_eager: bool,
     is_closed: AtomicBool,
-    /// Whether closing delivered every record.
-    is_fully_on_disk: AtomicBool,
-    /// The fork generation of the process that is starting the client, or 0.
+    /// The result of `close`: whether every accepted record was delivered.
+    is_fully_delivered: AtomicBool,
+    /// A lock that is held while a thread starts the client: 0 if free, and otherwise the
+    /// `fork::generation` of the holder's process. That number differs in a forked child, which can
+    /// therefore take over a lock that it has inherited.
     started_by: AtomicU64,
     clock: Clock,
-    /// After a failed start, the earliest time for another attempt.
+    /// After a failed start, the earliest time for another attempt, in nanoseconds on `clock`.
     retry_at: AtomicU64,
-    /// Records refused before there was a client.
+    /// The number of records that were refused because the client could not be started.
     refused_as_starting: AtomicU64,
     refused_as_closed: AtomicU64,
     client: SetOnce<Client>,
@@ -98,7 +101,7 @@ impl LazyClient {
             nested_bytes_max: settings.ring.record_bytes_max as usize / 4 * 3,
             level: AtomicU8::new(settings.client.level as u8),
             is_closed: AtomicBool::new(false),
-            is_fully_on_disk: AtomicBool::new(false),
+            is_fully_delivered: AtomicBool::new(false),
             started_by: AtomicU64::new(0),
             clock: Clock::start(),
             retry_at: AtomicU64::new(0),
@@ -115,8 +118,8 @@ impl LazyClient {
         Ok(client)
     }
 
-    /// Returns the client, starting it if necessary. Returns `None` if that fails or it was closed
-    /// first.
+    /// Returns the client, starting it if necessary. Returns `None` if it cannot be started, or was
+    /// closed before it ever started.
     #[inline]
     pub(crate) fn for_record(&self) -> Option<&Client> {
         match self.client.get() {
@@ -136,7 +139,7 @@ impl LazyClient {
         self.waits_for_room
     }
 
-    /// Whether any directive enables this severity.
+    /// Returns whether this severity is enabled for at least one logger name or source file.
     #[inline]
     pub(crate) fn is_enabled(&self, severity: Severity) -> bool {
         if let Some(client) = self.client.get() {
@@ -159,7 +162,8 @@ impl LazyClient {
         self.client.get().inspect(|client| client.set_level(severity));
     }
 
-    /// The directives of `logdrive level`, or `None` if they cannot apply. Starts nothing.
+    /// Returns the level overrides that were set with the `logdrive level` command, without
+    /// starting the client. Returns `None` if the client is closed or ignores that command.
     pub(crate) fn level_override(&self) -> Option<Directives> {
         if !self.follows_control || self.is_closed() {
             return None;
@@ -174,7 +178,8 @@ impl LazyClient {
         Some(directives)
     }
 
-    /// A client that has not started gets its identity at its first record.
+    /// Gives the client a new instance ID, and returns whether that succeeded. If the client has
+    /// not started, there is nothing to do, because it gets a fresh ID when it starts.
     pub(crate) fn renew_identity(&self) -> bool {
         !self.is_closed() && self.client.get().is_none_or(|client| client.renew_identity().is_ok())
     }
@@ -265,27 +270,29 @@ impl LazyClient {
         outcome.ok()
     }
 
-    /// Waits until all accepted records are acknowledged, and returns false on timeout. For a
-    /// closed client, returns the result of closing. Call it detached from the interpreter.
+    /// Waits until all accepted records are acknowledged, and returns `false` on timeout. If the
+    /// client is closed, returns the result of `close`. Call it with the GIL released.
     ///
     /// An exception from a signal handler propagates.
-    fn settle(&self, deadline: Duration) -> PyResult<bool> {
+    fn wait_for_delivery(&self, deadline: Duration) -> PyResult<bool> {
         match self.client.get() {
             // Acquire: pairs with the store in `close`.
-            _ if self.is_closed() => Ok(self.is_fully_on_disk.load(Ordering::Acquire)),
+            _ if self.is_closed() => Ok(self.is_fully_delivered.load(Ordering::Acquire)),
             Some(client) => self.wait(client, deadline),
             None => Ok(true),
         }
     }
 
-    /// Like `settle`, but false if records were dropped since the previous flush.
+    /// Waits until all accepted records are acknowledged. Returns `false` on timeout, or if records
+    /// were dropped since the previous flush. Call it with the GIL released.
     pub(crate) fn flush(&self, deadline: Duration) -> PyResult<bool> {
         let Some(client) = self.client.get() else { return Ok(true) };
         let before = client.reported_losses();
-        Ok(self.settle(deadline)? && client.report_losses_since(before).dropped == 0)
+        Ok(self.wait_for_delivery(deadline)? && client.report_losses_since(before).dropped == 0)
     }
 
-    /// Flushes at interpreter shutdown, and issues the final warnings. Call it detached.
+    /// Flushes at interpreter shutdown, and issues the final warnings. Call it with the GIL
+    /// released.
     pub(crate) fn flush_at_exit(&self, deadline: Duration) -> PyResult<()> {
         let Some(client) = self.client.get().filter(|_| !self.is_closed()) else { return Ok(()) };
         let end = self.clock.moment().after(deadline);
@@ -298,30 +305,31 @@ impl LazyClient {
         flushed.map(drop)
     }
 
-    /// Flushes until `deadline` and closes the client. Returns whether every record was delivered,
-    /// and repeats that result on later calls. Call it detached from the interpreter.
+    /// Flushes for up to `deadline` and closes the client. Returns whether every record was
+    /// delivered, and repeats that result on later calls. Call it with the GIL released.
     pub(crate) fn close(&self, deadline: Duration) -> PyResult<bool> {
         // AcqRel: pairs with the load in `is_closed`.
         if self.is_closed.swap(true, Ordering::AcqRel) {
             // Acquire: pairs with the store below.
-            return Ok(self.is_fully_on_disk.load(Ordering::Acquire));
+            return Ok(self.is_fully_delivered.load(Ordering::Acquire));
         }
         let Some(client) = self.client.get() else {
-            // Release: pairs with the loads above and in `settle`.
-            self.is_fully_on_disk.store(true, Ordering::Release);
+            // Release: pairs with the loads above and in `wait_for_delivery`.
+            self.is_fully_delivered.store(true, Ordering::Release);
             return Ok(true);
         };
         let waited = self.wait(client, deadline);
         // If the flush timed out, records that other threads logged meanwhile get no extra time.
         let rest = if matches!(waited, Ok(true)) { self.close_deadline } else { Duration::ZERO };
-        let is_fully_on_disk = client.clone().close(rest).is_ok()
+        let is_fully_delivered = client.clone().close(rest).is_ok()
             && client.report_losses_since(FlushReport::default()).dropped == 0;
         // Release: as above.
-        self.is_fully_on_disk.store(is_fully_on_disk, Ordering::Release);
-        waited.map(|_| is_fully_on_disk)
+        self.is_fully_delivered.store(is_fully_delivered, Ordering::Release);
+        waited.map(|_| is_fully_delivered)
     }
 
-    /// Flushes, and periodically runs Python's signal handlers.
+    /// Flushes for up to `deadline`, and returns whether the flush completed. While waiting, it
+    /// periodically runs Python's signal handlers, so that Ctrl-C can interrupt it.
     fn wait(&self, client: &Client, deadline: Duration) -> PyResult<bool> {
         let mut raised = Ok(());
         let check_signals = || {
@@ -335,7 +343,9 @@ impl LazyClient {
         raised.map(|()| outcome.is_ok())
     }
 
-    /// Returns whether a record was accepted, and warns of the first refusal for each reason.
+    /// Converts the result of `Logger::write` to the value that a Python log method returns:
+    /// whether the record was accepted. It also issues pending warnings, and warns the first time
+    /// that a record is refused for each reason.
     #[inline]
     pub(crate) fn is_accepted(
         &self,
@@ -347,13 +357,14 @@ impl LazyClient {
         Ok(written == Ok(true))
     }
 
-    /// Reports pending warnings. Every log call does this.
+    /// Passes any pending warnings to the application. Log calls poll for them, because logdrive's
+    /// background threads never run Python code.
     #[inline]
     pub(crate) fn poll_warnings(&self, py: Python<'_>) -> PyResult<()> {
         if self.notices.is_pending() { self.deliver_warnings(py) } else { Ok(()) }
     }
 
-    /// Runs `wait` detached from the interpreter, and then reports the warnings that are due.
+    /// Runs `wait` with the GIL released, and then passes any pending warnings to the application.
     pub(crate) fn detached<T: Send>(
         &self,
         py: Python<'_>,
@@ -376,7 +387,8 @@ impl LazyClient {
         self.notices.invalid_arguments(py, &error)
     }
 
-    /// Returns the core's statistics plus the calls that were refused while there was no client.
+    /// Returns the client's statistics, including the records that were refused while it had not
+    /// started.
     pub(crate) fn snapshot(&self) -> Snapshot {
         let mut snapshot = self.client.get().map(Client::stats).unwrap_or_default();
         for (reason, counter) in

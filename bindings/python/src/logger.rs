@@ -29,11 +29,13 @@ const TIMEOUT_MAX: f64 = 1e9;
 #[pyclass(subclass, frozen, weakref, module = "logdrive")]
 pub(crate) struct Logger {
     client: Arc<LazyClient>,
-    /// None for the topic of the URL.
+    /// The name of the stream, or `None` for the topic in the client's URL.
     stream: Option<String>,
-    /// The `Client` of a stream, which pickling and the flush at exit need.
+    /// The Python `Client` that this logger came from, or `None` if this object is the `Client`.
+    /// Pickling and the flush at exit need the reference.
     owner: Option<Py<PyAny>>,
-    /// Set for the loggers of framework adapters.
+    /// Whether oversized records are always truncated instead of refused. This is set for loggers
+    /// that serve a logging framework, such as that of `logdrive.Handler`.
     truncates: bool,
     bound: BoundFields,
     native: SetOnce<logdrive_core::Logger>,
@@ -53,9 +55,11 @@ impl Logger {
         &self.client
     }
 
-    /// Returns `false` if the directives or the rate limit reject the record. A refusal is counted.
+    /// Logs `record` with the attributes from `bind`, starting the client if necessary.
     ///
-    /// `fields` are those of the `LogRecord`, if there is one.
+    /// Returns `Ok(false)` if a per-logger level or the rate limit filters the record out. An error
+    /// means that the record was refused, and has already been counted in the statistics. `fields`
+    /// is the `__dict__` of the `logging.LogRecord`, if the record came from one.
     #[inline]
     pub(crate) fn write(
         &self,
@@ -90,7 +94,8 @@ impl Logger {
         if self.client.waits_for_room() { py.detach(call) } else { call() }.map(|()| true)
     }
 
-    /// Like `write`, with a cached descriptor. Returns `None` if the call cannot use one.
+    /// The fast path of `write` for a call with keyword arguments, which reuses a descriptor for
+    /// their names and types. Returns `None` without logging if the call must use `write`.
     #[inline(never)]
     fn write_registered(
         &self,
@@ -108,7 +113,8 @@ impl Logger {
         })
     }
 
-    /// The core's logger, once the client is started.
+    /// Starts the client if necessary, and then creates and caches the Rust logger for this stream.
+    /// Returns `None` if either step fails.
     #[cold]
     fn resolve(&self) -> Option<&logdrive_core::Logger> {
         let client = self.client.for_record()?;
@@ -121,7 +127,8 @@ impl Logger {
         self.native.get()
     }
 
-    /// Returns a logger for `stream` with these attributes in addition to the bound ones.
+    /// Returns a logger for `stream` that adds `fields`, and the attributes that `slf` already
+    /// adds, to every record.
     fn derive(slf: &Bound<'_, Self>, stream: Option<String>, fields: Fields<'_>) -> Self {
         let parent = slf.get();
         let owner = parent.owner.as_ref().map_or(slf.as_any(), |owner| owner.bind(slf.py()));
@@ -183,7 +190,9 @@ impl Logger {
         self.client.is_accepted(py, written)
     }
 
-    /// Formats like the `logging` module. If that fails, returns the template and the arguments.
+    /// Computes `message % arguments`, as the `logging` module does. If that raises, warns and
+    /// returns a text with the unformatted message and the arguments, so that they are still
+    /// logged.
     fn format<'py>(
         &self,
         message: &Bound<'py, PyAny>,
@@ -211,7 +220,8 @@ impl Logger {
         })
     }
 
-    /// An invalid level is reported, and the record is logged at ERROR.
+    /// Converts the `level` argument of a log call. An invalid level causes a warning instead of an
+    /// exception, and yields ERROR.
     fn severity_of_call(&self, level: &Bound<'_, PyAny>) -> PyResult<Severity> {
         severity(level)
             .or_else(|error| self.client.tolerate(level.py(), error).map(|()| Severity::Error))
@@ -244,7 +254,7 @@ pub(crate) fn severity(level: &Bound<'_, PyAny>) -> PyResult<Severity> {
         });
     }
     match level.extract::<i64>() {
-        Ok(number) => Ok(numbered(number)),
+        Ok(number) => Ok(severity_from_number(number)),
         Err(_) => Err(PyTypeError::new_err("a level is a number of the logging module or a name")),
     }
 }
@@ -257,8 +267,9 @@ fn named(name: &str) -> Option<Severity> {
     }
 }
 
-/// Converts a `logging` level number. The standard levels are multiples of ten.
-pub(crate) fn numbered(level: i64) -> Severity {
+/// Converts a level number of Python's `logging` module. A number between two standard levels is
+/// rounded down, and anything below DEBUG is TRACE.
+pub(crate) fn severity_from_number(level: i64) -> Severity {
     match level {
         ..10 => Severity::Trace,
         10..20 => Severity::Debug,

@@ -11,12 +11,15 @@ use pyo3::prelude::*;
 
 #[derive(Default)]
 pub(crate) struct Notices {
-    /// One bit for each code that has been reported.
+    /// A bit set, indexed by `Code` number, of the refusal reasons that have already occurred. Only
+    /// the first refusal for each reason causes an immediate warning.
     reported: AtomicU32,
-    /// Whether the core has reported refusals before.
+    /// Whether the client has already produced a warning about refused records. Its first one may
+    /// repeat what the refused log call has reported, and is then skipped.
     has_refusals: AtomicBool,
     is_pending: Arc<AtomicBool>,
-    /// Locked only to copy it, while attached to the interpreter.
+    /// The application's warning callback, if any. The lock is held only to clone or replace it,
+    /// and only with the GIL held.
     callback: Mutex<Option<Py<PyAny>>>,
 }
 
@@ -45,7 +48,8 @@ impl Notices {
         self.is_pending.load(Ordering::Relaxed)
     }
 
-    /// Returns whether a warning would stall the application.
+    /// Returns whether issuing a warning would block, because no callback is set and standard error
+    /// is full, like a pipe that nobody reads.
     fn would_block(&self, py: Python<'_>) -> PyResult<bool> {
         if self.callback(py).is_some() {
             return Ok(false);
@@ -56,7 +60,7 @@ impl Notices {
         }
     }
 
-    /// Reports the core's pending warnings.
+    /// Passes the client's pending warnings to the callback, or else to Python's `warnings` module.
     #[cold]
     pub(crate) fn deliver(&self, py: Python<'_>, client: &Client) -> PyResult<()> {
         // A flush with nothing to report runs no Python code.
@@ -77,7 +81,8 @@ impl Notices {
         Ok(())
     }
 
-    /// Reports the first refusal for each reason, unless the core reports it to the callback.
+    /// Warns about a refused record, if it is the first for this `reason`. If a callback is set and
+    /// the client is running, this does nothing, because the client sends its own warning there.
     #[cold]
     pub(crate) fn refused(&self, py: Python<'_>, reason: Code) -> PyResult<()> {
         let is_running = !matches!(reason, Code::Closed | Code::Starting);
@@ -88,7 +93,8 @@ impl Notices {
         Ok(())
     }
 
-    /// Reports the first call whose arguments could not be converted.
+    /// Warns that the arguments of a log call could not be converted. Only a client's first such
+    /// error is reported.
     #[cold]
     pub(crate) fn invalid_arguments(&self, py: Python<'_>, error: &PyErr) -> PyResult<()> {
         // No refusal uses this code's bit.

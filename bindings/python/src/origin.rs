@@ -7,7 +7,11 @@ use logdrive_core::{Logger, Severity};
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
 
-/// Routes by the fields of a `LogRecord`, or else by the attribute `logger`.
+/// Applies the per-logger levels and the rate limit to a record. Returns `None` if they filter it
+/// out, and otherwise the `Route` to pass to `Logger::log_routed`.
+///
+/// The logger name, file and line come from `fields`, the `__dict__` of a `logging.LogRecord`.
+/// Without one, the attribute `logger` supplies the name.
 #[inline(never)]
 pub(crate) fn route(
     logger: &Logger,

@@ -17,7 +17,7 @@ use pyo3::types::{PyDict, PyFrozenSet, PyList, PyString, PyTuple, PyType};
 use pyo3::{IntoPyObjectExt, intern};
 
 use crate::attributes::Attributes;
-use crate::logger::{Logger, numbered};
+use crate::logger::{Logger, severity_from_number};
 use crate::text::{Defects, Text};
 use crate::trace;
 
@@ -27,11 +27,15 @@ static STANDARD: PyOnceLock<(usize, Py<PyFrozenSet>)> = PyOnceLock::new();
 /// The native base class of `logdrive.Handler`. It precedes `logging.Handler` among the bases.
 #[pyclass(subclass, frozen, module = "logdrive._native")]
 pub(crate) struct RecordHandler {
-    /// Locked only briefly and with the GIL held, so a fork never inherits it locked.
+    /// The logger that receives the records, or `None` until `_bind` is called. The lock is held
+    /// only briefly and with the GIL, so a forked child never inherits it locked.
     target: RwLock<Option<Target>>,
-    /// Whether every record has to go through `Handler.emit`.
+    /// Whether every record must go through the Python method `Handler.emit`, instead of the native
+    /// fast path.
     needs_emit: AtomicBool,
-    /// The fork generation in which `_follow_levels` was called for this target, or 0.
+    /// Identifies the process, by its `fork::generation`, in which this handler last subscribed to
+    /// changes from the `logdrive level` command. It is 0 until then. A forked child sees a
+    /// mismatch and subscribes again.
     followed_in: AtomicU64,
 }
 
@@ -120,7 +124,8 @@ impl RecordHandler {
     }
 }
 
-/// Writes a record, with `text` in place of its message if there is one.
+/// Logs a `logging.LogRecord`. `text`, if given, replaces its message. If `sends_extras` is
+/// `false`, its exception, `extra=` fields and format string are left out.
 fn write<'py>(
     handler: &Bound<'py, RecordHandler>,
     record: &Bound<'py, PyAny>,
@@ -138,7 +143,7 @@ fn write<'py>(
     let level = fields.get_item(intern!(py, "levelno"))?;
     let level = level.map_or(Ok(0), |level| level.extract::<i64>())?;
     let client = logger.client();
-    if !client.is_enabled(numbered(level)) {
+    if !client.is_enabled(severity_from_number(level)) {
         return Ok(());
     }
     let mut buffer = FieldsBuf::with_budget(client.nested_bytes_max);
@@ -167,7 +172,7 @@ fn write<'py>(
     };
     let (text, time) = (Text::of(&message)?, created_nanos(&fields));
     let structured = Structured { fields: attributes.fields(), time, text: text.bytes() };
-    let written = logger.write(py, numbered(level), None, (structured, Some(&fields)));
+    let written = logger.write(py, severity_from_number(level), None, (structured, Some(&fields)));
     let process = fork::generation();
     // Relaxed: a repeated call is harmless.
     if client.follows_control
@@ -188,7 +193,8 @@ fn write<'py>(
     handler.call_method1(intern!(py, "_report"), (record, kind, error)).map(drop)
 }
 
-/// Returns the event time, rounded to the microseconds that a float of seconds can hold.
+/// Returns the creation time of a `LogRecord` in nanoseconds since the Unix epoch. It is rounded to
+/// microseconds, because Python stores it as a float of seconds, which is no more precise.
 fn created_nanos(fields: &Bound<'_, PyDict>) -> Option<u64> {
     let seconds: f64 = fields.get_item(intern!(fields.py(), "created")).ok()??.extract().ok()?;
     let nanos = ((seconds * 1e6).round() as i64).checked_mul(1000)?;
@@ -267,7 +273,8 @@ fn put_exception<'py>(
     Ok(())
 }
 
-/// Adds the fields from `extra=`, which are those that a blank record does not have.
+/// Adds the attributes that the application passed as `extra=`. `logging` merges them into the
+/// record's `__dict__`, so they are found as the entries that a blank `LogRecord` lacks.
 fn put_extras(fields: &Bound<'_, PyDict>, attributes: &mut Attributes<'_>) -> PyResult<()> {
     let py = fields.py();
     let (count, standard) = STANDARD.get_or_try_init(py, || standard_fields(py))?;

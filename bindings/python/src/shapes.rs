@@ -10,17 +10,20 @@ use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
 
 use crate::attributes::is_ordinary;
-use crate::values::{common_scalar, is_positional};
+use crate::values::{common_scalar, prints_without_exponent};
 
 const KEYWORDS_MAX: usize = 12;
 const SLOTS: usize = 2048;
 const PROBES: usize = 8;
 
-/// Entries are never replaced, so lookups need no lock, also after a fork or without the GIL.
+/// A hash table that maps each combination of keyword names and value types (a shape) to its
+/// registered descriptor. Entries are never replaced, so lookups need no lock, even after a fork or
+/// without the GIL.
 static SHAPES: [SetOnce<Shape>; SLOTS] = [const { SetOnce::new() }; SLOTS];
 
 type Keyword<'py> = (Bound<'py, PyString>, Bound<'py, PyAny>);
-/// The types of the message and the keywords, padded with `Text`.
+/// The value types of one log call: first the message's, then one per keyword argument. Unused
+/// elements are `Kind::Text`.
 type Kinds = [Kind; KEYWORDS_MAX + 1];
 
 struct Shape {
@@ -30,8 +33,11 @@ struct Shape {
     id: SiteId,
 }
 
-/// Calls `log` with the descriptor and values of a record. Returns `None`, without having run any
-/// Python code, if the record needs [`crate::attributes`].
+/// Finds or registers the descriptor for the names and types of `keywords`, and calls `log` with
+/// its ID and the values, starting with `message`.
+///
+/// Returns `None`, without having run any Python code, if this fast path does not apply, for
+/// example because a value is not a scalar. The caller must then use [`crate::attributes`].
 #[inline(always)]
 pub(crate) fn with_values<T>(
     message: &[u8],
@@ -66,7 +72,7 @@ fn raw<'a>(value: &'a Bound<'_, PyAny>, sends_types: bool) -> Option<(Kind, Raw<
         Value::String(text) => (Kind::Text, Raw::Bytes(text)),
         Value::Signed(number) => (Kind::Signed, Raw::Word(number.cast_unsigned())),
         Value::Bool(flag) => (Kind::Bool, Raw::Word(flag.into())),
-        Value::Double(number) if sends_types || is_positional(number) => {
+        Value::Double(number) if sends_types || prints_without_exponent(number) => {
             (Kind::Float, Raw::Word(number.to_bits()))
         }
         Value::Null if sends_types => (Kind::Null, Raw::Word(0)),

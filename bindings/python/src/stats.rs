@@ -5,7 +5,7 @@ use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList};
 
-/// Converts the statistics of a snapshot or of one server.
+/// Converts named statistics, those of a client or of one server, to a Python dictionary.
 pub(crate) fn dictionary<'py>(
     py: Python<'py>,
     figures: &[(&'static str, Figure<'_>)],

@@ -5,7 +5,7 @@ use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyBytes, PyString};
 
-/// Bytes that are borrowed from the caller's object if possible.
+/// The text of a Python value as bytes. It is borrowed from the object if that needs no conversion.
 pub(crate) enum Text<'a, 'py> {
     Borrowed(&'a [u8]),
     Owned(Bound<'py, PyBytes>),
@@ -46,17 +46,20 @@ impl<'a, 'py> Text<'a, 'py> {
     }
 }
 
-/// The first error of each kind in the conversion of one record, which is logged regardless.
+/// The errors that occurred while converting one record's values and attribute names. They do not
+/// prevent the record from being logged. Only the first error of each kind is kept.
 #[derive(Default)]
 pub(crate) struct Defects {
-    /// The exception that converting an application object raised.
+    /// The first exception raised while converting a value, for example by its `__str__`.
     pub(crate) value: Option<Box<PyErr>>,
-    /// Why an attribute was renamed.
+    /// The error for the first attribute that was renamed because its name was reserved or too
+    /// long.
     pub(crate) name: Option<Box<PyErr>>,
 }
 
 impl Defects {
-    /// Records an `Exception`. `KeyboardInterrupt` and the like propagate.
+    /// Saves `error` to be reported later, unless an earlier one is already saved. An error that is
+    /// not an `Exception`, such as `KeyboardInterrupt`, is returned instead.
     #[cold]
     pub(crate) fn keep(&mut self, py: Python<'_>, error: PyErr) -> PyResult<()> {
         if !error.is_instance_of::<PyException>(py) {
@@ -66,7 +69,8 @@ impl Defects {
         Ok(())
     }
 
-    /// Like [`Text::of`], but returns a placeholder if `__str__` raises.
+    /// Converts `value` to text like [`Text::of`]. If its `__str__` raises, saves the exception and
+    /// returns a placeholder that names the type.
     #[inline(always)]
     pub(crate) fn text<'a, 'py>(
         &mut self,

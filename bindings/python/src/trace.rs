@@ -6,18 +6,20 @@ use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyDict, PyString};
 
-/// Where the record factory in `logdrive._trace` stores the span.
+/// The `LogRecord` attribute in which `logdrive._trace` saves the IDs of the OpenTelemetry span
+/// that was active when the record was created.
 pub(crate) const RECORD_FIELD: &str = "_logdrive_trace";
 
 static MODULES: PyOnceLock<Py<PyDict>> = PyOnceLock::new();
 
-/// Returns the caller's span.
+/// Returns the IDs of the active OpenTelemetry span as the string `TRACE-SPAN`, if there is one.
 #[inline]
 pub(crate) fn current(py: Python<'_>) -> PyResult<Option<Bound<'_, PyAny>>> {
     call(intern!(py, "current"))
 }
 
-/// Returns the span in which the `LogRecord` with these fields was created.
+/// Returns the IDs of the OpenTelemetry span in which a `LogRecord` was created, as the string
+/// `TRACE-SPAN`. `fields` is the record's `__dict__`.
 pub(crate) fn of_record<'py>(fields: &Bound<'py, PyDict>) -> PyResult<Option<Bound<'py, PyAny>>> {
     let py = fields.py();
     match fields.get_item(intern!(py, RECORD_FIELD))? {

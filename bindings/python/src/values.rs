@@ -9,14 +9,16 @@ use pyo3::types::{PyBool, PyBytes, PyDict, PyFloat, PyInt, PyList, PyString, PyT
 
 use crate::text::Defects;
 
-/// The largest `record.bytes_max`.
+/// The largest value that the `record.bytes_max` option allows.
 const RECORD_BYTES_MAX: usize = 1 << 20;
-/// A larger dictionary is read in place, because little of it fits in a record.
+/// The largest dictionary, in entries, that is copied before it is converted. A larger one is
+/// iterated in place, because only a small part of it fits in a record.
 const COPIED_ENTRIES_MAX: usize = 4096;
 
 static TO_BUILTIN: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
 
-/// Appends a value that `format=text` and `json` render like [`crate::text::Text::of`].
+/// Appends an attribute for an output that sends every value as a string, such as `format=text` or
+/// `format=json`. The value will appear as [`crate::text::Text::of`] would render it.
 #[inline(always)]
 pub(crate) fn push_untyped(
     out: &mut FieldsBuf,
@@ -26,7 +28,7 @@ pub(crate) fn push_untyped(
 ) -> PyResult<()> {
     let (mut digits, text);
     let value = match common_scalar(value) {
-        Some(Value::Double(number)) if is_positional(number) => {
+        Some(Value::Double(number)) if prints_without_exponent(number) => {
             digits = ryu::Buffer::new();
             Value::String(digits.format_finite(number).as_bytes())
         }
@@ -40,7 +42,8 @@ pub(crate) fn push_untyped(
     Ok(())
 }
 
-/// Appends a value with its type.
+/// Appends an attribute for an output that preserves types, so that numbers, booleans, lists and
+/// dictionaries are not converted to strings.
 #[inline(always)]
 pub(crate) fn push_typed(
     out: &mut FieldsBuf,
@@ -55,13 +58,16 @@ pub(crate) fn push_typed(
     Ok(())
 }
 
-/// Returns whether `str(number)` has no exponent. Only then does `ryu` print the same.
+/// Returns whether Python's `str(number)` uses plain decimal notation, without an exponent. Only
+/// then does the `ryu` crate produce the same text.
 #[inline(always)]
-pub(crate) fn is_positional(number: f64) -> bool {
+pub(crate) fn prints_without_exponent(number: f64) -> bool {
     (1e-4..1e16).contains(&number.abs()) || number == 0.0
 }
 
-/// Tests exact types only, which needs no call into the interpreter.
+/// Converts a `str`, `int`, `float`, `bool` or `None` without running Python code. Returns `None`
+/// for any other type, including subclasses, and for a string that is not valid Unicode or an
+/// integer that does not fit in an `i64`.
 #[inline(always)]
 pub(crate) fn common_scalar<'a>(value: &'a Bound<'_, PyAny>) -> Option<Value<'a>> {
     if let Ok(text) = value.cast_exact::<PyString>() {
@@ -77,7 +83,9 @@ pub(crate) fn common_scalar<'a>(value: &'a Bound<'_, PyAny>) -> Option<Value<'a>
     }
 }
 
-/// Copies only the ends of a huge value. The core still refuses or truncates it.
+/// Appends an attribute, but copies at most twice the largest record size of a huge value: the
+/// start and end of a string, or the start of binary data. The result still exceeds
+/// `record.bytes_max`, so the record is refused or truncated as usual.
 #[inline(always)]
 fn push_clipped(out: &mut FieldsBuf, name: &[u8], value: Value<'_>) {
     match value {
@@ -95,7 +103,8 @@ fn push_ends(out: &mut FieldsBuf, name: &[u8], text: &[u8]) {
     out.push(name, Value::String(&ends.concat()));
 }
 
-/// Converts everything but the common scalars.
+/// Converts the Python values that `common_scalar` does not handle, such as containers, subclasses
+/// and application objects, and appends them to `out`.
 struct Converter<'a> {
     out: &'a mut FieldsBuf,
     defects: &'a mut Defects,
@@ -116,7 +125,8 @@ impl Converter<'_> {
         push_untyped(self.out, self.defects, name, value)
     }
 
-    /// Returns `false`, and appends nothing, unless the type is built in or derived from one.
+    /// Appends `value` if it is a dictionary, list, tuple or scalar, or of a subclass of one, and
+    /// returns whether it did. `identity` is the original object's address, for detecting cycles.
     fn builtin(
         &mut self,
         name: &[u8],
@@ -160,7 +170,10 @@ impl Converter<'_> {
         Ok(())
     }
 
-    /// PyO3's iterator panics if the dictionary is resized, so it is only used on a copy.
+    /// Appends the entries of a dictionary to the map that is being written.
+    ///
+    /// PyO3's iterator panics if the dictionary is resized, so it is used only on a copy. Large
+    /// dictionaries and subclasses are read through Python's `items()` instead.
     fn entries(&mut self, entries: &Bound<'_, PyDict>) -> PyResult<()> {
         let py = entries.py();
         let is_copied =
@@ -190,7 +203,8 @@ impl Converter<'_> {
     }
 }
 
-/// Returns `None` for an integer beyond 64 bits, whose digits only a string can keep.
+/// Converts an `int`, `float` or `bytes`, or an instance of a subclass. Returns `None` for other
+/// types, and for an integer that does not fit in 64 bits, which must be logged as a string.
 fn other_scalar<'a>(value: &'a Bound<'_, PyAny>) -> Option<Value<'a>> {
     if value.is_instance_of::<PyInt>() {
         value.extract().map(Value::Signed).or_else(|_| value.extract().map(Value::Unsigned)).ok()
