@@ -7,11 +7,11 @@ use logdrive::{Client, Config, Error};
 /// A client and the options that bindings need from its configuration.
 #[derive(Clone)]
 pub struct OpenClient {
-    /// The client itself.
+    /// The running client.
     pub client: Client,
-    /// `close.deadline` of its configuration.
+    /// The `close.deadline` option: how long closing waits for delivery by default.
     pub close_deadline: Duration,
-    /// `record.bytes_max` of its configuration.
+    /// The `record.bytes_max` option: the maximum size of a record in bytes.
     pub record_bytes_max: usize,
 }
 
@@ -30,8 +30,8 @@ impl OpenClient {
     }
 }
 
-/// Converts a timeout from the host. It is capped at a day, since longer values mean "forever" and
-/// could overflow the clock.
+/// Converts a timeout in milliseconds from the host language. The result is capped at one day,
+/// because callers pass huge values to mean "forever", and those could overflow the clock.
 pub fn timeout_from_ms(deadline_ms: u64) -> Duration {
     const DAY_MS: u64 = 24 * 60 * 60 * 1000;
     Duration::from_millis(deadline_ms.min(DAY_MS))

@@ -9,16 +9,18 @@ use logdrive::internals::sys::cancel;
 
 static CAUGHT: AtomicU64 = AtomicU64::new(0);
 
-/// Panics caught at the boundary so far, by this copy of the library.
+/// Returns the number of panics that this copy of the library has caught before they could unwind
+/// into the host language.
 pub fn caught() -> u64 {
     // Relaxed: a statistic.
     CAUGHT.load(Ordering::Relaxed)
 }
 
-/// Runs the body of an exported function, and returns its result code.
+/// Runs the body of an exported function, and returns its numeric result code. A panic is caught,
+/// counted and reported as `Code::Internal`.
 #[inline(always)]
 pub fn code(body: impl FnOnce() -> Result<(), Code>) -> i32 {
-    // Unwind safety: what an entry shares is behind locks that tolerate poison, or per call.
+    // Unwind safety: state that outlives a call is behind locks that tolerate poisoning.
     match catch_unwind(AssertUnwindSafe(body)) {
         Ok(Ok(())) => Code::Ok.number(),
         Ok(Err(code)) => code.number(),

@@ -7,7 +7,7 @@ use std::cell::RefCell;
 
 use logdrive::{Code, Logger};
 
-/// The capacity of each thread's cache.
+/// The maximum number of loggers in each thread's cache.
 const RECENT_MAX: usize = 64;
 
 thread_local! {
@@ -39,7 +39,8 @@ pub fn with_logger<T>(
     }
 }
 
-/// Caches a logger, and returns the evicted ones, including those whose handle fails `is_open`.
+/// Adds a logger to the calling thread's cache, and returns the entries that this evicts: those
+/// whose handle fails `is_open`, and the oldest one if the cache is still full.
 ///
 /// Drop the result outside all locks, because the last clone of a logger may unmap its arena.
 #[must_use]
@@ -65,7 +66,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn a_thread_remembers_what_is_open_and_so_much_of_it() {
+    fn cache_evicts_closed_loggers_and_the_oldest_when_full() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().display();
         let url = format!(

@@ -16,6 +16,8 @@ const STACK_BYTES: usize = 4096;
 pub(crate) struct Environment(*mut JNIEnv);
 
 impl Environment {
+    /// Wraps the JNI environment pointer of the current native call.
+    ///
     /// # Safety
     /// `environment` is what the JVM passed to the native call that is running.
     #[inline(always)]
@@ -51,6 +53,8 @@ impl Environment {
         body(unsafe { std::slice::from_raw_parts((&raw const room).cast(), bytes) })
     }
 
+    /// Copies `length` bytes of `array`, starting at `offset`, to the heap.
+    ///
     /// # Safety
     /// As [`Environment::with_bytes`]; `length` is not negative.
     #[cold]
@@ -61,6 +65,8 @@ impl Environment {
         room
     }
 
+    /// Copies `length` bytes of `array`, starting at `offset`, to `to`.
+    ///
     /// # Safety
     /// `array` is a live `byte[]` that has these bytes; `to` has room for them.
     #[inline(always)]
@@ -69,6 +75,8 @@ impl Environment {
         unsafe { ((**self.0).v1_1.GetByteArrayRegion)(self.0, array, offset, length, to.cast()) };
     }
 
+    /// Returns the length of `array`.
+    ///
     /// # Safety
     /// `array` is a live `byte[]`.
     pub(crate) unsafe fn length(self, array: jbyteArray) -> i64 {

@@ -79,7 +79,9 @@ pub extern "system" fn Java_io_logdrive_Native_setLevel(
     })
 }
 
-/// The bits `SENDS_TEMPLATES` and `SENDS_TYPES` of `io.logdrive.Native`.
+/// Returns the client's `SENDS_TEMPLATES` and `SENDS_TYPES` flags, as `io.logdrive.Native` defines
+/// them. They say whether records carry their format string, and whether the output preserves the
+/// types of attributes. Returns 0 for an invalid handle.
 #[unsafe(no_mangle)]
 pub extern "system" fn Java_io_logdrive_Native_flags(
     _environment: *mut JNIEnv,
@@ -92,8 +94,9 @@ pub extern "system" fn Java_io_logdrive_Native_flags(
     })
 }
 
-/// The byte budget of a map or array attribute, or 0 if neither the format nor `redact` needs its
-/// structure.
+/// Returns the size in bytes at which Java should truncate a map or array attribute. Returns 0 if
+/// such attributes need not be encoded with their structure, because the output does not preserve
+/// types and the `redact` option is not set.
 #[unsafe(no_mangle)]
 pub extern "system" fn Java_io_logdrive_Native_nestedBytesMax(
     _environment: *mut JNIEnv,
@@ -145,7 +148,8 @@ pub extern "system" fn Java_io_logdrive_Native_flush(
     })
 }
 
-/// Continues under a new instance ID.
+/// Gives the client a new instance ID. Each copy of a process that was restored from a snapshot
+/// needs one, or readers would discard the copies' records as duplicates of each other.
 #[unsafe(no_mangle)]
 pub extern "system" fn Java_io_logdrive_Native_renewIdentity(
     _environment: *mut JNIEnv,

@@ -112,7 +112,7 @@ mod tests {
     use std::time::Duration;
 
     #[test]
-    fn foreign_closed_and_mistaken_handles_are_told_apart() {
+    fn closed_handles_are_distinguished_from_invalid_ones() {
         let dir = std::env::temp_dir().join(format!("logdrive-java-{}", std::process::id()));
         let path = dir.display();
         let url = format!(

@@ -11,12 +11,17 @@ use logdrive_bindings::guard;
 use crate::arrays::Environment;
 use crate::handles;
 
-/// Marks a severity that carries a result of `route`, whose stream is in the upper bits.
+/// A flag in the `severity` argument of `Native.log`. It says that the record has already passed
+/// the level and rate checks of `Native.route`, and that the bits from `STREAM_SHIFT` up hold the
+/// stream ID that this method returned.
 const ROUTED: jint = 1 << 3;
 const STREAM_SHIFT: jint = 4;
 
-/// Logs the encoded fields, the message and the key that follow each other in `bytes` from
-/// `offset`. A negative `key_length` means no key, and `epoch_nanos` below 1 the current time.
+/// Logs one record. Starting at `offset`, `bytes` holds its encoded attributes, its message and its
+/// key, in that order.
+///
+/// A negative `key_length` means that there is no key. If `epoch_nanos` is not positive, the record
+/// gets the current time.
 ///
 /// # Safety
 /// Called by the JVM, for `io.logdrive.Logger`, which has checked that the array has these bytes.
@@ -63,8 +68,11 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_log(
     })
 }
 
-/// Applies the directives and the rate limit. Returns -1 if they reject the record, or else the
-/// bits to add to its severity.
+/// Applies the per-logger levels and the rate limit to a call from the logger `name` with the
+/// format string `template`.
+///
+/// Returns -1 if the record is filtered out. Otherwise, returns bits that the caller must combine
+/// with the `severity` argument of `Native.log`, so that the checks are not repeated.
 ///
 /// # Safety
 /// Called by the JVM.
@@ -101,7 +109,7 @@ pub extern "system" fn Java_io_logdrive_Native_countInvalid(
     guard::code(|| handles::with_logger(logger, logdrive::Logger::refuse_as_invalid))
 }
 
-/// The severity with this number.
+/// Converts a severity number from Java, where 0 is TRACE and 5 is FATAL.
 #[inline(always)]
 pub(crate) fn severity(number: jint) -> Result<Severity, Code> {
     u8::try_from(number).ok().and_then(Severity::from_number).ok_or(Code::InvalidArgument)

@@ -8,7 +8,8 @@ use logdrive_bindings::guard;
 use crate::arrays::Environment;
 use crate::handles;
 
-/// Big-endian longs and length-prefixed UTF-8 strings, as `io.logdrive.Native` reads them.
+/// The encoded result of a native method, which is returned to Java as a `byte[]`. It is a sequence
+/// of big-endian 64-bit integers and length-prefixed UTF-8 strings.
 #[derive(Default)]
 struct Reply(Vec<u8>);
 
@@ -24,7 +25,8 @@ impl Reply {
     }
 }
 
-/// The reply is empty if the handle was freed.
+/// Returns a `byte[]` with the values that `fill` writes for the client with the handle `client`.
+/// The array is empty if the handle is invalid or was freed.
 fn reply(
     environment: Environment,
     client: jlong,
@@ -57,7 +59,10 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_warnings(
     })
 }
 
-/// Returns the lowest enabled severity, whether origins matter, and the level override.
+/// Returns the client's level settings as three encoded values. The first is the lowest enabled
+/// severity. The second says whether calls of that severity must also be checked by `Native.route`,
+/// because of per-logger levels or a rate limit. The third is the override that was set with the
+/// `logdrive level` command, or an empty string.
 ///
 /// # Safety
 /// Called by the JVM.
@@ -83,7 +88,8 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_levels(
     })
 }
 
-/// Flushes, and returns the code and the numbers of dropped and refused records.
+/// Flushes the client, and returns three encoded values: the result code, and the numbers of
+/// records dropped and refused since the previous successful call.
 ///
 /// # Safety
 /// Called by the JVM.

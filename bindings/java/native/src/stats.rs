@@ -30,8 +30,10 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_stats(
     })
 }
 
-/// Writes `name value` for numbers and `name=value` for strings. Reasons and receivers are appended
-/// to the name after a dot.
+/// Serializes `snapshot` as text: the instance ID, then one line per statistic.
+///
+/// A number is written as `name value` and a string as `name=value`. Statistics per reason or per
+/// server have dotted names, such as `refused.ring_full` and `receiver.ADDRESS.records`.
 fn lines(snapshot: &Snapshot) -> String {
     let mut text = format!("{}\n", snapshot.instance);
     number(&mut text, "refused", snapshot.refused_total());
@@ -80,7 +82,7 @@ mod tests {
     use logdrive::stats::ReceiverStats;
 
     #[test]
-    fn figures_reasons_and_receivers_are_lines() {
+    fn each_statistic_is_serialized_as_one_line() {
         let instance = "00ff".repeat(8);
         let mut snapshot =
             Snapshot { instance, accepted: 7, spool_memory_mode: true, ..Snapshot::default() };
