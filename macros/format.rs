@@ -1,19 +1,21 @@
 //! Reads the placeholders of a format string. Invalid formats are left to `format_args!`.
 
-/// `logdrive` reads precisions of one or two digits.
+/// The maximum number of digits in a precision such as `{:.12}` that the batcher can format. With
+/// more digits, the message is formatted during the log call.
 const PRECISION_DIGITS_MAX: usize = 2;
 /// Names that cannot be raw identifiers.
 const NEVER_RAW: [&str; 5] = ["_", "Self", "crate", "self", "super"];
 
-/// `{id:spec}`.
+/// One placeholder of a format string, written as `{id}` or `{id:spec}`.
 pub(crate) struct Placeholder<'a> {
-    /// A name, a position or nothing.
+    /// The part before the colon: an argument's name or index, or empty for the next argument.
     pub(crate) id: &'a str,
     pub(crate) spec: Option<&'a str>,
 }
 
 impl Placeholder<'_> {
-    /// Returns whether it selects `Display`.
+    /// Returns whether the placeholder formats its argument with `Display`, rather than with
+    /// another trait as `{:?}` and `{:x}` do.
     pub(crate) fn displays(&self) -> bool {
         let selects_trait = |last: char| last == '?' || last.is_ascii_alphabetic();
         !self.spec.is_some_and(|spec| spec.trim_end().ends_with(selects_trait))
@@ -39,7 +41,9 @@ pub(crate) fn is_name(text: &str) -> bool {
         && !NEVER_RAW.contains(&text)
 }
 
-/// Resolves the escapes of a string literal as far as they can affect placeholders.
+/// Decodes the escapes in the source text of a string literal, so that it can be searched for
+/// placeholders. Only `\x`, `\u` and line continuations can affect those, so any other escape
+/// becomes a space. Returns `None` if `literal` is not a well-formed string literal.
 pub(crate) fn unescape(literal: &str) -> Option<String> {
     if literal.starts_with('r') {
         return Some(literal.to_owned());
@@ -76,9 +80,13 @@ pub(crate) fn placeholders(mut format: &str) -> Option<Vec<Placeholder<'_>>> {
     Some(found)
 }
 
-/// Returns the argument of each placeholder, if the background thread can format them all.
+/// Returns, for each placeholder, the index in `names` of the argument that it formats.
 ///
-/// `names` has an entry per given argument, empty for a positional one, and then the captures.
+/// Returns `None` if formatting cannot be deferred to the batcher, because a placeholder is not
+/// supported or the arguments do not match the placeholders.
+///
+/// `names` lists the explicit arguments, with an empty name for a positional one, followed by the
+/// variables that the format string captures.
 pub(crate) fn deferred_order(
     placeholders: &[Placeholder<'_>],
     names: &[&str],

@@ -6,8 +6,11 @@ mod format;
 
 use proc_macro::{Delimiter, Group, Ident, Literal, Punct, Spacing, Span, TokenStream, TokenTree};
 
-/// Turns `[next!] a = 1; "{type}", type = 2` into `next!(a = 1, "{type}", r#type = 2)`, in which
-/// every format argument is an expression.
+/// Rewrites the arguments of a log macro so that each format argument parses as an expression, and
+/// passes them to the macro that is named in the leading brackets.
+///
+/// Argument names become raw identifiers, since they may be keywords, and `;` becomes `,`. For
+/// example, `[next!] a = 1; "{type}", type = 2` becomes `next!(a = 1, "{type}", r#type = 2)`.
 #[proc_macro]
 pub fn normalize(input: TokenStream) -> TokenStream {
     let mut tokens: Vec<_> = input.into_iter().collect();
@@ -22,25 +25,32 @@ pub fn normalize(input: TokenStream) -> TokenStream {
         };
     }
     let mut tokens = tokens.into_iter();
-    let next = tokens.next().map(opened).unwrap_or_default();
+    let next = tokens.next().map(ungroup).unwrap_or_default();
     next.into_iter().chain([group(Delimiter::Parenthesis, tokens)]).collect()
 }
 
-/// Turns `http.r#type` into `"http.type"`. A literal is unchanged.
+/// Converts an attribute name, as written in a log macro, to a string literal. For example,
+/// `http.r#type` becomes `"http.type"`. A string literal is returned unchanged.
 #[proc_macro]
 pub fn attribute_name(input: TokenStream) -> TokenStream {
     let joined = || input.to_string().replace("r#", "").replace(char::is_whitespace, "");
     literal(&input).unwrap_or_else(|| Literal::string(&joined()).into()).into()
 }
 
-/// Turns `[next!] [context] "{id} {}" ms` into `next!(context ("{id} {}") [(a0 ms) (a1 id)]
-/// [("id" displayed a1) ("" displayed a0)])`: the variables to bind, and a value per placeholder.
+/// Matches the placeholders of a format string with its arguments, and passes the result to the
+/// macro that is named in the leading brackets.
 ///
-/// If the format needs [`format_args!`], the values are the named arguments only, and a last group
-/// has the arguments for it: `[(a0) (a1 name)]`.
+/// For example, `[next!] [context] "{id} {}" ms` becomes `next!(context ("{id} {}") [(a0 ms) (a1
+/// id)] [("id" displayed a1) ("" displayed a0)])`. `context` is passed through unchanged. The first
+/// list binds each argument to a variable. The second has an entry per placeholder: the argument's
+/// name, the function that converts it, and its variable.
+///
+/// If the batcher cannot format the message, it is formatted with [`format_args!`] during the log
+/// call. The second list then has only the named arguments, and a third list has the arguments for
+/// `format_args!`, such as `[(a0) (a1 name)]`.
 #[proc_macro]
 pub fn arrange(input: TokenStream) -> TokenStream {
-    let mut parts = input.into_iter().map(opened);
+    let mut parts = input.into_iter().map(ungroup);
     let [next, mut output, format] = std::array::from_fn(|_| parts.next().unwrap_or_default());
     let mut arguments: Vec<_> = parts.map(Argument::parse).collect();
     let (given, literal) = (arguments.len(), literal(&format));
@@ -79,11 +89,12 @@ pub fn arrange(input: TokenStream) -> TokenStream {
     next.into_iter().chain([group(Delimiter::Parenthesis, output)]).collect()
 }
 
-/// Turns `"ring.dir" fn NAME() {}` into `fn ring_dir() {}`, for the builder's setters.
+/// Names a function after a configuration option, for the builder's setters. For example,
+/// `"ring.dir" fn NAME() {}` becomes `fn ring_dir() {}`.
 #[proc_macro]
 pub fn named_after(input: TokenStream) -> TokenStream {
     let mut tokens = input.into_iter();
-    let option = tokens.next().map(opened).unwrap_or_default().to_string();
+    let option = tokens.next().map(ungroup).unwrap_or_default().to_string();
     let name = option.trim_matches('"').replace('.', "_");
     let rename = |token| match token {
         TokenTree::Ident(old) if old.to_string() == "NAME" => Ident::new(&name, old.span()).into(),
@@ -92,8 +103,9 @@ pub fn named_after(input: TokenStream) -> TokenStream {
     tokens.map(rename).collect()
 }
 
-/// What is in a group; a part of a macro by example is one, too.
-fn opened(part: TokenTree) -> TokenStream {
+/// Returns the tokens inside a group, or the token itself if it is not a group. This also unwraps
+/// the invisible group in which `macro_rules!` passes a fragment such as `$value:expr`.
+fn ungroup(part: TokenTree) -> TokenStream {
     match part {
         TokenTree::Group(group) => group.stream(),
         other => other.into(),
@@ -104,12 +116,12 @@ fn group(delimiter: Delimiter, tokens: impl IntoIterator<Item = TokenTree>) -> T
     Group::new(delimiter, tokens.into_iter().collect()).into()
 }
 
-/// `[(a) (b)]`.
+/// Wraps each item in parentheses and the whole sequence in brackets, as in `[(a) (b)]`.
 fn list(items: impl Iterator<Item = impl IntoIterator<Item = TokenTree>>) -> TokenTree {
     group(Delimiter::Bracket, items.map(|item| group(Delimiter::Parenthesis, item)))
 }
 
-/// The text that `format` is, if it is one.
+/// Returns the string literal that `format` consists of, or `None` if it is anything else.
 fn literal(format: &TokenStream) -> Option<TokenTree> {
     let mut tokens = format.clone().into_iter();
     match (tokens.next()?, tokens.next()) {
@@ -134,9 +146,10 @@ fn is_assignment(tokens: &[TokenTree]) -> bool {
 
 /// A format argument.
 struct Argument {
-    /// Empty for a positional argument.
+    /// The argument's name without any `r#` prefix, or empty for a positional argument.
     name: String,
-    /// The name as it was written.
+    /// The identifier before the `=`, as the caller wrote it. It is `None` for a positional
+    /// argument, and for a variable that the format string captures.
     label: Option<TokenTree>,
     value: TokenStream,
 }
