@@ -13,26 +13,27 @@ use crate::slots::control::{self, CONTROL_FILE, Request};
 use crate::sys::directory::Directory;
 use crate::sys::{file, uptime};
 
-/// Processes read the file once a second.
+/// How long to wait for processes to confirm a request. They read the control file once a second.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(3);
-/// A process without threads may start them for the change, as a JVM does.
+/// How long to wait for a process that has no background threads yet. It may start them in response
+/// to the request, as a Java process does.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(1200);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The processes of one name, in the given or the default directories.
+/// All processes that share one `name` option, which commands reach through their control files.
 pub(crate) struct Application {
     name: String,
     dirs: Vec<PathBuf>,
     processes: Processes,
 }
 
-/// What a process has done with the latest requests.
+/// How a process has responded to the requests in its control file.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Answer {
     Confirmed,
-    /// It has no background threads yet.
+    /// The process has not started its background threads yet, so it cannot respond.
     Idle,
-    /// With the reason.
+    /// The process cannot apply the requests, for the given reason.
     Refused(String),
     Missing,
 }
@@ -56,7 +57,7 @@ impl Application {
         all
     }
 
-    /// The active requests of all control files.
+    /// Returns the unexpired requests in the application's control files, without duplicates.
     pub(crate) fn requests(&mut self) -> Result<Vec<Request>, String> {
         let mut all = Vec::new();
         for root in self.ring_roots(false) {
@@ -68,7 +69,8 @@ impl Application {
         Ok(all)
     }
 
-    /// Removes the requests with these keys from every control file, and adds `requests`.
+    /// Updates each of the application's control files: removes the requests whose key (the name of
+    /// a setting or action) is in `keys`, then adds `requests`.
     pub(crate) fn replace(&mut self, keys: &[&str], requests: &[Request]) -> Result<(), String> {
         let mut roots = self.ring_roots(!requests.is_empty());
         if roots.is_empty() && !requests.is_empty() {
@@ -84,7 +86,9 @@ impl Application {
         if failures.is_empty() { Ok(()) } else { Err(failures.join("; ")) }
     }
 
-    /// Waits until every process has answered. `is_done` sees the IDs that a process has applied.
+    /// Waits until the running processes have confirmed a request or a timeout passes, and returns
+    /// each process's response. `is_done` is called with the IDs of the requests that a process has
+    /// applied, and returns whether they count as confirmation.
     pub(crate) fn await_answers(
         &mut self,
         is_done: impl Fn(&[&str]) -> bool,
@@ -96,7 +100,7 @@ impl Application {
                 (process, answer)
             };
             let answers = Vec::from_iter(self.running().into_iter().map(answered));
-            // An error may be about the previous file.
+            // Keep waiting after an error too: it may refer to the previous control file.
             let is_open = |(process, answer): &(Process, Answer)| {
                 *answer != Answer::Confirmed && process.control.is_object()
                     || *answer == Answer::Idle && uptime::now() < start + IDLE_TIMEOUT
@@ -108,8 +112,9 @@ impl Application {
         }
     }
 
-    /// The ring directories in which the name runs or has a control file. With `includes_unused`,
-    /// and if there are none, those in which a process may start later.
+    /// Returns the ring directories that hold a running process or a control file of this
+    /// application. If there are none and `includes_unused` is set, returns the `--dir`
+    /// directories, where a process may start later.
     fn ring_roots(&mut self, includes_unused: bool) -> BTreeSet<PathBuf> {
         let mut roots = BTreeSet::from_iter(self.running().into_iter().filter_map(|it| it.root));
         let has_file =

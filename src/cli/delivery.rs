@@ -26,33 +26,36 @@ const SHOW_INTERVAL: Duration = Duration::from_millis(200);
 const RECORDS_PER_CHECK: u64 = 4096;
 /// How long closing waits for the client's threads once everything is acknowledged.
 const CLOSE_DEADLINE: Duration = Duration::from_secs(5);
-/// A wait without a deadline causes a warning after this time without an acknowledgement, and then
-/// once per interval.
+/// If no deadline is set, a warning is printed after this time without an acknowledgement. It is
+/// repeated every `STALL_WARNING_INTERVAL`.
 const STALL: Duration = Duration::from_secs(5);
 const STALL_WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
 /// The refusal reasons that [`Delivery::log`] retries, and which are therefore not losses.
 const RETRIED_REASONS: [&str; 3] = ["ring_full", "spool_full", "starting"];
-/// The refusal reason for records that were read but not accepted before the stop.
+/// The refusal reason in the summary for records that were read from the input, but not logged
+/// before a signal or the deadline stopped the command.
 const STOPPED: &str = "stopped";
 /// How long after a stop signal the records already read are still logged.
 const AFTER_STOP: Duration = Duration::from_secs(1);
 
-/// A client, with the deadlines and progress display of one command's run.
+/// Wraps the client of `ship` or `drain`. It retries log calls while the buffers are full, waits
+/// for acknowledgements until a deadline or signal, and shows progress.
 pub(crate) struct Delivery {
     client: Client,
     clock: Clock,
     start: Moment,
     shown_at: Moment,
     deadline: Option<Duration>,
-    /// When the final wait ends, whatever its progress.
+    /// When to stop waiting for delivery, even if records are still being acknowledged. `None`
+    /// means no such limit.
     ends_at: Option<Moment>,
     is_stopping: Arc<AtomicBool>,
     stopping_since: Option<Moment>,
     is_terminal: bool,
     accepted: u64,
     stopped: u64,
-    /// The number of server responses at the last check, and when that number last changed.
+    /// The number of acknowledged batches at the last check, and when that number last changed.
     answered: (u64, Moment),
     has_given_up: bool,
     stall_warned_at: Option<Moment>,
@@ -90,7 +93,8 @@ impl Delivery {
         }
     }
 
-    /// Limits the time of the whole run.
+    /// Ends the wait for delivery once `limit` has passed since the start, even if records are
+    /// still being acknowledged. `None` means no such limit.
     pub(crate) fn within(self, limit: Option<Duration>) -> Self {
         Self { ends_at: limit.map(|limit| self.start.after(limit)), ..self }
     }
@@ -142,7 +146,8 @@ impl Delivery {
         Ok(())
     }
 
-    /// Stops as a signal would, once the deadline passes without a response.
+    /// Abandons the delivery and sets the stop flag if the deadline has passed without an
+    /// acknowledgement, or if the output pipe is closed.
     fn give_up_if_overdue(&mut self, waiting_since: Moment) {
         if self.is_overdue(waiting_since) {
             self.give_up();
@@ -161,7 +166,8 @@ impl Delivery {
             || self.deadline.is_some_and(|deadline| self.stalled_for(waiting_since) >= deadline)
     }
 
-    /// Whether the output is a standard stream whose reader has left, which is final.
+    /// Returns whether the output is standard output or standard error, and the reader has closed
+    /// the pipe (`EPIPE`). Retrying cannot help then.
     pub(crate) fn is_pipe_closed(&self) -> bool {
         let broken_pipe = io::Error::from_raw_os_error(libc::EPIPE).to_string();
         self.client.stats().sender.receivers.iter().any(|it| {
@@ -214,13 +220,15 @@ impl Delivery {
         stdio::remark(format_args!("{clear_line}logdrive: {message}"));
     }
 
-    /// Counts a record that was read but not logged because of the stop.
+    /// Counts a record that was read from the input but not logged, because the command is
+    /// stopping.
     pub(crate) fn count_stopped(&mut self) {
         self.stopped += 1;
     }
 
-    /// Returns whether logging must end. After a signal, all records already read share one grace
-    /// period, because there may be thousands and each call may block for a second.
+    /// Returns whether no more records may be logged. After a stop signal, logging continues for
+    /// `AFTER_STOP` in total rather than per record, because thousands of records may have been
+    /// read already and each log call may block for a second.
     fn is_over(&mut self) -> bool {
         if !self.is_stopping() || self.has_given_up {
             return self.has_given_up;

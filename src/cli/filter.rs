@@ -159,7 +159,7 @@ mod tests {
     use chrono::FixedOffset;
 
     #[test]
-    fn times_are_understood_as_people_mean_them() {
+    fn since_and_until_resolve_to_the_expected_time_range() {
         let zone = FixedOffset::east_opt(3600).unwrap();
         let utc = |text: &str| DateTime::parse_from_rfc3339(text).unwrap().timestamp_millis();
         // This is 02:30 in the test's time zone.

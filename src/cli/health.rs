@@ -33,7 +33,8 @@ pub(crate) fn parse(problems: &[Value]) -> Vec<Problem> {
     problems.iter().map(parse).collect()
 }
 
-/// Rebuilds what a health check needs, for a process whose version publishes no problems.
+/// Parses the fields that a health check needs from a process's JSON statistics. This is for
+/// processes with an older logdrive version, which do not publish their own list of problems.
 pub(crate) fn snapshot(stats: &Value) -> Snapshot {
     let count = |name| number(stats, name);
     let counts = |group: &str, reasons: &[&'static str]| {

@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn a_text_is_read_however_it_was_saved() {
+    fn gzip_utf16_and_byte_order_marks_are_decoded() {
         let text = "one\r\ntwo € 🦀\n";
         let little = utf16(text, u16::to_le_bytes);
         let saved = [
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn other_bytes_are_kept_and_other_compressions_named() {
+    fn plain_input_is_unchanged_and_unsupported_compression_is_reported() {
         for bytes in [&b""[..], b"\xef", b"\xef\xbb", b"\x1f\x8b", b"\xfd7zip", b"a\xff\xfe\0"] {
             assert_eq!(read(bytes).unwrap(), bytes);
         }

@@ -21,9 +21,9 @@ use crate::sys::file::effective_user;
 use crate::{InstanceId, slots};
 use serde_json::Value;
 
-/// The path of the tmpfs, relative to a root directory.
+/// The path of the shared-memory tmpfs, relative to the root directory of the host or a container.
 const SHARED_MEMORY: &str = "dev/shm";
-/// The prefix of each user's directory on that tmpfs.
+/// The name prefix of each user's default ring directory in `/dev/shm`.
 const USER_PREFIX: &str = "logdrive-";
 /// How often a spool is read if its process publishes no statistics.
 const SPOOL_INTERVAL: Duration = Duration::from_secs(5);
@@ -57,27 +57,30 @@ pub(crate) struct Process {
     pub state: State,
     pub destination: Option<String>,
     pub waiting: Waiting,
-    /// Its `Snapshot::to_json`, at most a second old while it runs. Null if it has published none.
+    /// The process's statistics in the format of `Snapshot::to_json`, at most a second old while it
+    /// runs. Null if it has published none.
     pub snapshot: Value,
     /// A sidecar's unread input: `files`, `bytes`, and the `largest` with `path` and `bytes`.
     pub unread: Value,
-    /// Its answer to the control file; `false` with `control=off`, null if it publishes none.
+    /// The process's response to its control file: an object with the IDs of the `applied` requests
+    /// and any `error`. It is `false` with `control=off`, and null if the process publishes none.
     pub control: Value,
     pub sites: Vec<Site>,
-    /// The calls that `site.rate_max` has suppressed.
+    /// The number of log calls that the rate limit `site.rate_max` has suppressed.
     pub suppressed: u64,
-    /// Its ring directory.
+    /// The ring directory (`ring.dir`) that contains the process's slot.
     pub root: Option<PathBuf>,
     /// When the statistics were published, in Unix milliseconds.
     pub written_ms: u64,
-    /// Most serious first.
+    /// The process's current problems, most serious first.
     pub problems: Vec<Problem>,
 }
 
-/// The device and inode of a ring directory. The path of a container's changes with its processes.
+/// Identifies a ring directory by its device and inode. Its path is not stable, because a
+/// container's directory is reached through `/proc/PID/root` of any process in that container.
 pub(crate) type RootId = (u64, u64);
 
-/// The final statistics of a process whose spool is gone.
+/// The final statistics of a process that has exited and whose spool no longer exists.
 pub(crate) struct Ended {
     pub instance: InstanceId,
     pub name: String,
@@ -100,21 +103,24 @@ struct Published {
     control: Value,
     sites: Vec<Site>,
     suppressed: u64,
-    /// `None` if its version publishes none.
+    /// The problems that the process reports, or `None` if its logdrive version is too old to
+    /// publish them.
     problems: Option<Vec<Problem>>,
 }
 
 /// Scans for processes, and keeps state between scans.
 pub(crate) struct Processes {
     dirs: Vec<PathBuf>,
-    /// The name, root and statistics file of each instance. The files stay open, so that the final
-    /// statistics can be read after they are deleted.
+    /// The client name, ring directory and statistics file of each instance. The files stay open,
+    /// so that the final statistics can be read after they are deleted.
     readers: HashMap<InstanceId, (String, RootId, StatsFileReader)>,
-    /// The directories that the last scan searched or found rings in.
+    /// The ring directories that the last scan searched, or in which it found a process.
     pub roots: BTreeMap<RootId, PathBuf>,
-    /// The backlog read from each spool without current statistics, and when it was read.
+    /// For each spool whose process publishes no statistics: the backlog that was read from the
+    /// spool's files, and when it was read.
     spools: HashMap<InstanceId, (Waiting, Moment)>,
-    /// For the processes that publish no problems.
+    /// The state of the health checks that run here on behalf of processes whose logdrive version
+    /// is too old to publish its own problems.
     health_checks: HashMap<InstanceId, HealthCheck>,
     clock: Clock,
 }
@@ -169,7 +175,8 @@ impl Processes {
         *waiting
     }
 
-    /// Forgets and returns the processes whose statistics file was deleted, in `root` or anywhere.
+    /// Returns the final statistics of the processes whose statistics file was deleted, and stops
+    /// tracking them. If `root` is given, only processes in that ring directory are considered.
     pub(crate) fn take_gone(&mut self, root: Option<RootId>) -> Vec<Ended> {
         let gone = self.readers.extract_if(|_, (_, id, reader)| {
             root.is_none_or(|root| root == *id) && reader.is_removed()
@@ -177,7 +184,9 @@ impl Processes {
         gone.map(|(instance, (name, _, reader))| Ended::read(instance, &name, &reader)).collect()
     }
 
-    /// Processes that are no longer `listed`, but whose statistics file still exists.
+    /// Returns the latest statistics of the processes that an earlier scan found but that are
+    /// missing from `listed`, the result of the latest scan. These are exiting, and `take_gone` has
+    /// not returned them yet.
     pub(crate) fn exiting(&self, listed: &[Process]) -> Vec<Ended> {
         let listed: BTreeSet<InstanceId> = listed.iter().map(|one| one.instance).collect();
         let exiting = self.readers.iter().filter(|(instance, _)| !listed.contains(instance));
@@ -262,7 +271,8 @@ pub(crate) fn busiest_sites<'a>(processes: impl IntoIterator<Item = &'a Process>
     sites::merge(running.flat_map(|process| &process.sites))
 }
 
-/// The calls that `site.rate_max` has suppressed in the running ones among `processes`.
+/// Returns the total number of log calls that the rate limit `site.rate_max` has suppressed in
+/// those of `processes` that are running.
 pub(crate) fn suppressed<'a>(processes: impl IntoIterator<Item = &'a Process>) -> u64 {
     let running = processes.into_iter().filter(|process| process.state == State::Running);
     running.fold(0, |sum, process| sum.saturating_add(process.suppressed))
@@ -296,8 +306,8 @@ fn published(reader: &StatsFileReader) -> Published {
     }
 }
 
-/// Returns the default ring roots, each with the directory that its processes see as `/`. For root,
-/// that includes all users and containers.
+/// Returns the default ring directories to search, each with the directory that its processes see
+/// as `/`, which differs in a container. For the root user, this covers all users and containers.
 fn places() -> Vec<(PathBuf, PathBuf)> {
     let root = PathBuf::from("/");
     if effective_user() != 0 {

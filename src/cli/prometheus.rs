@@ -16,7 +16,8 @@ use serde_json::Value;
 use crate::cli::metrics::Kind::{Counter, Gauge};
 use crate::cli::metrics::{Kind, Page, Sample};
 
-/// Receiver addresses per name whose counters outlive their processes.
+/// The maximum number of server addresses, per client name, for which the counters of exited
+/// processes are kept.
 const ENDED_RECEIVERS_MAX: usize = 256;
 
 /// A group of clients whose statistics are aggregated into one series.
@@ -94,7 +95,8 @@ const REASONS: &[ByReason] = &[
     }),
 ];
 
-/// The metrics for each server of a client.
+/// The metrics that a client has for each server: the metric type, how values of several clients
+/// are combined, the metric name, the help text, and the field in the statistics.
 const OF_RECEIVERS: &[(Kind, Fold, &str, &str, &str)] = &[
     (
         Counter,
@@ -182,7 +184,8 @@ pub(crate) fn of_clients(series: &[Series<'_>]) -> Page {
     page
 }
 
-/// The label and problems of a series. A receiver has no label.
+/// The label (name and value) that identifies a series, and that series' problems. The label is
+/// `None` for the metrics of `logdrive receive`, which has only one series.
 type Problems<'a> = (Option<(&'static str, &'a str)>, &'a [&'a Problem]);
 
 /// Adds each problem to both the metrics and the status page.
@@ -215,7 +218,8 @@ fn add_problems(page: &mut Page, series: &[Problems<'_>]) {
     page.add("queue_blocked_seconds", Gauge, help, queues);
 }
 
-/// Adds the unread input of sidecars.
+/// Adds gauges for the number of files that sidecars follow and the bytes not yet read from them.
+/// Each entry of `unread` has the name and value of its label, and the counts.
 pub(crate) fn add_unread(page: &mut Page, unread: &[((&'static str, &str), Unread)]) {
     let mut add = |name, help, value: fn(&Unread) -> u64| {
         let samples = unread.iter().map(|(label, unread)| {
@@ -276,7 +280,8 @@ fn sums<'a>(objects: impl Iterator<Item = &'a Value>) -> BTreeMap<&'a str, f64> 
     sums
 }
 
-/// Adds the counters of an exited process to the running `sum`.
+/// Adds the JSON statistics of an exited process to `sum`, field by field. Servers are matched by
+/// address. Strings and booleans keep their first value.
 pub(crate) fn add_ended(sum: &mut Value, ended: &Value) {
     match (sum, ended) {
         (Value::Object(sum), Value::Object(ended)) => {

@@ -38,14 +38,15 @@ struct Record<'a> {
 
 type Attribute<'a> = (Cow<'a, str>, Option<Bytes<'a>>);
 
-/// Absent for records of other Kafka producers.
+/// The instance ID and record number that identify a record and, for a loss report, the records
+/// that it declares lost. Records of other Kafka producers have no such identity.
 #[derive(Serialize)]
 struct RecordIdentity {
     instance: String,
     record: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     loss: Option<Loss>,
-    /// The remaining ranges, if the report has several.
+    /// For a loss report with several ranges of lost records, the ranges other than `loss`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     more_losses: Vec<Loss>,
 }
@@ -71,7 +72,7 @@ enum Value<'a> {
     Binary(String),
 }
 
-/// A JSON string cannot hold invalid UTF-8, so such bytes are encoded as base64.
+/// Bytes in JSON: a string if they are valid UTF-8, and otherwise `{"base64": "..."}`.
 #[derive(Serialize)]
 #[serde(untagged)]
 enum Bytes<'a> {

@@ -8,7 +8,8 @@ use serde::{Deserialize, Serialize};
 use crate::cli::units;
 use crate::record::line;
 
-/// The volume of one call site. Unknown parts are empty or 0.
+/// A place in the application's code that logs, and how much it has logged. Fields that are unknown
+/// are empty or 0.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(default)]
 pub(crate) struct Site {
@@ -17,12 +18,13 @@ pub(crate) struct Site {
     pub line: u32,
     pub format: String,
     pub records: u64,
-    /// Before compression.
+    /// The total size of the records before compression.
     pub bytes: u64,
 }
 
 impl Site {
-    /// The location, or else the logger.
+    /// Returns the text that identifies the call site: `file:line` if it is known, otherwise the
+    /// logger's name, otherwise a placeholder.
     pub(crate) fn place(&self) -> String {
         match (self.file.is_empty(), self.logger.is_empty()) {
             (false, _) => format!("{}:{}", self.file, self.line),

@@ -30,13 +30,15 @@ pub(crate) struct Summary {
     lost: u64,
     loss_reports: u64,
     spool_errors: u64,
-    /// Unresolved records, in the spool or still in the rings.
+    /// Records that are neither delivered nor lost yet. They are in the spool or still in the
+    /// rings.
     pub stored: u64,
     bytes_in: u64,
     bytes_wire: u64,
     #[serde(serialize_with = "three_decimals")]
     pub seconds: f64,
-    /// Each instance that logged and its record count, as `verify --expect` takes them.
+    /// The ID and accepted record count of each instance that logged, which are the values for
+    /// `logdrive verify --expect`.
     #[serde(serialize_with = "json::object")]
     instances: Vec<(String, u64)>,
     #[serde(serialize_with = "receivers_json")]
@@ -259,7 +261,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sums_keep_reasons_and_receivers_apart() {
+    fn summaries_are_added_per_reason_and_receiver() {
         let receiver = |address: &str, records| ReceiverStats {
             address: address.to_owned(),
             records,

@@ -18,8 +18,9 @@ pub(crate) struct Defaults {
     pub spool_dir: fn() -> Option<PathBuf>,
 }
 
-/// The defaults of `ship`. Nothing is filtered or dropped, whatever the environment sets for
-/// applications. A blocked call returns after a second, so that a stop signal is noticed.
+/// The client defaults of `logdrive ship`. They keep every record, even if environment variables
+/// meant for applications set a level or a policy that drops records. A blocked log call returns
+/// after a second, so that a stop signal is noticed.
 pub(crate) const SHIP: Defaults = Defaults {
     name: "ship",
     options: "level=trace&spool.full=block&ring.full=block&ring.full_deadline=1s",
@@ -60,9 +61,9 @@ impl Target {
         Ok(config)
     }
 
-    /// Builds the client configuration. In increasing priority, it applies the environment, the
-    /// command's defaults, the URL and `--set`. Only the name and spool directory from the
-    /// environment override the defaults.
+    /// Builds the client configuration, which may have additional destinations. Later sources
+    /// override earlier ones: environment variables, the command's `defaults`, the URL, `spool` and
+    /// `--set`. As an exception, `LOGDRIVE_NAME` and `LOGDRIVE_SPOOL_DIR` override `defaults`.
     ///
     /// # Errors
     ///
@@ -101,7 +102,8 @@ impl Target {
     }
 }
 
-/// Applies [`Config::for_command`], and prints the warnings about the environment once.
+/// Adapts `config` for use by a subcommand with [`Config::for_command`]. The first call also prints
+/// a warning for each environment variable that was ignored.
 pub(crate) fn prepare(config: &mut Config) -> Result<(), ConfigError> {
     static WARNED: Once = Once::new();
     let warnings = config.for_command()?;

@@ -27,26 +27,30 @@ const FILE: &str = "totals.json";
 const FILE_BYTES_MAX: u64 = 16 << 20;
 /// The maximum number of process names per ring directory whose counters are kept.
 const NAMES_MAX: usize = 1_000;
-/// The number of instances remembered in order not to add one twice.
+/// How many of the most recently added instance IDs are remembered, so that no exited process is
+/// counted twice.
 const ADDED_MAX: usize = 4 * ENDED_MAX;
 const LOCK_ATTEMPTS: usize = 50;
 const LOCK_RETRY: Duration = Duration::from_millis(10);
 
-/// The totals of one ring directory.
+/// The summed counters of all exited processes that used one ring directory.
 #[derive(Default, Deserialize, Serialize)]
 pub(crate) struct Totals {
-    /// Summed statistics by process name.
+    /// The summed JSON statistics for each client name.
     pub names: BTreeMap<String, Value>,
     added: VecDeque<String>,
-    /// The number of additions, which shows whether the file or the copy in memory is newer.
+    /// The number of processes added so far. Comparing it shows whether `totals.json` or the copy
+    /// in memory is newer.
     revision: u64,
 }
 
 impl Totals {
-    /// Adds the pending statistics files in `root`, then the processes that `take_gone` reports.
+    /// Adds the counters of newly exited processes and saves the totals. It first adds the
+    /// statistics files that processes have left in `root/@ended`, then the processes that
+    /// `take_gone` returns.
     ///
-    /// With `creates`, also creates `@ended`, so that future processes leave their statistics
-    /// there.
+    /// If `creates` is set, a missing `@ended` directory is created, so that processes leave their
+    /// statistics there from then on.
     pub(crate) fn update(
         &mut self,
         root: &Path,
@@ -82,7 +86,8 @@ impl Totals {
         files.iter().try_for_each(|(path, ..)| remove_if_exists(path)).and(saved)
     }
 
-    /// Adds a process in memory, unless it has been added before.
+    /// Adds the counters of an exited process, unless they were added before. This does not save
+    /// the totals to disk.
     pub(crate) fn add(&mut self, Ended { instance, name, snapshot }: Ended) {
         let instance = instance.to_string();
         let has_room = self.names.len() < NAMES_MAX || self.names.contains_key(&name);
@@ -96,12 +101,14 @@ impl Totals {
     }
 }
 
-/// Returns whether `root` has statistics files that are not yet added.
+/// Returns whether exited processes have left statistics files in the ring directory `root` that
+/// are not yet added to the totals.
 pub(crate) fn has_waiting(root: &Path) -> bool {
     waiting(&root.join(ENDED_DIR)).next().is_some()
 }
 
-/// Lists the pending statistics files, which are named `INSTANCE.NAME`.
+/// Lists the statistics files that exited processes have left in `directory`. Returns the path of
+/// each, with the instance ID and client name from its file name, `INSTANCE.NAME`.
 fn waiting(directory: &Path) -> impl Iterator<Item = (PathBuf, InstanceId, String)> + use<> {
     let entries = fs::read_dir(directory).into_iter().flatten().flatten().take(2 * ENDED_MAX);
     entries.filter_map(|entry| {
@@ -111,10 +118,11 @@ fn waiting(directory: &Path) -> impl Iterator<Item = (PathBuf, InstanceId, Strin
     })
 }
 
-/// A locked `@ended` directory.
+/// An open and locked `@ended` directory, where exited processes leave their final statistics.
 ///
-/// Root uses this in directories of other users. All access therefore goes through open handles, no
-/// symbolic link is followed, and no existing file is written to.
+/// An exporter that runs as root accesses directories that other users control. All access
+/// therefore goes through open handles, no symbolic link is followed, and no existing file is
+/// written to.
 struct Directory {
     handle: File,
     owner: u32,

@@ -167,7 +167,8 @@ fn print_by_time(
     }
 }
 
-/// Prints in logging order per process, and returns the number of unreadable ranges.
+/// Prints the records grouped by process, each group in the order in which it was logged. Returns
+/// the number of corrupt byte ranges found in the segment files.
 fn print_by_process(
     arguments: &Arguments,
     printer: &mut Printer<'_, impl Write>,

@@ -89,7 +89,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     }
     let mut slots_after = slots::find(&arguments.dir)?;
     slots_after.retain(is_selected);
-    let undrained = name_undrained(&slots_after, &Adopter::new(&config.settings()?))?;
+    let undrained = report_undrained(&slots_after, &Adopter::new(&config.settings()?))?;
     // The deadline may pass before all slots are opened, so their files are counted too.
     summary.stored = summary.stored.max(undrained.records);
     let slots: u64 = orphans.values().sum();
@@ -109,11 +109,14 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     Ok(if is_drained { summary.outcome() } else { Outcome::Bad })
 }
 
-/// Returns the configuration that adopts the slots of `name` and redirects them to our URL, unless
-/// they were written for another request path or tenant.
+/// Returns the configuration of a client that adopts the orphaned spools of the application `name`
+/// and sends them to the URL in `config`. It does so by listing their original hosts in
+/// `adoption.former_hosts`. Spools that were written for another HTTP request path or tenant are
+/// not redirected.
 ///
-/// One of several destinations is redirected only if it `is_named`. The others hold copies of its
-/// records, and may redact more.
+/// The spools of a client with several destinations are redirected only if the user selected them
+/// with `--name` (`is_named`). Each holds a copy of the same records, possibly redacted
+/// differently.
 fn of_name(
     config: &Config,
     name: &str,
@@ -140,15 +143,15 @@ fn is_other_route(left: &Destination, own: &Destination) -> bool {
     left.route().is_some() && left.route() != own.route()
 }
 
-/// The totals of the orphans that remain after draining.
+/// The number of orphaned spools that remain after draining, and of the records in them.
 #[derive(Default)]
 struct Undrained {
     slots: u64,
     records: u64,
 }
 
-/// Reports the orphans that still hold records, and returns their totals.
-fn name_undrained(slots: &[FoundSlot], adopter: &Adopter) -> Result<Undrained, Box<dyn Error>> {
+/// Prints a line for each orphaned spool that is not empty after draining, and returns the totals.
+fn report_undrained(slots: &[FoundSlot], adopter: &Adopter) -> Result<Undrained, Box<dyn Error>> {
     let mut undrained = Undrained::default();
     for slot in slots.iter().filter(|slot| slot.owner == Owner::Dead) {
         let view = inspect::spool::read(&slot.spool_dir, slot.instance)?;

@@ -13,7 +13,8 @@ use crate::record::line;
 use crate::slots::control::Request;
 use crate::sys::uptime;
 
-/// How long a request stays valid if this command is killed before it removes it.
+/// How long the dump request in the control file stays valid. The command normally removes the
+/// request itself, so this matters if the command is killed.
 const VALIDITY: Duration = Duration::from_secs(10);
 
 /// Make running processes ship the records in their flight recorders.

@@ -25,9 +25,10 @@ use crate::sys::mutex::Mutex;
 
 /// How often signals and exited processes are checked for.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// Ring directories whose totals are kept in memory, including those of deleted containers.
+/// The exporter keeps the counters of exited processes for each ring directory. Above this number
+/// of directories, it forgets those that no longer exist, such as those of deleted containers.
 const ROOTS_MAX: usize = 4_096;
-/// Call sites per name that are exported.
+/// The number of call sites that are exported for each client name. The busiest are chosen.
 const SITES_MAX: usize = 10;
 /// How often the `--textfile` is rewritten.
 const TEXTFILE_INTERVAL: Duration = Duration::from_secs(10);
@@ -115,7 +116,8 @@ fn replace(path: &Path, text: &str) -> Result<(), String> {
         .map_err(|error| format!("cannot write --textfile {}: {error}", path.display()))
 }
 
-/// Gauges, because they fall when a process exits.
+/// Adds the record and byte counts of the busiest call sites, and the number of rate-limited log
+/// calls. They are gauges because they cover only running processes, and so fall when one exits.
 fn add_sites(page: &mut Page, by_name: &BTreeMap<&str, Vec<&Process>>) {
     let busiest = Vec::from_iter(by_name.iter().flat_map(|(name, processes)| {
         let sites = processes::busiest_sites(processes.iter().copied()).into_iter().take(SITES_MAX);
@@ -149,7 +151,8 @@ impl Exporter {
         self.processes.roots.iter().any(|(id, root)| works(id) && totals::has_waiting(root))
     }
 
-    /// Adds exited processes to the totals and returns the others.
+    /// Scans for processes, adds the final counters of those that have exited to `self.totals`, and
+    /// returns the remaining processes.
     fn collect(&mut self) -> Vec<Process> {
         let mut listed = self.processes.refresh();
         let roots = self.processes.roots.clone();

@@ -1,5 +1,5 @@
-//! `logdrive completion` and `logdrive man`: what shells and manuals want to know, out of the
-//! definitions that the arguments are parsed by.
+//! `logdrive completion` and `logdrive man`: generate shell completion scripts and man pages from
+//! the clap definitions of the arguments.
 
 use std::error::Error;
 use std::io;
@@ -41,7 +41,7 @@ pub(crate) fn complete(
 }
 
 pub(crate) fn print(arguments: &Man, mut command: Command) -> Result<Outcome, Box<dyn Error>> {
-    // Gives the commands their whole names.
+    // Gives each subcommand its full name, including `logdrive`.
     command.build();
     let of = match &arguments.command {
         Some(name) => command

@@ -194,7 +194,8 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, Box<dyn Error>> {
     Ok(Outcome::Good)
 }
 
-/// Logs warnings and deletions until an empty warning arrives.
+/// Logs each message from `warnings`, and the bytes that retention has deleted. An empty message is
+/// the signal to return.
 fn log(warnings: &mpsc::Receiver<String>, observer: &Observer, mut retention: RetentionLog) {
     loop {
         let warning = warnings.recv_timeout(LOG_INTERVAL);
@@ -328,7 +329,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn arguments_are_read_or_explained() {
+    fn arguments_are_parsed_or_rejected_with_advice() {
         assert_eq!(parse_size("256 MiB"), Ok(256 << 20));
         assert!(parse_size("256M").unwrap_err().contains("256MiB"));
         assert_eq!(parse_sync("none"), Ok(Sync::None));

@@ -230,8 +230,8 @@ impl<'a> Shipper<'a> {
         self.append(bytes);
     }
 
-    /// Appends to the current line. An oversized line is truncated to a length that is still
-    /// refused.
+    /// Appends `bytes` to the current line, keeping at most `LINE_BYTES_MAX` bytes. That exceeds
+    /// the largest record, so a truncated line is refused as too large and never sent incomplete.
     fn append(&mut self, bytes: &[u8]) {
         let room = LINE_BYTES_MAX.saturating_sub(self.line.len());
         self.line.extend_from_slice(&bytes[..room.min(bytes.len())]);

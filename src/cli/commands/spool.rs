@@ -55,7 +55,7 @@ pub(crate) struct Arguments {
     set: Vec<String>,
 }
 
-/// A slot with its content, or the reason why it cannot be read.
+/// A slot, with a summary of its spool or the error that prevented reading the spool.
 type Seen = (FoundSlot, Result<SpoolView, String>);
 
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {

@@ -22,7 +22,8 @@ use crate::primitives::stdio;
 const LISTED_MAX: usize = 20;
 /// The interval between checks for records that may still be in flight.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The maximum number of such checks in total, and in a row without file growth.
+/// The maximum number of checks for records that may still be in flight. `QUIET_POLLS_MAX` ends the
+/// wait earlier, after that many consecutive checks in which no file has grown.
 const POLLS_MAX: u32 = 50;
 const QUIET_POLLS_MAX: u32 = 5;
 
@@ -96,7 +97,8 @@ fn total(refused: &[Refused]) -> u64 {
     refused.iter().map(|refused| refused.total).fold(0, u64::saturating_add)
 }
 
-/// The part of `refused`, which is sorted by instance, that belongs to `instance`.
+/// Returns the entries of `refused` that belong to `instance`. `refused` must be sorted by
+/// instance.
 fn refused_by(refused: &[Refused], instance: InstanceId) -> &[Refused] {
     let rest = &refused[refused.partition_point(|it| it.instance < instance)..];
     &rest[..rest.partition_point(|it| it.instance == instance)]

@@ -10,19 +10,22 @@ use crate::pipeline::REJECTED_HEADER;
 use crate::pipeline::relay::Incoming;
 use crate::primitives::ids::{BatchIdentity, InstanceId};
 
-/// Uncompressed bytes at which a batch is sealed. One more record still fits the spool's limit.
+/// The uncompressed size at which a rebuilt batch is closed. It is low enough that the batch still
+/// fits the spool's size limit when its last record exceeds it.
 const BATCH_BYTES: usize = 64 << 10;
 
-/// The batch that is being built: consecutive records of one entry with one key.
+/// The batch that is being rebuilt. It holds consecutive records that come from one stored batch
+/// and have the same partitioning key.
 struct Open {
     entry: Entry,
-    /// The index of its first record in the stored batch.
+    /// The index of this batch's first record within the stored batch that it comes from.
     index: u32,
     identity: BatchIdentity,
     key: Option<Vec<u8>>,
 }
 
-/// Calls `send` with each batch and the location of its records.
+/// Rebuilds batches from the dead letters in `catalogue`. Calls `send` with each batch and with an
+/// `Entry` that locates its records in the dead letter files.
 pub(super) fn for_each(
     catalogue: &Catalogue,
     compressor: &mut Compressor,
@@ -69,7 +72,9 @@ pub(super) fn for_each(
     seal(open, &mut builder)
 }
 
-/// Finds each record's identity. Records of other producers have none and get a new one.
+/// Determines the instance ID and record number under which each dead letter is resent. Records
+/// that logdrive produced keep theirs. Those of other Kafka producers get a random instance ID and
+/// consecutive numbers.
 struct Identities {
     batch: u64,
     foreign_instance: InstanceId,

@@ -16,10 +16,12 @@ use crate::pipeline::ACTIVE_SEGMENT;
 use crate::slots::Owner;
 use crate::sys::file;
 
-/// Ascending ranges of record indexes, by the position of their batch in a file.
+/// The records to keep in a dead letter file. Maps the byte offset of each batch to the ascending
+/// index ranges of the records to keep in it.
 pub(super) type Remaining = BTreeMap<u64, Vec<Range<u32>>>;
 
-/// Excludes other replays until the result is dropped, if the file system has locks.
+/// Locks the directory `root`, so that no other replay can run until the returned file is dropped.
+/// On a file system without locks, it succeeds without locking.
 pub(super) fn lock(root: &Path) -> Result<File, Box<dyn Error>> {
     let dir = File::open(root).map_err(source::error_at(root))?;
     if let Err(TryLockError::WouldBlock) = dir.try_lock() {
@@ -28,7 +30,8 @@ pub(super) fn lock(root: &Path) -> Result<File, Box<dyn Error>> {
     Ok(dir)
 }
 
-/// Renames the active segments, so that their writer starts new ones, and indexes all segments.
+/// Takes the dead letter files over for a replay, and returns an index of their batches. Files that
+/// a process may still append to are renamed first, which makes that process start new ones.
 pub(super) fn claim(letters: &Letters) -> Result<Catalogue, Box<dyn Error>> {
     let mut files = Vec::new();
     for partition in layout::partitions(&letters.dir)? {
@@ -59,7 +62,8 @@ pub(super) fn claim(letters: &Letters) -> Result<Catalogue, Box<dyn Error>> {
     }
 }
 
-/// Atomically reduces a claimed file to the `remaining` records.
+/// Atomically rewrites the dead letter file at `path` so that it holds only the `remaining`
+/// records. Deletes the file if none remain.
 pub(super) fn retain(path: &Path, remaining: &Remaining) -> io::Result<()> {
     if remaining.is_empty() {
         fs::remove_file(path)?;
@@ -88,7 +92,8 @@ fn copy(from: &Path, to: &Path, remaining: &Remaining) -> io::Result<()> {
     writer.into_inner()?.sync_data()
 }
 
-/// Returns `None` for a batch of another producer, which cannot be divided.
+/// Re-encodes `stored` with only the records in the index ranges `records`. Returns `None` if the
+/// batch cannot be split, for example because logdrive did not produce it.
 fn cut(stored: &StoredBatch<'_>, records: &[Range<u32>]) -> Option<Vec<u8>> {
     let unpacked = DecompressedBatch::verified(&stored.header.encode(), stored.body).ok()?;
     let part = unpacked.cut(records, &Rewrite::default(), &mut Compressor::none()).ok()?;

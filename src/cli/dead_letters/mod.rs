@@ -52,8 +52,8 @@ fn find(dir: &Path) -> Result<Vec<Letters>, Box<dyn Error>> {
     Ok(found)
 }
 
-/// Returns the process that may still add dead letters for `instance`. Without a slot, there is
-/// none.
+/// Returns whether the process that holds the slot of `instance` is alive, and so may still add
+/// dead letters. If there is no such slot, the result is `Owner::Dead`.
 fn owner(slots: &[FoundSlot], instance: InstanceId) -> Owner {
     let slot = slots.iter().find(|slot| slot.instance == instance);
     slot.map_or(Owner::Dead, |slot| slot.owner.clone())

@@ -39,7 +39,8 @@ pub(crate) struct Options<'a> {
     pub as_json: bool,
 }
 
-/// Each batch's origin, and its number in the relay if the relay accepted it.
+/// For each replayed batch: where its records are in the dead letter files, and the number that the
+/// relay assigned to it, or `None` if the relay did not accept it.
 type Sent = Vec<(Entry, Option<u64>)>;
 
 pub(crate) fn run(root: &Path, options: &Options<'_>) -> Result<Outcome, Box<dyn Error>> {
@@ -96,7 +97,8 @@ pub(crate) fn run(root: &Path, options: &Options<'_>) -> Result<Outcome, Box<dyn
     Ok(if is_good { summary.outcome() } else { Outcome::Bad })
 }
 
-/// The target's settings, with the spool and any new dead letters under `root`.
+/// Returns the client settings for a replay to `target`. The replay's own spool, and any records
+/// that are rejected again, are stored under `root`.
 fn settings(root: &Path, target: &Target) -> Result<Settings, Box<dyn Error>> {
     let mut config = target.config(&target::SHIP, None)?;
     let rings = config.settings()?.ring.dir.unwrap_or_else(slots::default_root);
@@ -116,9 +118,9 @@ struct Replay {
     is_stopping: Arc<AtomicBool>,
     /// Records read, and their stored bytes.
     read: (u64, u64),
-    /// The numbers of the batches that may be unresolved.
+    /// The numbers that the relay assigned to the batches whose outcome may still be unknown.
     pending: Vec<u64>,
-    /// The number of resolved records, and when it last changed.
+    /// The number of records that were sent or dropped so far, and when that number last changed.
     progress: (u64, Moment),
 }
 
@@ -186,7 +188,8 @@ impl Replay {
         true
     }
 
-    /// Whether all batches are resolved, including those in the spool of an earlier replay.
+    /// Returns whether every batch was delivered or dropped, including those that an interrupted
+    /// earlier replay left in its spool.
     fn is_done(&mut self) -> bool {
         while self.pending.pop_if(|number| self.relay.progress().of(*number).is_some()).is_some() {}
         let sender = self.stats().sender;
@@ -198,7 +201,8 @@ impl Replay {
     }
 }
 
-/// Removes the resolved dead letters from their files. Returns whether that was all of them.
+/// Removes from the dead letter files the records that the replay has delivered or saved as new
+/// dead letters. Returns whether no record remains in those files.
 fn remove_resolved(catalogue: &Catalogue, sent: &Sent, outcomes: &Discarded) -> bool {
     let mut by_file = vec![(files::Remaining::new(), false); catalogue.files.len()];
     for (entry, number) in sent {
@@ -241,7 +245,8 @@ fn snapshot(counters: &Counters, (accepted, bytes_in): (u64, u64)) -> Snapshot {
     }
 }
 
-/// Whether the relay dropped records without saving them as dead letters.
+/// Returns whether the replay lost records, that is, neither delivered them nor saved them as new
+/// dead letters.
 fn has_losses(stats: &Snapshot) -> bool {
     let saved = [DropReason::Rejected, DropReason::TooLarge].map(DropReason::name);
     stats.sender.dropped.iter().any(|(reason, _)| !saved.contains(reason))

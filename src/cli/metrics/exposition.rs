@@ -34,7 +34,8 @@ pub(crate) struct Page {
     families: Vec<Family>,
     /// Sources that cannot work, with the cause. Any entry fails `/ready`.
     pub failed_sources: Vec<String>,
-    /// The banners of the status page, most serious first. These do not affect `/ready`.
+    /// The problems that the status page shows as banners, most serious first. They do not affect
+    /// `/ready`.
     pub problems: BTreeSet<(ProblemKind, String)>,
 }
 
@@ -53,9 +54,10 @@ pub(crate) struct Family {
     pub values: Vec<StoredSample>,
 }
 
-/// A stored sample.
+/// A sample that owns its labels, as a `Page` stores it.
 pub(crate) struct StoredSample {
-    /// The suffix of a histogram's series, or empty.
+    /// For a histogram, the suffix of the metric name: `_bucket`, `_sum` or `_count`. Otherwise
+    /// empty.
     part: &'static str,
     pub labels: Vec<(String, String)>,
     pub value: f64,

@@ -14,7 +14,7 @@ const SAMPLES_MAX: usize = 360;
 /// The limit on chart lines. Further ones are not drawn.
 const LINES_MAX: usize = 500;
 
-/// A metric name and the label of one of its lines.
+/// Identifies a line in a chart: the metric name, and the label values joined by spaces.
 pub(crate) type Key = (String, String);
 
 /// A bounded time series for each chart line.
@@ -23,13 +23,15 @@ pub(crate) struct History {
     times: VecDeque<Moment>,
     /// One value per entry of `times`, or NaN if it is missing.
     lines: BTreeMap<Key, VecDeque<f64>>,
-    /// A number for each process or address, fixed for as long as it has a line.
+    /// A number for each client name or server address, which selects the colour of its lines in
+    /// every chart. It stays the same while the history has any such line.
     numbers: BTreeMap<String, usize>,
 }
 
 impl History {
-    /// Appends a sample from a page. `line_of` maps each value to its chart line, or to `None` if
-    /// it is not drawn. Values in the same line are summed.
+    /// Appends the values in `page` as the sample for the time `now`. `line_of` returns the name of
+    /// the chart line that a value belongs to, or `None` if the value is not drawn. Values of the
+    /// same metric and line are summed.
     pub(crate) fn add(
         &mut self,
         now: Moment,
@@ -81,12 +83,14 @@ impl History {
         }
     }
 
-    /// The number that `line` shares with all lines of the same process or address.
+    /// Returns the number that selects the colour of `line`. All lines of the same client name or
+    /// server address have the same number.
     pub(crate) fn number_of(&self, line: &str) -> Option<usize> {
         self.numbers.get(subject(line)?).copied()
     }
 
-    /// Removes the newest sample if it is less than half an interval old.
+    /// Removes the newest sample if it is less than half a sampling interval old. The status page
+    /// calls this before it adds a current sample, so that the two are not too close together.
     pub(crate) fn forget_newest(&mut self, now: Moment) {
         if self.times.pop_back_if(|at| now.since(*at) < INTERVAL / 2).is_some() {
             for line in self.lines.values_mut() {
@@ -111,7 +115,8 @@ impl History {
     }
 }
 
-/// The first label of a line, unless it is empty.
+/// Returns the first label value in the name of a chart line, such as a client name or server
+/// address, or `None` if it is empty.
 fn subject(line: &str) -> Option<&str> {
     line.split(' ').next().filter(|label| !label.is_empty())
 }
@@ -122,7 +127,7 @@ mod tests {
     use crate::cli::metrics::exposition::{Kind, Sample};
 
     #[test]
-    fn an_hour_is_kept_and_what_is_gone_goes_with_it() {
+    fn samples_and_lines_older_than_an_hour_are_removed() {
         let mut history = History::default();
         for second in 0..SAMPLES_MAX as u64 + 2 {
             let mut page = Page::default();

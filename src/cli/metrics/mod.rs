@@ -34,8 +34,8 @@ use history::History;
 
 /// The limit on concurrent connections. Further ones wait.
 const CONNECTIONS_MAX: usize = 16;
-/// How long a client may take for its request.
-const REQUEST_WITHIN: Duration = Duration::from_secs(10);
+/// How long an HTTP client may take to send the headers of its request.
+const HEADER_READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// The pause after `accept` fails.
 const PAUSE: Duration = Duration::from_millis(100);
 const TEXT: &str = "text/plain; version=0.0.4; charset=utf-8";
@@ -67,8 +67,8 @@ pub(crate) fn serve(
     start().map_err(|error| format!("cannot listen on {address}: {error}"))
 }
 
-/// Like [`serve`], for a process with other work. If `address` is unavailable, it keeps retrying in
-/// the background.
+/// Like [`serve`], but does not fail if `address` cannot be bound. It logs the error and keeps
+/// retrying in the background, so that the process can continue with its main work.
 pub(crate) fn serve_beside(
     address: SocketAddr,
     read: impl Fn() -> Page + Send + Sync + 'static,
@@ -125,7 +125,7 @@ fn start(
                         async { Ok::<_, Infallible>(answer) }
                     });
                     let mut server = http1::Builder::new();
-                    server.timer(TokioTimer::new()).header_read_timeout(REQUEST_WITHIN);
+                    server.timer(TokioTimer::new()).header_read_timeout(HEADER_READ_TIMEOUT);
                     // A connection error affects only that client.
                     let _ended = server.serve_connection(TokioIo::new(socket), service).await;
                     drop(seat);

@@ -35,7 +35,7 @@ fn resident_bytes() -> Option<f64> {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn the_system_tells_both() {
+    fn cpu_time_and_resident_memory_are_available() {
         assert!(super::cpu_seconds().is_some_and(|seconds| seconds < 3_600.0));
         assert!(super::resident_bytes().is_some_and(|bytes| bytes > 1e5));
     }

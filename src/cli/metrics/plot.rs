@@ -14,19 +14,19 @@ const TOP: f64 = 10.0;
 const BOTTOM: f64 = 150.0;
 /// The shortest time span of a chart.
 const SECONDS_MIN: f64 = 60.0;
-/// Grid intervals per axis, at most.
+/// The maximum number of grid intervals on each axis.
 const INTERVALS_MAX: f64 = 5.0;
 const TIME_STEPS: [u32; 6] = [15, 30, 60, 120, 300, 900];
 const COLOURS: [&str; 8] =
     ["#1b6ca8", "#e07b00", "#3f8f5f", "#8e5bb5", "#d1495b", "#2a9d9d", "#8a5a44", "#555555"];
-/// Distinguish lines of the same colour within a chart.
+/// SVG dash patterns, which distinguish lines of the same colour within a chart.
 const DASHES: [&str; 4] = ["none", "6 3", "2 2", "8 2 2 2"];
 
 pub(super) struct Line {
     pub name: String,
-    /// One per sample time; NaN where there is none.
+    /// The line's value at each sample time, or NaN where it has none.
     pub values: Vec<f64>,
-    /// The number shown in the legend.
+    /// The number shown in the legend: the latest value or, in a chart of events, their total.
     pub sum: f64,
     pub colour: usize,
 }
@@ -92,7 +92,8 @@ pub(super) fn draw(
     )
 }
 
-/// A round grid step, and how many steps reach `largest`.
+/// Chooses the grid of the vertical axis. Returns a round step (1, 2 or 5 times a power of ten) and
+/// the number of steps needed to reach `largest`.
 fn scale(largest: f64) -> (f64, u32) {
     let least = (largest / INTERVALS_MAX).max(1.0);
     let power = 10_f64.powf(least.log10().floor());

@@ -12,23 +12,24 @@ use crate::transport::host;
 use crate::cli::metrics::exposition::StoredSample;
 use crate::cli::metrics::history::History;
 
-/// Lines of one chart; the largest are drawn.
+/// The maximum number of lines in one chart. Those with the largest values are drawn.
 const LINES_MAX: usize = 8;
-/// Banners on the page; the most serious are shown.
+/// The maximum number of problems shown as banners on the page. The most serious are shown.
 const BANNERS_MAX: usize = 20;
 const OF_RECEIVERS: &str = "receiver_bytes_total";
 const STYLE: &str = include_str!("web.css");
 
-/// How values become a line.
+/// How a metric's samples are converted into the values that a chart draws.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Shown {
-    /// The values are drawn unchanged.
+    /// The samples are drawn unchanged, as for a gauge.
     Level,
     /// A counter's increase per second.
     Rate,
     /// Like `Rate`, summed over all labels.
     TotalRate,
-    /// A counter's increase per sample, drawn only if it has increased.
+    /// A counter's increase from one sample to the next. The line is omitted if the counter never
+    /// increased.
     Events,
 }
 
@@ -36,7 +37,7 @@ enum Shown {
 struct Chart {
     title: &'static str,
     shown: Shown,
-    /// The metrics, each with the text that precedes its labels in the legend.
+    /// The name of each metric to draw, and the text that describes it in the legend.
     metrics: &'static [(&'static str, &'static str)],
 }
 
@@ -92,7 +93,8 @@ const CHARTS: &[Chart] = &[
     },
 ];
 
-/// Returns the chart line for a sample, which its labels determine, or `None` if no chart shows it.
+/// Returns the name of the chart line that a sample of the metric `name` belongs to, which is made
+/// of the sample's label values. Returns `None` if no chart shows the metric.
 pub(crate) fn line_of(name: &str, stored: &StoredSample) -> Option<String> {
     let mut drawn = CHARTS.iter().flat_map(|chart| chart.metrics);
     drawn.any(|(drawn, _)| *drawn == name).then(|| match stored.labels.as_slice() {
@@ -194,7 +196,8 @@ fn lines(chart: &Chart, history: &History) -> Vec<Line> {
     lines
 }
 
-/// The sum of all lines, where there are any.
+/// Returns a line whose `count` values are the sums of `lines` at each sample time, or `None` if
+/// `lines` is empty.
 fn total(name: &str, colour: usize, count: usize, lines: &[Line]) -> Option<Line> {
     let sum_at = |place| {
         let values = lines.iter().map(|line: &Line| line.values[place]);
@@ -221,7 +224,8 @@ fn rates(times: &VecDeque<Moment>, values: &VecDeque<f64>) -> Vec<f64> {
     std::iter::once(f64::NAN).chain(rates).collect()
 }
 
-/// Returns a counter's increase between samples. A missing value counts as 0.
+/// Returns a counter's increase from each sample to the next. A counter that was missing (NaN) in
+/// the previous sample counts from 0.
 fn rises(values: &VecDeque<f64>) -> Vec<f64> {
     let known = |value: &f64| if value.is_nan() { 0.0 } else { *value };
     let pairs = values.iter().zip(values.iter().skip(1));
@@ -237,7 +241,7 @@ mod tests {
     use crate::stats::problem::ProblemKind;
 
     #[test]
-    fn a_rate_begins_anew_with_its_count() {
+    fn rates_handle_counter_resets_and_missing_samples() {
         let times = VecDeque::from([0, 2, 4, 6].map(|second| Moment(second * 1_000_000_000)));
         let rates = rates(&times, &VecDeque::from([10.0, 20.0, 4.0, f64::NAN]));
         assert!(rates[0].is_nan() && rates[3].is_nan());
@@ -268,7 +272,7 @@ mod tests {
     }
 
     #[test]
-    fn what_programs_call_themselves_is_no_markup() {
+    fn client_names_are_escaped_in_html() {
         let mut history = History::default();
         let name = "<script>alert(\"1\")</script>&amp;";
         for second in 0..3 {

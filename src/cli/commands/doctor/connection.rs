@@ -43,7 +43,8 @@ impl Probe<'_> {
         Ok(self.keyring.connection_info(connection.now(), self.server)?)
     }
 
-    /// Explains a missing or unintelligible response, unless `cause` already reads "cause; fix".
+    /// Builds the error for a response that is missing or cannot be parsed. It suggests checking
+    /// the protocol, TLS and credentials, unless `cause` already has advice after a semicolon.
     pub(super) fn mismatch(&self, cause: impl std::fmt::Display) -> Box<dyn Error> {
         let cause = cause.to_string();
         if cause.contains("; ") {
@@ -78,7 +79,8 @@ impl Connection {
         Ok(())
     }
 
-    /// Returns no bytes once the server has closed the connection.
+    /// Waits for data from the server and returns it. An empty result means that the server has
+    /// closed the connection.
     pub(super) fn read(&mut self) -> io::Result<Vec<u8>> {
         let mut buffer = vec![0; READ_BYTES];
         let count = self.wait("a response", |socket| {

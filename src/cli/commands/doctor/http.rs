@@ -13,7 +13,8 @@ use crate::outputs::otlp;
 use crate::outputs::session::Answer;
 
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
-/// How Elasticsearch, Splunk, ClickHouse and Loki reject an authorized request without records.
+/// Phrases in the errors that Elasticsearch, Splunk, ClickHouse and Loki return for a request
+/// without records. They show that the request was authorized, so the check passes.
 const NO_RECORDS: [&str; 4] =
     ["request body is required", "no requests added", "no data", "at least one valid stream"];
 /// Index settings that block writes.
@@ -55,7 +56,7 @@ pub(super) fn check(probe: &Probe<'_>, connection: &mut Connection, api: Api) ->
     let reason = failure.and_then(Answer::reason).unwrap_or_default();
     let fix = match response.status {
         _ if failure.is_none() => None,
-        400 | 422 | 500 if NO_RECORDS.iter().any(|it| says(&text, it)) => None,
+        400 | 422 | 500 if NO_RECORDS.iter().any(|it| contains_phrase(&text, it)) => None,
         400 | 422 => {
             let doubt = format!("a request without records got {reason}");
             return Ok(Verdict { doubt: Some(doubt), ..Verdict::default() });
@@ -76,15 +77,18 @@ pub(super) fn check(probe: &Probe<'_>, connection: &mut Connection, api: Api) ->
     Ok(Verdict::default())
 }
 
-/// Matches whole words, so that "no data" is not found in "no database".
-fn says(text: &str, phrase: &str) -> bool {
+/// Returns whether `text`, ignoring its case, contains `phrase` with no letter directly after it.
+/// This keeps "no data" from matching "no database".
+fn contains_phrase(text: &str, phrase: &str) -> bool {
     text.to_ascii_lowercase()
         .split(phrase)
         .skip(1)
         .any(|rest| !rest.starts_with(char::is_alphabetic))
 }
 
-/// The setting that blocks the index. Best effort: a writer may not be allowed to read settings.
+/// Returns the name of the Elasticsearch setting that blocks writes to the index, if there is one.
+/// Also returns `None` if the settings cannot be read, which a user who may write is not always
+/// allowed to do.
 fn index_block(probe: &Probe<'_>, head: &Head, bulk_target: &str) -> Option<&'static str> {
     if !probe.settings.by_name.contains(&("elasticsearch.index", "topic".to_owned())) {
         return None;

@@ -39,10 +39,11 @@ const NOWHERE: &str = "receivers://localhost/doctor";
 /// Followed by 16 random hexadecimal digits, this is the name of the client that is opened.
 const CLIENT_PREFIX: &str = "doctor-";
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Lets the client's threads stop before their files are deleted.
+/// How long to wait for the threads of the test client to stop before its files are deleted.
 const CLOSE_DEADLINE: Duration = Duration::from_millis(500);
-/// The tmpfs space that one process may need for bursts.
-const ROOM: u64 = 20 << 20;
+/// The free tmpfs space, in bytes, that one process may need for bursts of records. The check
+/// reports a ring directory with less.
+const TMPFS_FREE_BYTES_MIN: u64 = 20 << 20;
 const MEBIBYTE: u64 = 1 << 20;
 
 /// Check this host and a destination for problems that prevent delivery.
@@ -78,7 +79,7 @@ pub(crate) struct Arguments {
 struct Findings {
     text: String,
     is_ill: bool,
-    /// Servers that need a test record of their own.
+    /// The servers whose check was inconclusive. With `--send`, each gets its own test record.
     doubted: BTreeSet<(String, u16)>,
 }
 
@@ -168,7 +169,7 @@ fn check_destination(
     Ok(findings)
 }
 
-/// Whether `name` is that of a client that this command has opened.
+/// Returns whether `name` has the form that `doctor` gives to its temporary test clients.
 pub(crate) fn is_client_name(name: &str) -> bool {
     let nonce = name.strip_prefix(CLIENT_PREFIX).unwrap_or_default();
     nonce.len() == 16 && nonce.bytes().all(|byte| byte.is_ascii_hexdigit())
@@ -214,7 +215,8 @@ fn check_client(
     Ok(opened?)
 }
 
-/// Shows how an endpoint URL was understood. Query values may be secret.
+/// For an HTTP output, adds a note with the payload format and request path that follow from the
+/// URL. Query parameters are listed without their values, which may be secret.
 fn describe_request(findings: &mut Findings, settings: &Settings) {
     let Some(api) = Api::of(settings.target.scheme) else { return };
     let (topic, request) = (&settings.topic, &settings.http.request);
@@ -249,12 +251,12 @@ fn check_directories(findings: &mut Findings, settings: &Settings) {
             .bad(format!("cannot access {}; set ring.dir to another directory", rings.display()));
     };
     let (place, free) = (rings.display(), system.free_bytes / MEBIBYTE);
-    match (system.is_tmpfs(), system.free_bytes < ROOM) {
+    match (system.is_tmpfs(), system.free_bytes < TMPFS_FREE_BYTES_MIN) {
         (true, false) => findings.good(format!("rings in {place}: {free} MiB free")),
         (_, true) => findings.bad(format!(
             "rings in {place}: only {free} MiB free, {} MiB needed; use --shm-size=256m in \
              Docker, or an emptyDir with medium: Memory in Kubernetes",
-            ROOM / MEBIBYTE
+            TMPFS_FREE_BYTES_MIN / MEBIBYTE
         )),
         (false, false) => findings.note(format!(
             "rings in {place}: not on tmpfs, so log calls may stall; set ring.dir to a tmpfs"
@@ -280,7 +282,8 @@ fn check_directories(findings: &mut Findings, settings: &Settings) {
     }
 }
 
-/// A spool that fills its volume continues in memory, where a crash loses the newest records.
+/// Compares the spool quota with the size and free space of the file system that holds `dir`. If
+/// the spool fills the file system, new batches are kept in memory, where a crash loses them.
 fn compare_quota(findings: &mut Findings, settings: &Settings, dir: &Path, system: &FileSystem) {
     let place = format!("spool in {}: {} MiB free", dir.display(), system.free_bytes / MEBIBYTE);
     let volume = Volume::new(system, settings);

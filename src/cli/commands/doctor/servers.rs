@@ -21,11 +21,11 @@ const SERVERS_MAX: usize = 2048;
 
 type Server = (String, u16);
 
-/// The check of one destination.
+/// The parameters for checking every server of one destination.
 pub(super) struct Check<'a> {
     pub settings: &'a Settings,
     pub timeout: Duration,
-    /// Whether a test record follows.
+    /// Whether `--send` was given, so that a test record is sent after these checks.
     pub sends: bool,
 }
 
@@ -64,7 +64,8 @@ impl Check<'_> {
         Ok(())
     }
 
-    /// Waits for the token command and for service discovery.
+    /// Returns the credentials and the servers to check, including standby hosts. Waits up to the
+    /// timeout for `sasl.token_command` and service discovery, if they are configured.
     fn discover(&self, findings: &mut Findings) -> Result<(Keyring, Vec<Server>)> {
         let (mut poller, clock) = (Poller::new()?, Clock::start());
         let deadline = clock.moment().after(self.timeout);
@@ -152,7 +153,8 @@ fn request(probe: &Probe<'_>, connection: &mut Connection) -> Result<Verdict> {
     }
 }
 
-/// Syslog has no requests. A server confirms delivery by closing the connection after the client.
+/// Checks a syslog server. Syslog has no responses, so this closes the sending side of the
+/// connection and expects the server to close its side without sending data.
 fn syslog(connection: &mut Connection) -> Result<Verdict> {
     connection.shutdown()?;
     match connection.read()?.is_empty() {

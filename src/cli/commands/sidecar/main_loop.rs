@@ -85,7 +85,9 @@ impl Running {
     }
 }
 
-/// Stops the pipelines in parallel, so that one outage does not use up the others' grace period.
+/// Stops all pipelines and returns `Good` if they delivered everything. They stop in parallel, so
+/// that an unreachable destination does not use up the shutdown time of the others. `drains` is the
+/// `--drain-on-exit` flag.
 fn stop_all(pipelines: Vec<Pipeline>, drains: bool) -> Outcome {
     thread::scope(|scope| {
         let threads: Vec<_> =

@@ -22,12 +22,13 @@ use crate::primitives::service;
 /// The interval between scans. An orphan is recovered only if the next scan still finds it, which
 /// gives its program time to restart.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// The maximum number of recovering clients.
+/// The maximum number of temporary clients that deliver orphaned spools at the same time.
 const CLIENTS_MAX: usize = 8;
 /// How long to wait for the threads of a client that has delivered everything.
 const CLOSE_DEADLINE: Duration = Duration::from_secs(1);
 
-/// A client name and the root directory of its spools.
+/// Identifies the orphaned spools that one temporary client recovers: the `name` option of the dead
+/// processes, and the directory that contains their spools.
 type SpoolKey = (String, PathBuf);
 
 /// The recovering clients and the orphans seen so far.
@@ -36,7 +37,8 @@ pub(crate) struct OrphanRecovery {
     scanned_at: Moment,
     /// The orphaned slots that the last scan found.
     orphaned: BTreeSet<InstanceId>,
-    /// The slots for which a client was already started. A second one would not adopt them either.
+    /// The orphaned slots for which a client was already started. They are not tried again, because
+    /// a second client would fail to adopt them too.
     tried: BTreeSet<InstanceId>,
     clients: BTreeMap<SpoolKey, Client>,
 }
@@ -89,8 +91,9 @@ impl OrphanRecovery {
         }
     }
 
-    /// Recovers the orphans with the destination of `settings`. It skips the names in `own`,
-    /// because the sidecar's pipelines adopt those themselves.
+    /// Finds the orphaned spools whose destination matches `settings` and adds them to `orphaned`.
+    /// Starts a temporary client for those that the previous scan found too. Skips the client names
+    /// in `own`, because the sidecar's pipelines adopt those spools themselves.
     fn scan(
         &mut self,
         config: &Config,

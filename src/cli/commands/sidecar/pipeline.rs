@@ -31,7 +31,7 @@ const FINISH_TIMEOUT: Duration = Duration::from_secs(1);
 const FINISH_POLL: Duration = Duration::from_millis(10);
 
 pub(super) struct Pipeline {
-    /// Empty for the default destination.
+    /// The destination's name in the configuration file, or empty for the default destination.
     pub name: String,
     pub plan: ClientPlan,
     client: Client,
@@ -149,7 +149,9 @@ impl Pipeline {
         }
     }
 
-    /// Reads files to their end for a limited time. Returns false if a drain is incomplete.
+    /// Gives the followed files a limited time to be read to their end, then stops reading.
+    /// `drains` is the `--drain-on-exit` flag. Returns false only if it is set and some input was
+    /// not read.
     fn finish_files(&self, drains: bool) -> bool {
         let timeout = if drains { self.close_deadline } else { FINISH_TIMEOUT };
         let deadline = self.clock.moment().after(timeout);
@@ -177,7 +179,8 @@ impl Pipeline {
         !is_cut_short && problem.is_none()
     }
 
-    /// Stops the sources and flushes. Returns whether everything was delivered.
+    /// Stops the sources, closes the client and logs a summary. Returns whether all records were
+    /// delivered and, with `drains` (`--drain-on-exit`), all files were read to their end.
     pub(crate) fn stop(mut self, drains: bool) -> bool {
         let is_read = self.finish_files(drains);
         self.journal = None;

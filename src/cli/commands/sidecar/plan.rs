@@ -21,9 +21,11 @@ use crate::sidecar::journal::Journal;
 use crate::sidecar::listen::{Listen, Protocol};
 use crate::transport::local::LocalTarget;
 
-/// The sidecar's default options. A checkpoint must not be more durable than its records, and log
-/// files survive a reboot, so the spool is on disk and synced. The rings are small because sources
-/// bypass them.
+/// The sidecar's default options.
+///
+/// The spool is on disk and synced, because log files survive a reboot: a checkpoint that outlived
+/// the spooled records would make the sidecar skip their lines. The rings are small because the
+/// sidecar's sources do not write to them.
 const SIDECAR: Defaults = Defaults {
     name: "sidecar",
     options: "level=trace&spool.full=block&spool.sync=batch&ring.bytes_max=1MiB",
@@ -40,7 +42,7 @@ pub(crate) type Plan = BTreeMap<String, Destination>;
 /// One pipeline's client settings and sources.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Destination {
-    /// If these change in a reload, the pipeline is restarted.
+    /// The client's settings. If a configuration reload changes them, the pipeline is restarted.
     pub client: ClientPlan,
     /// Files to follow.
     pub files: Vec<Tail>,
@@ -123,7 +125,8 @@ fn read_file(path: &Path) -> Result<File, Box<dyn Error>> {
         .map_err(|error| format!("{}{}", error.to_string().trim_end(), fix(&error, &text)).into())
 }
 
-/// The fix for a common mistake in the TOML `text`, as a suffix for the error.
+/// Returns a hint to append to the message of `error`, which came from parsing the TOML `text`. The
+/// hint is empty unless the error is a common mistake.
 fn fix(error: &toml::de::Error, text: &str) -> String {
     let message = error.message();
     let rest = error.span().and_then(|span| text.get(span.start..)).unwrap_or_default();
@@ -213,8 +216,10 @@ fn plan(file: File) -> Result<Plan, Box<dyn Error>> {
     Ok(plan)
 }
 
-/// Renames a destination to `NAME-destination` if it would share checkpoints with an earlier one.
-/// Others keep a shared name, under which their spools and checkpoints are stored.
+/// Ensures that no two destinations that follow files share their checkpoints, which are stored by
+/// spool directory and client name. If two would, the later one gets its destination name appended
+/// to its client name. All other client names stay unchanged, so that existing spools and
+/// checkpoints are still found.
 fn separate_checkpoints(plan: &mut Plan) -> Result<(), Box<dyn Error>> {
     let mut taken = Vec::new();
     for (label, destination) in plan.iter_mut().filter(|(_, it)| !it.files.is_empty()) {

@@ -8,7 +8,7 @@ use crate::cli::commands::top::row::Row;
 use crate::cli::json::number;
 use crate::cli::{sites, units};
 
-/// Call sites in the details of a process.
+/// The maximum number of call sites shown in the detail view of a process.
 const SITES_MAX: usize = 5;
 
 /// Returns the lines that describe the process, its losses by reason and its servers.

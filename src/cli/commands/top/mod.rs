@@ -23,7 +23,8 @@ use crate::cli::commands::top::table::Order;
 use crate::cli::processes::{Processes, State};
 use crate::primitives::stdio;
 
-/// The time between the two samples that a rate needs. Processes publish once a second.
+/// How long to wait between the two samples from which rates are computed when the table is printed
+/// only once. It must cover an update of the statistics, which processes publish once a second.
 const RATE_INTERVAL: Duration = Duration::from_millis(2_100);
 
 /// Show throughput, backlog and losses of all logdrive processes on this host.

@@ -104,7 +104,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_rate_is_of_the_time_between_two_words_of_the_program() {
+    fn rates_use_the_time_between_two_published_samples() {
         let before = Counted { at_ms: 10_000, accepted: 100, delivered: 90 };
         let now = Counted { at_ms: 12_000, accepted: 300, delivered: 90 };
         assert_eq!(now.rates_since(&before), Rates { accepted: 100.0, delivered: 0.0 });

@@ -12,14 +12,15 @@ use crate::cli::units;
 
 /// The minimum width of the name column.
 const NAME_WIDTH_MIN: usize = 12;
-/// Problems listed above the table.
+/// The maximum number of problems listed above the table.
 const PROBLEMS_MAX: usize = 6;
 
 /// A column after the name.
 struct Column {
     title: &'static str,
     width: usize,
-    /// Returns the cell's text and its sort key. Larger keys come first.
+    /// Returns the cell's text and sort key, given the row and the current time in Unix
+    /// milliseconds. Rows with larger keys come first.
     cell: fn(&Row, u64) -> (String, f64),
 }
 
@@ -92,7 +93,8 @@ pub(crate) fn lines(
     (head, lines.collect())
 }
 
-/// The most serious problems. Processes with the same destination share a line.
+/// Returns one line for each of the most serious problems. Identical lines are merged, such as
+/// those of several processes that cannot reach the same server.
 fn problems(rows: &[&Row]) -> Vec<String> {
     let mut problems = BTreeSet::new();
     for Row { process, .. } in rows {
