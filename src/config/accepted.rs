@@ -71,7 +71,7 @@ pub(super) const HTTP_HEADERS: Kind = Kind::Text(
 pub(super) const PROXY: Kind =
     Kind::Text("`http://host:port`, without credentials", |text| parse_proxy(text).is_some());
 
-/// RFC 7628, section 3.1.
+/// Accepts SASL OAUTHBEARER extensions, as defined in RFC 7628, section 3.1.
 pub(super) const SASL_EXTENSIONS: Kind = Kind::Text(
     "comma-separated `name=value` pairs in ASCII, at most 4096 bytes; names are letters, not `auth`",
     |text| {
@@ -89,8 +89,9 @@ pub(super) const SASL_EXTENSIONS: Kind = Kind::Text(
 pub(super) const PLACES: Kind =
     Kind::Text("a comma-separated list of hosts", |text| text.split(',').all(is_place));
 
-/// The limits ensure that a slice of minimal records, each with all attributes, still fits a spool
-/// segment.
+/// Accepts the value of the `attributes` option, whose pairs are added to every record. Their
+/// number and size are limited so that a full slice of tiny records still fits in a spool segment
+/// once the attributes are added.
 pub(super) const ATTRIBUTES: Kind = Kind::Text(
     "up to 32 pairs such as `service:shop,host:web1`, at most 512 bytes, without quotes, \
      backslashes or control characters",

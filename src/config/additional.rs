@@ -8,13 +8,16 @@ use crate::config::error::{ConfigError, excerpt};
 use crate::config::option::{DESTINATION_PREFIX, OptionSpec};
 
 pub(super) const NAME_BYTES_MAX: usize = 32;
-/// Names the main destination in messages.
+/// The name by which messages refer to the main destination, the one in the client's URL.
 pub(super) const MAIN: &str = "main";
 
-/// The groups of the option table that a destination inherits.
+/// The option groups in `table.rs` whose values an additional destination inherits from the main
+/// one.
 pub(super) const INHERITED: [&str; 4] = ["Client", "Ring", "Batch", "Spool"];
 
-/// Splits `destination.NAME.OPTION`. The URL has the option [`URL`], however it is spelled.
+/// Splits an option name of the form `destination.NAME.OPTION` into `NAME` and `OPTION`, or returns
+/// `None` for any other name. For `destination.NAME` and `destination.NAME.to`, which set the
+/// destination's URL, the returned option is [`URL`].
 pub(super) fn split(name: &str) -> Option<(&str, &str)> {
     let rest = name.strip_prefix(DESTINATION_PREFIX)?;
     let (name, option) = rest.split_once('.').unwrap_or((rest, URL));
@@ -22,7 +25,8 @@ pub(super) fn split(name: &str) -> Option<(&str, &str)> {
     Some((name, if option == "to" { URL } else { option }))
 }
 
-/// Whether an option acts before records reach a destination.
+/// Returns whether an option applies to the whole client, so that it cannot be set for a single
+/// destination.
 pub(super) fn is_client_wide(spec: &OptionSpec) -> bool {
     match spec.group {
         "Client" => !matches!(spec.name, "topic" | "level"),

@@ -20,10 +20,14 @@ use crate::transport::local::LocalTarget;
 
 /// The suffix of a scheme that uses TLS.
 const TLS_SUFFIX: &str = "+tls";
-/// Separates a place from the digest of its request path, query and tenant.
+/// In a stored destination, separates a host or discovery source from the hash of the HTTP request
+/// path, query and tenant.
 const ROUTE: &str = "/route=";
-/// Precedes a stored local destination. Versions without local outputs parse the result but never
-/// match it. They would adopt a slot whose destination they cannot parse.
+/// The prefix with which a local destination (a file or standard stream) is stored in a slot.
+///
+/// It is for older logdrive versions that have no local outputs. They adopt any slot whose
+/// destination they cannot parse. With this prefix they parse it as a discovery source, which never
+/// matches their own.
 const LOCAL: &str = "receivers://srv=";
 
 /// The destination of a slot's records, in a form that can be stored and compared.
@@ -32,17 +36,19 @@ const LOCAL: &str = "receivers://srv=";
 pub struct Destination {
     scheme: String,
     places: Vec<String>,
-    /// The label of a standard stream, or empty.
+    /// For `stdout://` and `stderr://`, identifies the file, pipe or terminal behind the stream
+    /// (`StandardStream::label`). Empty for other outputs.
     stream: String,
 }
 
-/// Decides which orphans a client may adopt: those of its own destination, even if the list of
-/// hosts has changed.
+/// Decides which orphaned spools a client may adopt: those that were written for its own
+/// destination, even if the list of hosts has changed since.
 #[derive(Clone, Debug)]
 #[doc(hidden)]
 pub struct Adopter {
     own: Destination,
-    /// The destination's previous places, from `adoption.former_hosts`.
+    /// The hosts and discovery sources that the destination used before, from
+    /// `adoption.former_hosts`.
     former: Vec<String>,
     may_give_up_encryption: bool,
     outlives_power_cuts: bool,
@@ -86,7 +92,7 @@ impl Destination {
         }
     }
 
-    /// The text of a slot's `destination` file.
+    /// Returns the text that records this destination in the `destination` file of a slot.
     pub(crate) fn stored(&self) -> String {
         let is_local = matches!(self.scheme.as_str(), "file" | "stdout" | "stderr");
         format!("{}{self}{}", if is_local { LOCAL } else { "" }, self.stream)
@@ -117,12 +123,14 @@ impl Destination {
         is_good.then(|| Self { scheme: scheme.to_owned(), places, stream: String::new() })
     }
 
-    /// Returns the hosts and discovery sources, in the syntax of `adoption.former_hosts`.
+    /// Returns the destination's hosts and discovery sources (such as `srv=NAME`), in the syntax of
+    /// the `adoption.former_hosts` option.
     pub fn places(&self) -> &[String] {
         &self.places
     }
 
-    /// The digest of its request path, query and tenant, unless they are the defaults.
+    /// Returns the hash of the HTTP request path, query and tenant, which select where a server
+    /// stores the records. Returns `None` if they are the defaults.
     pub(crate) fn route(&self) -> Option<&str> {
         Some(self.places.first()?.rsplit_once(ROUTE)?.1)
     }
@@ -145,14 +153,15 @@ impl fmt::Display for Destination {
 }
 
 impl Adopter {
-    /// Creates the rule for a client with `settings`.
+    /// Creates the adopter for a client with `settings`.
     pub fn new(settings: &Settings) -> Self {
         let former = settings.spool.adoption_former_hosts.iter().flat_map(|text| text.split(','));
         let port = settings.target.port();
         let spelled =
             |text: &str| parse_host(text, port).map_or(text.to_owned(), |host| place(&host));
         let own = Destination::of(settings);
-        // A former host never stands for another route: that takes the place's full spelling.
+        // A plain former host matches only spools with our request path, query and tenant, or the
+        // default ones. To match others, the entry must include their `/route=` suffix.
         let former = former.map(spelled).flat_map(|place| [routed(&place, own.route()), place]);
         Self {
             former: former.collect(),
@@ -172,7 +181,7 @@ impl Adopter {
         self.outlives_power_cuts
     }
 
-    /// Returns whether the client may deliver records that were logged for `left`.
+    /// Returns whether the client may adopt an orphaned spool whose destination is `left`.
     pub fn takes(&self, left: &Destination) -> bool {
         let is_one_of = |places: &[String]| left.places.iter().any(|place| places.contains(place));
         let own = &self.own.stream;
@@ -181,7 +190,9 @@ impl Adopter {
         is_own || is_one_of(&self.former) && !self.is_downgrade(left)
     }
 
-    /// Whether `left` has our scheme and one of our places. Its standard stream may be another.
+    /// Returns whether `left`, the destination of an orphaned spool, has this client's scheme and
+    /// shares a host or discovery source with it. For `stdout://` and `stderr://`, this does not
+    /// compare the file, pipe or terminal behind the stream.
     pub(crate) fn shares_url(&self, left: &Destination) -> bool {
         left.scheme == self.own.scheme && left.places.iter().any(|it| self.own.places.contains(it))
     }
@@ -197,13 +208,18 @@ fn place((host, port): &(String, u16)) -> String {
     authority(host, *port)
 }
 
-/// Adds `route` to a place. The result looks like a discovery source, which versions without routes
-/// parse but never match. They would adopt a slot whose destination they cannot parse.
+/// Appends `route`, the hash of the HTTP request path, query and tenant, to the host or discovery
+/// source `place`.
+///
+/// The result starts with `srv=` for the sake of older logdrive versions, which adopt any slot
+/// whose destination they cannot parse. They parse this as a discovery source that never matches
+/// their own.
 fn routed(place: &str, route: Option<&str>) -> String {
     route.map_or(place.to_owned(), |route| format!("srv={place}{ROUTE}{route}"))
 }
 
-/// Returns the place for a file: its absolute path, with separators and control characters escaped.
+/// Returns `file=` and the absolute `path`, which is how a stored destination names a file. Commas,
+/// `%` and all bytes that are not visible ASCII characters are percent-encoded.
 fn file_place(path: &Path) -> String {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     let spelled = path.as_os_str().as_bytes().iter().map(|byte| match byte {
@@ -228,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn each_source_of_receivers_has_a_spelling_that_is_read_back() {
+    fn destinations_round_trip_for_every_discovery_source() {
         let with_file = "discovery=file&discovery.file=/etc/a%2Cb%20c";
         let with_zookeeper = "discovery=zookeeper&discovery.path=/logs";
         let spellings = [
@@ -260,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn an_adopter_takes_what_has_its_protocol_its_security_and_a_host_in_common() {
+    fn adoption_requires_the_same_scheme_and_a_common_host() {
         assert!(takes("receivers://b,c/x", "receivers://a,b/y"), "a list that has changed");
         assert!(!takes("receivers://a:1/x", "receivers://a:2/x"));
         assert!(!takes("kafka://a/x", "receivers://a/x"));
@@ -271,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn former_hosts_lead_anywhere_but_from_tls_to_plain_text() {
+    fn former_hosts_allow_adoption_except_from_tls_to_plain_text() {
         let former = "adoption.former_hosts=Old,older:1";
         assert!(takes(&format!("kafka://new/x?{former}"), "receivers://older:1/x"));
         assert!(takes(&format!("receivers+tls://new/x?{former}"), "receivers://old/x"));

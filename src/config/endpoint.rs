@@ -30,7 +30,8 @@ impl Api {
         }
     }
 
-    /// The topic if neither the URL nor an option has one. An index must be named.
+    /// Returns the topic to use if neither the URL nor an option sets one. Elasticsearch has no
+    /// default, because the user must name the index.
     pub(super) fn default_topic(self) -> Option<&'static str> {
         match self {
             Self::Lines => Some("logs"),
@@ -39,7 +40,8 @@ impl Api {
         }
     }
 
-    /// The request path without configuration, unless it depends on the topic.
+    /// Returns the request path to use if none is configured. Returns `None` for the `http` output,
+    /// whose default path is the topic.
     pub(crate) fn default_path(self) -> Option<&'static str> {
         match self {
             Self::Lines => None,
@@ -48,8 +50,11 @@ impl Api {
         }
     }
 
-    /// Splits a URL path, given without its first slash, into the request path and the topic,
-    /// which may be empty. `is_prefixed` is true for schemes such as `otlp+https`.
+    /// Splits the path of a URL, given without its leading slash, into the HTTP request path
+    /// (`None` for the default) and the topic (empty if there is none).
+    ///
+    /// `is_prefixed` is true for schemes such as `otlp+https`. Their URL is an ordinary HTTP URL,
+    /// so its path is interpreted as an endpoint even if it would be a valid topic name.
     pub(super) fn split(self, path: &str, is_prefixed: bool) -> (Option<String>, &str) {
         let names_topic = decode(path).is_ok_and(|topic| is_topic(&topic));
         if names_topic && !is_prefixed {

@@ -8,8 +8,11 @@ use crate::config::option::{DESTINATION_PREFIX, VARIABLE_PREFIX};
 /// The prefix of every variable of an additional destination.
 const DESTINATION_VARIABLE_PREFIX: &str = "LOGDRIVE_DESTINATION_";
 
-/// Splits a variable into its destination's option prefix and the main destination's equivalent:
-/// `LOGDRIVE_DESTINATION_A_LEVEL` into `destination.a.` and `LOGDRIVE_LEVEL`.
+/// Splits the name of an environment variable into the option prefix of the additional destination
+/// that it configures, and the variable that sets the same option for the main destination.
+///
+/// For example, `LOGDRIVE_DESTINATION_A_LEVEL` yields `destination.a.` and `LOGDRIVE_LEVEL`. Other
+/// variables yield an empty prefix and their own name.
 pub(super) fn split_destination(variable: &str) -> (String, String) {
     let Some(rest) = variable.strip_prefix(DESTINATION_VARIABLE_PREFIX) else {
         return (String::new(), variable.to_owned());
@@ -54,7 +57,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn variables_of_services_are_told_from_mistyped_ones() {
+    fn kubernetes_service_variables_are_distinguished_from_typos() {
         for (variable, value) in [
             ("LOGDRIVE_SERVICE_HOST", "10.0.0.7"),
             ("LOGDRIVE_SERVICE_PORT", "9092"),

@@ -126,7 +126,8 @@ fn suggestion(nearest: &Option<String>) -> String {
     }
 }
 
-/// The known name with the smallest edit distance, if that is at most a third of its length.
+/// Returns the entry of `known` that is most similar to `name`, ignoring case. Returns `None` if
+/// every entry needs more edits than a third of its own length. One edit is always allowed.
 pub(super) fn nearest<'a>(name: &str, known: impl Iterator<Item = &'a str>) -> Option<String> {
     if name.len() > EXCERPT_CHARS_MAX {
         return None;
@@ -161,14 +162,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_far_name_is_not_suggested() {
+    fn a_dissimilar_name_is_not_suggested() {
         let known = || ["linger", "batch.bytes"].into_iter();
         assert_eq!(nearest("LINGR", known()).as_deref(), Some("linger"));
         assert_eq!(nearest("compression", known()), None);
     }
 
     #[test]
-    fn excerpts_cut_at_characters() {
+    fn excerpts_are_truncated_at_character_boundaries() {
         let long = "ä".repeat(500);
         assert_eq!(excerpt(&long).chars().count(), EXCERPT_CHARS_MAX + 3);
         assert_eq!(excerpt("short"), "short");

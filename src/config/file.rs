@@ -31,7 +31,8 @@ fn parse(text: &str) -> Result<Vec<(String, String)>, ConfigError> {
     Ok(entries)
 }
 
-/// The parser bounds the depth of nesting, and with it the recursion here.
+/// Appends each value in `table` to `entries`, under its dotted name with `prefix` in front. The
+/// recursion is bounded, because the TOML parser limits the depth of nesting.
 fn flatten(
     prefix: &str,
     table: &DeTable<'_>,
@@ -88,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn types_that_no_option_has_are_named() {
+    fn errors_name_the_unsupported_toml_type() {
         for (text, expected) in [
             ("linger = 0.5", "linger is a float"),
             ("ring = { full = [1] }", "ring.full is an array"),

@@ -34,7 +34,8 @@ pub(super) fn is_credential(name: &str) -> bool {
     name == "sig" || contains_any(name, &words)
 }
 
-/// Whether a header of this name selects where a server stores records.
+/// Guesses from a header's name whether it selects the tenant, account or index in which a server
+/// stores records, as `X-Scope-OrgID` does.
 fn selects_tenant(name: &str) -> bool {
     let words = ["account", "data", "host", "index", "org", "project", "stream", "tenant", "user"];
     contains_any(name, &words) && !is_credential(name)
@@ -116,7 +117,8 @@ impl HeaderTemplate {
         self.name.eq_ignore_ascii_case(name)
     }
 
-    /// Reads a tenant once, so that a reload cannot redirect spooled records.
+    /// If this header selects a tenant, reads its value from the file or variable now and keeps it.
+    /// A later credential reload then cannot send spooled records to another tenant.
     pub(super) fn pin_tenant(&mut self) -> Result<(), String> {
         if selects_tenant(&self.name) {
             self.literal = self.read()?.value;
@@ -141,7 +143,8 @@ impl HeaderTemplate {
     }
 }
 
-/// Parses `Name:value,Name:value`. A comma that no `Name:` or `Name=` follows is part of a value.
+/// Parses a list of headers such as `Name:value,Name:value`, or returns `None` if it is invalid. A
+/// comma starts a new header only if `Name:` or `Name=` follows it, so values may contain commas.
 pub(super) fn parse(text: &str) -> Option<Vec<HeaderTemplate>> {
     if text.contains(char::is_control) {
         return None;

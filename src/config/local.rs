@@ -5,7 +5,7 @@ use crate::config::percent::decode;
 use crate::outputs::{Scheme, local};
 use crate::transport::local::LocalTarget;
 
-/// The topic unless an option names one. Lines do not show it.
+/// The topic of a local output, unless an option sets one. It does not appear in the output.
 pub(super) const DEFAULT_TOPIC: &str = "logs";
 
 /// Reads a URL without its query. `None` if the scheme is not local.
@@ -22,7 +22,8 @@ pub(super) fn parse(url: &str) -> Result<Option<(&'static Scheme, LocalTarget)>,
     Err(ConfigError::Url(problem.to_owned()))
 }
 
-/// Resolves a relative path now, since the working directory may change.
+/// Parses the path of a `file://` URL. A relative path is made absolute now, since the working
+/// directory may change later.
 fn parse_path(text: &str) -> Result<LocalTarget, ConfigError> {
     let path = decode(text)?;
     let problem = if !["/", "./", "../"].iter().any(|start| path.starts_with(start)) {
@@ -50,7 +51,7 @@ mod tests {
     }
 
     #[test]
-    fn a_local_url_names_a_place_and_needs_no_topic() {
+    fn a_local_url_selects_a_file_or_stream_and_needs_no_topic() {
         let relative = std::env::current_dir().unwrap().join("logs/a.log");
         for (url, place) in [
             (
@@ -70,7 +71,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_named() {
+    fn errors_explain_invalid_local_urls() {
         for (url, expected) in [
             ("file://var/log/a.log", "expected file:///ABSOLUTE/PATH"),
             ("file:///var/log/", "names a directory"),
@@ -90,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn a_spool_is_recovered_only_for_its_own_place() {
+    fn a_spool_is_recovered_only_for_the_same_local_destination() {
         let urls = ["file:///a%2Cb", "file:///b", "stdout://", "stderr://"];
         let adopters = urls.map(|url| Adopter::new(&settings(url).unwrap()));
         for (url, owner) in urls.iter().zip(&adopters) {

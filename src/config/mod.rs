@@ -95,15 +95,18 @@ pub struct Config {
     groups: Groups,
     target: Option<Target>,
     otel: otel::Otel,
-    /// The source that set each option, or [`URL`] for the target. Defaults have no entry.
+    /// Which source (file, environment, URL and so on) set each option, by option name. The key
+    /// [`URL`] stands for the scheme and hosts. Options that have their default value have no
+    /// entry.
     sources: BTreeMap<&'static str, ConfigSource>,
     /// The destinations that `destination.NAME` has added.
     additional: Vec<(String, Config)>,
-    /// For an additional destination: the options that it sets instead of inheriting them.
+    /// The options that an additional destination sets itself instead of inheriting them from the
+    /// main destination. `None` in the configuration of the main destination.
     overrides: Option<Vec<(&'static str, String)>>,
 }
 
-/// Where a value comes from, in order of increasing precedence.
+/// Where an option's value comes from, in order of increasing precedence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum ConfigSource {
     Otel,
@@ -256,14 +259,18 @@ impl Config {
         self.groups.client.warning_sink = WarningSink::Callback(Callback::new(callback));
     }
 
-    /// For bindings: queues warnings for `Client::take_warnings`, and calls `notify` for each.
+    /// Makes the client queue its warnings for `Client::take_warnings`, and call `notify` for each
+    /// one. This is meant for language bindings.
     #[doc(hidden)]
     pub fn poll_warnings(&mut self, notify: impl Fn() + Send + Sync + 'static) {
         self.groups.client.warning_sink = WarningSink::Polled(Callback::new(move |()| notify()));
     }
 
-    /// Adapts the configuration for a command, which reports delivery problems itself. Returns the
-    /// warnings about the environment.
+    /// Adapts the configuration for a `logdrive` subcommand. It turns off the client's warnings,
+    /// because subcommands report delivery problems themselves, and ignores `logdrive level` and
+    /// any additional destinations from the environment.
+    ///
+    /// Returns a warning for each environment variable that was ignored.
     #[cfg(feature = "cli")]
     pub(crate) fn for_command(&mut self) -> Result<Vec<String>, ConfigError> {
         let client = &mut self.groups.client;
@@ -333,13 +340,16 @@ impl Config {
         Ok(settings)
     }
 
-    /// Keeps the records of other runs out of a standard stream, and this run's out of theirs.
+    /// Restricts adoption for `stdout://` and `stderr://` to orphaned spools that were meant for
+    /// the very same file, pipe or terminal. The records of one command then never appear in the
+    /// output of another.
     #[cfg(feature = "cli")]
     pub(crate) fn make_stream_private(&mut self) {
         self.groups.local.is_stream_private = true;
     }
 
-    /// Applies the entries of one source. The URL comes first, so that the others override it.
+    /// Sets the options in `entries`, which all come from `source`. URLs are applied first, so that
+    /// the other entries override the options in their query strings.
     fn assign_all(
         &mut self,
         source: ConfigSource,
@@ -394,7 +404,8 @@ impl Config {
         if wins { self.groups.set(spec, value) } else { Groups::default().set(spec, value) }
     }
 
-    /// Returns whether `source` may set the option, and if so records it as the option's source.
+    /// Returns whether `source` may set the option `name`, which it may unless a source with higher
+    /// precedence has set it. If so, records `source` as the option's source.
     fn try_claim(&mut self, name: &'static str, source: ConfigSource) -> bool {
         let holder = self.sources.entry(name).or_insert(source);
         let try_claim = *holder <= source;
@@ -456,7 +467,9 @@ impl Config {
         assigned.map_err(|error| error.at(format!("{DESTINATION_PREFIX}{name}")))
     }
 
-    /// For an additional destination: validates an option, and stores it if its source `wins`.
+    /// Checks that an additional destination may set this option. If the option is otherwise
+    /// inherited, stores the value in `overrides`, provided that no source with higher precedence
+    /// has set it (`wins`). Does nothing for the main destination.
     fn record_override(
         &mut self,
         spec: &'static OptionSpec,
@@ -532,7 +545,9 @@ impl Config {
         Ok(config)
     }
 
-    /// Adds the destinations to the settings of the main one, which then describe the whole client.
+    /// Fills `client.destinations` with the settings of every destination, if there are additional
+    /// ones. `client` holds the main destination's settings, and afterwards describes the whole
+    /// client.
     fn add_destinations(&self, client: &mut Settings) -> Result<(), ConfigError> {
         let mut all = Vec::new();
         for (name, config) in self.additional_destinations()? {

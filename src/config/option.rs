@@ -26,7 +26,7 @@ pub struct OptionSpec {
     pub documentation: &'static str,
     /// Whether errors must omit its value.
     pub(super) is_confidential: bool,
-    /// Says which part of a rejected text is wrong.
+    /// Given an invalid value, returns a description of the part that is wrong, if it can tell.
     pub(super) explain: fn(&str) -> Option<String>,
 }
 

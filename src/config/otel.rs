@@ -1,4 +1,5 @@
-//! OpenTelemetry's standard environment variables, the weakest source of options.
+//! OpenTelemetry's standard environment variables, the source of options with the lowest
+//! precedence.
 //!
 //! They may be meant for another SDK in the process. So they are interpreted only once the
 //! destination is known, and the exporter's variables apply only to the exporter's endpoint.
@@ -31,12 +32,13 @@ impl Otel {
         self.0.insert(variable.to_owned(), Confidential(value.trim().to_owned()));
     }
 
-    /// An empty variable counts as unset.
+    /// Returns the value of `variable`, or `None` if it is unset or empty.
     fn get(&self, variable: &str) -> Option<&str> {
         self.0.get(variable).map(|value| &**value).filter(|value| !value.is_empty())
     }
 
-    /// The name and value of an exporter variable. The one for logs replaces the general one.
+    /// Returns the name and value of `OTEL_EXPORTER_OTLP_LOGS_<suffix>` or, if that is unset, of
+    /// `OTEL_EXPORTER_OTLP_<suffix>`.
     fn exporter(&self, suffix: &str) -> Option<(String, &str)> {
         ["LOGS_", ""].into_iter().find_map(|signal| {
             let variable = format!("OTEL_EXPORTER_OTLP_{signal}{suffix}");
@@ -51,7 +53,8 @@ impl Otel {
         url::parse_otlp_endpoint(text, is_base).map_err(|error| error.at(variable))
     }
 
-    /// The destination of a client whose URL names no host.
+    /// Returns the endpoint that the `OTEL_EXPORTER_OTLP_*` variables set, for a client whose URL
+    /// has no host. Fails if they set none, or select a protocol other than HTTP.
     pub(super) fn destination(&self) -> Result<Url, ConfigError> {
         self.exporter("ENDPOINT").ok_or(ConfigError::NoUrl)?;
         match self.exporter("PROTOCOL") {
@@ -66,7 +69,7 @@ impl Otel {
         }
     }
 
-    /// Fills in what no option has set.
+    /// Applies the `OTEL_*` variables to the options in `config` that no other source has set.
     pub(super) fn apply(&self, config: &mut Config, target: &Target) -> Result<(), ConfigError> {
         let is_otlp = Api::of(target.scheme) == Some(Api::Otlp);
         if is_otlp || config.groups.batch.format == Format::Otel {
@@ -82,7 +85,9 @@ impl Otel {
         Ok(())
     }
 
-    /// Whether every request goes to the exporter's endpoint.
+    /// Returns whether the client sends only to the endpoint that the `OTEL_*` variables name, with
+    /// the same hosts and path, and without discovery or standby hosts. Only then may it use the
+    /// headers and TLS files from those variables.
     fn is_endpoint(&self, config: &Config, target: &Target) -> bool {
         let (transport, request) = (&config.groups.transport, &config.groups.http.request);
         let path = request.path.as_deref().unwrap_or(OTLP_PATH);

@@ -1,4 +1,4 @@
-//! Identifies where on a server the requests of an HTTP output lead.
+//! Identifies the tenant, table or pipeline on a server that an HTTP output's requests select.
 
 use std::os::unix::ffi::OsStrExt;
 
@@ -11,11 +11,13 @@ use crate::config::settings::Settings;
 use crate::config::table::HttpSettings;
 use crate::primitives::sort::Sort;
 
-/// A digest of what selects the tenant, table or pipeline on a server. `None` for the default
-/// request, which is what slots without a route were written for.
+/// Returns a hash of the parts of an HTTP request that select the tenant, table or pipeline on a
+/// server: its path, query and some headers. It is stored in each slot, so that records are not
+/// adopted by a client that would send them elsewhere. Returns `None` if none of those parts is
+/// configured, which matches slots that have no hash.
 ///
-/// It covers where credentials come from but not their values, so that they can be rotated. The
-/// digest is stored in slots: changing it would orphan them.
+/// The hash covers where credentials come from but not their values, so that they can be rotated.
+/// Changing how it is computed would prevent the adoption of existing slots.
 pub(super) fn route(settings: &Settings) -> Option<String> {
     let HttpSettings { request, templates, .. } = &settings.http;
     let mut parts: Vec<Vec<u8>> = request

@@ -51,13 +51,15 @@ pub struct Settings {
     pub tls: TlsSettings,
     /// Authentication.
     pub sasl: SaslSettings,
-    /// The options that outputs look up by name, with their values.
+    /// The names and values of the output-specific options, such as `syslog.format`, which the
+    /// outputs interpret themselves.
     pub by_name: Vec<(&'static str, String)>,
     /// The application's event callback.
     pub on_event: Option<EventCallback>,
     /// If the client has several destinations, the settings of each, with the main one first.
     pub destinations: Vec<Arc<Settings>>,
-    /// Set in the elements of `destinations`.
+    /// Which of the client's destinations these settings describe. It is set only in the elements
+    /// of `destinations`.
     pub role: Option<Role>,
 }
 
@@ -69,16 +71,17 @@ pub struct Role {
     pub client: String,
     /// `NAME` in `destination.NAME`, or `main`.
     pub name: String,
-    /// The main destination has 0.
+    /// The position of this destination in `Settings::destinations`. The main destination is 0.
     pub index: usize,
     /// The number of destinations.
     pub count: usize,
-    /// `None` if it follows the client's level.
+    /// The destination's own minimum severity, or `None` if it uses the client's level.
     pub level: Option<Severity>,
 }
 
 impl Settings {
-    /// Combines the groups with `target`. Returns `None` if there is no topic.
+    /// Builds the settings from the parsed option values and `target`. Returns `None` if no topic
+    /// is set.
     pub(super) fn new(groups: Groups, target: Target) -> Option<Self> {
         let by_name = groups.by_name();
         let Groups { stream, client, ring, batch, spool, session, fleet, .. } = groups;
@@ -113,7 +116,8 @@ impl Settings {
         })
     }
 
-    /// The settings for a later pipeline of the same client, whose standard streams may differ.
+    /// Returns the settings for this client in a forked child. Standard output and standard error
+    /// are identified again, because the child may have redirected them.
     pub(crate) fn for_successor(self: &Arc<Self>) -> Arc<Self> {
         if self.local.stream.is_none() && self.destinations.is_empty() {
             return self.clone();
@@ -129,7 +133,7 @@ impl Settings {
         if self.destinations.is_empty() { std::slice::from_ref(self) } else { &self.destinations }
     }
 
-    /// How many destinations the client of this destination has.
+    /// Returns the total number of destinations of the client that these settings belong to.
     pub(crate) fn destination_count(&self) -> usize {
         self.role.as_ref().map_or(1, |role| role.count)
     }
@@ -142,7 +146,8 @@ impl Settings {
         }
     }
 
-    /// The lowest severity that is enabled whatever `level` is.
+    /// Returns the lowest level that any destination sets for itself, if one does. Log calls of
+    /// that severity must be accepted even if the client's `level` is higher.
     pub fn level_floor(&self) -> Option<Severity> {
         self.destinations.iter().filter_map(|it| it.role.as_ref()?.level).min()
     }
@@ -153,7 +158,7 @@ impl Settings {
         self.session.acknowledgement_deadline.unwrap_or(default)
     }
 
-    /// Whether any destination keeps the types of attributes.
+    /// Returns whether any destination sends attributes with their types, rather than as strings.
     pub fn sends_types(&self) -> bool {
         self.target.scheme.makes_documents
             || matches!(self.batch.format, Format::Otel | Format::Ecs)
@@ -167,7 +172,7 @@ impl Settings {
         hosts.filter_map(|text| host::parse_host(text.trim(), port).ok()).collect()
     }
 
-    /// Returns the factory for the output's protocol sessions.
+    /// Returns the factory that creates the protocol state for each new connection of the output.
     pub fn connect(&self) -> Connect {
         let session = &self.session;
         (self.target.scheme.connect)(session::Options {

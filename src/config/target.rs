@@ -6,7 +6,8 @@ use crate::outputs::session::Routing;
 use crate::transport::host::parse_host;
 
 pub(super) const HOSTS_MAX: usize = 256;
-/// The prefixes of places that are discovery sources. A host name cannot contain `=`.
+/// The prefixes that mark a discovery source in a list of hosts, as in `srv=NAME`. They are
+/// unambiguous, because a host name cannot contain `=`.
 const SOURCES: &[&str] = &["file=", "srv=", "zookeeper="];
 
 /// The protocol and servers of a destination.
@@ -15,7 +16,7 @@ const SOURCES: &[&str] = &["file=", "srv=", "zookeeper="];
 pub struct Target {
     /// The output's protocol and routing.
     pub scheme: &'static Scheme,
-    /// The scheme's routing, as exposed by the public API.
+    /// How batches are assigned to servers. It follows from `scheme`.
     pub mode: TargetMode,
     /// Whether connections are encrypted: the scheme ends in `+tls`.
     pub tls: bool,
@@ -70,7 +71,7 @@ pub(super) fn parse_proxy(url: &str) -> Option<(String, u16)> {
     parse_host(url.trim().strip_prefix("http://")?.trim_end_matches('/'), 80).ok()
 }
 
-/// Returns whether `text` is a valid host or discovery source.
+/// Returns whether `text` is a valid host, or a discovery source such as `srv=NAME` or `file=PATH`.
 pub(super) fn is_place(text: &str) -> bool {
     let is_source = SOURCES.iter().any(|source| text.starts_with(source));
     is_source && !text.contains(char::is_control) || parse_host(text, 1).is_ok()

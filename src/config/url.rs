@@ -18,11 +18,13 @@ use crate::transport::local::LocalTarget;
 /// A URL, taken apart and percent-decoded.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Url {
-    /// Has no hosts for `otlp://`, which takes them from the environment.
+    /// The scheme and hosts. A bare `otlp://` has no hosts, and takes them from the `OTEL_*`
+    /// environment variables.
     pub(super) target: Target,
-    /// Set for a local output, which has no hosts either.
+    /// The file or standard stream of a local output, or `None` for a network output.
     pub(super) place: Option<LocalTarget>,
-    /// Empty if the URL of an HTTP or local output has none.
+    /// The topic from the URL's path. It may be empty for HTTP outputs, and always is for local
+    /// ones.
     pub(super) topic: String,
     pub(super) request: HttpOptions,
     /// Names and values of the query, in their order; no name occurs twice.
@@ -119,8 +121,8 @@ fn split(url: &str) -> Result<[&str; 4], ConfigError> {
     Ok([scheme, authority, path, query])
 }
 
-/// A password may hold an unescaped `/` or `?`, so `@` is safe only in the query of a URL whose
-/// hosts are valid.
+/// Returns whether `url` may contain `user:password@`. A password may have an unescaped `/` or `?`,
+/// so every `@` counts, unless it is in the query of a URL whose hosts are valid.
 fn may_hold_password(url: &str) -> bool {
     let Some((before, _)) = url.split_once('@') else { return false };
     let authority = || Some(before.split_once('?')?.0.split_once("://")?.1.split_once('/')?.0);
@@ -134,7 +136,8 @@ fn request(path: Option<String>, query: String) -> Result<HttpOptions, ConfigErr
     Ok(HttpOptions { path, query, ..HttpOptions::default() })
 }
 
-/// Returns the target, and whether the scheme is a prefix to an HTTP URL, as in `otlp+https`.
+/// Parses the scheme and hosts of a URL. The returned flag is true if the rest is an ordinary HTTP
+/// endpoint URL, as with `otlp+https`, for which the default port is 80 or 443.
 fn parse_target(scheme: &str, authority: &str, path: &str) -> Result<(Target, bool), ConfigError> {
     let lower = scheme.to_ascii_lowercase();
     let (name, tls, is_prefixed) = match (lower.as_str(), lower.split_once('+')) {
@@ -239,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn a_url_is_taken_apart() {
+    fn a_url_is_parsed_into_its_parts() {
         let url = parse(" receivers://h1:9093, H2/app-logs?linger=5ms&codec=lz4\r\n").unwrap();
         let hosts = vec![("h1".to_owned(), 9093), ("h2".to_owned(), 9092)];
         let pair = |name: &str, value: &str| (name.to_owned(), value.to_owned());
@@ -323,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn a_password_is_refused_and_never_repeated() {
+    fn a_password_is_rejected_and_omitted_from_the_error() {
         for url in [
             "kafka://me:secret@h/t",
             "kafka://me:sec/secret@h/t",
@@ -345,7 +348,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_text_makes_it_panic(tail in "\\PC{0,80}") {
+        fn url_parsing_never_panics(tail in "\\PC{0,80}") {
             let _ = parse(&tail);
             let _ = parse(&format!("kafka://{tail}"));
             let _ = parse(&format!("kafka://h/t?{tail}"));

@@ -44,7 +44,8 @@ pub enum Kind {
 pub struct Accepts {
     /// Type and range.
     pub kind: Kind,
-    /// The meaning of 0, or of an empty path.
+    /// If 0 or an empty value leaves the option unset, a description of what that means, such as
+    /// "none". Otherwise `None`.
     pub unset: Option<&'static str>,
 }
 
@@ -105,26 +106,30 @@ impl fmt::Display for Accepts {
     }
 }
 
-/// A type that an option can have.
+/// A Rust type that the value of an option can be parsed into.
 ///
-/// `parse` returns `None` for an invalid text, and [`Accepts`] then describes the valid ones.
+/// `parse` returns `None` for an invalid value. The error message then describes the valid values
+/// with [`Accepts`].
 pub(super) trait Value: Sized {
     /// Whether errors must omit the text.
     const IS_CONFIDENTIAL: bool = false;
 
     fn parse(text: &str, kind: &Kind) -> Option<Self>;
 
-    /// Which part of a rejected text is wrong, for values that have several.
+    /// Describes which part of an invalid value is wrong, for types whose values have several
+    /// parts.
     fn explain(_text: &str) -> Option<String> {
         None
     }
 
-    /// Returns the value as text, for options that outputs look up by name.
+    /// Returns the value as text if the option is specific to one output, which then interprets it
+    /// (see `ByName`). Returns `None` for all other options.
     fn by_name(&self) -> Option<&str> {
         None
     }
 
-    /// Whether the text is the one that stands for "not set".
+    /// Returns whether `text` means that an optional value is not set. By default, that is a size
+    /// or duration of zero.
     fn is_unset(text: &str) -> bool {
         parse_bytes(text) == Some(0) || parse_duration(text) == Some(Duration::ZERO)
     }
@@ -159,8 +164,8 @@ impl Value for u32 {
     }
 }
 
-/// The value of an output-specific option. It is validated and normalized here, and interpreted by
-/// the output.
+/// The value of an output-specific option, such as `syslog.format`. It is validated and normalized
+/// here, but stays a string. The output looks it up by the option's name and interprets it.
 #[doc(hidden)]
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ByName(String);
@@ -388,7 +393,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_number_with_a_known_unit_is_refused() {
+    fn invalid_numbers_and_unknown_units_are_rejected() {
         let sizes =
             ["", "KiB", "64k", "1 0", "-1", "+1", "1.5", ".5KiB", "1.KiB", "1.2.3KB", "0x10"];
         for text in sizes.into_iter().chain(["99999999999999999999", "99999999999TiB", "１"]) {
@@ -410,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn a_unit_that_may_mean_two_things_is_explained() {
+    fn an_ambiguous_unit_gets_a_suggestion() {
         let size = Kind::Bytes(KIB, GIB);
         let expected = "write 2MiB (2097152 bytes) or 2MB (2000000 bytes)";
         assert_eq!(advice("2m", &size).as_deref(), Some(expected));
@@ -432,7 +437,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_displayed_is_read_back(bytes in any::<u64>(), micros in any::<u64>()) {
+        fn displayed_values_round_trip(bytes in any::<u64>(), micros in any::<u64>()) {
             prop_assert_eq!(parse_bytes(&display_bytes(bytes)), Some(bytes));
             let duration = Duration::from_micros(micros);
             prop_assert_eq!(parse_duration(&display_duration(duration)), Some(duration));

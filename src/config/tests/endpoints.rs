@@ -111,7 +111,7 @@ fn a_spool_is_adopted_only_for_the_same_route() {
         ("h/a?http.headers=X-Scope-OrgID:1", "h/a?http.headers=X-Scope-OrgID:2", false),
         ("h/a?http.headers=Key:${file:/a}", "h/a?http.headers=Key:${file:/b}", false),
         ("h/?token=new&http.headers=Key:new", "h/?token=old&http.headers=Key:old", true),
-        // Users a and b; then two passwords of user a.
+        // The credentials are those of users a and b, then two passwords of user a.
         ("h/?http.headers=Auth:Basic YTp4", "h/?http.headers=Auth:Basic Yjp4", false),
         ("h/?http.headers=Auth:Basic YTp4", "h/?http.headers=Auth:Basic YTp5", true),
         ("new/a/b?adoption.former_hosts=h", "h/a/b", true),

@@ -1,4 +1,4 @@
-//! The configuration as its users meet it: sources, precedence, defaults, errors, contradictions.
+//! Tests of the public configuration API: sources, precedence, defaults, errors and conflicts.
 
 use std::collections::BTreeSet;
 use std::io::Write;
@@ -35,7 +35,7 @@ fn with(url: &str, options: &[(&str, &str)]) -> Result<Settings, ConfigError> {
 }
 
 #[test]
-fn every_default_passes_its_own_check_and_the_whole_does() {
+fn defaults_are_valid_individually_and_together() {
     let defaults = Groups::default();
     for spec in OPTIONS {
         if spec.default.is_empty() {
@@ -94,7 +94,7 @@ fn url_parameters_setters_files_and_variables_reach_the_same_field() {
 }
 
 #[test]
-fn a_service_of_our_name_keeps_no_client_from_opening() {
+fn variables_of_a_kubernetes_service_named_logdrive_are_ignored() {
     let mut config = Config::from_url(RECEIVERS).unwrap();
     let pairs = variables([("LOGDRIVE_PORT", "tcp://10.0.0.7:9092"), ("LOGDRIVE_LINGER", "7ms")]);
     config.load_environment(pairs).unwrap();
@@ -121,7 +121,7 @@ fn in_order(order: &[usize]) -> Settings {
 }
 
 #[test]
-fn a_stronger_source_wins_whatever_the_order_of_calls() {
+fn source_precedence_does_not_depend_on_call_order() {
     let orders = [[0, 1, 2, 3], [3, 2, 1, 0], [2, 0, 3, 1]];
     for (sources, millis, host) in
         [(1, 1, "file"), (2, 2, "environment"), (3, 3, "url"), (4, 4, "url")]
@@ -136,7 +136,7 @@ fn a_stronger_source_wins_whatever_the_order_of_calls() {
 }
 
 #[test]
-fn within_one_source_the_later_value_holds() {
+fn the_last_value_wins_within_one_source() {
     let settings = with(RECEIVERS, &[("linger", "1ms"), ("linger", "2ms")]).unwrap();
     assert_eq!(settings.batch.linger, Duration::from_millis(2));
 }
@@ -180,7 +180,7 @@ fn a_refused_value_names_option_value_and_range_and_changes_nothing() {
 }
 
 #[test]
-fn a_weak_source_is_checked_even_where_a_stronger_one_has_spoken() {
+fn overridden_values_are_still_validated() {
     let mut config = Config::from_url("receivers://h/t?linger=1ms").unwrap();
     let error = config.load_environment(variables([("LOGDRIVE_LINGER", "?")])).unwrap_err();
     assert!(error.to_string().starts_with("LOGDRIVE_LINGER: linger: `?`"), "{error}");
@@ -265,7 +265,7 @@ fn contradictions_name_both_options() {
 }
 
 #[test]
-fn what_resolves_a_contradiction_is_accepted() {
+fn options_that_resolve_a_conflict_are_accepted() {
     with(KAFKA, &[("acks", "none"), ("idempotence", "false")]).unwrap();
     with(KAFKA, &[("rebind.records", "1000")]).unwrap();
     with(RECEIVERS, &[("request.timeout", "31s")]).unwrap();
@@ -275,7 +275,7 @@ fn what_resolves_a_contradiction_is_accepted() {
 }
 
 #[test]
-fn without_a_url_there_is_nothing_to_open() {
+fn a_missing_url_is_an_error() {
     assert!(matches!(Config::new().check(), Err(ConfigError::NoUrl)));
     let mut config = Config::new();
     config.set("linger", "1ms").unwrap();
@@ -296,7 +296,7 @@ fn a_missing_or_oversized_file_is_an_error_with_its_path() {
 }
 
 #[test]
-fn errors_leave_the_library_as_configuration_errors() {
+fn config_errors_convert_to_the_configuration_error_code() {
     let error = Error::from(Config::from_url("kafka://h/t?codec=rar").unwrap_err());
     assert_eq!(error.code(), Code::Configuration);
     assert!(error.to_string().contains("none, gzip, snappy, lz4, zstd"), "{error}");
