@@ -9,7 +9,8 @@ use crate::stats::SenderStats;
 
 /// The number of blocked queues that are reported. Those blocked longest are kept.
 pub(crate) const BLOCKED_QUEUES_MAX: usize = 16;
-/// Longer causes are truncated, since they contain a server's text and become metric labels.
+/// The maximum length of `BlockedQueue::cause`. Longer ones are truncated, since they contain text
+/// from a server and are used as metric labels.
 const CAUSE_BYTES_MAX: usize = 256;
 
 /// A topic or partition whose records cannot be delivered, although others may be.
@@ -24,20 +25,22 @@ pub(crate) struct BlockedQueue {
 }
 
 impl fmt::Display for BlockedQueue {
-    /// Writes the queue's name.
+    /// Writes the topic and any partition, as in `topic logs partition 3`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "topic {}", self.topic)?;
         self.partition.map_or(Ok(()), |partition| write!(f, " partition {partition}"))
     }
 }
 
-/// What the sender publishes. [`SenderStats`] is an exhaustive public type and cannot grow.
+/// The statistics and blocked queues that the sender publishes. The queues are not part of
+/// [`SenderStats`], because adding a field to that public struct would be a breaking change.
 #[derive(Debug)]
 pub(crate) struct SenderSnapshot {
     pub stats: SenderStats,
-    /// In any order and of any length; [`BLOCKED_QUEUES_MAX`] are kept.
+    /// All blocked queues, in any order. Only the [`BLOCKED_QUEUES_MAX`] that have been blocked
+    /// longest are reported.
     pub blocked: Vec<BlockedQueue>,
-    /// The time that `blocked_for` refers to.
+    /// When the snapshot was taken. Each queue's `blocked_for` is measured up to this time.
     pub taken_at: Moment,
 }
 
@@ -58,7 +61,8 @@ impl BlockedQueues {
         Self { queues, taken_at }
     }
 
-    /// Returns the queues as of `now`. A sender with nothing to send may sleep without publishing.
+    /// Returns the queues with `blocked_for` advanced to `now`. The snapshot may be old, because a
+    /// sender with nothing to send may sleep without publishing a new one.
     pub(super) fn at(&self, now: Moment) -> Vec<BlockedQueue> {
         let mut queues = self.queues.clone();
         for BlockedQueue { blocked_for, .. } in &mut queues {

@@ -13,13 +13,15 @@ use crate::stats::blocked::BlockedQueue;
 use crate::stats::problem::{Problem, ProblemKind};
 use crate::stats::{OBSTACLES_MAX, ReceiverStats, SenderStats, Snapshot};
 
-/// Shorter interruptions are routine: reconnects, leader elections, metadata requests.
+/// How long delivery must be interrupted before that counts as a problem. Shorter interruptions are
+/// routine: reconnects, leader elections, metadata requests.
 const GRACE: Duration = Duration::from_secs(2);
 /// A backlog that does not move for this long is a problem, even without an error.
 const STALL: Duration = Duration::from_secs(15);
 /// How long a loss remains a problem.
 const LOSS_WINDOW: Duration = Duration::from_secs(300);
-/// Above this usage, the rest of a spool is reserved for WARN and above.
+/// The percentage of its quota at which a spool is reported as full. From there on, the policies
+/// that never drop accepted records admit only WARN and above.
 const FULL_PERCENT: u128 = 90;
 
 /// The input of a health check.
@@ -30,7 +32,8 @@ pub(crate) struct Observation<'a> {
     pub failed_sources: &'a [String],
 }
 
-/// The history that tells a lasting problem from a passing one.
+/// Derives a client's problems from its statistics. It keeps state between checks, to tell lasting
+/// problems from brief interruptions.
 #[derive(Debug, Default)]
 pub(crate) struct HealthCheck {
     /// The number of records sent at the previous check.
@@ -48,7 +51,7 @@ pub(crate) struct HealthCheck {
     losses: RecentCounts,
 }
 
-/// When a condition became true.
+/// The time since which a condition has been true, or `None` while it is false.
 #[derive(Debug, Default)]
 struct Onset(Option<Moment>);
 
@@ -60,7 +63,9 @@ impl Onset {
     }
 }
 
-/// The oldest record of the backlog. Its timestamp is the event's, so it only identifies it.
+/// Tracks how long the same record has been the oldest in the backlog. The record's timestamp
+/// serves only to recognize it: it is the time of the logged event, which may be long before the
+/// record was spooled.
 #[derive(Debug, Default)]
 struct Oldest {
     timestamp_ms: u64,
@@ -69,7 +74,7 @@ struct Oldest {
     retries: u64,
 }
 
-/// Tells which cumulative counters have risen within [`LOSS_WINDOW`].
+/// Tracks when each named counter last increased, to tell whether that was within [`LOSS_WINDOW`].
 #[derive(Debug, Default)]
 pub(crate) struct RecentCounts(BTreeMap<&'static str, (u64, Moment)>);
 
@@ -148,8 +153,9 @@ impl HealthCheck {
         vec![problem]
     }
 
-    /// Returns how long the same record has been the oldest, if there were retries meanwhile. Newer
-    /// records may still be delivered.
+    /// Returns how long the same record has been the oldest in the backlog, or `None` if nothing
+    /// was retried in that time. This detects a record that keeps failing while newer ones are
+    /// delivered.
     fn retried_for(&mut self, sender: &SenderStats, now: Moment) -> Option<Duration> {
         let retries = std::mem::replace(&mut self.retries, sender.retries);
         if sender.oldest_ms != self.oldest.timestamp_ms {
@@ -178,7 +184,8 @@ fn cause(sender: &SenderStats) -> Option<String> {
     join(errors)
 }
 
-/// The servers' latest responses to records, if those were errors.
+/// Lists the servers whose latest failure is an error response to records, rather than a connection
+/// error, each with that error. Returns `None` if there are none.
 fn error_responses(sender: &SenderStats) -> Option<String> {
     let servers = sender.receivers.iter();
     join(servers.filter(|server| server.last_failure.starts_with("topic ")).map(failure))
@@ -217,7 +224,8 @@ impl LossTotal {
         self.kind == WarningKind::Dropped && matches!(self.reason, "rejected" | "too_large")
     }
 
-    /// Describes `count` of these records.
+    /// Returns a message that `count` records were lost for this reason, with advice. For rejected
+    /// records, it includes the server's latest error from `sender`.
     pub(super) fn describe(&self, count: u64, sender: &SenderStats) -> String {
         let Self { kind, reason, .. } = self;
         let text = format!("{} {} ({reason}): {}", kind.name(), records(count), advice(reason));
@@ -261,11 +269,12 @@ fn advice(reason: &str) -> &'static str {
     }
 }
 
-/// A way in which crash safety can be reduced.
+/// A condition under which a crash or restart can lose records, such as a spool that is only in
+/// memory.
 pub(super) struct Hazard {
     kind: ProblemKind,
     pub message: &'static str,
-    /// How often it has occurred.
+    /// How many times the condition has arisen. It is 0 or 1 for a permanent condition.
     pub total: u64,
     is_current: bool,
 }
@@ -366,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn a_retried_record_that_others_overtake_stalls() {
+    fn a_retried_record_is_a_stall_even_while_others_are_delivered() {
         let states = states(|second, Snapshot { sender, .. }| {
             (sender.stored, sender.oldest_ms) = (1, 1);
             (sender.delivered, sender.retries) = (second, second);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::Snapshot;
 use crate::sys::mutex::Mutex;
 
-/// Counts by reason.
+/// The numbers of records that a sidecar's sources refused or dropped, by reason.
 #[derive(Debug, Default)]
 pub(crate) struct InputCounters {
     refused: Mutex<BTreeMap<&'static str, u64>>,
@@ -21,7 +21,8 @@ impl InputCounters {
         *self.dropped.lock().entry(reason).or_default() += count;
     }
 
-    /// Adds the counts to `snapshot`. Dropped input also counts as accepted, so the totals balance.
+    /// Adds the counts to `snapshot`. Dropped input is added to `accepted` too, because every
+    /// dropped record must also count as accepted for the totals to add up.
     pub(crate) fn add_to(&self, mut snapshot: Snapshot) -> Snapshot {
         snapshot.refused.extend(self.refused.lock().clone());
         for (&reason, &count) in self.dropped.lock().iter() {

@@ -77,7 +77,7 @@ mod tests {
     use crate::stats::{ReceiverStats, Snapshot};
 
     #[test]
-    fn names_reasons_and_receivers_are_there_and_texts_are_escaped() {
+    fn json_includes_reasons_and_receivers_and_escapes_strings() {
         let mut snapshot = Snapshot { accepted: 7, ..Snapshot::default() };
         snapshot.refused = vec![("ring_full", 2)];
         let address = "a\"b\\\n\u{1}".to_owned();

@@ -1,7 +1,7 @@
 //! Metrics: the counters that the background threads share, and the [`Snapshot`] that users read.
 //!
 //! Counts that must survive a crash are not kept here. They are derived from ring positions and
-//! frame states (I2).
+//! the states of the batches in the spool, so they cannot disagree with the stored data.
 
 use std::fmt;
 use std::ops::Range;
@@ -60,7 +60,7 @@ pub struct BatchCounters {
     pub waiting: Counter,
     /// Records committed to the spool.
     pub committed: Counter,
-    /// Commits to the spool, each of which writes a group of batches.
+    /// Commits to the spool. Each commit writes one or more batches atomically.
     pub groups: Counter,
     /// Uncompressed message bytes.
     pub bytes_in: Counter,
@@ -72,25 +72,29 @@ pub struct BatchCounters {
     pub spool_full: Counter,
     /// Spool writes that failed with an I/O error.
     pub spool_errors: Counter,
-    /// Generated loss reports. They also count as drained and committed.
+    /// Loss reports that logdrive generated. They are also included in `drained` and `committed`.
     pub loss_reports: Counter,
     /// Log calls that dead processes had refused, according to their adopted arenas.
     pub adopted_refused: Counter,
-    /// The part of `adopted_refused` that the dead processes had not reported.
+    /// The part of `adopted_refused` that the dead processes had not yet reported when they ended.
     pub adopted_unreported: Counter,
     /// Attempts to recover an orphan that failed and are repeated later.
     pub recovery_failures: Counter,
-    /// Orphans that belong to another destination, as of the last scan.
+    /// Orphaned spools that the last scan skipped because they were written for another
+    /// destination.
     pub slots_elsewhere: Counter,
     /// Orphans whose arena this version cannot read.
     pub slots_unreadable: Counter,
-    /// Corrupt spool ranges copied to the quarantine, plus corrupt adopted arenas.
+    /// Corrupt byte ranges found in spools, which are saved in `quarantine/`, plus corrupt arenas
+    /// of adopted spools.
     pub spool_damages: Counter,
     /// Rejected records not saved as dead letters, because of the quota or a write error.
     pub dead_letters_lost: Counter,
     /// Panics caught in background threads.
     pub panics: Counter,
-    /// 1 while the slot lacks its link to a shared arena, so that recovery would miss the rings.
+    /// 1 while this destination's slot lacks its hard link to the arena, which all destinations of
+    /// a client share, and otherwise 0. Without the link, recovery after a crash would not find the
+    /// records in the rings.
     pub arena_unlinked: Counter,
 }
 
@@ -111,7 +115,7 @@ impl BatchCounters {
         reasons.into_iter().filter(|(_, count)| *count > 0).collect()
     }
 
-    /// Counts loss reports that were added to the records being batched.
+    /// Counts `reports` generated loss reports, in both `loss_reports` and `drained`.
     pub fn record_reports(&self, reports: u32) {
         self.drained.add(reports.into());
         self.loss_reports.add(reports.into());
@@ -178,7 +182,7 @@ pub struct SenderStats {
     pub adoption_done: bool,
     /// Recovered records awaiting delivery. Included in `stored`.
     pub adopted_stored: u64,
-    /// Orphaned spools still being recovered.
+    /// The number of orphaned spools that this client has adopted and not yet finished delivering.
     pub adopted_slots: u64,
     /// Bytes of acknowledged batches on the wire.
     pub bytes_wire: u64,
@@ -215,7 +219,8 @@ pub struct SenderStats {
 }
 
 impl SenderStats {
-    /// A warning if a server has acknowledged records with a web page.
+    /// Returns a warning if a server answered records with a success status and a web page, which
+    /// suggests that the URL does not lead to a log endpoint.
     pub(crate) fn web_page_warning(&self) -> Option<String> {
         let server =
             self.receivers.iter().find(|it| it.last_failure.ends_with(WEB_PAGE_WARNING))?;
@@ -236,7 +241,8 @@ impl SenderStats {
         errors.into_iter().filter(|text| !text.is_empty())
     }
 
-    /// The servers with an error; only the disconnected ones, if there are any.
+    /// Returns the servers that have an error. If any of them is disconnected, returns only the
+    /// disconnected ones.
     fn failing_servers(&self) -> impl Iterator<Item = &ReceiverStats> {
         let failing = self.receivers.iter().filter(|one| !one.last_failure.is_empty());
         let is_any_down = failing.clone().any(|one| !one.is_connected);
@@ -280,8 +286,11 @@ impl Counters {
         *self.cluster_change.lock() = Some(description);
     }
 
-    /// Records the outcome of any refusal reports among `records` of the client's own spool. Only
-    /// the first outcome counts. A dropped report becomes an accepted loss report.
+    /// Records that the records numbered `records` in the client's own spool ended with `fate`.
+    ///
+    /// This matters only for refusal reports, the generated records that state how many log calls
+    /// were refused. They are normally left out of the statistics, but one that is rejected or lost
+    /// is counted as an accepted loss report. Later outcomes for the same record are ignored.
     pub(crate) fn resolve_refusal_reports(&self, records: Range<u64>, fate: Fate) {
         let mut reports = self.refusal_reports.lock();
         let dropped = reports.resolve(records, fate);
@@ -317,22 +326,27 @@ impl Counters {
 #[derive(Debug, Default)]
 pub(crate) struct Health {
     pub stats: Snapshot,
-    /// Includes queues that have not been blocked for long enough to be a problem.
+    /// The queues that cannot be delivered, including those that have not been blocked for long
+    /// enough to count as a problem.
     pub blocked: Vec<BlockedQueue>,
-    /// Describes the last time that the URL led to another cluster.
+    /// A message with the old and new cluster ID, if the URL's hosts have switched to another Kafka
+    /// cluster. It describes the latest switch.
     pub cluster_change: Option<String>,
-    /// Records that dead processes refused and did not report.
+    /// Log calls that were refused in dead processes whose spools this client adopted, and that
+    /// those processes had not yet reported.
     pub adopted_unreported: u64,
     /// Failed attempts to recover an orphan.
     pub recovery_failures: u64,
-    /// Calls that the flight recorder could not keep.
+    /// Log calls that the flight recorder skipped, because the record was too large or the thread
+    /// had no buffer.
     pub unrecorded: u64,
     /// Most serious first. Empty if the client is healthy.
     pub problems: Vec<Problem>,
 }
 
 impl Health {
-    /// Explains why a flush has not finished: the errors of servers, then the blocked queues.
+    /// Describes what is holding up delivery: the servers' errors, then the blocked queues. Returns
+    /// `None` if no cause is known.
     pub(crate) fn obstacles(&self) -> Option<String> {
         let errors = self.stats.sender.obstacles();
         let queues = self.blocked.iter().filter(|queue| !errors.contains(&queue.cause));
@@ -353,8 +367,10 @@ pub struct Snapshot {
     pub instance: String,
     /// Records accepted by this client. Lags behind log calls until the rings are next polled.
     pub accepted: u64,
-    /// Loss reports that logdrive generated. Included in `accepted`. Reports of refused records
-    /// count here, and in the other record counts, only if they are lost themselves.
+    /// Loss reports that logdrive generated. Included in `accepted`.
+    ///
+    /// logdrive also generates records that report refused log calls. Those are left out of this
+    /// and the other record counts, unless they are lost themselves.
     pub loss_reports: u64,
     /// Log calls that were refused, by reason. Zero counts are omitted.
     pub refused: Vec<(&'static str, u64)>,
@@ -366,7 +382,7 @@ pub struct Snapshot {
     pub slots_left: Vec<(&'static str, u64)>,
     /// Uncompressed message bytes.
     pub bytes_in: u64,
-    /// Bytes of sealed batches.
+    /// Total size of the finished batches, after compression.
     pub bytes_sealed: u64,
     /// Records replaced by a placeholder because they could not be encoded.
     pub malformed: u64,
@@ -383,7 +399,8 @@ pub struct Snapshot {
     /// Corrupt spool ranges, saved in `quarantine/`. A corrupt recovered arena counts as one and is
     /// saved as `arena.damaged`.
     pub spool_damages: u64,
-    /// Rejected records not saved as dead letters, because of the quota or a write error.
+    /// Rejected records that could not be saved as dead letters, because of
+    /// `dead_letters.bytes_max` or a write error.
     pub dead_letters_lost: u64,
     /// Capacity of the arena in bytes. By default, only the part in use is allocated.
     pub arena_bytes: u64,
@@ -391,8 +408,9 @@ pub struct Snapshot {
     pub arena_used_percent: u8,
     /// Whether the rings are in private memory, which does not survive a crash.
     pub arena_is_private: bool,
-    /// Whether the arena file was truncated in use and replaced. An unknown number of records and
-    /// the earlier refusal counts were lost.
+    /// Whether the arena file was truncated while the client was using it, so that it had to be
+    /// replaced. An unknown number of records was lost, as were the earlier counts of refused
+    /// calls.
     pub arena_is_lost: bool,
     /// Whether systemd deletes the rings and spool when the service stops (`DynamicUser=`). Set
     /// `spool.dir` to prevent it.
@@ -407,7 +425,8 @@ pub struct Snapshot {
     pub spool_memory_entries: u64,
     /// Spool bytes held only in memory, which a crash would lose.
     pub spool_memory_bytes: u64,
-    /// Segments copied to a new file, from memory or after a disk error.
+    /// Spool segments that were copied to a new file, because they were held only in memory or
+    /// their file had a disk error.
     pub spool_segments_rehomed: u64,
     /// Accepted records lost at close because they were only in memory. Not included in `stored`.
     pub lost_at_close: u64,
@@ -527,7 +546,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn no_two_figures_have_one_name() {
+    fn statistic_names_are_unique() {
         let snapshot = Snapshot::default();
         let mut names: Vec<_> = snapshot.figures().into_iter().map(|(name, _)| name).collect();
         let count = names.len();

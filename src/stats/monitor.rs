@@ -14,7 +14,8 @@ use crate::stats::problem::{Problem, ProblemKind};
 
 /// The minimum time between two warnings with the same cause.
 const INTERVAL: Duration = Duration::from_secs(60);
-/// A shorter delay causes no warning, unless no server is reachable.
+/// How long delivery must be delayed before a warning is issued. It does not apply if no server is
+/// reachable.
 const DELAY_MIN: Duration = Duration::from_secs(10);
 
 const UNRECOVERED: &str = "cannot recover an earlier process's records, which stay in its files; \
@@ -24,7 +25,8 @@ const UNRECOVERED: &str = "cannot recover an earlier process's records, which st
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Check {
     Periodic,
-    /// At close or exit: reports the losses that the rate limit held back.
+    /// The last check, when the client closes or the process exits. It ignores the rate limit, so
+    /// that every loss is reported.
     Final {
         has_backlog: bool,
     },
@@ -32,11 +34,14 @@ pub(crate) enum Check {
 
 #[derive(Default)]
 pub(crate) struct Monitor {
-    /// By cause: the time of the last warning, and the total reported so far.
+    /// For each cause of a warning: when the last warning was issued, and the value of the cause's
+    /// counter at that time.
     reported: BTreeMap<&'static str, (Moment, u64)>,
-    /// The topics with a blocked queue that were warned of, at most [`BLOCKED_QUEUES_MAX`].
+    /// The topics for which a warning about blocked delivery was issued, at most
+    /// [`BLOCKED_QUEUES_MAX`].
     topics: BTreeMap<String, WarnedTopic>,
-    /// The last change of cluster that was warned of.
+    /// The message of the last warning that the URL leads to another Kafka cluster, kept so that it
+    /// is not repeated.
     cluster_change: Option<String>,
 }
 
@@ -143,7 +148,8 @@ impl Monitor {
         warnings
     }
 
-    /// One message per topic, since a failed broker blocks many partitions at once.
+    /// Returns the warning messages that are due for the blocked `queues`. There is at most one per
+    /// topic, since a failed broker blocks many partitions at once.
     fn check_blocked(&mut self, queues: &[&BlockedQueue], now: Moment) -> Vec<String> {
         let mut messages = Vec::new();
         for queue in queues {
@@ -183,7 +189,9 @@ impl Monitor {
         warnings
     }
 
-    /// Returns by how much `total` has risen since its last warning, or 0 if none is due.
+    /// Returns how much the counter `total` has increased since the last warning about `cause`, and
+    /// marks that amount as reported. In a periodic check, returns 0 if that warning is less than
+    /// `INTERVAL` old.
     fn take_unreported(&mut self, cause: &'static str, total: u64, now: Moment, at: Check) -> u64 {
         let count = total.saturating_sub(self.reported.get(cause).map_or(0, |it| it.1));
         if count == 0 || (at == Check::Periodic && !self.is_due(cause, now)) {

@@ -1,4 +1,5 @@
-//! Tracks a client's refusal reports through its spool, to keep them out of its statistics.
+//! Tracks a client's refusal reports through its spool, to keep them out of its statistics. A
+//! refusal report is a generated record that states how many log calls were refused for one reason.
 //!
 //! Applications compare `accepted` and `delivered` with their own successful calls, so a refused
 //! call must change neither. A report that is lost counts as an accepted and dropped loss report,
@@ -9,29 +10,34 @@ use std::ops::Range;
 
 use crate::stats::SenderStats;
 
-/// The outcome of a range of records.
+/// The final outcome of spooled records. It decides how the reports of refused log calls among them
+/// are counted, and whether they are sent again.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fate {
     Delivered,
     Unconfirmed,
-    /// The destination would reject a repeated report too.
+    /// The destination rejected the records permanently. A report among them is not sent again,
+    /// since it would be rejected too.
     Rejected,
     Lost,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct RefusalReports {
-    /// The index of each unresolved report's reason, by record number. The batcher bounds it.
+    /// The reports that are neither delivered nor lost yet. Maps each report's record number to the
+    /// refusal reason that it counts, as an index into `Refusal::ALL`. The batcher limits the
+    /// number of entries.
     pub pending: BTreeMap<u64, usize>,
-    /// The reasons whose latest report was lost.
+    /// The refusal reasons, as indexes into `Refusal::ALL`, whose latest report was lost. The
+    /// batcher generates a new report for each.
     pub to_repeat: Vec<usize>,
     delivered: u64,
     unconfirmed: u64,
 }
 
 impl RefusalReports {
-    /// Records the outcome of the pending reports among `records`. Returns how many of them were
-    /// rejected or lost.
+    /// Records `fate` as the outcome of each pending report whose record number is in `records`.
+    /// Returns how many of those reports were rejected or lost.
     pub(super) fn resolve(&mut self, records: Range<u64>, fate: Fate) -> u32 {
         let mut dropped = 0;
         while let Some((&number, &reason)) = self.pending.range(records.clone()).next() {
@@ -49,8 +55,9 @@ impl RefusalReports {
         dropped
     }
 
-    /// Subtracts the reports from `stats`, which cover the records below `end` in the client's own
-    /// spool.
+    /// Subtracts the reports from the record counts in `stats`, so that those count only the
+    /// application's records. `stats` covers the records of the client's own spool whose number is
+    /// below `end`.
     pub(crate) fn exclude_from(&self, stats: &mut SenderStats, end: u64) {
         stats.stored = stats.stored.saturating_sub(self.pending.range(..end).count() as u64);
         stats.delivered = stats.delivered.saturating_sub(self.delivered);
