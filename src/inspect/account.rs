@@ -1,7 +1,7 @@
 //! Checks that a set of receiver directories holds every record that was logged.
 //!
-//! An instance numbers its records consecutively from 0 (I11), so a gap that no loss report
-//! explains is a loss. Records missing after the last received one cannot be detected.
+//! An instance numbers its records consecutively from 0, so a gap that no loss report explains is a
+//! loss. Records missing after the last received one cannot be detected.
 //!
 //! In live directories a gap may be temporary, because batches overtake each other and files are
 //! not listed atomically. Data appended during the check may therefore fill gaps, but never adds
@@ -29,9 +29,11 @@ use crate::primitives::refused::{self, Refused};
 pub struct InstanceAccount {
     /// The instance ID.
     pub instance: InstanceId,
-    /// The number of batches, including duplicates.
+    /// The number of batches from this instance, including duplicates. Batches that a relay has
+    /// merged are counted separately.
     pub batches: u64,
-    /// The number of distinct records, excluding reports of refused log calls.
+    /// The number of distinct records found. It excludes the records that logdrive generates to
+    /// report refused log calls.
     pub records: u64,
     /// The number of duplicate records.
     pub duplicates: u64,
@@ -62,23 +64,26 @@ pub struct Account {
     pub batches: u64,
     /// The number of records, including duplicates but excluding reports of refused log calls.
     pub records: u64,
-    /// The total size of the valid batches.
+    /// The total size of the valid batches, in bytes.
     pub bytes: u64,
-    /// Damaged ranges, including records that share a number but differ in contents.
+    /// The damaged byte ranges. A batch is also listed here if one of its records has the same
+    /// instance and number as another record, but different contents.
     pub damaged: Vec<Damage>,
     /// Incomplete batches at the end of active segments, caused by a crash or a write in progress.
     /// They were never acknowledged.
     pub torn: Vec<Damage>,
-    /// The `.torn` files that hold what recovery truncated. Their contents were never acknowledged,
-    /// unless the disk damaged the last batch of a segment.
+    /// The `.torn` files, in which a restarting receiver saved the invalid bytes that it cut from
+    /// the end of a segment. Their contents were never acknowledged, unless the disk damaged the
+    /// last batch of a segment.
     pub set_aside: Vec<Damage>,
     /// The result for each instance.
     pub instances: Vec<InstanceAccount>,
     /// The number of batches from other producers than logdrive, including duplicates.
     pub foreign_batches: u64,
-    /// The number of records in foreign batches, excluding duplicates.
+    /// The number of records from producers other than logdrive, excluding duplicates.
     pub foreign_records: u64,
-    /// The number of foreign batches that repeat another's producer ID, epoch, sequences and CRC.
+    /// The number of duplicate batches from producers other than logdrive. A duplicate has the same
+    /// partition, producer ID, epoch, sequence numbers and CRC as an earlier batch.
     pub foreign_duplicates: u64,
 }
 
@@ -91,7 +96,8 @@ impl Account {
         Self::expecting(dirs, &[])
     }
 
-    /// Like [`Account::of`], with the total number of records that some instances logged.
+    /// Like [`Account::of`], but also detects records that are missing at the end. `expected` lists
+    /// instances with the total number of records that each one logged.
     ///
     /// # Errors
     /// When a directory or file cannot be read.
@@ -114,10 +120,11 @@ impl Account {
         Self::awaiting(dirs, expected, watch, |_has_grown| false).map(|(account, _)| account)
     }
 
-    /// Like [`Account::watched`], and also returns the reported counts of refused log calls.
+    /// Like [`Account::watched`], but can wait for missing records to arrive. Also returns how many
+    /// log calls each instance has reported as refused.
     ///
-    /// While records are missing, `wait` is called with whether the files have grown. It returns
-    /// whether to read the appended data and check again.
+    /// While records are missing, `wait` is called repeatedly. Its argument says whether the last
+    /// check found new batches. It returns true to check again, or false to give up.
     pub(crate) fn awaiting(
         dirs: &[PathBuf],
         expected: &[(InstanceId, u64)],
@@ -150,7 +157,7 @@ impl Account {
             .collect();
         let reports: usize = builder.instances.values().map(|of| of.refusal_reports.len()).sum();
         builder.account.records = builder.account.records.saturating_sub(reports as u64);
-        builder.instances.values_mut().for_each(Received::fix_end);
+        builder.instances.values_mut().for_each(Received::freeze_end);
         let mut has_grown = None;
         loop {
             // Read the list of deletions after the files, because retention updates it before it
@@ -184,7 +191,8 @@ impl Account {
     }
 }
 
-/// Maps the path of each file read to its listing and the end position of its last batch.
+/// How far each file has been read. Maps its path to its metadata at that time and to the byte
+/// position after its last valid batch.
 type Positions = HashMap<PathBuf, (ListedFile, u64)>;
 
 fn end_of(found: &Found<'_>) -> Option<u64> {
@@ -219,6 +227,7 @@ fn set_aside(file: &SourceFile) -> Result<Option<Damage>, SourceError> {
     }
 }
 
+/// The records and loss reports that were found for one instance.
 #[derive(Default)]
 struct Received {
     batches: u64,
@@ -227,7 +236,8 @@ struct Received {
     /// The record numbers of the instance's reports of refused log calls.
     refusal_reports: BTreeSet<u64>,
     expected: Option<u64>,
-    /// The number after the last record that is checked. Set once the first listing is read.
+    /// Only record numbers below this one are checked. It is fixed after the first pass over the
+    /// files, so that records that arrive later can fill gaps but cannot create new ones.
     end: u64,
 }
 
@@ -236,9 +246,10 @@ struct Builder {
     account: Account,
     instances: BTreeMap<[u8; 16], Received>,
     foreign: HashSet<(usize, i64, i16, i32, i32, u32)>,
-    /// The highest reported total, by instance and reason.
+    /// The number of refused log calls, by instance and reason. Reports are cumulative, so this is
+    /// the highest number reported.
     refused: BTreeMap<(InstanceId, String), u64>,
-    /// The record number spans of the file that is being read.
+    /// The range of record numbers that each instance has in the file that is being read.
     spans: Spans,
     scratch: Vec<u8>,
 }
@@ -344,7 +355,8 @@ impl Builder {
         self.instances.iter().map(|(id, of)| (InstanceId(*id), of.received.repeated())).collect()
     }
 
-    /// Reads what was appended since `positions`, and returns whether there was anything.
+    /// Reads the batches that were appended after the byte positions in `positions`, and advances
+    /// those positions. Returns whether there were any new batches.
     fn add_appended(
         &mut self,
         dirs: &[PathBuf],
@@ -368,7 +380,8 @@ impl Builder {
         Ok(has_grown)
     }
 
-    /// Adds the records and loss reports of an appended batch that fall within the checked range.
+    /// Counts a batch that arrived after the first pass over the files. Record numbers at or above
+    /// the instance's `Received::end` are ignored, because the batch may only fill known gaps.
     fn add_late_batch(&mut self, batch: &StoredBatch<'_>) {
         // If it cannot be read, its records stay missing.
         let Ok(survey) = survey::survey(&batch.header, batch.body, &mut self.scratch) else {
@@ -411,10 +424,11 @@ impl Builder {
 }
 
 impl Received {
-    /// Returns how many record numbers the instance should have used.
+    /// Returns how many record numbers the instance should have used, or `None` if the caller did
+    /// not say how many records it logged.
     ///
-    /// A refusal report takes a record number, but the client's `accepted` count includes it only
-    /// if it was lost, so the others are added here.
+    /// A record that reports refused log calls also takes a number. The client's `accepted` count
+    /// includes such a report only if it was lost, so the other reports are added here.
     fn expected_end(&self) -> Option<u64> {
         let expected = self.expected?;
         let lost = Vec::from_iter(self.lost.values().flat_map(|lost| lost.coverage().covered));
@@ -422,7 +436,7 @@ impl Received {
         Some(expected.saturating_add(self.refusal_reports.iter().filter(is_kept).count() as u64))
     }
 
-    fn fix_end(&mut self) {
+    fn freeze_end(&mut self) {
         let all = self.lost.values().chain([&self.received]);
         let ends = all.filter_map(|ranges| Some(ranges.coverage().covered.last()?.end));
         self.end = ends.chain(self.expected_end()).max().unwrap_or(0);

@@ -1,8 +1,9 @@
 //! An index of the records in several directories, in logging order and without duplicates.
 //!
-//! It indexes runs of records, at about 64 bytes per batch. Instances are ordered by their oldest
-//! record, and their records by number, so a producer's order holds across directories. Foreign
-//! records follow, by directory, partition and offset.
+//! Each entry covers consecutive records of one batch, so the index takes about 64 bytes per batch.
+//! Instances are ordered by their oldest record, and their records by number, so a producer's order
+//! holds across directories. Records from producers other than logdrive follow, by directory,
+//! partition and offset.
 
 use std::collections::{HashMap, HashSet};
 use std::path::PathBuf;
@@ -15,14 +16,14 @@ use crate::inspect::{source, survey};
 use crate::log_files::{Found, StoredBatch};
 use crate::primitives::ids::InstanceId;
 
-/// A run of consecutive records in one batch.
+/// The location of consecutive records that are in the same batch and have the same producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Entry {
     /// Index of the file in [`Catalogue::files`].
     pub file: usize,
     /// The byte position of the batch in the file.
     pub position: u64,
-    /// The index of the first record in the batch.
+    /// The index, within the batch, of this entry's first record.
     pub index: u32,
     /// The number of records.
     pub count: u32,
@@ -30,19 +31,22 @@ pub struct Entry {
     pub owner: Owner,
 }
 
-/// The runs of records in a set of segment files.
+/// An index of the records in a set of segment files, in logging order and without duplicates.
 #[derive(Debug, Default)]
 pub struct Catalogue {
     /// The segment files.
     pub files: Vec<SourceFile>,
-    /// The runs, in output order.
+    /// The locations of the records, ordered by instance and then by record number. Records from
+    /// producers other than logdrive come last.
     pub entries: Vec<Entry>,
-    /// The number of unreadable batches and damaged ranges, excluding torn tails.
+    /// The number of unreadable batches and damaged byte ranges. An incomplete batch at the end of
+    /// a partition's last segment does not count.
     pub damaged: u64,
 }
 
 impl Catalogue {
-    /// Indexes `dirs`, or only `topic` if it is given.
+    /// Indexes the records in the receiver directories `dirs`. If `topic` is given, other topics
+    /// are skipped.
     ///
     /// # Errors
     /// When a directory or file cannot be read.

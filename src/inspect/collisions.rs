@@ -15,16 +15,19 @@ use crate::inspect::survey;
 use crate::log_files::Found;
 use crate::primitives::ids::InstanceId;
 
-/// The approximate limit on record numbers compared, at 50 bytes each. Above it, they are sampled.
+/// The approximate maximum number of duplicated records whose copies are compared. Each takes about
+/// 50 bytes of memory. If there are more, an evenly spaced sample is compared.
 const COMPARED_MAX: u64 = 1 << 18;
 
-/// The lowest and highest record numbers of each instance in one file.
+/// For each instance, the smallest range that contains all its record numbers in one file.
 pub(super) type Spans = HashMap<InstanceId, Range<u64>>;
 
-/// The numbers of each instance that were stored more than once, as disjoint, rising ranges.
+/// For each instance, the record numbers that were stored more than once, as disjoint ranges in
+/// ascending order.
 pub(super) type Repeated = HashMap<InstanceId, Vec<Range<u64>>>;
 
-/// Returns the first collision of each instance.
+/// Finds records that have the same instance and record number but different contents. Returns the
+/// first such case for each instance. Only the numbers in `repeated` are compared.
 pub(super) fn find<'a>(
     files: impl Iterator<Item = (&'a ListedFile, &'a Spans)>,
     repeated: &Repeated,

@@ -1,9 +1,9 @@
 //! Duplicate detection for readers that stream records.
 //!
 //! A batch whose acknowledgement was lost is stored twice, often by different receivers. Records
-//! from logdrive are tracked as ranges of record numbers, and foreign batches by producer ID and
-//! sequence. Two generations bound the memory: when the newer one exceeds `REMEMBERED_MAX` entries,
-//! the older one is discarded.
+//! from logdrive are tracked as ranges of record numbers, and batches from other producers by
+//! producer ID and sequence number. Two generations bound the memory: when the newer one exceeds
+//! `REMEMBERED_MAX` entries, the older one is discarded.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::ops::Range;
@@ -11,26 +11,29 @@ use std::ops::Range;
 use crate::batch::Header;
 use crate::primitives::ids::InstanceId;
 
-/// The maximum number of ranges and foreign batches in one generation.
+/// The number of entries above which `SeenRecords` starts a new set and discards its oldest one. An
+/// entry is a range of record numbers, or a batch from a producer other than logdrive.
 const REMEMBERED_MAX: usize = 1 << 16;
 
-/// Identifies a run of records from an idempotent producer other than logdrive.
+/// The key that detects duplicates from an idempotent Kafka producer other than logdrive. It
+/// identifies consecutive records within one batch, usually all of them.
 #[derive(PartialEq, Eq, Hash)]
 pub(crate) struct ForeignBatchId {
     producer_id: i64,
     epoch: i16,
     base_sequence: i32,
     record_count: i32,
-    /// Distinguishes batches whose sequences have wrapped within one epoch.
+    /// The batch's CRC. Sequence numbers wrap around, so different batches can have the same ones.
     crc: u32,
-    /// The index of the run's first record in the batch.
+    /// The index, within the batch, of the first record that this key identifies.
     index: u32,
-    /// Sequences are per partition.
+    /// The ID of the topic and partition. Each partition has its own sequence numbers.
     partition: usize,
 }
 
 impl ForeignBatchId {
-    /// Identifies the run that starts at `index`. Returns `None` if the producer is not idempotent.
+    /// Returns the key for the records that start at `index` in the batch with `header`, or `None`
+    /// if the batch's producer is not idempotent.
     pub(crate) fn of(header: &Header, index: u32, partition: usize) -> Option<Self> {
         (header.producer_id >= 0).then_some(Self {
             producer_id: header.producer_id,
@@ -53,7 +56,8 @@ pub(crate) struct SeenRecords {
 
 #[derive(Default)]
 struct Generation {
-    /// Disjoint record number ranges per instance, as a map from start to end.
+    /// The record numbers seen from each logdrive instance, as disjoint ranges. The inner map leads
+    /// from the start of a range to its exclusive end.
     ours: HashMap<InstanceId, BTreeMap<u64, u64>>,
     foreign: HashSet<ForeignBatchId>,
     count: usize,
@@ -123,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_was_not_met_before_is_fresh() {
+    fn fresh_returns_only_unseen_ranges() {
         let mut repeats = SeenRecords::default();
         let mut fresh = |id, records: Range<u64>| -> Vec<(u64, u64)> {
             let fresh = repeats.fresh(InstanceId([id; 16]), records);
@@ -140,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_remembered_is_bounded() {
+    fn seen_records_start_a_new_generation_at_the_limit() {
         let mut repeats = SeenRecords::default();
         let instance = InstanceId([1; 16]);
         let single = |number: u64| 2 * number..2 * number + 1;

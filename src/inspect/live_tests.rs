@@ -1,5 +1,5 @@
-//! The readers against a model of receivers that write, restart, rotate and delete between any two
-//! of their steps. tests/cli/live_readers.rs does the same with real processes.
+//! Tests the readers against simulated receivers, which write, restart, rotate and delete files
+//! between any two steps of a reader. tests/cli/live_readers.rs does the same with real processes.
 
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
@@ -77,7 +77,8 @@ impl Partition {
         }
     }
 
-    /// Cuts off the partial batch, as a restart does, and returns its records.
+    /// Truncates the partly written batch, as a receiver does when it restarts. Returns the record
+    /// numbers of that batch, or `None` if there was none.
     fn restart(&mut self) -> Option<Range<u64>> {
         let (numbers, _, written) = self.partial.take()?;
         self.file.set_len(self.file.metadata().unwrap().len() - written as u64).unwrap();
@@ -248,7 +249,7 @@ fn one_partition(root: &Path) -> ([PathBuf; 1], Partition) {
 }
 
 #[test]
-fn batches_that_arrive_beyond_the_look_ahead_are_followed() {
+fn batches_appended_while_the_read_ahead_is_full_are_read_after_a_rescan() {
     const STORED: u64 = 67_000;
     let root = tempfile::tempdir().unwrap();
     let ((dirs, mut partition), mut printed) = (one_partition(root.path()), Vec::new());
@@ -271,7 +272,7 @@ fn batches_that_arrive_beyond_the_look_ahead_are_followed() {
 }
 
 #[test]
-fn a_torn_end_that_is_overwritten_during_the_read_is_no_damage() {
+fn torn_tail_overwritten_during_a_read_is_not_reported_as_damage() {
     let root = tempfile::tempdir().unwrap();
     let (_, mut partition) = one_partition(root.path());
     let [first, torn] = [batch(0..1, 0, |_| 0), batch(1..900, 1, |_| 0)];

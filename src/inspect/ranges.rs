@@ -2,16 +2,16 @@
 
 use std::ops::Range;
 
-/// Ranges in the order in which they were added; they may overlap.
+/// A collection of record number ranges, in the order in which they were added. They may overlap.
 #[derive(Clone, Debug, Default)]
 pub struct Ranges(Vec<Range<u64>>);
 
 /// The union of a set of ranges.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
-    /// Covered numbers as disjoint, rising ranges.
+    /// The numbers in the union, as disjoint ranges in ascending order.
     pub covered: Vec<Range<u64>>,
-    /// Numbers covered, each counted once.
+    /// How many distinct numbers the union contains.
     pub unique: u64,
     /// The number of duplicates: occurrences of a number after its first.
     pub repeated: u64,
@@ -47,7 +47,7 @@ impl Ranges {
         coverage
     }
 
-    /// The numbers that were added more than once, as disjoint, rising ranges.
+    /// Returns the numbers that were added more than once, as disjoint ranges in ascending order.
     pub(crate) fn repeated(&self) -> Vec<Range<u64>> {
         let mut sorted = self.0.clone();
         sorted.sort_by_key(|range| range.start);
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_the_numbers_does_not_overflow() {
+    fn ranges_saturate_at_u64_max() {
         let mut set = Ranges::default();
         set.add(u64::MAX - 1, 10);
         set.add(0, 1);

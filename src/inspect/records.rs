@@ -34,13 +34,13 @@ pub enum ReadError {
 
 /// A record and where it was found.
 pub struct CataloguedRecord<'a> {
-    /// The file.
+    /// The segment file that contains the record.
     pub file: &'a SourceFile,
-    /// The run of records it belongs to.
+    /// The catalogue entry that covers this record and its neighbours from the same producer.
     pub entry: &'a Entry,
-    /// The index of the record in that run.
+    /// The index of the record among those that `entry` covers, from 0.
     pub number: u32,
-    /// Its offset in the partition.
+    /// The record's Kafka offset in its partition.
     pub offset: i64,
     /// The record.
     pub view: RecordView<'a>,
@@ -58,8 +58,8 @@ pub fn for_each<E: From<ReadError>>(
     for_each_stored(catalogue, |index| open(&catalogue.files[index]), visit).map(drop)
 }
 
-/// Like [`for_each`], but skips the files for whose index `open` returns `None`. Returns whether it
-/// skipped any.
+/// Like [`for_each`], but tolerates deleted files. `open` opens the file with the given index in
+/// the catalogue, or returns `None` to skip it. Returns whether any file was skipped.
 pub(crate) fn for_each_stored<E: From<ReadError>>(
     catalogue: &Catalogue,
     open: impl Fn(usize) -> Result<Option<SegmentReader>, SourceError>,
@@ -105,7 +105,8 @@ fn open(file: &SourceFile) -> Result<Option<SegmentReader>, SourceError> {
 pub struct Readers(HashMap<usize, SegmentReader>);
 
 impl Readers {
-    /// Reads the batch at `position` of `file`.
+    /// Reads the batch at byte `position` of `file`. `index` is the key under which the open file
+    /// is cached, so it must be different for each file.
     ///
     /// # Errors
     ///
@@ -120,7 +121,7 @@ impl Readers {
             .ok_or_else(|| ReadError::Changed(file.path.clone()))
     }
 
-    /// Like [`Readers::batch`]; `None` if the file has been deleted.
+    /// Like [`Readers::batch`], but returns `None` if the file was deleted after it was listed.
     pub(crate) fn listed_batch(
         &mut self,
         index: usize,
@@ -137,7 +138,7 @@ impl Readers {
         position: u64,
         open: impl FnOnce() -> Result<Option<SegmentReader>, SourceError>,
     ) -> Result<Option<StoredBatch<'_>>, ReadError> {
-        // The file has grown since it was opened.
+        // The file has grown since the cached reader opened it, so open it again.
         if self.0.get(&index).is_some_and(|reader| reader.ends_before(position)) {
             self.0.remove(&index);
         }

@@ -16,19 +16,22 @@ use crate::inspect::source;
 use crate::inspect::source::SourceError;
 use crate::log_files::Found;
 
-/// The bytes and batches read from one partition before switching, to amortize opening the file.
+/// One call of `Scanner::read` stops after this many bytes or `TURN_BATCHES` batches. Each call
+/// opens a file, so it should read enough to make that cost small.
 const TURN_BYTES: u64 = 1 << 20;
 const TURN_BATCHES: u32 = 256;
 
 /// A listed file and the read position in it.
 pub(crate) struct ScannedFile {
     pub listed: ListedFile,
-    /// The number of its topic, which is stable across rescans.
+    /// An ID for the file's topic. It stays the same when the directories are listed again.
     pub topic: usize,
-    /// The number of its partition, which is stable across rescans.
+    /// An ID for the file's topic and partition. It is the same in every directory, and stays the
+    /// same when the directories are listed again.
     pub partition: usize,
     position: u64,
-    /// The offset after the last record that was read; `None` if records were skipped.
+    /// The Kafka offset after the last record that was read from the file, or `None` if the rest of
+    /// the file was skipped.
     next_offset: Option<u64>,
 }
 
@@ -38,21 +41,24 @@ impl ScannedFile {
     }
 }
 
-/// The read positions in all segment files of the directories.
+/// Reads the batches of several receiver directories in approximate time order. It keeps a read
+/// position for each segment file, so it can continue when the files grow.
 pub(crate) struct Scanner {
     dirs: Vec<PathBuf>,
     topic: Option<String>,
     files: Vec<ScannedFile>,
-    /// The index of each partition's current file, keyed by the latest timestamp read from it.
+    /// The partitions that remain to be read, with the one furthest behind on top. Each item holds
+    /// the latest timestamp read from the partition and the index in `files` of its current file.
     turns: BinaryHeap<Reverse<(i64, usize)>>,
-    /// The numbers assigned to topic and partition names.
+    /// Maps topic names and partition directory names to the IDs that `ScannedFile` uses for them.
     numbers: HashMap<String, usize>,
     /// Whether records were deleted before they were read.
     has_skipped: bool,
 }
 
 impl Scanner {
-    /// Lists `dirs`, or only `topic` if it is given.
+    /// Lists the segment files in `dirs` and returns a scanner at their start. If `topic` is given,
+    /// other topics are skipped.
     ///
     /// # Errors
     ///
@@ -132,7 +138,7 @@ impl Scanner {
             }
             self.files.push(file);
         }
-        let begins = |at: usize| at == 0 || !self.is_followed(at - 1);
+        let begins = |at: usize| at == 0 || !self.has_next_segment(at - 1);
         self.turns = (0..self.files.len())
             .filter(|at| begins(*at))
             .map(|at| Reverse((i64::MIN, at)))
@@ -144,19 +150,21 @@ impl Scanner {
         *self.numbers.entry(name.to_owned()).or_insert(next)
     }
 
-    /// Returns whether file `at` has a successor in the same partition.
-    fn is_followed(&self, at: usize) -> bool {
+    /// Returns whether the file at index `at` is followed by a later segment of the same partition.
+    fn has_next_segment(&self, at: usize) -> bool {
         let dir = |at: usize| self.files.get(at).and_then(ScannedFile::dir);
         dir(at) == dir(at + 1)
     }
 
-    /// Returns the time up to which every partition was read, or `None` if nothing remains.
+    /// Returns the timestamp, in Unix milliseconds, up to which every partition has been read.
+    /// Returns `None` if all listed data has been read.
     pub(crate) fn time(&self) -> Option<i64> {
         self.turns.peek().map(|Reverse((time, _))| *time)
     }
 
-    /// Reads one turn of the partition that is furthest behind. Calls `visit` with the file's
-    /// index, the file and each batch or damaged range.
+    /// Reads up to about `TURN_BYTES` from the partition that is furthest behind in time. Calls
+    /// `visit` for each batch or damaged range, with the file that contains it and that file's
+    /// index in `files`.
     ///
     /// # Errors
     ///
@@ -166,7 +174,7 @@ impl Scanner {
         mut visit: impl FnMut(usize, &ScannedFile, &Found<'_>),
     ) -> Result<(), SourceError> {
         let Some(Reverse((mut time, at))) = self.turns.pop() else { return Ok(()) };
-        let is_followed = self.is_followed(at);
+        let has_next_segment = self.has_next_segment(at);
         let file = &mut self.files[at];
         // There may be thousands of partitions, so read only one batch of each at first.
         let mut batches = if time == i64::MIN { 1 } else { TURN_BATCHES };
@@ -192,7 +200,7 @@ impl Scanner {
                     time = time.max(batch.header.max_timestamp);
                 }
                 // The receiver may still be writing the rest of this batch.
-                Found::Torn { .. } if !is_followed => return Ok(()),
+                Found::Torn { .. } if !has_next_segment => return Ok(()),
                 Found::Damaged { position, bytes } | Found::Torn { position, bytes } => {
                     file.position = position + bytes;
                 }
@@ -204,7 +212,7 @@ impl Scanner {
                 return Ok(());
             }
         }
-        if is_followed {
+        if has_next_segment {
             self.turns.push(Reverse((time, at + 1)));
         }
         Ok(())

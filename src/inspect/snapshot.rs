@@ -15,7 +15,7 @@ use crate::inspect::source::{self, SourceError, SourceFile};
 use crate::log_files::layout::{self, TopicPartition};
 use crate::log_files::{Found, SegmentReader};
 
-/// A segment file as it was listed.
+/// A segment file with the length and modification time that it had when its directory was listed.
 #[derive(Debug)]
 pub(crate) struct ListedFile {
     pub source: SourceFile,
@@ -32,7 +32,8 @@ struct FileId {
     created: Option<SystemTime>,
 }
 
-/// Lists the files of `dirs`, or those of `topic`: by directory, then partition, then offset.
+/// Lists the segment files in `dirs` with their current lengths, ordered by directory, partition
+/// and offset. If `topic` is given, other topics are skipped.
 pub(crate) fn take(dirs: &[PathBuf], topic: Option<&str>) -> Result<Vec<ListedFile>, SourceError> {
     measure(source::files(dirs, topic)?)
 }
@@ -57,7 +58,8 @@ impl FileId {
 }
 
 impl ListedFile {
-    /// Opens the file up to its listed length. `None` if it has been deleted or replaced.
+    /// Opens a reader that ignores the batches appended since the file was listed. Returns `None`
+    /// if the file has been deleted or replaced.
     pub(crate) fn open(&self) -> Result<Option<SegmentReader>, SourceError> {
         let open = || -> io::Result<_> {
             let (mut reader, metadata) = SegmentReader::open_with_metadata(&self.source.path)?;

@@ -24,11 +24,13 @@ pub struct SourceFile {
     pub path: PathBuf,
     /// The partition that the segment belongs to.
     pub partition: TopicPartition,
-    /// Whether this is the partition's last segment, the only one that a crash can leave torn.
+    /// Whether this is the partition's last segment. Only that segment can end in an incomplete
+    /// batch after a crash.
     pub is_last: bool,
 }
 
-/// The segment files of all directories: by directory, then partition, then offset.
+/// Lists the segment files in `dirs`, ordered by directory, partition and offset. If `topic` is
+/// given, other topics are skipped.
 ///
 /// # Errors
 /// When a directory cannot be listed.

@@ -1,8 +1,8 @@
-//! Finds the producers of a batch's records (I11) and the losses that they report.
+//! Finds the producers of a batch's records and the losses that they report.
 //!
 //! logdrive puts an identity header on the first record of each batch, with the first record number
 //! and the count. A relay may have merged several batches, so every record is checked for one.
-//! Records that no identity covers are foreign.
+//! Records that no identity header covers are *foreign*: another Kafka producer wrote them.
 
 use crate::batch;
 use crate::batch::{Codec, DecompressError, Header, RecordError, RecordIter, RecordView};
@@ -26,10 +26,11 @@ pub enum SurveyError {
     Record(#[from] RecordError),
 }
 
-/// Consecutive records of a batch that have the same producer.
+/// Consecutive records of a batch that have the same producer. A batch can have several such runs
+/// if a relay has merged it from other batches.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Run {
-    /// The index of the first record in the batch.
+    /// The index, within the batch, of the first of these records.
     pub index: u32,
     /// The number of records.
     pub count: u32,
@@ -37,14 +38,14 @@ pub struct Run {
     pub owner: Owner,
 }
 
-/// The producer of a run of records.
+/// The producer of some consecutive records in a batch: a logdrive instance or another client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
     /// Written by logdrive.
     Ours {
         /// The instance that logged the records.
         instance: InstanceId,
-        /// The record number of the run's first record.
+        /// The number that the instance gave to the first of these records.
         first_record: u64,
     },
     /// Written by another producer.
@@ -63,7 +64,7 @@ impl Owner {
 /// A summary of the records in a batch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Survey {
-    /// Runs that cover all records, in order.
+    /// The batch's records, split into consecutive parts that each have one producer, in order.
     pub runs: Vec<Run>,
     /// The loss reports among the records.
     pub losses: Vec<Loss>,
@@ -95,7 +96,8 @@ pub fn survey(header: &Header, body: &[u8], scratch: &mut Vec<u8>) -> Result<Sur
     visit(header, body, scratch, |_record, _instance, _number| {})
 }
 
-/// As [`survey`], and calls `visitor` with each record of logdrive, its instance and its number.
+/// Like [`survey`], but also calls `visitor` for each record that a logdrive client produced, with
+/// its instance and its record number.
 pub(super) fn visit(
     header: &Header,
     body: &[u8],
@@ -127,7 +129,7 @@ pub(super) fn visit(
     Ok(found)
 }
 
-/// A loss report, with the fields of its record header.
+/// A range of records that a loss report declares as lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Loss {
     /// The process that logged the lost records.
@@ -136,11 +138,12 @@ pub struct Loss {
     pub first_record: u64,
     /// How many consecutive records were lost.
     pub count: u64,
-    /// The numeric cause.
+    /// The numeric code of the cause, as stored in the loss report.
     pub cause: u32,
 }
 
-/// The first of the record's [`losses`].
+/// Returns the first range that `record` reports as lost, or `None` if it is not a loss report.
+/// [`losses`] returns all ranges.
 pub fn loss(record: &RecordView<'_>, instance: InstanceId) -> Option<Loss> {
     losses(record, instance).into_iter().next()
 }

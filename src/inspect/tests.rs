@@ -120,7 +120,7 @@ fn survey(bytes: &[u8]) -> survey::Survey {
 }
 
 #[test]
-fn joined_batches_and_foreign_records_are_told_apart() {
+fn merged_batch_is_split_into_runs_by_producer() {
     let (first, second) = (identity(1, 10, 2), identity(2, 50, 1));
     let bytes = foreign_batch(
         (-1, -1),
@@ -145,7 +145,7 @@ fn joined_batches_and_foreign_records_are_told_apart() {
 }
 
 #[test]
-fn an_identity_that_claims_too_much_claims_only_its_batch() {
+fn oversized_identity_count_is_limited_to_its_batch() {
     let greedy = identity(1, u64::MAX - 1, u32::MAX);
     let bytes = foreign_batch((-1, -1), &[&[(IDENTITY_NAME, Some(&greedy))], &[]]);
     assert_eq!(survey(&bytes).runs.len(), 1);
@@ -170,7 +170,7 @@ fn a_loss_report_needs_twenty_bytes_and_an_instance() {
 }
 
 #[test]
-fn records_come_by_instance_then_number_each_once() {
+fn catalogue_orders_by_instance_and_number_without_duplicates() {
     let dir = tempfile::tempdir().unwrap();
     let left = store(
         &dir.path().join("left"),
@@ -202,7 +202,7 @@ fn records_come_by_instance_then_number_each_once() {
 
 /// Kafka clients wrap from sequence 2^31 - 1 to 0 within an epoch.
 #[test]
-fn other_records_under_the_same_sequences_are_no_repeat() {
+fn different_batches_with_the_same_sequences_are_not_duplicates() {
     let dir = tempfile::tempdir().unwrap();
     let batch = |value| foreign_batch((9, 0), &[&[(b"a", Some(value))]]);
     let batches = [batch(b"before"), batch(b"behind"), batch(b"behind")];
@@ -214,7 +214,7 @@ fn other_records_under_the_same_sequences_are_no_repeat() {
 
 /// Scanning everything first would delay the first record and use unbounded memory.
 #[test]
-fn the_first_record_comes_before_all_is_read() {
+fn timeline_emits_records_before_the_scan_is_complete() {
     let place = tempfile::tempdir().unwrap();
     let dir = store(place.path(), "t", &[]);
     let many = foreign_batch((-1, -1), &[&[]]).repeat(66_000);
@@ -232,7 +232,7 @@ fn the_first_record_comes_before_all_is_read() {
     assert!(read < all, "{read} of {all}");
 }
 
-/// A client can send a batch in which each record is a separate run, in any order.
+/// A client can send a batch in which every record has its own identity header, in any order.
 #[test]
 fn a_batch_is_read_once_for_all_of_its_runs() {
     let dir = tempfile::tempdir().unwrap();
@@ -254,7 +254,7 @@ fn a_batch_is_read_once_for_all_of_its_runs() {
 }
 
 #[test]
-fn offsets_that_go_back_and_records_that_cannot_be_read_are_damage() {
+fn decreasing_offsets_and_unreadable_records_are_reported_as_damage() {
     let dir = tempfile::tempdir().unwrap();
     let mut unreadable = ours(1, 0, 3, 0);
     let middle = HEADER_BYTES + 3;

@@ -30,21 +30,25 @@ pub struct SpoolView {
     pub segment_bytes: u64,
     /// The number of unacknowledged batches.
     pub batches: u64,
-    /// The number of unresolved records in those batches.
+    /// The number of records in unacknowledged batches that are neither delivered nor counted as
+    /// lost.
     pub records: u64,
-    /// The size of those batches.
+    /// The bytes that the unacknowledged batches occupy in the spool, including their frame
+    /// headers.
     pub bytes: u64,
     /// The timestamp of the oldest pending batch's first record, in Unix milliseconds.
     pub oldest_ms: Option<i64>,
-    /// Pending batches that have been assigned a sequence, and so may have reached the server.
+    /// The pending batches that already have Kafka sequence numbers, and so may have reached the
+    /// server. There is one item for each producer ID, epoch and partition.
     pub bound: Vec<Bound>,
     /// Each unreadable file, with a description of the problem.
     pub problems: Vec<(PathBuf, String)>,
-    /// The number of unreadable files that an earlier recovery quarantined.
+    /// The number of unreadable files that an earlier recovery moved to the quarantine directory.
     pub quarantined: u64,
 }
 
-/// The pending batches of one producer ID and partition. Retries reuse their sequences (I4).
+/// A summary of the pending batches that have Kafka sequence numbers for one producer ID, epoch and
+/// partition. A retry uses the same numbers, so that the server can detect duplicates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(feature = "cli", derive(serde::Serialize))]
 pub struct Bound {
@@ -101,11 +105,13 @@ struct Reader {
     view: SpoolView,
     bound: BTreeMap<(String, i32, i64, i16), Bound>,
     scratch: Vec<u8>,
-    /// Segments up to this number were released or replaced, so any remaining files are stale.
+    /// Segment files up to this number are ignored. The spool has freed them or replaced them by
+    /// compaction, but may not have removed them yet.
     obsolete_through: u64,
-    /// The send log's unacknowledged batches, by their first record.
+    /// The unacknowledged Kafka batches in the send log, keyed by the number of their first record.
     saved: BTreeMap<u64, SavedBatch>,
-    /// One record number from each frame that a saved batch listed so far refers to.
+    /// Marks the spool frames whose sequence numbers were already counted from the send log, so
+    /// that their own send state is not counted too. Holds a record number from each such frame.
     saved_frames: BTreeSet<u64>,
 }
 
@@ -163,7 +169,8 @@ impl Reader {
             self.add_bound(stored.topic, &batch);
             self.saved_frames.extend(batch.records.iter().map(|it| it.start));
         }
-        // Recovery copies the Kafka bindings of earlier releases to the send log.
+        // Earlier releases saved Kafka sequence numbers in the frame. Recovery copies them to the
+        // send log, so use the frame's copy only if the send log has none.
         let is_progress = |it: &spool::SendState| {
             it.producer_id < 0 && it.part != spool::SplitProgress::default()
         };

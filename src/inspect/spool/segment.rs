@@ -20,7 +20,8 @@ use crate::spool::scan::{Item, Sections, Trust};
 use crate::spool::{BATCH_HEADER_BYTES, SEGMENT_BYTES_MAX, SendState, format, scan};
 use crate::sys::file;
 
-/// The maximum number of attempts to read a file that its owner keeps recycling.
+/// The maximum number of attempts to copy a segment file. An attempt fails if the process that owns
+/// the spool reuses the file for a new segment meanwhile.
 const READS_MAX: u32 = 3;
 
 /// Why a segment file cannot be read.
@@ -37,7 +38,7 @@ pub(crate) enum Problem {
     /// The header is damaged, and the segment number cannot be derived from the file name.
     #[error("invalid segment header")]
     Header,
-    /// The segment belongs to a different instance than its slot.
+    /// The segment's header names this instance, which is not the one that owns the spool.
     #[error("belongs to instance {0}")]
     OtherInstance(InstanceId),
 }
@@ -48,11 +49,11 @@ pub(crate) struct Contents<'a> {
     bytes: &'a [u8],
 }
 
-/// A batch with unresolved records.
+/// A batch in the spool with at least one record that is neither delivered nor counted as lost.
 pub(crate) struct Stored<'a> {
     pub header: FrameHeader,
     pub topic: &'a str,
-    /// The Kafka batch header, as written when the batch was sealed.
+    /// The Kafka batch header, as the batcher wrote it to the spool.
     pub batch_header: &'a [u8],
     /// The producer ID and sequence most recently saved in the frame.
     pub send_state: Option<SendState>,
@@ -60,8 +61,8 @@ pub(crate) struct Stored<'a> {
     pub outcomes: Outcomes,
 }
 
-/// Reads the segment at `path` into `scratch`. Returns `None` if its owner removed or renamed it,
-/// or recycled it during every attempt.
+/// Copies the spool segment at `path` into `scratch`. Returns `None` if the process that owns the
+/// spool has removed or renamed the file, or reused it for a new segment during every attempt.
 pub(crate) fn read<'a>(
     path: &Path,
     instance: InstanceId,
@@ -90,7 +91,8 @@ pub(crate) fn read<'a>(
     Ok(None)
 }
 
-/// Copies the file. Returns false if it was recycled or truncated during the copy.
+/// Copies the file into `scratch`. Returns false if the copy is unusable, because the file was
+/// truncated or its header changed meanwhile, as happens when it is reused for a new segment.
 fn copy(file: &File, file_bytes: u64, scratch: &mut Vec<u8>) -> io::Result<bool> {
     let mut head = [0; SEGMENT_HEADER_BYTES];
     file.read_exact_at(&mut head, 0)?;
@@ -103,8 +105,9 @@ fn copy(file: &File, file_bytes: u64, scratch: &mut Vec<u8>) -> io::Result<bool>
     Ok(head == head_now && scratch.len() as u64 == file_bytes)
 }
 
-/// Returns the segment's instance and number. If the header is damaged, the number in the file name
-/// is used, provided that a checksum, which covers the number, confirms it.
+/// Returns the instance and segment number of the segment in `bytes`. If its header is damaged, the
+/// number is taken from the file name. Frame checksums cover the segment number, so that number is
+/// accepted only if at least one checksum in the file matches.
 fn address(path: &Path, instance: InstanceId, bytes: &[u8]) -> Result<Address, Problem> {
     match SegmentHeader::decode(&format::array_at(bytes, 0)) {
         Ok(header) if header.address.instance == instance => Ok(header.address),
@@ -126,7 +129,8 @@ impl<'a> Contents<'a> {
         self.bytes.len() as u64
     }
 
-    /// Returns the segment numbers that this file covers: more than one if it is compacted.
+    /// Returns the range of segment numbers whose records this file holds. The range has more than
+    /// one number if compaction has merged several segments into this file.
     pub(crate) fn segments(&self) -> RangeInclusive<u64> {
         let header = SegmentHeader::decode(&format::array_at(self.bytes, 0)).ok();
         let last = header.and_then(|header| header.compacted).map(|it| it.last_segment);
@@ -153,8 +157,8 @@ impl<'a> Contents<'a> {
                 }
                 offset = found.end().min(section.end);
             }
-            // If `committed` is invalid, the section spans the whole file, and its unused tail is
-            // not damage.
+            // If the committed length in the header is invalid, the section spans the whole file,
+            // and its unused tail is not damage.
             if sections.committed_fits {
                 damaged += section.end - offset;
             }

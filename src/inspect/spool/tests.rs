@@ -53,7 +53,7 @@ fn newest_segment(dir: &Path) -> PathBuf {
 }
 
 #[test]
-fn what_waits_is_counted_beside_a_living_owner_and_what_is_resolved_is_not() {
+fn only_pending_batches_are_counted_while_the_spool_is_open() {
     let dir = tempfile::tempdir().unwrap();
     let dir = &dir.path().join("spool");
     let (_writer, mut reader) = spool(dir, 200, -1);
@@ -92,7 +92,7 @@ fn what_waits_is_counted_beside_a_living_owner_and_what_is_resolved_is_not() {
 }
 
 #[test]
-fn only_unresolved_records_count_and_saved_batches_are_bound() {
+fn unresolved_records_and_send_log_sequences_are_reported() {
     for partition in [-1, spool::MIXED_KEYS] {
         let dir = tempfile::tempdir().unwrap();
         let dir = &dir.path().join("spool");
@@ -143,7 +143,7 @@ fn segments_that_a_compaction_replaced_are_not_counted() {
 }
 
 #[test]
-fn strange_files_are_named_and_damage_hides_nothing_behind_it() {
+fn invalid_files_are_reported_and_batches_after_damage_are_counted() {
     let dir = tempfile::tempdir().unwrap();
     let dir = &dir.path().join("spool");
     drop(spool(dir, 30, -1));

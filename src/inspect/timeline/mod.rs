@@ -1,8 +1,8 @@
 //! Streams the records of several receiver directories in time order, without duplicates.
 //!
-//! It works in two stages. The scanner reads ahead and queues the chain, position and start time
+//! It works in two stages. The scanner reads ahead and queues the position and earliest timestamp
 //! of each batch (see `queue`). When a batch reaches the front of the queue it is decompressed (see
-//! `open_batch`), and its records are merged by time with those of other open batches.
+//! `open_batch`), and its records are merged by time with those of other decompressed batches.
 //!
 //! The batches of one instance and topic are emitted in record number order, and the records within
 //! a batch by time, so each thread's records keep their order. A batch stored later than the
@@ -24,7 +24,8 @@ use crate::log_files::Found;
 
 pub(crate) use crate::inspect::timeline::open_batch::TIME_NAME;
 
-/// How far a producer's clock may be ahead of the receiver's.
+/// How far a producer's clock may be ahead of the receiver's. A file is skipped as too old only if
+/// it was last modified more than this long before the requested time range.
 const CLOCK_SKEW_MAX: Duration = Duration::from_secs(3600);
 
 /// A time-ordered cursor over the records of several directories.
@@ -33,14 +34,16 @@ pub(crate) struct Timeline {
     queue: MergeQueue,
     readers: Readers,
     damaged: u64,
-    /// Whether a queued batch was deleted before it was opened.
+    /// Whether the file of a queued batch was deleted before the batch's records could be read.
     has_skipped: bool,
-    /// Batches with no record in this range of Unix milliseconds are not opened.
+    /// The requested time range, in Unix milliseconds. Batches that lie wholly before or after it
+    /// are skipped.
     times: RangeInclusive<i64>,
 }
 
 impl Timeline {
-    /// Opens a timeline over `dirs`, or only over `topic` if it is given.
+    /// Opens a timeline over the receiver directories `dirs`. If `topic` is given, other topics are
+    /// skipped.
     ///
     /// # Errors
     ///
@@ -58,8 +61,8 @@ impl Timeline {
         })
     }
 
-    /// Skips files and batches with no record in `times`, in Unix milliseconds. Other batches are
-    /// emitted whole.
+    /// Skips the files and batches that lie wholly before or after `times`, in Unix milliseconds.
+    /// All records of the other batches are returned, even those outside the range.
     pub(crate) fn restrict_to(&mut self, times: RangeInclusive<i64>) {
         if let Ok(since_ms) = u64::try_from(*times.start()) {
             let since = Duration::from_millis(since_ms).saturating_sub(CLOCK_SKEW_MAX);
@@ -68,7 +71,8 @@ impl Timeline {
         self.times = times;
     }
 
-    /// Returns the number of unreadable batches and damaged ranges so far, excluding torn tails.
+    /// Returns the number of unreadable batches and damaged byte ranges found so far. An incomplete
+    /// batch at the end of a partition's last segment does not count.
     pub(crate) fn damaged(&self) -> u64 {
         self.damaged
     }
@@ -78,7 +82,7 @@ impl Timeline {
         self.scanner.take_skipped() | std::mem::take(&mut self.has_skipped)
     }
 
-    /// Returns the bytes read so far and the total.
+    /// Returns the number of bytes scanned so far and the total size of the listed files.
     pub(crate) fn progress(&self) -> (u64, u64) {
         self.scanner.progress()
     }
@@ -94,7 +98,8 @@ impl Timeline {
         self.scanner.rescan()
     }
 
-    /// Calls `visit` with the next records. Returns false if none remain.
+    /// Advances by one step: either decompresses the next batch, or calls `visit` with one or more
+    /// records in time order. Returns false if no records remain.
     ///
     /// # Errors
     ///
@@ -112,8 +117,9 @@ impl Timeline {
         Ok(true)
     }
 
-    /// Fills the queue. Even when it is full, scanning continues until every partition has reached
-    /// the time of the next record to emit.
+    /// Scans further batches into the merge queue until it is full. If a partition has not yet been
+    /// scanned up to the time of the next record to emit, scanning continues even then, because
+    /// that partition may hold an earlier record.
     fn read_ahead(&mut self) -> Result<(), SourceError> {
         while let Some(time) = self.scanner.time() {
             let has_come = |next| next <= time.saturating_mul(NANOS_PER_MILLI);
@@ -154,7 +160,8 @@ impl Timeline {
         Ok(())
     }
 
-    /// Emits at least one record of `batch`, and continues until another chain has an earlier one.
+    /// Calls `visit` with the next record of `batch`, and continues with the following ones until
+    /// another batch in the merge queue has an earlier record. The rest goes back into the queue.
     fn emit<E: From<ReadError>>(
         &mut self,
         chain: BatchChain,

@@ -9,14 +9,17 @@ use crate::inspect::survey;
 pub(crate) const NANOS_PER_MILLI: i64 = 1_000_000;
 /// The name of the record header that has the time to the nanosecond.
 pub(crate) const TIME_NAME: &[u8] = b"time_ns";
-/// How many headers are searched for the time. Only the identity and the severity precede it.
+/// How many of a record's headers are searched for `time_ns`. logdrive writes at most two before
+/// it: the identity header and the severity.
 const TIME_HEADERS_MAX: usize = 3;
 
+/// A decompressed batch whose records are emitted one at a time, in time order.
 pub(crate) struct OpenBatch {
     header: Header,
     records: Vec<u8>,
     entries: Vec<Entry>,
-    /// The records not yet emitted, in reverse output order. Ties keep their logging order.
+    /// The records not yet emitted, with the next one last. Records with equal timestamps are
+    /// emitted in logging order.
     remaining: Vec<RecordLocation>,
 }
 
@@ -25,7 +28,8 @@ struct RecordLocation {
     time: i64,
     /// The byte position in the decompressed records.
     start: usize,
-    /// The index of the record's entry. `number` is the record's index within that entry.
+    /// The index in `OpenBatch::entries` of the entry that covers the record. `number` is the
+    /// record's index within that entry.
     entry: usize,
     number: u32,
 }
@@ -57,7 +61,7 @@ impl OpenBatch {
         self.records.len()
     }
 
-    /// Returns the time of the next record, or `None` after the last.
+    /// Returns the time of the next record in Unix nanoseconds, or `None` if no record remains.
     pub(crate) fn next_time(&self) -> Option<i64> {
         self.remaining.last().map(|location| location.time)
     }
@@ -103,7 +107,8 @@ fn locate_records(
         }
         index += 1;
     }
-    // The runs of a merged batch keep their order, even if the clock stepped between them.
+    // If a relay merged batches of one instance, keep them in order, even if the clock was set back
+    // between them.
     remaining.sort_by_key(|location| (is_one_process.then_some(location.entry), location.time));
     remaining.reverse();
     Ok(remaining)

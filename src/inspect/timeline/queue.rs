@@ -1,7 +1,8 @@
 //! The priority queue that merges batches by time.
 //!
-//! A *chain* is a sequence of batches that must keep their order. The queue holds one head per
-//! chain, keyed by time: either its next unopened batch or the rest of its open batch.
+//! A *chain* is a sequence of batches that must keep their order. A batch is *open* once it has
+//! been decompressed for output. The queue holds one *head* per chain, keyed by time: either the
+//! chain's next unopened batch or the rest of its open batch.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -14,50 +15,56 @@ use crate::inspect::timeline::open_batch::{NANOS_PER_MILLI, OpenBatch};
 use crate::log_files::StoredBatch;
 use crate::primitives::ids::InstanceId;
 
-/// The maximum stored size of the queued batches.
+/// The total size on disk of the queued batches at which the queue counts as full.
 const AHEAD_BYTES_MAX: u64 = 128 << 20;
-/// The maximum number of queued batches.
+/// The number of queued batches at which the queue counts as full.
 const AHEAD_MAX: usize = 1 << 16;
-/// The decompressed size at which open batches are drained before another is opened.
+/// The memory budget for decompressed batches, in bytes. Once it is reached, their records are
+/// emitted before another batch is decompressed, even if that one has earlier records.
 const OPEN_BYTES_MAX: usize = 64 << 20;
 
-/// A sequence of batches that must be emitted in order.
+/// Identifies a sequence of batches that must be emitted in order, whatever their timestamps.
+/// Different sequences are merged by time.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum BatchChain {
-    /// The batches of one instance in one topic, which is identified by its number.
+    /// The batches of one instance in one topic. The second field is the topic's ID.
     Process(InstanceId, usize),
-    /// A single foreign or mixed batch, identified by its arrival number.
+    /// A batch that is ordered by time alone, because not all of its records come from the same
+    /// logdrive instance. The field is a serial number that makes the key unique.
     Batch(u64),
 }
 
-/// A batch that was scanned but not yet opened.
+/// The location of a batch that the scanner has found and whose records are yet to be emitted.
 pub(crate) struct QueuedBatch {
-    /// The index of its file.
+    /// The index of the batch's file in `Scanner::files`.
     pub file: usize,
-    /// The byte position in that file.
+    /// The byte position of the batch in its file.
     pub position: u64,
-    /// The runs of records that are not duplicates.
+    /// The parts of the batch to emit. Records that were seen before are left out.
     pub entries: Vec<Entry>,
     bytes: u64,
+    /// The timestamp of the batch's oldest record, in Unix nanoseconds.
     starts: i64,
 }
 
-/// The next item of a chain.
+/// The batch that comes next in a `BatchChain`, a sequence of batches with a fixed order.
 pub(crate) enum Head {
-    /// The chain's first queued batch, not yet opened.
+    /// The batch is still on disk, and must be read and decompressed first.
     Queued,
-    /// The remaining records of an open batch.
+    /// The batch is decompressed and has records left to emit.
     Open(OpenBatch),
 }
 
 #[derive(Default)]
 pub(crate) struct MergeQueue {
-    /// Keyed by chain, first record number and arrival number.
+    /// The batches that are still on disk. The key gives their order: the `BatchChain`, the number
+    /// of the first record, and a serial number that breaks ties.
     ahead: BTreeMap<(BatchChain, u64, u64), QueuedBatch>,
     ahead_bytes: u64,
     arrivals: u64,
+    /// The next batch of each `BatchChain`, keyed by its next timestamp in Unix nanoseconds.
     heads: BTreeMap<(i64, BatchChain), Head>,
-    /// The time under which each chain is keyed in `heads`.
+    /// The timestamp in the key of each `BatchChain` in `heads`, so that its entry can be found.
     times: HashMap<BatchChain, i64>,
     open_bytes: usize,
     seen: SeenRecords,
@@ -65,18 +72,19 @@ pub(crate) struct MergeQueue {
 }
 
 impl MergeQueue {
-    /// Returns whether a read-ahead limit is reached.
+    /// Returns whether the queued batches have reached their maximum number or total size.
     pub(crate) fn is_full(&self) -> bool {
         self.ahead_bytes >= AHEAD_BYTES_MAX || self.ahead.len() >= AHEAD_MAX
     }
 
-    /// The time of the first head.
+    /// Returns the earliest timestamp among the batches that can be emitted next, in Unix
+    /// nanoseconds, or `None` if there are none.
     pub(crate) fn next_time(&self) -> Option<i64> {
         self.heads.first_key_value().map(|((time, _), _)| *time)
     }
 
-    /// Queues a batch, omitting duplicate records. Skips it if all its records are after
-    /// `until_ms`.
+    /// Queues `batch` without the records that were seen before. `index` is the index of `file` in
+    /// `Scanner::files`. The batch is skipped if all its records are later than `until_ms`.
     pub(crate) fn add(
         &mut self,
         index: usize,
@@ -144,7 +152,8 @@ impl MergeQueue {
         fresh.into_iter().map(as_run).collect()
     }
 
-    /// Removes and returns the next head.
+    /// Removes and returns the batch to process next, as `next_turn` chooses it, and the sequence
+    /// of batches that it belongs to.
     pub(crate) fn take_head(&mut self) -> Option<(BatchChain, Head)> {
         let turn = self.next_turn()?;
         let head = self.heads.remove(&turn)?;
@@ -155,7 +164,9 @@ impl MergeQueue {
         Some((turn.1, head))
     }
 
-    /// Returns the key of the next head. At [`OPEN_BYTES_MAX`], open batches take precedence.
+    /// Returns the key in `heads` of the batch to process next, normally the one with the earliest
+    /// timestamp. If the decompressed batches have reached [`OPEN_BYTES_MAX`], the earliest of
+    /// those is chosen instead, to free memory.
     pub(crate) fn next_turn(&self) -> Option<(i64, BatchChain)> {
         let mut heads = self.heads.iter();
         let is_open = |(_, head): &(_, &Head)| matches!(head, Head::Open(_));
@@ -171,7 +182,8 @@ impl MergeQueue {
         Some(ahead)
     }
 
-    /// Requeues an open batch, or advances to the chain's next batch if it is exhausted.
+    /// Puts a decompressed batch back into the queue. If it has no records left, the next batch of
+    /// `chain` takes its place.
     pub(crate) fn put(&mut self, chain: BatchChain, batch: OpenBatch) {
         match batch.next_time() {
             Some(time) => {
@@ -182,7 +194,7 @@ impl MergeQueue {
         }
     }
 
-    /// Makes the first queued batch of `chain` its head.
+    /// Enters the first queued batch of `chain`, if there is one, into the merge by time.
     pub(crate) fn advance(&mut self, chain: BatchChain) {
         if let Some(time) = self.first_of(chain).map(|(_, ahead)| ahead.starts) {
             self.set_head(time, chain, Head::Queued);
