@@ -21,10 +21,12 @@ const FILE_NAME: &str = "deleted";
 const NEW_FILE_NAME: &str = "deleted.new";
 /// The maximum number of instances tracked. The least recently updated one is evicted.
 const INSTANCES_MAX: usize = 100_000;
-/// The length of a line: 32 digits, a space, up to 20 digits and a newline.
+/// The maximum length of a line in the file: an instance ID of 32 hexadecimal digits, a space, a
+/// record number of up to 20 digits and a newline.
 const LINE_BYTES_MAX: usize = 54;
 
-/// The contents of a `deleted` file.
+/// The contents of the file named `deleted` in a receiver's directory. For each instance, it
+/// records the record number up to which retention has deleted records.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Deleted {
     /// Each instance and the number after its last deleted record, least recently updated first.
@@ -82,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_highest_number_of_each_instance_is_read_again() {
+    fn highest_number_of_each_instance_is_persisted() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(Deleted::read(dir.path()).unwrap(), Deleted::default());
         let [one, two] = [1, 2].map(|byte| InstanceId([byte; 16]));

@@ -54,12 +54,14 @@ pub fn segment_name(base_offset: u64) -> String {
     format!("{base_offset:0OFFSET_DIGITS$}{SEGMENT_SUFFIX}")
 }
 
-/// Returns the path of the file that holds the truncated tail of the segment at `path`.
+/// Returns the path of the `.torn` file for the segment at `path`. Recovery saves there the invalid
+/// bytes that it cuts from the end of the segment.
 pub fn torn_path(path: &Path) -> PathBuf {
     suffixed(path, TORN_SUFFIX)
 }
 
-/// Returns the path of the marker for a failed sync of the segment at `path`.
+/// Returns the path of the empty `.doubt` file for the segment at `path`. That file exists if a
+/// sync of the segment failed, so that its contents may not be on disk.
 pub fn doubt_path(path: &Path) -> PathBuf {
     suffixed(path, DOUBT_SUFFIX)
 }
@@ -76,7 +78,8 @@ pub fn parse_segment_name(name: &str) -> Option<u64> {
     (segment_name(base_offset) == name).then_some(base_offset)
 }
 
-/// Returns whether `name` is a segment name with an unknown suffix, such as logrotate appends.
+/// Returns whether `name` is a segment's file name followed by an unknown suffix, such as the `.1`
+/// that logrotate appends.
 fn is_renamed(name: &str) -> bool {
     let (segment, added) =
         name.split_at_checked(OFFSET_DIGITS + SEGMENT_SUFFIX.len()).unwrap_or_default();
@@ -131,11 +134,12 @@ pub fn segments(partition_dir: &Path) -> std::io::Result<Vec<SegmentFile>> {
     Ok(found)
 }
 
-/// Like [`segments`], for a directory that a receiver may be writing to: no segment is missing
-/// between two that are returned, and a deleted directory is empty.
+/// Like [`segments`], but safe while a receiver writes to the directory: the result never skips a
+/// segment between two others. A deleted directory yields an empty list.
 ///
-/// A listing is not atomic. Of the files created during one, it can miss the older and find the
-/// newer. A second listing has every file up to the last one of the first.
+/// Listing a directory is not atomic. If two files are created meanwhile, it can miss the older and
+/// find the newer. The directory is therefore listed twice, and the second listing is used up to
+/// the last segment of the first.
 pub(crate) fn live_segments(partition_dir: &Path) -> std::io::Result<Vec<SegmentFile>> {
     let list = || unless_deleted(segments(partition_dir)).map(Option::unwrap_or_default);
     let Some(last) = list()?.pop() else { return Ok(Vec::new()) };
@@ -173,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn directory_names_map_back_and_no_other_name_does() {
+    fn directory_names_round_trip_and_invalid_ones_are_rejected() {
         let partition = TopicPartition { topic: "app-logs-7".into(), partition: 12 };
         assert_eq!(partition.directory_name(), "app-logs-7-12");
         assert_eq!(TopicPartition::parse("app-logs-7-12"), Some(partition));
@@ -183,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn segment_names_map_back_and_no_other_name_does() {
+    fn segment_names_round_trip_and_invalid_ones_are_rejected() {
         assert_eq!(segment_name(42), "00000000000000000042.log");
         assert_eq!(parse_segment_name("00000000000000000042.log"), Some(42));
         for bad in ["42.log", "00000000000000000042.log.torn", "00000000000000000042", ".log"] {

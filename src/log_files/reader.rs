@@ -18,11 +18,12 @@ use crate::sys::file;
 /// The size above which a batch is treated as damage. It exceeds what any receiver accepts.
 pub const BATCH_BYTES_MAX: usize = 128 << 20;
 
-/// The maximum number of bytes that one search checksums. False headers are rare in real data, but
-/// a crafted file could have one at every byte.
+/// The maximum number of bytes to checksum while searching for the next valid batch after damage.
+/// Bytes that only look like a batch header are rare in real data, but a crafted file could have
+/// them at every position.
 const SEARCH_BYTES_MAX: u64 = 1 << 30;
 
-/// The read size during a search.
+/// How many bytes are read at a time while searching for the next valid batch after damage.
 const SEARCH_PIECE_BYTES: u64 = 256 << 10;
 
 /// The position of the length field in a batch header.
@@ -87,9 +88,9 @@ impl StoredBatch<'_> {
 /// write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct End {
-    /// The byte position.
+    /// The byte position after the last valid batch.
     pub bytes: u64,
-    /// Offset of the next record.
+    /// The Kafka offset that the next appended record gets.
     pub next_offset: u64,
 }
 
@@ -120,7 +121,8 @@ pub struct SegmentReader {
     file: BufReader<File>,
     file_bytes: u64,
     position: u64,
-    /// The offset after the last valid batch. A search accepts no batch with a lower offset.
+    /// The Kafka offset after the last valid batch. The search for a valid batch after damage
+    /// ignores batches with a lower offset.
     next_offset: i64,
     buffer: Vec<u8>,
 }
@@ -146,7 +148,8 @@ impl SegmentReader {
         self.file_bytes = self.file_bytes.min(bytes);
     }
 
-    /// Returns whether `position` is at or beyond the end of this reader's view of the file.
+    /// Returns whether byte `position` is at or beyond the point where this reader stops. That is
+    /// the file's length when it was opened, or the limit given to `stop_at`.
     pub(crate) fn ends_before(&self, position: u64) -> bool {
         self.file_bytes <= position
     }
@@ -183,9 +186,9 @@ impl SegmentReader {
             }
             Some(_) | None => self.search(position + 1)?,
         };
-        // A receiver may have finished this batch meanwhile, or cut it off at a restart and written
-        // others. It writes in order, so whatever the search found, reading the position again is
-        // conclusive.
+        // A receiver may have finished this batch meanwhile, or truncated it at a restart and
+        // written others. It writes in order, so if the search found a later batch, this position
+        // has its final contents by now. Read it again before reporting damage.
         self.go(position)?;
         let file_bytes = self.file.get_ref().metadata()?.len();
         let batch_bytes = self.read_batch(file_bytes.saturating_sub(position))?;
@@ -260,7 +263,9 @@ impl SegmentReader {
         Ok(None)
     }
 
-    /// Returns the batch length if `head` is a plausible batch header.
+    /// Returns the batch's length in bytes if `head` could be the header of the next valid batch,
+    /// judging by its format version, length and offset. `left` is the number of bytes from `head`
+    /// to the end of the file.
     fn candidate_bytes(&self, head: &[u8], left: u64) -> Option<u64> {
         if head[MAGIC_AT] != batch::MAGIC_V2 {
             return None;
@@ -270,8 +275,8 @@ impl SegmentReader {
         (base_offset >= self.next_offset).then_some(bytes)
     }
 
-    /// Reads the next batch into the buffer and returns its length, or `None` if that is
-    /// implausible.
+    /// Reads the next batch into the buffer, without validating it, and returns its length. Returns
+    /// `None` if the length is impossible or exceeds `left`, the bytes that remain in the file.
     fn read_batch(&mut self, left: u64) -> io::Result<Option<u64>> {
         if left < HEADER_BYTES as u64 {
             return Ok(None);
@@ -286,7 +291,8 @@ impl SegmentReader {
     }
 }
 
-/// Returns the batch length that `head` declares, if it is in range and at most `left`.
+/// Returns the batch length that the header in `head` declares. Returns `None` if that is shorter
+/// than a header, or longer than `BATCH_BYTES_MAX` or the `left` bytes that remain in the file.
 fn plausible_bytes(head: &[u8], left: u64) -> Option<u64> {
     let length = head.get(LENGTH_START..LENGTH_END)?.try_into().ok()?;
     let batch_bytes = u64::from(u32::from_be_bytes(length)) + LENGTH_END as u64;

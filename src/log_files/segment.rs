@@ -87,8 +87,9 @@ impl Segment {
         self.unsynced = None;
     }
 
-    /// Leaves a marker after a failed sync. The kernel may now treat unwritten pages as clean, so
-    /// the next run must not assume that what it reads is on disk.
+    /// Creates a `.doubt` marker file next to the segment after a failed sync. The kernel may now
+    /// treat unwritten pages as clean, so after a restart the receiver must not assume that the
+    /// data that it can read is on disk.
     pub(crate) fn mark_in_doubt(&self) {
         // This is best effort, since the disk has just failed. The marker need not be durable:
         // after a power loss, reads reflect what is on disk.
@@ -101,8 +102,9 @@ impl Segment {
         self.file = None;
     }
 
-    /// Retires the segment after an error: truncates a partial batch, and removes the file if it is
-    /// empty. Returns false if that failed, in which case the file name must not be reused.
+    /// Gives up the segment after an I/O error: truncates any partly written batch, or removes the
+    /// file if it has no whole batch. Returns false if that failed or the file was not open. The
+    /// file may then still exist, so its name must not be reused.
     pub(crate) fn abandon(self) -> bool {
         let Some(file) = &self.file else { return false };
         if self.bytes == 0 {
