@@ -23,7 +23,7 @@ use crate::transport::{Socket, private_file};
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Why the TLS or user files cannot be used. It never contains a secret.
+/// Why the TLS files or the SASL user file cannot be used. The error never contains a secret.
 #[derive(Debug, Error)]
 pub enum GuardError {
     /// The certificate, key or CA file is invalid.

@@ -17,7 +17,7 @@ use crate::receiver::replies::Replies;
 use crate::receiver::stats::Refusal;
 use crate::transport::Socket;
 
-/// The minimum rate at which a partial frame must arrive, averaged from its first byte.
+/// The minimum rate at which an incomplete request must arrive, averaged from its first byte.
 const RATE_BYTES_PER_SECOND_MIN: u64 = 1 << 10;
 
 const FRAME_PREFIX_BYTES: usize = 4;
@@ -53,12 +53,14 @@ pub(crate) struct Connection {
     accepted: Moment,
     /// When bytes last moved in either direction.
     last_moved: Moment,
+    /// Whether a request has been handled and the client is authenticated, if that is required.
     served: bool,
     /// Whether reading has stopped, because the client closed its side or the receiver is stopping.
     ended: bool,
     /// Whether the client closed its side.
     is_peer_closed: bool,
-    /// The start time of the partially received frame, and the bytes received since.
+    /// If an incomplete request is in the buffer: when it began to arrive, and how many bytes have
+    /// arrived since. It is used to disconnect clients that send too slowly.
     open_frame: Option<(Moment, u64)>,
 }
 
@@ -109,7 +111,8 @@ impl Connection {
         !self.is_established
     }
 
-    /// Returns the first complete frame in the buffer.
+    /// Returns the first request in the receive buffer, or `None` if it has not fully arrived.
+    /// Fails if its size prefix is invalid or exceeds `frame_bytes_max`.
     pub(crate) fn frame(
         &mut self,
         frame_bytes_max: u32,
@@ -123,7 +126,8 @@ impl Connection {
         Ok(rest.get(..size).map(|frame| Request { frame, broker, replies }))
     }
 
-    /// Consumes a handled frame of `size` bytes.
+    /// Removes a handled request from the receive buffer. `size` is its length in bytes, without
+    /// the size prefix.
     pub(crate) fn frame_handled(&mut self, size: usize, now: Moment) {
         self.input.consume(FRAME_PREFIX_BYTES + size);
         self.served = self.broker.is_authenticated();
@@ -165,7 +169,8 @@ impl Connection {
         self.end();
     }
 
-    /// Returns whether the client closed its side while responses are still held.
+    /// Returns whether the client closed its side while responses still wait for a disk sync or for
+    /// the server that a relay forwards to.
     pub(crate) fn closed_while_holding(&self) -> bool {
         self.is_peer_closed && self.replies.is_holding()
     }
@@ -196,13 +201,15 @@ impl Connection {
         (quiet >= options.idle_timeout).then_some(Refusal::Idle)
     }
 
-    /// Returns whether a short timeout applies, which requires the fast tick.
+    /// Returns whether this connection's timeouts must be checked often. That is the case until it
+    /// has authenticated and made its first request, and while a request or response is pending.
     pub(crate) fn is_watched(&self) -> bool {
         !self.served || self.open_frame.is_some() || !self.replies.is_empty()
     }
 
-    /// Returns the key by which connections are evicted, lowest first: those not yet served, then
-    /// idle ones, then the least recently active.
+    /// Returns the sort key that decides which connection to close when there are too many. The
+    /// lowest goes first: connections that have not completed a request, then idle ones, then busy
+    /// ones. Within each class, the least recently active goes first.
     pub(crate) fn eviction_rank(&self) -> (bool, bool, Moment) {
         (self.served, self.open_frame.is_some() || !self.replies.is_empty(), self.last_moved)
     }
@@ -221,7 +228,7 @@ mod tests {
 
     /// A relay may hold a response for days.
     #[test]
-    fn a_connection_whose_answer_waits_holds_no_empty_buffer() {
+    fn empty_receive_buffer_is_freed_while_a_response_is_held() {
         let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         let stream = mio::net::TcpStream::connect(address).unwrap();

@@ -20,13 +20,15 @@ use crate::receiver::time_index::TimeIndex;
 
 /// The maximum time that a fetch waits for new records.
 const WAIT_MAX: Duration = Duration::from_secs(1);
-/// The maximum number of timestamp lookups per request. Further ones return the earliest offset.
+/// The maximum number of searches by timestamp in one ListOffsets request. Any further ones are
+/// answered with the partition's earliest offset.
 const TIMES_MAX: usize = 32;
 /// The size limit of the records in one response. A single batch may exceed it.
 const ANSWER_BYTES_MAX: usize = 1 << 20;
 const OFFSET_OUT_OF_RANGE: ErrorCode = ErrorCode::Other(1);
 
-/// The indices that serve consumers.
+/// Answers the Fetch and ListOffsets requests of Kafka consumers, and caches the file positions of
+/// offsets and timestamps for them.
 pub(crate) struct Consumers {
     is_allowed: bool,
     positions: PositionIndex,
@@ -43,8 +45,10 @@ impl Consumers {
         self.is_allowed
     }
 
-    /// Returns the records of each requested partition. If there are none yet, returns `Err` with
-    /// the time at which to retry; the retry passes that time as `waits_until`.
+    /// Answers a Fetch request with the records of each requested partition.
+    ///
+    /// If there are no records yet and the request may still wait, returns `Err` with the time at
+    /// which to call again. Pass that time as `waits_until` then, and `None` on the first call.
     pub(crate) fn fetch(
         &mut self,
         sink: &Sink,
@@ -111,7 +115,8 @@ impl Consumers {
         self.store(sink).into_iter().flat_map(Store::topics)
     }
 
-    /// The offset for each partition of `request`, in order. If pending, call again.
+    /// Answers a ListOffsets request with one offset or error for each partition, in request order.
+    /// Returns `Pending` if a search by timestamp is unfinished; call again to continue it.
     pub(crate) fn offsets(
         &mut self,
         sink: &Sink,
@@ -132,7 +137,8 @@ impl Consumers {
         Poll::Ready(found)
     }
 
-    /// `time` is in milliseconds since the Unix epoch, [`EARLIEST`] or `LATEST`.
+    /// Returns the offset in one partition that corresponds to `time`, which is a timestamp in Unix
+    /// milliseconds or one of Kafka's special values [`EARLIEST`] and `LATEST`.
     fn offset(
         &mut self,
         sink: &Sink,
@@ -150,7 +156,8 @@ impl Consumers {
         offset.map_err(|_| ErrorCode::KafkaStorageError)
     }
 
-    /// Like [`Store::files_of`], but checks the partition and that consumers are enabled.
+    /// Returns a partition's directory and the offset up to which consumers may read, or `None` for
+    /// an unknown topic. Fails if consumers are disabled or `partition` is not 0.
     fn files<'a>(
         &self,
         sink: &'a Sink,

@@ -15,7 +15,7 @@ use crate::batch::Header;
 /// Identifies a batch from an idempotent producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ProducerBatch {
-    /// Never negative.
+    /// The Kafka producer ID. It is never negative.
     pub producer_id: i64,
     pub epoch: i16,
     /// Sequence of the first record.
@@ -27,7 +27,8 @@ pub(crate) struct ProducerBatch {
 }
 
 impl ProducerBatch {
-    /// Returns `None` if the producer is not idempotent.
+    /// Returns the identity of the batch with `header`, or `None` if its producer is not
+    /// idempotent.
     pub(crate) fn of(header: &Header) -> Option<Self> {
         (header.producer_id >= 0).then(|| Self {
             producer_id: header.producer_id,
@@ -39,7 +40,7 @@ impl ProducerBatch {
     }
 }
 
-/// Sequences wrap from 2^31 - 1 to 0.
+/// Returns the sequence number of a batch's last record. Sequence numbers wrap from 2^31 - 1 to 0.
 fn last_sequence(base_sequence: i32, last_offset_delta: i32) -> i32 {
     base_sequence.wrapping_add(last_offset_delta) & i32::MAX
 }
@@ -56,8 +57,9 @@ struct Stored {
 #[derive(Default)]
 struct Producer {
     last_used: u64,
-    /// The latest epoch. A batch above `highest_base_sequence` in this epoch is new, so in-order
-    /// batches need no search.
+    /// The producer epoch of the most recently stored batch. A batch in this epoch whose first
+    /// sequence number is above `highest_base_sequence` cannot be a duplicate, so batches that
+    /// arrive in order need no search.
     epoch: i16,
     highest_base_sequence: i32,
     batches: VecDeque<Stored>,
@@ -72,8 +74,8 @@ pub(crate) struct DedupeWindow {
 }
 
 impl DedupeWindow {
-    /// A window of `batches_max` batches for each of `producers_max` pairs of producer and
-    /// partition.
+    /// Returns an empty window. It tracks up to `producers_max` combinations of producer ID and
+    /// partition, and remembers the last `batches_max` batches of each.
     pub(crate) fn new(producers_max: usize, batches_max: usize) -> Self {
         Self { producers: HashMap::new(), producers_max, batches_max, uses: 0 }
     }
@@ -162,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_exact_repeat_is_one() {
+    fn only_an_identical_batch_is_a_duplicate() {
         let mut window = DedupeWindow::new(4, 8);
         window.insert(0, &batch(7, 0, 100), 5);
         assert_eq!(window.find(0, &batch(7, 0, 100)), Some(5));
@@ -180,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn gaps_disorder_and_epochs_that_come_back_are_found() {
+    fn duplicates_are_found_despite_unordered_sequences_and_epochs() {
         let mut window = DedupeWindow::new(4, 8);
         for (offset, (epoch, base)) in
             [(0, 500), (0, 20), (1, 0), (0, 40), (1, 30)].into_iter().enumerate()
@@ -195,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn both_bounds_hold_and_the_oldest_go_first() {
+    fn oldest_batches_and_producers_are_evicted_at_the_limits() {
         let mut window = DedupeWindow::new(2, 3);
         for n in 0..5 {
             window.insert(0, &batch(1, 0, n * 10), n as u64);
@@ -209,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn what_did_not_become_durable_is_forgotten() {
+    fn forget_from_removes_only_later_batches_of_that_partition() {
         let mut window = DedupeWindow::new(2, 3);
         window.insert(0, &batch(1, 0, 0), 0);
         window.insert(0, &batch(1, 0, 10), 10);

@@ -1,7 +1,7 @@
 //! The receiver's event loop, which owns the connections and the service.
 //!
-//! Each turn polls, accepts, serves every ready connection within a budget, syncs once for all
-//! appended batches, sends responses and closes timed-out connections.
+//! Each iteration polls, accepts, serves every ready connection for a limited number of reads,
+//! syncs once for all appended batches, sends responses and closes timed-out connections.
 //!
 //! Invariants:
 //!
@@ -41,17 +41,19 @@ pub(crate) const WAKE: Token = Token(0);
 const LISTEN: Token = Token(1);
 const FIRST_CONNECTION: usize = 2;
 
-/// The maximum number of reads from one connection per turn.
+/// The maximum number of reads from one connection in one iteration of the event loop, so that a
+/// busy client cannot starve the others.
 const READS_PER_TURN: usize = 4;
 
-/// The interval between timeout checks: fast while a short timeout applies, otherwise slow.
+/// The interval between timeout checks while any connection is new or has a pending request or
+/// response. Otherwise `SLOW_TICK` applies.
 const FAST_TICK: Duration = Duration::from_millis(100);
 const SLOW_TICK: Duration = Duration::from_secs(1);
 
 /// The pause after a caught panic, so that a recurring panic does not spin.
 const PAUSE_AFTER_PANIC: Duration = Duration::from_millis(100);
 
-/// The warning kind for problems with the next hop.
+/// The rate-limiting key for warnings that a relay cannot forward its batches.
 const NEXT_HOP: &str = "next_hop";
 
 /// Why a connection is closed.
@@ -221,7 +223,7 @@ impl EventLoop {
             }
         }
         self.sync_if_due(now);
-        self.take_answers(now);
+        self.release_forwarded(now);
         self.wake_consumers(now);
         if self.next_tick.is_some_and(|tick| tick <= now) {
             self.tick(now);
@@ -308,7 +310,8 @@ impl EventLoop {
         }
     }
 
-    /// Serves one connection for a turn, and requeues or closes it as needed.
+    /// Serves the connection at `index` once. Queues it again if it has more work, and closes it if
+    /// it has ended or failed.
     fn serve(&mut self, index: usize, now: Moment) {
         let Some(connection) = self.connections.get_mut(index) else { return };
         connection.queued = false;
@@ -319,7 +322,8 @@ impl EventLoop {
         }
     }
 
-    /// Returns whether the connection has more work that can be done immediately.
+    /// Reads from a connection up to `READS_PER_TURN` times, handles its requests and sends the
+    /// responses. Returns whether it has more work that can be done immediately.
     fn serve_within_budget(&mut self, index: usize, now: Moment) -> Result<bool, End> {
         let connection = &mut self.connections[index];
         connection.flush(now)?;
@@ -344,8 +348,8 @@ impl EventLoop {
         connection.flush(now)?;
         // A relay does not keep a departed client's connection: its next hop may be down for days,
         // and reconnecting clients would pile up. A sync is quick enough to await.
-        let waits_in_vain = self.options.forward.is_some() && connection.closed_while_holding();
-        let is_over = connection.replies.is_empty() || waits_in_vain;
+        let is_abandoned = self.options.forward.is_some() && connection.closed_while_holding();
+        let is_over = connection.replies.is_empty() || is_abandoned;
         if all_handled && connection.has_ended() && is_over {
             return Err(End::Gone);
         }
@@ -355,7 +359,8 @@ impl EventLoop {
         Ok(!waits)
     }
 
-    /// Handles the complete frames in the buffer. Returns false if backed-up responses stopped it.
+    /// Handles the complete requests in a connection's receive buffer. Returns false if it had to
+    /// stop because too many responses are waiting to be sent.
     fn handle_frames(&mut self, index: usize, now: Moment) -> Result<bool, End> {
         let frame_bytes_max = u32::try_from(self.options.frame_bytes_max).unwrap_or(u32::MAX);
         loop {
@@ -417,8 +422,9 @@ impl EventLoop {
         }
     }
 
-    /// Releases the responses for batches that the next hop has answered.
-    fn take_answers(&mut self, now: Moment) {
+    /// For a relay: sends the responses whose batches the downstream server has acknowledged or
+    /// rejected. Also maintains the spool, and warns if forwarding is stalled.
+    fn release_forwarded(&mut self, now: Moment) {
         let Some(forwarder) = self.service.forwarder() else { return };
         forwarder.maintain(now);
         let warnings = &self.counters.warnings;
@@ -545,8 +551,8 @@ impl EventLoop {
         true
     }
 
-    /// Closes the least useful connection to make room for another. `error` is the accept error, or
-    /// `None` if `connections_max` was reached.
+    /// Closes one connection to make room for another, preferring those that are unused or idle.
+    /// `error` is the error from `accept`, or `None` if `connections_max` was reached.
     fn evict_connection(&mut self, now: Moment, error: Option<&io::Error>) {
         let open = self.connections.len();
         let refusal = Refusal::TooManyConnections;

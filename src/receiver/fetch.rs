@@ -12,7 +12,7 @@ use crate::log_files::{Found, SegmentReader, layout};
 
 /// The maximum number of bytes that one call scans in search of an offset.
 const SEARCH_BYTES_MAX: u64 = 8 << 20;
-/// The number of cached positions at which the cache is cleared.
+/// The maximum number of cached file positions. When the cache is full, it is cleared.
 const POSITIONS_MAX: usize = 10_000;
 
 /// The result of reading a partition from an offset.
@@ -22,7 +22,8 @@ pub(crate) struct Fetched {
     pub records: Vec<u8>,
     /// The partition's earliest retained offset.
     pub start: u64,
-    /// Whether the search for the offset is unfinished. If so, call again.
+    /// Whether the read stopped at its scan limit before it reached the requested offset. If so,
+    /// `records` is empty, and the next read continues the search.
     pub is_searching: bool,
 }
 
@@ -108,7 +109,7 @@ pub(crate) fn start_of(dir: &Path, end: u64) -> io::Result<u64> {
     Ok(segments(dir)?.first().map_or(end, |segment| segment.base_offset))
 }
 
-/// Lists the segments. A deleted partition has none.
+/// Lists the segments in the partition directory `dir`. A deleted directory yields an empty list.
 pub(super) fn segments(dir: &Path) -> io::Result<Vec<SegmentFile>> {
     match layout::segments(dir) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
@@ -124,7 +125,7 @@ mod tests {
     use crate::receiver::partition::{Partition, RollPolicy};
     use crate::receiver::tests::batch_of;
 
-    /// The offsets of the batches in a piece.
+    /// Returns the base offset of each fetched batch.
     fn offsets(fetched: &Fetched) -> Vec<u64> {
         let (mut offsets, mut rest) = (Vec::new(), fetched.records.as_slice());
         while let Some((head, _)) = rest.split_first_chunk::<12>() {
@@ -136,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn every_offset_is_found_and_read_on_from_over_all_files() {
+    fn fetch_finds_every_offset_in_every_segment() {
         let dir = tempfile::tempdir().unwrap();
         let batch = batch_of(1, 0, 3, Codec::None);
         // Two batches fill a file.

@@ -1,4 +1,4 @@
-//! The sink of a relay, which spools batches for the next hop instead of storing them.
+//! The part of a relay that spools batches for the *next hop*, the server that it forwards to.
 //!
 //! A duplicate gets the same response as the original batch. If the original was dropped, the
 //! duplicate is forwarded as a new batch.
@@ -18,7 +18,7 @@ use crate::receiver::options::{Acknowledge, Options};
 use crate::receiver::store::{AppendError, Appended, Incoming};
 use crate::stats::Counters;
 
-/// How long the next hop may make no progress before a warning.
+/// How long a relay's pending records may make no progress before it warns.
 const STALL_WARNING_AFTER: Duration = Duration::from_secs(1);
 
 /// Deduplicates incoming batches and passes them to the relay's spool.
@@ -34,9 +34,11 @@ pub(crate) struct Forwarder {
 }
 
 struct Topic {
-    /// The topic's partition index in the deduplication window.
+    /// The number that identifies this topic in the deduplication window, where it takes the place
+    /// of a partition index.
     index: usize,
-    /// The relay's number of its latest batch.
+    /// The number that `Relay::ingest` gave to this topic's latest batch, or `None` before the
+    /// first.
     last_batch: Option<u64>,
 }
 
@@ -53,7 +55,8 @@ impl Forwarder {
         }
     }
 
-    /// Whether acknowledgements wait for the next hop.
+    /// Returns whether a batch is acknowledged to its producer only after the downstream server has
+    /// acknowledged it.
     pub(crate) fn holds(&self) -> bool {
         self.acknowledge == Acknowledge::Delivered
     }
@@ -87,7 +90,7 @@ impl Forwarder {
         Ok(Appended { partition: index, base_offset, is_duplicate: false })
     }
 
-    /// Does the spool's blocking disk work, so that appends need not.
+    /// Preallocates and syncs spool segments, so that `append` rarely has to wait for the disk.
     pub(crate) fn maintain(&mut self, now: Moment) {
         self.relay.maintain(now);
     }
@@ -109,8 +112,8 @@ impl Forwarder {
         })
     }
 
-    /// Returns the next hop's result for a batch, as an error code for the producer, or `None`
-    /// while it is pending.
+    /// Returns the outcome of forwarding the batch `placed`: `Ok` if it was delivered, or the Kafka
+    /// error code for its producer if it was dropped. Returns `None` while it is pending.
     pub(crate) fn answer_for(&self, placed: &Appended) -> Option<Result<(), ErrorCode>> {
         let outcome = self.relay.progress().of(placed.base_offset)?;
         Some(outcome.map_err(|reason| match reason {
@@ -122,15 +125,16 @@ impl Forwarder {
         }))
     }
 
-    /// Stops the relay. Batches not delivered by `deadline` stay for the next relay of the same
-    /// name.
+    /// Stops the relay, and returns true if no batch remains undelivered. Batches that are not
+    /// delivered within `deadline` stay in the spool for the next relay with the same `name`.
     pub(crate) fn stop(self, deadline: Duration) -> bool {
         self.relay.stop(deadline)
     }
 
-    /// Returns whether the batch was dropped, so that another with the same sequences is not a
-    /// duplicate. A producer resends a batch that the relay's disk damaged, and reuses the
-    /// sequences of one that was rejected.
+    /// Returns whether the relay dropped the batch with this `number`, and its producer may know
+    /// that. A later batch with the same sequence numbers must then be forwarded, not treated as a
+    /// duplicate: a producer resends a batch that was damaged in the relay's spool, and reuses the
+    /// sequence numbers of one that was rejected.
     fn was_dropped(&self, number: u64) -> bool {
         match self.relay.progress().of(number) {
             Some(Err(DropCause::Damaged)) => true,
@@ -152,7 +156,8 @@ impl Forwarder {
         Ok(index)
     }
 
-    /// Forgets the longest unused topic whose latest batch is resolved, and returns its index.
+    /// Makes room for a new topic by forgetting the least recently used one whose latest batch is
+    /// delivered or dropped. Returns its index for reuse, or `None` if there is no such topic.
     fn forget_idle_topic(&mut self) -> Option<usize> {
         let is_idle = |topic: &Topic| {
             topic.last_batch.is_none_or(|number| self.relay.progress().of(number).is_some())

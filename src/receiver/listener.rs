@@ -47,7 +47,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_listener_knows_its_own_address_in_each_form() {
+    fn own_address_is_recognized_in_every_form() {
         let reached = |local: &str, host| is_reached_by(local.parse().unwrap(), host, 9092);
         for host in ["127.0.0.1", "localhost", "0.0.0.0", "127.0.0.2"] {
             assert!(reached("0.0.0.0:9092", host), "{host}");

@@ -16,8 +16,8 @@
 //! * A batch is acknowledged only when it is as durable as [`Sync`] requires.
 //! * A duplicate within the deduplication window is acknowledged but not stored again.
 //! * An invalid batch is never written, and every rejection is counted by reason.
-//! * Memory is bounded by `connections_max` times `connection_bytes_max`. An idle connection uses
-//!   64 KiB.
+//! * Memory is bounded by `connections_max` times `connection_bytes_max`. The receive buffer of an
+//!   idle connection is freed.
 
 mod auth;
 mod connection;

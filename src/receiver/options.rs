@@ -10,7 +10,8 @@ use crate::batch::{HEADER_BYTES, Validation};
 use crate::config::Config;
 pub use crate::sys::file::Sync;
 
-/// Retention deletes whole segments, so each covers at most this fraction of a retention limit.
+/// The minimum number of segments into which a retention limit is divided. Retention deletes whole
+/// segments, so each must cover only a small part of the age or size limit.
 const SEGMENTS_PER_RETENTION: u32 = 8;
 use crate::transport::tls::Files;
 
@@ -26,8 +27,8 @@ pub struct Options {
     pub forward: Option<Forward>,
     /// Host and port advertised to clients. Defaults to the address they connected to.
     pub advertise: Option<(String, u16)>,
-    /// When to fsync before acknowledging. Default [`Sync::None`]; intervals range from 1 ms to 5
-    /// s.
+    /// When to fsync before acknowledging. Default [`Sync::None`]. An interval must be between 1 ms
+    /// and 5 s.
     pub sync: Sync,
     /// How much of a batch is checked before it is stored. Default [`Validation::Records`].
     pub validate: Validation,
@@ -57,7 +58,8 @@ pub struct Options {
     pub sasl_users: Option<PathBuf>,
     /// Maximum read buffer per connection, allocated as data arrives. Default 4 MiB.
     pub connection_bytes_max: usize,
-    /// Maximum request size, less than `connection_bytes_max`. Default 4 MiB - 4.
+    /// Maximum request size. It must be at least 4 less than `connection_bytes_max`, to leave room
+    /// for the size prefix. Default 4 MiB - 4.
     pub frame_bytes_max: usize,
     /// Maximum compressed batch size. Default 1,048,588, like Kafka's `message.max.bytes`.
     pub batch_bytes_max: usize,
@@ -65,7 +67,8 @@ pub struct Options {
     pub batch_bytes_decompressed_max: usize,
     /// Timeout for the TLS handshake, authentication and first request together. Default 4.8 s.
     pub first_frame_timeout: Duration,
-    /// Period over which a partial request must arrive at 1 KiB/s or more. Default 4.8 s.
+    /// A connection is closed if a request or response stalls for this long, or if a request has
+    /// been arriving for this long at less than 1 KiB/s on average. Default 4.8 s.
     pub progress_timeout: Duration,
     /// A connection that sends nothing for this long is closed. Default 10 min, as Kafka's
     /// `connections.max.idle.ms`.
@@ -74,16 +77,18 @@ pub struct Options {
     pub topics_max: usize,
     /// Maximum number of open segment files. Default 256.
     pub open_files_max: usize,
-    /// Producer and partition pairs tracked for deduplication. Default 2048.
+    /// Maximum number of combinations of producer ID and partition that are tracked to detect
+    /// duplicate batches. Default 2048.
     pub dedupe_producers_max: usize,
-    /// Batches tracked for each such pair, at 24 bytes each. Default 1024.
+    /// Number of recent batches remembered per producer ID and partition to detect duplicates. Each
+    /// takes 24 bytes. Default 1024.
     pub dedupe_batches_max: usize,
     /// Channel for warnings. Each kind is sent immediately, then at most once a minute with a
     /// count. Sending never blocks. Default none.
     pub reports: Option<SyncSender<String>>,
 }
 
-/// Relay settings: the next hop and when to acknowledge.
+/// Relay settings: the server to forward to (the next hop), and when to acknowledge a batch.
 #[derive(Clone, Debug)]
 pub struct Forward {
     /// Client configuration for the next hop. Its topic is ignored: batches keep their own.

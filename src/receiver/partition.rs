@@ -24,7 +24,8 @@ pub(crate) struct RollPolicy {
     pub durable: bool,
 }
 
-/// A failed write or sync. `in_doubt` holds the offsets appended since the last successful sync.
+/// A failed write or sync of a segment. `in_doubt` holds the offsets that were appended since the
+/// last successful sync, which may not be on disk.
 #[derive(Debug)]
 pub(crate) struct SegmentFailed {
     pub error: io::Error,
@@ -90,7 +91,8 @@ impl Partition {
         Ok(base_offset)
     }
 
-    /// Replaces a non-empty active segment with an empty one, whose name preserves the next offset.
+    /// Closes the active segment and creates an empty one, unless it is already empty. The new file
+    /// is named after the next offset, which thus survives the deletion of all older segments.
     pub(crate) fn start_new_segment(&mut self, policy: &RollPolicy) -> Result<(), SegmentFailed> {
         if self.active.as_ref().is_none_or(|active| active.bytes() == 0) {
             return Ok(());
@@ -141,7 +143,8 @@ impl Partition {
         unsynced.filter(|_| policy.durable).map_or(self.next_offset, |unsynced| unsynced.start)
     }
 
-    /// Whether nothing was appended since the last segment was begun. Does not touch the disk.
+    /// Returns whether the active segment is empty or absent. This is a quick check without disk
+    /// access, so older segments may still hold records.
     pub(crate) fn may_be_empty(&self) -> bool {
         self.active.as_ref().is_none_or(|active| active.bytes() == 0)
     }
@@ -190,7 +193,8 @@ impl Partition {
         Ok(())
     }
 
-    /// Abandons the active segment after an error.
+    /// Stops using the active segment after an I/O error, so that the next append starts a new one.
+    /// Returns the error with the offsets that were not yet synced.
     fn fail(&mut self, error: io::Error) -> SegmentFailed {
         let Some(failed) = self.active.take() else {
             return SegmentFailed { error, in_doubt: None };

@@ -6,8 +6,8 @@
 /// The size of the first allocation.
 const START_BYTES: usize = 64 << 10;
 
-/// Up to this size the buffer doubles whenever it fills, so that fast clients are read in large
-/// chunks. Above it, only a frame that does not fit makes it grow. 1 MiB fits in a core's cache.
+/// Up to this size the buffer doubles whenever it fills, so that fast clients need few reads. Above
+/// it, the buffer grows only for a request that does not fit. 1 MiB fits in a core's cache.
 const FAST_BYTES: usize = 1 << 20;
 
 pub(crate) struct ReceiveBuffer {
@@ -28,7 +28,8 @@ impl ReceiveBuffer {
         &self.bytes[self.start..self.end]
     }
 
-    /// Returns the space for the next read. It is empty only if one partial frame fills the limit.
+    /// Returns the free space for the next read, and grows the buffer if necessary. The result is
+    /// empty only if unconsumed bytes fill the buffer at its maximum size.
     pub(crate) fn room(&mut self) -> &mut [u8] {
         if self.start == self.end {
             self.start = 0;
@@ -90,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_come_out_as_they_went_in() {
+    fn buffer_preserves_the_byte_stream() {
         let stream: Vec<u8> = (0..1_000_000u32).map(|n| (n % 251) as u8).collect();
         let mut buffer = ReceiveBuffer::new(256 << 10);
         let mut out = Vec::new();
@@ -105,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn memory_follows_what_arrived_and_goes_back() {
+    fn buffer_grows_with_received_bytes_and_is_freed_when_empty() {
         let mut buffer = ReceiveBuffer::new(4 << 20);
         push(&mut buffer, &[0x7f, 0xff, 0xff, 0xff]);
         assert!(buffer.capacity() <= 64 << 10, "2 GiB announced, 4 bytes arrived");
@@ -119,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn at_the_limit_there_is_no_room() {
+    fn full_buffer_has_no_room_until_bytes_are_consumed() {
         let mut buffer = ReceiveBuffer::new(64 << 10);
         push(&mut buffer, &vec![0; 64 << 10]);
         assert!(buffer.room().is_empty());

@@ -18,8 +18,8 @@ use crate::receiver::error::StoreError;
 use crate::receiver::partition;
 use crate::receiver::partition::Partition;
 
-/// Opens the partition in `dir`, and calls `remember` for each idempotent batch in its last
-/// segment.
+/// Opens the partition in `dir` after a restart. To rebuild the deduplication window, it calls
+/// `remember` with each batch from an idempotent producer in the last segment, and its offset.
 pub(crate) fn recover(
     dir: &Path,
     now: Moment,
@@ -41,7 +41,7 @@ pub(crate) fn recover(
         }
     });
     let end = end.map_err(StoreError::io(&path))?;
-    settle(&path, end.bytes).map_err(StoreError::io(&path))?;
+    truncate_and_sync(&path, end.bytes).map_err(StoreError::io(&path))?;
     partition::sync_directory(dir).map_err(StoreError::io(dir))?;
     if is_in_doubt {
         let next_offset = end.next_offset.max(base_offset + 1);
@@ -51,10 +51,10 @@ pub(crate) fn recover(
     Ok(Partition::in_segment(dir.to_owned(), end.next_offset, segment, now))
 }
 
-/// Moves the bytes after `keep_bytes` to the `.torn` file, and syncs the rest. The sync is needed
-/// because the last run may have left a batch unsynced, and its retry will be acknowledged as a
-/// duplicate.
-fn settle(path: &Path, keep_bytes: u64) -> io::Result<()> {
+/// Truncates the segment at `path` to `keep_bytes`, saves the removed bytes in its `.torn` file,
+/// and syncs it. The sync is needed because the previous process may have left a batch unsynced,
+/// and a retry of that batch will be acknowledged as a duplicate without being written again.
+fn truncate_and_sync(path: &Path, keep_bytes: u64) -> io::Result<()> {
     let mut file = log_files::open_private(path, OpenOptions::new().read(true).write(true))?;
     if file.metadata()?.len() > keep_bytes {
         keep_torn_tail(&mut file, path, keep_bytes)?;

@@ -12,11 +12,14 @@ use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::EncodeError;
 use crate::receiver::store::{Appended, InDoubt};
 
-/// Above any of these limits, no further request is read from the connection.
+/// No further request is read from a connection while more than this many response bytes are ready
+/// to send. The next two constants do the same for responses that wait for a sync or for
+/// forwarding.
 const READY_BYTES_MAX: usize = 256 << 10;
 const HELD_MAX: usize = 1024;
 const HELD_BYTES_MAX: usize = 1 << 20;
-/// The approximate memory of one partition's held response.
+/// The approximate memory, in bytes, that each partition adds to a Produce response that is not yet
+/// encoded.
 const HELD_PARTITION_BYTES: usize = 128;
 
 /// The outcomes of the batches in one Produce request.
@@ -31,9 +34,9 @@ pub(crate) struct ProduceReply {
 pub(crate) struct TopicReply {
     pub name: String,
     pub partitions: Vec<PartitionReply>,
-    /// The location of each batch in `partitions`, or `None` if it was rejected.
+    /// For each item of `partitions`, where its batch was stored, or `None` if it was rejected.
     pub placed: Vec<Option<Appended>>,
-    /// Explains an error whose code would mislead.
+    /// An error message for the producer, if the Kafka error code alone would be misleading.
     pub message: Option<&'static str>,
 }
 
@@ -50,7 +53,8 @@ enum Held {
     Produce(ProduceReply),
 }
 
-/// The responses of one connection that are ready to send or held.
+/// The unsent responses of one connection, in request order. Each is either ready to send, or held
+/// until its batches are synced or forwarded.
 #[derive(Debug, Default)]
 pub(crate) struct Replies {
     ready: Vec<u8>,
@@ -60,7 +64,8 @@ pub(crate) struct Replies {
 }
 
 impl Replies {
-    /// Queues a response that needs no sync itself.
+    /// Queues an encoded response. It is ready to send at once, unless an earlier response is still
+    /// waiting for a sync or for forwarding.
     pub(crate) fn push_encoded(&mut self, answer: &[u8]) {
         if self.held.is_empty() {
             self.ready.extend_from_slice(answer);
@@ -70,7 +75,8 @@ impl Replies {
         }
     }
 
-    /// Queues a Produce response. If `hold` is set, it waits until it is released.
+    /// Queues a Produce response. If `hold` is true, it is not sent until `release` or
+    /// `release_answered` confirms that its batches were synced or forwarded.
     pub(crate) fn push(&mut self, reply: ProduceReply, hold: bool) -> Result<(), EncodeError> {
         if hold || !self.held.is_empty() {
             self.held_bytes += held_bytes(&reply);
@@ -80,14 +86,15 @@ impl Replies {
         encode(&reply, &mut self.ready)
     }
 
-    /// Releases all held responses after a sync. Batches in `in_doubt` get a storage error.
+    /// Makes all waiting responses ready to send, after a disk sync. `in_doubt` lists the offsets
+    /// that failed to sync, whose batches are answered with a storage error.
     pub(crate) fn release(&mut self, in_doubt: &[InDoubt]) -> Result<(), EncodeError> {
         self.held_bytes = 0;
         for held in self.held.drain(..) {
             match held {
                 Held::Encoded(bytes) => self.ready.extend_from_slice(&bytes),
                 Held::Produce(mut reply) => {
-                    fail_what_is_in_doubt(&mut reply, in_doubt);
+                    fail_unsynced_batches(&mut reply, in_doubt);
                     encode(&reply, &mut self.ready)?;
                 }
             }
@@ -95,8 +102,9 @@ impl Replies {
         Ok(())
     }
 
-    /// Releases, in order, the responses whose batches the next hop has answered, according to
-    /// `answer_for`. Returns whether any was released.
+    /// For a relay: makes waiting responses ready to send, in order, up to the first that has a
+    /// batch still being forwarded. `answer_for` returns a batch's outcome, or `None` while it is
+    /// pending. Returns whether any response became ready.
     pub(crate) fn release_answered(
         &mut self,
         answer_for: impl Fn(&Appended) -> Option<Result<(), ErrorCode>>,
@@ -109,7 +117,7 @@ impl Replies {
                     self.ready.extend_from_slice(&bytes);
                 }
                 Held::Produce(mut reply) => {
-                    if !take_answers(&mut reply, &answer_for) {
+                    if !apply_forwarding_results(&mut reply, &answer_for) {
                         self.held.push_front(Held::Produce(reply));
                         break;
                     }
@@ -143,7 +151,7 @@ impl Replies {
             || self.held_bytes > HELD_BYTES_MAX
     }
 
-    /// Returns whether a response waits for a sync or for the next hop.
+    /// Returns whether a response waits for its batches to be synced to disk or forwarded.
     pub(crate) fn is_holding(&self) -> bool {
         !self.held.is_empty()
     }
@@ -154,7 +162,7 @@ impl Replies {
     }
 }
 
-/// Estimates the memory of a held response.
+/// Estimates the memory, in bytes, that `reply` takes while it waits to be encoded.
 fn held_bytes(reply: &ProduceReply) -> usize {
     let topics = reply.topics.iter();
     let bytes = topics.map(|topic| {
@@ -163,8 +171,9 @@ fn held_bytes(reply: &ProduceReply) -> usize {
     bytes.sum()
 }
 
-/// Applies the next hop's results to `reply`. Returns false, changing nothing, if one is pending.
-fn take_answers(
+/// Copies the outcome of forwarding each batch, as `answer_for` gives it, into `reply`. Returns
+/// false and changes nothing if any batch is still pending.
+fn apply_forwarding_results(
     reply: &mut ProduceReply,
     answer_for: impl Fn(&Appended) -> Option<Result<(), ErrorCode>>,
 ) -> bool {
@@ -186,7 +195,7 @@ fn take_answers(
     true
 }
 
-fn fail_what_is_in_doubt(reply: &mut ProduceReply, in_doubt: &[InDoubt]) {
+fn fail_unsynced_batches(reply: &mut ProduceReply, in_doubt: &[InDoubt]) {
     for topic in &mut reply.topics {
         for (partition, placed) in topic.partitions.iter_mut().zip(&topic.placed) {
             let lost = placed.is_some_and(|placed| {
@@ -241,7 +250,7 @@ mod tests {
         }
     }
 
-    /// Correlation id and error code of each answer that may be sent.
+    /// Returns the correlation ID and error code of each response that is ready to send.
     fn answers(replies: &Replies) -> Vec<(i32, i16)> {
         let mut rest = replies.sendable();
         let mut found = Vec::new();
@@ -257,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_sync_did_not_save_is_answered_as_a_storage_error() {
+    fn batches_that_failed_to_sync_get_a_storage_error() {
         let mut replies = Replies::default();
         for (correlation_id, base_offset) in [(1, 9), (2, 10), (3, 19), (4, 20)] {
             replies.push(reply(correlation_id, base_offset), true).unwrap();
@@ -270,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn answers_wait_for_the_next_hop_in_order_and_pass_its_refusals_on() {
+    fn responses_wait_for_the_next_hop_in_order_and_carry_its_errors() {
         let mut replies = Replies::default();
         for (correlation_id, base_offset) in [(1, 0), (2, 10), (3, 20)] {
             replies.push(reply(correlation_id, base_offset), true).unwrap();
@@ -292,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn the_names_of_empty_topics_take_room_too() {
+    fn topic_names_count_towards_the_held_bytes_limit() {
         let mut replies = Replies::default();
         let mut large = reply(1, 0);
         large.topics[0].partitions.clear();
@@ -303,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn what_needs_no_sync_waits_behind_what_does() {
+    fn ready_response_waits_behind_a_held_one() {
         let mut replies = Replies::default();
         replies.push(reply(1, 0), false).unwrap();
         replies.push(reply(2, 1), true).unwrap();

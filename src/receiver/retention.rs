@@ -26,7 +26,7 @@ use crate::sys::file;
 
 /// The interval between retention checks.
 const INTERVAL: Duration = Duration::from_secs(5);
-/// The warning kind for retention errors.
+/// The rate-limiting key for warnings about retention errors.
 const WARNING_KIND: &str = "keeping";
 
 /// The retention limits.
@@ -46,7 +46,7 @@ struct SegmentInfo {
     is_last: bool,
 }
 
-/// The actions that one retention check decides on.
+/// The segments that one retention check has decided to delete or to close.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Plan {
     deleted: Vec<PathBuf>,
@@ -109,7 +109,9 @@ fn list(dir: &Path) -> io::Result<Vec<SegmentInfo>> {
     files.into_iter().map(kept).collect()
 }
 
-/// Selects the segments above the age limit, and the oldest ones above the size limit.
+/// Selects the segments to remove: those older than the age limit, and the oldest others until the
+/// total is within the size limit. An active segment is closed instead, so that a later check can
+/// delete it.
 fn due(mut files: Vec<SegmentInfo>, limits: Limits, now: SystemTime) -> Plan {
     // Active segments go last, so that a quiet topic loses its newest data only if it must.
     files.sort_by_key(|file| (file.is_last, file.written_at));
@@ -153,7 +155,8 @@ fn delete(dir: &Path, paths: &[PathBuf], counters: &Counters) -> io::Result<()> 
     Ok(())
 }
 
-/// Returns, for each instance in the segment, the number after its last record.
+/// Returns, for each instance with records in the segment at `path`, its highest record number plus
+/// one.
 fn ends_in(path: &Path) -> io::Result<BTreeMap<[u8; 16], u64>> {
     let (mut ends, mut scratch) = (BTreeMap::new(), Vec::new());
     let mut reader = SegmentReader::open(path)?;

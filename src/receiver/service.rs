@@ -52,7 +52,7 @@ pub(crate) enum Served {
     Waits(Moment),
 }
 
-/// The warning kind and texts for rejected consumers.
+/// The rate-limiting key for the warning that a consumer tried to read while reading is disabled.
 const CONSUMERS: &str = "consumers";
 const NO_CONSUMERS: &str =
     "a consumer was refused: start the receiver with --consumers to allow reading";
@@ -63,19 +63,22 @@ const NO_GROUPS: &str = "refused a consumer that tried to join a group: consumer
 /// text.
 const TOPIC_LIMIT: &str = "the receiver has reached its topic limit; raise its --topics-max";
 
-/// Topics that make validation and storing panic, in this crate's tests.
+/// In tests, a batch for this topic makes validation panic. `PANICS_IN_STORE` does the same for
+/// storing.
 #[cfg(test)]
 pub(crate) const PANICS_IN_VALIDATION: &str = "panics-judged";
 #[cfg(test)]
 pub(crate) const PANICS_IN_STORE: &str = "panics-stored";
 
-/// The request handler, which owns the sink.
+/// Handles Kafka requests. It validates produced batches, stores or forwards them, and serves
+/// consumers.
 pub(crate) struct Service {
     sink: Sink,
     validator: Validator,
     consumers: Consumers,
     counters: Arc<Counters>,
-    /// Whether acknowledgements wait for a sync or for the next hop.
+    /// Whether Produce responses wait until their batches are synced to disk or, in a relay,
+    /// acknowledged by the downstream server.
     hold: bool,
     /// Whether waiting consumers may have new records to read.
     has_new_records: bool,
@@ -102,8 +105,9 @@ impl Service {
         }
     }
 
-    /// Handles the request in `frame` and queues its response. `waits_until` is the deadline from
-    /// an earlier [`Served::Waits`] for the same request.
+    /// Handles the Kafka request in `frame` and queues its response in `replies`. If an earlier
+    /// call returned [`Served::Waits`] for the same request, `waits_until` is the time that it
+    /// gave.
     pub(crate) fn serve(
         &mut self,
         frame: &[u8],
@@ -228,8 +232,8 @@ impl Service {
         }
     }
 
-    /// Syncs and stops the sink. Batches that a relay has not delivered by `deadline` stay in its
-    /// spool.
+    /// Syncs the stored batches, or stops forwarding if this is a relay. Batches that a relay has
+    /// not delivered within `deadline` stay in its spool.
     pub(crate) fn stop(mut self, now: Moment, deadline: Duration) {
         // No response is pending any more, and `sync` counts its failures.
         let _in_doubt = self.sync(now);
@@ -364,7 +368,8 @@ fn with_remedy(error: &io::Error) -> String {
     format!("{error}{remedy}")
 }
 
-/// Returns the error code for a rejected batch. Reasons that close the connection never reach this.
+/// Returns the Kafka error code for a rejected batch. It is never called with a reason that closes
+/// the connection.
 fn error_code(refusal: Refusal) -> ErrorCode {
     match refusal {
         Refusal::OldFormat => ErrorCode::UnsupportedForMessageFormat,
@@ -399,7 +404,7 @@ mod tests {
     }
 
     #[test]
-    fn acknowledgements_wait_for_the_sync_that_was_promised() {
+    fn acknowledgements_wait_for_the_configured_sync() {
         let interval = Sync::Interval(std::time::Duration::from_millis(100));
         for (sync, waits) in [(Sync::None, false), (Sync::Batch, true), (interval, true)] {
             let dir = tempfile::tempdir().unwrap();

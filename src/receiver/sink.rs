@@ -1,12 +1,12 @@
-//! The two destinations of a receiver: its own files, or the next hop.
+//! Where a receiver puts accepted batches: in its own files, or in a spool for another server.
 
 use crate::receiver::forward::Forwarder;
 use crate::receiver::store::Store;
 
-/// The destination of accepted batches.
+/// Where a receiver puts the batches that it accepts.
 pub(crate) enum Sink {
     /// Local segment files.
     Store(Box<Store>),
-    /// The next hop of a relay.
+    /// A relay's spool, from which the batches are forwarded to another server.
     Forward(Box<Forwarder>),
 }

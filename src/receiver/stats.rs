@@ -24,7 +24,7 @@ macro_rules! refusals {
             /// Every reason.
             pub const ALL: &'static [Refusal] = &[$(Refusal::$variant,)+];
 
-            /// A short stable name.
+            /// Returns a short, stable name for this reason, such as `too_large`.
             pub const fn name(self) -> &'static str {
                 match self { $(Refusal::$variant => $name,)+ }
             }
@@ -35,7 +35,7 @@ macro_rules! refusals {
 refusals! {
     /// Connection closed: a malformed request, or an unsupported API or version.
     Malformed = "malformed";
-    /// Connection closed: a frame announced more than `frame_bytes_max`.
+    /// Connection closed: the size prefix of a request exceeded `frame_bytes_max`.
     FrameTooLarge = "frame_too_large";
     /// Connection closed: the TLS handshake failed or was aborted.
     TlsHandshake = "tls_handshake";
@@ -47,13 +47,14 @@ refusals! {
     TooManyFromAddress = "too_many_from_address";
     /// Connection closed: no complete request within `first_frame_timeout`.
     FirstFrameTimeout = "first_frame_timeout";
-    /// Connection closed: a partial request arrived too slowly.
+    /// Connection closed: the client sent a request or read a response too slowly.
     TooSlow = "too_slow";
     /// Connection closed: idle for `idle_timeout`.
     Idle = "idle";
-    /// Connection closed: it was idle longest when `connections_max` was reached.
+    /// Connection closed to make room for a new one, because `connections_max` was reached or
+    /// `accept` failed.
     TooManyConnections = "too_many_connections";
-    /// Batch refused: older than magic 2.
+    /// Batch refused: its format is not Kafka's record batch v2 (magic byte 2).
     OldFormat = "old_format";
     /// Batch refused: its CRC or length is wrong.
     Corrupt = "corrupt";
@@ -127,8 +128,8 @@ impl Counters {
         self.connections_open.store(count, Ordering::Relaxed);
     }
 
-    /// Returns a problem for each reason for which batches were recently refused. Connections do
-    /// not count, since port scans and health probes are refused too.
+    /// Returns one health problem for each reason for which batches were recently refused. Refused
+    /// connections are left out, because port scans and health probes cause them too.
     pub(crate) fn problems(&self, now: Moment) -> Vec<Problem> {
         use Refusal::{
             Corrupt, InvalidRecord, InvalidTopic, OldFormat, Storage, TooLarge, TooManyTopics,
@@ -197,7 +198,8 @@ pub struct Stats {
     pub deleted_bytes: u64,
     /// Timestamp of the newest received record per topic, in Unix milliseconds.
     pub newest_ms: Vec<(String, i64)>,
-    /// Caught panics. Each is a logdrive bug and closes all connections.
+    /// Caught panics. Each is a logdrive bug. A panic during validation rejects that batch, and any
+    /// other closes all connections.
     pub panics: u64,
     /// Forwarding statistics, for a relay.
     pub forwarded: Option<Forwarded>,
@@ -212,7 +214,7 @@ pub struct Stats {
 pub struct Forwarded {
     /// Records that the next hop acknowledged.
     pub delivered: u64,
-    /// Records that the next hop rejected permanently.
+    /// Records that the relay dropped, for example because the next hop rejected them permanently.
     pub dropped: u64,
     /// Records awaiting delivery.
     pub stored: u64,

@@ -26,13 +26,14 @@ use crate::sys::file::FileSystem;
 /// The minimum interval between checks of free disk space.
 const ROOM_INTERVAL: Duration = Duration::from_millis(100);
 
-/// After a search has found no empty topic, new topics are refused without another for this long.
+/// At the topic limit, a new topic replaces an empty one. If none is empty, new topics are refused
+/// for this long before the store looks again.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A validated batch.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Incoming<'a> {
-    /// Header and body, 61 bytes or more.
+    /// The whole batch: the 61-byte Kafka batch header, followed by the records.
     pub bytes: &'a [u8],
     pub header: Header,
     /// The number of offsets that the batch occupies.
@@ -44,7 +45,9 @@ pub(crate) struct Incoming<'a> {
 /// The location of an accepted batch, and whether it was a duplicate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Appended {
+    /// The index that the store or relay uses for the partition, not its Kafka number.
     pub partition: usize,
+    /// The offset of the batch's first record. In a relay, the number that `Relay::ingest` gave it.
     pub base_offset: u64,
     pub is_duplicate: bool,
 }
@@ -60,7 +63,8 @@ pub(crate) enum AppendError {
     Storage(#[from] io::Error),
 }
 
-/// Offsets that were appended but did not become durable.
+/// A range of offsets in one partition that were appended, but may not be on disk because a write
+/// or sync failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct InDoubt {
     pub partition: usize,
@@ -75,19 +79,20 @@ struct Entry {
 
 pub(crate) struct Store {
     root: PathBuf,
-    /// `None` only while [`Store::reopen`] moves it to the new store.
+    /// The open lock file, which keeps other receivers out of the directory. It is `None` only
+    /// while [`Store::reopen`] moves it to the new store.
     lock: Option<File>,
     entries: Vec<Entry>,
     by_topic: HashMap<String, usize>,
     window: DedupeWindow,
     policy: RollPolicy,
     topics_max: usize,
-    /// The earliest time of the next search for an empty topic.
+    /// The earliest time at which to look again for an empty topic that a new one can replace.
     next_search: Moment,
     /// The topic last removed at the topic limit, until [`Store::take_forgotten`] is called.
     forgotten: Option<String>,
     reserve_bytes: u64,
-    /// Whether free space exceeds `reserve_bytes`, and when to check again.
+    /// Whether free disk space exceeded `reserve_bytes` at the last check, and when to check again.
     room: (bool, Moment),
     open_files_max: usize,
     open_files: usize,
@@ -233,8 +238,7 @@ impl Store {
         !self.dirty.is_empty() || !self.in_doubt.is_empty()
     }
 
-    /// Returns whether free space exceeds the reserve. If it cannot be determined, it is assumed
-    /// to.
+    /// Returns whether free disk space exceeds `reserve_bytes`. Returns true if it is unknown.
     fn has_room(&mut self, now: Moment) -> bool {
         if self.reserve_bytes > 0 && now >= self.room.1 {
             let free = FileSystem::of(&self.root).map_or(u64::MAX, |system| system.free_bytes);
@@ -277,9 +281,11 @@ impl Store {
         Ok(index)
     }
 
-    /// Removes the longest unused topic that has no records, and returns its index.
+    /// Makes room for a new topic by removing the least recently used one that has no records.
+    /// Returns its index in `entries` for reuse.
     ///
-    /// This happens only at the limit, because it resets the offsets that consumers have stored.
+    /// This is done only at the topic limit, because the removed topic restarts at offset 0 if it
+    /// returns, which invalidates the offsets that consumers have saved.
     fn forget_empty_topic(&mut self, now: Moment) -> Result<usize, AppendError> {
         let full = AppendError::TooManyTopics(self.topics_max);
         if now < self.next_search {
@@ -303,7 +309,8 @@ impl Store {
         Ok(index)
     }
 
-    /// Closes the longest unused file if `index` needs one more than is allowed.
+    /// Marks the partition at `index` as used. If opening its segment file would exceed
+    /// `open_files_max`, closes the file of the least recently used partition.
     fn make_room_for_a_file(&mut self, index: usize) {
         self.uses += 1;
         self.entries[index].last_used = self.uses;

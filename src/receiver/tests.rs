@@ -64,7 +64,7 @@ fn segment_paths(options: &Options, topic: &str) -> Vec<PathBuf> {
     layout::segments(&dir).unwrap().into_iter().map(|segment| segment.path).collect()
 }
 
-/// Base offsets and counts of all good batches of a topic.
+/// Returns the base offset and record count of each valid batch of `topic`.
 fn stored(options: &Options, topic: &str) -> Vec<(i64, i32)> {
     let mut found = Vec::new();
     for path in segment_paths(options, topic) {
@@ -79,7 +79,7 @@ fn stored(options: &Options, topic: &str) -> Vec<(i64, i32)> {
 }
 
 #[test]
-fn batches_get_real_offsets_and_go_on_after_a_restart() {
+fn offsets_are_consecutive_across_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let options = options(dir.path());
     let mut store = Store::open(&options, Moment(0)).unwrap();
@@ -95,7 +95,7 @@ fn batches_get_real_offsets_and_go_on_after_a_restart() {
 }
 
 #[test]
-fn a_repeat_is_not_stored_again_even_after_a_restart() {
+fn duplicate_is_not_stored_again_even_after_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let options = options(dir.path());
     let batch = batch_of(1, 5, 5, Codec::None);
@@ -147,7 +147,7 @@ fn segments_roll_by_size_and_by_age() {
 }
 
 #[test]
-fn a_tail_torn_at_any_byte_is_cut_off_and_kept() {
+fn tail_torn_at_any_byte_is_moved_to_the_torn_file() {
     let dir = tempfile::tempdir().unwrap();
     let options = options(dir.path());
     let last = batch_of(1, 5, 3, Codec::None);
@@ -174,7 +174,7 @@ fn a_tail_torn_at_any_byte_is_cut_off_and_kept() {
 }
 
 #[test]
-fn damage_in_the_middle_hides_nothing_behind_it() {
+fn batches_after_a_damaged_one_are_recovered() {
     type Damage = (&'static str, fn(&mut [u8]));
     let damages: [Damage; 6] = [
         ("a flipped bit", |batch| batch[batch.len() / 2] ^= 1),
@@ -207,7 +207,7 @@ fn damage_in_the_middle_hides_nothing_behind_it() {
 }
 
 #[test]
-fn a_directory_has_one_receiver_and_not_everybody_s_hands_in_it() {
+fn locked_or_world_writable_directory_is_rejected() {
     use std::os::unix::fs::PermissionsExt;
     let dir = tempfile::tempdir().unwrap();
     let options = options(dir.path());
@@ -254,7 +254,7 @@ fn a_partition_may_be_on_another_disk() {
 }
 
 #[test]
-fn a_file_whose_name_cannot_be_synced_is_in_doubt() {
+fn failed_directory_sync_reports_the_unsynced_offsets() {
     let dir = tempfile::tempdir().unwrap();
     let options = Options { sync: Sync::Batch, ..options(dir.path()) };
     let mut store = Store::open(&options, Moment(0)).unwrap();
@@ -269,7 +269,7 @@ fn a_file_whose_name_cannot_be_synced_is_in_doubt() {
 }
 
 #[test]
-fn what_a_failed_sync_left_is_neither_repeated_to_nor_written_to() {
+fn retry_after_a_failed_sync_and_restart_is_stored_in_a_new_segment() {
     let dir = tempfile::tempdir().unwrap();
     let options = Options { sync: Sync::Batch, ..options(dir.path()) };
     let batch = batch_of(1, 0, 5, Codec::None);
@@ -334,7 +334,7 @@ fn only_a_topic_without_any_data_is_forgotten_after_a_restart() {
 }
 
 #[test]
-fn a_segment_that_cannot_be_written_is_left_and_others_go_on() {
+fn unwritable_segment_is_replaced_without_affecting_other_topics() {
     let dir = tempfile::tempdir().unwrap();
     let options = Options { open_files_max: 1, sync: Sync::Batch, ..options(dir.path()) };
     let mut store = Store::open(&options, Moment(0)).unwrap();
@@ -356,7 +356,7 @@ fn a_segment_that_cannot_be_written_is_left_and_others_go_on() {
 }
 
 #[test]
-fn nothing_is_acknowledged_into_a_file_that_somebody_took_away() {
+fn append_to_a_renamed_or_deleted_segment_fails() {
     let dir = tempfile::tempdir().unwrap();
     let options = options(dir.path());
     let mut store = Store::open(&options, Moment(0)).unwrap();
@@ -449,7 +449,7 @@ fn fix_crc(bytes: &mut [u8], change: impl Fn(&mut [u8])) {
     bytes[17..21].copy_from_slice(&crc.to_be_bytes());
 }
 
-/// A request to append a batch, with its length in front.
+/// Returns a Produce request for `batch`, including its size prefix.
 pub(crate) fn produce_request(acks: i16, topic: &str, batch: &[u8]) -> Vec<u8> {
     let head = crate::outputs::kafka::wire::produce::RequestHead {
         correlation_id: 1,
@@ -488,7 +488,7 @@ fn produce(address: std::net::SocketAddr, topic: &str, batch: &[u8]) -> Option<i
 /// A rejection makes the producer bisect the batch. After a closed connection it would retry
 /// forever.
 #[test]
-fn a_batch_whose_reading_panics_is_refused_for_good() {
+fn panic_during_validation_rejects_the_batch_permanently() {
     let dir = tempfile::tempdir().unwrap();
     let receiver = crate::receiver::Receiver::start(options(dir.path())).unwrap();
     let batch = batch_of(1, 0, 3, Codec::None);
@@ -505,7 +505,7 @@ fn a_batch_whose_reading_panics_is_refused_for_good() {
 }
 
 #[test]
-fn a_panic_ends_the_connections_and_the_receiver_goes_on_with_what_it_has_stored() {
+fn panic_closes_connections_and_the_receiver_recovers_from_its_files() {
     let dir = tempfile::tempdir().unwrap();
     let options = options(dir.path());
     let receiver = crate::receiver::Receiver::start(options.clone()).unwrap();

@@ -14,26 +14,33 @@ use crate::inspect::survey;
 use crate::log_files::{Found, SegmentReader, StoredBatch};
 use crate::receiver::fetch;
 
-/// The bytes of a segment between two index entries. An entry takes 16 bytes.
+/// The minimum distance between two index entries, in bytes of the segment. An entry takes 16 bytes
+/// of memory.
 const ENTRY_BYTES: u64 = 1 << 20;
-/// The maximum number of index entries that one call adds.
+/// The maximum number of index entries that one call of `offset_at` adds. This bounds how much it
+/// reads, and so how long it blocks the event loop.
 const STEP_ENTRIES: usize = 8;
-/// A segment last written this long before the wanted time is skipped unread.
+/// How far a record's timestamp may be ahead of its segment's modification time. A search skips
+/// segments that were last modified more than this long before the requested time.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy)]
 struct Entry {
     position: u64,
-    /// The latest timestamp before `position`.
+    /// The highest timestamp of any batch before byte `position` of the segment, in Unix
+    /// milliseconds.
     latest_ms: i64,
 }
 
-/// Index entries by partition directory and segment base offset.
+/// A sparse index from timestamps to file positions. It has one list of entries per segment, keyed
+/// by partition directory and then by the segment's base offset.
 #[derive(Default)]
 pub(crate) struct TimeIndex(HashMap<PathBuf, HashMap<u64, Vec<Entry>>>);
 
 impl TimeIndex {
-    /// The offset of the first record at or after `time_ms`, or `end`. If pending, call again.
+    /// Returns the offset of the first record in the partition `dir` with a timestamp at or after
+    /// `time_ms`, but at most `end`. Returns `Pending` if the search is unfinished; call again to
+    /// continue it.
     pub(crate) fn offset_at(
         &mut self,
         dir: &Path,
@@ -63,7 +70,9 @@ impl TimeIndex {
     }
 }
 
-/// Searches one segment from its last useful entry, and extends the index while `budget` lasts.
+/// Returns the offset of the first record at or after `time_ms` in the segment at `path`. The scan
+/// starts at the last index entry before that time. Each entry that it adds to `entries` costs one
+/// unit of `budget`. Returns `None` if the segment or the budget ends first.
 fn search(
     path: &Path,
     entries: &mut Vec<Entry>,
@@ -110,7 +119,7 @@ mod tests {
     use crate::receiver::partition::{Partition, RollPolicy};
 
     #[test]
-    fn a_seek_is_exact_beyond_the_first_step() {
+    fn search_that_takes_several_calls_finds_the_exact_offset() {
         let dir = tempfile::tempdir().unwrap();
         let policy =
             RollPolicy { segment_bytes: 10 << 20, segment_age: Duration::MAX, durable: false };

@@ -12,14 +12,15 @@ use crate::sys::mutex::Mutex;
 
 /// The minimum interval between two warnings of one kind.
 const INTERVAL: Duration = Duration::from_secs(60);
-/// Causes of one kind that are rate-limited separately. Further ones share a limit.
+/// How many different causes of one kind of warning get their own rate limit. Any further causes
+/// share one limit.
 const CAUSES_MAX: usize = 8;
 
 /// The warning channel and its rate limits.
 #[derive(Default)]
 pub(crate) struct Warnings {
     to: Option<SyncSender<String>>,
-    /// Keyed by kind and cause.
+    /// The rate limit for each combination of warning kind and cause.
     kinds: Mutex<BTreeMap<(&'static str, String), RateLimit>>,
 }
 
@@ -33,7 +34,8 @@ struct RateLimit {
 }
 
 impl Warnings {
-    /// With `None`, warnings are discarded.
+    /// Returns a rate limiter that sends warnings to the channel `to`, or discards them if it is
+    /// `None`.
     pub(crate) fn new(to: Option<SyncSender<String>>) -> Self {
         Self { to, kinds: Mutex::default() }
     }
@@ -43,8 +45,8 @@ impl Warnings {
         self.record_cause(now, kind, "", text);
     }
 
-    /// Like [`Warnings::record`], with a separate rate limit for each cause. Causes that differ
-    /// only in their numbers count as one.
+    /// Like [`Warnings::record`], but with a separate rate limit for each `cause`. Digits in
+    /// `cause` are ignored, so "1 bytes" and "22 bytes" share a limit.
     pub(crate) fn record_cause(
         &self,
         now: Moment,
@@ -129,7 +131,7 @@ mod tests {
     }
 
     #[test]
-    fn each_kind_is_told_at_once_then_once_a_minute_with_a_count() {
+    fn each_kind_is_sent_immediately_then_once_a_minute_with_a_count() {
         let (to, told) = mpsc::sync_channel(1);
         let warnings = Warnings::new(Some(to));
         let said = || told.try_iter().collect::<Vec<_>>();
