@@ -21,9 +21,9 @@ const INHERITED_MAX: usize = 1_024;
 struct Entry {
     loss: Loss,
     is_inherited: bool,
-    /// Drops covered by the newest report.
+    /// The number of dropped records that the newest loss report states.
     reported: u64,
-    /// Drops covered by a committed report.
+    /// The number of dropped records stated by the newest loss report that has reached the spool.
     committed: u64,
 }
 
@@ -32,7 +32,7 @@ struct Entry {
 pub(super) struct DropReports {
     entries: Vec<Entry>,
     path: Option<PathBuf>,
-    /// The current content of the file.
+    /// What the file at `path` contains now, so that identical content is not written again.
     saved: Vec<u8>,
 }
 

@@ -8,10 +8,13 @@ use std::ops::Range;
 
 use crate::primitives::ids::StreamId;
 
-/// The maximum number of runs kept. A request whose runs were evicted is not acknowledged.
+/// The maximum number of position ranges whose record numbers are remembered. The oldest are
+/// evicted first. An HTTP request whose range was evicted fails, because its delivery cannot be
+/// checked.
 const RUNS_MAX: usize = 1 << 16;
 
-/// A range of queue positions that maps to consecutive values from `first`.
+/// Consecutive positions in the input queue, whose records have consecutive values from `first` on.
+/// The values are indices in a slice until it is committed, and record numbers after that.
 struct Run {
     positions: Range<u64>,
     first: u64,
@@ -20,21 +23,25 @@ struct Run {
 #[derive(Default)]
 pub(crate) struct RecordNumbers {
     is_enabled: bool,
-    /// Runs that map to indices in the open slice.
+    /// Maps positions in the input queue to record indices in the slice that the batcher is
+    /// filling.
     open: Vec<Run>,
-    /// For each uncommitted slice: its runs, and the stream of each record.
+    /// One item per slice that is sealed but not yet committed, oldest first: the mapping from
+    /// input queue positions to record indices in the slice, and the stream of each record.
     sealed: VecDeque<(Vec<Run>, Vec<StreamId>)>,
-    /// Runs that map to record numbers.
+    /// Maps the input queue positions of committed records to their record numbers, oldest first.
     committed: VecDeque<Run>,
 }
 
 impl RecordNumbers {
-    /// Starts tracking, which costs a pass over each slice.
+    /// Starts to track which record number each queued record gets. This is off by default, because
+    /// it costs a pass over each slice.
     pub(crate) fn enable(&mut self) {
         self.is_enabled = true;
     }
 
-    /// Records that `positions` were appended to the open slice at `index`.
+    /// Notes that the records at `positions` in the input queue were appended to the batcher's
+    /// current slice, starting at record `index` of the slice.
     pub(super) fn drain(&mut self, positions: Range<u64>, index: u32) {
         self.open.extend(self.is_enabled.then_some(Run { positions, first: index.into() }));
     }
@@ -44,8 +51,8 @@ impl RecordNumbers {
         self.sealed.push_back((std::mem::take(&mut self.open), streams));
     }
 
-    /// Assigns record numbers to the oldest sealed slice, given the stream and numbers of each of
-    /// its batches.
+    /// Stores the record numbers that the records of the oldest sealed slice were given. `batches`
+    /// yields the stream and the record numbers of each batch that was made from the slice.
     pub(super) fn commit(&mut self, batches: impl Iterator<Item = (StreamId, Range<u64>)>) {
         let oldest = self.sealed.pop_front();
         let Some((runs, streams)) = oldest.filter(|(runs, _)| !runs.is_empty()) else { return };
@@ -70,7 +77,8 @@ impl RecordNumbers {
         self.committed.drain(..self.committed.len().saturating_sub(RUNS_MAX));
     }
 
-    /// Returns the record number of a committed position, unless it was evicted.
+    /// Returns the record number of the record at `position` in the input queue. Returns `None` if
+    /// the record is not committed yet, or is too old to be remembered.
     pub(crate) fn get(&self, position: u64) -> Option<u64> {
         let index = self.committed.partition_point(|run| run.positions.end <= position);
         let run = self.committed.get(index).filter(|run| run.positions.contains(&position))?;

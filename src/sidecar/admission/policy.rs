@@ -39,7 +39,8 @@ impl<'a> Attribute<'a> {
         Self { name: Self::escaped(name.into()), value: value.into() }
     }
 
-    /// Prefixes a reserved name, so that a sender cannot forge loss records or batch identities.
+    /// Prepends `_` to a name that starts with logdrive's reserved prefix, so that a client cannot
+    /// forge loss reports or identity headers.
     pub(crate) fn escaped(name: Cow<'a, str>) -> Cow<'a, str> {
         if name.starts_with(RESERVED_PREFIX) { format!("_{name}").into() } else { name }
     }
@@ -52,7 +53,8 @@ pub(crate) struct Message<'a> {
     /// Nanoseconds since the Unix epoch.
     pub wall_nanos: u64,
     pub attributes: &'a [Attribute<'a>],
-    /// Further attributes, in groups that messages may share. The source escapes reserved names.
+    /// Further attributes, already encoded. They come in several lists so that messages can share
+    /// one, such as an OTLP resource. The caller must have escaped reserved names.
     pub fields: &'a [Fields<'a>],
     pub text: &'a [u8],
 }
@@ -61,7 +63,8 @@ pub(crate) struct Message<'a> {
 #[derive(Debug, Default)]
 pub(crate) struct Records {
     pub(super) chunks: Vec<Slice>,
-    /// Encoded size, including the attributes of oversized messages.
+    /// The encoded size of the records in bytes. The attributes of messages that were left out as
+    /// too large count too, so that they add to a request's size limit.
     pub bytes: usize,
     /// Messages excluded by `severity_min` or `leave_out`.
     pub filtered: u64,
@@ -85,13 +88,13 @@ impl Records {
     }
 }
 
-/// The attribute model that a destination supports.
+/// How much of the structure of incoming attributes the destination can represent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Model {
     Strings,
-    /// Typed values and a resource.
+    /// Attribute values keep their types, and resource attributes stay separate from the others.
     Typed,
-    /// Every field of OTLP.
+    /// The destination speaks OTLP, so every field of an incoming OTLP record is preserved.
     Otlp,
 }
 
@@ -124,8 +127,9 @@ impl RecordLimits {
         }
     }
 
-    /// Returns how many bytes of `text` fit in one record with `attributes`, or `None` if the
-    /// attributes alone are too large.
+    /// Returns the maximum number of text bytes in a record that has these `attributes`. If `text`
+    /// is longer, it must be split into parts of that size. Returns `None` if the attributes leave
+    /// too little room in a batch.
     fn text_bytes(self, attributes: Fields<'_>, text: &[u8]) -> Option<usize> {
         let used = attributes.as_bytes().len() + PART_BYTES;
         // Every part repeats the attributes. Making the text at least as large bounds the overhead.
@@ -146,7 +150,8 @@ impl RecordLimits {
     }
 }
 
-/// An upper bound for the size of `attributes` in a batch, given the `size` of a string.
+/// Returns an upper bound for the bytes that `attributes` take in a batch. The function `size`
+/// gives the encoded size of one string.
 fn size_of(attributes: Fields<'_>, size: fn(&[u8]) -> usize) -> usize {
     let value_size = |value: Value<'_>| match value {
         Value::String(text) => size(text),
@@ -161,8 +166,10 @@ fn size_of(attributes: Fields<'_>, size: fn(&[u8]) -> usize) -> usize {
     attributes.map(|(name, value)| FIELD_HEAD_BYTES + size(name) + value_size(value)).sum()
 }
 
-/// Counts the sender's attributes, with those of its resource and scope. A name that the encoding
-/// may have truncated exceeds the limit by itself.
+/// Counts the attributes that the client sent, including its OTLP resource and scope attributes.
+///
+/// A name of the maximum encodable length may have been truncated. It counts as more than
+/// `Attribute::COUNT_MAX`, so that the record is rejected.
 fn count_of(fields: Fields<'_>) -> usize {
     let groups = [RESOURCE_NAME, SENDER_RESOURCE_NAME, relay::SCOPE_ATTRIBUTES_NAME];
     let count = |(name, value): (&[u8], Value<'_>)| match value {
@@ -209,9 +216,11 @@ impl Policy {
         self.encode_part(message, None, records);
     }
 
-    /// Like [`Policy::encode`], for a fragment whose numbering starts at `first_part`.
+    /// Like [`Policy::encode`], but `message` may be one fragment of a longer message. `first_part`
+    /// is the `part` number of the fragment's first record, or `None` for a whole message.
     ///
-    /// Returns the number for the next fragment, or `None` if the message was left out.
+    /// Returns the `first_part` for the next fragment, or `None` if the message was filtered out or
+    /// its attributes were too large.
     pub(crate) fn encode_part(
         &self,
         message: &Message<'_>,
@@ -261,7 +270,9 @@ impl Policy {
         Some(part)
     }
 
-    /// Returns the attributes of one part. Each gets its own ID, or it would look like a duplicate.
+    /// Returns `attributes` plus the `part` attribute, for one part of a split message. For an OTLP
+    /// destination, the part number is also appended to the record's ID, so that the parts do not
+    /// look like duplicates.
     fn numbered(&self, attributes: Fields<'_>, part: u32) -> FieldsBuf {
         let (mut out, number) = (FieldsBuf::unbounded(), part.to_string());
         for (name, value) in attributes {

@@ -28,9 +28,11 @@ use crate::slots::{Slot, SourcesDir};
 use crate::stats::Counters;
 use crate::sys::mutex::Mutex;
 
-/// Sources that can wait are paused above this backlog. One push may exceed it.
+/// Sources with backpressure (all but datagrams) pause while they have this many bytes in the input
+/// queue. This is a soft limit: one push may exceed it.
 const BACKLOG_BYTES: usize = 4 << 20;
-/// A separate budget for datagrams, whose senders cannot wait. Half is reserved for WARN and above.
+/// The maximum bytes of syslog datagrams in the input queue. Datagrams have no backpressure, so
+/// further ones are dropped. Those below WARN are already dropped at half of this limit.
 const DATAGRAM_BYTES: usize = 8 << 20;
 /// Minimum time between loss records.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
@@ -40,9 +42,10 @@ const PART: PartId = PartId { source: SourceId::INBOX, index: 0 };
 /// Where records come from, which decides what happens if they are never committed.
 #[derive(Clone, Debug)]
 pub(crate) enum InputKind {
-    /// The sender waits for an acknowledgement and otherwise retries.
+    /// An HTTP or RELP request. The client sends it again unless it gets an acknowledgement.
     Request,
-    /// A journal entry with this cursor; the next run would read it again.
+    /// A systemd journal entry, with its cursor. If it is not committed, the next run reads it
+    /// again.
     Journal(String),
     /// Syslog over TCP, which has backpressure but no retry.
     Stream,
@@ -54,7 +57,8 @@ pub(crate) enum InputKind {
 struct Chunk {
     records: Slice,
     datagram_bytes: usize,
-    /// The number of records whose sender would not retry them.
+    /// The number of records in `records` that are lost unless they reach the spool, because they
+    /// came over plain syslog, which has no retries.
     unrepeatable: u64,
     /// The cursor of the last journal entry that ends in this chunk.
     cursor: Option<String>,
@@ -65,9 +69,10 @@ struct State {
     chunks: VecDeque<Chunk>,
     backlog_bytes: usize,
     datagram_bytes: usize,
-    /// The number of the last record.
+    /// The number of records pushed so far, which is also the sequence number of the newest one.
     pushed: u64,
-    /// The number of uncommitted records whose sender would not retry them.
+    /// The number of records that are not yet in the spool and came over plain syslog, which has no
+    /// retries. They are counted as dropped if the queue closes first.
     unrepeatable: u64,
     is_spool_full: bool,
     /// The batcher's thread, while it sleeps.
@@ -86,8 +91,8 @@ pub(crate) struct Queue {
 }
 
 impl Queue {
-    /// Creates a queue and the record source that drains it. `is_durable` syncs the journal
-    /// checkpoint.
+    /// Creates a queue and the record source through which the batcher drains it. If `is_durable`
+    /// is true, the journal checkpoint is synced to disk after each write.
     pub(crate) fn new(is_durable: bool) -> (Arc<Self>, Box<dyn RecordSource>) {
         let queue = Arc::new(Self {
             state: Mutex::default(),
@@ -111,7 +116,8 @@ impl Queue {
         (queue, Box::new(drain))
     }
 
-    /// Whether sources that can wait may push.
+    /// Returns whether the queue is below its size limit. Every source except datagrams must wait
+    /// for this before it pushes.
     pub(crate) fn has_room(&self) -> bool {
         *self.has_room.borrow()
     }
@@ -128,7 +134,7 @@ impl Queue {
         let _ = self.committed.subscribe().wait_for(|committed| *committed >= number).await;
     }
 
-    /// The number of the last record in the spool.
+    /// Returns how many of the records pushed to this queue have been committed to the spool.
     pub(crate) fn committed(&self) -> u64 {
         *self.committed.borrow()
     }
@@ -141,7 +147,8 @@ impl Queue {
         self.state.lock().is_spool_full = is_full;
     }
 
-    /// Returns the number of the last record, or `None` for a datagram that found no space.
+    /// Appends `records`, and returns the total number of records pushed so far, to be passed to
+    /// `commit_of`. Returns `None`, and appends nothing, if a datagram does not fit.
     pub(super) fn push(&self, records: Records, kind: InputKind) -> Option<u64> {
         let mut state = self.state.lock();
         if let InputKind::Datagram(severity) = kind {
@@ -184,7 +191,9 @@ impl Queue {
         }
     }
 
-    /// Accounts for what is left after the pipeline has closed; returns the uncommitted count.
+    /// Finishes the accounting after the batcher has stopped: counts uncommitted plain syslog
+    /// messages as dropped, saves the drop counts for the next run and unlocks the journal
+    /// checkpoint. Returns the number of records that never reached the spool.
     pub(crate) fn close(&self) -> u64 {
         let (pushed, lost) = {
             let state = self.state.lock();
@@ -235,21 +244,25 @@ impl State {
 struct QueueSource {
     queue: Arc<Queue>,
     clock: Clock,
-    /// The number of the last record handed to the batcher.
+    /// The number of records handed to the batcher so far.
     drained: u64,
-    /// The number that the current flush waits for.
+    /// The number of records that had been pushed when the current flush began. The flush waits
+    /// until `drained` reaches it.
     marked: u64,
-    /// The newest drained journal cursor that is not yet part of a spool group.
+    /// The cursor of the newest journal entry handed to the batcher, until a slice is sealed with
+    /// it.
     cursor: Option<String>,
-    /// The last record number and the `unrepeatable` count of each drained, uncommitted chunk.
+    /// One item per chunk that the batcher has taken but not committed: the sequence number of its
+    /// last record, and how many of its records the client would not send again.
     in_flight: VecDeque<(u64, u64)>,
-    /// The number of the newest loss record, until it is committed.
+    /// The sequence number of the newest queued loss report. `None` once it is in the spool.
     report: Option<u64>,
     report_at: Moment,
 }
 
 impl QueueSource {
-    /// Queues loss records for new drops, unless earlier ones are still waiting for the spool.
+    /// Queues loss reports for the input dropped since the last report. Does nothing while an
+    /// earlier report has not reached the spool.
     fn report_drops(&mut self) {
         if self.report.is_some() {
             return;

@@ -79,7 +79,9 @@ impl Source {
         })
     }
 
-    /// Queues `records` and counts what was left out. Returns the number for [`Queue::commit_of`].
+    /// Queues `records`, and counts the messages that were filtered out or too large. Returns the
+    /// number to pass to [`Queue::commit_of`] to wait until they are in the spool, or 0 if a
+    /// datagram was dropped for lack of room.
     ///
     /// Except for datagrams, the caller must have waited for [`Queue::has_room`].
     pub(crate) fn push(&self, records: Records, kind: InputKind) -> u64 {

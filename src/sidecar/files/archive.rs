@@ -80,8 +80,9 @@ impl Archive {
         Ok(Self { decoder, window: Vec::new(), start: 0, is_ended: false, damage: None })
     }
 
-    /// Returns up to `length` bytes from `offset`, which must not decrease between calls. Returns
-    /// `None` if more calls are needed to reach `offset`.
+    /// Returns up to `length` decompressed bytes from `offset`, which must not decrease between
+    /// calls. One call skips only a bounded amount of data. If that does not reach `offset`, it
+    /// returns `None` and must be repeated.
     pub(crate) fn read(&mut self, offset: u64, length: usize) -> Option<&[u8]> {
         let reachable = offset.min(self.start + self.window.len() as u64 + SKIP_BYTES_MAX);
         self.fill(reachable);
@@ -105,7 +106,8 @@ impl Archive {
     }
 }
 
-/// Logging libraries put one file into a zip archive, so its local header is all that is needed.
+/// Returns a reader for the content of the first file in a zip archive. Logging libraries put only
+/// one file into an archive, so the central directory is not needed.
 fn first_zip_entry(mut input: Cursor) -> io::Result<Box<dyn Read + Send>> {
     let mut header = [0; ZIP_HEADER_BYTES];
     input.read_exact(&mut header)?;

@@ -42,39 +42,49 @@ impl Stamp {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum State {
-    /// The generation is being read. If its file disappears, that is a loss.
+    /// The file's content is being read. If the file disappears, a loss is reported.
     Active = 1,
-    /// The entry describes a glob, not a file. `since` is the time of its last scan.
+    /// The checkpoint is for a configured glob instead of a file. It stores the glob in `path` and
+    /// the time of its last scan in `since`.
     Glob = 2,
-    /// Rotated, read to its end and quiet. Still followed, but its disappearance is no loss.
+    /// The file was rotated, has been read to its end and has not changed for a while. It is still
+    /// checked for new lines, but no loss is reported if it disappears.
     Drained = 3,
-    /// Read to its final end. Kept to recognize its archives.
+    /// The content has been read to its end and cannot grow. The checkpoint is kept so that a
+    /// compressed copy is recognized and not shipped again.
     Complete = 4,
     /// Reported as lost. Reading resumes if its content turns up.
     Lost = 5,
-    /// Named like a rotation, but not to be shipped. Kept to recognize its archives.
+    /// The file is named like a rotated log but must not be shipped, for example because it is
+    /// older than the first scan. The checkpoint is kept so that a compressed copy is skipped too.
     Ignored = 6,
 }
 
-/// What is stored about one generation of a log file.
+/// The saved identity and read position of one generation, which is the content of a log file
+/// between two rotations.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Checkpoint {
-    /// The number that identifies the generation in spool groups.
+    /// The unique ID of this checkpoint. The read positions stored in the spool refer to it.
     pub(crate) number: u32,
     pub(crate) state: State,
-    /// The path that matched a glob. It stays the same through rotations.
+    /// The original path of the log, which matched a glob. It stays the same when rotation renames
+    /// the file.
     pub(crate) path: Arc<Path>,
-    /// The file that last held the content, and its stamp when that was verified.
+    /// The identity of the file that last held the content. `stamp` has that file's size and
+    /// modification time from when its content was last checked.
     pub(crate) id: FileId,
     pub(crate) stamp: Stamp,
     pub(crate) head: Head,
-    /// Everything before this is in the spool.
+    /// The committed read position: all records before it are in the spool.
     pub(crate) committed: Mark,
-    /// The known end of the content. Its checksum is valid when `Complete` or `Ignored`.
+    /// The end of the content, as far as it is known. The offset is always valid, but the checksum
+    /// only in the states `Complete` and `Ignored`.
     pub(crate) end: Mark,
-    /// Generations of one path are read in this order.
+    /// The read order among the checkpoints with the same `path`. The lowest, which has the oldest
+    /// content, is read first.
     pub(crate) rank: u32,
-    /// When the head last grew or the file was found to be gone, in Unix nanoseconds.
+    /// When the checkpoint was created, `head` was last extended, or the state became `Complete` or
+    /// `Lost`, in Unix nanoseconds. For a glob, it is the time of the last scan.
     pub(crate) since: u64,
 }
 
@@ -94,7 +104,8 @@ impl Checkpoint {
         Self { number: 0, state, path, id, stamp, head, committed, end, rank: 0, since }
     }
 
-    /// Encodes an entry, padded to whole units.
+    /// Encodes this checkpoint as an entry of the checkpoint file, padded to a multiple of
+    /// `UNIT_BYTES`.
     pub(crate) fn encode(&self) -> Vec<u8> {
         let path = self.path.as_os_str().as_bytes();
         let mut bytes = Vec::with_capacity(2 * UNIT_BYTES + path.len());
@@ -177,7 +188,8 @@ fn decode_header(bytes: &[u8]) -> Option<(InstanceId, u32)> {
     (u32_at(bytes, 28)? == crc32c(&bytes[..28])).then_some(header)
 }
 
-/// The fields that both versions have at the same offsets.
+/// Decodes the fields of an entry that format versions 1 and 2 store at the same offsets, and the
+/// path at `path_start`. Returns `None` if the entry is invalid or its checksum is wrong.
 fn decode_common(bytes: &[u8], path_start: usize) -> Option<Checkpoint> {
     let states =
         [State::Active, State::Glob, State::Drained, State::Complete, State::Lost, State::Ignored];

@@ -132,7 +132,8 @@ impl Globs {
         }
     }
 
-    /// Compiles the globs. Those for which `is_path` returns true are made absolute first.
+    /// Compiles the globs. A glob for which `is_path` returns true is first made absolute, relative
+    /// to the working directory.
     fn compile(&self, is_path: fn(&str) -> bool) -> Result<Vec<Pattern>, Box<dyn Error>> {
         let mut patterns = Vec::new();
         for glob in self.texts() {

@@ -76,13 +76,14 @@ pub(crate) fn data_length(file: &File, size: u64) -> io::Result<u64> {
     Ok(length.next_multiple_of(unit as u64))
 }
 
-/// The results of decompressing one archive.
+/// What was learned by decompressing one archive: its length, and the bytes at requested offsets.
 #[derive(Default)]
 struct Inspection {
     stamp: Stamp,
     /// The decompressed length, and the error if the archive is damaged. `None` until it is known.
     end: Option<(u64, Option<String>)>,
-    /// The bytes before the end and before each offset in `wanted`, for comparing marks.
+    /// The last `Mark::BYTES` bytes before each offset in `wanted` and before the end of the
+    /// content, by offset. Their checksums show whether the archive is a copy of a known log file.
     windows: BTreeMap<u64, Vec<u8>>,
     wanted: BTreeSet<u64>,
     /// The archive's path, while the inspection is queued.
@@ -96,7 +97,8 @@ struct Job {
     offset: u64,
 }
 
-/// Inspects one archive at a time, and caches the results while scans ask for them.
+/// Decompresses archives in small steps, one at a time, to find out which log content they hold.
+/// Each result is cached for as long as directory scans keep asking for it.
 #[derive(Default)]
 pub(crate) struct Inspector {
     inspections: HashMap<FileId, Inspection>,
@@ -114,13 +116,14 @@ impl Inspector {
         self.inspections.retain(|_, inspection| std::mem::take(&mut inspection.is_used));
     }
 
-    /// Does a bounded amount of work.
+    /// Decompresses the next `STEP_BYTES` of the current archive, or starts on the next queued one.
     pub(crate) fn step(&mut self, handles: &Handles) {
         let job = self.job.take().or_else(|| self.start(handles));
         self.job = job.and_then(|job| self.advance(job));
     }
 
-    /// If the archive cannot be opened, the next scan reports that or queues it again.
+    /// Opens the next queued archive. Returns `None` if there is none or it cannot be opened. In
+    /// the latter case, the next directory scan reports the error or queues the archive again.
     fn start(&mut self, handles: &Handles) -> Option<Job> {
         let id = self.queue.pop_front()?;
         let file = handles.open(id, &self.inspections.get_mut(&id)?.path.take()?).ok()?;
@@ -149,8 +152,9 @@ impl Inspector {
         Some(Job { offset: end, ..job })
     }
 
-    /// Returns the finished inspection of `file`. It includes the window before `offset`, unless
-    /// the content is shorter.
+    /// Returns the result of decompressing `file`, which includes the bytes just before `offset`
+    /// unless the content is shorter. If that result is not available yet, requests it and returns
+    /// `Pending`.
     fn result(&mut self, file: &ListedFile, offset: u64, now: u64) -> QueryResult<&Inspection> {
         let inspection = self.inspections.entry(file.id).or_default();
         if inspection.stamp != file.stamp {
@@ -225,7 +229,8 @@ impl<'a> DiskContents<'a> {
         self.now.abs_diff(found.stamp.modified) < ABANDON_TIME
     }
 
-    /// Like [`Contents::is_compressed`], but fails if the archive cannot be decompressed.
+    /// Returns whether the file is compressed. Unlike [`Contents::is_compressed`], it fails if no
+    /// decoder can be created, for example because the format is not supported.
     fn is_archive(&mut self, found: &ListedFile) -> QueryResult<bool> {
         self.ask(found, |file, compression| {
             Ok(compression.map(|kind| Archive::new(file, kind)).transpose()?.is_some())

@@ -138,7 +138,7 @@ impl Control {
         self.status.lock().metrics
     }
 
-    /// The backlog, at most a second old.
+    /// Returns how much of the followed files is still unread. It is updated once a second.
     pub(crate) fn unread(&self) -> Unread {
         self.status.lock().unread.clone()
     }
@@ -175,7 +175,8 @@ impl Control {
         }
     }
 
-    /// Like [`Control::warn`], but a loss is counted, and logged every time.
+    /// Logs `notice` as a warning about `path`. A notice of lost data is counted in the metrics and
+    /// logged every time. Any other is logged only once, as by [`Control::warn`].
     pub(super) fn notify(&self, path: &Path, notice: &Notice) {
         let Some(bytes) = notice.lost_bytes() else { return self.warn(path, &notice.to_string()) };
         self.warnings.lock().push(path, &notice.to_string());

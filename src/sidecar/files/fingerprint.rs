@@ -1,16 +1,17 @@
 //! Checksums that identify a file's content under any name, inode or compression.
 //!
-//! The [`Head`] finds candidates cheaply. Files with equal headers share it, so a [`Mark`] further
-//! into the content decides.
+//! A [`Head`] has checksums of a file's first bytes, and finds candidates cheaply. Different files
+//! may start alike, so a [`Mark`], the checksum of the bytes before a later offset, decides.
 
 use crate::primitives::checksum::crc32c;
 use crate::primitives::ids::{PartId, SourceId, SourcePosition};
 
-/// The window of marks and heads in version 1 checkpoints.
+/// The number of bytes that each content checksum covered in version 1 of the checkpoint file.
 pub(crate) const V1_BYTES: usize = 64;
 const HALF_BITS: u32 = 16;
 
-/// An offset with the checksum of the bytes before it.
+/// An offset in a file, with a checksum of the bytes just before it. The checksum shows whether a
+/// file still has the content that was read up to that offset.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Mark {
     pub(crate) offset: u64,
@@ -18,22 +19,26 @@ pub(crate) struct Mark {
 }
 
 impl Mark {
-    /// The size of the checksummed window.
+    /// The number of bytes before the offset that the checksum covers.
     pub(crate) const BYTES: usize = 1024;
 
-    /// Creates the mark for `offset`. `before` must end at `offset` and cover the window.
+    /// Creates a mark at `offset`. `before` is the file's content up to `offset`: at least the last
+    /// `Mark::BYTES` bytes, or all of it if there are fewer.
     pub(crate) fn new(offset: u64, before: &[u8]) -> Self {
         Self { offset, checksum: crc32c(suffix(before, Self::BYTES)) }
     }
 
-    /// Whether `before`, which ends at the offset, has the marked bytes.
+    /// Returns whether `before`, a file's content up to this mark's offset, matches the checksum.
     pub(crate) fn matches(self, before: &[u8]) -> bool {
         [Self::BYTES, V1_BYTES].iter().any(|bytes| crc32c(suffix(before, *bytes)) == self.checksum)
     }
 
-    /// Encodes the mark as two source positions for a spool group. The spool keeps the highest
-    /// value of each position, so each has the offset (up to 256 TiB) in its high bits and half of
-    /// the checksum in its low bits.
+    /// Encodes this offset and checksum as two read positions of checkpoint `number`, to be
+    /// committed to the spool with the records.
+    ///
+    /// The spool keeps only the highest value of each position, so the values must grow with the
+    /// offset. Each therefore has the offset (up to 256 TiB) in its high bits, and half of the
+    /// checksum in its low 16 bits.
     pub(crate) fn to_positions(self, number: u32) -> [SourcePosition; 2] {
         let (low, high) = (self.checksum & 0xffff, self.checksum >> HALF_BITS);
         [(SourceId::FILES, low), (SourceId::FILE_MARKS, high)].map(|(source, half)| {
@@ -44,7 +49,8 @@ impl Mark {
         })
     }
 
-    /// Decodes the marks among `positions`, with their checkpoint numbers.
+    /// The inverse of `to_positions`: yields the checkpoint number and the mark of each file in
+    /// `positions`. The positions of other sources are skipped.
     pub(crate) fn from_positions(
         positions: &[SourcePosition],
     ) -> impl Iterator<Item = (u32, Self)> {
@@ -68,14 +74,17 @@ pub(crate) struct Head {
     pub(crate) length: u16,
     /// The checksum of the first `length` bytes.
     pub(crate) checksum: u32,
-    /// Checksums of the first 32, 64, ... 8,192 bytes, to recognize a copy shorter than `length`.
+    /// Checksums of the first 32, 64, 128 and so on up to 8,192 bytes of the file. They identify a
+    /// copy that is shorter than `length`, to which `checksum` cannot be applied.
     pub(crate) steps: [u32; 9],
 }
 
 impl Head {
-    /// A head grows with its file up to this length.
+    /// The maximum number of bytes at the start of a file that are checksummed. Until a file has
+    /// this size, the checksums are extended as it grows.
     pub(crate) const BYTES: usize = 16 << 10;
-    /// The length of the first step.
+    /// The length of the shortest prefix that has a checksum in `steps`. Each further one is twice
+    /// as long.
     pub(crate) const STEP_BYTES: usize = 32;
 
     pub(crate) fn of(prefix: &[u8]) -> Self {
@@ -93,8 +102,9 @@ impl Head {
         prefix.get(..self.length.into()).is_some_and(|start| crc32c(start) == self.checksum)
     }
 
-    /// Returns whether `prefix` matches the head. A shorter prefix is compared up to the last step
-    /// that it covers.
+    /// Returns whether `prefix`, the start of some file, agrees with these checksums as far as it
+    /// reaches. If it is shorter than `length`, the longest checksum in `steps` that it covers
+    /// decides.
     pub(crate) fn overlaps(&self, prefix: &[u8]) -> bool {
         if prefix.len() >= self.length.into() {
             return self.matches(prefix);

@@ -15,7 +15,8 @@ use crate::sys::file_id::FileId;
 /// Descriptors that the spool and the connections need at least.
 const RESERVE: u64 = 64;
 
-/// A shared limit on open files. Each clone counts as one open file.
+/// A limit on the number of open log files. Each open file holds a clone, so the reference count of
+/// the `Arc` tracks the usage. The value inside is the limit.
 #[derive(Clone)]
 pub(crate) struct Budget(Arc<usize>);
 
@@ -63,7 +64,8 @@ impl Handles {
         is_same.then(|| Arc::new(file)).ok_or(io::ErrorKind::NotFound.into())
     }
 
-    /// Like [`Handles::open`], and keeps the file open if the budget allows.
+    /// Opens the file like [`Handles::open`], and caches the descriptor unless the limit on open
+    /// files is reached.
     pub(crate) fn keep(&mut self, id: FileId, path: &Path) -> io::Result<Arc<File>> {
         let file = self.open(id, path)?;
         if self.budget.available() > 0 {
@@ -80,7 +82,8 @@ impl Handles {
         self.open.retain(|id, _| is_needed(id));
     }
 
-    /// Whether the rest of the budget should be left to files that are being written.
+    /// Returns whether at most an eighth of the allowed descriptors is free. Idle files should then
+    /// not be kept open, to leave room for files that are being written.
     pub(crate) fn is_scarce(&self) -> bool {
         self.budget.available() <= *self.budget.0 / 8
     }

@@ -20,11 +20,12 @@ use crate::sidecar::files::table::Table;
 use crate::sys::file_id::FileId;
 
 const DIRECTORY_ENTRIES_MAX: usize = 500_000;
-/// Limits of the search in subdirectories that the configuration does not name.
+/// Subdirectories of a log directory are searched for rotated files even if they are not
+/// configured. These constants limit how many are searched, and how many entries are read in each.
 const SUBDIRECTORIES_MAX: usize = 64;
 const SUBDIRECTORY_ENTRIES_MAX: usize = 10_000;
 
-/// A path that a glob matches.
+/// A log path that matches a configured glob, with the rule that the glob belongs to.
 #[derive(Clone, Debug)]
 pub(crate) struct Target {
     pub(crate) path: Arc<Path>,
@@ -38,9 +39,10 @@ pub(crate) struct ListedFile {
     pub(crate) path: Arc<Path>,
     pub(crate) id: FileId,
     pub(crate) stamp: Stamp,
-    /// Set if a glob matches it.
+    /// The path and rule under which a configured glob matches this file. `None` if no glob does.
     pub(crate) target: Option<Target>,
-    /// The followed paths that its name suggests it is a rotation of, closest first.
+    /// The followed logs that this file may be a rotated copy of, judging by its name: `app.log`
+    /// for `app.log.1`. The most similar name comes first.
     pub(crate) origins: Vec<(Target, Style)>,
     /// Whether the file is deleted and reachable only through an open descriptor.
     pub(crate) is_deleted: bool,
@@ -51,11 +53,12 @@ pub(crate) struct Listing {
     pub(crate) files: Vec<ListedFile>,
     /// Indexes into `files`.
     pub(crate) by_id: HashMap<FileId, usize>,
-    /// The directories searched for each generation whose file is missing, by generation number.
+    /// For each generation whose file was not found, by checkpoint number: the directories that
+    /// were searched for a renamed or compressed copy.
     pub(crate) searched: HashMap<u32, Rc<[PathBuf]>>,
     /// The directories to watch.
     pub(crate) directories: BTreeSet<PathBuf>,
-    /// Paths that yield nothing, with the reason.
+    /// Warnings to log about paths, for example that one is unreadable or that a glob has no match.
     pub(crate) warnings: Vec<(PathBuf, String)>,
     /// Set if a glob matches nothing because of an error.
     pub(crate) problem: Option<String>,
@@ -66,7 +69,9 @@ pub(crate) struct Listing {
 }
 
 impl Listing {
-    /// With `is_first`, subdirectories are searched even if no file is missing.
+    /// Lists the files that match `rules`, and those that may be rotated copies of them or of the
+    /// files in `table`. With `is_first`, as in the first scan, subdirectories are searched even if
+    /// no known file is missing.
     pub(crate) fn scan(rules: &[Arc<Rule>], table: &Table, is_first: bool) -> Self {
         let (listing, entries, targets, link_dirs, archives, stamps) = Default::default();
         let mut scan =
@@ -77,7 +82,7 @@ impl Listing {
         for index in 0..scan.listing.files.len() {
             scan.listing.files[index].origins = scan.origins(&scan.listing.files[index].path);
         }
-        let parents = if is_first { homes.clone() } else { scan.homes_of_young_files() };
+        let parents = if is_first { homes.clone() } else { scan.dirs_of_short_files() };
         homes.extend(parents.iter().flat_map(|dir| scan.subdirectories(dir)));
         rules.iter().for_each(|rule| scan.add_archives(rule));
         scan.add_rotations(homes);
@@ -87,7 +92,8 @@ impl Listing {
         scan.listing
     }
 
-    /// Whether the listing may lack files beside `path`.
+    /// Returns whether the directory of `path` changed while it was listed, so that the listing may
+    /// lack some of its files.
     pub(crate) fn is_torn_at(&self, path: &Path) -> bool {
         self.torn.contains(names::directory(path))
     }
@@ -123,13 +129,15 @@ struct Scan<'a> {
     listing: Listing,
     /// The directories that were read.
     entries: BTreeMap<PathBuf, Rc<Vec<Entry>>>,
-    /// The targets, keyed by matched path and by the destination of a matched symlink.
+    /// The glob matches so far, by path. A matched symlink is also entered under the path that it
+    /// points to.
     targets: HashMap<Arc<Path>, Target>,
     /// The directory that each matched symlink points into.
     link_dirs: HashMap<Arc<Path>, PathBuf>,
     /// The directories that `archives` options reach.
     archives: BTreeSet<PathBuf>,
-    /// The stamp of each directory before it was read, to detect concurrent changes.
+    /// The size and modification time of each directory before it was read. They are compared
+    /// afterwards to detect concurrent changes.
     stamps: Vec<(PathBuf, Stamp)>,
 }
 
@@ -254,7 +262,8 @@ impl Scan<'_> {
         false
     }
 
-    /// Returns the target that `path` matches now or matched in an earlier scan.
+    /// Returns the log path and rule for `path`, if a glob matches it in this scan or did in an
+    /// earlier one.
     fn target(&self, path: &Path) -> Option<Target> {
         self.targets.get(path).cloned().or_else(|| {
             let known = self.table.at(path).next()?;
@@ -285,7 +294,9 @@ impl Scan<'_> {
         origins
     }
 
-    /// Returns whether a file has numbered or dated rotations, in which case it is a separate log.
+    /// Returns whether the directory has a numbered or dated rotation of `path`, such as
+    /// `app-2.log.1` for `app-2.log`. If so, `path` is a log of its own and not a rotation of
+    /// `app.log`.
     fn has_rotations(&self, path: &Path) -> bool {
         let (name, Some(entries)) = (names::of(path), self.entries.get(names::directory(path)))
         else {
@@ -349,7 +360,8 @@ impl Scan<'_> {
         }
     }
 
-    /// Adds the files that are named like rotations, or that have the inode of a generation.
+    /// Adds the files in `dirs` that are named like rotated logs, or that have the inode of a known
+    /// file that is not listed yet. The last known directories of such files are searched too.
     fn add_rotations(&mut self, mut dirs: BTreeSet<PathBuf>) {
         let mut inodes = BTreeSet::new();
         for known in
@@ -375,8 +387,10 @@ impl Scan<'_> {
         }
     }
 
-    /// The directories of recently written files whose head was too short to show a truncation.
-    fn homes_of_young_files(&self) -> BTreeSet<PathBuf> {
+    /// Returns the directories of the files that were written since the last scan and were shorter
+    /// than `Head::BYTES` at that scan. Such a file may have been copied and truncated without a
+    /// visible change to its checksums.
+    fn dirs_of_short_files(&self) -> BTreeSet<PathBuf> {
         let scanned_at = self.table.last_scan();
         let young = self.table.iter().filter_map(|known| {
             let file = &self.listing.files[*self.listing.by_id.get(&known.saved.id)?];
@@ -402,8 +416,8 @@ impl Scan<'_> {
     fn search_for_missing(&mut self) {
         let mut searched: HashMap<PathBuf, Rc<[PathBuf]>> = HashMap::new();
         for known in self.table.iter().filter(|known| known.is_followed()) {
-            let is_fully_on_disk = known.saved.state == State::Drained && known.location.is_some();
-            if is_fully_on_disk || self.listing.by_id.contains_key(&known.saved.id) {
+            let is_drained = known.saved.state == State::Drained && known.location.is_some();
+            if is_drained || self.listing.by_id.contains_key(&known.saved.id) {
                 continue;
             }
             let path = &known.saved.path;

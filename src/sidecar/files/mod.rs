@@ -4,6 +4,10 @@
 //! spool group stores the offsets that its records reach. Committed bytes are never read again, and
 //! uncommitted bytes are still in the file.
 //!
+//! Progress is tracked per generation: the content of a log file between two rotations. A
+//! generation keeps its checkpoint, and that checkpoint's number, when it is renamed, copied or
+//! compressed.
+//!
 //! | step | modules |
 //! |---|---|
 //! | configure and observe | `config`, `rules`, `preview`, `control`, `notice`, `start` |
@@ -94,7 +98,8 @@ struct ReadTimes {
 }
 
 impl ReadTimes {
-    /// Follows the wall clock, also backwards if that was set back by more than a second.
+    /// Moves the next timestamp forward to `wall`, the wall clock in nanoseconds. It moves backward
+    /// only if it is more than a second ahead, as after the clock was set back.
     fn advance(&mut self, wall: u64) {
         if self.last.saturating_sub(wall) > SECOND || wall > self.last {
             self.last = wall;
@@ -107,14 +112,15 @@ impl ReadTimes {
     }
 }
 
-/// Connects the source to the batcher.
+/// The record source through which the batcher reads the followed log files.
 pub(crate) struct Files {
     control: Arc<Control>,
     record_bytes_max: usize,
     is_durable: bool,
     slot: Option<(SourcesDir, InstanceId)>,
     clock: Clock,
-    /// `None` until this process holds the checkpoints.
+    /// Finds and reads the files. `None` until this process has locked and loaded the checkpoint
+    /// file.
     tailer: Option<Tailer>,
     retry_at: Moment,
     read_times: ReadTimes,
@@ -144,7 +150,9 @@ impl Files {
         )
     }
 
-    /// Returns `None` while the slot of the previous run is being recovered.
+    /// Locks and loads the checkpoints, applies the read positions recovered from the previous
+    /// run's spool, and creates the tailer. Returns `None` if that recovery is not finished, so
+    /// that the caller must retry.
     fn open(&self, dir: &SourcesDir, instance: InstanceId) -> io::Result<Option<Tailer>> {
         let locked = || {
             io::Error::other("another sidecar with this name holds them; waiting for it to exit")

@@ -45,7 +45,8 @@ pub(crate) fn is_temporary(name: &str) -> bool {
     name.ends_with(TEMPORARY)
 }
 
-/// The names that a file may have had before rotation, the closest first.
+/// Returns the names that the file `name` may have had before rotation, such as `app.log` for
+/// `app.log.1.gz`. The most similar name comes first.
 pub(crate) fn originals(name: &str) -> Vec<(String, Style)> {
     let bare = name.strip_suffix(TEMPORARY).unwrap_or(name);
     let bare = COMPRESSED.iter().find_map(|extension| bare.strip_suffix(extension)).unwrap_or(bare);
@@ -68,7 +69,8 @@ pub(crate) fn originals(name: &str) -> Vec<(String, Style)> {
     found
 }
 
-/// Every prefix of `name` that a number or date follows, the longest first.
+/// Yields each way to strip a trailing number or date from `name`, the longest result first. For
+/// `app.1.2`, these are `app.1` and `app`.
 fn without_counter(name: &str) -> impl Iterator<Item = &str> {
     let is_counter = |c: char| c.is_ascii_digit() || SEPARATORS.contains(&c) || "TZ:".contains(c);
     let first = name.trim_end_matches(is_counter).len().max(1);
@@ -84,10 +86,12 @@ fn digits(text: &str) -> usize {
     text.bytes().filter(u8::is_ascii_digit).count()
 }
 
-/// Sorts the rotations of the file `original` from oldest to newest.
+/// Returns a key that sorts the rotations of the file `original` from oldest to newest. `name` and
+/// `modified` are the name and modification time of one rotation.
 ///
-/// A date that starts with the year outranks the modification time, which compression may reset.
-/// Counters run in either direction, so they only break ties, in logrotate's order.
+/// A date in the name that starts with the year takes precedence over the modification time, which
+/// compression may reset. Tools count in either direction, so a counter only breaks ties: as with
+/// logrotate, a higher one is older.
 pub(crate) fn age_key(name: &str, original: &str, modified: u64) -> impl Ord + use<> {
     let shared = name.bytes().zip(original.bytes()).take_while(|(a, b)| a == b).count();
     let runs = name.get(shared..).unwrap_or(name).split(|c: char| !c.is_ascii_digit());

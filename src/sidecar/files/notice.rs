@@ -23,11 +23,13 @@ pub(crate) enum Notice {
         offset: u64,
         cause: String,
     },
-    /// The file was truncated and no copy has its end, but no unread line is known.
+    /// The file was truncated, and no complete copy was found. All bytes that were seen have been
+    /// read, but lines written just before the truncation may be lost.
     Truncated,
     Replaced,
     Compressed,
-    /// The file is named like a rotation of this path, but that path was not rotated.
+    /// The file was skipped. It is named like a rotated copy of the log at this path, but that log
+    /// was not rotated.
     NoRotation(Arc<Path>),
     TooManyFiles,
 }

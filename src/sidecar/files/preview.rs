@@ -105,7 +105,7 @@ fn preview(
 #[derive(Default)]
 struct Sample {
     lines: Vec<String>,
-    /// The records, not counting further parts of a long one.
+    /// The number of sampled records. A record that was split into parts counts once.
     starts: usize,
     has_multiline: bool,
     has_invalid_text: bool,

@@ -6,16 +6,19 @@ use std::time::Duration;
 use crate::primitives::ids::Moment;
 use crate::sidecar::files::table::{Generation, Table};
 
-/// How long a generation waits for an older one that makes no progress.
+/// How long a log's newer content waits for its older content to be read. If the older generation
+/// makes no progress for this long, the newer one is read out of order.
 const WAIT_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Default)]
 pub(crate) struct ReadQueue {
     order: VecDeque<u32>,
     queued: BTreeSet<u32>,
-    /// The deferred generations, with the time at which each started to wait.
+    /// The generations whose read was postponed, by checkpoint number, with the time at which each
+    /// started to wait.
     waiting: BTreeMap<u32, Moment>,
-    /// Generations that must not start yet, because an older one may still turn up.
+    /// The checkpoint numbers of the generations that must not be read yet, because a scan may
+    /// still find an older rotation of the same log, which has to be shipped first.
     pub(crate) held: BTreeSet<u32>,
 }
 
@@ -30,7 +33,7 @@ impl ReadQueue {
         self.order.is_empty()
     }
 
-    /// Sets a generation aside until [`ReadQueue::retry`].
+    /// Postpones the read of generation `number` until the next call of [`ReadQueue::retry`].
     pub(crate) fn defer(&mut self, number: u32, now: Moment) {
         self.waiting.insert(number, now);
     }
@@ -39,8 +42,10 @@ impl ReadQueue {
         self.order.extend(self.waiting.keys().filter(|number| self.queued.insert(**number)));
     }
 
-    /// Returns the next generation to read, and also its predecessor if that ends within a record,
-    /// according to `continues`.
+    /// Returns the next generation to read, or `None` if none is ready.
+    ///
+    /// The second value is the previous generation of the same log, if it ends in the middle of a
+    /// record and the two must be parsed together. `continues` tells that for a checkpoint number.
     pub(crate) fn pop(
         &mut self,
         table: &Table,

@@ -25,16 +25,18 @@ use crate::sidecar::files::table::{Generation, Table};
 use crate::sidecar::files::{Now, symlinks};
 use crate::sys::file_id::FileId;
 
-/// The bytes read from one file per turn, unless a record is longer.
+/// The number of bytes read from one file before the next file is served. More are read if a single
+/// record is longer.
 const TURN_BYTES: usize = 128 << 10;
 /// The maximum number of archives open for reading.
 const ARCHIVES_MAX: usize = 4;
 /// A rotated file that has been quiet for this long has no writer: its last line is complete.
 pub(crate) const ROTATED_QUIET: Duration = Duration::from_secs(5);
-/// Replaces [`ROTATED_QUIET`] at shutdown, and then applies to every file.
+/// At a shutdown that ships unterminated lines, any file that has not changed for this long counts
+/// as complete. It takes the place of [`ROTATED_QUIET`].
 const FINISHING_QUIET: Duration = Duration::from_millis(200);
 
-/// The result of one read turn.
+/// The result of one call of `Reader::read`, which tells the caller how to proceed with the file.
 #[derive(Debug)]
 pub(crate) enum ReadResult {
     /// There is more to read.
@@ -43,7 +45,7 @@ pub(crate) enum ReadResult {
     End,
     /// Too many archives are open.
     Deferred,
-    /// The file no longer has the generation's content.
+    /// The file was truncated or overwritten: its content no longer matches the saved checksums.
     Changed,
     /// An archive ended early.
     Damaged(Notice),
@@ -56,7 +58,8 @@ impl From<io::Error> for ReadResult {
     }
 }
 
-/// The bytes around a cursor.
+/// The bytes of a file around its read position. Those before the position are checked against the
+/// saved checksum, and those after it are parsed.
 #[derive(Default)]
 struct Window {
     prefix: Vec<u8>,
@@ -76,8 +79,9 @@ impl Window {
     }
 }
 
-/// The parser state of a generation. It is kept only while there are unconsumed bytes.
-struct Session {
+/// The parser's state for one generation of a log file. It is kept between reads only while there
+/// are unconsumed bytes or a record is unfinished.
+struct ParserState {
     progress: Progress,
     /// The file's symlink chain, resolved when the parser first needs it.
     links: OnceCell<Arc<[PathBuf]>>,
@@ -95,9 +99,10 @@ pub(crate) struct Reader {
     pub(crate) handles: Handles,
     /// Set while the sidecar shuts down.
     pub(crate) finish: Option<Finish>,
-    sessions: BTreeMap<u32, Box<Session>>,
+    sessions: BTreeMap<u32, Box<ParserState>>,
     archives: BTreeMap<u32, OpenArchive>,
-    /// The windows of the generation being read and of its predecessor.
+    /// The read buffers. The first is for the file being read. The second is for the rest of the
+    /// file before the last rotation, if a record spans both.
     windows: [Window; 2],
 }
 
@@ -107,7 +112,8 @@ impl Reader {
         Self { parser, handles, finish: None, sessions, archives, windows }
     }
 
-    /// The generations with an open record that is due to be flushed. Each is returned once.
+    /// Returns the checkpoint numbers of the files with an unfinished record whose flush timeout
+    /// has passed. Each timeout is reported once.
     pub(crate) fn take_due(&mut self, now: Moment) -> Vec<u32> {
         let due = self.sessions.iter_mut().filter_map(|(number, session)| {
             session.progress.deadline.take_if(|deadline| *deadline <= now).map(|_| *number)
@@ -115,12 +121,13 @@ impl Reader {
         due.collect()
     }
 
-    /// Whether a generation ends in the middle of a container's record.
+    /// Returns whether generation `number` is a container log that ends in the middle of a record,
+    /// which may continue in the file that follows the rotation.
     pub(crate) fn may_continue(&self, number: u32) -> bool {
         self.sessions.get(&number).is_some_and(|session| session.progress.may_continue)
     }
 
-    /// Frees the state of generations that are no longer read.
+    /// Drops the parser states and open archives of the files that `table` no longer follows.
     pub(crate) fn sweep(&mut self, table: &Table) {
         let followed = |number: &u32| table.get(*number).filter(|known| known.is_followed());
         self.sessions.retain(|number, _| followed(number).is_some());
@@ -129,7 +136,9 @@ impl Reader {
         });
     }
 
-    /// Gives a generation one turn. The rest of `previous`, if given, is parsed along with it.
+    /// Reads the next block of the generation `known`, and emits its records to `sink`. If a record
+    /// spans a rotation, `previous` is the generation before it, whose unread bytes are parsed
+    /// first.
     pub(crate) fn read(
         &mut self,
         table: &mut Table,
@@ -143,7 +152,7 @@ impl Reader {
             let rotated = || table.at(&first.saved.path).filter_map(|other| other.previous).max();
             let mut progress = Progress::default();
             progress.previous = first.previous.or_else(rotated);
-            Box::new(Session { progress, links: OnceCell::new(), turn_bytes: TURN_BYTES })
+            Box::new(ParserState { progress, links: OnceCell::new(), turn_bytes: TURN_BYTES })
         });
         let turn = self
             .consume(table, known, previous, &mut session, sink, now)
@@ -180,7 +189,7 @@ impl Reader {
         table: &mut Table,
         known: &Generation,
         previous: Option<&Generation>,
-        session: &mut Session,
+        session: &mut ParserState,
         sink: &mut dyn Sink,
         now: Now,
     ) -> Result<ReadResult, ReadResult> {
@@ -243,7 +252,8 @@ impl Reader {
         })
     }
 
-    /// Fills `windows[slot]` with up to `length` bytes after the cursor.
+    /// Reads up to `length` bytes after the read position of `known` into `windows[slot]`, along
+    /// with the bytes needed to verify its checksums. Fails with `Changed` if they do not match.
     fn load(&mut self, known: &Generation, slot: usize, length: usize) -> Result<(), ReadResult> {
         let file =
             self.handles.keep(known.saved.id, known.location.as_deref().ok_or(ReadResult::End)?)?;
@@ -271,9 +281,9 @@ impl Reader {
                 &mut window.bytes,
             )?;
             // Read the prefix last, so that it reveals a truncation during the read above.
-            let is_fully_on_disk =
+            let is_past_head =
                 usize::from(head.length) == Head::BYTES && start > Head::BYTES as u64;
-            let prefix_bytes = if is_fully_on_disk { Mark::BYTES } else { Head::BYTES };
+            let prefix_bytes = if is_past_head { Mark::BYTES } else { Head::BYTES };
             read_range(&file, 0..window.length.min(prefix_bytes as u64), &mut window.prefix)?;
             let shared = &window.bytes[..window.bytes.len().min(prefix_bytes)];
             if start == 0 && !window.prefix.starts_with(shared) {

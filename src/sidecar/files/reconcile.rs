@@ -1,5 +1,6 @@
 //! Decides which file holds which generation. Does no I/O: it works on a [`Listing`] and asks
-//! [`Contents`] about bytes.
+//! [`Contents`] about bytes. A generation is the content of a log file between two rotations, and
+//! its fingerprint is the checksums of its start and of the bytes before its read position.
 //!
 //! 1. A generation stays with its inode while its fingerprint matches.
 //! 2. Otherwise it moves to a related file with that fingerprint: a copy or an archive.
@@ -26,17 +27,22 @@ use crate::sys::file_id::FileId;
 
 /// How far a modification time may lag: some tools round it down to seconds.
 pub(crate) const TIME_SLACK: u64 = 2 * SECOND;
-/// How long after a rotation its archive may appear.
+/// The longest expected delay between the rotation of a file and its compression, in nanoseconds.
 const COMPRESSION_DELAY_MAX: u64 = 600 * SECOND;
-/// How long `copytruncate` may take between its two steps.
+/// The longest expected delay between the copy and the truncation in logrotate's `copytruncate`
+/// mode, in nanoseconds.
 const TRUNCATION_DELAY_MAX: u64 = 8 * SECOND;
-/// A listing may miss a file that is being renamed, so a loss is reported only after this long.
+/// How long a followed file must be missing before it is reported as lost. A directory listing may
+/// miss a file that is being renamed.
 const MISSING_GRACE: Duration = Duration::from_millis(500);
-/// Replaces [`MISSING_GRACE`] while the directory keeps changing.
+/// How long a followed file must be missing before it is reported as lost, if its directory changed
+/// during the scan. Otherwise [`MISSING_GRACE`] applies.
 const TORN_GRACE: Duration = Duration::from_secs(5);
-/// This much equal content identifies a file whatever its name and age.
+/// If the saved checksums match a file up to at least this offset, it counts as a copy of the known
+/// content, whatever its name and modification time.
 const DISTINCTIVE_BYTES: u64 = 4096;
-/// This much identifies a file that replaced another at its path. Less may be a startup banner.
+/// A new file at a followed path is resumed at the checkpoint only if the saved checksums reach at
+/// least this offset. A shorter match may be just a startup banner that every run writes.
 const REPLACEMENT_BYTES: u64 = 256;
 const MAGIC_BYTES: u64 = 4;
 
@@ -54,7 +60,8 @@ pub(crate) type QueryResult<T> = Result<T, Unavailable>;
 /// The decompressed content of files.
 pub(crate) trait Contents {
     fn is_compressed(&mut self, file: &ListedFile) -> QueryResult<bool>;
-    /// Up to [`Head::BYTES`] from the start.
+    /// Returns the first [`Head::BYTES`] bytes of the file's content, or all of it if it is
+    /// shorter.
     fn prefix(&mut self, file: &ListedFile) -> QueryResult<Vec<u8>>;
     fn end(&mut self, file: &ListedFile) -> QueryResult<Mark>;
     fn contains(&mut self, file: &ListedFile, mark: Mark) -> QueryResult<bool>;
@@ -66,9 +73,11 @@ pub(crate) trait Contents {
 pub(crate) struct Outcome {
     /// Whether a decision is outstanding, so that another scan has to follow soon.
     pub(crate) is_pending: bool,
-    /// Generations that should not be started yet, because an older one may still turn up.
+    /// The checkpoint numbers of the generations that should not be read yet, because the next scan
+    /// may find an older rotation of the same log, which has to be shipped first.
     pub(crate) held: BTreeSet<u32>,
-    /// Matched files that are currently copies of another. A change to one triggers a scan.
+    /// The files that match a glob but were skipped as copies of a followed file, with their size
+    /// and modification time. If one changes, another scan is needed.
     pub(crate) copies: Vec<(Arc<Path>, Stamp)>,
     pub(crate) notices: Vec<(Arc<Path>, Notice)>,
 }
@@ -118,13 +127,18 @@ struct Pass<'a> {
     contents: &'a mut dyn Contents,
     now: Now,
     booted_at: u64,
-    /// For each file, whether it holds a generation or is reserved by a pending query.
+    /// For each of `files`, whether it is unavailable for further matching in this scan: it belongs
+    /// to a generation already, or may do so once its content can be checked.
     taken: Vec<bool>,
-    /// Generations with a pending or failed content query.
+    /// The checkpoint numbers of the generations whose file could not be checked in this scan,
+    /// because it is unreadable or still being written or decompressed. They are not reported as
+    /// lost.
     undecided: BTreeSet<u32>,
-    /// Paths whose generations are not all known.
+    /// The log paths for which this scan could not identify every rotated file. Their unread
+    /// generations wait for a later scan, so that they are read in order.
     unsettled: BTreeSet<Arc<Path>>,
-    /// Generations that were first seen under a rotated name, by the original path.
+    /// An index, built on demand, of the generations whose own path looks like a rotation, such as
+    /// `app.log.1`. It maps the path before rotation, `app.log`, to their checkpoint numbers.
     relatives: OnceCell<HashMap<PathBuf, Vec<u32>>>,
     outcome: Outcome,
 }
@@ -147,7 +161,8 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// Step 1: checks whether a generation is still in the file with its inode.
+    /// Checks whether the file with the saved inode of generation `number` still has that content,
+    /// and updates the generation's location. This is the first step of a scan.
     fn locate(&mut self, number: u32) {
         let Some(known) = self.table.get(number).cloned() else { return };
         let Some(&index) = self.listing.by_id.get(&known.saved.id) else {
@@ -182,8 +197,8 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// Keeps a generation in the file at `index` if the fingerprint matches. Returns false
-    /// otherwise.
+    /// Checks that `files[index]`, which has the saved inode of `known`, still matches its
+    /// checksums. If so, records the file as its location and returns true.
     fn verify(&mut self, known: &Generation, index: usize) -> QueryResult<bool> {
         let (file, saved) = (&self.files[index], &known.saved);
         if self.taken[index] {
@@ -195,7 +210,7 @@ impl<'a> Pass<'a> {
         }
         // Sampled before the check, so that a truncation in between cannot go unnoticed.
         let (end, prefix) = (self.contents.end(file)?, self.contents.prefix(file)?);
-        if !saved.head.matches(&prefix) || !self.contents.contains(file, proof(known))? {
+        if !saved.head.matches(&prefix) || !self.contents.contains(file, required_mark(known))? {
             // A power failure may have cut off the end of the file.
             let is_before_boot = saved.since.max(saved.stamp.modified) < self.booted_at;
             let is_first_check = known.location.is_none() && !known.is_truncated;
@@ -216,7 +231,7 @@ impl<'a> Pass<'a> {
 
     fn holds(&mut self, file: &ListedFile, known: &Generation) -> QueryResult<bool> {
         Ok(known.saved.head.matches(&self.contents.prefix(file)?)
-            && self.contents.contains(file, proof(known))?)
+            && self.contents.contains(file, required_mark(known))?)
     }
 
     fn assign(&mut self, number: u32, index: usize) {
@@ -244,7 +259,8 @@ impl<'a> Pass<'a> {
         });
     }
 
-    /// Assigns a generation to a file, and updates its head and end from the content just sampled.
+    /// Records `files[index]` as the location of generation `number`, and updates the saved
+    /// checksums from the file's first bytes, `prefix`, and its `end`.
     fn assign_sampled(&mut self, number: u32, index: usize, prefix: &[u8], end: Mark) {
         self.assign(number, index);
         self.table.update(number, |known| {
@@ -256,8 +272,9 @@ impl<'a> Pass<'a> {
         });
     }
 
-    /// Step 2: finds new files for generations without one. Longer fingerprints choose first,
-    /// because a bare header matches many files.
+    /// Searches for a copy or archive of each generation that is no longer in its file. This is the
+    /// second step of a scan. Generations whose checksums cover more content choose first, because
+    /// a short start, such as a header line, matches many files.
     fn relocate_all(&mut self) {
         let mut by_path: HashMap<&Path, Vec<usize>> = HashMap::new();
         for (index, file) in self.files.iter().enumerate().filter(|(index, _)| !self.taken[*index])
@@ -274,7 +291,7 @@ impl<'a> Pass<'a> {
             needs_file && known.rule.is_some() && !self.undecided.contains(&known.saved.number)
         });
         let mut unlocated: Vec<_> = unlocated
-            .map(|known| (Reverse(evidence(known)), known.saved.rank, known.saved.number))
+            .map(|known| (Reverse(verified_bytes(known)), known.saved.rank, known.saved.number))
             .collect();
         unlocated.sort_unstable();
         for accepts_shorter in [false, true] {
@@ -290,7 +307,8 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// The files that may hold a generation, the most likely first.
+    /// Returns the indices of the listed files that may be a copy or archive of `known`, judging by
+    /// name, size and time. The most likely comes first.
     fn candidates(&self, known: &Generation, by_path: &HashMap<&Path, Vec<usize>>) -> Vec<usize> {
         let (saved, name) = (&known.saved, names::of(&known.saved.path));
         let at = |path: &Path| by_path.get(path).into_iter().flatten().copied();
@@ -301,18 +319,18 @@ impl<'a> Pass<'a> {
         let mut found: Vec<usize> = at(&saved.path)
             .chain(others.filter(|index| self.files[*index].target.is_none()))
             .collect();
-        let is_distinctive = evidence(known) >= DISTINCTIVE_BYTES && known.is_followed();
+        let is_distinctive = verified_bytes(known) >= DISTINCTIVE_BYTES && known.is_followed();
         found.retain(|index| {
             let file = &self.files[*index];
             if replaces(file, known) {
                 // A path that was seen empty was not replaced: its program ran again.
                 let was_absent = known.is_deleted && known.changed_at < self.now.moment;
-                let extends =
-                    evidence(known) >= REPLACEMENT_BYTES && file.stamp.size > saved.end.offset;
+                let extends = verified_bytes(known) >= REPLACEMENT_BYTES
+                    && file.stamp.size > saved.end.offset;
                 let is_conclusive = extends && !was_absent || file.stamp == saved.stamp;
                 return is_conclusive && !matches!(saved.state, State::Complete | State::Ignored);
             }
-            let is_named = match evidence(known) {
+            let is_named = match verified_bytes(known) {
                 0 => {
                     known.is_followed()
                         && file.target.is_none()
@@ -361,18 +379,19 @@ impl<'a> Pass<'a> {
         }
     }
 
-    /// Moves a generation to a file that has all of its known content.
+    /// Makes `files[index]` the location of `known`, if that file has all the content that is known
+    /// of the generation. Returns whether it did.
     fn move_to(&mut self, known: &Generation, index: usize) -> QueryResult<bool> {
         let (file, saved) = (&self.files[index], &known.saved);
         let prefix = self.contents.prefix(file)?;
-        if !saved.head.matches(&prefix) || !self.contents.contains(file, proof(known))? {
+        if !saved.head.matches(&prefix) || !self.contents.contains(file, required_mark(known))? {
             return Ok(false);
         }
         let end = self.contents.end(file)?;
         let may_be_longer = match saved.state {
             State::Active | State::Lost => true,
             _ => {
-                evidence(known) >= DISTINCTIVE_BYTES
+                verified_bytes(known) >= DISTINCTIVE_BYTES
                     || saved.state == State::Drained && self.is_unique(known)
             }
         };
@@ -387,16 +406,19 @@ impl<'a> Pass<'a> {
         Ok(fits)
     }
 
-    /// Whether no other generation of the path starts like this one.
+    /// Returns whether the first 32 bytes of `known` differ from those of every other generation of
+    /// the same log, so that they identify it.
     fn is_unique(&self, known: &Generation) -> bool {
         let start = |known: &Generation| known.saved.head.steps[0];
-        evidence(known) > 0
+        verified_bytes(known) > 0
             && self.table.at(&known.saved.path).filter(|other| start(other) == start(known)).count()
                 == 1
     }
 
-    /// Moves a generation to a copy that lacks its end: `copytruncate` drops the lines that are
-    /// written between its two steps, and some of them may have been read.
+    /// Makes `files[index]` the location of `known`, if that file is a copy that lacks the end of
+    /// the content. Returns whether it did. Such a copy results from `copytruncate`, which drops
+    /// the lines written between the copy and the truncation. Some of them may already have been
+    /// read.
     fn move_to_shorter(&mut self, known: &Generation, index: usize) -> QueryResult<bool> {
         let (file, saved) = (&self.files[index], &known.saved);
         let prefix = self.contents.prefix(file)?;
@@ -425,7 +447,8 @@ impl<'a> Pass<'a> {
         Ok(true)
     }
 
-    /// The generations that a file may be a copy of, going by its name and first bytes.
+    /// Returns the known generations that `file` may be a copy of, judging by its name and by
+    /// `prefix`, its first bytes.
     fn possible_originals(&self, file: &ListedFile, prefix: &[u8]) -> Vec<Generation> {
         let origins = || file.origins.iter().map(|(origin, _)| &*origin.path);
         let index = || {
@@ -447,7 +470,8 @@ impl<'a> Pass<'a> {
             .collect()
     }
 
-    /// Whether all of a file's content is also in the file of a related generation.
+    /// Returns whether `file` only repeats content that is also in the file of a known generation,
+    /// so that it must not be shipped. `prefix` is the start of `file`.
     fn is_copy(&mut self, file: &ListedFile, prefix: &[u8]) -> QueryResult<bool> {
         for known in self.possible_originals(file, prefix) {
             let Some(original) = self.holder(&known) else {
@@ -476,8 +500,9 @@ impl<'a> Pass<'a> {
         Ok(false)
     }
 
-    /// Steps 3 and 4: creates generations for the remaining files. Originals go first, so that
-    /// their copies and archives are recognized.
+    /// Creates generations for the listed files that match no known content. Files that match a
+    /// glob and those with shorter paths go first, so that an original is known before its copies
+    /// and archives are examined.
     fn admit_all(&mut self) {
         let files = self.files;
         let mut unknown: Vec<usize> =
@@ -581,7 +606,9 @@ impl<'a> Pass<'a> {
         Ok(())
     }
 
-    /// Whether `path` may have held, until `written`, content that starts with `prefix`.
+    /// Returns whether the log at `path` may have been rotated since the last scan into a newly
+    /// found file. That file starts with `prefix`, was last written at about `written` (Unix
+    /// nanoseconds), and has a name of the given `style`.
     fn was_rotated(&self, path: &Path, style: Style, written: u64, prefix: &[u8]) -> bool {
         let known = self.table.at(path).filter(|known| known.saved.state != State::Ignored);
         let (current, earlier): (Vec<_>, Vec<_>) =
@@ -633,7 +660,8 @@ impl<'a> Pass<'a> {
         number
     }
 
-    /// Step 5: reports a generation that no file holds, after a grace period.
+    /// Reports generation `number` as lost if no file has held its content for a grace period. This
+    /// is the last step of a scan.
     fn report_if_lost(&mut self, number: u32) {
         let missing =
             self.table.get(number).filter(|known| known.is_followed() && known.location.is_none());
@@ -668,20 +696,23 @@ fn is_stub(file: &ListedFile) -> bool {
         && (names::is_compressed(&name) || names::is_temporary(&name) && !file.origins.is_empty())
 }
 
-/// The mark that a file must contain to hold the generation.
-fn proof(known: &Generation) -> Mark {
+/// Returns the offset and checksum that a file must match to count as holding the content of
+/// `known`: the end if the generation is complete or ignored, and otherwise the read position.
+fn required_mark(known: &Generation) -> Mark {
     match known.saved.state {
         State::Complete | State::Ignored => known.saved.end,
         _ => known.cursor,
     }
 }
 
-/// Returns the length of content that the fingerprint covers.
-fn evidence(known: &Generation) -> u64 {
-    proof(known).offset.max(known.saved.head.length.into())
+/// Returns the offset up to which the saved checksums of `known` reach. The higher it is, the less
+/// likely another file matches them by chance.
+fn verified_bytes(known: &Generation) -> u64 {
+    required_mark(known).offset.max(known.saved.head.length.into())
 }
 
-/// Whether `file` has the generation's own path.
+/// Returns whether a glob matches `file` under the original log path of `known`, as opposed to a
+/// rotated name.
 fn replaces(file: &ListedFile, known: &Generation) -> bool {
     file.target.as_ref().is_some_and(|target| target.path == known.saved.path)
 }

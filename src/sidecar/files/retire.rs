@@ -12,24 +12,29 @@ use crate::sidecar::files::table::{Generation, Table};
 use crate::sidecar::files::{Now, SECOND};
 use crate::sys::file_id::FileId;
 
-/// A deleted file stays open for this long after its last write, since its writer may go on.
+/// A deleted file is kept open until it has not changed for this long, because a process that still
+/// has it open may write more.
 const DELETED_QUIET: Duration = Duration::from_secs(30);
 /// How long the fingerprint of a deleted file is kept, and how many are kept.
 const RETENTION: u64 = 30 * 86_400 * SECOND;
 const RETAINED_MAX: usize = 10_000;
-/// A small limit, because each new archive is compared with all fingerprints of its path.
+/// The maximum number of checkpoints of vanished files that are kept for one log path. It is small
+/// because each new archive is compared with all of them.
 const RETAINED_PER_PATH_MAX: usize = 16;
 
 /// Deleted files that are still open.
 #[derive(Debug, Default)]
 pub(crate) struct Deleted {
     pub(crate) bytes: u64,
-    /// Whether one was closed before it was fully read, so that a scan must look for its archive.
+    /// Whether a deleted file was closed before it was fully read. A directory scan must then look
+    /// for a compressed copy with the rest.
     pub(crate) has_abandoned: bool,
 }
 
-/// Marks quiet rotated files as drained, and closes deleted ones when they are read or exceed
-/// `deleted_bytes_max`. The oldest are given up first.
+/// Marks rotated files as `Drained` once they are fully read and have stopped changing.
+///
+/// Also closes deleted files, to free their disk space: those that are read and idle, and, oldest
+/// first, those that exceed `deleted_bytes_max`.
 pub(crate) fn rotated_files(table: &mut Table, handles: &mut Handles, now: Now) -> Deleted {
     let rotated = table
         .iter()
@@ -78,8 +83,8 @@ pub(crate) fn idle_files(table: &Table, handles: &mut Handles) {
         return;
     }
     let idle = table.iter().filter(|known| {
-        let is_fully_on_disk = !known.is_rotated || known.saved.state == State::Drained;
-        is_fully_on_disk && known.unread_bytes() == 0 && handles.get(known.saved.id).is_some()
+        let may_close = !known.is_rotated || known.saved.state == State::Drained;
+        may_close && known.unread_bytes() == 0 && handles.get(known.saved.id).is_some()
     });
     let mut idle: BTreeSet<_> =
         idle.map(|known| (known.saved.stamp.modified, known.saved.id)).collect();
@@ -90,7 +95,8 @@ pub(crate) fn idle_files(table: &Table, handles: &mut Handles) {
     }
 }
 
-/// Forgets the fingerprints of files that have long been gone.
+/// Removes the checkpoints of files that no longer exist, once they are older than `RETENTION` or
+/// too many are kept.
 pub(crate) fn fingerprints(table: &mut Table, now: Now) {
     let gone = table
         .iter()

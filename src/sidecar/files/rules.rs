@@ -32,7 +32,7 @@ impl Rule {
         self.exclude.iter().any(matches_name) || self.excludes_directory(path)
     }
 
-    /// Whether a glob for absolute paths excludes `path` or a directory above it.
+    /// Returns whether an `exclude` glob matches the whole of `path`, or of a directory above it.
     pub(crate) fn excludes_directory(&self, path: &Path) -> bool {
         self.exclude
             .iter()

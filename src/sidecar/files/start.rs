@@ -6,8 +6,11 @@ use crate::primitives::plural::counted;
 use crate::sidecar::files::rules::Rule;
 use crate::sidecar::files::table::Table;
 
-/// Call after the first scan with `rule`. Generations up to `last_known` existed before it.
-/// Returns `None` if no file is followed.
+/// Returns a log line that says how many files of `rule` are read from their checkpoint, their end
+/// and their beginning, or `None` if it has no files.
+///
+/// Call it after the first scan with `rule`. `last_known` is the highest checkpoint number from
+/// before that scan.
 pub(super) fn describe(rule: &Arc<Rule>, table: &Table, last_known: Option<u32>) -> Option<String> {
     let (resumed, new): (Vec<_>, Vec<_>) = table
         .iter()

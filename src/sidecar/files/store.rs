@@ -19,7 +19,8 @@ use crate::sys::lock::SlotLock;
 
 const FILE_NAME: &str = "files";
 const NEW_FILE_NAME: &str = "files.new";
-/// Exceeds the size of a full table with the longest possible paths.
+/// The maximum number of bytes read from the checkpoint file. It is more than the maximum number of
+/// checkpoints take, even with the longest possible paths.
 const FILE_BYTES_MAX: u64 = 512 << 20;
 
 pub(crate) struct Store {
@@ -32,7 +33,7 @@ pub(crate) struct Store {
     file: Option<Entries>,
 }
 
-/// The open file with the location of each entry.
+/// The open checkpoint file, with the position of each entry so that it can be updated in place.
 struct Entries {
     file: File,
     length: u64,
@@ -68,7 +69,8 @@ impl Store {
         &self.dir
     }
 
-    /// Writes the table's changes. With `sync`, also flushes them if the spool is durable.
+    /// Writes the checkpoints that changed in `table` to the checkpoint file. If `sync` is true and
+    /// the spool must survive a power failure, it also syncs the file to disk.
     pub(crate) fn save(&mut self, table: &mut Table, sync: bool) -> io::Result<()> {
         let changed = table.take_changed();
         let Some(mut entries) = self.file.take() else { return self.rewrite(table) };
@@ -91,7 +93,8 @@ impl Store {
         Ok(())
     }
 
-    /// Whether a power failure could still lose a whole entry.
+    /// Returns whether a checkpoint was added but not yet synced to disk, so that a power failure
+    /// could lose it entirely. It is always false if durability is not required.
     pub(crate) fn has_unsynced_entries(&self) -> bool {
         self.is_durable && self.file.as_ref().is_none_or(|entries| entries.has_new)
     }

@@ -7,7 +7,8 @@ use std::sync::Arc;
 /// The maximum length of a symlink chain. Kubernetes uses two links.
 const LINKS_MAX: usize = 8;
 
-/// The target of each link from `path` on, and last the resolved `location` of the file.
+/// Returns the paths in the symlink chain that starts at `path`, followed by the canonical form of
+/// `location`, which is where the file was found.
 pub(crate) fn follow(path: &Path, location: &Path) -> Arc<[PathBuf]> {
     let resolved = location.canonicalize().unwrap_or_else(|_| location.to_owned());
     let (mut paths, mut current) = (Vec::new(), path.to_owned());

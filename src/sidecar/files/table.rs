@@ -21,19 +21,23 @@ pub(crate) const GENERATIONS_MAX: usize = 100_000;
 #[derive(Clone, Debug)]
 pub(crate) struct Generation {
     pub(crate) saved: Checkpoint,
-    /// The read position. It is ahead of the checkpoint while records await their commit.
+    /// The read position. It is ahead of `saved.committed` while records that were read are not yet
+    /// in the spool.
     pub(crate) cursor: Mark,
-    /// The read position after the last record that was not filtered out.
+    /// The file offset after the last read that produced a record. Once it is committed, everything
+    /// up to `cursor` is either in the spool or was filtered out.
     pub(crate) emitted: u64,
     /// `None` if no glob matches its path any more.
     pub(crate) rule: Option<Arc<Rule>>,
-    /// Where its file was last seen. `None` if no file is known to hold it.
+    /// The path of the file that currently holds this content. It changes with each rotation, and
+    /// is `None` if no such file is known.
     pub(crate) location: Option<Arc<Path>>,
-    /// Whether its writer has moved on to another file.
+    /// Whether the content is no longer in the live log file, because it was renamed, copied away
+    /// or deleted.
     pub(crate) is_rotated: bool,
     /// Whether the file is deleted and reachable only through an open descriptor.
     pub(crate) is_deleted: bool,
-    /// Whether its file was truncated or overwritten while it was being followed.
+    /// Whether the file that held this content was truncated or overwritten while it was followed.
     pub(crate) is_truncated: bool,
     pub(crate) missing_since: Option<Moment>,
     /// When it was last found, written to or rotated.
@@ -59,7 +63,8 @@ impl Generation {
         }
     }
 
-    /// Whether more lines may come from it.
+    /// Returns whether this generation is still being read: a rule matches it, and it is not
+    /// complete, lost or ignored.
     pub(crate) fn is_followed(&self) -> bool {
         self.rule.is_some() && matches!(self.saved.state, State::Active | State::Drained)
     }
@@ -77,7 +82,8 @@ impl Generation {
         (self.saved.state, self.saved.end, self.saved.since) = (State::Complete, self.cursor, now);
     }
 
-    /// Extends the head to a longer `prefix` of the same content.
+    /// Recomputes the checksums of the file's start if `prefix`, its first bytes, is longer than
+    /// what they cover. `now` is in Unix nanoseconds.
     pub(crate) fn extend_head(&mut self, prefix: &[u8], now: u64) {
         if prefix.len() > self.saved.head.length.into() {
             self.saved.head = Head::of(prefix);
@@ -96,7 +102,7 @@ impl Generation {
 pub(crate) struct Table {
     generations: BTreeMap<u32, Box<Generation>>,
     by_path: HashMap<Arc<Path>, Vec<u32>>,
-    /// Every glob that was ever scanned.
+    /// Every glob that was ever scanned, with a checkpoint that stores the time of its last scan.
     globs: Vec<(Pattern, Checkpoint)>,
     next_number: u32,
     /// The numbers of the entries that differ from the checkpoint file.
@@ -126,18 +132,19 @@ impl Table {
         self.generations.get(&number).map(|generation| &**generation)
     }
 
-    /// The generations of a path.
+    /// Returns the generations of the log at `path`: its current content and its known rotations.
     pub(crate) fn at(&self, path: &Path) -> impl Iterator<Item = &Generation> + use<'_> {
         self.by_path.get(path).into_iter().flatten().filter_map(|number| self.get(*number))
     }
 
-    /// The shared copy of `path`, if it has a generation.
+    /// Returns the table's own `Arc` for `path`, to avoid another allocation. Returns `None` if the
+    /// table has no entry for that path.
     pub(crate) fn known_path(&self, path: &Path) -> Option<Arc<Path>> {
         self.by_path.get_key_value(path).map(|(path, _)| path.clone())
     }
 
-    /// Applies `change`, which must not alter the path, and marks the checkpoint for saving if it
-    /// differs.
+    /// Applies `change` to generation `number`, and marks its checkpoint for saving if that
+    /// changed. `change` must not alter the path, by which the table is indexed.
     pub(crate) fn update(&mut self, number: u32, change: impl FnOnce(&mut Generation)) {
         let Some(generation) = self.generations.get_mut(&number) else { return };
         let before = generation.checkpoint();
@@ -165,7 +172,8 @@ impl Table {
         });
     }
 
-    /// Adds a generation as the last of its path. Returns `None` if the table is full.
+    /// Adds a generation, to be read after all others of the same log. Returns its new checkpoint
+    /// number, or `None` if the table is full.
     pub(crate) fn add(&mut self, mut generation: Generation) -> Option<u32> {
         if self.generations.len() >= GENERATIONS_MAX {
             return None;
@@ -176,7 +184,7 @@ impl Table {
         Some(number)
     }
 
-    /// Makes a generation the last of its path.
+    /// Changes the read order so that generation `number` comes after all others of the same log.
     pub(crate) fn move_last(&mut self, number: u32) {
         let rank = self.take_number();
         self.update(number, |generation| generation.saved.rank = rank);
@@ -200,8 +208,8 @@ impl Table {
         Some(*generation)
     }
 
-    /// The time up to which the rotations of `path` are accounted for. `None` if no glob that was
-    /// ever scanned matches it.
+    /// Returns the time, in Unix nanoseconds, up to which scans have seen all rotations of the log
+    /// at `path`. Returns `None` if no glob that was ever scanned matches `path`.
     pub(crate) fn scanned_at(&self, path: &Path) -> Option<u64> {
         let matching = self.globs.iter().filter(|(pattern, _)| globs::matches(pattern, path));
         matching.map(|(_, saved)| saved.since).max()

@@ -35,12 +35,15 @@ const BUSY_TIME: Duration = Duration::from_secs(2);
 const TICK_INTERVAL: Duration = Duration::from_secs(1);
 /// How often directories are scanned when no event requests it.
 const SCAN_INTERVAL: Duration = Duration::from_secs(10);
-/// The pause between scans grows by this much per file and directory, which bounds their CPU share.
+/// The minimum pause between two directory scans, per listed file and directory. Scaling the pause
+/// with the size of the listing bounds the share of CPU time that scans take.
 const SCAN_PAUSE_PER_ENTRY: Duration = Duration::from_micros(50);
-/// Periodic scans are at least this many pauses apart: 30 s with 10,000 files.
+/// Periodic directory scans are at least this many times the minimum pause apart (see
+/// `SCAN_PAUSE_PER_ENTRY`). With 10,000 files, that is 30 s.
 const IDLE_PAUSES: u32 = 60;
-/// Turns that produce no record do not fill the sink, so their number per call is limited.
-const FRUITLESS_TURNS_MAX: usize = 8;
+/// The maximum number of reads in one `drain` call that produce no record, for example because all
+/// lines are filtered out. They never fill the sink, so they need a limit of their own.
+const EMPTY_READS_MAX: usize = 8;
 /// The number of files with the most unread bytes that `top` shows.
 const LARGEST_MAX: usize = 10;
 
@@ -56,11 +59,14 @@ pub(crate) struct Tailer {
     watch: Watcher,
     queue: ReadQueue,
     scans: Scans,
-    /// Generations that were written to recently.
+    /// The checkpoint numbers of the files that were written recently. They are polled every
+    /// `BUSY_INTERVAL`.
     busy: BTreeSet<u32>,
-    /// Generations that were read since the last seal.
+    /// The checkpoint numbers of the files that have added records to the batcher's current slice.
+    /// Their read positions are committed with it.
     advanced: BTreeSet<u32>,
-    /// At shutdown: the offset up to which each generation has yet to be committed.
+    /// For each file by checkpoint number, the offset that must be committed before the shutdown is
+    /// complete. Entries are removed when they are reached. `None` until the scan at shutdown.
     goals: Option<BTreeMap<u32, u64>>,
     store_problem: Option<String>,
     /// The generations whose last read failed, with the reason.
@@ -76,14 +82,16 @@ struct Scans {
     last: Option<Moment>,
     pause: Duration,
     requested_at: Option<Moment>,
-    /// The wall time of the last scan that left nothing pending.
+    /// The time of the last scan that identified every file, in Unix nanoseconds. `None` if there
+    /// was none since the rules changed.
     settled_at: Option<u64>,
     copies: Vec<(Arc<Path>, Stamp)>,
     /// Why a glob yields no file.
     problem: Option<String>,
     /// The paths whose content is not shipped because they cannot be read, with the reason.
     unreadable: BTreeMap<PathBuf, String>,
-    /// The matched files that have no generation because they cannot be read, with their sizes.
+    /// The files that match a glob but could never be read, so that they have no checkpoint, with
+    /// their paths and sizes in bytes.
     never_read: BTreeMap<FileId, (Arc<Path>, u64)>,
 }
 
@@ -185,9 +193,9 @@ impl Tailer {
         if self.store_problem.is_some() {
             return false;
         }
-        let (counts, mut fruitless) = (self.reader.parser.counts, 0);
+        let (counts, mut empty_reads) = (self.reader.parser.counts, 0);
         while !sink.is_full()
-            && fruitless < FRUITLESS_TURNS_MAX
+            && empty_reads < EMPTY_READS_MAX
             && let Some((known, previous)) =
                 self.queue.pop(&self.table, |number| self.reader.may_continue(number), now.moment)
         {
@@ -196,7 +204,7 @@ impl Tailer {
             if self.reader.parser.counts.emitted > emitted {
                 self.advanced.extend(previous.iter().chain([&known]).map(|read| read.saved.number));
             } else {
-                fruitless += usize::from(matches!(turn, ReadResult::More));
+                empty_reads += usize::from(matches!(turn, ReadResult::More));
             }
             self.end_turn(&known, turn, now);
         }
@@ -206,7 +214,8 @@ impl Tailer {
         !self.queue.is_empty() || self.inspector.is_busy()
     }
 
-    /// The read positions to commit with the records since the last call.
+    /// Returns the read positions of the files that have produced records since the last call. The
+    /// batcher commits them to the spool together with those records.
     pub(crate) fn seal(&mut self) -> Vec<SourcePosition> {
         // A generation's entry must be durable before its first record is.
         let advanced = mem::take(&mut self.advanced);
@@ -217,7 +226,8 @@ impl Tailer {
         advanced.flat_map(|known| known.cursor.to_positions(known.saved.number)).collect()
     }
 
-    /// Saves the positions of a committed spool group.
+    /// Advances the checkpoints to `positions`, which the batcher has just committed to the spool,
+    /// and saves them.
     pub(crate) fn release(&mut self, positions: &[SourcePosition]) {
         let marks: Vec<_> = Mark::from_positions(positions).collect();
         if !marks.is_empty() {
@@ -303,14 +313,13 @@ impl Tailer {
             })
         });
         self.queue.held.extend(outcome.held);
-        let is_fully_on_disk = !outcome.is_pending
+        let is_conclusive = !outcome.is_pending
             && !listing
                 .files
                 .iter()
                 .any(|file| !file.origins.is_empty() && listing.is_torn_at(&file.path));
         // Only the next scan is sure to see what was being renamed during this one.
-        let accounted =
-            if is_fully_on_disk { self.scans.settled_at.replace(now.wall) } else { None };
+        let accounted = if is_conclusive { self.scans.settled_at.replace(now.wall) } else { None };
         for rule in &self.rules {
             if let Some(time) =
                 accounted.or((!self.table.knows_glob(&rule.pattern)).then_some(now.wall))
@@ -353,7 +362,8 @@ impl Tailer {
         listing
     }
 
-    /// Returns the files that cannot be opened.
+    /// Opens the followed files, closes those that are no longer followed, and queues those with
+    /// unread bytes for reading. Returns the files that cannot be opened, with the reason.
     fn open_and_queue(&mut self) -> Vec<(FileId, String)> {
         self.reader.sweep(&self.table);
         let followed = || self.table.iter().filter(|known| known.is_followed());
@@ -376,7 +386,8 @@ impl Tailer {
         failures
     }
 
-    /// Warns about unreadable paths, and records those that keep content from being shipped.
+    /// Logs warnings about the paths that a scan could not read, and remembers for `problem` those
+    /// that keep logs from being shipped. `failure` returns a file's read error, if it had one.
     fn report<'a>(&mut self, listing: &Listing, failure: impl Fn(FileId) -> Option<&'a String>) {
         listing.warnings.iter().for_each(|(path, text)| self.control.warn(path, text));
         let (mut working, mut failing) = (BTreeSet::new(), Vec::new());
@@ -406,8 +417,9 @@ impl Tailer {
         self.scans.problem = listing.problem.clone().or(problem);
     }
 
-    /// Tracks matched files that were never readable, and so have no generation. They remain a
-    /// problem after rotation, and their disappearance counts as a loss.
+    /// Tracks the files that match a glob but were never readable, and so have no checkpoint. Such
+    /// a file is still reported as unreadable after it is rotated, and counts as lost if it
+    /// disappears.
     fn track_never_read(&mut self, listing: &Listing, failures: &BTreeMap<FileId, String>) {
         let Scans { never_read, unreadable, .. } = &mut self.scans;
         for file in &listing.files {
@@ -542,7 +554,8 @@ impl Drop for Tailer {
     }
 }
 
-/// The followed generations in the directories for which `is_due` holds.
+/// Returns the checkpoint numbers of those `generations` that are followed and are in a directory
+/// for which `is_due` returns true.
 fn due_in<'a>(
     generations: impl Iterator<Item = &'a Generation>,
     is_due: impl Fn(&Path) -> bool,

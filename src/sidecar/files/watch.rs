@@ -31,7 +31,8 @@ struct Directory {
 pub(crate) struct Events {
     /// Whether a file was created, renamed or deleted in a watched directory.
     pub(crate) names: bool,
-    /// The directories in which a file was written after a pause.
+    /// The directories in which a file was written. Their write events are now turned off, and
+    /// their files must be polled until `enable_writes_except` turns them on again.
     pub(crate) written: BTreeSet<PathBuf>,
     /// Whether the kernel's event queue overflowed.
     pub(crate) overflowed: bool,
@@ -71,7 +72,8 @@ impl Watcher {
         self.directories.values().all(|known| known.reports_writes)
     }
 
-    /// Turns write events back on in all directories but the `busy` ones.
+    /// Turns inotify's write events back on for all directories except the `busy` ones, whose files
+    /// are still growing and are polled instead.
     pub(crate) fn enable_writes_except(&mut self, busy: &BTreeSet<&Path>) {
         let quiet = self.directories.iter().filter(|(path, known)| {
             !known.reports_writes && known.descriptor.is_some() && !busy.contains(path.as_path())
@@ -148,7 +150,7 @@ mod tests {
     use std::io::Write;
 
     #[test]
-    fn the_first_write_after_a_pause_is_told_and_names_always() {
+    fn reports_every_name_change_but_only_the_first_write_after_a_pause() {
         let dir = tempfile::tempdir().unwrap();
         let mut file = fs::File::create(dir.path().join("a")).unwrap();
         let mut watch = Watcher::new();

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 pub(crate) struct Watcher;
 
-/// Always empty.
+/// File system events. They are always empty, because this platform has no inotify.
 #[derive(Default)]
 pub(crate) struct Events {
     pub(crate) names: bool,

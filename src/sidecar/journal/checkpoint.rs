@@ -40,14 +40,16 @@ impl Checkpoint {
         Self { is_durable, ..Self::default() }
     }
 
-    /// Loads the checkpoint, before the file source discards the previous run's positions.
+    /// Sets the checkpoint's directory and tries to load it. This must happen before the file
+    /// source starts, which deletes the read positions recovered from the previous run's spool.
     pub(crate) fn begin(&mut self, sources: SourcesDir, instance: InstanceId) {
         self.place = Some((sources, instance));
         // If the journal is configured, its reader retries and reports the error.
         let _ = self.open();
     }
 
-    /// Returns the cursor to resume after.
+    /// Locks and loads the checkpoint, unless that is already done. Returns the journal cursor
+    /// after which to resume, or `None` if there is no checkpoint yet.
     pub(super) fn open(&mut self) -> io::Result<Option<String>> {
         if let (None, Some((sources, _))) = (&self.lock, &self.place) {
             let directory = sources.path().join(DIRECTORY);
@@ -77,13 +79,15 @@ impl Checkpoint {
         self.queued = Some(cursor);
     }
 
-    /// Adds `cursor` to `slice`, so that both are committed in one spool group.
+    /// Attaches the journal `cursor` to `slice`, so that it is committed to the spool atomically
+    /// with the slice's records.
     pub(crate) fn seal(&mut self, cursor: &str, slice: &mut Slice) {
         self.generation += 1;
         encode(self.generation, cursor).for_each(|position| slice.note(position));
     }
 
-    /// Copies the cursor of a committed group to the file.
+    /// Writes the journal cursor in `positions`, which were just committed to the spool, to the
+    /// checkpoint file. Does nothing if they contain no cursor.
     pub(crate) fn commit(&mut self, positions: &[SourcePosition]) {
         let Some((generation, cursor)) = decode(positions) else { return };
         let stored = self.store(generation, &cursor);
@@ -109,7 +113,8 @@ impl Checkpoint {
     }
 }
 
-/// Whether `cursor` is in the older format, which holds only a prefix of the real cursor.
+/// Returns whether `cursor` comes from the older checkpoint format, which stored only the first two
+/// fields of a journal cursor: `s=ID;i=NUMBER`.
 pub(super) fn is_abbreviated(cursor: &str) -> bool {
     cursor.starts_with("s=") && cursor.split(';').count() == 2
 }
@@ -135,7 +140,9 @@ fn load(sources: &SourcesDir) -> io::Result<Option<String>> {
     Ok(cursor)
 }
 
-/// The newer of the file's cursor and the one recovered from that run's spool.
+/// Returns the newer of two journal cursors: the one in `stored`, from the checkpoint file, and the
+/// one in the positions `recovered` from the previous run's spool. Returns `None` if `stored` is
+/// malformed.
 fn newest(stored: &str, recovered: &[SourcePosition]) -> Option<String> {
     if let Some((generation, cursor)) = stored.split_once(' ') {
         let stored = Some((generation.parse().ok()?, cursor.to_owned()));
@@ -158,8 +165,9 @@ fn encode(generation: u64, cursor: &str) -> impl Iterator<Item = SourcePosition>
     })
 }
 
-/// Decodes the newest cursor from `positions`, which are in index order. They may end with the tail
-/// of an older, longer cursor.
+/// Reassembles the journal cursor that `encode` split over `positions`, which must be in index
+/// order. Returns its version counter and the cursor. Trailing positions with another counter are
+/// left over from an older, longer cursor, and are ignored.
 fn decode(positions: &[SourcePosition]) -> Option<(u64, String)> {
     let mut words =
         SourcePosition::of_source(positions, SourceId::JOURNAL).map(|(_, word)| word).peekable();

@@ -11,7 +11,7 @@ use crate::sidecar::admission::Attribute;
 
 const MESSAGE_BYTES_MAX: u64 = 16 << 20;
 const FIELD_BYTES_MAX: u64 = 64 << 10;
-/// journald's own limit.
+/// The maximum length of a field name. journald has the same limit.
 const NAME_BYTES_MAX: usize = 64;
 
 /// One journal entry. Of a repeated field, it keeps the first value.

@@ -47,7 +47,7 @@ struct State {
 }
 
 struct Start {
-    /// The last entry that must not be shipped.
+    /// The journal cursor after which shipping starts. It is empty to start at the beginning.
     cursor: String,
     /// Whether that entry has been deleted from the journal, so that later ones may be missing.
     has_gap: bool,
@@ -164,7 +164,8 @@ impl Reader {
         Ok(Start { cursor: start, has_gap: false })
     }
 
-    /// Returns the full cursor of the checkpointed entry, and warns if that entry is gone.
+    /// Looks up the `saved` cursor in the journal, and returns the position to resume after. Warns
+    /// if that entry was deleted, because later entries may then be missing too.
     fn locate(&self, saved: &str) -> io::Result<Start> {
         // An abbreviated cursor seeks only within its own sequence, so others may come first.
         let lines = if checkpoint::is_abbreviated(saved) { "--lines=all" } else { "--lines=1" };

@@ -30,7 +30,8 @@ impl Budget {
 }
 
 impl Reservation<'_> {
-    /// Replaces the reservation without waiting. On failure nothing is held.
+    /// Releases the reserved memory and tries to reserve `bytes` instead, without waiting. If it
+    /// returns false, nothing is reserved.
     pub(crate) fn try_resize(&mut self, bytes: usize) -> bool {
         self.bytes = None;
         self.bytes = u32::try_from(bytes)
@@ -39,7 +40,8 @@ impl Reservation<'_> {
         self.bytes.is_some()
     }
 
-    /// Waits for `bytes` more, or for the overdraft.
+    /// Waits until `bytes` more can be reserved, or until this request gets the overdraft: the
+    /// permission, held by one request at a time, to exceed the memory budget.
     pub(crate) async fn grow(&mut self, bytes: u32) {
         if self.is_overdrawn() {
             return;
@@ -54,7 +56,8 @@ impl Reservation<'_> {
         }
     }
 
-    /// Returns whether this request holds the overdraft, for which others may be waiting.
+    /// Returns whether this is the one request that is currently allowed to exceed the memory
+    /// budget. Other requests may be waiting for that permission.
     pub(crate) fn is_overdrawn(&self) -> bool {
         self.overdraft.is_some()
     }

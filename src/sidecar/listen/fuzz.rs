@@ -51,7 +51,8 @@ pub fn otlp_request(input: &[u8]) {
     }
 }
 
-/// Read sizes, and how each treats an incomplete message. Only a full buffer is ever split.
+/// Returns the ways in which the fuzzer feeds `input` to the deframer: each is a read size in
+/// bytes, and what to do with an incomplete message after a read.
 fn read_patterns(input: &[u8]) -> [(usize, Incomplete); 3] {
     [
         (usize::MAX, Incomplete::Keep),

@@ -82,7 +82,8 @@ impl Listener {
         }
     }
 
-    /// Waits until the record `number` may be acknowledged.
+    /// Waits until the first `number` records of the input queue may be acknowledged to the client:
+    /// until they are in the spool or, with `ack = "delivered"`, the destination has responded.
     pub(crate) async fn confirmation_of(&self, number: u64) {
         self.context.queue.commit_of(number).await;
         if self.config.ack == Acknowledge::Delivered {
@@ -90,8 +91,9 @@ impl Listener {
         }
     }
 
-    /// Counts the confirmed records at these queue positions that the destination rejected.
-    /// Returns `None` if the sender should retry.
+    /// Returns how many of the records at `positions` in the input queue the destination rejected.
+    /// Call it after `confirmation_of`. Returns `None` if some may have been dropped or their
+    /// outcome is unknown, so that the client should retry.
     pub(crate) fn count_rejected(&self, positions: Range<u64>) -> Option<u64> {
         if self.config.ack != Acknowledge::Delivered {
             return Some(0);

@@ -41,10 +41,11 @@ struct ListenerContext {
     limits: RecordLimits,
     bodies: Budget,
     fragments: Budget,
-    /// A fair lock under which one connection at a time decodes and queues its input. It guards the
-    /// shared read buffer.
+    /// The read buffer that all connections share. Its fair lock also lets only one connection at a
+    /// time decode and queue its input, which bounds memory.
     turn: Mutex<Vec<u8>>,
-    /// The number of the last record known to be delivered. Only the lock's holder runs a flush.
+    /// How many of the input queue's records are known to be delivered. The lock is held during the
+    /// flush that updates it, so that only one flush runs at a time.
     delivered: Arc<Mutex<u64>>,
 }
 
@@ -56,7 +57,8 @@ impl ListenerContext {
         turn
     }
 
-    /// Waits until the destination has responded to the committed record `number`.
+    /// Waits until the destination has responded to the first `number` records of the input queue,
+    /// which must already be in the spool.
     async fn delivery_of(&self, number: u64) {
         loop {
             let mut delivered = self.delivered.clone().lock_owned().await;

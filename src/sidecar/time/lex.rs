@@ -1,6 +1,7 @@
 //! Splits the digits, spaces and words of a timestamp.
 
-/// Also skips U+00A0 and U+202F, the no-break spaces that locale-aware formatters write.
+/// Returns `text` without leading spaces and tabs. That includes U+00A0 and U+202F, the no-break
+/// spaces that locale-aware formatters write.
 #[inline]
 pub(crate) fn skip_spaces(mut text: &[u8]) -> &[u8] {
     while let [b' ' | b'\t', rest @ ..] | [0xc2, 0xa0, rest @ ..] | [0xe2, 0x80, 0xaf, rest @ ..] =

@@ -16,7 +16,8 @@ pub(crate) use zone::Zone;
 pub(crate) const SECOND: u64 = 1_000_000_000;
 /// How far two clocks may differ. Less than the 15 minutes between the closest time zones.
 pub(crate) const SKEW_MAX: u64 = 600 * SECOND;
-/// How much earlier than its predecessor a record's time may be because of concurrent writers.
+/// How far timestamps may step back from one record to the next merely because several threads
+/// write the log, in nanoseconds. A larger step means that the clock was set back.
 const DISORDER_MAX: u64 = 60 * SECOND;
 
 /// A timestamp converted to an instant, or to two if it is ambiguous.
@@ -30,7 +31,9 @@ pub(crate) enum ParsedTime {
     Repeated { first: u64, second: u64 },
 }
 
-/// The event time and read time of the last timestamped record in a file or connection.
+/// The timestamp of the latest record in a file or connection that had one, and when that record
+/// was read. It is used to resolve local times in the hour that repeats when daylight saving time
+/// ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct PreviousTime {
     time: u64,
@@ -38,10 +41,12 @@ pub(crate) struct PreviousTime {
 }
 
 impl ParsedTime {
-    /// Returns the instant of a record that is read at `now`, and updates `previous`.
+    /// Returns the time in Unix nanoseconds for a record that is read at `now`, and stores it in
+    /// `previous`.
     ///
-    /// An ambiguous time is resolved by the previous record. Without one, the `following` records
-    /// decide, or else the read time.
+    /// In the hour that repeats when daylight saving time ends, the `previous` record decides which
+    /// occurrence is meant. Without one, the `following` records decide, or else `now`. Returns
+    /// `None` if none of them does.
     #[inline]
     pub(crate) fn resolve(
         self,
@@ -59,7 +64,7 @@ impl ParsedTime {
                         let is_live = time.abs_diff(read_at) <= SKEW_MAX;
                         goes_back(time, first) || is_live && is_recent
                     }
-                    None => is_second_pass(first, following).or(is_recent.then_some(true))?,
+                    None => is_second_occurrence(first, following).or(is_recent.then_some(true))?,
                 };
                 if is_second { second } else { first }
             }
@@ -73,9 +78,15 @@ fn goes_back(from: u64, to: u64) -> bool {
     from.saturating_sub(to) > DISORDER_MAX
 }
 
-/// Infers from the following records which occurrence of the repeated hour this is. After the
-/// first, the clock goes back; after the second, it leaves that hour.
-fn is_second_pass(mut last: u64, following: impl Iterator<Item = ParsedTime>) -> Option<bool> {
+/// Returns whether a local time is in the second occurrence of the hour that repeats when daylight
+/// saving time ends. `last` is that time, read as the first occurrence.
+///
+/// If the `following` timestamps jump back, it was the first. If they leave the hour without a
+/// jump, it was the second. Returns `None` if they do neither.
+fn is_second_occurrence(
+    mut last: u64,
+    following: impl Iterator<Item = ParsedTime>,
+) -> Option<bool> {
     for reading in following {
         match reading {
             ParsedTime::Repeated { first, .. } if goes_back(last, first) => return Some(false),

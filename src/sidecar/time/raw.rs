@@ -23,7 +23,8 @@ pub(crate) struct RawTimestamp<'a> {
 }
 
 impl<'a> RawTimestamp<'a> {
-    /// Splits a timestamp in any of the formats below off `text`.
+    /// Parses a timestamp at the start of `text`, and returns it with the rest of the text. It may
+    /// start with the year, the day or the month's name, or be in glog's format.
     pub(crate) fn parse(text: &'a [u8]) -> Option<(Self, &'a [u8])> {
         match text.first()? {
             b'0'..=b'9' => Self::year_first(text).or_else(|| Self::day_first(text)),
@@ -77,7 +78,8 @@ impl<'a> RawTimestamp<'a> {
         Some((written, rest))
     }
 
-    /// `E1223 10:00:00` or `E20261223 10:00:00`.
+    /// Parses a glog timestamp with its leading level letter: `E1223 10:00:00` or
+    /// `E20261223 10:00:00`.
     fn glog(text: &'a [u8]) -> Option<(Self, &'a [u8])> {
         let [b'I' | b'W' | b'E' | b'F', rest @ ..] = text else { return None };
         let (digits, rest) = split_digits(rest);

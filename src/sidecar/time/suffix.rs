@@ -15,7 +15,7 @@ const ABBREVIATIONS: [&str; 74] = [
     "NST", "NZDT", "NZST", "PDT", "PET", "PHT", "PKT", "PST", "PYT", "SAST", "SGT", "SST", "TRT",
     "UYT", "UZT", "VET", "WAT", "WEST", "WET", "WIB", "WIT", "WITA", "YEKT",
 ];
-/// The first parts of IANA names.
+/// The areas with which IANA time zone names start, such as the `Europe` in `Europe/Paris`.
 #[rustfmt::skip]
 const AREAS: [&str; 16] = [
     "Africa", "America", "Antarctica", "Arctic", "Asia", "Atlantic", "Australia", "Brazil",
@@ -132,8 +132,11 @@ impl<'a> ZoneSuffix<'a> {
     }
 }
 
-/// Whether the offset between the start of `text` and `rest` could be an ordinary number. One with
-/// a colon or a leading zero cannot, nor can one that ends a field or that more header follows.
+/// Returns whether an apparent UTC offset could instead be a number in the message, as in
+/// `10:00:00 -10 credits`. The offset is the part of `text` before `rest`.
+///
+/// It is a real offset if it has a colon or a leading zero, ends a field, or is followed by more of
+/// the header, such as a level or a year.
 #[inline]
 fn may_be_number(text: &[u8], rest: &[u8]) -> bool {
     let written = &text[..text.len() - rest.len()];

@@ -8,7 +8,8 @@ use super::{ParsedTime, RawTimestamp, SECOND, SKEW_MAX, ZoneSuffix};
 
 const DAY: u64 = 86_400 * SECOND;
 
-/// The zone of timestamps that state none, and whose abbreviations are understood.
+/// The configured time zone. It applies to timestamps that state no zone, and only its own
+/// abbreviations, such as `CET`, are accepted in timestamps.
 #[derive(Clone, Debug)]
 pub(crate) struct Zone(TimeZone);
 
@@ -84,7 +85,8 @@ impl Zone {
     }
 }
 
-/// Supplies the latest year that does not put the date in the future, in any zone.
+/// Completes a timestamp that has no year. It picks the latest year in which the date is not after
+/// tomorrow in UTC, which allows for any time zone.
 #[inline(never)]
 fn latest(written: &RawTimestamp<'_>, now: u64) -> Option<DateTime> {
     let tomorrow = Timestamp::from_second((now.saturating_add(DAY) / SECOND).cast_signed()).ok()?;

@@ -15,7 +15,8 @@ const TIME_BYTES_MAX: usize = 40;
 pub(super) struct AccessLog<'a> {
     /// The position of the user name, after the dash. It may contain spaces and further dashes.
     pub(super) user: Range<usize>,
-    /// Whether a client address precedes the dash. If not, the name may start at an earlier dash.
+    /// Whether the ` - ` before the user name follows a client address. If not, `user` is a guess,
+    /// and the real name may start at an earlier dash.
     pub(super) has_address: bool,
     pub(super) time: RawTimestamp<'a>,
 }

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A checkpoint is one offset, so it must not fall inside a record of either stream. Records are
-//! therefore released in runs that no other record overlaps.
+//! therefore emitted in sequences that no other record overlaps.
 
 use std::ops::Range;
 
@@ -22,7 +22,7 @@ pub(crate) const STREAMS: [&str; 2] = ["stdout", "stderr"];
 const SAMPLE_LINES: usize = 8;
 const DOCKER_START: &[u8] = b"{\"log\":";
 
-/// What the runtime wrote around a line.
+/// The metadata that the container runtime (CRI or Docker) stores with each line of output.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Envelope {
     /// Nanoseconds since the epoch.
@@ -35,10 +35,11 @@ pub(crate) struct Envelope {
     has_labels: bool,
 }
 
-/// One record, joined from entries of one stream.
+/// One record of a container log, joined from one or more entries of either stdout or stderr.
 #[derive(Clone, Debug)]
 pub(crate) struct Joined {
-    /// The envelope of the first entry, with `is_partial` taken from the last.
+    /// The container runtime's metadata from the record's first entry, except that `is_partial` is
+    /// from its last entry.
     pub(crate) envelope: Envelope,
     /// The input range from the start of the first entry to the end of the last.
     pub(crate) span: Range<usize>,
@@ -49,27 +50,30 @@ pub(crate) struct Joined {
 }
 
 impl Joined {
-    /// Docker's `attrs`, from the input that was joined.
+    /// Returns the members of the `attrs` object that Docker added to the record's first entry, if
+    /// any. `input` must be the bytes that were passed to `Joiner::join`.
     pub(crate) fn labels<'a>(&self, input: &'a [u8]) -> Option<Members<'a>> {
         let entry = self.envelope.has_labels.then(|| &input[self.span.clone()])?;
         Members::of(Members::of(entry)?.find(|(name, _)| *name == b"attrs")?.1.raw())
     }
 }
 
-/// Joins entries into records. Its buffers are reused.
+/// Joins the entries of a CRI or Docker log into records: the pieces of a long line, and the lines
+/// of a multiline record. Its buffers are reused between calls.
 #[derive(Debug, Default)]
 pub(crate) struct Joiner {
-    /// In the order of their first entries.
+    /// The records that the last `join` found, ordered by where they start in the input.
     pub(crate) records: Vec<Joined>,
     texts: [Vec<u8>; 2],
     line: Vec<u8>,
 }
 
 impl Joiner {
-    /// Whether `input` consists of CRI or Docker entries, after some damaged lines.
+    /// Returns whether `input` looks like a CRI or Docker log. It may start with damaged lines.
     ///
-    /// A text log may quote an entry. Unless the file `is_expected` to be a container's, an entry
-    /// after the second line counts only if the rest of the sample are entries too.
+    /// A plain text log may quote a container entry. If the first entry comes after the second
+    /// line, all later sampled lines must therefore be entries too, unless `is_expected` returns
+    /// true because the file has the path of a container log.
     pub(crate) fn recognizes(&mut self, input: &[u8], is_expected: impl Fn() -> bool) -> bool {
         let mut start = 0;
         let mut entries = memchr_iter(b'\n', input).map(|end| {
@@ -83,8 +87,8 @@ impl Joiner {
         }
     }
 
-    /// Replaces `self.records` with the records of `input`. An unterminated entry is included if
-    /// `is_last`.
+    /// Parses the container log entries in `input` and joins them into `self.records`, replacing
+    /// its content. A last entry without a line feed is included only if `is_last` is true.
     pub(crate) fn join(&mut self, input: &[u8], records: &Multiline, is_last: bool) {
         self.records.clear();
         self.texts.iter_mut().for_each(Vec::clear);
@@ -121,7 +125,9 @@ impl Joiner {
         &self.texts[record.envelope.stream][record.text.clone()]
     }
 
-    /// The shortest run of records from `first` that can be released, and the offset after it.
+    /// Returns the shortest sequence of records from index `first` on that can be emitted, and the
+    /// input offset after it. They must be complete, and no later record may start before that
+    /// offset, because it becomes the checkpoint. Returns `None` if there is no such sequence yet.
     pub(crate) fn run(&self, first: usize) -> Option<(&[Joined], usize)> {
         let (records, mut end) = (&self.records[first..], 0);
         for (index, record) in records.iter().take_while(|record| !record.is_open).enumerate() {
@@ -134,7 +140,8 @@ impl Joiner {
     }
 }
 
-/// Whether `input` looks like an entry whose end is not written yet.
+/// Returns whether `input` looks like the start of a CRI or Docker log entry whose line feed has
+/// not been written yet.
 pub(crate) fn is_unfinished(input: &[u8]) -> bool {
     memchr::memchr(b'\n', input).is_none()
         && (input.starts_with(DOCKER_START) || parse_cri(input).is_some())

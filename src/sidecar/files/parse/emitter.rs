@@ -40,9 +40,10 @@ pub(crate) struct Counts {
 #[derive(Default)]
 pub(crate) struct Raw<'a> {
     pub(crate) text: &'a [u8],
-    /// `text` and what has been read of the record's later parts.
+    /// The record from the start of `text` to as far as it has been read. It is longer than `text`
+    /// if the record is split into parts. The severity and time are searched in it.
     pub(crate) whole: &'a [u8],
-    /// The part number of a split record, or 0.
+    /// Which part of a split record this is, counted from 1. It is 0 if the record is not split.
     pub(crate) part: u32,
     /// When the container runtime received it.
     pub(crate) time: Option<u64>,
@@ -73,7 +74,7 @@ pub(crate) struct Scratch {
     /// The resource attribute of a container's file.
     resource: FieldsBuf,
     fields: FieldsBuf,
-    /// How many of `fields` come from JSON.
+    /// The number of attributes in `fields` that come from JSON members, to enforce `FIELDS_MAX`.
     count: usize,
     unescaped: Vec<u8>,
     /// The member names of earlier lines by position, cached because most lines repeat them.
@@ -103,7 +104,8 @@ struct Name {
     raw: Vec<u8>,
     key: Option<json::Key>,
     attribute: Vec<u8>,
-    /// Whether any of the following holds.
+    /// Whether the member may hold the record's message, level or time. The next four fields say
+    /// which.
     is_special: bool,
     is_message: bool,
     level: Option<u8>,
@@ -120,8 +122,9 @@ pub(crate) struct Emitter<'a> {
     /// Nanoseconds since the epoch.
     pub(crate) now: u64,
     pub(crate) previous: Option<PreviousTime>,
-    /// The input, if it is plain text. It is searched at most once, to resolve a time in the hour
-    /// that repeats when daylight saving time ends.
+    /// The text being parsed, or empty for a container log. If a timestamp is in the hour that
+    /// repeats when daylight saving time ends, the timestamps in this text show which occurrence is
+    /// meant. It is searched at most once.
     pub(crate) lookahead: &'a [u8],
     pub(crate) scratch: &'a mut Scratch,
     pub(crate) counts: &'a mut Counts,
@@ -183,8 +186,9 @@ impl<'a> Emitter<'a> {
         }
     }
 
-    /// Fills in `meta` and the JSON fields. Returns the JSON message, or `None` if the whole text
-    /// is the message.
+    /// Determines the record's severity, time and filter decision, and stores them in `meta`. If
+    /// JSON parsing is on, it also collects the members as attributes. Returns the value of the
+    /// JSON message field, or `None` if the whole text is the message.
     fn interpret<'r>(&mut self, raw: &Raw<'r>, meta: &mut RecordMeta) -> Option<Value<'r>> {
         let format = self.format;
         let (mut message, mut has_time_field, mut is_json) = (None, false, false);
@@ -258,7 +262,9 @@ impl<'a> Emitter<'a> {
         reading.resolve(&mut self.previous, following, now)
     }
 
-    /// Returns `None` unless the text is one JSON object within the limits.
+    /// Parses the text as a JSON object. Its message, level and time go to `special`, and the other
+    /// members become attributes. Returns `None` if the text is not one JSON object, or has too
+    /// many members or too long a name.
     #[inline(never)]
     fn parse_json<'r>(&mut self, raw: &Raw<'r>, special: &mut Special<'r>) -> Option<()> {
         let mut members = Members::of(raw.text)?;
@@ -310,8 +316,9 @@ impl<'a> Emitter<'a> {
         members.is_complete().then_some(())
     }
 
-    /// Caches the member name at `index`, or returns `None` if it is too long. A name that collides
-    /// with another attribute gets a `_` prefix.
+    /// Stores the JSON member name `escaped` and its role in entry `index` of the name cache.
+    /// Returns `None` if the name is too long. If it collides with another attribute, its attribute
+    /// name gets a `_` prefix.
     fn learn_name(&mut self, index: usize, escaped: &[u8], raw: &Raw<'_>) -> Option<()> {
         if escaped.len() > NAME_BYTES_MAX {
             return None;
@@ -356,7 +363,8 @@ impl<'a> Emitter<'a> {
         Some(())
     }
 
-    /// Adds a field with the name at `index`. Returns `None` if there are too many.
+    /// Adds `value` as an attribute, named by entry `index` of the name cache. Returns `None` if
+    /// the record would have more than `FIELDS_MAX` such attributes.
     #[inline(always)]
     fn add_field(&mut self, index: usize, value: Value<'_>) -> Option<()> {
         let Scratch { fields, count, unescaped, names, .. } = &mut *self.scratch;

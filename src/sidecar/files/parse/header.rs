@@ -17,7 +17,7 @@ const IS_TOKEN: [bool; 256] = {
     table
 };
 
-/// A run of bytes between separators.
+/// A piece of a log line between separators, such as spaces, brackets, quotes and `=`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Token<'a> {
     pub(super) text: &'a [u8],
@@ -34,13 +34,15 @@ impl<'a> Token<'a> {
         &self.onward[self.text.len()..]
     }
 
-    /// The value of a logfmt pair and the line after it, without an opening quote.
+    /// If this token is the key of a logfmt `key=value` pair, returns the rest of the line from the
+    /// value on, without an opening quote.
     pub(super) fn value(&self) -> Option<&'a [u8]> {
         let value = self.rest().strip_prefix(b"=")?;
         Some(value.strip_prefix(b"\"").unwrap_or(value))
     }
 
-    /// The letters of a token that could be a word of a sentence, in any script.
+    /// Returns the token without a trailing `:` or `.` if it could be a word of a sentence, that
+    /// is, if it has only ASCII letters and non-ASCII characters.
     pub(super) fn word(&self) -> Option<&'a [u8]> {
         let word = if let [word @ .., b':' | b'.'] = self.text { word } else { self.text };
         let is_word = word.iter().all(|byte| byte.is_ascii_alphabetic() || !byte.is_ascii());

@@ -13,7 +13,7 @@ use crate::record::value::{self, FieldsBuf};
 pub(crate) enum Value<'a> {
     /// A string without its quotes that has no escapes.
     Plain(&'a [u8]),
-    /// Any other string without its quotes.
+    /// A string that contains backslash escapes, without its quotes and not yet unescaped.
     Escaped(&'a [u8]),
     /// A number, boolean, null, array or object.
     Other(&'a [u8]),
@@ -37,7 +37,8 @@ impl<'a> Value<'a> {
         }
     }
 
-    /// Like [`Value::write`], but uses `buffer` only if there are escapes.
+    /// Returns the unescaped string, or the JSON text of any other value. `buffer` is overwritten
+    /// to hold the result only if there are escapes.
     #[inline]
     pub(crate) fn text(self, buffer: &'a mut Vec<u8>) -> &'a [u8] {
         let Self::Escaped(raw) = self else { return self.raw() };
@@ -47,7 +48,7 @@ impl<'a> Value<'a> {
     }
 }
 
-/// A value and its position in the object.
+/// The value of one member of a JSON object, with the member's index in the object.
 #[derive(Clone, Copy)]
 pub(crate) struct Member<'a> {
     pub(crate) index: usize,
@@ -85,7 +86,8 @@ impl Key {
     }
 }
 
-/// Iterates over escaped names and their values. Stops at the first syntax error.
+/// Iterates over the members of a JSON object. It yields each name, still escaped, with its value,
+/// and stops at the first syntax error.
 pub(crate) struct Members<'a> {
     rest: &'a [u8],
     is_complete: bool,
@@ -103,7 +105,8 @@ impl<'a> Members<'a> {
         self.is_complete
     }
 
-    /// Consumes the next name if it is `key`. May miss it near the end of the text.
+    /// Consumes the next member name and its colon if they equal `key`, and returns whether it did.
+    /// It compares 16 bytes at once, so it always returns false if fewer remain.
     #[inline(always)]
     pub(crate) fn skip_key(&mut self, key: &Key) -> bool {
         let word = self.rest.first_chunk().map(|bytes| u128::from_le_bytes(*bytes));
@@ -148,7 +151,7 @@ fn trimmed(text: &[u8]) -> &[u8] {
     if let [b'!'..=u8::MAX, ..] = text { text } else { text.trim_ascii_start() }
 }
 
-/// Splits a quoted string off the start of `text`.
+/// Parses the JSON string at the start of `text`. Returns it and the bytes after its closing quote.
 #[inline(always)]
 fn string(text: &[u8]) -> Option<(Value<'_>, &[u8])> {
     let text = text.strip_prefix(b"\"")?;

@@ -14,11 +14,14 @@ pub(crate) struct Splitter<'a> {
 }
 
 impl Splitter<'_> {
-    /// Calls `emit` for each record or part until it returns false, and returns the bytes consumed.
-    /// The arguments of `emit` are the part, the rest of its record from that part on, and the part
-    /// number (0 for a whole record).
+    /// Splits `text` into records, and long records into parts. Calls `emit` for each until it
+    /// returns false, and returns the number of bytes consumed.
     ///
-    /// With `flush`, the end of `text` ends a record. `parts` counts the parts of the open record.
+    /// `emit` receives the text of the part, the record from that part to its end, and the part
+    /// number, which is 0 for a record that is not split.
+    ///
+    /// With `flush`, the end of `text` also ends a record. `parts` carries state between calls: the
+    /// number of parts already emitted of the unfinished record.
     pub(crate) fn split(
         self,
         text: &[u8],

@@ -34,7 +34,8 @@ use lines::Splitter;
 use multiline::Multiline;
 use timestamp::Timestamps;
 
-/// A record that keeps growing, or stops in mid-line, is flushed after this many flush timeouts.
+/// The longest that an unfinished record is held back, as a multiple of `flush_timeout`. It applies
+/// to a record that keeps growing, or whose last line is incomplete.
 const TIMEOUTS_MAX: u32 = 5;
 
 /// The parsing options of a `[[tail]]` section.
@@ -60,13 +61,17 @@ pub(crate) struct Format {
 /// What follows the bytes of an [`Input`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Boundary {
-    /// More bytes, which the caller offers if nothing is consumed.
+    /// The file has more bytes. If the parser consumes nothing, the caller retries with a larger
+    /// input.
     More,
-    /// More bytes, but the buffer is at its limit: something must be consumed.
+    /// The file has more bytes, but the input already has its maximum size. The parser must consume
+    /// something, even if that ends a record early.
     BufferFull,
-    /// The current end of a file that may grow. With `flush`, open records time out at once.
+    /// The current end of a file that may still grow. With `flush`, an unfinished multiline record
+    /// is emitted now instead of after `flush_timeout`.
     EndOfFile { flush: bool },
-    /// The final end of the content.
+    /// The end of a file that will not grow. Everything is emitted, even a line without a line
+    /// ending.
     Final,
 }
 
@@ -74,7 +79,8 @@ pub(crate) enum Boundary {
 #[derive(Clone, Copy)]
 pub(crate) struct Input<'a> {
     pub(crate) path: &'a Path,
-    /// Resolves the symlinks of `path`. It is called only for container logs.
+    /// Returns the paths that `path` leads through if it is a symlink. They contain the pod and
+    /// container names, so it is called only for container logs.
     pub(crate) links: &'a dyn Fn() -> Arc<[PathBuf]>,
     /// The first bytes of the file, which give its encoding.
     pub(crate) prefix: &'a [u8],
@@ -89,7 +95,8 @@ pub(crate) struct Progress {
     streams: [OpenRecord; 2],
     /// When to parse again even if the file has not changed.
     pub(crate) deadline: Option<Moment>,
-    /// Whether the unconsumed bytes are whole container entries, which the next file may continue.
+    /// Whether the file ends with complete container log entries that were held back because their
+    /// record is unfinished. After a rotation, the record may continue in the new file.
     pub(crate) may_continue: bool,
     /// The time of the last record. The caller preserves it while the file is idle and across
     /// rotations.
@@ -97,7 +104,8 @@ pub(crate) struct Progress {
 }
 
 impl Progress {
-    /// Whether there is nothing to remember but `previous`.
+    /// Returns whether no record is unfinished, so that this state can be discarded, except for the
+    /// timestamp in `previous`.
     pub(crate) fn is_idle(&self) -> bool {
         let has_parts = self.streams.iter().any(|open| open.parts > 0);
         self.deadline.is_none() && !self.may_continue && !has_parts
@@ -106,15 +114,18 @@ impl Progress {
 
 #[derive(Clone, Debug, Default)]
 struct OpenRecord {
-    /// The number of parts already emitted.
+    /// The number of parts of this record that were already emitted, if it is too long for one.
     parts: u32,
     meta: RecordMeta,
-    /// The record's byte range, when it was first seen, and when it last grew.
+    /// The unfinished record's byte range in the file, when it was first seen, and when it last
+    /// grew. The flush timeout is computed from these.
     seen: Option<(Range<u64>, Moment, Moment)>,
 }
 
 impl OpenRecord {
-    /// When the record at `span` is due to be flushed.
+    /// Notes that the unfinished record now covers the file range `span`, and returns when it must
+    /// be emitted: `timeout` after it last grew, but at most `TIMEOUTS_MAX` timeouts after it was
+    /// first seen. With `is_mid_line`, only the latter applies.
     fn due(
         &mut self,
         span: Range<u64>,
@@ -148,8 +159,8 @@ impl Parser {
         Self { record_bytes_max, ..Self::default() }
     }
 
-    /// An input of this size always holds a record or a part of one: there is room for a record and
-    /// the next line, in UTF-16.
+    /// Returns the largest input that the parser needs to make progress, in bytes. It has room for
+    /// a record of the maximum size and the next line, even in UTF-16.
     pub(crate) fn input_bytes_max(&self) -> usize {
         (4 * self.record_bytes_max + 64).max(256 << 10)
     }
@@ -210,7 +221,8 @@ impl Parser {
     }
 }
 
-/// One call of [`Parser::parse`]. Its methods return how much of `text` they consumed.
+/// The state of one call of [`Parser::parse`]. The methods that emit records return the number of
+/// bytes of `text` that they consumed.
 struct Pass<'a> {
     input: Input<'a>,
     text: &'a [u8],
@@ -280,7 +292,8 @@ impl<'a> Pass<'a> {
         consumed
     }
 
-    /// Closes the open records that may not wait any longer.
+    /// Marks the unfinished records in `joiner` as complete if they cannot wait for more entries:
+    /// their flush timeout has passed, the file has ended for good, or they block a full buffer.
     fn close_records(&mut self, joiner: &mut Joiner) {
         for index in 0..joiner.records.len() {
             let record = &joiner.records[index];

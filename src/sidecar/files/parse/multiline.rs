@@ -13,7 +13,7 @@ const GLOB_CHARS: usize = 64;
 const REGEX_SIGNS: [&str; 9] = ["\\d", "\\s", "\\S", "\\w", "\\[", "]{", "]+", "(?", "|^"];
 /// The maximum number of unindented lines in an exception message.
 const MESSAGE_LINES_MAX: u8 = 16;
-/// Unindented lines that continue a trace in any state.
+/// Prefixes of unindented lines that always continue the current record as part of a stack trace.
 const CONTINUATIONS: [&str; 18] = [
     "Caused by",
     "Suppressed:",
@@ -84,7 +84,9 @@ impl Multiline {
         !matches!(self, Self::Lines)
     }
 
-    /// Whether `line` continues `record`. `trace` starts as its default for each record.
+    /// Returns whether `line` belongs to the multiline `record` before it. `trace` is the state of
+    /// the stack trace recognizer, which this call updates. Pass `Trace::default()` for each new
+    /// record.
     pub(crate) fn continues(&self, trace: &mut Trace, record: &[u8], line: &[u8]) -> bool {
         match self {
             Self::Lines => false,
@@ -113,9 +115,10 @@ pub(crate) enum Trace {
     Frames,
     /// Python's frames, which end with the exception.
     Python,
-    /// Python's exception, which details may follow.
+    /// After the exception line that ends a Python traceback. Lines such as `DETAIL:` may follow.
     Raised,
-    /// pydantic's exception, which the path of each invalid field follows.
+    /// After a validation error of Python's pydantic library, which lists each invalid field on an
+    /// unindented line.
     Fields,
     /// Another exception of the same trace follows.
     Chained,
@@ -211,12 +214,14 @@ pub(crate) fn is_bare_trace(record: &[u8]) -> bool {
     line.starts_with(PYTHON_GROUP) || crash(line).or_else(|| exception(line)).is_some()
 }
 
-/// Whether a trace may belong to the log line `record`.
+/// Returns whether the log line `record` has the level WARN or higher, so that a stack trace after
+/// it probably belongs to it.
 fn is_warning(record: &[u8]) -> bool {
     severity::of(record, Severity::Info).is_some_and(|severity| severity >= Severity::Warn)
 }
 
-/// The state after the first line of a runtime's crash report.
+/// If `line` starts a crash report, such as a Go or Rust panic or an uncaught Java exception,
+/// returns the recognizer's state after that line.
 fn crash(line: &[u8]) -> Option<Trace> {
     let uncaught = ["Exception in thread ", "Unhandled exception", "Unhandled Exception"];
     let is_rust = line.starts_with(b"thread '") && memmem::find(line, b" panicked at ").is_some();
@@ -286,7 +291,7 @@ fn is_goroutine(line: &[u8]) -> bool {
     line.starts_with(b"goroutine ") && line.ends_with(b"]:")
 }
 
-/// `main.(*Shop).pay(0x1, 0x2)`, as the runtime prints it.
+/// Returns whether `line` looks like a call in a Go stack trace: `main.(*Shop).pay(0x1, 0x2)`.
 fn is_go_call(line: &[u8]) -> bool {
     line.ends_with(b")") && line.iter().find(|byte| matches!(byte, b' ' | b'(')) == Some(&b'(')
 }

@@ -9,7 +9,8 @@ use crate::sidecar::time::{ParsedTime, RawTimestamp, Zone, ZoneSuffix, fraction}
 /// A compiled format.
 #[derive(Clone, Debug)]
 pub(super) struct Strftime {
-    /// The items up to `%Z`, which chrono would skip.
+    /// The items of the format before `%Z`, or all of them if it has none. chrono would ignore the
+    /// zone name, so `%Z` is parsed separately.
     items: Vec<Item<'static>>,
     /// The items after `%Z`, if the format has one.
     after_zone: Option<Vec<Item<'static>>>,
@@ -35,7 +36,9 @@ impl Strftime {
         Ok(Self { items, after_zone, is_utc })
     }
 
-    /// Returns `None` unless `text` starts with the format, and `Some(None)` for an uncertain time.
+    /// Parses a timestamp in this format at the start of `text`. Returns `None` if the text does
+    /// not match. Returns `Some(None)` if it matches but gives no reliable time, for example
+    /// because its zone is unknown.
     pub(super) fn read(&self, text: &str, zone: &Zone, now: u64) -> Option<Option<ParsedTime>> {
         let (mut parsed, mut named) = (Parsed::new(), None);
         let mut rest = parse_and_remainder(&mut parsed, text, self.items.iter()).ok()?;

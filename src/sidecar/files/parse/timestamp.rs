@@ -7,7 +7,8 @@ use crate::sidecar::files::parse::severity;
 use crate::sidecar::files::parse::strftime::Strftime;
 use crate::sidecar::time::{ParsedTime, RawTimestamp, SECOND, SKEW_MAX, Zone};
 
-/// How far into a line the timestamp may start. With a format, it must end there too.
+/// How many bytes into a line the timestamp may start. With a configured strftime format, the whole
+/// timestamp must be within this limit.
 const SEARCH_BYTES: usize = 160;
 /// The length of a current Unix time in nanoseconds.
 const NANOS_DIGITS: usize = 19;
@@ -22,23 +23,27 @@ const FIELDS: [(&str, Rank); 8] = [
     ("datetime", Rank::Datetime),
     ("timeMillis", Rank::Logger),
 ];
-/// Names that JSON also uses for other things. They hold a time only in an object.
+/// JSON member names that count as the time field only if their value is an object, as Log4j and
+/// MongoDB write it. Applications also use these names for other data.
 const OBJECT_FIELDS: [&[u8]; 2] = [b"instant", b"t"];
 
-/// The priority of a time field. Of several fields, the first with the lowest rank is used.
+/// How likely a JSON member is to hold the record's time, judging by its name, from most to least
+/// likely. Of several members with the same rank, the first is used.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Rank {
-    /// Configured, or a name or position that only loggers use.
+    /// The configured `timestamp_field`, a name that only loggers use, such as `@timestamp`, or a
+    /// `time` or `ts` member right after a leading `level`.
     Logger,
     Timestamp,
-    /// `time` and `ts`.
+    /// The member is named `time` or `ts`.
     Short,
     Datetime,
 }
 
 impl Rank {
-    /// Returns whether this rank beats `earlier`. Loggers that call the message `msg` (pino,
-    /// Bunyan, slog, zap, logrus) use a short name for the time.
+    /// Returns whether a time field of this rank replaces one of rank `earlier` that came before it
+    /// in the JSON `line`. `time` and `ts` beat `timestamp` only if the line has a `msg` member,
+    /// because the loggers that write `msg` (pino, Bunyan, slog, zap, logrus) use the short names.
     #[cold]
     fn precedes(self, earlier: Self, line: &[u8]) -> bool {
         let has_msg = || Members::of(line).is_some_and(|mut it| it.any(|(name, _)| name == b"msg"));
@@ -50,19 +55,20 @@ impl Rank {
     }
 }
 
-/// The best time field of a JSON object so far.
+/// The member of a JSON log line that is, so far, the most likely to hold the record's time.
 #[derive(Clone, Copy)]
 pub(crate) struct TimeField<'a> {
     rank: Rank,
     pub(crate) member: Member<'a>,
-    /// `None` if the time is uncertain. A lower-priority field must not replace it even then.
+    /// The member's value as a time. `None` if it is a timestamp that gives no reliable time, for
+    /// example in an unknown zone. A field of lower priority must not replace it even then.
     pub(crate) reading: Option<ParsedTime>,
 }
 
 /// The `timestamp`, `timezone` and `timestamp_field` options.
 #[derive(Clone, Debug)]
 pub(crate) struct Timestamps {
-    /// `None` is `auto`.
+    /// The configured strftime format. `None` for `auto`, which detects the common formats.
     format: Option<Strftime>,
     zone: Zone,
     field: Option<String>,
@@ -92,7 +98,8 @@ impl Timestamps {
         })
     }
 
-    /// The rank of the configured or a usual name of the time field.
+    /// Returns the priority of `name` as the name of a record's time field, or `None` if it is not
+    /// one. If `timestamp_field` is configured, only that name counts.
     pub(crate) fn rank(&self, name: &[u8]) -> Option<Rank> {
         match &self.field {
             Some(field) => (field.as_bytes() == name).then_some(Rank::Logger),
@@ -103,7 +110,8 @@ impl Timestamps {
         }
     }
 
-    /// Whether `name` may hold the time, if its value is an object.
+    /// Returns whether a JSON member called `name` holds the record's time if its value is an
+    /// object, like MongoDB's `t`.
     pub(crate) fn is_object_field(&self, name: &[u8]) -> bool {
         self.field.is_none() && OBJECT_FIELDS.contains(&name)
     }
@@ -125,8 +133,9 @@ impl Timestamps {
         best?.reading
     }
 
-    /// Considers a time field. Returns the member that will not be used: this one, or the `best`
-    /// that it replaces.
+    /// Offers `member` as the time field of the JSON `line`, and stores it in `best` if it is a
+    /// timestamp of higher priority. Returns the member that lost and so stays an ordinary
+    /// attribute: this one, the one that it replaces, or `None`.
     #[inline(always)]
     pub(crate) fn offer<'a>(
         &self,
@@ -149,7 +158,8 @@ impl Timestamps {
         best.replace(TimeField { rank, member, reading }).map(|earlier| earlier.member)
     }
 
-    /// The time in a JSON field, which may also be a number of seconds to nanoseconds.
+    /// Parses the value of a JSON time field. It may be a timestamp string, a MongoDB or Log4j time
+    /// object, or a Unix time in seconds, milliseconds, microseconds or nanoseconds.
     #[inline]
     fn of_field(&self, value: Value<'_>, now: u64) -> Option<ParsedTime> {
         match value {
@@ -160,9 +170,11 @@ impl Timestamps {
         }
     }
 
-    /// Returns whether a container line's time is plausible. A container's zone is rarely the
-    /// sidecar's, so unless the user configured a zone or format, a local time must agree with the
-    /// `runtime`'s timestamp.
+    /// Returns whether `reading`, a time parsed from a container's log line, can be trusted.
+    /// `runtime` is when the container runtime received the line, in Unix nanoseconds.
+    ///
+    /// A container rarely has the sidecar's time zone. Unless the user configured a zone or format,
+    /// a time without a zone must therefore be close to `runtime`.
     #[inline]
     pub(crate) fn is_credible(&self, reading: ParsedTime, runtime: u64) -> bool {
         let agrees = |time: u64| !self.is_zone_assumed || time.abs_diff(runtime) <= SKEW_MAX;
@@ -188,7 +200,8 @@ impl Timestamps {
         self.of_scalar(json::unescape_prefix(raw, &mut buffer), now)
     }
 
-    /// MongoDB's `{"$date": …}` and Log4j's `{"epochSecond": …, "nanoOfSecond": …}`.
+    /// Parses a time that is written as a JSON object: MongoDB's `{"$date": …}` or Log4j's
+    /// `{"epochSecond": …, "nanoOfSecond": …}`.
     #[inline(never)]
     fn of_object(&self, object: &[u8], now: u64) -> Option<ParsedTime> {
         let (mut seconds, mut nanos) = (None, 0);
@@ -235,7 +248,8 @@ impl Timestamps {
         self.zone.read(&written?, now)
     }
 
-    /// The timestamp before the first word of the message.
+    /// Searches the start of `line` for a timestamp. It stops at the first word of the message, so
+    /// that a date in the message is not taken for the record's time.
     fn search<'a>(&self, line: &'a [u8]) -> Option<RawTimestamp<'a>> {
         let mut is_in_remark = false;
         for token in Tokens::of(line).take_while(|it| line.len() - it.onward.len() < SEARCH_BYTES) {
@@ -289,12 +303,13 @@ fn epoch(text: &[u8]) -> Option<u64> {
 
 #[derive(Clone, Copy, Default)]
 struct Digits {
-    /// The value of the first [`NANOS_DIGITS`] digits.
+    /// The digits as a decimal number. Those after the first [`NANOS_DIGITS`] are only counted.
     value: u64,
     count: usize,
 }
 
-/// Appends the digits at the start of `text` to `digits`.
+/// Adds the leading decimal digits of `text` to the number in `digits`. Returns the result and the
+/// rest of `text`.
 #[inline(always)]
 fn significand(mut text: &[u8], mut digits: Digits) -> (Digits, &[u8]) {
     while let [digit @ b'0'..=b'9', rest @ ..] = text {

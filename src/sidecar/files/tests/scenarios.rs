@@ -39,7 +39,7 @@ fn assert_warns(rig: &Rig, text: &str) {
 }
 
 #[test]
-fn files_outside_the_globs_stay_on_the_host() {
+fn files_outside_the_globs_are_not_shipped() {
     let mut rig = following("{app,secret}.log", "exclude = 'secret*'");
     for name in
         ["app.log.pos", "app.logins.csv", "app-2.log", "app.log.7", "secret.log", "secret.log.1"]

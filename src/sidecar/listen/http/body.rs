@@ -17,7 +17,8 @@ const BYTES_MAX: usize = 4 << 20;
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a request waits for memory in total. Below the 10 s timeout of OpenTelemetry exporters.
 const MEMORY_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long an upload may take while others wait for its overdraft.
+/// How much longer an upload may take once it exceeds the shared memory budget. Only one request at
+/// a time may do that, so others may be waiting for it.
 const OVERDRAFT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Bodies are kept in blocks of this size, which the allocator can reuse without fragmentation.
 const BLOCK_BYTES: usize = 8 << 10;
@@ -87,7 +88,8 @@ pub(super) fn decompress(body: Vec<u8>, encoding: &str) -> Result<Vec<u8>, Failu
     }
 }
 
-/// Extracts the one message of a unary gRPC call: a compression flag, a length, the bytes.
+/// Extracts and decompresses the message of a unary gRPC call. `body` must consist of a one-byte
+/// compression flag, a four-byte length and exactly that many bytes.
 pub(super) fn grpc_message(mut body: Vec<u8>, encoding: &str) -> Result<Vec<u8>, Failure> {
     match body.split_first_chunk::<5>() {
         Some((&[flag @ (0 | 1), ref length @ ..], rest))

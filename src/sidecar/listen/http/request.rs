@@ -25,7 +25,7 @@ const OTHER_SIGNALS: [&str; 3] = ["/v1/traces", "/v1/metrics", "/v1development/p
 const RECORDS_MAX: usize = 100_000;
 /// The largest request once every record has its copy of the shared attributes.
 const EXPANDED_BYTES_MAX: usize = 24 << 20;
-/// How long a request waits for room in the queue.
+/// How long a request waits for room in the input queue before it fails as unavailable (HTTP 503).
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a queued request waits for its commit or delivery.
 const ACK_TIMEOUT: Duration = Duration::from_secs(30);
@@ -60,7 +60,8 @@ fn media_type(head: &Parts) -> String {
     header(head, "content-type").split(';').next().unwrap_or_default().trim().to_ascii_lowercase()
 }
 
-/// Exporters append the signal's path to an endpoint that may have a prefix or a trailing slash.
+/// Returns whether the request's path ends with `path`, ignoring trailing slashes. OpenTelemetry
+/// exporters append a path such as `/v1/logs` to a base URL that may have a path of its own.
 fn has_path(head: &Parts, path: &str) -> bool {
     head.uri.path().trim_end_matches('/').ends_with(path)
 }
@@ -114,8 +115,8 @@ fn check(head: &Parts, payload: Payload, listener: &Listener) -> Result<(), Fail
     Ok(())
 }
 
-/// Receives and queues a request. Returns when it may be acknowledged, with the counts of rejected
-/// records.
+/// Receives a request, queues its records, and waits until they are in the spool, or delivered if
+/// `ack = "delivered"`. Returns how many of them were rejected.
 async fn admit(
     head: &Parts,
     body: Incoming,
@@ -222,7 +223,8 @@ fn json_elements(body: &[u8]) -> serde_json::Result<Vec<&RawValue>> {
     if whole.get().starts_with('[') { whole.deserialize_seq(Elements) } else { Ok(vec![whole]) }
 }
 
-/// Collects just enough elements to exceed the record limit.
+/// A serde visitor that collects the elements of a JSON array. It keeps at most `RECORDS_MAX + 1`,
+/// which bounds memory and still lets the caller detect that there are too many.
 struct Elements;
 
 impl<'de> Visitor<'de> for Elements {

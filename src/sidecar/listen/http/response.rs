@@ -104,7 +104,8 @@ impl Failure {
         response
     }
 
-    /// A "Trailers-Only" response.
+    /// Builds a gRPC error response in the "Trailers-Only" form: the status is in the headers, and
+    /// there is no body.
     fn grpc_response(&self) -> Response {
         let mut response = build(StatusCode::OK, Payload::Grpc, Vec::new());
         let headers = response.headers_mut();
@@ -126,7 +127,8 @@ impl From<Malformed> for Failure {
 /// The records of an accepted request that will not arrive.
 pub(super) struct Rejected {
     pub oversized: u64,
-    /// Known only with `ack = "delivered"`.
+    /// The number of records that the destination rejected. It is always 0 unless the listener
+    /// waits for delivery (`ack = "delivered"`).
     pub by_destination: u64,
 }
 

@@ -13,7 +13,8 @@ use serde::de::{DeserializeSeed, Error, IgnoredAny, MapAccess, SeqAccess, Visito
 
 use super::wire;
 
-/// The JSON name, protobuf number and type of each field that the decoder uses.
+/// Describes one OTLP message type: the JSON name, protobuf field number and type of each field
+/// that the decoder uses.
 type Schema = [(&'static str, u32, Type)];
 
 #[derive(Clone, Copy)]

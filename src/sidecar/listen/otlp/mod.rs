@@ -201,7 +201,8 @@ impl<'a> LogRecord<'a> {
     }
 }
 
-/// OpenTelemetry has four numbers per severity, named `WARN`, `WARN2` and so on.
+/// Converts an OTLP severity `number`, or parses `text` if the number is unset or invalid.
+/// OpenTelemetry has four levels for each severity, such as `WARN` to `WARN4`, which are merged.
 fn severity(number: u64, text: &[u8]) -> Option<Severity> {
     match number {
         1..=24 => Severity::from_number((number as u8 - 1) / 4),

@@ -11,7 +11,8 @@ use crate::record::value::{self, FieldsBuf, Kind};
 
 /// Maximum nesting of arrays and maps.
 const DEPTH_MAX: u8 = 50;
-/// Deeper arrays and maps become JSON strings. One level is left for a reserved attribute.
+/// The deepest nesting of arrays and maps that keeps its types. Deeper ones become JSON strings. It
+/// is one less than records allow, because logdrive may wrap the value in an attribute of its own.
 const TYPED_DEPTH_MAX: usize = value::DEPTH_MAX - 1;
 
 /// An `AnyValue`. Arrays and maps stay encoded.

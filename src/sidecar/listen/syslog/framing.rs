@@ -24,7 +24,8 @@ pub(crate) enum Incomplete {
     Keep,
     /// Return it as a fragment, to free memory.
     Split,
-    /// Return it as it is, because the stream has ended. RELP senders repeat it instead.
+    /// Return it as a complete message, because the stream has ended. An incomplete RELP message is
+    /// not returned, since the client will send it again.
     Finish,
 }
 
@@ -94,7 +95,7 @@ impl Deframer {
         self.relp.is_some()
     }
 
-    /// Whether a RELP sender has closed its session.
+    /// Returns whether the client speaks RELP and has sent the `close` command.
     pub(crate) fn is_closed(&self) -> bool {
         self.relp.as_ref().is_some_and(|session| session.is_closed)
     }
@@ -104,8 +105,11 @@ impl Deframer {
         self.relp.as_mut().map(|session| std::mem::take(&mut session.responses)).unwrap_or_default()
     }
 
-    /// Removes `LENGTH SP`. A line of text may start like that too, so a priority must follow, or
-    /// the sender must be known to count octets.
+    /// Consumes an octet count (RFC 6587), which is a length and a space, and returns the length.
+    ///
+    /// A plain line may also start with a number. It is therefore taken as a count only if a
+    /// `<PRI>` follows, the previous message had a count, or the length fits the first message of
+    /// the stream.
     fn take_octet_count(&mut self, input: &mut &[u8]) -> Option<usize> {
         let (length, rest) = octet_count(input)?;
         let has_priority = matches!(rest, [b'<', b'0'..=b'9', ..]);
@@ -118,8 +122,12 @@ impl Deframer {
         })
     }
 
-    /// A NUL ends a message if nothing or a new message follows it. Once a sender has used NUL, the
-    /// same holds for line feeds, which keeps stack traces together.
+    /// Returns the index of the line feed or NUL that ends the first message in `input`, or `None`
+    /// if the message is incomplete.
+    ///
+    /// A NUL ends a message if it is the last byte or a new message follows it. Once the client has
+    /// ended a message with NUL, line feeds are treated as part of the message, which keeps stack
+    /// traces together.
     fn find_trailer(&mut self, input: &[u8]) -> Option<usize> {
         let candidates = || memchr::memchr2_iter(b'\n', 0, input);
         let is_certain = |at: &usize| match (input[*at], &input[at + 1..]) {
@@ -149,7 +157,8 @@ fn octet_count(input: &[u8]) -> Option<(usize, &[u8])> {
     Some((str::from_utf8(&input[..digits]).ok()?.parse().ok()?, rest))
 }
 
-/// Whether the first message of a stream has `length` bytes, judging by what follows them.
+/// Returns whether `length`, the number at the start of a stream, is an octet count. `input` is the
+/// data after the number. It is one if `length` bytes later the data ends or another count starts.
 fn is_counted(length: usize, input: &[u8]) -> bool {
     let starts_count =
         |rest: &[u8]| rest.iter().all(u8::is_ascii_digit) || octet_count(rest).is_some();

@@ -127,8 +127,9 @@ impl<'a> Parsed<'a> {
         }
     }
 
-    /// The attribute from which the syslog output restores the header. `host` replaces a missing
-    /// hostname, and `nanos` is the time of the record.
+    /// Encodes this header as an attribute, from which the syslog output rebuilds it when it
+    /// forwards the message. `host` is used if the header has no hostname, and `nanos` is the
+    /// record's time. Returns `None` if the message has no `<PRI>`.
     pub(super) fn relay_attribute(
         &self,
         host: Option<&str>,
@@ -151,8 +152,9 @@ impl<'a> Parsed<'a> {
         Some(Attribute { name: SYSLOG_HEADER.into(), value: value.into_bytes().into() })
     }
 
-    /// Moves well-formed structured data from the text to the attributes. In RFC 3164, an element
-    /// without parameters is ordinary text, such as `[error]`.
+    /// Moves well-formed structured data (`[ID NAME="VALUE"]`) from the start of the text to the
+    /// attributes. An element without parameters is moved only if `allows_empty`, because in an RFC
+    /// 3164 message `[error]` is ordinary text.
     fn take_structured_data(&mut self, allows_empty: bool) {
         while let Some((id, mut parameters, rest)) = element(self.text)
             && (allows_empty || !parameters.is_empty())
@@ -240,7 +242,8 @@ fn tag(input: &[u8]) -> Option<(&str, &str, &[u8])> {
     Some((app, process, rest))
 }
 
-/// Splits off up to `limit` leading bytes that are legal.
+/// Splits `input` after its leading bytes for which `is_legal` is true, but after at most `limit`.
+/// Returns `None` if those bytes are not UTF-8.
 fn span(input: &[u8], limit: usize, is_legal: impl Fn(u8) -> bool) -> Option<(&str, &[u8])> {
     let (head, rest) =
         input.split_at(input.iter().take(limit).take_while(|byte| is_legal(**byte)).count());

@@ -28,13 +28,15 @@ struct Encoder<'a> {
     /// Whether a message without a hostname gets the address, so that it is not attributed to the
     /// sidecar's own host.
     needs_host: bool,
-    /// Severity and time of the current message, which its later fragments share.
+    /// The severity of the current message. Like `wall_nanos`, it comes from the first fragment and
+    /// is reused for the later ones.
     severity: Severity,
     wall_nanos: u64,
     previous: Option<PreviousTime>,
     /// The header of the current message, if the destination is a syslog server.
     relayed: Option<Attribute<'static>>,
-    /// `None` if the current message was filtered out.
+    /// The `part` number for the next fragment of a long message. `None` if the message was
+    /// filtered out or rejected, so that its remaining fragments are skipped.
     next_part: Option<u32>,
 }
 
@@ -56,7 +58,9 @@ impl<'a> Encoder<'a> {
         }
     }
 
-    /// Returns the header's time. If it is not used, it is added as the `header_time` attribute.
+    /// Returns the time in the syslog header, in Unix nanoseconds. Returns `None` if there is none,
+    /// it is unreliable, or `timestamp = "none"` is set. A timestamp that is not used is kept as
+    /// the `header_time` attribute.
     fn time_of(&mut self, parsed: &mut header::Parsed<'_>) -> Option<u64> {
         let (timestamp, source) = (parsed.timestamp?, &self.listener.source);
         if let Some(zone) = &self.listener.zone {

@@ -3,7 +3,8 @@
 //! A frame is `TXNR SP COMMAND SP LENGTH [SP DATA] LF`. The sender repeats unacknowledged messages
 //! on its next connection.
 
-/// librelp requires each of these offers.
+/// The response to RELP's `open` command, with the server's capabilities ("offers"). The librelp
+/// client requires each of them.
 const OFFERS: &str = concat!(
     "200 OK\nrelp_version=0\nrelp_software=logdrive,",
     env!("CARGO_PKG_VERSION"),
@@ -44,8 +45,9 @@ pub(super) fn is_greeting(mut input: &[u8]) -> bool {
 }
 
 impl Session {
-    /// Consumes `input` up to the data of the next `syslog` command and returns its length. The
-    /// caller removes the data before it calls again.
+    /// Consumes `input` up to the payload of the next RELP `syslog` command, and returns the
+    /// payload's length. The caller must consume the payload before it calls again. Returns `None`
+    /// if more input is needed or the session is closed.
     pub(crate) fn next_message(
         &mut self,
         input: &mut &[u8],

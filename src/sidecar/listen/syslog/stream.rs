@@ -17,19 +17,21 @@ use crate::sidecar::admission::{InputKind, Records, Refusal};
 use crate::sidecar::listen::budget::Reservation;
 use crate::sidecar::listen::listener::{Listener, Stream, TLS_RECORD};
 
-/// Bytes read in one turn.
+/// The maximum number of bytes read from one connection before the next connection is served.
 const TURN_BYTES: u64 = 128 << 10;
-/// Bytes that a connection may keep outside the budget, so that others cannot starve it.
+/// The bytes of an incomplete message that each connection may buffer without charging the shared
+/// memory budget. Short messages thus stay whole even if other connections use up the budget.
 const UNBUDGETED_BYTES: usize = 2 << 10;
-/// RELP response bytes kept outside the budget: enough for rsyslog's default window of 128
-/// messages.
+/// The bytes of pending RELP responses that each connection may hold without charging the shared
+/// memory budget. It is enough for rsyslog's default window of 128 messages.
 const RESPONSE_BYTES: usize = 4 << 10;
 /// A longer incomplete message is shipped in parts.
 const PENDING_BYTES_MAX: usize = 1 << 20;
 /// How long a sender may leave its responses unread.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Reads a connection to its end. Returns whether the sender closed it and all input is confirmed.
+/// Reads syslog messages from a connection until it ends. Returns true if the client closed it and
+/// all its messages are in the spool, or delivered if `ack = "delivered"`.
 pub(in crate::sidecar::listen) async fn serve(
     stream: &mut dyn Stream,
     peer: IpAddr,
@@ -64,7 +66,8 @@ struct Connection<'a> {
     /// The incomplete last message.
     pending: Vec<u8>,
     memory: Reservation<'a>,
-    /// The number of the last queued record.
+    /// The input queue's sequence number of this connection's newest record. Acknowledgements wait
+    /// for it.
     last: u64,
 }
 
@@ -89,7 +92,8 @@ impl Connection<'_> {
         Ok(())
     }
 
-    /// Queues the input that is available without waiting.
+    /// Waits for the shared read buffer and for room in the input queue. Then reads up to
+    /// `TURN_BYTES` that have already arrived, and queues the complete messages.
     async fn read_turn(&mut self, stream: &mut dyn Stream) -> io::Result<()> {
         let mut buffer = self.listener.context.take_turn().await;
         buffer.clone_from(&self.pending);

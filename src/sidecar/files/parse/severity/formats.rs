@@ -9,7 +9,8 @@ const POSTGRES_PREFIX_BYTES: usize = 192;
 /// The columns of `csvlog` between the time and the level.
 const POSTGRES_COLUMNS: usize = 10;
 
-/// The level of a line in one of the formats.
+/// Returns the severity of `line` if its format has the level in a fixed place: glog, .NET, Redis,
+/// PostgreSQL, or a level right after an ISO 8601 time.
 #[inline]
 pub(super) fn of(line: &[u8], default: Severity) -> Option<Severity> {
     match line {
@@ -24,7 +25,8 @@ pub(super) fn of(line: &[u8], default: Severity) -> Option<Severity> {
     }
 }
 
-/// `E1223 10:00:00`, with or without a year.
+/// Returns the severity of a glog line, which starts with a level letter and the date, as in
+/// `E1223 10:00:00` or `E20261223 10:00:00`.
 #[inline(never)]
 fn glog(line: &[u8]) -> Option<Severity> {
     let (digits, [b' ', _, _, b':', ..]) = split_digits(&line[1..]) else { return None };
@@ -42,7 +44,8 @@ pub(super) fn mongodb(letter: &[u8]) -> Option<Severity> {
     }
 }
 
-/// `7:M 23 Dec 2026 10:00:00.000 # `.
+/// Returns the severity of a Redis log line. The symbol after the time is the level, such as the
+/// `#` in `7:M 23 Dec 2026 10:00:00.000 # text`.
 #[inline(never)]
 fn redis(line: &[u8]) -> Option<Severity> {
     let [b':', b'M' | b'S' | b'C' | b'X', b' ', rest @ ..] = split_digits(line).1 else {
@@ -56,7 +59,8 @@ fn redis(line: &[u8]) -> Option<Severity> {
     }
 }
 
-/// Most lines have their level directly after the time, which saves the search.
+/// Returns the level at the start of `rest`, the part of `line` after its timestamp. Most lines
+/// have it there, so this avoids a search. A PostgreSQL prefix is recognized too.
 #[inline(always)]
 fn after_time(rest: &[u8], line: &[u8], default: Severity) -> Option<Severity> {
     match rest.strip_prefix(b"Z").unwrap_or(rest).strip_prefix(b" ")? {
@@ -69,8 +73,11 @@ fn after_time(rest: &[u8], line: &[u8], default: Severity) -> Option<Severity> {
     }
 }
 
-/// PostgreSQL writes the client's user and database names before the level, in `csvlog` and with
-/// the usual values of `log_line_prefix`. They are not quoted there, so the highest level wins.
+/// Returns the severity of a PostgreSQL log line. `rest` is the part of `line` after the time.
+///
+/// The client's user and database names precede the level. Except in `csvlog` they are not quoted,
+/// so a client could choose a name that looks like a level. The highest level found is therefore
+/// used.
 #[inline(never)]
 fn postgres(rest: &[u8], line: &[u8], default: Severity) -> Option<Severity> {
     match ZoneSuffix::parse(rest) {

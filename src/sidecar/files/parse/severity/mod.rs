@@ -31,7 +31,9 @@ const FIELDS: [(&str, u8); 12] = [
 ];
 const NESTED_RANK: u8 = 5;
 
-/// The severity that a text or JSON line states. `default` is that of lines without one.
+/// Returns the severity that a text or JSON line states, or `None` if it states none. `default` is
+/// the configured severity for such lines. A level that may be part of the message never gives a
+/// result below it.
 #[inline]
 pub(crate) fn of(line: &[u8], default: Severity) -> Option<Severity> {
     match Members::of(line) {
@@ -81,7 +83,8 @@ fn of_object(members: Members<'_>, line: &[u8], default: Severity) -> Option<Sev
     level.decide(line, default).0
 }
 
-/// The rank of a usual name of the level field.
+/// Returns the priority of `name` as the name of a record's level field, where 0 is the highest.
+/// Returns `None` if loggers do not use that name for the level.
 pub(crate) fn rank(name: &[u8]) -> Option<u8> {
     let field = FIELDS.iter().find(|(field, _)| field.as_bytes().eq_ignore_ascii_case(name));
     field.map(|(_, rank)| *rank)
@@ -91,7 +94,8 @@ fn is_field(name: &[u8]) -> bool {
     rank(name).is_some()
 }
 
-/// Chooses among the level fields of one JSON object.
+/// Picks the severity of a JSON log line that may have several level fields. It holds the best
+/// field so far with a level name, and the best with a numeric level.
 #[derive(Default)]
 pub(crate) struct Level<'a> {
     name: Option<Candidate<'a>>,
@@ -106,8 +110,9 @@ struct Candidate<'a> {
 }
 
 impl<'a> Level<'a> {
-    /// Considers a level field. Returns the member that will not be used: this one, or an earlier
-    /// one that it outranks.
+    /// Offers `member` as the line's level field. `rank` is the priority of its name, and lower
+    /// wins. Returns the member that lost and so stays an ordinary attribute: this one, the one
+    /// that it replaces, or `None`.
     #[inline(always)]
     pub(crate) fn offer(
         &mut self,
@@ -127,10 +132,12 @@ impl<'a> Level<'a> {
         }
     }
 
-    /// Returns the severity, and a remaining member that was not used.
+    /// Returns the severity from the offered level fields. If there is both a named and a numeric
+    /// level, it also returns the one that was not used.
     ///
-    /// Numeric levels are read on pino's scale, which gives the lowest severities: 40 is WARN there
-    /// but ERROR in Python. If the scale is unknown, a named level may therefore raise the result.
+    /// Numbers are read as the Node.js logger pino defines them, which gives the lowest severities:
+    /// 40 is WARN there but ERROR in Python. If the logger is unknown, a named level may therefore
+    /// raise the result.
     #[inline(always)]
     pub(crate) fn decide(
         &self,
@@ -162,7 +169,8 @@ fn of_number(digits: &[u8], line: &[u8]) -> Option<Severity> {
     }
 }
 
-/// pino starts with the level and the time, and Bunyan has a format version.
+/// Returns whether `line` comes from a logger whose numeric levels are known: pino, which starts
+/// with the level and the time, Bunyan, which writes `"v":0`, or a GELF logger.
 fn is_known_scale(line: &[u8]) -> bool {
     line.get(11..19) == Some(br#","time":"#) || find(line, br#""v":0"#).is_some() || is_gelf(line)
 }

@@ -19,7 +19,8 @@ const WORDS_MAX: usize = 2;
 const PHP_RELAY: &[u8] = b": PHP message: ";
 /// Enough for `PHP Fatal error:` and `PHP Warning:`.
 const PHP_LEVEL_BYTES: usize = 20;
-/// The first letters of the names that [`of_name`] knows, except those that only start a line.
+/// The prefixes that are searched for to find a level name in a line. A few names that [`of_name`]
+/// knows have none, such as .NET's `fail`, which is only recognized at the start of a line.
 const STEMS: [&str; 17] = [
     "trac", "fine", "debu", "dbg", "inf", "noti", "warn", "wrn", "err", "seve", "fata", "ftl",
     "crit", "aler", "emer", "pani", "vrb",
@@ -34,17 +35,18 @@ static SEARCHER: LazyLock<Option<Searcher>> = LazyLock::new(|| {
 /// How a level's name is set off from its surroundings.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Marker {
-    /// Only by its upper case.
+    /// The name is in upper case but has no delimiter, as in `ERROR disk full`.
     Bare,
-    /// Only by its upper case, and it ends a longer name.
+    /// The name is in upper case and ends a longer name, as in `app.ERROR`.
     Suffix,
-    /// By brackets, a colon, a column separator or colour.
+    /// The name is delimited by brackets, a colon, a column separator or a colour code, as in
+    /// `[error]`.
     Delimited,
-    /// In lower case before a colon, as in `error: `.
+    /// The name is not in upper case, and a colon follows it, as in `error: disk full`.
     Prefix,
-    /// By `level=`.
+    /// The name is the value of a logfmt pair, as in `level=error`.
     Field,
-    /// By `"level":`.
+    /// The name is the value of a JSON member, as in `"level":"error"`.
     Member,
 }
 
@@ -52,19 +54,23 @@ enum Marker {
 #[derive(Default)]
 struct Header {
     has_time: bool,
-    /// The number of tokens other than timestamps and logfmt pairs.
+    /// The number of tokens before the level, not counting timestamps and logfmt pairs.
     fields: usize,
     /// The number of words that could be a logger's name or the start of the message.
     words: usize,
-    /// Whether the last word ends with a colon.
+    /// Whether the last word before the level ends with a colon, as in `gcc: error: text`.
     is_labelled: bool,
-    /// Whether syslog's `app[7]:` precedes, after which the message begins.
+    /// Whether a syslog tag such as `app[7]:` precedes the level, which is then part of the
+    /// message.
     has_tag: bool,
-    /// Whether a client's address or an upper-case word precedes, which a user's name may follow.
-    has_unreadable_records: bool,
+    /// Whether the supposed level could be text that a remote user chose, such as a user name. That
+    /// is assumed after an IP address or an upper-case word, for example. Such a level may raise
+    /// the severity above the default, but not lower it.
+    may_be_user_text: bool,
 }
 
-/// The first level in the header of `line`.
+/// Returns the first level in the header of `line`, which is the part before the message. A level
+/// that may belong to the message never gives a result below `default`.
 pub(super) fn of(line: &[u8], default: Severity) -> Option<Severity> {
     let is_logfmt = line.iter().find(|byte| !byte.is_ascii_lowercase()) == Some(&b'=');
     let limit = line.len().min(if is_logfmt { LOGFMT_BYTES_MAX } else { SEARCH_BYTES });
@@ -94,7 +100,8 @@ pub(super) fn of(line: &[u8], default: Severity) -> Option<Severity> {
     None
 }
 
-/// Returns `None` unless the word at `span` is the line's level.
+/// Returns the severity that the word at `span` names, or `None` if that word is not the level of
+/// `line`.
 #[inline]
 fn of_word(line: &[u8], span: Range<usize>, default: Severity) -> Option<Severity> {
     let (before, after) = (without_colour(&line[..span.start]), &line[span.end..]);
@@ -133,7 +140,9 @@ fn without_colour(mut text: &[u8]) -> &[u8] {
     text
 }
 
-/// `PHP Warning:  `, `PHP Fatal error:  ` and `PHP Parse error:  `, with the text before them.
+/// Recognizes PHP's `PHP Warning:`, `PHP Fatal error:` and `PHP Parse error:`. `before` and `after`
+/// surround a level name that means `severity`. Returns the text before `PHP` and the line's
+/// severity.
 fn php<'a>(before: &'a [u8], severity: Severity, after: &[u8]) -> Option<(&'a [u8], Severity)> {
     if !matches!(before, [.., b'P' | b'e', b' ']) {
         return None;
@@ -143,7 +152,8 @@ fn php<'a>(before: &'a [u8], severity: Severity, after: &[u8]) -> Option<(&'a [u
     found.filter(|_| after.starts_with(b": ") || after.starts_with(b" error: "))
 }
 
-/// Returns `None` unless `word` is written like a level.
+/// Classifies how the level name `word` is set off from the text `before` and `after` it. Returns
+/// `None` if it looks like an ordinary word instead of a level.
 fn marker(before: &[u8], word: &[u8], after: &[u8]) -> Option<Marker> {
     let is_upper = word.iter().all(u8::is_ascii_uppercase);
     match (before, after) {
@@ -180,8 +190,9 @@ fn ends_with_field(text: &[u8]) -> bool {
     text.rsplit(|byte| !is_word(*byte)).next().is_some_and(is_field)
 }
 
-/// Decides whether the level name at `start` belongs to the header, and returns the resulting
-/// severity.
+/// Checks that the level name at offset `start` is in the line's header and not in its message.
+/// Returns `severity` if it is, and `None` if it is not. If that is uncertain, returns the higher
+/// of `severity` and `default`.
 #[inline(always)]
 fn confirm(
     line: &[u8],
@@ -199,8 +210,9 @@ fn confirm(
     confirm_by_tokens(line, start, marker, severity, default)
 }
 
-/// Whether `text` has only numbers and simple bracketed fields, and no IP address. Most headers do,
-/// and this is much faster than [`Header::before`].
+/// Returns whether `text`, the part of a line before its level, has only numbers and simple
+/// bracketed fields, and no IP address. This fast path accepts most log headers without the cost of
+/// [`Header::before`].
 fn is_plain_header(text: &[u8]) -> bool {
     let (mut is_bracketed, mut dots, mut colons) = (false, 0, 0);
     for byte in after_iso_time(text).unwrap_or(text) {
@@ -234,12 +246,13 @@ fn confirm_by_tokens(
     };
     let is_certain = header.words == 0
         && !header.has_tag
-        && !header.has_unreadable_records
+        && !header.may_be_user_text
         && marker != Marker::Suffix;
     (header.words <= words_max).then_some(if is_certain { severity } else { severity.max(default) })
 }
 
-/// The level field outside the values of other fields.
+/// Returns the severity from a logfmt pair such as `level=warn` in the first `limit` bytes of
+/// `line`. A match inside the value of another pair does not count.
 #[inline(never)]
 fn of_logfmt(line: &[u8], limit: usize, default: Severity) -> Option<Severity> {
     let mut has_only_pairs = true;
@@ -263,7 +276,8 @@ fn of_logfmt(line: &[u8], limit: usize, default: Severity) -> Option<Severity> {
     first.into_iter().chain(later).min_by_key(|(rank, _)| *rank).map(|(_, severity)| severity)
 }
 
-/// The level of a JSON object that follows a header, and has a level field at `level`.
+/// Returns the severity of a line in which a JSON object follows a text header. `level` is the
+/// offset in `line` of the value of the object's level field.
 #[inline(never)]
 fn of_embedded_json(line: &[u8], level: usize, default: Severity) -> Option<Severity> {
     let start = memchr::memchr(b'{', &line[..level])?;
@@ -272,7 +286,9 @@ fn of_embedded_json(line: &[u8], level: usize, default: Severity) -> Option<Seve
 }
 
 impl Header {
-    /// Returns `None` if `end` is in a sentence, a URL, quotes, a logfmt value or a later line.
+    /// Summarizes the tokens of `line` before offset `end`, where a level name starts. Returns
+    /// `None` if that name cannot be the line's level, because it is in a sentence, a URL, quotes,
+    /// a logfmt value or a later line.
     fn before(line: &[u8], end: usize) -> Option<Self> {
         let (mut header, mut tokens) = (Self::default(), Tokens::of(line));
         loop {
@@ -284,7 +300,7 @@ impl Header {
                 if start > 1 && !gap.iter().all(|byte| matches!(byte, b'"' | b',' | b';')) {
                     return None;
                 }
-                header.has_unreadable_records |= header.fields > 0;
+                header.may_be_user_text |= header.fields > 0;
             }
             let is_url = token.text.starts_with(b"/") && !token.is_bracketed
                 || token.text.iter().any(|byte| matches!(byte, b'?' | b'&'))
@@ -297,7 +313,7 @@ impl Header {
             }
             if let Some((_, rest)) = RawTimestamp::parse(token.onward) {
                 // After a tag, the program's own header begins.
-                header.has_unreadable_records |= header.has_tag;
+                header.may_be_user_text |= header.has_tag;
                 (header.has_time, header.has_tag) = (true, header.has_tag && header.words > 0);
                 tokens.resume(rest);
             } else if !header.has_time && token.has_time_of_day() {
@@ -315,18 +331,16 @@ impl Header {
     fn add(&mut self, token: &Token<'_>) {
         self.fields += 1;
         match token.word() {
-            _ if token.is_bracketed => self.has_unreadable_records |= is_address(token.text),
+            _ if token.is_bracketed => self.may_be_user_text |= is_address(token.text),
             Some(_) if self.has_tag => self.words += 1,
             // The word before a tag is the hostname.
             _ if self.has_time && self.words <= 1 && is_tag(token) => {
                 (self.has_tag, self.words) = (true, 0);
             }
-            None => self.has_unreadable_records |= is_address(token.text),
+            None => self.may_be_user_text |= is_address(token.text),
             Some(word) if !self.has_time && (word.len() == 1 || is_weekday(word)) => {}
             Some(_) if self.words == 0 && token.ends_column() => {}
-            Some(word) if word.iter().all(u8::is_ascii_uppercase) => {
-                self.has_unreadable_records = true
-            }
+            Some(word) if word.iter().all(u8::is_ascii_uppercase) => self.may_be_user_text = true,
             Some(_) => {
                 (self.words, self.is_labelled) = (self.words + 1, token.text.ends_with(b":"))
             }
@@ -334,7 +348,7 @@ impl Header {
     }
 }
 
-/// `app:` or `app[7]:`.
+/// Returns whether `token` is a syslog tag, such as `app:` or `app[7]:`.
 fn is_tag(token: &Token<'_>) -> bool {
     match (token.text, token.rest()) {
         ([_, .., b':'], _) => true,

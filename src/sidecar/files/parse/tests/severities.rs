@@ -51,7 +51,7 @@ fn the_level_in_a_header_or_a_level_field_counts() {
 }
 
 #[test]
-fn a_doubtful_level_never_gives_less_than_the_default() {
+fn a_level_that_may_be_message_text_never_lowers_the_severity() {
     for line in [
         "2026-12-23 10:00:00 user DEBUG logged in",
         "2026-12-23 10:00:00 ann.DEBUG logged in",
@@ -86,7 +86,7 @@ fn the_level_field_of_the_logger_wins_and_the_others_stay() {
 }
 
 #[test]
-fn the_user_name_of_an_access_log_is_no_level() {
+fn an_access_log_user_name_is_not_parsed_as_a_level() {
     let request = r#"[23/Dec/2026:10:00:00 +0000] "GET / HTTP/1.1" 401"#;
     for host in ["", "-", "unix:", "localhost", "pc7.example.net", "10.0.0.1", "shop:80 ::1"] {
         for user in ["DEBUG", "FATAL", "[error]", "level=trace", "TRACE - x", r#"TRACE \""#] {

@@ -161,7 +161,7 @@ fn in_repeated_hour(feed: &mut Feed, read_at: &str, clocks: &str) -> String {
 }
 
 #[test]
-fn the_neighbours_decide_the_repeated_hour() {
+fn adjacent_records_resolve_a_time_in_the_repeated_dst_hour() {
     for (clocks, expected) in [
         ("01:40 ,02:00 ,02:40 ,02:20 ,02:50 ,03:00 ", "23:40 00:00 00:40 01:20 01:50 02:00"),
         ("01:59 ,02:31 ,02:30 ", "23:59 00:31 00:30"),
