@@ -37,7 +37,7 @@ pub(crate) struct Partition {
     dir: PathBuf,
     next_offset: u64,
     active: Option<Segment>,
-    /// When the active segment was started.
+    /// When the active segment got its first batch, or was opened with batches in it.
     active_since: Moment,
     /// Whether a file was created whose directory entry is not durable yet.
     dir_unsynced: bool,
@@ -72,10 +72,12 @@ impl Partition {
         }
         let base_offset = self.next_offset;
         let records = base_offset..base_offset + u64::from(record_count);
+        if self.active.as_ref().is_none_or(|active| active.bytes() == 0) {
+            self.active_since = now;
+        }
         if self.active.is_none() {
             let created = self.create_segment(base_offset, policy);
             self.active = Some(created.map_err(|error| self.could_not_create(error))?);
-            self.active_since = now;
             self.dir_unsynced = true;
         }
         let (header, body) = batch

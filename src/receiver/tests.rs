@@ -144,6 +144,13 @@ fn segments_roll_by_size_and_by_age() {
     }
     assert_eq!(segment_paths(&options, "age").len(), 2);
     assert_eq!(stored(&options, "age"), [(0, 10), (10, 10), (20, 10), (30, 10)]);
+    // A segment that retention has started ages from its first batch.
+    store.start_new_segment(&options.dir.join("age-0")).unwrap();
+    for second in [500, 501] {
+        let now = Moment(second * 1_000_000_000);
+        store.append("age", &validator.validate(&batch).unwrap(), now).unwrap();
+    }
+    assert_eq!(segment_paths(&options, "age").len(), 3);
 }
 
 #[test]
