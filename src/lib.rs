@@ -86,6 +86,7 @@
 // Terms that the source uses besides those of the glossary in docs/concepts.md:
 //
 // backlog          All records that wait in a sender's own spool and in those it has adopted.
+// call site        A place in the application's code that logs.
 // chunk            A 16 KiB block of an arena. A ring is a linked list of chunks.
 // context          The attributes that a record inherits from its logger, scope and thread.
 // control file     The file through which `logdrive level` and `dump` reach running processes.
@@ -95,6 +96,8 @@
 // flight recorder  Per-thread buffers of verbose records, sent only after an error or a crash,
 //                  or on request.
 // frame            A ring frame is one record in a ring. A spool frame is one batch in a spool.
+// generation       In the sidecar, the content of a log file between two rotations. A fork
+//                  generation is a number that changes in a forked child.
 // group            The batches of one slice, which are committed to the spool atomically with
 //                  the read positions of their sources.
 // identity header  The `logdrive.id` record header, with a batch's instance and record numbers.

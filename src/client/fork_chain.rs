@@ -365,7 +365,7 @@ impl ForkChain {
         // Read without a lock, from our copy of the parent's memory.
         let topics = parent.registry.arena().streams();
         let started = match ProcessState::start(
-            &self.settings.for_successor(),
+            &self.settings.for_forked_child(),
             self.clock,
             &topics,
             Vec::new(),

@@ -118,13 +118,13 @@ impl Settings {
 
     /// Returns the settings for this client in a forked child. Standard output and standard error
     /// are identified again, because the child may have redirected them.
-    pub(crate) fn for_successor(self: &Arc<Self>) -> Arc<Self> {
+    pub(crate) fn for_forked_child(self: &Arc<Self>) -> Arc<Self> {
         if self.local.stream.is_none() && self.destinations.is_empty() {
             return self.clone();
         }
         let mut settings = Self::clone(self);
         settings.local.stream = self.local.stream.map(|stream| stream.identify_again());
-        settings.destinations.iter_mut().for_each(|it| *it = it.for_successor());
+        settings.destinations.iter_mut().for_each(|it| *it = it.for_forked_child());
         settings.into()
     }
 

@@ -599,8 +599,8 @@ impl SegmentLog {
     pub(super) fn relocate_next(&mut self) {
         let status = Arc::clone(self.shared.disk_status());
         let failures = status.memory_entries();
-        let is_fully_on_disk = failures == self.handled_failures;
-        if is_fully_on_disk || status.is_memory_mode() || !self.directory.exists() {
+        let has_no_new_failure = failures == self.handled_failures;
+        if has_no_new_failure || status.is_memory_mode() || !self.directory.exists() {
             return;
         }
         self.restore_ledger();

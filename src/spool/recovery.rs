@@ -164,10 +164,10 @@ impl OrphanedFiles {
         for (path, info) in &mut self.files {
             let (Ok(header), Some(segment)) = (&info.header, info.number) else { continue };
             let named = Address { instance, segment };
-            let has_unreadable_records = header.address != named
+            let has_other_address = header.address != named
                 && info.committed != Some(0)
                 && is_segment_length(info.bytes);
-            if has_unreadable_records
+            if has_other_address
                 && scan_segment(&self.directory, path, &header.address)?.1.items == 0
                 && scan_segment(&self.directory, path, &named)?.1.items > 0
             {
