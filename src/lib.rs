@@ -102,10 +102,12 @@
 //                  the read positions of their sources.
 // identity header  The `logdrive.id` record header, with a batch's instance and record numbers.
 // ledger           The spool file that counts the outcomes of records whose segments were freed.
+// mailbox          The shared state through which a batcher and a sender make requests.
 // plan             A compiled template that encodes the records of one call site or shape.
 // queue            The waiting batches of one topic, or of its keyed records or one daily index.
-// resolved         Delivered, or counted as lost. A resolved record is never sent again.
+// resolved         Delivered, unconfirmed or counted as lost, and so never sent again.
 // router           The part of the sender that assigns batches to connections and retries them.
+// run              Successive frames of one queue in one segment: a unit of the spool's index.
 // sealed           Closed to further appends. It is said of slices, batches and segments.
 // send log         The part of the ledger's file that has the sequence numbers of
 //                  unacknowledged Kafka batches.

@@ -46,7 +46,7 @@ pub(crate) struct Adoption {
     /// tell the others to skip their next scan, so that one of them can try the orphan.
     has_failed: bool,
     /// How many scans for orphans had been requested when the latest scan began. That scan
-    /// satisfies all of them, so only a higher count in the mailbox forces another.
+    /// satisfies all of them, so only a later request from another thread forces a new scan.
     scans: u64,
     /// Orphans that still have an arena. They wait for their ring records to be committed to their
     /// spools.

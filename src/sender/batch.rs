@@ -4,7 +4,8 @@ use crate::batch::{Codec, Times};
 use crate::sender::backoff::Backoff;
 use crate::sender::selection::Selection;
 
-/// How a batch is re-encoded after the destination has refused its stored codec or timestamps.
+/// The codec and timestamps with which a batch is sent. They differ from the stored ones if the
+/// destination has refused those. For Kafka the codec is fixed when the batch is first built.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Encoding {
     /// The codec to use. `None` selects the codec with which the records are stored in the spool.
@@ -16,7 +17,7 @@ impl Encoding {
     /// Packs the replacement codec and timestamps into the `rewrite` and `time_ms` fields of a send
     /// log entry, so that a retry after a crash is encoded in the same way.
     ///
-    /// Bits 0 to 3 of `rewrite` hold the codec's number plus 1, or 0 if the codec is unchanged.
+    /// Bits 0 to 3 of `rewrite` hold the codec's number plus 1, or 0 for the stored codec.
     /// Bits 4 and 5 say whether the timestamps are kept (0), capped at `time_ms` (1) or set to it
     /// (2).
     pub(super) fn to_stored(self) -> (u16, i64) {
@@ -90,7 +91,8 @@ impl PendingBatch {
         }
     }
 
-    /// Keeps the first `count` records, and returns the others as a batch with the same history.
+    /// Keeps the first `count` records, and returns the others as a batch with the same encoding
+    /// and retry state.
     pub(super) fn split_off(&mut self, count: u32) -> Self {
         Self { selection: self.selection.split_off(count), retry: self.retry.clone(), ..*self }
     }

@@ -39,8 +39,8 @@ pub(crate) enum RejectionMode {
 pub(super) struct Settlement {
     pub(super) selection: Selection,
     /// The entry in the spool's send log that saves the batch's sequence numbers, if there is one.
-    /// The entry is then marked as delivered, so it must be `None` unless the broker has appended
-    /// the batch.
+    /// The event loop marks that entry as delivered, so this must be `None` unless the broker has
+    /// appended the batch.
     pub(super) entry: Option<EntryId>,
     pub(super) resolution: Resolution,
     /// The details of the rejection, if the server has rejected the records.
@@ -58,6 +58,7 @@ pub(super) struct Rejection {
     pub(super) is_proven: bool,
 }
 
+/// The sender's state that its routers work with.
 pub(super) struct Context {
     pub(super) now: Moment,
     pub(super) settings: Arc<Settings>,

@@ -28,12 +28,13 @@
 //!
 //! # Retries and crashes
 //!
-//! Kafka and logdrive receivers get *numbered* batches, which carry a producer ID and a sequence
-//! number. These are saved in the spool before the first attempt and reused by every retry, so the
-//! server recognizes a duplicate. That fails if the saved numbers are lost, if the server has
-//! forgotten or refuses the producer, or if it rejects the numbers without showing whether it has
-//! the batch. The records are then sent under new numbers. `partitioned/partition.rs` has the rules
-//! for Kafka, and docs/kafka.md lists the exceptions.
+//! Kafka (with idempotence and `acks=all`, the defaults) and logdrive receivers get *numbered*
+//! batches, which carry a producer ID and a sequence number. These are saved in the spool before
+//! the first attempt and reused by every retry, so the server recognizes a duplicate. That fails if
+//! the saved numbers are lost, if the server has forgotten or refuses the producer, or if it
+//! rejects the numbers without showing whether it has the batch. The records are then sent under
+//! new numbers. `partitioned/partition.rs` has the rules for Kafka, and docs/kafka.md lists the
+//! exceptions.
 //!
 //! A batch that is sent to Kafka need not be one that the batcher wrote. Small spool frames are
 //! merged, and a frame of keyed records is divided among the partitions.

@@ -99,15 +99,15 @@ impl ProducerIdManager {
         }
     }
 
-    /// Disables idempotence for `DENIED_PAUSE`, after the server has refused to issue a producer ID
-    /// or to accept a batch with sequence numbers.
+    /// Disables idempotence for up to `DENIED_PAUSE`, after the server has refused to issue a
+    /// producer ID or to accept a batch with sequence numbers.
     pub(super) fn handle_denied(&mut self, now: Moment) {
         (self.state, self.request_at) = (Idempotence::Disabled, Some(now.after(DENIED_PAUSE)));
     }
 
-    /// Notes that the server has accepted a batch. If the server has refused a producer ID before,
-    /// the client's permissions may have been fixed since. So the first accepted batch triggers a
-    /// new request for an ID.
+    /// Notes that the server has accepted a batch, which shows that the client may write. If a
+    /// producer ID was refused earlier, that permission may be new. The first accepted batch
+    /// therefore triggers another request for an ID.
     pub(super) fn handle_written(&mut self, now: Moment) {
         if self.state == Idempotence::Disabled
             && self.request_at.is_some()

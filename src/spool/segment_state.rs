@@ -35,8 +35,8 @@ pub(crate) struct SegmentState {
     /// writes and is fully indexed.
     pub end: Option<LogPosition>,
     /// Whether the segment is in the middle of being delivered, so that compacting it can wait. The
-    /// flag is set when one of its records is resolved, and cleared when a compaction attempt finds
-    /// nothing to do.
+    /// flag is set when one of its records is resolved. A compaction attempt that finds no segment
+    /// to compact clears it, so a segment whose delivery has stalled qualifies the next time.
     pub is_changing: bool,
     /// The number of consecutive failed reads of the segment.
     pub failed_reads: u32,

@@ -79,8 +79,8 @@ pub(crate) struct SavedBatch {
     pub(crate) epoch: i16,
     pub(crate) base_sequence: i32,
     pub(crate) cluster_topic: ClusterTopicId,
-    /// How the batch was changed for sending, so that a resend has the same bytes; 0 means
-    /// unchanged. Bits 0 to 3 select another codec. Bits 4 and 5 say whether the timestamps are
+    /// How the batch was encoded for sending, so that a resend has the same bytes; 0 means
+    /// as stored. Bits 0 to 3 select the codec. Bits 4 and 5 say whether the timestamps are
     /// capped at, or set to, the time in the `time_ms` field.
     pub(crate) rewrite: u16,
     pub(crate) time_ms: i64,

@@ -1,6 +1,7 @@
 //! Recovers one orphan: opens its spool and commits the records that remain in its rings.
 //!
-//! The records go into the orphan's own spool, under its instance ID and record numbers. Each
+//! The records go into the orphan's own spool, under its instance ID and record numbers,
+//! unless that is unsafe (see `OpenOrphan`). Each
 //! commit stores the ring positions that it consumed, so if recovery itself crashes, the next
 //! process resumes after them without loss or duplicates. Unreadable data is kept and reported,
 //! never deleted.

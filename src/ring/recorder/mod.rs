@@ -289,9 +289,9 @@ impl<'a> Buffer<'a> {
         self.tail() > self.floor()
     }
 
-    /// Returns this buffer's header, which holds its positions and state. The write position is at
-    /// the same offset as in a ring's table entry, so that a [`Producer`](crate::ring::Producer)
-    /// can write to either.
+    /// Returns the atomic words of this buffer's header, which hold its positions and state. The
+    /// write position is at the same offset as in a ring's header, so that a
+    /// [`Producer`](crate::ring::Producer) can write to either.
     pub(super) fn entry(self) -> Words {
         self.memory.words(self.at, layout::RING_BYTES)
     }

@@ -86,7 +86,7 @@ struct Leader {
 /// The decompressed spool frames from which a new batch is built, one for each entry of its
 /// `Selection::ranges`. An entry is `None` if its frame belongs to a single partition, and so did
 /// not need to be decompressed.
-type DecompressedBatch = Vec<Option<Arc<UnpackedFrame>>>;
+type UnpackedFrames = Vec<Option<Arc<UnpackedFrame>>>;
 
 pub(super) struct PartitionedRouter {
     topics: BTreeMap<Arc<str>, Topic>,
@@ -544,8 +544,8 @@ impl PartitionedRouter {
         Some(((lane, reservation.token), partitions[place]))
     }
 
-    /// Encodes batch number `batch` of partition `index`, assigns its sequence numbers if it has
-    /// none, and sends it on `lane`, where room was reserved under `token`.
+    /// Encodes batch `batch_index` of partition `partition_index`, assigns its sequence numbers if
+    /// it has none, and sends it on `lane`, where room was reserved under `token`.
     ///
     /// Returns false, and cancels the reservation, if the batch cannot be sent now.
     fn send(
@@ -661,11 +661,11 @@ fn form_keyed(
     topic: &mut Topic,
     index: i32,
     lane: LaneId,
-) -> (usize, DecompressedBatch) {
+) -> (usize, UnpackedFrames) {
     let (bytes_max, queue) = (batch_bytes(cx, topic, lane), topic.queue(QueueClass::Keyed));
     let queued = &mut topic.partition(index).queued;
     let mut selection = Selection { spool: queued[0].spool, queue, ranges: Vec::new() };
-    let (mut bytes, mut records, mut unpacked) = (0, 0, DecompressedBatch::new());
+    let (mut bytes, mut records, mut unpacked) = (0, 0, UnpackedFrames::new());
     while let Some(piece) = queued.pop_front_if(|next| {
         (bytes, records) = (bytes + next.bytes, records + (next.records.end - next.records.start));
         selection.ranges.last().is_none_or(|last| {

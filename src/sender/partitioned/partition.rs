@@ -13,7 +13,8 @@
 //!    acknowledged recent records. Otherwise, and for every retry, only one batch is in flight.
 //!    Pipelined batches are all from one spool, so a process that recovers one has the others too.
 //! 3. A batch that has sequence numbers is split, rewritten, renumbered or dropped only after it
-//!    has failed as the only batch in flight.
+//!    has failed as the only batch in flight. It also loses its numbers if it can no longer be read
+//!    from the spool, or if its partition, topic or cluster is gone.
 //! 4. A batch counts as delivered only if the broker acknowledges it or its responses prove that it
 //!    is appended; see [`Evidence`]. Otherwise its records are sent again under new numbers, which
 //!    duplicates them if the batch was appended after all.

@@ -434,7 +434,8 @@ impl Session {
         Ok(())
     }
 
-    /// Returns the negotiated versions, or the reason why the session cannot queue a request now.
+    /// Checks that the session can queue another request now, and returns the API versions to use
+    /// for it.
     fn accept_command(&mut self, now: Moment) -> Result<Versions, CommandError> {
         self.unmute(now);
         match &self.phase {
