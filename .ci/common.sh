@@ -22,7 +22,7 @@ workspace=("${locked[@]}" --workspace --features "$features")
 # Unit tests that `make models` runs instead of `make unit`.
 slow_models=(
     a_partition_gets_every_record_once
-    receivers_get_every_record_and_each
+    every_record_arrives_and_no_receiver_stores
     load_balancer::tests::storm::
     the_backlog_stays_bounded_below
     keyed_records_arrive_once_and_in_order
