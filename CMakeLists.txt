@@ -9,9 +9,9 @@ set(LOGDRIVE_CARGO_FEATURES "" CACHE STRING "Additional cargo features, such as 
 set(LOGDRIVE_CARGO_TARGET "" CACHE STRING "Rust target triple, for cross-compiling")
 set(LOGDRIVE_CARGO_TARGET_DIR "${PROJECT_BINARY_DIR}/cargo" CACHE PATH "Cargo's build directory")
 
-# The ABI version, as bindings/c/build.rs derives it.
-file(STRINGS Cargo.toml version REGEX "^version = " LIMIT_COUNT 1)
-string(REGEX MATCH "0\\.[0-9]+|[0-9]+" abi "${version}")
+# The version in the soname.
+file(STRINGS bindings/c/build.rs definition REGEX "^const SONAME_VERSION" LIMIT_COUNT 1)
+string(REGEX MATCH "[0-9][0-9.]*" abi "${definition}")
 if(APPLE)
   set(shared "${PROJECT_BINARY_DIR}/liblogdrive.${abi}.dylib")
 else()

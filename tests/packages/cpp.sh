@@ -5,7 +5,7 @@
 cat >CMakeLists.txt <<'CMAKE'
 cmake_minimum_required(VERSION 3.16)
 project(shop CXX)
-find_package(logdrive 0.1 REQUIRED)
+find_package(logdrive 0.2 REQUIRED)
 add_executable(shop shop.cpp)
 target_link_libraries(shop logdrive::logdrive)
 CMAKE

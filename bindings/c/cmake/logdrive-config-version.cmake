@@ -1,5 +1,5 @@
-# Before 1.0 each minor version may break the ABI; from then on each major one.
-set(PACKAGE_VERSION "0.1.0")
+# Each release serves the projects of all earlier ones, back to the version in the soname.
+set(PACKAGE_VERSION "0.2.0")
 if(PACKAGE_FIND_VERSION VERSION_GREATER PACKAGE_VERSION)
   set(PACKAGE_VERSION_COMPATIBLE FALSE)
 elseif(PACKAGE_FIND_VERSION_RANGE)
@@ -10,7 +10,7 @@ elseif(PACKAGE_FIND_VERSION_RANGE)
   else()
     set(PACKAGE_VERSION_COMPATIBLE FALSE)
   endif()
-elseif(NOT "${PACKAGE_FIND_VERSION_MAJOR}.${PACKAGE_FIND_VERSION_MINOR}" VERSION_EQUAL "0.1")
+elseif(PACKAGE_FIND_VERSION VERSION_LESS "0.1")
   set(PACKAGE_VERSION_COMPATIBLE FALSE)
 else()
   set(PACKAGE_VERSION_COMPATIBLE TRUE)

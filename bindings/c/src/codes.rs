@@ -129,7 +129,7 @@ pub extern "C" fn logdrive_strerror(code: i32) -> *const c_char {
     })
 }
 
-/// The library's version, such as "0.1.0". Static, never NULL.
+/// The library's version, such as "0.2.0". Static, never NULL.
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_version() -> *const c_char {
     guard::value(c"".as_ptr(), || VERSION.as_ptr().cast())

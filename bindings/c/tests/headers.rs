@@ -107,7 +107,7 @@ fn exactly_the_documented_symbols_are_exported() {
 
 #[test]
 fn the_library_has_a_soname_and_is_never_unloaded() {
-    assert!(support::soname().starts_with("liblogdrive.so.0."), "{}", support::soname());
+    assert_eq!(support::soname(), "liblogdrive.so.0.1", "released programs look for this name");
     let text = support::succeed(Command::new("readelf").arg("-d").arg(support::library()));
     assert!(text.contains("NODELETE"), "{text}");
 }

@@ -10,7 +10,7 @@ grep -qF "$address" readme.c
 cat >CMakeLists.txt <<'CMAKE'
 cmake_minimum_required(VERSION 3.16)
 project(service C)
-find_package(logdrive 0.1 REQUIRED)
+find_package(logdrive 0.2 REQUIRED)
 foreach(program readme service)
   add_executable(${program}-shared ${program}.c)
   target_link_libraries(${program}-shared logdrive::logdrive)
