@@ -65,7 +65,8 @@ impl Deleted {
         &self.instances
     }
 
-    /// Replaces the file atomically and durably. Call it before deleting any segment.
+    /// Replaces the file atomically and durably. Call it before deleting a segment, or else a
+    /// crash leaves its records unaccounted for.
     pub(crate) fn write(&self, dir: &Path) -> io::Result<()> {
         let line = |(instance, end): &(InstanceId, u64)| format!("{instance} {end}\n");
         let text: String = self.instances.iter().map(line).collect();

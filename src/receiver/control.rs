@@ -14,8 +14,10 @@ use crate::sys::mutex::Mutex;
 pub(crate) struct Control {
     stop_by: OnceLock<Moment>,
     reload_requested: AtomicBool,
-    /// The directories of the partitions that must start a new segment.
+    /// The active segments that the loop must replace with new ones.
     rolls: Mutex<Vec<PathBuf>>,
+    /// Those that it has closed, but could not replace because the disk is full.
+    closed: Mutex<Vec<PathBuf>>,
     waker: Waker,
 }
 
@@ -25,6 +27,7 @@ impl Control {
             stop_by: OnceLock::new(),
             reload_requested: AtomicBool::new(false),
             rolls: Mutex::default(),
+            closed: Mutex::default(),
             waker,
         }
     }
@@ -48,18 +51,28 @@ impl Control {
         self.reload_requested.swap(false, Ordering::Relaxed)
     }
 
-    /// Asks the loop to start a new segment in each of these partition directories.
-    pub(crate) fn request_rolls(&self, partitions: Vec<PathBuf>) -> io::Result<()> {
-        if partitions.is_empty() {
+    /// Asks the loop to start a new segment after each of these active ones.
+    pub(crate) fn request_rolls(&self, segments: Vec<PathBuf>) -> io::Result<()> {
+        if segments.is_empty() {
             return Ok(());
         }
-        *self.rolls.lock() = partitions;
+        *self.rolls.lock() = segments;
         self.waker.wake()
     }
 
-    /// Returns the partition directories for which a new segment was requested since the last call.
+    /// Returns the segments for which a successor was requested since the last call.
     pub(crate) fn take_roll_requests(&self) -> Vec<PathBuf> {
         std::mem::take(&mut self.rolls.lock())
+    }
+
+    /// Tells retention that `segment` gets no more batches, although it has no successor.
+    pub(crate) fn report_closed(&self, segment: PathBuf) {
+        self.closed.lock().push(segment);
+    }
+
+    /// Returns the segments that were reported as closed since the last call.
+    pub(crate) fn take_closed_segments(&self) -> Vec<PathBuf> {
+        std::mem::take(&mut self.closed.lock())
     }
 
     pub(crate) fn wake(&self) -> io::Result<()> {

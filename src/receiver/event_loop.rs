@@ -34,6 +34,7 @@ use crate::receiver::options::{Options, Sync};
 use crate::receiver::service::{ServeError, Served, Service};
 use crate::receiver::stats;
 use crate::receiver::stats::{Counters, Refusal};
+use crate::sys::file;
 use crate::transport;
 use crate::transport::Socket;
 
@@ -208,8 +209,12 @@ impl EventLoop {
             let reloaded = self.auth.reload(now);
             self.report_reload(now, reloaded);
         }
-        let rolled = self.control.take_roll_requests();
-        self.service.start_new_segment(&rolled, now);
+        for segment in self.control.take_roll_requests() {
+            let rolled = self.service.start_segment_after(&segment, now);
+            if rolled.is_err_and(|error| file::is_disk_full(&error)) {
+                self.control.report_closed(segment);
+            }
+        }
         for event in events.iter() {
             match event.token() {
                 WAKE => {}

@@ -96,7 +96,8 @@ impl Partition {
     /// Closes the active segment and creates an empty one, unless it is already empty. The new file
     /// is named after the next offset, which thus survives the deletion of all older segments.
     pub(crate) fn start_new_segment(&mut self, policy: &RollPolicy) -> Result<(), SegmentFailed> {
-        if self.active.as_ref().is_none_or(|active| active.bytes() == 0) {
+        // After a failed write there is no active segment, but the newest file holds records.
+        if self.active.as_ref().is_some_and(|active| active.bytes() == 0) {
             return Ok(());
         }
         self.roll(policy)?;

@@ -17,6 +17,7 @@ use crate::receiver::dedupe::ProducerBatch;
 use crate::receiver::error::StoreError;
 use crate::receiver::partition;
 use crate::receiver::partition::Partition;
+use crate::sys::file;
 
 /// Opens the partition in `dir` after a restart. To rebuild the deduplication window, it calls
 /// `remember` with each batch from an idempotent producer in the last segment, and its offset.
@@ -41,9 +42,14 @@ pub(crate) fn recover(
         }
     });
     let end = end.map_err(StoreError::io(&path))?;
-    truncate_and_sync(&path, end.bytes).map_err(StoreError::io(&path))?;
+    let is_appendable = match truncate_and_sync(&path, end.bytes) {
+        Ok(()) => !is_in_doubt,
+        // The torn tail stays in the segment. Refusing to start would also stop retention.
+        Err(error) if file::is_disk_full(&error) => false,
+        Err(error) => return Err(StoreError::Io { path, error }),
+    };
     partition::sync_directory(dir).map_err(StoreError::io(dir))?;
-    if is_in_doubt {
+    if !is_appendable {
         let next_offset = end.next_offset.max(base_offset + 1);
         return Ok(Partition::new(dir.to_owned(), next_offset));
     }
@@ -57,6 +63,8 @@ pub(crate) fn recover(
 fn truncate_and_sync(path: &Path, keep_bytes: u64) -> io::Result<()> {
     let mut file = log_files::open_private(path, OpenOptions::new().read(true).write(true))?;
     if file.metadata()?.len() > keep_bytes {
+        // Saving the tail may fail on a full disk.
+        file.sync_all()?;
         keep_torn_tail(&mut file, path, keep_bytes)?;
         file.set_len(keep_bytes)?;
     }

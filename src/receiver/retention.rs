@@ -3,6 +3,9 @@
 //! It runs on its own thread because it reads each segment before deleting it, to record the
 //! deleted record numbers for `logdrive verify`. Active segments belong to the event loop, so when
 //! one expires, the loop is asked to start a new one first.
+//!
+//! Deleting needs no free block or inode. On a full disk, the two steps that create a file, the new
+//! segment and the list of deleted records, follow the deletion instead of preceding it.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -50,7 +53,7 @@ struct SegmentInfo {
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Plan {
     deleted: Vec<PathBuf>,
-    /// Directories of partitions whose active segment must be closed so that it can be deleted.
+    /// Active segments that must be closed so that they can be deleted.
     rolled: Vec<PathBuf>,
 }
 
@@ -71,19 +74,16 @@ impl RetentionThread {
         if limits.age.is_none() && limits.bytes.is_none() {
             return Ok(Self { stop: None, thread: None });
         }
-        let (dir, clock) = (options.dir.clone(), Clock::start());
+        let dir = options.dir.clone();
+        let mut retention = Retention { dir, limits, control, counters, unsaved: None };
+        let clock = Clock::start();
         let (stop, stops) = mpsc::channel();
         let body = move || {
             while let Err(RecvTimeoutError::Timeout) = stops.recv_timeout(INTERVAL) {
                 let now = SystemTime::UNIX_EPOCH + Duration::from_nanos(clock.wall_nanos());
-                let kept = list(&dir).map(|files| due(files, limits, now)).and_then(|due| {
-                    // Waking cannot fail while `control` keeps the descriptor open.
-                    let _woken = control.request_rolls(due.rolled);
-                    delete(&dir, &due.deleted, &counters)
-                });
-                if let Err(error) = kept {
+                if let Err(error) = retention.apply(now) {
                     let text = || format!("cannot apply retention: {error}");
-                    counters.warnings.record(clock.moment(), WARNING_KIND, text);
+                    retention.counters.warnings.record(clock.moment(), WARNING_KIND, text);
                 }
             }
         };
@@ -97,6 +97,71 @@ impl Drop for RetentionThread {
         drop(self.stop.take());
         // A panic in the thread is harmless: it only leaves segments undeleted.
         let _ended = self.thread.take().map(JoinHandle::join);
+    }
+}
+
+/// The state of the retention thread.
+struct Retention {
+    dir: PathBuf,
+    limits: Limits,
+    control: Arc<Control>,
+    counters: Arc<Counters>,
+    /// The list of deleted records, while the disk has no room for it. If the receiver ends before
+    /// it is saved, `verify` reports those records as missing.
+    unsaved: Option<Deleted>,
+}
+
+impl Retention {
+    /// Runs one retention check.
+    fn apply(&mut self, now: SystemTime) -> io::Result<()> {
+        let closed = self.control.take_closed_segments();
+        let mut files = list(&self.dir)?;
+        for file in &mut files {
+            file.is_last &= !closed.contains(&file.path);
+        }
+        let mut plan = due(files, self.limits, now);
+        let deleted = self.delete(&plan.deleted);
+        // Their successors can be created now, and preserve the partitions' offsets.
+        plan.rolled.extend(closed);
+        // Waking cannot fail while `control` keeps the descriptor open.
+        let _woken = self.control.request_rolls(plan.rolled);
+        deleted
+    }
+
+    fn delete(&mut self, paths: &[PathBuf]) -> io::Result<()> {
+        for path in paths {
+            self.record_deletion(path)?;
+            match self.save() {
+                Err(error) if !file::is_disk_full(&error) => return Err(error),
+                Ok(()) | Err(_) => {}
+            }
+            let bytes = fs::metadata(path)?.len();
+            fs::remove_file(path)?;
+            for beside in [layout::torn_path(path), layout::doubt_path(path)] {
+                file::remove_if_exists(&beside)?;
+            }
+            stats::add(&self.counters.deleted_bytes, bytes);
+        }
+        self.save()
+    }
+
+    /// Adds the records of the segment at `path` to the list of deleted records.
+    fn record_deletion(&mut self, path: &Path) -> io::Result<()> {
+        let ends = ends_in(path)?;
+        let mut deleted = self.unsaved.take().map_or_else(|| Deleted::read(&self.dir), Ok)?;
+        for (instance, end) in ends {
+            deleted.add(InstanceId(instance), end);
+        }
+        self.unsaved = Some(deleted);
+        Ok(())
+    }
+
+    fn save(&mut self) -> io::Result<()> {
+        if let Some(deleted) = &self.unsaved {
+            deleted.write(&self.dir)?;
+        }
+        self.unsaved = None;
+        Ok(())
     }
 }
 
@@ -128,31 +193,12 @@ fn due(mut files: Vec<SegmentInfo>, limits: Limits, now: SystemTime) -> Plan {
             }
             true if (is_old || is_too_much) && file.bytes > 0 => {
                 bytes -= file.bytes;
-                due.rolled.extend(file.path.parent().map(Path::to_owned));
+                due.rolled.push(file.path);
             }
             _kept => {}
         }
     }
     due
-}
-
-fn delete(dir: &Path, paths: &[PathBuf], counters: &Counters) -> io::Result<()> {
-    if paths.is_empty() {
-        return Ok(());
-    }
-    let mut deleted = Deleted::read(dir)?;
-    for path in paths {
-        let ends = ends_in(path)?;
-        ends.into_iter().for_each(|(instance, end)| deleted.add(InstanceId(instance), end));
-        deleted.write(dir)?;
-        let bytes = fs::metadata(path)?.len();
-        fs::remove_file(path)?;
-        for beside in [layout::torn_path(path), layout::doubt_path(path)] {
-            file::remove_if_exists(&beside)?;
-        }
-        stats::add(&counters.deleted_bytes, bytes);
-    }
-    Ok(())
 }
 
 /// Returns, for each instance with records in the segment at `path`, its highest record number plus
@@ -201,7 +247,7 @@ mod tests {
             };
             (names(&due.deleted), names(&due.rolled))
         };
-        let (old, quiet) = (vec!["a-0/1".to_owned()], vec!["quiet-0".to_owned()]);
+        let (old, quiet) = (vec!["a-0/1".to_owned()], vec!["quiet-0/1".to_owned()]);
         assert_eq!(due_of(Some(100), None), (old.clone(), quiet.clone()));
         assert_eq!(due_of(None, Some(30)), (old.clone(), vec![]));
         assert_eq!(due_of(None, Some(40)), (vec![], vec![]));

@@ -5,7 +5,7 @@
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::PathBuf;
+use std::path::Path;
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
@@ -184,19 +184,18 @@ impl Service {
         }
     }
 
-    /// Starts a new segment in each of these partition directories.
-    pub(crate) fn start_new_segment(&mut self, partitions: &[PathBuf], now: Moment) {
-        let Sink::Store(store) = &mut self.sink else { return };
-        for dir in partitions {
-            if let Err(error) = store.start_new_segment(dir) {
-                let why = with_remedy(&error);
-                self.report_storage(
-                    now,
-                    &format!("cannot create a segment in {}: {why}", dir.display()),
-                );
-                return;
-            }
+    /// Closes the active segment in the partition of `segment`, and starts a new one. The old one
+    /// is closed even if that fails.
+    pub(crate) fn start_segment_after(&mut self, segment: &Path, now: Moment) -> io::Result<()> {
+        let (Sink::Store(store), Some(dir)) = (&mut self.sink, segment.parent()) else {
+            return Ok(());
+        };
+        let started = store.start_new_segment(dir);
+        if let Err(error) = &started {
+            let (dir, why) = (dir.display(), with_remedy(error));
+            self.report_storage(now, &format!("cannot create a segment in {dir}: {why}"));
         }
+        started
     }
 
     /// Syncs all appended batches, and returns the offsets for which that failed.

@@ -174,6 +174,12 @@ pub(crate) enum FileSystemKind {
     Other(u64),
 }
 
+/// Whether `error` means that the file system, or the user's quota, has no free block or inode.
+#[cfg(feature = "receiver")]
+pub(crate) fn is_disk_full(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
 /// The result of `statfs(2)`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct FileSystem {

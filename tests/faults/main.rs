@@ -41,6 +41,7 @@ mod mount;
 mod oracle_self_test;
 mod pause;
 mod power_cut;
+mod receiver_disk_full;
 mod receiver_kill;
 mod recorder;
 mod refusals;
