@@ -148,6 +148,9 @@ pub mod sys {
     pub mod file {
         pub use crate::sys::file::{create_private_directory, effective_user};
     }
+    pub mod forced_unwind {
+        pub use crate::sys::forced_unwind::park_instead;
+    }
     pub mod fork {
         pub use crate::sys::fork::generation;
     }

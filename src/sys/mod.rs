@@ -17,6 +17,7 @@ pub(crate) mod faults;
 pub(crate) mod file;
 pub(crate) mod file_id;
 pub(crate) mod file_lock;
+pub(crate) mod forced_unwind;
 pub(crate) mod fork;
 pub(crate) mod guard;
 pub(crate) mod intern;

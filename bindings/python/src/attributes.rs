@@ -22,9 +22,6 @@ pub(crate) struct Attributes<'a> {
     sends_types: bool,
     /// Whether the application has supplied the trace context itself.
     has_trace: bool,
-    /// The record's message, if a `logging.Formatter` has rendered it as a JSON object. Attributes
-    /// whose names already appear as keys in it are skipped, so that they are not sent twice.
-    document: Option<&'a str>,
 }
 
 impl<'a> Attributes<'a> {
@@ -33,9 +30,8 @@ impl<'a> Attributes<'a> {
         fields: &'a mut FieldsBuf,
         defects: &'a mut Defects,
         sends_types: bool,
-        document: Option<&'a str>,
     ) -> Self {
-        Self { fields, defects, sends_types, has_trace: false, document }
+        Self { fields, defects, sends_types, has_trace: false }
     }
 
     #[inline]
@@ -100,9 +96,6 @@ impl<'a> Attributes<'a> {
         if name.starts_with(RESERVED_PREFIX) || name.len() > NAME_BYTES_MAX {
             return self.put_renamed(name, value);
         }
-        if self.document.is_some_and(|document| has_member(document, name)) {
-            return Ok(());
-        }
         if !self.sends_types {
             return values::push_untyped(self.fields, self.defects, name, value);
         }
@@ -149,8 +142,4 @@ impl<'a> Attributes<'a> {
 /// attribute. It does not if logdrive interprets the name, as it does `exc_info`.
 pub(crate) fn is_ordinary(name: &str) -> bool {
     !matches!(name, "exc_info" | "stack_info" | "stacklevel" | "otelTraceID" | "otelSpanID")
-}
-
-fn has_member(document: &str, name: &[u8]) -> bool {
-    document.contains(&format!("\"{}\":", String::from_utf8_lossy(name)))
 }

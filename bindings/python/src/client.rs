@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use logdrive_core::config::OPTIONS;
+use logdrive_core::internals::sys::forced_unwind;
 use logdrive_core::{Client as CoreClient, Config};
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
@@ -32,6 +33,7 @@ impl Client {
         url: Option<&str>,
         options: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<PyClassInitializer<Self>> {
+        forced_unwind::park_instead();
         let mut config = Config::new();
         let raise = |error| exception(py, &logdrive_core::Error::from(error));
         if let Some(url) = url {
@@ -50,6 +52,7 @@ impl Client {
     /// Creates the files now instead of at the first record, and starts recovering the records of
     /// earlier processes. Raises StorageError.
     fn start(&self, py: Python<'_>) -> PyResult<()> {
+        forced_unwind::park_instead();
         self.client.start().map(drop).map_err(|error| exception(py, &error))
     }
 
@@ -57,6 +60,7 @@ impl Client {
     ///
     /// Raises InvalidArgumentError for an invalid topic name, or TooManyStreamsError beyond 64.
     fn stream(slf: Bound<'_, Self>, name: &str) -> PyResult<Logger> {
+        forced_unwind::park_instead();
         let lazy = slf.get().client.clone();
         let known = match lazy.started() {
             Some(client) if !lazy.is_closed() => client.stream(name).map(drop),
@@ -72,16 +76,19 @@ impl Client {
     /// delivers records that remain in the spool.
     #[pyo3(signature = (timeout = None))]
     fn close(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<bool> {
+        forced_unwind::park_instead();
         let deadline = logger::deadline(&self.client, timeout)?;
         self.client.detached(py, || self.client.close(deadline))
     }
 
     fn _flush_at_exit(&self, py: Python<'_>, timeout: f64) -> PyResult<()> {
+        forced_unwind::park_instead();
         let deadline = logger::deadline(&self.client, Some(timeout))?;
         self.client.detached(py, || self.client.flush_at_exit(deadline))
     }
 
     fn _take_records(&self) -> Vec<Captured> {
+        forced_unwind::park_instead();
         let records = self.client.started().into_iter().flat_map(CoreClient::take_records);
         records.map(|it| (it.severity.name(), it.topic, it.key, it.text, it.attributes)).collect()
     }
@@ -93,6 +100,7 @@ impl Client {
 
     #[setter(_on_warning)]
     fn set_on_warning(&self, callback: Option<Py<PyAny>>) {
+        forced_unwind::park_instead();
         self.client.notices.set_callback(callback);
     }
 
@@ -108,6 +116,7 @@ impl Client {
     /// Otherwise the copies number their records alike, and readers discard all but one as
     /// duplicates. The statistics restart, and earlier records are flushed as by a close.
     fn renew_identity(&self, py: Python<'_>) -> bool {
+        forced_unwind::park_instead();
         py.detach(|| self.client.renew_identity())
     }
 

@@ -7,6 +7,10 @@
 //!
 //! Invariants: logdrive's threads never touch the interpreter, every blocking call detaches from
 //! it, and a log call raises no `Exception`.
+//!
+//! A method or destructor first calls `forced_unwind::park_instead` if it can release the GIL or
+//! run Python code, as any allocation of a container can. Finalization would otherwise unwind a
+//! daemon thread through it.
 
 use pyo3::prelude::*;
 
@@ -18,6 +22,7 @@ mod lazy;
 mod logger;
 mod notices;
 mod origin;
+mod originals;
 mod records;
 mod shapes;
 mod stats;

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use logdrive_core::internals::record::Structured;
 use logdrive_core::internals::record::value::{Fields, FieldsBuf};
+use logdrive_core::internals::sys::forced_unwind;
 use logdrive_core::internals::sys::set_once::SetOnce;
 use logdrive_core::{Code, Severity};
 use pyo3::exceptions::{PyTypeError, PyValueError};
@@ -47,8 +48,9 @@ impl Logger {
         Self { client, stream, owner: None, truncates: false, bound, native }
     }
 
-    pub(crate) fn owned_by(self, owner: Py<PyAny>) -> Self {
-        Self { owner: Some(owner), ..self }
+    pub(crate) fn owned_by(mut self, owner: Py<PyAny>) -> Self {
+        self.owner = Some(owner);
+        self
     }
 
     pub(crate) fn client(&self) -> &Arc<LazyClient> {
@@ -132,8 +134,9 @@ impl Logger {
     fn derive(slf: &Bound<'_, Self>, stream: Option<String>, fields: Fields<'_>) -> Self {
         let parent = slf.get();
         let owner = parent.owner.as_ref().map_or(slf.as_any(), |owner| owner.bind(slf.py()));
-        let (truncates, bound) = (parent.truncates, parent.bound.with(fields));
-        let logger = Self { truncates, bound, ..Self::new(parent.client.clone(), stream) };
+        let mut logger = Self::new(parent.client.clone(), stream);
+        logger.truncates = parent.truncates;
+        logger.bound = parent.bound.with(fields);
         logger.owned_by(owner.clone().unbind())
     }
 
@@ -145,6 +148,7 @@ impl Logger {
         (positional, message_at): (&Bound<'_, PyTuple>, usize),
         keywords: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<bool> {
+        forced_unwind::park_instead();
         let message = required(positional, message_at, "message")?;
         if !self.client.is_enabled(severity) {
             return Ok(false);
@@ -170,7 +174,7 @@ impl Logger {
             written.map(|()| true)
         } else {
             let mut buffer = FieldsBuf::with_budget(self.client.nested_bytes_max);
-            let mut attributes = Attributes::new(&mut buffer, &mut defects, sends_types, None);
+            let mut attributes = Attributes::new(&mut buffer, &mut defects, sends_types);
             if let Some(keywords) = keywords {
                 attributes.put_keywords(keywords)?;
             }
@@ -228,6 +232,13 @@ impl Logger {
     }
 }
 
+impl Drop for Logger {
+    /// Deallocation goes on to run weakref callbacks and finalizers.
+    fn drop(&mut self) {
+        forced_unwind::park_instead();
+    }
+}
+
 /// Returns a positional argument.
 ///
 /// Log methods declare only `*arguments, **attributes`: for any other signature, PyO3 copies the
@@ -245,6 +256,7 @@ fn required<'a, 'py>(
 
 /// Converts a `logging` level number or a case-insensitive level name.
 pub(crate) fn severity(level: &Bound<'_, PyAny>) -> PyResult<Severity> {
+    forced_unwind::park_instead();
     if let Ok(name) = level.cast::<PyString>() {
         let known = name.to_str().ok().and_then(named);
         return known.ok_or_else(|| {
@@ -391,6 +403,7 @@ impl Logger {
         arguments: &Bound<'_, PyTuple>,
         attributes: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<bool> {
+        forced_unwind::park_instead();
         let py = arguments.py();
         let attributes = attributes.map_or_else(|| Ok(PyDict::new(py)), |given| given.copy())?;
         if !attributes.contains(intern!(py, "exc_info"))? {
@@ -429,11 +442,12 @@ impl Logger {
     /// same name.
     #[pyo3(signature = (**attributes))]
     fn bind(slf: &Bound<'_, Self>, attributes: Option<&Bound<'_, PyDict>>) -> PyResult<Self> {
+        forced_unwind::park_instead();
         let Self { client, stream, .. } = slf.get();
         let mut buffer = FieldsBuf::with_budget(client.nested_bytes_max);
         let mut defects = Defects::default();
         if let Some(keywords) = attributes {
-            Attributes::new(&mut buffer, &mut defects, client.sends_types(), None)
+            Attributes::new(&mut buffer, &mut defects, client.sends_types())
                 .put_keywords(keywords)?;
         }
         if let Some(error) = defects.value {
@@ -448,6 +462,7 @@ impl Logger {
         stream: Option<String>,
         fields: &[u8],
     ) -> PyResult<Self> {
+        forced_unwind::park_instead();
         let malformed = || PyValueError::new_err("the pickled attributes are malformed");
         Ok(Self::derive(slf, stream, Fields::parse(fields).ok_or_else(malformed)?))
     }
@@ -458,6 +473,7 @@ impl Logger {
     /// `stats()` distinguishes the two, as `stored` and `dropped`.
     #[pyo3(signature = (timeout = None))]
     fn flush(slf: &Bound<'_, Self>, timeout: Option<f64>) -> PyResult<bool> {
+        forced_unwind::park_instead();
         let py = slf.py();
         let seconds = deadline(&slf.get().client, timeout)?.as_secs_f64();
         if seconds == 0.0 || trace::loaded_module(intern!(py, "gevent.monkey")).is_none() {
@@ -468,23 +484,29 @@ impl Logger {
     }
 
     fn _flush_blocking(&self, py: Python<'_>, timeout: f64) -> PyResult<bool> {
+        forced_unwind::park_instead();
         let deadline = deadline(&self.client, Some(timeout))?;
         self.client.detached(py, || self.client.flush(deadline))
     }
 
     /// Returns a snapshot of the client's metrics.
     fn stats<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {
+        forced_unwind::park_instead();
         stats::dictionary(py, &self.client.snapshot().figures())
     }
 
     /// Returns a logger for the same stream that truncates oversized records.
     pub(crate) fn _truncating(&self) -> Self {
-        let bound = self.bound.clone();
-        Self { truncates: true, bound, ..Self::new(self.client.clone(), self.stream.clone()) }
+        forced_unwind::park_instead();
+        let mut logger = Self::new(self.client.clone(), self.stream.clone());
+        logger.truncates = true;
+        logger.bound = self.bound.clone();
+        logger
     }
 
     /// Pickles a logger as its client, stream and bound attributes.
     fn __reduce__<'py>(&self, py: Python<'py>) -> PyResult<(Py<PyAny>, Bound<'py, PyTuple>)> {
+        forced_unwind::park_instead();
         let unowned = || PyTypeError::new_err("only clients and their loggers can be pickled");
         let (owner, stream) = (self.owner.as_ref().ok_or_else(unowned)?, self.stream.as_deref());
         if self.bound.is_empty() {

@@ -4,24 +4,24 @@
 //! goes to the handler's `_fail`, which follows `logging.Handler.handleError`. Refusals and altered
 //! values go to its `_report`, which suppresses repeats.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{PoisonError, RwLock};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{OnceLock, PoisonError, RwLock};
 
 use logdrive_core::internals::record::Structured;
 use logdrive_core::internals::record::value::FieldsBuf;
-use logdrive_core::internals::sys::fork;
+use logdrive_core::internals::sys::{forced_unwind, fork};
 use pyo3::exceptions::{PyException, PyTypeError};
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
-use pyo3::types::{PyDict, PyFrozenSet, PyList, PyString, PyTuple, PyType};
+use pyo3::types::{PyDict, PyFrozenSet, PyList, PyString, PyTuple};
 use pyo3::{IntoPyObjectExt, intern};
 
 use crate::attributes::Attributes;
 use crate::logger::{Logger, severity_from_number};
+use crate::originals::Originals;
 use crate::text::{Defects, Text};
 use crate::trace;
 
-static LOG_RECORD: PyOnceLock<Py<PyType>> = PyOnceLock::new();
 static STANDARD: PyOnceLock<(usize, Py<PyFrozenSet>)> = PyOnceLock::new();
 
 /// The native base class of `logdrive.Handler`. It precedes `logging.Handler` among the bases.
@@ -30,9 +30,8 @@ pub(crate) struct RecordHandler {
     /// The logger that receives the records, or `None` until `_bind` is called. The lock is held
     /// only briefly and with the GIL, so a forked child never inherits it locked.
     target: RwLock<Option<Target>>,
-    /// Whether every record must go through the Python method `Handler.emit`, instead of the native
-    /// fast path.
-    needs_emit: AtomicBool,
+    /// What the fast path skips. If it is unset, every record goes through `Handler.emit`.
+    originals: OnceLock<Originals>,
     /// Identifies the process, by its `fork::generation`, in which this handler last subscribed to
     /// changes from the `logdrive level` command. It is 0 until then. A forked child sees a
     /// mismatch and subscribes again.
@@ -50,23 +49,18 @@ impl RecordHandler {
     #[new]
     #[pyo3(signature = (*_args, **_kwargs))]
     fn new(_args: &Bound<'_, PyTuple>, _kwargs: Option<&Bound<'_, PyDict>>) -> Self {
+        forced_unwind::park_instead();
         Self {
             target: RwLock::new(None),
-            needs_emit: AtomicBool::new(false),
+            originals: OnceLock::new(),
             followed_in: AtomicU64::new(0),
         }
     }
 
     /// Sets the logger that receives the records.
-    fn _bind(
-        &self,
-        logger: &Bound<'_, Logger>,
-        sends_location: bool,
-        needs_emit: bool,
-    ) -> PyResult<()> {
+    fn _bind(&self, logger: &Bound<'_, Logger>, sends_location: bool) -> PyResult<()> {
+        forced_unwind::park_instead();
         let logger = Py::new(logger.py(), logger.get()._truncating())?;
-        // Relaxed: set before the handler is shared, and never to another value.
-        self.needs_emit.store(needs_emit, Ordering::Relaxed);
         // Relaxed: see `write`.
         self.followed_in.store(0, Ordering::Relaxed);
         let mut target = self.target.write().unwrap_or_else(PoisonError::into_inner);
@@ -77,20 +71,24 @@ impl RecordHandler {
         Ok(())
     }
 
-    /// Like `logging.Handler.handle`, but takes no lock.
+    /// Lets `handle` bypass `emit` while these methods are in place.
+    fn _enable_fast_path(&self, originals: &Bound<'_, PyAny>) -> PyResult<()> {
+        forced_unwind::park_instead();
+        let _set_by_an_earlier_init = self.originals.set(originals.extract()?);
+        Ok(())
+    }
+
+    /// Like `logging.Handler.handle`. The fast path takes no lock.
     fn handle<'py>(
         slf: &Bound<'py, Self>,
         record: &Bound<'py, PyAny>,
     ) -> PyResult<Bound<'py, PyAny>> {
+        forced_unwind::park_instead();
         let py = slf.py();
-        let filters = slf.getattr(intern!(py, "filters"))?;
-        let is_plain = filters.cast::<PyList>().is_ok_and(|filters| filters.is_empty())
-            && slf.getattr(intern!(py, "formatter"))?.is_none();
-        // Relaxed: see `_bind`.
-        if !is_plain || slf.get().needs_emit.load(Ordering::Relaxed) {
+        let Some(originals) = Self::fast_path(slf)? else {
             return slf.call_method1(intern!(py, "_handle_formatted"), (record,));
-        }
-        match write(slf, record, None, true) {
+        };
+        match write(slf, record, Message::OfRecord(originals), true) {
             Ok(()) => {}
             Err(error) if error.is_instance_of::<PyException>(py) => {
                 slf.call_method1(intern!(py, "_fail"), (record, error))?;
@@ -108,11 +106,24 @@ impl RecordHandler {
         text: &Bound<'_, PyString>,
         sends_extras: bool,
     ) -> PyResult<()> {
-        write(slf, record, Some(text), sends_extras)
+        forced_unwind::park_instead();
+        write(slf, record, Message::Formatted(text), sends_extras)
     }
 }
 
 impl RecordHandler {
+    /// Returns the methods that the fast path skips, or `None` if the next record cannot take it.
+    #[inline]
+    fn fast_path<'a>(slf: &'a Bound<'_, Self>) -> PyResult<Option<&'a Originals>> {
+        let py = slf.py();
+        let Some(originals) = slf.get().originals.get() else { return Ok(None) };
+        let filters = slf.getattr(intern!(py, "filters"))?;
+        let applies = filters.cast_exact::<PyList>().is_ok_and(|filters| filters.is_empty())
+            && slf.getattr(intern!(py, "formatter"))?.is_none()
+            && originals.are_in_place(slf)?;
+        Ok(applies.then_some(originals))
+    }
+
     /// Returns the logger, and whether to add source locations.
     #[inline]
     fn target<'py>(&self, py: Python<'py>) -> PyResult<(Bound<'py, Logger>, bool)> {
@@ -124,12 +135,21 @@ impl RecordHandler {
     }
 }
 
-/// Logs a `logging.LogRecord`. `text`, if given, replaces its message. If `sends_extras` is
-/// `false`, its exception, `extra=` fields and format string are left out.
+/// Where the text of a record comes from.
+#[derive(Clone, Copy)]
+enum Message<'a, 'py> {
+    /// The result of `Handler.emit`'s formatting.
+    Formatted(&'a Bound<'py, PyString>),
+    /// The record itself, on the fast path.
+    OfRecord(&'a Originals),
+}
+
+/// Logs a `logging.LogRecord`. If `sends_extras` is `false`, its exception, `extra=` fields and
+/// format string are left out.
 fn write<'py>(
     handler: &Bound<'py, RecordHandler>,
     record: &Bound<'py, PyAny>,
-    text: Option<&Bound<'py, PyString>>,
+    message: Message<'_, 'py>,
     sends_extras: bool,
 ) -> PyResult<()> {
     let py = record.py();
@@ -148,12 +168,11 @@ fn write<'py>(
     }
     let mut buffer = FieldsBuf::with_budget(client.nested_bytes_max);
     let mut defects = Defects::default();
-    let document = text.and_then(|text| text.to_str().ok()).filter(|text| text.starts_with('{'));
-    let mut attributes = Attributes::new(&mut buffer, &mut defects, client.sends_types(), document);
+    let mut attributes = Attributes::new(&mut buffer, &mut defects, client.sends_types());
     let is_custom_level = !matches!(level, 10 | 20 | 30 | 40 | 50);
     put_origin(&fields, sends_location, is_custom_level && client.sends_types(), &mut attributes)?;
     if sends_extras {
-        put_exception(record, &fields, text, &mut attributes)?;
+        put_exception(record, &fields, message, &mut attributes)?;
         put_extras(&fields, &mut attributes)?;
         if client.sends_templates()
             && let Some(template) = template(&fields)?
@@ -166,9 +185,9 @@ fn write<'py>(
     {
         attributes.put_span(&span);
     }
-    let message = match text {
-        Some(text) => text.clone().into_any(),
-        None => message(record, &fields)?,
+    let message = match message {
+        Message::Formatted(text) => text.clone().into_any(),
+        Message::OfRecord(originals) => get_message(record, &fields, originals)?,
     };
     let (text, time) = (Text::of(&message)?, created_nanos(&fields));
     let structured = Structured { fields: attributes.fields(), time, text: text.bytes() };
@@ -226,14 +245,16 @@ fn put_origin(
 }
 
 /// Like `LogRecord.getMessage`, but skips the call if it would return `msg` unchanged.
-fn message<'py>(
+fn get_message<'py>(
     record: &Bound<'py, PyAny>,
     fields: &Bound<'py, PyDict>,
+    originals: &Originals,
 ) -> PyResult<Bound<'py, PyAny>> {
     let py = record.py();
-    if record.get_type().is(LOG_RECORD.import(py, "logging", "LogRecord")?)
+    if record.get_type().is(&originals.record_class)
+        && !fields.contains(intern!(py, "getMessage"))?
         && let Some(message) = fields.get_item(intern!(py, "msg"))?
-        && message.is_instance_of::<PyString>()
+        && message.is_exact_instance_of::<PyString>()
         && let Some(args) = fields.get_item(intern!(py, "args"))?
         && (args.is_none() || args.cast::<PyTuple>().is_ok_and(|args| args.is_empty()))
     {
@@ -256,7 +277,7 @@ fn template<'py>(fields: &Bound<'py, PyDict>) -> PyResult<Option<Bound<'py, PyAn
 fn put_exception<'py>(
     record: &Bound<'py, PyAny>,
     fields: &Bound<'py, PyDict>,
-    text: Option<&Bound<'py, PyString>>,
+    message: Message<'_, 'py>,
     attributes: &mut Attributes<'_>,
 ) -> PyResult<()> {
     let py = record.py();
@@ -265,6 +286,10 @@ fn put_exception<'py>(
         is_there |= fields.get_item(name)?.is_some_and(|value| !value.is_none());
     }
     if is_there {
+        let text = match message {
+            Message::Formatted(text) => Some(text),
+            Message::OfRecord(_) => None,
+        };
         let described = py
             .import(intern!(py, "logdrive._exceptions"))?
             .call_method1(intern!(py, "of_record"), (record, text))?;
@@ -308,6 +333,8 @@ fn standard_fields(py: Python<'_>) -> PyResult<(usize, Py<PyFrozenSet>)> {
     for added in ["message", "asctime", "taskName", "_logger", "_name", "color_message"] {
         blank.set_item(added, py.None())?;
     }
+    // A filter may replace this method on a single record.
+    blank.set_item("getMessage", py.None())?;
     blank.set_item(trace::RECORD_FIELD, py.None())?;
     Ok((count, PyFrozenSet::new(py, blank.keys())?.unbind()))
 }

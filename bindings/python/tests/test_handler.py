@@ -140,7 +140,7 @@ class Json(logging.Formatter):
 
 
 @pytest.mark.parametrize("formatter", [logging.Formatter("%(message)s %(user)s"), Json()], ids=["text", "json"])
-def test_what_the_formatter_wrote_does_not_travel_twice(client, receiver, log, handler, formatter):
+def test_a_traceback_that_the_formatter_wrote_is_not_sent_twice(client, receiver, log, handler, formatter):
     handler._extras = True
     handler.setFormatter(formatter)
     try:
@@ -151,8 +151,27 @@ def test_what_the_formatter_wrote_does_not_travel_twice(client, receiver, log, h
     (_, text, failed), (_, _, stack) = arrived(client, receiver)
     assert "KeyError" in text and "Traceback" in text
     is_text = type(formatter) is logging.Formatter
-    assert failed == ({"user": "ada", "tries": "3"} if is_text else {"tries": "3"})
+    assert failed == {"user": "ada", "tries": "3"}
     assert ("code.stacktrace" in stack) is not is_text
+
+
+@pytest.mark.parametrize(
+    ("passthrough", "message", "expected"),
+    [
+        (False, {"upstream": {"request_id": "theirs"}}, "ours"),
+        (False, {"request_id": "theirs"}, "ours"),
+        (True, {"upstream": {"request_id": "theirs"}}, "ours"),
+        (True, {"request_id": "theirs"}, "theirs"),
+    ],
+)
+def test_only_a_member_of_the_document_replaces_an_attribute(tmp_path, log, passthrough, message, expected):
+    handler = logdrive.Handler(f"file://{tmp_path}/app.log", format="otel", passthrough=passthrough)
+    handler.setFormatter(logging.Formatter("%(message)s"))
+    log.addHandler(handler)
+    log.info(json.dumps(message), extra={"request_id": "ours"})
+    handler.close()
+    members = json.loads((tmp_path / "app.log").read_text(), object_pairs_hook=list)
+    assert [value for name, value in members if name.startswith("request_id")] == [expected]
 
 
 def test_levels_and_filters_of_the_handler(client, receiver, log, handler):

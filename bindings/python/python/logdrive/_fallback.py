@@ -206,8 +206,11 @@ class RecordHandler:
     def handle(self, record: logging.LogRecord) -> Any:
         return self._handle_formatted(record)  # type: ignore[attr-defined]
 
-    def _bind(self, logger: Logger, sends_location: bool, needs_emit: bool) -> None:
+    def _bind(self, logger: Logger, sends_location: bool) -> None:
         self._logger, self._sends_location = logger, sends_location
+
+    def _enable_fast_path(self, originals: object) -> None:
+        pass
 
     def _write(self, record: logging.LogRecord, text: str, sends_extras: bool = True) -> None:
         if self._logger._client.closed:

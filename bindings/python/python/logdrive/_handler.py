@@ -7,14 +7,12 @@ import functools
 import logging
 from typing import Any
 
-from logdrive import _exit, _formatting, _levels, _native, _stall, _trace
+from logdrive import _exit, _formatting, _levels, _native, _originals, _stall, _trace
 from logdrive._client import Client
 from logdrive._errors import Error
 from logdrive._interpreter import IS_SUBINTERPRETER
 from logdrive._native import Logger
 from logdrive._reports import Reports
-
-_FORMAT_METHODS = frozenset({"format", "formatMessage", "formatException", "formatStack"})
 
 
 class Handler(_native.RecordHandler, logging.Handler):
@@ -61,19 +59,19 @@ class Handler(_native.RecordHandler, logging.Handler):
         self._extras = extras
         self._redacts = target._redacts
         self._thread_name = thread_name
-        self._needs_emit = extras is False or self._redacts or thread_name or IS_SUBINTERPRETER
         self._stalls = _stall.StallDetector()
-        self._bind(target, location, self._needs_emit)
+        self._bind(target, location)
+        needs_emit = extras is False or self._redacts or thread_name or IS_SUBINTERPRETER
+        if not needs_emit and not self._has_late_mixin() and (originals := _originals.of_fast_path(_EMIT)):
+            self._enable_fast_path(originals)
         _levels.register(self)
         if target._sends_types:
             _trace.capture_at_creation()
 
-    def __init_subclass__(cls, **arguments: Any) -> None:
-        super().__init_subclass__(**arguments)
-        if cls.emit is not Handler.emit or cls.format is not Handler.format:
-            if cls.handle is Handler.handle:
-                # Through `setattr`, which is how a type checker lets a method be replaced.
-                setattr(cls, "handle", logging.Handler.handle)
+    def _has_late_mixin(self) -> bool:
+        """Returns whether a subclass has a base whose `handle` the native one would shadow."""
+        bases = type(self).__mro__
+        return bases[bases.index(_native.RecordHandler) + 1] is not logging.Handler
 
     def emit(self, record: logging.LogRecord) -> None:
         """Formats and sends a record."""
@@ -82,8 +80,9 @@ class Handler(_native.RecordHandler, logging.Handler):
                 _levels.poll()
             # The core needs the original values, to remove them from the message too.
             shown = _formatting.redact_record(record, self.target._is_redacted) if self._redacts else record
-            is_custom = self._has_custom_format()
-            text = self.format(shown) if self.formatter or is_custom else shown.getMessage()
+            is_custom = _originals.has_custom_format(self)
+            is_formatted = self.formatter or is_custom or not _originals.is_plain(_originals.default_formatter())
+            text = self.format(shown) if is_formatted else shown.getMessage()
             sends_extras = not is_custom if self._extras is None else self._extras
             if self._thread_name:
                 self._write(_with_thread(record, sends_extras), text)
@@ -91,14 +90,6 @@ class Handler(_native.RecordHandler, logging.Handler):
                 self._write(record, text, sends_extras)
         except Exception:
             self.handleError(record)
-
-    def _has_custom_format(self) -> bool:
-        if getattr(self.format, "__func__", None) is not logging.Handler.format:
-            return True
-        formatter = self.formatter
-        if formatter is None:
-            return False
-        return type(formatter) is not logging.Formatter or not _FORMAT_METHODS.isdisjoint(vars(formatter))
 
     def flush(self) -> None:
         """Waits for acknowledgements for up to `close.deadline`, but not during a stall or an outage.
@@ -143,7 +134,7 @@ class Handler(_native.RecordHandler, logging.Handler):
         try:
             if self._own is not None and self._own.closed:
                 self.target = self._own = self._own._opened_again()
-                self._bind(self.target, self._location, self._needs_emit)
+                self._bind(self.target, self._location)
                 _levels.register(self)
         finally:
             self.release()
@@ -164,7 +155,7 @@ class Handler(_native.RecordHandler, logging.Handler):
             self._fail(record, Error(error) if isinstance(error, str) else error)
 
     def _handle_formatted(self, record: logging.LogRecord) -> Any:
-        return logging.Handler.handle(self, record)
+        return super(_native.RecordHandler, self).handle(record)
 
     def _fail(self, record: logging.LogRecord, error: Exception) -> None:
         try:
@@ -174,6 +165,9 @@ class Handler(_native.RecordHandler, logging.Handler):
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.target!r} ({logging.getLevelName(self.level)})>"
+
+
+_EMIT = Handler.emit
 
 
 def _with_thread(record: logging.LogRecord, keeps_extras: bool) -> logging.LogRecord:
