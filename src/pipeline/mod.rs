@@ -217,6 +217,11 @@ impl Pipeline {
             let threads = Vec::from_iter(branches.iter().map(|branch| branch.threads.clone()));
             let first = arena.clone();
             let starter = Box::new(move || {
+                if threads.iter().all(|threads| threads.are_unstarted()) {
+                    // The first record may come long after the arena's creation, when the error in
+                    // the first tick rate has added up.
+                    first.store_time_anchor(clock.calibrate());
+                }
                 first.current().recorder().mark_running();
                 threads.iter().all(|threads| threads.start().is_ok())
             });

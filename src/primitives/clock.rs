@@ -106,6 +106,11 @@ impl Clock {
         }
     }
 
+    /// Returns whether [`Clock::ticks`] gives the same readings in all processes of one boot.
+    pub(crate) fn counts_from_boot(&self) -> bool {
+        self.source == TickSource::TimeStampCounter
+    }
+
     /// The monotonic clock, counted from this clock's start.
     #[inline]
     pub fn moment(&self) -> Moment {

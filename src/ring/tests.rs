@@ -319,9 +319,12 @@ fn streams_and_time_anchors_survive_in_the_mapping() {
     assert_eq!(arena.add_stream("app-logs"), Some(StreamId(0)));
     assert_eq!(arena.add_stream("audit"), Some(StreamId(1)));
     assert_eq!(arena.streams(), ["app-logs", "audit"]);
-    for generation in 1..5 {
-        arena.store_time_anchor([generation, 2, 3]);
-        assert_eq!(arena.time_anchor(), [generation, 2, 3]);
+    assert_eq!(arena.time_anchor(), None);
+    for ticks in 1..5 {
+        let anchor =
+            crate::primitives::clock::Calibration { ticks, wall_nanos: 2, nanos_per_tick: 3 };
+        arena.store_time_anchor(anchor);
+        assert_eq!(arena.time_anchor(), Some(anchor));
     }
 }
 

@@ -4,6 +4,7 @@
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 use std::{fs, io};
 
 use crate::config::Destination;
@@ -19,7 +20,7 @@ use crate::slots::files::{
 use crate::slots::inherited::{self, LOSSES_FILE};
 use crate::sys::faults::{Point, crash_point};
 use crate::sys::file::remove_if_exists;
-use crate::sys::lock::SlotLock;
+use crate::sys::lock::{LOCK_FILE, SlotLock};
 use crate::sys::{file, process};
 
 /// The extension of a spool directory under construction, which hides it from scans for slots.
@@ -70,6 +71,13 @@ impl Slot {
 
     pub(crate) fn arena_path(&self) -> PathBuf {
         self.ring_dir.join(ARENA_FILE)
+    }
+
+    /// Returns when the slot was created, in nanoseconds since 1970. That is the modification time
+    /// of its lock file, which is never written.
+    pub(crate) fn created_nanos(&self) -> Option<u64> {
+        let modified = fs::metadata(self.ring_dir.join(LOCK_FILE)).ok()?.modified().ok()?;
+        modified.duration_since(UNIX_EPOCH).ok()?.as_nanos().try_into().ok()
     }
 
     /// Creates the slot's directories if they are missing. Returns whether the spool directory

@@ -15,3 +15,10 @@ pub(crate) fn boot_id() -> Option<String> {
     let id = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?;
     Some(id.trim().to_owned())
 }
+
+/// When the system started, in nanoseconds since the epoch; 0 if unknown.
+pub(crate) fn boot_time() -> u64 {
+    let statistics = std::fs::read_to_string("/proc/stat").unwrap_or_default();
+    let seconds = statistics.lines().find_map(|line| line.strip_prefix("btime "));
+    seconds.and_then(|seconds| seconds.trim().parse().ok()).unwrap_or(0) * 1_000_000_000
+}

@@ -177,3 +177,13 @@ fn codec_auto_compresses_unless_only_the_batcher_is_behind() {
     assert!(shrinks(50_000, 1 << 30), "the sender is behind");
     assert!(!shrinks(50_000, 0), "the sender waits for records");
 }
+
+#[test]
+fn an_arena_has_a_time_anchor_before_the_batcher_runs() {
+    let dir = tempfile::tempdir().unwrap();
+    let before = Clock::start().wall_nanos();
+    let file = Arc::new(Mutex::new(File { end: 0, kills: false }));
+    let lines = Lines { file, next: 0 };
+    let process = Process::start(&slot_dirs(dir.path()), lines, "");
+    assert!(process.arena.time_anchor().unwrap().wall_nanos >= before);
+}

@@ -6,6 +6,8 @@
 //! process resumes after them without loss or duplicates. Unreadable data is kept and reported,
 //! never deleted.
 
+mod time_anchor;
+
 use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
@@ -17,6 +19,7 @@ use crate::config::Settings;
 use crate::coordination::mailbox::SpoolHandle;
 use crate::pipeline::crash_report::Crash;
 use crate::pipeline::encode::{EncodeError, Encoder, RAW_BATCH_BYTES_MAX, Ticket};
+use crate::pipeline::orphan::time_anchor::Unread;
 use crate::pipeline::prepare;
 use crate::pipeline::refusals::Unreported;
 use crate::primitives::clock::{Calibration, Clock};
@@ -340,15 +343,6 @@ fn with_redaction_of(
     Arc::new(settings)
 }
 
-/// Returns the conversion from the clock ticks in the arena's records to wall-clock time. It is the
-/// one that the dead process stored in the arena, or is measured now with `clock` if there is none.
-fn calibration(arena: &Arena, clock: &Clock) -> Calibration {
-    match arena.time_anchor() {
-        [_, 0, _] => clock.calibrate(),
-        [ticks, wall_nanos, nanos_per_tick] => Calibration { ticks, wall_nanos, nanos_per_tick },
-    }
-}
-
 struct OrphanRings {
     instance: InstanceId,
     consumer: Consumer,
@@ -402,6 +396,8 @@ impl OrphanRings {
                 }
                 false => Default::default(),
             };
+        let unread = Unread { arena: &arena, destination, committed: positions };
+        let calibration = unread.time_anchor(slot, clock);
         let mut consumer = Consumer::adopt_for(arena.clone(), destination, positions);
         let mut topics = arena.streams();
         if let Some(first) = topics.first_mut().filter(|_| arena.is_shared()) {
@@ -414,7 +410,7 @@ impl OrphanRings {
         let topic_metadata = prepare::topic_metadata(&options.settings);
         Ok(Some(Self {
             instance: slot.instance(),
-            calibration: calibration(&arena, clock),
+            calibration,
             topics,
             refused: refused.fold(0, u64::saturating_add),
             unreported: Unreported::of(&arena, destination),

@@ -214,3 +214,43 @@ fn an_unreadable_arena_is_kept_until_it_can_be_read() {
 fn write_over(path: &Path, bytes: &[u8]) {
     fs::OpenOptions::new().write(true).open(path).unwrap().write_all_at(bytes, 0).unwrap();
 }
+
+/// Returns the time that recovery gives a record with the owner's `ticks`.
+fn recovered_time(owner: &Owner, ticks: u64) -> u64 {
+    let rings = OrphanRings::open(&owner.slot, &mut Vec::new(), &owner.options, &owner.clock);
+    rings.unwrap().unwrap().calibration.wall_nanos_of(ticks)
+}
+
+fn set_creation_time(slot: &Slot, nanos: u64) {
+    let path = slot.arena_path().with_file_name(crate::sys::lock::LOCK_FILE);
+    let lock = fs::File::options().write(true).open(path).unwrap();
+    lock.set_modified(std::time::UNIX_EPOCH + std::time::Duration::from_nanos(nanos)).unwrap();
+}
+
+#[test]
+fn an_arena_without_a_time_anchor_from_another_boot_gets_the_time_of_its_slot() {
+    const CREATED: u64 = 1_000_000_000_000_000_000;
+    let dir = tempfile::tempdir().unwrap();
+    let owner = Owner::new(&slot_dirs(dir.path()));
+    log(&mut Producer::claim(owner.arena.clone()).unwrap(), 0..3, 20);
+    set_creation_time(&owner.slot, CREATED);
+    assert_eq!(recovered_time(&owner, 77), CREATED);
+    // The arena keeps that time if it moves to a newer slot.
+    set_creation_time(&owner.slot, owner.clock.wall_nanos());
+    assert_eq!(recovered_time(&owner, 77), CREATED);
+}
+
+#[test]
+fn an_arena_without_a_time_anchor_from_this_boot_keeps_the_time_of_the_call() {
+    let dir = tempfile::tempdir().unwrap();
+    let owner = Owner::new(&slot_dirs(dir.path()));
+    log(&mut Producer::claim(owner.arena.clone()).unwrap(), 0..3, 20);
+    let created = crate::sys::uptime::boot_time();
+    set_creation_time(&owner.slot, created);
+    let call = owner.clock.calibrate();
+    if owner.clock.counts_from_boot() {
+        assert!(recovered_time(&owner, call.ticks).abs_diff(call.wall_nanos) < 1_000_000_000);
+    } else {
+        assert_eq!(recovered_time(&owner, 77), created);
+    }
+}

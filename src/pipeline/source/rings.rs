@@ -120,6 +120,7 @@ impl Rings {
             checked_at: None,
             unlinked_at: None,
         };
+        state.arena().store_time_anchor(state.calibration);
         state.link(state.arena());
         let state = Arc::new(Mutex::new(state));
         (0..count).map(|destination| Self { state: state.clone(), destination }).collect()
@@ -230,6 +231,7 @@ impl State {
     }
 
     fn begin_arena(&mut self, next: &Arena) {
+        next.store_time_anchor(self.calibration);
         self.link(next);
         for (progress, destination) in next.all_progress().zip(&self.destinations) {
             progress.store_next_record(destination.next_record);
@@ -241,8 +243,7 @@ impl State {
 
     fn store_time_anchor(&mut self) {
         self.calibration = self.clock.calibrate().steadied(&self.calibration);
-        let Calibration { ticks, wall_nanos, nanos_per_tick } = self.calibration;
-        self.arena().store_time_anchor([ticks, wall_nanos, nanos_per_tick]);
+        self.arena().store_time_anchor(self.calibration);
     }
 
     fn warn_private_memory(&self) {

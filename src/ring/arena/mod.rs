@@ -17,6 +17,7 @@ use std::thread::Thread;
 
 use thiserror::Error;
 
+use crate::primitives::clock::Calibration;
 use crate::primitives::ids::{DESTINATIONS_MAX, InstanceId, RingId, StreamId};
 use crate::record::{Severity, site, statement};
 use crate::ring::layout;
@@ -154,10 +155,6 @@ const HEADROOM_PER_CHUNK: u32 = 8;
 /// threads. The share is up to `1 / HEADROOM_DIVISOR` of all chunks, plus the same fraction of the
 /// ring's uncommitted chunks. It comes on top of the chunks reserved for WARN and above.
 const HEADROOM_DIVISOR: u32 = 32;
-
-/// A clock calibration as stored in the header: ticks, Unix nanoseconds, and nanoseconds per tick
-/// in 32.32 fixed point.
-pub(crate) type TimeAnchor = [u64; 3];
 
 impl Arena {
     /// Creates the arena of `instance`. `map` must return zeroed memory of the requested size.
@@ -718,9 +715,9 @@ impl Arena {
         None
     }
 
-    /// Stores the clock calibration with which recovery converts ticks to Unix time. Only the
-    /// consumer calls this.
-    pub fn store_time_anchor(&self, anchor: TimeAnchor) {
+    /// Stores the clock calibration with which recovery converts ticks to Unix time. Once the
+    /// batcher runs, only it calls this.
+    pub fn store_time_anchor(&self, anchor: Calibration) {
         let word = |slot: usize, index: usize| {
             self.memory
                 .word(layout::CALIBRATION_AT + (slot * layout::CALIBRATION_WORDS + index) * 8)
@@ -728,22 +725,30 @@ impl Arena {
         let generations = [word(0, 0).load_own(), word(1, 0).load_own()];
         let older = usize::from(generations[0] > generations[1]);
         word(older, 0).store_release(0);
-        for (index, value) in anchor.into_iter().enumerate() {
+        let values = [anchor.ticks, anchor.wall_nanos, anchor.nanos_per_tick];
+        for (index, value) in values.into_iter().enumerate() {
             word(older, index + 1).store_release(value);
         }
         word(older, 0).store_release(generations[0].max(generations[1]) + 1);
     }
 
     /// Returns the most recently stored clock calibration, which converts record timestamps to Unix
-    /// time. Returns zeros if none was stored.
-    pub fn time_anchor(&self) -> TimeAnchor {
+    /// time. Returns `None` if none was stored completely.
+    pub fn time_anchor(&self) -> Option<Calibration> {
         let word = |slot: usize, index: usize| {
             self.memory
                 .word(layout::CALIBRATION_AT + (slot * layout::CALIBRATION_WORDS + index) * 8)
                 .load_acquire()
         };
         let newest = usize::from(word(1, 0) > word(0, 0));
-        [word(newest, 1), word(newest, 2), word(newest, 3)]
+        if word(newest, 0) == 0 {
+            return None;
+        }
+        Some(Calibration {
+            ticks: word(newest, 1),
+            wall_nanos: word(newest, 2),
+            nanos_per_tick: word(newest, 3),
+        })
     }
 
     /// Returns the arena that accepts records now. That is this one, unless its file was truncated

@@ -17,9 +17,9 @@
 //! | read them | `reader`, `handles`, `archive`, `parse` |
 //! | remember them | `table`, `checkpoint`, `store`, `retire` |
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
-use std::{fs, io};
 
 use crate::pipeline::source::{RecordSource, Unread};
 use crate::primitives::clock::Clock;
@@ -29,6 +29,7 @@ use crate::ring::consumer::Limits;
 use crate::ring::{Slice, StreamSet};
 use crate::sidecar::time::SECOND;
 use crate::slots::{Slot, SourcesDir};
+use crate::sys::uptime;
 
 mod archive;
 pub(crate) mod checkpoint;
@@ -181,7 +182,7 @@ impl Files {
         dir.forget_kept();
         let reader =
             Reader::new(Parser::new(self.record_bytes_max), Handles::new(Budget::of_process()));
-        Ok(Some(Tailer::new(self.control.clone(), table, store, reader, boot_time())))
+        Ok(Some(Tailer::new(self.control.clone(), table, store, reader, uptime::boot_time())))
     }
 
     fn running(&mut self) -> Option<&mut Tailer> {
@@ -252,13 +253,6 @@ impl Sink for SliceSink<'_> {
     fn is_full(&self) -> bool {
         self.slice.bytes() >= self.limits.bytes || self.slice.records() >= self.limits.records
     }
-}
-
-/// When the system started, in nanoseconds since the epoch; 0 if unknown.
-fn boot_time() -> u64 {
-    let statistics = fs::read_to_string("/proc/stat").unwrap_or_default();
-    let seconds = statistics.lines().find_map(|line| line.strip_prefix("btime "));
-    seconds.and_then(|seconds| seconds.trim().parse().ok()).unwrap_or(0) * SECOND
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Runs the source on real files in virtual time, with a list in place of the spool.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::Write;
 use std::path::PathBuf;
 use std::time::SystemTime;
