@@ -236,3 +236,54 @@ fn truncation_with_redaction_keeps_the_root_cause_and_no_secret() {
     slog::error!(root, "{} password={} root cause", padding, secret);
     assert!(client.take_records()[0].text.ends_with("x password=[REDACTED] root cause"));
 }
+
+/// Logs at DEBUG, INFO and ERROR inside an INFO span and a DEBUG span that has a password.
+fn log_in_debug_span(client: &Client) {
+    let subscriber = tracing_subscriber::registry().with(facade::tracing::layer(client));
+    tracing::subscriber::with_default(subscriber, || {
+        let _request = tracing::info_span!("request", user = "ada").entered();
+        let _check = tracing::debug_span!("check", password = "s3cr3t").entered();
+        tracing::debug!("hashing");
+        tracing::info!("login");
+        tracing::info!(name: "log event", "bridged");
+        tracing::error!("denied");
+    });
+}
+
+/// Returns the messages of `log_in_debug_span` that have `text` in their line.
+fn messages_with(lines: &[String], text: &str) -> Vec<&'static str> {
+    let has_text =
+        |message: &&str| lines.iter().any(|it| it.contains(message) && it.contains(text));
+    ["hashing", "login", "bridged", "denied"].into_iter().filter(has_text).collect()
+}
+
+#[test]
+fn a_debug_span_appears_only_in_the_records_of_the_flight_recorder() {
+    let lines = logged_with("level=info&recorder=debug", log_in_debug_span);
+    assert_eq!(messages_with(&lines, "\"ada\""), ["hashing", "login", "bridged", "denied"]);
+    assert_eq!(messages_with(&lines, "s3cr3t"), ["hashing"]);
+    assert_eq!(messages_with(&lines, "check"), ["hashing"]);
+}
+
+#[test]
+fn a_debug_span_does_not_reach_a_destination_above_its_level() {
+    // The levels of the main and the second destination, and the latter's lines with the password.
+    let cases: [(_, _, &[&str]); 4] = [
+        ("info", "debug", &["hashing"]),
+        ("debug", "info", &[]),
+        ("debug", "error", &[]),
+        ("debug", "debug", &["hashing", "login", "bridged", "denied"]),
+    ];
+    for (main, second, expected) in cases {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("second.log");
+        let url = format!("file://{}", path.display());
+        let options = format!("level={main}&destination.b={url}&destination.b.level={second}");
+        let lines = logged_with(&options, log_in_debug_span);
+        let file = std::fs::read_to_string(path).unwrap();
+        let file = Vec::from_iter(file.lines().map(str::to_owned));
+        assert_eq!(messages_with(&file, "s3cr3t"), expected, "{options}");
+        assert!(messages_with(&file, "user=ada").contains(&"denied"), "{options}: {file:?}");
+        assert_eq!(messages_with(&lines, "s3cr3t").is_empty(), main == "info", "{options}");
+    }
+}

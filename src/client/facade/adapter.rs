@@ -118,6 +118,22 @@ impl Adapter {
         self.logger.is_enabled(severity) && self.logger.is_enabled_for(severity, site.origin())
     }
 
+    /// Returns whether the record with this `admission` may include a span from `site`.
+    #[cfg(feature = "tracing")]
+    pub(super) fn shows_span(
+        &self,
+        admission: Admission,
+        severity: Severity,
+        site: Site<'_>,
+    ) -> bool {
+        let route = match admission {
+            Admission::Routed(route) => route,
+            // The record may go to every destination.
+            Admission::Pending(severity) => Route::from_parts(severity, self.logger.stream_id().0),
+        };
+        self.logger.shows_span(route, severity, site.origin())
+    }
+
     /// Checks a record against the client's levels and rate limit before it is formatted. Returns
     /// `None` if the record is to be discarded.
     ///

@@ -680,6 +680,13 @@ impl Logger {
             || self.router().directives_enable(severity, origin)
     }
 
+    /// Returns whether the record of a call that takes `route` may include the name and fields of a
+    /// span with this `severity` from `origin`.
+    #[cfg(feature = "tracing")]
+    pub(crate) fn shows_span(&self, route: Route, severity: Severity, origin: Origin<'_>) -> bool {
+        self.router().shows_span(route, severity, origin)
+    }
+
     /// Returns whether the decision to log a call of this severity depends on its logger name or
     /// source location. If it does not, the caller can pass empty values for them to
     /// [`Logger::route_from`].

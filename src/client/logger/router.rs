@@ -32,7 +32,7 @@ impl CallRouter<'_> {
                 || self.enables(severity, hash, &|| Label::of_id(id).origin)
         };
         self.route_by_level(severity, enables)
-            .filter(|it| it.stream.is_recorded() || self.is_within_rate(hash, &|| Label::of_id(id)))
+            .filter(|route| self.is_within_rate(*route, hash, &|| Label::of_id(id)))
             .inspect(|route| self.dump_if_error(*route))
     }
 
@@ -69,11 +69,7 @@ impl CallRouter<'_> {
     #[inline(never)]
     fn route_labelled(self, severity: Severity, label: Label<'_>) -> Option<Route> {
         self.route_by_level(severity, |it| self.directives_enable(it, label.origin)).filter(
-            |route| {
-                route.stream.is_recorded()
-                    || !label.is_site()
-                    || self.is_within_rate(label.site_hash(), &|| label)
-            },
+            |route| !label.is_site() || self.is_within_rate(*route, label.site_hash(), &|| label),
         )
     }
 
@@ -103,6 +99,30 @@ impl CallRouter<'_> {
             false => return None,
         };
         Some(Route { severity, stream })
+    }
+
+    /// Returns whether the record of a call that takes `route` may include a span of this
+    /// `severity` from `origin`. It may if a call like the span would reach the same readers.
+    #[cfg(feature = "tracing")]
+    pub(super) fn shows_span(self, route: Route, severity: Severity, origin: Origin<'_>) -> bool {
+        let Some(span) = self.route_by_level(severity, |it| self.directives_enable(it, origin))
+        else {
+            return false;
+        };
+        if route.stream.is_recorded() {
+            return true;
+        }
+        if span.stream != self.writer.stream && span.stream != route.stream {
+            return false;
+        }
+        // All destinations share one record. One that takes only errors must not strip the
+        // request's context from those of the others, so it hides only DEBUG and TRACE spans.
+        if severity >= Severity::Info {
+            return true;
+        }
+        let destinations = &self.writer.core.fork_chain().settings().destinations;
+        let mut levels = destinations.iter().filter_map(|it| it.role.as_ref()?.level);
+        !levels.any(|level| severity < level && level <= route.severity)
     }
 
     /// If the call is at ERROR or above, hands the calling thread's records in the flight recorder
@@ -145,16 +165,21 @@ impl CallRouter<'_> {
         is_enabled
     }
 
+    /// Counts a call of the site with this `hash`, and returns whether it is within the rate limit.
+    ///
+    /// Each severity is counted apart, because one site, such as a wrapper function, can log at
+    /// several. FATAL is exempt: the process may end before a summary could report it.
     #[inline(always)]
-    fn is_within_rate<'a>(self, hash: u64, label: &dyn Fn() -> Label<'a>) -> bool {
+    fn is_within_rate<'a>(self, route: Route, hash: u64, label: &dyn Fn() -> Label<'a>) -> bool {
         let rate_max = self.writer.core.levels.rate_max();
-        if rate_max == 0 {
+        if rate_max == 0 || route.stream.is_recorded() || route.severity == Severity::Fatal {
             return true;
         }
         // If this process has no pipeline yet, the call is not limited.
         let Some(process) = self.writer.core.fork_chain().process() else { return true };
         let clock = self.writer.core.fork_chain().clock();
-        process.registry().is_within_rate((rate_max, clock), hash, label)
+        let key = label::mix(hash, route.severity as u64);
+        process.registry().is_within_rate((rate_max, clock), key, label)
     }
 }
 
@@ -296,6 +321,21 @@ mod tests {
         check_summaries("1 record");
         burst(3);
         assert_eq!(client.suppressed_records(), 8, "calls after closing are refused instead");
+    }
+
+    #[test]
+    fn severities_are_limited_apart_and_fatal_is_not_limited() {
+        let client = open("site.rate_max=1/s");
+        let calls = [Severity::Info, Severity::Error, Severity::Fatal].map(|it| [it; 2]);
+        for severity in calls.as_flattened() {
+            crate::log!(client, *severity, "macro {}", severity.name()).unwrap();
+        }
+        assert_eq!(texts(&client), ["macro INFO", "macro ERROR", "macro FATAL", "macro FATAL"]);
+        for severity in calls.as_flattened() {
+            client.log_with(*severity, severity.name(), &[("template", b"{}")]).unwrap();
+        }
+        assert_eq!(texts(&client), ["INFO", "ERROR", "FATAL", "FATAL"]);
+        assert_eq!(client.suppressed_records(), 4);
     }
 
     #[test]

@@ -13,8 +13,9 @@
 //!
 //! The attribute `span` has the names of the spans, outermost first, joined by colons. If a field
 //! name repeats, the event's value wins, then the innermost span's. Events that `tracing-log`
-//! bridges from `log` keep their original target. Spans below the client's level contribute neither
-//! their names nor their fields.
+//! bridges from `log` keep their original target. A span contributes its name and fields only to
+//! records that go where its own level would go. With `level=info&recorder=debug`, a DEBUG span
+//! appears in the flight recorder's records, but not in INFO records.
 
 mod fields;
 mod level;
@@ -30,7 +31,7 @@ use tracing_subscriber::registry::{LookupSpan, SpanRef};
 
 use crate::client::Client;
 use crate::client::facade::TARGET;
-use crate::client::facade::adapter::{Adapter, Site};
+use crate::client::facade::adapter::{Adapter, Admission, Site};
 use crate::client::facade::scratch::Scratch;
 use crate::client::facade::tracing::fields::{Fields, Origin};
 use crate::record::{Severity, value};
@@ -104,13 +105,14 @@ impl Layer {
         self.with_filter(filter)
     }
 
-    fn is_visible<S: for<'a> LookupSpan<'a>>(&self, span: &SpanRef<'_, S>) -> bool {
+    /// Returns whether any record may include `span`.
+    fn is_enabled<S: for<'a> LookupSpan<'a>>(&self, span: &SpanRef<'_, S>) -> bool {
         self.adapter.is_enabled_for(severity(*span.metadata().level()), site(span.metadata()))
     }
 
     /// Stores `values` in the span's extensions, replacing earlier values of the same name.
     fn store<S: for<'a> LookupSpan<'a>>(&self, span: Option<SpanRef<'_, S>>, values: &Record<'_>) {
-        let Some(span) = span.filter(|span| self.is_visible(span)) else { return };
+        let Some(span) = span.filter(|span| self.is_enabled(span)) else { return };
         let sends_types = self.adapter.client.sends_types();
         let scratch = &mut Scratch { sends_types, ..Scratch::default() };
         // Values are formatted before the extensions are locked, because formatting can log or read
@@ -123,11 +125,20 @@ impl Layer {
         extensions.replace(SpanFields(scratch.attributes.fields().as_bytes().into()));
     }
 
-    fn add_spans<S: for<'a> LookupSpan<'a>>(&self, scratch: &mut Scratch, inner: &SpanRef<'_, S>) {
-        let mut visible = inner.scope().filter(|span| self.is_visible(span)).peekable();
+    fn add_spans<S: for<'a> LookupSpan<'a>>(
+        &self,
+        scratch: &mut Scratch,
+        admission: Admission,
+        inner: &SpanRef<'_, S>,
+    ) {
+        let is_visible = |span: &SpanRef<'_, S>| {
+            let metadata = span.metadata();
+            self.adapter.shows_span(admission, severity(*metadata.level()), site(metadata))
+        };
+        let mut visible = inner.scope().filter(is_visible).peekable();
         if visible.peek().is_some() && !scratch.has(self.span_attribute) {
             let names = fmt::from_fn(|f| {
-                let spans = inner.scope().from_root().filter(|span| self.is_visible(span));
+                let spans = inner.scope().from_root().filter(is_visible);
                 spans.enumerate().try_for_each(|(at, span)| {
                     f.write_str(if at == 0 { "" } else { ":" })?;
                     f.write_str(span.name())
@@ -178,7 +189,8 @@ where
         let metadata = event.metadata();
         // The real target of a bridged event is among its fields.
         let site = (metadata.name() != BRIDGED).then(|| site(metadata));
-        self.adapter.log(self.adapter.admit(severity(*metadata.level()), site), |scratch| {
+        let Some(admission) = self.adapter.admit(severity(*metadata.level()), site) else { return };
+        self.adapter.log(Some(admission), |scratch| {
             let origin = match metadata.name() {
                 BRIDGED => Origin::Bridged { sends_location: self.adapter.sends_location },
                 _ => Origin::Event,
@@ -194,7 +206,7 @@ where
             scratch.is_detached = !event.is_contextual()
                 && (event.is_root() || event.parent() != context.current_span().id());
             if let Some(innermost) = context.event_span(event) {
-                self.add_spans(scratch, &innermost);
+                self.add_spans(scratch, admission, &innermost);
             }
         });
     }
