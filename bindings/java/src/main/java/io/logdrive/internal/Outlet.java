@@ -63,9 +63,18 @@ public final class Outlet {
     return logger.needsOrigin();
   }
 
-  /** Applies the directives and the rate limit. Returns the outlet for this one event, or null. */
-  public Outlet admit(Severity severity, String loggerName, String template) {
-    Logger admitted = logger.admit(severity, loggerName, template);
+  /**
+   * Applies the directives and the rate limit. Returns the outlet for this one event, or null.
+   *
+   * @param isMasked whether the template may hold data that the application removes from the text.
+   *     The report of suppressed records then names the call site by the template's hash.
+   */
+  public Outlet admit(Severity severity, String loggerName, String template, boolean isMasked) {
+    String site = template;
+    if (isMasked && template != null) {
+      site = needsOrigin() ? "#" + Integer.toHexString(template.hashCode()) : null;
+    }
+    Logger admitted = logger.admit(severity, loggerName, site);
     return admitted == null ? null : admitted == logger ? this : new Outlet(this, admitted);
   }
 
@@ -205,11 +214,22 @@ public final class Outlet {
     try {
       StringWriter trace = new StringWriter();
       thrown.printStackTrace(new PrintWriter(trace, true));
-      exception(attributes, thrown.getClass().getName(), thrown.getMessage(), trace.toString());
+      String printed = trace.toString();
+      exception(attributes, thrown.getClass().getName(), printedMessage(thrown, printed), printed);
     } catch (Throwable defect) {
       Texts.rethrowIfFatal(defect);
       attributes.put("exception.type", thrown.getClass().getName());
     }
+  }
+
+  /** A throwable can mask its message in {@code getLocalizedMessage} or {@code toString}. */
+  private static String printedMessage(Throwable thrown, String trace) {
+    for (String message : new String[] {thrown.getMessage(), thrown.getLocalizedMessage()}) {
+      if (message != null && trace.contains(message)) {
+        return message;
+      }
+    }
+    return null;
   }
 
   /** The names are those of OpenTelemetry's conventions. */

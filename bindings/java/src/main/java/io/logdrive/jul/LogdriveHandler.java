@@ -186,7 +186,8 @@ public final class LogdriveHandler extends Handler {
       return;
     }
     Severity severity = severity(record.getLevel());
-    open = open.admit(severity, record.getLoggerName(), record.getMessage());
+    Formatter formatter = getFormatter();
+    open = open.admit(severity, record.getLoggerName(), record.getMessage(), formatter != null);
     if (open == null) {
       return;
     }
@@ -196,7 +197,6 @@ public final class LogdriveHandler extends Handler {
       if (jboss != null && !isAutoFlushed) {
         isAutoFlushed = true;
       }
-      Formatter formatter = getFormatter();
       Code code =
           formatter == null
               ? open.log(severity, null, text(record, jboss), describe(record, jboss, time, open, buffer.attributes))

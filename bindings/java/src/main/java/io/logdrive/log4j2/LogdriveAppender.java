@@ -28,9 +28,6 @@ import org.apache.logging.log4j.core.time.Instant;
 import org.apache.logging.log4j.message.MapMessage;
 import org.apache.logging.log4j.message.Message;
 import org.apache.logging.log4j.message.ObjectMessage;
-import org.apache.logging.log4j.message.ParameterizedMessage;
-import org.apache.logging.log4j.message.ReusableMessage;
-import org.apache.logging.log4j.message.SimpleMessage;
 
 /**
  * A Log4j 2 appender. It copies each event on the calling thread, so reusable events are safe.
@@ -81,12 +78,13 @@ public final class LogdriveAppender extends AbstractAppender {
   @Override
   public void append(LogEvent event) {
     Severity severity = severity(event.getLevel());
-    String template = manager.outlet.needsOrigin() ? template(event.getMessage()) : null;
-    Outlet outlet = manager.outlet.admit(severity, event.getLoggerName(), template);
+    Layout<? extends Serializable> layout = getLayout();
+    String template = manager.outlet.needsOrigin() ? Messages.template(event.getMessage()) : null;
+    boolean isMasked = template != null && (layout != null || Messages.isMasked(event.getMessage()));
+    Outlet outlet = manager.outlet.admit(severity, event.getLoggerName(), template, isMasked);
     if (outlet == null) {
       return;
     }
-    Layout<? extends Serializable> layout = getLayout();
     Object keyValue = mdcKey == null ? null : event.getContextData().getValue(mdcKey);
     String key = keyValue == null ? null : Texts.of(keyValue);
     Instant instant = event.getInstant();
@@ -94,7 +92,7 @@ public final class LogdriveAppender extends AbstractAppender {
     Code code;
     try (EventBuffer buffer = outlet.buffer(time)) {
       if (layout == null) {
-        CharSequence text = text(event.getMessage(), buffer.text);
+        CharSequence text = Messages.text(event.getMessage(), buffer.text);
         code = outlet.log(severity, key, text, describe(event, time, outlet, buffer));
       } else {
         code = outlet.log(severity, key, layout.toByteArray(event), buffer.attributes);
@@ -128,32 +126,6 @@ public final class LogdriveAppender extends AbstractAppender {
     return isStopped;
   }
 
-  /** The format of most other messages is their text, which names no call site. */
-  private static String template(Message message) {
-    boolean isText = message instanceof SimpleMessage || message instanceof ParameterizedMessage;
-    return isText || message instanceof ReusableMessage ? message.getFormat() : null;
-  }
-
-  private static CharSequence text(Message message, StringBuilder buffer) {
-    try {
-      // Other classes may override getFormattedMessage, for example to mask data, but not formatTo.
-      if (message instanceof ReusableMessage) {
-        ((ReusableMessage) message).formatTo(buffer);
-        return buffer;
-      }
-      if (message.getClass() == ParameterizedMessage.class) {
-        ((ParameterizedMessage) message).formatTo(buffer);
-        return buffer;
-      }
-      return message.getFormattedMessage();
-    } catch (Throwable thrown) {
-      Object[] parameters = message.getParameters();
-      // The object that was logged in place of a text.
-      boolean isOne = parameters != null && parameters.length == 1 && parameters[0] != null;
-      return Texts.named(isOne ? parameters[0] : message, thrown);
-    }
-  }
-
   private static Severity severity(Level level) {
     int number = level.intLevel();
     if (number <= Level.FATAL.intLevel()) {
@@ -168,21 +140,13 @@ public final class LogdriveAppender extends AbstractAppender {
     return number <= Level.DEBUG.intLevel() ? Severity.DEBUG : Severity.TRACE;
   }
 
-  private static int parameterCount(Message message) {
-    if (message instanceof ReusableMessage) {
-      return ((ReusableMessage) message).getParameterCount();
-    }
-    Object[] parameters = message.getParameters();
-    return parameters == null ? 0 : parameters.length;
-  }
-
   private Attributes describe(LogEvent event, long time, Outlet outlet, EventBuffer buffer) {
     Attributes attributes = buffer.attributes;
     attributes.put("logger", event.getLoggerName()).put("thread", event.getThreadName());
     Message message = event.getMessage();
     // Of an object the format is its text, made once more.
-    if (outlet.sendsTemplates() && !(message instanceof ObjectMessage)) {
-      Outlet.template(attributes, message.getFormat(), parameterCount(message));
+    if (outlet.sendsTemplates() && !(message instanceof ObjectMessage) && !Messages.isMasked(message)) {
+      Outlet.template(attributes, message.getFormat(), Messages.parameterCount(message));
     }
     Outlet.time(attributes, time);
     Level level = event.getLevel();
@@ -200,8 +164,8 @@ public final class LogdriveAppender extends AbstractAppender {
     if (event.getContextStack() != null && event.getContextStack().getDepth() > 0) {
       attributes.put("ndc", event.getContextStack().asList().toString());
     }
-    if (event.getMessage() instanceof MapMessage) {
-      ((MapMessage<?, ?>) event.getMessage()).forEach((name, value) -> attributes.put(name, value));
+    if (message instanceof MapMessage && !Messages.isMasked(message)) {
+      ((MapMessage<?, ?>) message).forEach((name, value) -> attributes.put(name, value));
     }
     Marker marker = event.getMarker();
     if (marker != null) {

@@ -23,7 +23,7 @@ public class LogdriveAccessAppender<E> extends LogdriveAppenderBase<E> {
 
   @Override
   Code log(Outlet open, E event) {
-    if (open.admit(Severity.INFO, null, null) == null) {
+    if (open.admit(Severity.INFO, null, null, false) == null) {
       return Code.OK;
     }
     try (EventBuffer buffer = open.buffer(0)) {

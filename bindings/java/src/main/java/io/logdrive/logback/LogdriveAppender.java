@@ -4,6 +4,8 @@ import ch.qos.logback.classic.Level;
 import ch.qos.logback.classic.LoggerContext;
 import ch.qos.logback.classic.spi.ILoggingEvent;
 import ch.qos.logback.classic.spi.IThrowableProxy;
+import ch.qos.logback.classic.spi.LoggingEvent;
+import ch.qos.logback.classic.spi.LoggingEventVO;
 import ch.qos.logback.classic.spi.ThrowableProxyUtil;
 import io.logdrive.Attributes;
 import io.logdrive.Code;
@@ -61,7 +63,8 @@ public class LogdriveAppender extends LogdriveAppenderBase<ILoggingEvent> {
   @Override
   Code log(Outlet outlet, ILoggingEvent event) {
     Severity severity = severity(event.getLevel());
-    Outlet open = outlet.admit(severity, event.getLoggerName(), event.getMessage());
+    boolean isMasked = encoder != null || isOfApplication(event);
+    Outlet open = outlet.admit(severity, event.getLoggerName(), event.getMessage(), isMasked);
     if (open == null) {
       return Code.OK;
     }
@@ -73,6 +76,11 @@ public class LogdriveAppender extends LogdriveAppenderBase<ILoggingEvent> {
           ? open.log(severity, key, event.getFormattedMessage(), describe(event, time, open, buffer.attributes))
           : open.log(severity, key, encoder.encode(event), buffer.attributes);
     }
+  }
+
+  /** An application's own event class can mask the formatted message, but not the template. */
+  private static boolean isOfApplication(ILoggingEvent event) {
+    return event.getClass() != LoggingEvent.class && event.getClass() != LoggingEventVO.class;
   }
 
   @SuppressWarnings("deprecation")
@@ -100,7 +108,7 @@ public class LogdriveAppender extends LogdriveAppenderBase<ILoggingEvent> {
 
   private Attributes describe(ILoggingEvent event, long time, Outlet outlet, Attributes attributes) {
     attributes.put("logger", event.getLoggerName()).put("thread", event.getThreadName());
-    if (outlet.sendsTemplates() && event.getArgumentArray() != null) {
+    if (outlet.sendsTemplates() && event.getArgumentArray() != null && !isOfApplication(event)) {
       Outlet.template(attributes, event.getMessage(), event.getArgumentArray().length);
     }
     Outlet.time(attributes, time);

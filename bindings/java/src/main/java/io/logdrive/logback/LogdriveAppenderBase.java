@@ -1,16 +1,20 @@
 package io.logdrive.logback;
 
+import ch.qos.logback.core.Context;
 import ch.qos.logback.core.CoreConstants;
 import ch.qos.logback.core.Layout;
 import ch.qos.logback.core.UnsynchronizedAppenderBase;
 import ch.qos.logback.core.encoder.Encoder;
 import ch.qos.logback.core.encoder.LayoutWrappingEncoder;
+import ch.qos.logback.core.status.Status;
 import io.logdrive.Code;
 import io.logdrive.internal.FrameworkLevels;
 import io.logdrive.internal.Outlet;
 import io.logdrive.internal.Texts;
 import java.nio.charset.StandardCharsets;
+import java.util.Collections;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -23,6 +27,7 @@ import java.util.regex.Pattern;
  */
 public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase<E> {
   private static final Pattern UNDEFINED = Pattern.compile("[\\w.-]+" + CoreConstants.UNDEFINED_PROPERTY_SUFFIX);
+  private static final Pattern ENCODER = Pattern.compile("encoder|layout", Pattern.CASE_INSENSITIVE);
 
   Encoder<E> encoder;
 
@@ -32,7 +37,33 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
   private boolean failFast;
   private volatile Outlet outlet;
 
+  /** The last status before Logback began to configure this appender. */
+  private Status statusBefore;
+
   LogdriveAppenderBase() {}
+
+  @Override
+  public void setContext(Context context) {
+    super.setContext(context);
+    List<Status> statuses = statuses();
+    statusBefore = statuses.isEmpty() ? null : statuses.get(statuses.size() - 1);
+  }
+
+  private List<Status> statuses() {
+    return getStatusManager() == null ? Collections.emptyList() : getStatusManager().getCopyOfStatusList();
+  }
+
+  /** Logback reports a nested component that it cannot create only as a status. */
+  private boolean hasEncoderFailed() {
+    List<Status> statuses = statuses();
+    for (Status status : statuses.subList(statuses.lastIndexOf(statusBefore) + 1, statuses.size())) {
+      boolean isError = status.getLevel() == Status.ERROR && status.getOrigin() != this;
+      if (isError && ENCODER.matcher(String.valueOf(status.getMessage())).find()) {
+        return true;
+      }
+    }
+    return false;
+  }
 
   /** Sets the destination URL. Defaults to {@code LOGDRIVE_URL}. */
   public void setUrl(String url) {
@@ -83,6 +114,10 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
     // Logback 1.2 made encoders return bytes.
     if (!hasMethod(Encoder.class, "headerBytes")) {
       refuse("logdrive needs Logback 1.2 or newer; upgrade logback-core and logback-classic", null);
+      return;
+    }
+    if (encoder == null && hasEncoderFailed()) {
+      refuse("its <encoder> or <layout> could not be created, and events might not be masked without it", null);
       return;
     }
     warnOfUndefined(url);

@@ -88,4 +88,20 @@ class EveryVersionTest {
     assertEquals(List.of("Grüße, card ************1111"), receiver.texts());
     assertFalse(receiver.record("card").contains("4111111111111111"));
   }
+
+  @ParameterizedTest
+  @ValueSource(
+      strings = {
+        "<layout class='shop.AbsentLayout'/>", "<encoder class='shop.Absent'/>", "<encoder class='java.lang.Object'/>"
+      })
+  void nothingIsSentWithoutTheEncoderThatWasAskedFor(String settings) throws Exception {
+    configure(settings);
+    logger.info("card {}", "4111111111111111");
+    assertFalse(context.getLogger("ROOT").getAppender("drive").isStarted());
+    context.reset();
+    configure("");
+    logger.info("an earlier failure does not matter");
+    context.reset();
+    assertEquals(List.of("an earlier failure does not matter"), receiver.texts());
+  }
 }

@@ -1,0 +1,110 @@
+package io.logdrive.log4j2;
+
+import io.logdrive.internal.Texts;
+import java.lang.reflect.Method;
+import java.util.Arrays;
+import java.util.List;
+import org.apache.logging.log4j.message.Message;
+import org.apache.logging.log4j.message.ParameterizedMessage;
+import org.apache.logging.log4j.message.ReusableMessage;
+import org.apache.logging.log4j.message.SimpleMessage;
+import org.apache.logging.log4j.util.StringBuilderFormattable;
+
+/**
+ * Reads Log4j's messages. An application can mask data by overriding any method that makes a
+ * message's text, so the text comes from that method, and the raw parts of such a message stay hidden.
+ */
+final class Messages {
+  private static final String LOG4J_PACKAGE = Message.class.getName().replace("message.Message", "");
+
+  private static final List<String> TEXT_METHODS =
+      Arrays.asList("getFormattedMessage", "formatTo", "asString", "appendMap");
+
+  // The values are JDK objects, because others would retain this class loader.
+  private static final ClassValue<Boolean> IS_MASKED =
+      new ClassValue<Boolean>() {
+        @Override
+        protected Boolean computeValue(Class<?> type) {
+          boolean overrides = false;
+          for (; type != null && !isOfLog4j(type); type = type.getSuperclass()) {
+            for (String name : TEXT_METHODS) {
+              overrides |= declares(type, name);
+            }
+          }
+          // A message that does not extend one of Log4j's has chosen its parts itself.
+          return overrides && type != null;
+        }
+      };
+
+  private static final ClassValue<Boolean> USES_FORMAT_TO =
+      new ClassValue<Boolean>() {
+        @Override
+        protected Boolean computeValue(Class<?> type) {
+          boolean isFormattable = StringBuilderFormattable.class.isAssignableFrom(type);
+          for (; type != null && !isOfLog4j(type); type = type.getSuperclass()) {
+            if (isFormattable && declares(type, "formatTo")) {
+              return true;
+            }
+            if (declares(type, "getFormattedMessage")) {
+              return false;
+            }
+          }
+          // For these, it allocates nothing.
+          return type == ParameterizedMessage.class || type != null && ReusableMessage.class.isAssignableFrom(type);
+        }
+      };
+
+  private Messages() {}
+
+  private static boolean isOfLog4j(Class<?> type) {
+    return type.getName().startsWith(LOG4J_PACKAGE);
+  }
+
+  private static boolean declares(Class<?> type, String name) {
+    try {
+      for (Method method : type.getDeclaredMethods()) {
+        if (method.getName().equals(name)) {
+          return true;
+        }
+      }
+      return false;
+    } catch (SecurityException | LinkageError unknown) {
+      return true;
+    }
+  }
+
+  /** Whether the message's format and fields may hold data that its text hides. */
+  static boolean isMasked(Message message) {
+    return message != null && IS_MASKED.get(message.getClass());
+  }
+
+  /** Returns the format, or null if it is only the message's text, which names no call site. */
+  static String template(Message message) {
+    boolean isText = message instanceof SimpleMessage || message instanceof ParameterizedMessage;
+    return isText || message instanceof ReusableMessage ? message.getFormat() : null;
+  }
+
+  /** Returns the message's text, which may be {@code buffer}. */
+  static CharSequence text(Message message, StringBuilder buffer) {
+    try {
+      if (USES_FORMAT_TO.get(message.getClass())) {
+        ((StringBuilderFormattable) message).formatTo(buffer);
+        return buffer;
+      }
+      return message.getFormattedMessage();
+    } catch (Throwable thrown) {
+      Object[] parameters = message.getParameters();
+      // The object that was logged in place of a text.
+      boolean isOne = parameters != null && parameters.length == 1 && parameters[0] != null;
+      return Texts.named(isOne ? parameters[0] : message, thrown);
+    }
+  }
+
+  static int parameterCount(Message message) {
+    if (message instanceof ReusableMessage) {
+      return ((ReusableMessage) message).getParameterCount();
+    }
+    Object[] parameters = message.getParameters();
+    return parameters == null ? 0 : parameters.length;
+  }
+}
