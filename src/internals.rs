@@ -9,6 +9,9 @@ pub mod cli {
 }
 
 pub mod client {
+    pub use crate::client::Start;
+    pub use crate::client::lifecycle::lease::Lease;
+
     pub mod levels {
         pub use crate::client::logger::levels::Thresholds;
         pub use crate::client::logger::route::Route;
@@ -157,16 +160,7 @@ pub mod sys {
     pub mod mapping {
         pub use crate::sys::mapping::Mapping;
     }
-    pub mod sanitizers {
-        pub use crate::sys::sanitizers::{call_host, exempt, exempt_block};
-    }
     pub mod set_once {
         pub use crate::sys::set_once::SetOnce;
-    }
-    pub mod signal_stack {
-        pub use crate::sys::signal_stack::with_room;
-    }
-    pub mod valgrind {
-        pub use crate::sys::valgrind::{Allocator, keep_reachable};
     }
 }

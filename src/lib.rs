@@ -150,6 +150,7 @@ pub mod internals;
 #[cfg(any(feature = "log", feature = "tracing", feature = "slog"))]
 pub use client::facade;
 pub use client::flush::FlushReport;
+pub use client::health::{DestinationHealth, Problem};
 pub use client::logger::Logger;
 pub use client::logger::context::{Context, Scope};
 pub use client::to_value::{Bytes, ToValue, ValueWriter};

@@ -63,6 +63,7 @@ const UNSAFE_IN: &[&str] = &[
     "src/ring/raw.rs",
     "bindings/c/",
     "bindings/java/native/",
+    "tests/end_to_end/exit.rs",
     "tests/end_to_end/signals.rs",
     "tests/fork.rs",
     "tests/privileged.rs",

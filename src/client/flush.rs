@@ -8,7 +8,7 @@ use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use crate::pipeline::stop::FlushRequest;
+use crate::pipeline::flush::FlushRequest;
 use crate::primitives::clock::Clock;
 use crate::primitives::error::{Code, Error};
 use crate::primitives::ids::Moment;
@@ -49,7 +49,7 @@ pub(super) fn dropped(stats: &Snapshot) -> u64 {
 /// The losses that a client's flushes have already reported in this process, and the asynchronous
 /// flushes that are still pending.
 #[derive(Default)]
-pub(super) struct Flushes {
+pub(crate) struct Flushes {
     /// The running totals of dropped and refused records as of the last flush that returned a
     /// report. The next report contains only the increase.
     reported: Mutex<FlushReport>,
@@ -68,7 +68,7 @@ struct Pending {
 
 impl Pending {
     fn is_over(&self) -> bool {
-        self.request.wait(Duration::ZERO)
+        self.request.is_complete()
             || self.request.is_final()
             || self.clock.moment().since(self.start) >= self.timeout
     }
@@ -83,11 +83,7 @@ impl Future for Completion {
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<bool> {
         *self.0.waker.lock() = Some(context.waker().clone());
-        if self.0.is_over() {
-            Poll::Ready(self.0.request.wait(Duration::ZERO))
-        } else {
-            Poll::Pending
-        }
+        if self.0.is_over() { Poll::Ready(self.0.request.is_complete()) } else { Poll::Pending }
     }
 }
 
@@ -135,6 +131,6 @@ fn complete(pending: &Mutex<Vec<Weak<Pending>>>) {
         over.iter().filter_map(|flush| flush.waker.lock().take()).for_each(Waker::wake);
         // Requests complete in order.
         let Some(oldest) = waiting.first() else { return };
-        oldest.request.wait(TIMER_RESOLUTION);
+        oldest.request.wait_for_change(TIMER_RESOLUTION);
     }
 }

@@ -1,14 +1,15 @@
 //! The application-facing API. [`Client`] opens, flushes and closes a pipeline.
 //!
-//! Log calls are in `logger`, the macros in `statement`, and fork handling in `fork_chain`. A log
-//! call writes to the calling thread's ring; this module never handles batches, spools or
+//! Log calls are in `logger`, the macros in `statement`, and start, fork and exit in `lifecycle`.
+//! A log call writes to the calling thread's ring; this module never handles batches, spools or
 //! protocols.
 
 mod capture;
 #[cfg(any(feature = "log", feature = "tracing", feature = "slog"))]
 pub mod facade;
 pub(crate) mod flush;
-mod fork_chain;
+pub(crate) mod health;
+pub(crate) mod lifecycle;
 pub(crate) mod logger;
 mod macros;
 pub(crate) mod site;
@@ -23,13 +24,18 @@ pub use capture::LoggedRecord;
 
 use crate::client::capture::Capture;
 use crate::client::flush::FlushReport;
-use crate::client::fork_chain::{ForkChain, ProcessState};
+use crate::client::health::DestinationHealth;
+use crate::client::lifecycle::exit;
+use crate::client::lifecycle::fork_chain::ForkChain;
+use crate::client::lifecycle::lease::Lease;
+use crate::client::lifecycle::process::ProcessState;
 use crate::client::logger::Logger;
 use crate::client::logger::shared::LoggerCore;
-use crate::config::{Builder, Config, Control};
+use crate::config::{Builder, Config, Control, MAIN_DESTINATION};
+use crate::pipeline;
 use crate::pipeline::StartError;
+use crate::pipeline::flush::{FlushRequest, Occasion};
 use crate::pipeline::source::RecordSource;
-use crate::pipeline::stop::FlushRequest;
 use crate::pipeline::telemetry::Telemetry;
 use crate::primitives::error::{Code, Error};
 use crate::primitives::ids::StreamId;
@@ -46,10 +52,10 @@ const FIRST_STREAM: StreamId = StreamId(0);
 
 /// A handle to a running client. Thread-safe and cheap to clone.
 ///
-/// It dereferences to the [`Logger`] for the topic in its URL. Dropping the last clone closes it,
-/// waiting up to `close.deadline`. A client that is still open at a normal exit, such as one in a
-/// `static`, is flushed for up to two seconds. The next process with the same `name` delivers any
-/// remaining records.
+/// It dereferences to the [`Logger`] for the topic in its URL. Dropping the last clone closes it. A
+/// client that is still open at a normal exit, such as one in a `static`, is flushed then. Both
+/// wait as `close.deadline` says, and the next process with the same `name` delivers any remaining
+/// records.
 ///
 /// A forked child can keep using the client. Its first record creates its own files and threads.
 #[derive(Clone)]
@@ -66,6 +72,25 @@ struct ClientInner {
     /// filters when the client's level changes. It is registered only once.
     #[cfg(feature = "tracing")]
     is_watched: std::sync::atomic::AtomicBool,
+}
+
+/// When a client creates its files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Start {
+    /// When it is opened.
+    Now,
+    /// At its first record. A server that opens a client and then only forks workers thus has no
+    /// files or threads itself. Opening still checks the options and directories.
+    Lazy,
+}
+
+/// Adds `count` to the entry for `reason` in a list that omits zero counts.
+fn add_count(counts: &mut Vec<(&'static str, u64)>, reason: &'static str, count: u64) {
+    match counts.iter_mut().find(|(known, _)| *known == reason) {
+        Some((_, known)) => *known += count,
+        None if count > 0 => counts.push((reason, count)),
+        None => {}
+    }
 }
 
 fn start_error(error: StartError) -> Error {
@@ -131,29 +156,51 @@ impl Client {
 
     /// Like [`Client::open`], with an explicit configuration. Does not read the environment.
     pub fn start(config: &Config) -> Result<Self, Error> {
-        let settings = config.settings()?;
-        if !settings.client.is_in_memory {
-            ForkChain::check_dirs(&settings).map_err(start_error)?;
-        }
-        Self::start_probed(config)
+        Self::start_as(config, Start::Now)
     }
 
-    /// Like [`Client::start`], for a configuration that has passed [`Client::probe`]. It does not
-    /// check the directories again, so it succeeds even if the process has since dropped its
-    /// privileges and lost access to one.
+    /// Like [`Client::start`], and `start` says when the client creates its files.
     ///
     /// # Errors
     ///
     /// As for [`Client::start`].
     #[doc(hidden)]
-    pub fn start_probed(config: &Config) -> Result<Self, Error> {
+    pub fn start_as(config: &Config, start: Start) -> Result<Self, Error> {
         let settings = Arc::new(config.settings()?);
         if settings.client.is_in_memory {
             let (fork_chain, arena) = ForkChain::without_pipeline(settings).map_err(start_error)?;
             return Ok(Self::over(fork_chain, Some(Consumer::new(arena))));
         }
-        let fork_chain = ForkChain::start(settings, Vec::new()).map_err(start_error)?;
-        Ok(Self::over(fork_chain, None))
+        // A pipeline that starts later skips this check, because buffering in memory is better
+        // than not logging at all.
+        pipeline::check_dirs(&settings).map_err(start_error)?;
+        let fork_chain = match start {
+            Start::Now => ForkChain::start(settings, Vec::new()),
+            Start::Lazy => pipeline::probe(&settings).map(|()| ForkChain::unstarted(settings)),
+        };
+        Ok(Self::over(fork_chain.map_err(start_error)?, None))
+    }
+
+    /// For the adapters of logging frameworks: shares the client that has an equal configuration
+    /// and room for `stream`, or else opens one. A `memory://` client is never shared.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::start`] and [`Client::stream`].
+    #[doc(hidden)]
+    pub fn lease(config: &Config, start: Start, stream: Option<&str>) -> Result<Lease, Error> {
+        Lease::take(config, start, stream)
+    }
+
+    /// Creates the files of a client that was opened lazily, and starts recovering the records of
+    /// earlier processes.
+    ///
+    /// # Errors
+    ///
+    /// `Io` as for [`Client::start`], or `Closed`.
+    #[doc(hidden)]
+    pub fn start_now(&self) -> Result<(), Error> {
+        self.fork_chain().start_now()
     }
 
     /// Like [`Client::start`], but also delivers the records of `others`, the sidecar's inputs.
@@ -166,15 +213,18 @@ impl Client {
     ) -> Result<Self, Error> {
         let mut settings = config.settings()?;
         settings.spool.memory_bytes_max = Some(0);
-        let started = ForkChain::check_dirs(&settings)
+        let started = pipeline::check_dirs(&settings)
             .and_then(|()| ForkChain::start(Arc::new(settings), others));
         Ok(Self::over(started.map_err(start_error)?, None))
     }
 
     fn over(fork_chain: ForkChain, capture: Option<Consumer>) -> Self {
         let core = Arc::new_cyclic(|core: &Weak<LoggerCore>| {
-            LoggerCore::new(fork_chain.controlling(core.clone()))
+            LoggerCore::new(fork_chain.belonging_to(core.clone()))
         });
+        if capture.is_none() {
+            exit::register(&Arc::downgrade(&core));
+        }
         let logger = Logger::new(core.clone(), FIRST_STREAM);
         // A `logdrive level` override that is already in force applies from the first call.
         logger.level_override();
@@ -190,21 +240,6 @@ impl Client {
         Self { shared: Arc::new(shared), logger }
     }
 
-    /// For bindings that start a client lazily: checks that [`Client::start`] would succeed. It
-    /// creates and removes an empty slot directory, and starts no thread.
-    ///
-    /// # Errors
-    ///
-    /// As for [`Client::start`].
-    #[doc(hidden)]
-    pub fn probe(config: &Config) -> Result<(), Error> {
-        let settings = config.settings()?;
-        if settings.client.is_in_memory {
-            return Ok(());
-        }
-        ForkChain::probe(&settings).map_err(start_error)
-    }
-
     /// Returns the logger for another stream (Kafka topic). Takes a lock, so keep the result.
     ///
     /// # Errors
@@ -212,13 +247,11 @@ impl Client {
     /// `InvalidArgument` for an invalid topic name, or `TooManyStreams` beyond 64.
     pub fn stream(&self, name: &str) -> Result<Logger, Error> {
         Self::check_stream_name(name)?;
-        let core = &self.shared.core;
-        let process = core.fork_chain().process_for_record().ok_or(Error::from(Code::Starting))?;
-        let stream = process.stream(name).ok_or(Error::from(Code::TooManyStreams))?;
-        Ok(Logger::new(core.clone(), stream))
+        let stream = self.fork_chain().stream(name).ok_or(Error::from(Code::TooManyStreams))?;
+        Ok(Logger::new(self.shared.core.clone(), stream))
     }
 
-    /// For bindings that start a client lazily: checks that [`Client::stream`] would accept `name`.
+    /// Checks that [`Client::stream`] would accept `name`.
     ///
     /// # Errors
     ///
@@ -241,7 +274,7 @@ impl Client {
     ///
     /// `DeadlineExceeded` on timeout, with the connection errors. The records remain in the spool.
     pub fn flush(&self, deadline: Duration) -> Result<(), Error> {
-        self.flush_in_steps(deadline, deadline, || true)
+        self.flush_interruptibly(deadline, || true)
     }
 
     /// Like [`Client::flush`], and also reports whether records were dropped or refused.
@@ -264,7 +297,7 @@ impl Client {
     pub async fn flush_async(&self, deadline: Duration) -> Result<FlushReport, Error> {
         let before = self.reported_losses();
         if let (Some(process), Some(request)) = (self.process(), self.request_flush()) {
-            let clock = *self.shared.core.fork_chain().clock();
+            let clock = *self.fork_chain().clock();
             if !process.flushes.watch(request, clock, deadline)?.await {
                 return Err(self.timeout_error());
             }
@@ -272,31 +305,49 @@ impl Client {
         Ok(self.report_losses_since(before))
     }
 
-    /// Like [`Client::flush`], but calls `go_on` after every `step` and stops if it returns false.
-    /// Bindings use it to handle signals during a long wait.
+    /// Like [`Client::flush`], but calls `go_on` every few milliseconds and stops if it returns
+    /// false. Bindings use it to handle signals during a long wait.
     ///
     /// # Errors
     ///
     /// As for [`Client::flush`], including when `go_on` stops the wait.
     #[doc(hidden)]
-    pub fn flush_in_steps(
+    pub fn flush_interruptibly(
         &self,
         deadline: Duration,
-        step: Duration,
         mut go_on: impl FnMut() -> bool,
     ) -> Result<(), Error> {
-        let Some(request) = self.request_flush() else { return Ok(()) };
-        let mut rest = deadline;
-        loop {
-            let patience = rest.min(step);
-            if request.wait(patience) {
-                return Ok(());
-            }
-            rest -= patience;
-            if rest.is_zero() || request.is_final() || !go_on() {
-                return Err(self.timeout_error());
-            }
+        let request = self.request_flush();
+        if request.is_none_or(|request| request.wait(Occasion::Timeout(deadline), &mut go_on)) {
+            return Ok(());
         }
+        Err(self.timeout_error())
+    }
+
+    /// The flush of a logging framework: waits for each destination only while it makes progress.
+    /// An outage delays at most one call. `go_on` is as for [`Client::flush_interruptibly`].
+    ///
+    /// Returns false if records remain in a spool.
+    #[doc(hidden)]
+    pub fn flush_unless_stalled(&self, mut go_on: impl FnMut() -> bool) -> bool {
+        self.request_flush().is_none_or(|request| request.wait(Occasion::Framework, &mut go_on))
+    }
+
+    /// For a framework that may abort after a FATAL record: waits up to `timeout` for the network
+    /// destinations, but at most once in ten seconds. `flush_on` covers the local outputs.
+    #[doc(hidden)]
+    pub fn flush_before_abort(&self, timeout: Duration) {
+        if let Some(flusher) = self.fork_chain().running().and_then(ProcessState::flusher) {
+            flusher.flush_before_abort(timeout);
+        }
+    }
+
+    /// Flushes all clients of the process as a normal exit does, and issues their final warnings.
+    /// This is for a runtime that must see those warnings, or that ends without exit handlers.
+    /// Repeated calls share one time limit. `go_on` is as for [`Client::flush_interruptibly`].
+    #[doc(hidden)]
+    pub fn flush_all_at_exit(mut go_on: impl FnMut() -> bool) {
+        exit::flush_all(&mut go_on);
     }
 
     /// For language bindings that implement their own `flush_checked`: returns the total numbers of
@@ -304,7 +355,8 @@ impl Client {
     /// Afterwards, pass it to `report_losses_since` to get the number of new losses.
     #[doc(hidden)]
     pub fn reported_losses(&self) -> FlushReport {
-        self.process().map(|process| process.flushes.reported()).unwrap_or_default()
+        let first = self.fork_chain().processes().next();
+        first.map(|process| process.flushes.reported()).unwrap_or_default()
     }
 
     /// For language bindings: returns how many records were dropped or refused beyond the totals in
@@ -312,12 +364,14 @@ impl Client {
     /// losses so far as reported, so that later flushes do not report them again.
     #[doc(hidden)]
     pub fn report_losses_since(&self, before: FlushReport) -> FlushReport {
-        let stats = self.stats();
-        let additional =
-            self.all_telemetry().iter().skip(1).map(|it| flush::dropped(&it.read())).sum::<u64>();
-        let dropped = flush::dropped(&stats) + additional;
-        let refused = stats.refused_total();
-        if let Some(process) = self.process() {
+        let mut dropped = 0;
+        let mut refused = self.fork_chain().refused_without_pipeline().iter().map(|it| it.1).sum();
+        for telemetry in self.fork_chain().processes().flat_map(ProcessState::all_telemetry) {
+            let stats = telemetry.read();
+            dropped += flush::dropped(&stats);
+            refused += stats.refused_total();
+        }
+        if let Some(process) = self.fork_chain().processes().next() {
             process.flushes.set_reported(FlushReport { dropped, refused });
         }
         FlushReport {
@@ -339,18 +393,42 @@ impl Client {
     pub fn stats(&self) -> Snapshot {
         let snapshot = self.process().and_then(|process| Some(process.pipeline()?.snapshot()));
         let mut snapshot = snapshot.unwrap_or_default();
-        let refused = self.shared.core.fork_chain().refused_without_process();
-        if refused > 0 {
-            snapshot.refused.push(("starting", refused));
+        for (reason, count) in self.fork_chain().refused_without_pipeline() {
+            add_count(&mut snapshot.refused, reason.name(), count);
         }
         snapshot
+    }
+
+    /// Returns the statistics and problems of each destination, the one in the client's URL first.
+    /// Takes a lock and allocates.
+    ///
+    /// ```
+    /// # let log = logdrive::Client::for_tests()?;
+    /// for destination in log.health() {
+    ///     for problem in &destination.problems {
+    ///         eprintln!("{}: {}", destination.name, problem.message);
+    ///     }
+    /// }
+    /// # Ok::<(), logdrive::Error>(())
+    /// ```
+    pub fn health(&self) -> Vec<DestinationHealth> {
+        let roles = self.fork_chain().settings().destinations.iter().flat_map(|it| &it.role);
+        let additional = roles.skip(1).map(|role| role.name.as_str());
+        let mut telemetry = self.all_telemetry().into_iter();
+        let mut all = Vec::new();
+        for name in std::iter::once(MAIN_DESTINATION).chain(additional) {
+            let health = telemetry.next().map(|telemetry| telemetry.health());
+            all.push(DestinationHealth::new(name, health.unwrap_or_default()));
+        }
+        all[0].stats = self.stats();
+        all
     }
 
     /// Like [`Client::stats`], for an additional destination. `name` is the `NAME` in the option
     /// `destination.NAME` that configured it. Refused calls are counted only in [`Client::stats`].
     /// Returns `None` for an unknown name.
     pub fn destination_stats(&self, name: &str) -> Option<Snapshot> {
-        let destinations = &self.shared.core.fork_chain().settings().destinations;
+        let destinations = &self.fork_chain().settings().destinations;
         let mut additional = destinations.iter().skip(1).filter_map(|it| it.role.as_ref());
         let index = additional.find(|role| role.name == name)?.index;
         let snapshot =
@@ -371,11 +449,14 @@ impl Client {
         let Some(capture) = &self.shared.capture else { return Vec::new() };
         // A `memory://` client has no background thread to do this.
         self.process().inspect(|process| process.registry().maintain_rate_limit());
-        let redact = self.shared.core.fork_chain().settings().batch.redact.as_deref();
+        let redact = self.fork_chain().settings().batch.redact.as_deref();
         capture.take(redact, self.sends_types())
     }
 
     /// Stops accepting records on all clones, flushes, and releases threads and shared memory.
+    ///
+    /// Returns the final statistics of the main destination. Their `dropped` and `damaged` counts
+    /// cover all destinations, so check them to learn whether anything was lost.
     ///
     /// A thread that is stuck on an unresponsive disk is abandoned about ten seconds after the
     /// deadline. Its spool then stays locked until the process exits.
@@ -383,21 +464,60 @@ impl Client {
     /// # Errors
     ///
     /// `DeadlineExceeded` if records remain. The next process with the same `name` delivers them.
-    /// `Io` if the client has several destinations and any of them has dropped records. With one,
-    /// the returned statistics show the losses.
     pub fn close(self, deadline: Duration) -> Result<Snapshot, Error> {
-        if !self.shared.core.fork_chain().stop(deadline) {
+        self.close_within(Some(deadline))
+    }
+
+    /// Like [`Client::close`], and waits as dropping the client does: up to `close.deadline`, and
+    /// unless that option is set, for a local output as long as it makes progress.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::close`].
+    pub fn close_default(self) -> Result<Snapshot, Error> {
+        self.close_within(None)
+    }
+
+    /// For bindings whose result has no statistics: like [`Client::close`], or without a `deadline`
+    /// like [`Client::close_default`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::close`], or `Io` if any destination has dropped accepted records.
+    #[doc(hidden)]
+    pub fn close_checked(self, deadline: Option<Duration>) -> Result<(), Error> {
+        match flush::dropped(&self.close_within(deadline)?) {
+            0 => Ok(()),
+            count => Err(Error::new(Code::Io, format!("dropped {}", records(count)))),
+        }
+    }
+
+    fn close_within(self, deadline: Option<Duration>) -> Result<Snapshot, Error> {
+        if !self.fork_chain().stop(deadline) {
             return Err(self.timeout_error());
         }
-        let destinations = self.all_telemetry();
-        for telemetry in destinations.iter().filter(|_| destinations.len() > 1) {
-            let count = flush::dropped(&telemetry.read());
-            if count > 0 {
-                let loss = format!("dropped {}", records(count));
-                return Err(Error::new(Code::Io, telemetry.settings().labelled(&loss)));
+        let mut stats = self.stats();
+        stats.sender.dropped.clear();
+        stats.sender.damaged = 0;
+        for telemetry in self.fork_chain().processes().flat_map(ProcessState::all_telemetry) {
+            let sender = telemetry.read().sender;
+            stats.sender.damaged += sender.damaged;
+            for (reason, count) in sender.dropped {
+                add_count(&mut stats.sender.dropped, reason, count);
             }
         }
-        Ok(self.stats())
+        Ok(stats)
+    }
+
+    /// Returns whether this client or a clone of it has been closed.
+    pub fn is_closed(&self) -> bool {
+        self.fork_chain().is_closed()
+    }
+
+    /// Returns whether `other` is a clone of this client.
+    #[doc(hidden)]
+    pub fn is_same(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.shared, &other.shared)
     }
 
     /// Continues under a new instance ID, as a forked child does.
@@ -414,7 +534,7 @@ impl Client {
     ///
     /// `Closed`, or `Starting` if the new files cannot be created. The ID is then unchanged.
     pub fn renew_identity(&self) -> Result<(), Error> {
-        self.shared.core.fork_chain().renew().map_err(Error::from)
+        self.fork_chain().renew().map_err(Error::from)
     }
 
     /// Returns the `DeadlineExceeded` error for a flush or close that has timed out. Its message
@@ -443,14 +563,14 @@ impl Client {
     }
 
     /// Returns the main destination's statistics and problems.
-    pub(crate) fn health(&self) -> Health {
+    pub(crate) fn main_health(&self) -> Health {
         self.telemetry().map(|telemetry| telemetry.health()).unwrap_or_default()
     }
 
     /// Returns the `close.deadline` option.
     #[cfg(any(feature = "log", feature = "tracing", feature = "slog"))]
     pub(crate) fn close_deadline(&self) -> Duration {
-        self.shared.core.fork_chain().settings().client.close_deadline
+        self.fork_chain().settings().client.close_deadline
     }
 
     /// Sets the minimum severity for all loggers that no rule of the option `level` matches.
@@ -463,24 +583,11 @@ impl Client {
     pub fn take_warnings(&self) -> Vec<Warning> {
         let Some(telemetry) = self.telemetry() else { return Vec::new() };
         if self.process().is_some_and(|process| !process.registry().arena().is_closed()) {
-            self.warn(Check::Periodic);
+            for destination in self.all_telemetry() {
+                destination.warn(Check::Periodic);
+            }
         }
         telemetry.warnings.take()
-    }
-
-    /// For language bindings that flush the client when their runtime shuts down. Issues the final
-    /// warnings, and keeps the library's exit handler from waiting a second time. `is_flushed` says
-    /// whether the binding's flush succeeded.
-    #[doc(hidden)]
-    pub fn finish_exit_flush(&self, is_flushed: bool) {
-        if let Some(process) = self.process() {
-            if is_flushed {
-                process.mark_exit_flushed()
-            } else {
-                process.skip_exit_flush()
-            }
-            self.warn(Check::Final { has_backlog: !is_flushed });
-        }
     }
 
     /// Disables loss reports for records refused for these `reasons`, for a caller that retries
@@ -494,17 +601,6 @@ impl Client {
         }
     }
 
-    /// For language bindings to call at exit, after they have flushed the client successfully.
-    /// Waits up to `deadline` for orphaned spools to be delivered, and warns if records remain.
-    #[doc(hidden)]
-    pub fn recover_at_exit(&self, deadline: Duration) {
-        let recovery =
-            self.process().and_then(|process| Some(process.pipeline()?.request_recovery()));
-        if let Some(recovery) = recovery {
-            self.warn(Check::Final { has_backlog: !recovery.wait(deadline) });
-        }
-    }
-
     pub(crate) fn telemetry(&self) -> Option<Telemetry> {
         Some(self.process()?.pipeline()?.telemetry())
     }
@@ -512,22 +608,20 @@ impl Client {
     /// Returns a handle to the statistics and warnings of each destination. The destination in the
     /// client's URL comes first.
     pub(crate) fn all_telemetry(&self) -> Vec<Telemetry> {
-        self.process()
-            .and_then(|process| Some(process.pipeline()?.all_telemetry()))
-            .unwrap_or_default()
-    }
-
-    fn warn(&self, check: Check) {
-        self.all_telemetry().iter().for_each(|telemetry| telemetry.warn(check));
+        self.process().map(ProcessState::all_telemetry).unwrap_or_default()
     }
 
     fn request_flush(&self) -> Option<FlushRequest> {
-        Some(self.process()?.pipeline()?.request_flush())
+        Some(self.process()?.flusher()?.request())
     }
 
-    /// Returns this process's state, or `None` in a forked child that has not logged.
+    /// Returns this process's state, or `None` if the client has not started in it.
     fn process(&self) -> Option<&ProcessState> {
-        self.shared.core.fork_chain().process()
+        self.fork_chain().process()
+    }
+
+    fn fork_chain(&self) -> &ForkChain {
+        self.shared.core.fork_chain()
     }
 }
 
@@ -542,17 +636,14 @@ impl std::ops::Deref for Client {
 
 impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Client")
-            .field("topic", &self.shared.core.fork_chain().settings().topic)
-            .finish()
+        f.debug_struct("Client").field("topic", &self.fork_chain().settings().topic).finish()
     }
 }
 
 impl Drop for ClientInner {
     fn drop(&mut self) {
-        let fork_chain = self.core.fork_chain();
         // Undelivered records stay in the spool, and a warning says so.
-        let _stored = fork_chain.stop(fork_chain.settings().client.close_deadline);
+        let _stored = self.core.fork_chain().stop(None);
     }
 }
 

@@ -119,6 +119,10 @@ pub(super) fn attributes(text: &str) -> impl Iterator<Item = (&str, &str)> + Clo
     pairs.map(|(name, value)| (name.trim(), value.trim()))
 }
 
+pub(super) const SEVERITY: Kind =
+    Kind::Choice(&["trace", "debug", "info", "warn", "error", "fatal"]);
+
+/// An error triggers the flight recorder, so it cannot be recorded.
 pub(super) const RECORDED: Kind = Kind::Choice(&["trace", "debug", "info", "warn"]);
 
 pub(super) const REDACT: Kind =

@@ -9,7 +9,7 @@ use crate::config::option::{DESTINATION_PREFIX, OptionSpec};
 
 pub(super) const NAME_BYTES_MAX: usize = 32;
 /// The name by which messages refer to the main destination, the one in the client's URL.
-pub(super) const MAIN: &str = "main";
+pub(crate) const MAIN: &str = "main";
 
 /// The option groups in `table.rs` whose values an additional destination inherits from the main
 /// one.

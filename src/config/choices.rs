@@ -207,13 +207,14 @@ impl Value for Compression {
 }
 
 impl Value for Severity {
-    fn parse(text: &str, _: &Kind) -> Option<Self> {
-        // An error triggers the flight recorder, so it cannot be recorded.
-        text.trim().parse().ok().filter(|severity| *severity < Severity::Error)
+    fn parse(text: &str, kind: &Kind) -> Option<Self> {
+        let Kind::Choice(allowed) = kind else { return None };
+        let severity: Self = text.trim().parse().ok()?;
+        allowed.iter().any(|name| name.eq_ignore_ascii_case(severity.name())).then_some(severity)
     }
 
     fn is_unset(text: &str) -> bool {
-        text.is_empty() || is_word(text, "off")
+        text.is_empty() || is_word(text, "off") || is_word(text, "0")
     }
 }
 

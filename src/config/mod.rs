@@ -71,6 +71,7 @@ pub use crate::config::value::{Accepts, Kind, OptionValue};
 use crate::primitives::ids::DESTINATIONS_MAX;
 use crate::record::Severity;
 
+pub(crate) use crate::config::additional::MAIN as MAIN_DESTINATION;
 pub(crate) use crate::config::endpoint::Api;
 pub(crate) use crate::config::headers::{HeaderTemplate, SecretSource};
 use crate::config::table::Groups;
@@ -266,6 +267,13 @@ impl Config {
         self.groups.client.warning_sink = WarningSink::Polled(Callback::new(move |()| notify()));
     }
 
+    /// Makes `flush_on_signal` leave SIGSEGV alone. This is meant for the binding of a runtime that
+    /// raises it in normal operation, as the JVM does.
+    #[doc(hidden)]
+    pub fn expect_sigsegv(&mut self) {
+        self.groups.client.is_sigsegv_routine = true;
+    }
+
     /// Adapts the configuration for a `logdrive` subcommand. It turns off the client's warnings,
     /// because subcommands report delivery problems themselves, and ignores `logdrive level` and
     /// any additional destinations from the environment.
@@ -280,6 +288,9 @@ impl Config {
             ));
         }
         client.warnings = false;
+        client.is_command = true;
+        // The severities are those of other programs' records.
+        client.flush_on = None;
         // A raised level would discard input that the command reports as shipped.
         client.control = Control::Off;
         self.ignore_environment_destinations();
@@ -401,6 +412,9 @@ impl Config {
         };
         let wins = self.try_claim(spec.name, source);
         self.record_override(spec, value, wins)?;
+        // These two have another meaning at their default.
+        self.groups.client.is_close_deadline_set |= spec.name == "close.deadline";
+        self.groups.ring.is_full_set |= spec.name == "ring.full";
         if wins { self.groups.set(spec, value) } else { Groups::default().set(spec, value) }
     }
 

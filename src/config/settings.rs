@@ -16,6 +16,7 @@ use crate::config::target::Target;
 use crate::outputs::session;
 use crate::outputs::session::Connect;
 use crate::primitives::event::EventCallback;
+use crate::primitives::warning::WarningSink;
 use crate::record::Severity;
 use crate::transport::host;
 
@@ -116,15 +117,35 @@ impl Settings {
         })
     }
 
-    /// Returns the settings for this client in a forked child. Standard output and standard error
-    /// are identified again, because the child may have redirected them.
-    pub(crate) fn for_forked_child(self: &Arc<Self>) -> Arc<Self> {
+    /// Returns whether one client can serve both this configuration and `other`. Bindings that poll
+    /// for warnings may differ in how they are notified.
+    pub(crate) fn is_interchangeable_with(&self, other: &Self) -> bool {
+        let is_polled = |it: &Self| matches!(it.client.warning_sink, WarningSink::Polled(_));
+        if is_polled(self) && is_polled(other) {
+            return self.without_warning_sink() == other.without_warning_sink();
+        }
+        self == other
+    }
+
+    fn without_warning_sink(&self) -> Self {
+        let mut settings = self.clone();
+        settings.client.warning_sink = WarningSink::Stderr;
+        for destination in &mut settings.destinations {
+            *destination = Arc::new(destination.without_warning_sink());
+        }
+        settings
+    }
+
+    /// Returns the settings for a pipeline that starts after the client was opened, as in a forked
+    /// child. Standard output and standard error are identified again, because they may have been
+    /// redirected.
+    pub(crate) fn with_current_streams(self: &Arc<Self>) -> Arc<Self> {
         if self.local.stream.is_none() && self.destinations.is_empty() {
             return self.clone();
         }
         let mut settings = Self::clone(self);
         settings.local.stream = self.local.stream.map(|stream| stream.identify_again());
-        settings.destinations.iter_mut().for_each(|it| *it = it.for_forked_child());
+        settings.destinations.iter_mut().for_each(|it| *it = it.with_current_streams());
         settings.into()
     }
 
@@ -156,6 +177,11 @@ impl Settings {
     pub fn acknowledgement_deadline(&self) -> Duration {
         let default = self.target.scheme.acknowledgement_deadline;
         self.session.acknowledgement_deadline.unwrap_or(default)
+    }
+
+    /// Returns whether any destination is a file or a standard stream.
+    pub(crate) fn has_local_output(&self) -> bool {
+        self.local.place.is_some() || self.destinations.iter().any(|it| it.has_local_output())
     }
 
     /// Returns whether any destination sends attributes with their types, rather than as strings.

@@ -9,8 +9,8 @@ use std::time::Duration;
 use crate::batch::Codec;
 use crate::config::accepted::{
     self, ATTRIBUTES, CLIENT_ID, COMMAND, DIRECTIVES, HOSTS, HTTP_HEADERS, HTTP_PATH, HTTP_QUERY,
-    NAME, PLACES, PROXY, RATE, RECORDED, REDACT, SASL_EXTENSIONS, SERVER_NAME, TOPIC, USERNAME,
-    VARIABLE, ZOOKEEPER_PATH, bytes, choice, count, duration, micros, range,
+    NAME, PLACES, PROXY, RATE, RECORDED, REDACT, SASL_EXTENSIONS, SERVER_NAME, SEVERITY, TOPIC,
+    USERNAME, VARIABLE, ZOOKEEPER_PATH, bytes, choice, count, duration, micros, range,
 };
 use crate::config::choices::{
     Compression, Console, Control, Discovery, Format, RingFull, SYNCS, SaslMechanism, SpoolFull,
@@ -56,9 +56,17 @@ options! {
         /// When the process follows `logdrive level`: from its first record (`lazy`), from opening,
         /// which then starts its threads (`eager`), or never.
         control: Control = ("control", "lazy", choice(Control::NAMES));
-        /// How long closing waits for acknowledgements, including those of recovered records.
-        /// Undelivered records stay in the spool for the next process with this `name`.
+        /// How long closing and exit wait for delivery. Unless it is set, a local output gets as
+        /// long as it makes progress, and exit waits 2 s for the network. Undelivered records stay
+        /// in the spool for the next process with this `name`.
         close_deadline: Duration = ("close.deadline", "5s", duration(0, 3_600_000));
+        /// A call of this severity or above returns once the files and standard streams have its
+        /// record. It does not wait for the network, or for an output that fails or is stalled.
+        /// `off` disables it.
+        flush_on: Option<Severity> = ("flush_on", "fatal", Accepts::or_unset(SEVERITY, "off"));
+        /// On SIGSEGV, SIGABRT, SIGTERM and SIGINT, writes the accepted records to the files and
+        /// standard streams, and then runs the handler that was installed when the client opened.
+        flush_on_signal: bool = ("flush_on_signal", "false", Accepts::of(Kind::Flag));
         /// Reports outages, lost records and reduced crash safety to the application, at most once
         /// a minute per cause. See docs/sdk.md for each language's channel.
         warnings: bool = ("warnings", "true", Accepts::of(Kind::Flag));
@@ -72,6 +80,12 @@ options! {
         ignored_variables: Vec<String> = Vec::new();
         /// Whether the URL is `memory://`.
         is_in_memory: bool = false;
+        /// Whether `close.deadline` is set, rather than left at its default.
+        is_close_deadline_set: bool = false;
+        /// Whether the client belongs to a `logdrive` subcommand.
+        is_command: bool = false;
+        /// Whether the language runtime raises and handles SIGSEGV in normal operation.
+        is_sigsegv_routine: bool = false;
     }
 
     /// The rings that log calls write to, all in one file, the arena.
@@ -91,7 +105,8 @@ options! {
         /// of ring capacity refuses none: threads beyond that share one locked ring.
         threads_max: u32 = ("ring.threads_max", "4096", count(1, 65_536));
         /// Backpressure policy of a log call when the rings are full: `refuse` returns `RING_FULL`
-        /// immediately, `block` waits up to `ring.full_deadline`.
+        /// immediately, `block` waits up to `ring.full_deadline`. Unless it is set, the adapters of
+        /// logging frameworks wait while the batcher makes progress.
         full: RingFull = ("ring.full", "refuse", choice(RingFull::NAMES));
         /// How long a log call waits with `ring.full=block` before it refuses the record.
         full_deadline: Duration = ("ring.full_deadline", "1s", duration(1, 3_600_000));
@@ -114,6 +129,10 @@ options! {
         /// Size of each thread's buffer in the flight recorder. The default keeps at least 1,000
         /// records with four numbers.
         recorder_bytes: u64 = ("recorder.bytes", "80KiB", bytes(64 * KIB, 16 * MIB));
+    }
+    and {
+        /// Whether `ring.full` is set, rather than left at its default.
+        is_full_set: bool = false;
     }
 
     /// How records are drained from the rings, encoded and compressed.

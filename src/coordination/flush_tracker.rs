@@ -2,16 +2,21 @@
 //!
 //! A caller makes a request. The batcher commits everything accepted before it and records the last
 //! batch. The request completes once the sender has resolved that batch and all earlier ones, that
-//! is, once each is acknowledged or counted as lost. Log calls never use this module.
+//! is, once each is acknowledged or counted as lost.
+//!
+//! Callers take no lock, so that they can wait in a signal handler.
 //!
 //! A relay instead waits for individual batches, so that one blocked batch does not delay the
 //! responses to other producers. It registers a watcher, which is called only on progress.
 
 use std::collections::{BTreeSet, VecDeque};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::sys::mutex::{Condvar, Mutex};
+use crate::primitives::clock;
+use crate::primitives::ids::Moment;
+use crate::sys::event_count::EventCount;
+use crate::sys::mutex::Mutex;
 
 /// The maximum number of pending flush requests that are tracked individually. At this limit, a new
 /// request replaces the newest entry. The replaced request then completes only when the new one
@@ -22,12 +27,29 @@ const SERVED_MAX: usize = 1024;
 /// lost.
 pub(crate) type Watcher = Box<dyn Fn() + Send + Sync>;
 
+/// Whether a destination takes records, as far as its sender knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum OutputState {
+    Working,
+    /// A write to a local output has been blocked for seconds.
+    Blocked,
+    /// Writes to a local output fail, or all servers are unreachable.
+    Failing,
+}
+
 /// The progress of flush requests and batches, shared by callers, the batcher and the sender.
 #[derive(Default)]
 pub(crate) struct FlushTracker {
     requested: AtomicU64,
+    /// The ID of the latest flush request whose records are all acknowledged or counted as lost.
+    completed: AtomicU64,
+    /// Whether the background threads have stopped, so that waiting is pointless.
+    is_closed: AtomicBool,
+    /// The number of records delivered so far, including those of adopted spools.
+    progress: AtomicU64,
+    output_state: AtomicU8,
     state: Mutex<State>,
-    changed: Condvar,
+    changed: EventCount,
     watcher: Option<Watcher>,
 }
 
@@ -37,10 +59,6 @@ struct State {
     /// the spool. Each entry is a request ID and the number of the last batch to wait for, or
     /// `None` if there is no such batch.
     served: VecDeque<(u64, Option<u64>)>,
-    /// The ID of the latest flush request whose records are all acknowledged or counted as lost.
-    completed: u64,
-    /// Whether the background threads have stopped, so that waiting is pointless.
-    is_closed: bool,
     /// The batch number up to which every batch is acknowledged or counted as lost.
     resolved_through: Option<u64>,
     /// The number of the last batch that the sender has read from the spool. A batch up to this
@@ -87,24 +105,58 @@ impl FlushTracker {
     /// stopped. Pending flushes succeed only if `is_resolved` is true, which means that all records
     /// were acknowledged or counted as lost.
     pub(crate) fn close(&self, is_resolved: bool) {
-        let mut state = self.state.lock();
-        state.is_closed = true;
         if is_resolved {
-            state.completed = u64::MAX;
+            // Release: pairs with `is_complete`.
+            self.completed.store(u64::MAX, Ordering::Release);
         }
+        // Release: pairs with `is_closed`, and publishes `completed`.
+        self.is_closed.store(true, Ordering::Release);
         self.changed.notify_all();
     }
 
     pub(crate) fn is_closed(&self) -> bool {
-        self.state.lock().is_closed
+        // Acquire: pairs with `close`.
+        self.is_closed.load(Ordering::Acquire)
+    }
+
+    /// Returns whether the background threads have stopped and left undelivered records.
+    pub(crate) fn has_left_records(&self) -> bool {
+        self.is_closed() && !self.is_complete(u64::MAX)
+    }
+
+    /// Returns whether every record accepted before the flush `request` is acknowledged or counted
+    /// as lost.
+    pub(crate) fn is_complete(&self, request: u64) -> bool {
+        // Acquire: pairs with `complete`, so the statistics include the flush's records.
+        self.completed.load(Ordering::Acquire) >= request
     }
 
     fn complete(&self, state: &mut State) {
         let resolved = state.resolved_through;
         while let Some((request, _)) = state.served.pop_front_if(|(_, last)| *last <= resolved) {
-            state.completed = state.completed.max(request);
+            // Release: pairs with `is_complete`.
+            self.completed.fetch_max(request, Ordering::Release);
         }
         self.changed.notify_all();
+    }
+
+    /// Publishes what a waiting caller needs to tell a slow destination from a stalled one.
+    /// `delivered` is the number of records delivered so far.
+    pub(crate) fn set_progress(&self, delivered: u64, state: OutputState) {
+        // Relaxed, both: they only bound waits.
+        self.progress.store(delivered, Ordering::Relaxed);
+        self.output_state.store(state as u8, Ordering::Relaxed);
+    }
+
+    pub(crate) fn progress(&self) -> u64 {
+        // Relaxed: see `set_progress`.
+        self.progress.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn output_state(&self) -> OutputState {
+        let states = [OutputState::Working, OutputState::Blocked, OutputState::Failing];
+        // Relaxed: see `set_progress`.
+        states[usize::from(self.output_state.load(Ordering::Relaxed))]
     }
 
     /// Publishes the sender's progress, and completes the flushes that were waiting for it.
@@ -169,18 +221,36 @@ impl FlushTracker {
     /// Waits until every batch up to the number `batch` is acknowledged or counted as lost. Returns
     /// false on timeout.
     pub(crate) fn wait_through(&self, batch: u64, deadline: Duration) -> bool {
-        let is_pending = |state: &mut State| state.resolved_through < Some(batch);
-        let state = self.state.lock();
-        let mut state = self.changed.wait_timeout_while(state, deadline, is_pending);
-        !is_pending(&mut state)
+        let is_resolved = || self.resolved() >= Some(batch);
+        self.wait_until(deadline, is_resolved);
+        is_resolved()
     }
 
     /// Waits until every record accepted before the flush `request` is acknowledged or counted as
     /// lost. Returns false if `deadline` passes or the background threads stop before that.
     pub(crate) fn wait(&self, request: u64, deadline: Duration) -> bool {
-        let is_pending = |state: &mut State| state.completed < request && !state.is_closed;
-        self.changed.wait_timeout_while(self.state.lock(), deadline, is_pending).completed
-            >= request
+        self.wait_until(deadline, || self.is_over(request));
+        self.is_complete(request)
+    }
+
+    /// Like [`FlushTracker::wait`], but may return early.
+    pub(crate) fn wait_for_change(&self, request: u64, timeout: Duration) {
+        self.changed.wait_unless(timeout, || self.is_over(request));
+    }
+
+    fn is_over(&self, request: u64) -> bool {
+        self.is_complete(request) || self.is_closed()
+    }
+
+    fn wait_until(&self, deadline: Duration, is_done: impl Fn() -> bool) {
+        let start = Moment(clock::monotonic_nanos());
+        while !is_done() {
+            let rest = deadline.saturating_sub(Moment(clock::monotonic_nanos()).since(start));
+            if rest.is_zero() {
+                return;
+            }
+            self.changed.wait_unless(rest, &is_done);
+        }
     }
 }
 

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering, fence};
 use std::sync::{MutexGuard, OnceLock};
 use std::thread::{self, Thread};
 
@@ -99,6 +99,7 @@ pub(crate) struct Mailbox {
     scans_finished: AtomicU64,
     /// The thread that adopts orphans.
     adopter: OnceLock<Thread>,
+    is_spool_blocking: AtomicBool,
     /// The number of bytes that the sender should evict from adopted spools to stay within the
     /// quota.
     overdraft_bytes: AtomicU64,
@@ -150,6 +151,7 @@ impl Mailbox {
             scans_requested: AtomicU64::new(0),
             scans_finished: AtomicU64::new(0),
             adopter: OnceLock::new(),
+            is_spool_blocking: AtomicBool::new(false),
             overdraft_bytes: AtomicU64::new(0),
             adopted_slots: AtomicUsize::new(0),
             parking: Mutex::default(),
@@ -216,6 +218,27 @@ impl Mailbox {
     /// Registers the calling thread as the one that adopts orphans.
     pub(crate) fn set_adopter(&self) {
         self.adopter.get_or_init(thread::current);
+        // SeqCst: see `wake_batcher`.
+        fence(Ordering::SeqCst);
+    }
+
+    /// Wakes the batcher, which runs on the thread that adopts orphans. Async-signal-safe.
+    pub(crate) fn wake_batcher(&self) {
+        // SeqCst: pairs with the fence in `set_adopter`. Either the thread is registered, or it
+        // will see the caller's earlier stores.
+        fence(Ordering::SeqCst);
+        self.wake_adopter();
+    }
+
+    /// Notes whether the spool is so full that only delivery can make room in it.
+    pub(crate) fn set_spool_blocking(&self, is_blocking: bool) {
+        // Relaxed: the flag only bounds a wait.
+        self.is_spool_blocking.store(is_blocking, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_spool_blocking(&self) -> bool {
+        // Relaxed: see `set_spool_blocking`.
+        self.is_spool_blocking.load(Ordering::Relaxed)
     }
 
     pub(crate) fn wake_adopter(&self) {

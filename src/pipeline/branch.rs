@@ -30,6 +30,7 @@ pub(super) struct Prepared {
     encoders: Vec<Encoder>,
 }
 
+#[derive(Clone)]
 pub(super) struct Branch {
     pub(super) telemetry: Telemetry,
     pub(super) threads: Arc<Threads>,

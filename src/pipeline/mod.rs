@@ -28,9 +28,9 @@ use crate::batch::LevelError;
 use crate::config::Settings;
 use crate::pipeline::branch::{Branch, Prepared};
 use crate::pipeline::control::Controlled;
-use crate::pipeline::recovery_wait::RecoveryWaiter;
+use crate::pipeline::flush::Flusher;
 use crate::pipeline::source::{RecordSource, Rings};
-use crate::pipeline::stop::{FlushRequest, Stopping, StoppingDestination};
+use crate::pipeline::stop::{Stopping, StoppingDestination};
 use crate::pipeline::telemetry::Telemetry;
 use crate::pipeline::warnings::Warnings;
 use crate::primitives::clock::Clock;
@@ -57,14 +57,14 @@ pub(crate) mod control;
 mod crash_report;
 mod durability;
 pub(crate) mod encode;
-pub(crate) mod exit;
+pub(crate) mod flush;
 mod headroom;
 mod linger;
 mod mapping;
 pub(crate) mod orphan;
 pub(crate) mod prepare;
 mod reclaim;
-pub(crate) mod recovery_wait;
+mod recovery_wait;
 mod refusals;
 pub(crate) mod relay;
 pub(crate) mod source;
@@ -247,34 +247,20 @@ impl Pipeline {
         !self.branches[0].threads.are_unstarted()
     }
 
-    /// Asks all destinations to commit what was accepted so far. The caller can wait on the result
-    /// without holding the pipeline's lock.
-    pub(crate) fn request_flush(&self) -> FlushRequest {
-        let mut request = FlushRequest::new(self.branches[0].telemetry.shared.clock);
-        for Branch { telemetry, threads } in &self.branches {
-            if self.registry.arena().has_rings() {
-                // If the threads cannot be started, the flush times out.
-                let _tried_again = threads.start();
-            } else if threads.are_unstarted() {
-                continue;
-            }
-            request.add(&telemetry.shared.flush_tracker);
-            threads.wake_batcher();
-        }
-        request
+    /// Creates the handle through which callers flush the pipeline without holding its lock.
+    pub(crate) fn flusher(&self) -> Arc<Flusher> {
+        Flusher::new(self.branches[0].telemetry.shared.clock, &self.branches)
     }
 
     /// Requests a scan for orphans, such as child processes that have exited since the last scan.
-    /// Returns a handle for waiting until their records are delivered.
-    pub(crate) fn request_recovery(&self) -> RecoveryWaiter {
-        let mut destinations = Vec::new();
+    /// It starts the threads of a destination that has orphans.
+    pub(crate) fn request_recovery(&self) {
         for Branch { telemetry: Telemetry { shared, .. }, threads } in &self.branches {
-            let is_needed = !threads.are_unstarted()
-                || SlotDirs::of(&shared.settings).has_orphans() && threads.start().is_ok();
+            if threads.are_unstarted() && SlotDirs::of(&shared.settings).has_orphans() {
+                let _stay_stored = threads.start();
+            }
             shared.mailbox.request_scan();
-            destinations.extend(is_needed.then(|| shared.clone()));
         }
-        RecoveryWaiter { destinations }
     }
 
     /// Returns whether all destinations have adopted the orphans found at startup, so that the

@@ -182,7 +182,7 @@ impl Relay {
 
     fn end_threads(&self) {
         self.shared.mailbox.stop_batcher();
-        self.threads.wake_batcher();
+        self.shared.mailbox.wake_batcher();
         self.shared.mailbox.stop_sender();
         self.shared.sender.wake();
     }

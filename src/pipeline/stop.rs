@@ -1,17 +1,14 @@
-//! Flushes, and the shutdown of a pipeline.
+//! The shutdown of a pipeline.
 //!
 //! Nothing here waits with a lock held, so others can flush and read the statistics meanwhile.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use crate::coordination::flush_tracker::FlushTracker;
 use crate::coordination::mailbox::SpoolHandle;
 use crate::pipeline::batcher::Batcher;
-use crate::pipeline::recovery_wait::RecoveryWaiter;
+use crate::pipeline::recovery_wait;
 use crate::pipeline::telemetry::Telemetry;
 use crate::pipeline::threads::{BatcherThread, StoppingThread};
-use crate::primitives::clock::Clock;
 use crate::sender::Sender;
 use crate::spool;
 use crate::stats::monitor::Check;
@@ -20,40 +17,6 @@ use crate::sys::signals;
 /// The time beyond the deadline that a thread gets to finish its current work. A thread that is
 /// still blocked then, as on a hung disk, is abandoned, and keeps its slot until the process exits.
 const GRACE: Duration = Duration::from_secs(10);
-
-/// A pending flush.
-pub(crate) struct FlushRequest {
-    clock: Clock,
-    /// One entry per destination that has something to flush: its tracker, and the request ID that
-    /// the tracker returned.
-    parts: Vec<(Arc<FlushTracker>, u64)>,
-}
-
-impl FlushRequest {
-    pub(super) fn new(clock: Clock) -> Self {
-        Self { clock, parts: Vec::new() }
-    }
-
-    /// Includes one more destination in this flush. Through its `flush_tracker`, the destination is
-    /// asked to commit all records accepted so far. The caller must then wake its batcher.
-    pub(super) fn add(&mut self, flush_tracker: &Arc<FlushTracker>) {
-        self.parts.push((flush_tracker.clone(), flush_tracker.request()));
-    }
-
-    /// Waits until everything accepted before the request is acknowledged or accounted for.
-    /// Returns false if `deadline` passes first.
-    pub(crate) fn wait(&self, deadline: Duration) -> bool {
-        let (clock, start) = (self.clock, self.clock.moment());
-        self.parts.iter().all(|(flush_tracker, number)| {
-            flush_tracker.wait(*number, deadline.saturating_sub(clock.moment().since(start)))
-        })
-    }
-
-    /// Returns whether the pipeline has stopped, so that the result can no longer change.
-    pub(crate) fn is_final(&self) -> bool {
-        self.parts.iter().all(|(flush_tracker, _)| flush_tracker.is_closed())
-    }
-}
 
 /// A pipeline that refuses new records and is about to shut down.
 pub(crate) struct Stopping {
@@ -89,7 +52,7 @@ impl Stopping {
     /// It does not wait for orphaned spools, because the exit handler has already done so. It also
     /// does not wait for the event callback, and sends warnings to standard error, because the
     /// language runtime or the data that the callbacks use may be gone.
-    pub(super) fn finish_at_exit(self, deadline: Duration) {
+    pub(crate) fn finish_at_exit(self, deadline: Duration) {
         self.main.warnings.use_stderr();
         self.end(deadline, false);
     }
@@ -131,14 +94,14 @@ impl Stopping {
         let requests = Vec::from_iter(self.destinations.iter().map(|it| it.request_flush()));
         for (destination, request) in self.destinations.iter_mut().zip(requests) {
             // Without threads, any records stay in the slot.
-            destination.is_resolved = request.map_or(!has_rings, |request| request.wait(rest()));
+            destination.is_resolved = request.map_or(!has_rings, |it| destination.wait(it, rest()));
         }
         for destination in self.destinations.iter_mut().filter(|it| it.is_resolved) {
             if awaits_recovery && destination.runs() && !rest().is_zero() {
-                RecoveryWaiter::wait_for(&destination.telemetry.shared, rest());
+                recovery_wait::wait(&destination.telemetry.shared, rest());
                 // Losses during recovery are reported in new records, which need another flush.
                 destination.is_resolved =
-                    destination.request_flush().is_some_and(|it| it.wait(rest()));
+                    destination.request_flush().is_some_and(|it| destination.wait(it, rest()));
             }
         }
     }
@@ -149,11 +112,18 @@ impl StoppingDestination {
         matches!(self.batcher, StoppingThread::Running(_))
     }
 
-    fn request_flush(&self) -> Option<FlushRequest> {
-        let mut request = self.runs().then(|| FlushRequest::new(self.telemetry.shared.clock))?;
-        request.add(&self.telemetry.shared.flush_tracker);
+    /// Returns the ID of a new flush request, or `None` if the threads have never started.
+    fn request_flush(&self) -> Option<u64> {
+        if !self.runs() {
+            return None;
+        }
+        let request = self.telemetry.shared.flush_tracker.request();
         self.batcher.wake();
         Some(request)
+    }
+
+    fn wait(&self, request: u64, deadline: Duration) -> bool {
+        self.telemetry.shared.flush_tracker.wait(request, deadline)
     }
 
     /// Joins the destination's threads and returns its spool and slot, or `None` if a thread hangs.

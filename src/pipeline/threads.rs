@@ -147,13 +147,6 @@ impl Threads {
         started
     }
 
-    /// Wakes the batcher for a flush or a stop. Log calls do not use this.
-    pub(crate) fn wake_batcher(&self) {
-        if let Some(thread) = &*self.batcher.handle.lock() {
-            thread.unpark();
-        }
-    }
-
     /// Returns whether the threads have yet to be started. That is also the case if an attempt to
     /// start them has failed.
     pub(crate) fn are_unstarted(&self) -> bool {

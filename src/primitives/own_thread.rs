@@ -42,7 +42,6 @@ pub(crate) fn as_ours<T>(body: impl FnOnce() -> T) -> T {
 
 /// Whether the calling thread is marked as logdrive's own, so that the logging adapters must ignore
 /// its records to avoid a feedback loop.
-#[cfg(any(feature = "log", feature = "tracing", feature = "slog"))]
 pub(crate) fn is_ours() -> bool {
     // The value has no destructor, so it stays readable while the thread exits.
     IS_OURS.get()

@@ -8,6 +8,8 @@ use crate::primitives::event::Callback;
 /// success status and an HTML page, which suggests a wrong URL or a login page.
 pub(crate) const WEB_PAGE_WARNING: &str = "the response is a web page, so records that count as \
     delivered may not be stored; check the URL and credentials";
+/// The last failure of a standard stream whose records are dropped because nobody reads them.
+pub(crate) const CLOSED_PIPE: &str = "the reader has closed the pipe";
 
 /// A problem that needs attention. See [`Config::on_warning`](crate::Config::on_warning).
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -462,6 +462,8 @@ impl Sender {
         let is_failing = |topic: &str| blocked.iter().any(|it| it.topic == topic);
         *self.mailbox.topic_loads() = TopicLoads::new(queues, is_failing, !is_outage);
         self.events.emit_receiver_changes(&stats.receivers);
+        let delivered = stats.delivered + stats.unconfirmed + stats.adopted_delivered;
+        self.flush_tracker.set_progress(delivered, self.router.output_state(&stats.receivers));
         self.counters.publish(SenderSnapshot { stats, blocked, taken_at: self.cx.now });
         let own = &mut self.cx.backlog.own().reader;
         let (resolved, indexed) = own.batch_watermarks();

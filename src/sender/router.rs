@@ -1,6 +1,7 @@
 //! The routers, which assign batches to connections or to a local output.
 
 use crate::config::Settings;
+use crate::coordination::flush_tracker::OutputState;
 use crate::outputs::session::{Event, Routing};
 use crate::primitives::ids::{LaneId, Moment};
 use crate::sender::balanced::BalancedRouter;
@@ -61,6 +62,16 @@ impl Router {
     pub(super) fn shut(&mut self, cx: &mut Context) {
         if let Self::Local(router) = self {
             router.shut(cx);
+        }
+    }
+
+    /// Returns whether the destination takes records. `servers` are its current statistics.
+    pub(super) fn output_state(&self, servers: &[ReceiverStats]) -> OutputState {
+        let is_unreachable = |server: &ReceiverStats| !server.is_connected && server.failures > 0;
+        match self {
+            Self::Local(router) => router.output_state(),
+            _ if !servers.is_empty() && servers.iter().all(is_unreachable) => OutputState::Failing,
+            _ => OutputState::Working,
         }
     }
 

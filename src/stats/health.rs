@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use crate::primitives::ids::Moment;
 use crate::primitives::sort::Sort;
-use crate::primitives::warning::WarningKind;
+use crate::primitives::warning::{CLOSED_PIPE, WarningKind};
 use crate::stats::blocked::BlockedQueue;
 use crate::stats::problem::{Problem, ProblemKind};
 use crate::stats::{OBSTACLES_MAX, ReceiverStats, SenderStats, Snapshot};
@@ -228,6 +228,10 @@ impl LossTotal {
     /// records, it includes the server's latest error from `sender`.
     pub(super) fn describe(&self, count: u64, sender: &SenderStats) -> String {
         let Self { kind, reason, .. } = self;
+        let is_pipe_closed = sender.receivers.iter().any(|it| it.last_failure == CLOSED_PIPE);
+        if self.is_rejection() && is_pipe_closed {
+            return format!("{} {} ({reason}): {CLOSED_PIPE}", kind.name(), records(count));
+        }
         let text = format!("{} {} ({reason}): {}", kind.name(), records(count), advice(reason));
         match error_responses(sender).or_else(|| cause(sender)).filter(|_| self.is_rejection()) {
             Some(error) => format!("{text}; last error: {error}"),
@@ -262,9 +266,7 @@ fn advice(reason: &str) -> &'static str {
         "closed" => "the client is closed",
         "reentrant" => "they were logged from inside another log call",
         "invalid" => "a call had an invalid argument or attribute name, or its formatter failed",
-        "starting" => {
-            "a forked child was still starting, or the background threads could not be started"
-        }
+        "starting" => "the client was still starting, or could not create its files or threads",
         _ => "see the client's metrics",
     }
 }

@@ -5,16 +5,29 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::sys::{errno, stderr};
 
-static LAST_HANDLER: OnceLock<fn()> = OnceLock::new();
+static LAST_HANDLER: OnceLock<extern "C" fn()> = OnceLock::new();
+static IS_FINALIZING: AtomicBool = AtomicBool::new(false);
 static WARNS_OF_LATE_RECORDS: AtomicBool = AtomicBool::new(false);
 
-/// An ELF destructor that runs `LAST_HANDLER` at exit. Destructors with a lower priority run later,
-/// and priorities up to 100 are reserved for the system. With priority 100, this one therefore runs
+/// An ELF destructor without a priority. It runs before the C library calls the exit handlers that
+/// this library still has registered, which it does as part of finalizing the library.
+// SAFETY: the section holds pointers to functions without arguments, and this one cannot unwind.
+#[cfg_attr(target_os = "linux", unsafe(link_section = ".fini_array"))]
+#[used]
+static FIRST_DESTRUCTOR: extern "C" fn() = begin_finalizing;
+
+/// An ELF destructor that runs `LAST_HANDLER`. Destructors with a lower priority run later, and
+/// priorities up to 100 are reserved for the system. With priority 100, this one therefore runs
 /// after the exit handlers and destructors of everything that links to this library.
 // SAFETY: the section holds pointers to functions without arguments, and this one cannot unwind.
 #[cfg_attr(target_os = "linux", unsafe(link_section = ".fini_array.00100"))]
 #[used]
-static DESTRUCTOR: extern "C" fn() = run_last_handler;
+static LAST_DESTRUCTOR: extern "C" fn() = run_last_handler;
+
+extern "C" fn begin_finalizing() {
+    // Relaxed: the exiting thread writes and reads it.
+    IS_FINALIZING.store(true, Ordering::Relaxed);
+}
 
 extern "C" fn run_last_handler() {
     if let Some(handler) = LAST_HANDLER.get() {
@@ -22,35 +35,45 @@ extern "C" fn run_last_handler() {
     }
 }
 
-/// Registers `handler` with `atexit`, and `last_handler` to run after all the application's exit
-/// handlers and destructors. Call it once.
+/// Returns whether the exit has reached the finalization of libraries. Depending on the link order,
+/// other libraries have then already destroyed their static data.
+pub(crate) fn is_finalizing() -> bool {
+    // Relaxed: see `begin_finalizing`.
+    IS_FINALIZING.load(Ordering::Relaxed)
+}
+
+/// Registers `handler` with `atexit`. During exit, it then runs as soon as the current exit handler
+/// has returned.
 ///
 /// A failure is ignored, because undelivered records then stay stored for the next process.
-pub(crate) fn register(handler: extern "C" fn(), last_handler: fn()) {
-    // A linker takes only the referenced objects from a static library.
-    std::hint::black_box(&DESTRUCTOR);
-    let _first = LAST_HANDLER.set(last_handler);
+pub(crate) fn register(handler: extern "C" fn()) {
     // SAFETY: the handler cannot unwind, and the C library runs it before unloading its library.
     unsafe { libc::atexit(handler) };
 }
 
-/// Enables the warning that [`warn_refused_after_exit`] prints. The exit handler calls this after
-/// stopping the background threads, which normally issue warnings.
+/// Registers `handler` to run after all the application's exit handlers and destructors. Call it
+/// once.
+pub(crate) fn register_last(handler: extern "C" fn()) {
+    // A linker takes only the referenced objects from a static library.
+    std::hint::black_box([&FIRST_DESTRUCTOR, &LAST_DESTRUCTOR]);
+    let _first = LAST_HANDLER.set(handler);
+}
+
+/// Enables the warning that [`warn_refused_after_exit`] prints. The exit handler calls this before
+/// it stops the background threads, which normally issue warnings.
 pub(crate) fn warn_of_late_records() {
     // Relaxed: publishes nothing.
     WARNS_OF_LATE_RECORDS.store(true, Ordering::Relaxed);
 }
 
-/// Prints a warning for the first record that is refused because the exit handler closed its
-/// client.
+/// Prints a warning for the first record that is refused as closed during exit.
 #[cold]
 pub(crate) fn warn_refused_after_exit() {
     // Relaxed: only elects one thread.
     if WARNS_OF_LATE_RECORDS.swap(false, Ordering::Relaxed) {
         let _errno = errno::save();
         let _no_other_channel = stderr::write(
-            b"logdrive: refused records that were logged after the exit flush; stop the threads \
-              that log before the process exits\n",
+            b"logdrive: refused a record during exit (closed): the client is closed\n",
         );
     }
 }

@@ -13,9 +13,9 @@ use std::mem::MaybeUninit;
 use std::ptr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
-use crate::sys::errno;
 use crate::sys::os::{self, Advice};
 use crate::sys::set_once::SetOnce;
+use crate::sys::{errno, signals};
 
 /// The maximum number of mappings that the SIGBUS handler protects. A fault in any further mapping
 /// is handled as if it were the application's.
@@ -160,8 +160,11 @@ extern "C" fn handle(signal: libc::c_int, info: *mut libc::siginfo_t, context: *
     let is_raised = !os::is_fault(code) && unsafe { (*info).si_pid() == libc::getpid() };
     // Python's faulthandler restores our handler and re-raises the signal. Returning repeats the
     // faulting access, which then arrives here with its address.
-    if !is_raised || !is_any_unreadable() {
-        forward(signal, info, context);
+    if (!is_raised || !is_any_unreadable())
+        && let Some(previous) = PREVIOUS.get()
+    {
+        // SAFETY: the arguments are this handler's own, and `previous` came from the kernel.
+        unsafe { signals::forward(previous, signal, info, context) };
     }
 }
 
@@ -203,34 +206,6 @@ fn replace_page(address: usize) -> bool {
         )
     };
     mapped != libc::MAP_FAILED
-}
-
-/// Passes a SIGBUS that is not ours to the handler or default action that was in place before our
-/// handler was installed.
-fn forward(signal: libc::c_int, info: *mut libc::siginfo_t, context: *mut libc::c_void) {
-    let Some(previous) = PREVIOUS.get() else { return };
-    match previous.sa_sigaction {
-        libc::SIG_DFL | libc::SIG_IGN => {
-            // The kernel kills a process for a fault even if it ignores the signal. Returning
-            // repeats a fault, but a signal that was sent must be raised again.
-            // SAFETY: restores the previous action, which has no handler.
-            unsafe { libc::sigaction(signal, previous, ptr::null_mut()) };
-            // SAFETY: `info` is valid, as in `handle`.
-            if !os::is_fault(unsafe { (*info).si_code }) {
-                // SAFETY: sends a signal to this thread.
-                unsafe { libc::raise(signal) };
-            }
-        }
-        handler if previous.sa_flags & libc::SA_SIGINFO != 0 => {
-            type Handler = extern "C" fn(libc::c_int, *mut libc::siginfo_t, *mut libc::c_void);
-            // SAFETY: the host installed it as a handler of this kind.
-            unsafe { std::mem::transmute::<usize, Handler>(handler)(signal, info, context) };
-        }
-        handler => {
-            // SAFETY: the host installed it as a handler of this kind.
-            unsafe { std::mem::transmute::<usize, extern "C" fn(libc::c_int)>(handler)(signal) };
-        }
-    }
 }
 
 #[cfg(test)]

@@ -16,6 +16,18 @@ impl<T> PerProcess<T> {
         Self(SetOnce::new())
     }
 
+    /// Returns this process's value if it has one. Async-signal-safe.
+    pub(crate) fn get(&self) -> Option<&T> {
+        let mut link = self;
+        loop {
+            let (owner, value, next) = link.0.get()?;
+            if *owner == fork::generation() {
+                return Some(value);
+            }
+            link = next;
+        }
+    }
+
     /// Returns this process's value. Racing threads may each call `create`; one result is kept.
     pub(crate) fn get_or_init(&self, create: impl Fn() -> T) -> &T {
         let (generation, mut link) = (fork::generation(), self);

@@ -1,4 +1,4 @@
-//! Signal masks, which keep the application's signals away from our threads.
+//! Keeps the application's signals away from our threads and handlers.
 //!
 //! SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGSYS and SIGTRAP stay unblocked. They are synchronous, so
 //! blocking them would make a fault kill the process without running the host's handler. On the
@@ -79,6 +79,42 @@ impl Drop for FileSizeGuard {
     fn drop(&mut self) {
         if let Some(set) = &self.ours {
             os::discard_file_size_signal(set);
+        }
+    }
+}
+
+/// Passes a signal from our handler to the handler or default action that ours has replaced.
+///
+/// # Safety
+/// `previous` is that action, and the other arguments are those of our running handler.
+pub(super) unsafe fn forward(
+    previous: &libc::sigaction,
+    signal: libc::c_int,
+    info: *mut libc::siginfo_t,
+    context: *mut libc::c_void,
+) {
+    match previous.sa_sigaction {
+        libc::SIG_DFL | libc::SIG_IGN => {
+            // The kernel kills a process for a fault even if it ignores the signal. Returning
+            // repeats a fault, but any other signal must be raised again.
+            // SAFETY: restores the previous action, which has no handler.
+            unsafe { libc::sigaction(signal, previous, std::ptr::null_mut()) };
+            // SAFETY: the kernel passes a valid structure. A handler that chains may pass none.
+            let code = unsafe { info.as_ref() }.map(|info| info.si_code);
+            let is_fault = matches!(signal, libc::SIGBUS | libc::SIGSEGV);
+            if !(is_fault && code.is_some_and(os::is_fault)) {
+                // SAFETY: sends a signal to this thread.
+                unsafe { libc::raise(signal) };
+            }
+        }
+        handler if previous.sa_flags & libc::SA_SIGINFO != 0 => {
+            type Handler = extern "C" fn(libc::c_int, *mut libc::siginfo_t, *mut libc::c_void);
+            // SAFETY: the host installed it as a handler of this kind.
+            unsafe { std::mem::transmute::<usize, Handler>(handler)(signal, info, context) };
+        }
+        handler => {
+            // SAFETY: the host installed it as a handler of this kind.
+            unsafe { std::mem::transmute::<usize, extern "C" fn(libc::c_int)>(handler)(signal) };
         }
     }
 }

@@ -3,8 +3,8 @@
 use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::mem::ManuallyDrop;
-use std::os::fd::{AsFd, RawFd};
-use std::os::unix::fs::FileTypeExt;
+use std::os::fd::{AsFd, OwnedFd, RawFd};
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crate::sys::descriptor::{Descriptor, duplicate_high};
@@ -99,6 +99,12 @@ impl StandardStream {
     }
 }
 
+/// Returns whether a person is likely to be watching, because a standard stream is a terminal.
+pub(crate) fn is_interactive() -> bool {
+    let numbers = [libc::STDIN_FILENO, libc::STDOUT_FILENO, libc::STDERR_FILENO];
+    numbers.into_iter().any(|number| borrow(number).is_terminal())
+}
+
 /// A handle to the file, pipe or terminal that a standard stream referred to when the client was
 /// opened. It never writes elsewhere, even if the application redirects the descriptor.
 pub(crate) struct PinnedStream {
@@ -130,6 +136,14 @@ impl PinnedStream {
         };
         held.or_else(|| Some(&*self.original).filter(is_ours))
             .ok_or_else(|| io::Error::other("the application has closed or redirected the stream"))
+    }
+
+    /// Returns whether the stream is a pipe without a name, which can never get a new reader.
+    pub(crate) fn is_anonymous_pipe(&self) -> bool {
+        let Ok(own) = self.get().and_then(File::metadata) else { return false };
+        // All such pipes are on one device, which a named pipe never is.
+        let sample = io::pipe().and_then(|(end, _)| File::from(OwnedFd::from(end)).metadata());
+        own.file_type().is_fifo() && sample.is_ok_and(|sample| sample.dev() == own.dev())
     }
 }
 

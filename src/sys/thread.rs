@@ -11,18 +11,33 @@ use std::ffi::CString;
 use std::io;
 use std::mem::MaybeUninit;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{Ordering, fence};
+use std::sync::atomic::{AtomicUsize, Ordering, fence};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crate::sys::mutex::{Condvar, Mutex};
 use crate::sys::os;
+use crate::sys::per_process::PerProcess;
 
 /// The stack size of our threads, which is the Rust standard library's default. The application's
 /// default could be too small.
 const STACK_BYTES: usize = 2 << 20;
 /// The kernel's limit on a thread name, without the final NUL.
 const NAME_BYTES_MAX: usize = 15;
+
+/// The number of our threads that are running in this process.
+static RUNNING: PerProcess<AtomicUsize> = PerProcess::new();
+
+fn running() -> &'static AtomicUsize {
+    RUNNING.get_or_init(AtomicUsize::default)
+}
+
+/// Returns whether the caller is known to be the application's only thread.
+pub(crate) fn has_no_foreign_threads() -> bool {
+    // Relaxed: a thread of ours that is starting or ending only makes the result false.
+    let ours = running().load(Ordering::Relaxed);
+    os::has_at_most_threads(ours + 1)
+}
 
 /// The system's ID of the calling thread, as `ps` and debuggers show it.
 pub(crate) fn current_id() -> u64 {
@@ -71,6 +86,8 @@ struct CompletionGuard<'a, T>(&'a JoinState<T>);
 
 impl<T> Drop for CompletionGuard<'_, T> {
     fn drop(&mut self) {
+        // Relaxed: see `has_no_foreign_threads`.
+        running().fetch_sub(1, Ordering::Relaxed);
         self.0.end.lock().is_finished = true;
         self.0.ended.notify_all();
     }
@@ -95,6 +112,8 @@ pub(crate) fn start<T: Send + 'static>(
         let _first = theirs.handle.set(std::thread::current());
         // SeqCst: pairs with the fence in `unpark`.
         fence(Ordering::SeqCst);
+        // Relaxed: see `has_no_foreign_threads`.
+        running().fetch_add(1, Ordering::Relaxed);
         let _completion = CompletionGuard(&theirs);
         let result = body();
         theirs.end.lock().result = Some(result);
@@ -164,8 +183,7 @@ fn create(
         return Err((start, io::Error::from_raw_os_error(code)));
     }
     set(attributes.as_mut_ptr());
-    let stack_bytes =
-        STACK_BYTES + super::module::thread_local_bytes() + super::sanitizers::extra_stack_bytes();
+    let stack_bytes = STACK_BYTES + super::module::thread_local_bytes();
     // SAFETY: the attributes are initialised. If the size is refused, the default stays.
     unsafe { libc::pthread_attr_setstacksize(attributes.as_mut_ptr(), stack_bytes) };
     let argument = Box::into_raw(start);
@@ -187,8 +205,6 @@ fn create(
 }
 
 extern "C" fn enter(argument: *mut libc::c_void) -> *mut libc::c_void {
-    let _exempt = super::sanitizers::exempt();
-    super::valgrind::keep_thread_reachable();
     // SAFETY: `create` has passed ownership of this box to this thread.
     let start = unsafe { Box::from_raw(argument.cast::<Start>()) };
     os::set_thread_name(&start.name);
@@ -207,6 +223,11 @@ extern "C" fn enter(argument: *mut libc::c_void) -> *mut libc::c_void {
 }
 
 impl<T> Thread<T> {
+    /// Returns whether the thread's function has ended, so that [`Thread::join`] returns at once.
+    pub(crate) fn is_finished(&self) -> bool {
+        self.shared.end.lock().is_finished
+    }
+
     /// Like [`Thread::join`], but detaches the thread if it has not ended within `timeout`.
     pub(crate) fn join_within(self, timeout: Duration) -> Option<T> {
         let end = self.shared.end.lock();

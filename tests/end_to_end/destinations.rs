@@ -77,8 +77,7 @@ fn full_destination_reports_its_loss_and_does_not_affect_others() {
     let dropped = client.flush_checked(TIMEOUT).unwrap().dropped;
     assert!(dropped > 0 && client.stats().dropped_total() == 0);
     assert_eq!(client.destination_stats("down").unwrap().dropped_total(), dropped);
-    let error = client.close(TIMEOUT).unwrap_err();
-    assert_eq!(error.to_string(), format!("destination down: dropped {dropped} records"));
+    assert_eq!(client.close(TIMEOUT).unwrap().dropped_total(), dropped);
     let warning = warnings.try_iter().find(|it| it.kind == WarningKind::Dropped).unwrap();
     assert!(warning.message.starts_with("destination down: dropped"), "{warning}");
     assert_eq!(lines(&env, "main").len(), RECORDS);
@@ -96,20 +95,24 @@ fn a_logger_that_is_off_reaches_no_destination() {
 }
 
 #[test]
-fn closing_fails_after_a_loss_of_the_main_destination_too() {
-    let (env, address) = (TestEnv::new(), reserved_address());
-    let (rings, copy) = (env.ring_dir(), file(&env, "copy"));
-    let url = format!(
-        "receivers://{address}/t?ring.dir={}&ring.bytes_max=1MiB&ring.full=block&codec=none\
-         &ring.full_deadline=1m&spool.bytes_max=16MiB&backoff.max=100ms&warnings=false\
-         &destination.copy={copy}?level=fatal",
-        rings.display()
-    );
-    let (client, text) = (Client::open(&url).unwrap(), "x".repeat(8_000));
-    (0..3_000).for_each(|_| client.log(Severity::Warn, &text).unwrap());
-    let _receiver = ReceiverProcess::start_at(address, &env.receiver_dir(0), &[]);
-    let error = client.close(TIMEOUT).unwrap_err().to_string();
-    assert!(error.starts_with("destination main: dropped"), "{error}");
+fn closing_shows_a_loss_alike_with_one_destination_or_several() {
+    for has_copy in [false, true] {
+        let (env, address) = (TestEnv::new(), reserved_address());
+        let copy = if has_copy { file(&env, "copy") + "?level=fatal" } else { String::new() };
+        let url = format!(
+            "receivers://{address}/t?ring.dir={}&ring.bytes_max=1MiB&ring.full=block&codec=none\
+             &ring.full_deadline=1m&spool.bytes_max=16MiB&backoff.max=100ms&warnings=false\
+             &destination.copy={copy}",
+            env.ring_dir().display()
+        );
+        let (client, text) = (Client::open(&url).unwrap(), "x".repeat(8_000));
+        (0..3_000).for_each(|_| client.log(Severity::Warn, &text).unwrap());
+        let _receiver = ReceiverProcess::start_at(address, &env.receiver_dir(0), &[]);
+        let dropped = client.clone().close(TIMEOUT).unwrap().dropped_total();
+        assert!(dropped > 0);
+        let error = client.close_checked(None).unwrap_err();
+        assert_eq!(error.to_string(), format!("dropped {dropped} records"));
+    }
 }
 
 #[test]

@@ -175,11 +175,11 @@ fn normal_exit_delivers_orphaned_spools_and_removes_all_files() {
     assert!(stderr.contains("logdrive: left 3 records in the spool"), "{stderr}");
     let _receiver = container.receiver();
     let stderr = container.run(0, "late 3 4");
-    assert_eq!(stderr.matches("logged after the exit flush").count(), 1, "{stderr}");
+    assert!(!stderr.contains("logdrive:"), "{stderr}");
     assert_eq!(container.env.remaining_files(), [""; 0].map(PathBuf::from));
     let counts = container.check(4);
     counts.assert_clean("after the exit");
-    assert_eq!(counts.delivered, 5);
+    assert_eq!(counts.delivered, 6);
 }
 
 #[test]
@@ -303,10 +303,10 @@ static LATE: OnceLock<(SharedCounters, u32)> = OnceLock::new();
 #[used]
 #[unsafe(link_section = ".fini_array")]
 static DESTRUCTOR: extern "C" fn() = log_in_a_destructor;
-/// One that runs even after the client is closed.
+/// One that runs even after the library's own destructor.
 #[used]
 #[unsafe(link_section = ".fini_array.00099")]
-static LAST_DESTRUCTOR: extern "C" fn() = log_too_late;
+static LAST_DESTRUCTOR: extern "C" fn() = log_after_finalization;
 
 extern "C" fn log_in_a_destructor() {
     if let Some((client, (counters, run))) = CLIENT.get().zip(LATE.get()) {
@@ -314,8 +314,8 @@ extern "C" fn log_in_a_destructor() {
     }
 }
 
-extern "C" fn log_too_late() {
-    if let Some((client, _)) = CLIENT.get().zip(LATE.get()) {
-        (0..2).for_each(|_| assert_eq!(client.log(Severity::Info, "late"), Err(Code::Closed)));
+extern "C" fn log_after_finalization() {
+    if let Some((client, (counters, run))) = CLIENT.get().zip(LATE.get()) {
+        PayloadLogger::new(counters, *run, 2).log(client).unwrap();
     }
 }

@@ -4,7 +4,6 @@ use std::ffi::c_char;
 
 use logdrive_bindings::client::{OpenClient, timeout_from_ms};
 use logdrive_bindings::guard;
-use logdrive_core::internals::sys::signal_stack;
 use logdrive_core::{Code, Config, Error};
 
 use crate::arguments::TextBuffer;
@@ -110,7 +109,7 @@ pub unsafe extern "C" fn logdrive_stream(
 /// Sets the client's default level. Rules for names and paths in the `level` option still apply.
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_set_level(client: *mut ClientHandle, severity: i32) -> i32 {
-    guard::blocking(|| {
+    guard::code(|| {
         let severity = codes::severity(severity)?;
         handles::client(client)?.client.set_level(severity);
         Ok(())
@@ -136,11 +135,8 @@ pub extern "C" fn logdrive_renew_identity(client: *mut ClientHandle) -> i32 {
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_flush(client: *mut ClientHandle, deadline_ms: u64) -> i32 {
     guard::blocking(|| {
-        // A crash handler may call it.
-        signal_stack::with_room(|| {
-            let open = handles::client(client)?;
-            open.client.flush(timeout_from_ms(deadline_ms)).map_err(|error| error.code())
-        })
+        let open = handles::client(client)?;
+        open.client.flush(timeout_from_ms(deadline_ms)).map_err(|error| error.code())
     })
 }
 
@@ -189,6 +185,5 @@ fn close(client: *mut ClientHandle, deadline_ms: Option<u64>) -> Result<(), Code
         return Ok(());
     }
     let open = handles::remove_client(client)?;
-    let timeout = deadline_ms.map_or(open.close_deadline, timeout_from_ms);
-    open.client.close(timeout).map(drop).map_err(|error| error.code())
+    open.client.close_checked(deadline_ms.map(timeout_from_ms)).map_err(|error| error.code())
 }

@@ -25,7 +25,6 @@ pub mod context;
 pub mod events;
 pub mod format;
 pub mod handles;
-pub mod leaks;
 pub mod levels;
 pub mod log;
 pub mod site;

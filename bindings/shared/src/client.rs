@@ -9,8 +9,6 @@ use logdrive::{Client, Config, Error};
 pub struct OpenClient {
     /// The running client.
     pub client: Client,
-    /// The `close.deadline` option: how long closing waits for delivery by default.
-    pub close_deadline: Duration,
     /// The `record.bytes_max` option: the maximum size of a record in bytes.
     pub record_bytes_max: usize,
 }
@@ -24,7 +22,6 @@ impl OpenClient {
         let settings = config.settings()?;
         Ok(Self {
             client: Client::start(config)?,
-            close_deadline: settings.client.close_deadline,
             record_bytes_max: settings.ring.record_bytes_max as usize,
         })
     }

@@ -16,6 +16,7 @@ use crate::primitives::error::{Code, Error};
 use crate::primitives::own_thread;
 use crate::record::directives::Origin;
 use crate::record::{Severity, Structured};
+use crate::stats::monitor::Check;
 
 pub(super) const FILE: &str = "code.file.path";
 pub(super) const LINE: &str = "code.line.number";
@@ -210,7 +211,9 @@ impl Adapter {
     fn warn_of_close(&self) {
         // Relaxed: the flag guards no other data.
         if !self.has_warned_of_close.swap(true, Ordering::Relaxed) {
-            self.client.finish_exit_flush(true);
+            for destination in self.client.all_telemetry() {
+                destination.warn(Check::Final { has_backlog: false });
+            }
         }
     }
 }

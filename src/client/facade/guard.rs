@@ -6,11 +6,11 @@ use crate::client::Client;
 use crate::primitives::error::Error;
 use crate::stats::Snapshot;
 
-/// Closes the client when dropped, waiting up to `close.deadline`.
+/// Closes the client when dropped, waiting as `close.deadline` says.
 ///
 /// Keep the guard until the end of `main`: write `let _guard = ...`, because `let _ = ...` drops it
-/// immediately. `std::process::exit` does not drop the guard; the client is then flushed for up to
-/// two seconds instead. Under `#[tokio::main]`, tasks outlive the guard: use [`Guard::keep_open`].
+/// immediately. `std::process::exit` does not drop the guard; the client is then flushed at exit
+/// instead. Under `#[tokio::main]`, tasks outlive the guard: use [`Guard::keep_open`].
 #[must_use = "dropping the guard closes the client"]
 #[derive(Debug)]
 pub struct Guard {
@@ -49,12 +49,11 @@ impl Guard {
 
 impl Drop for Guard {
     fn drop(&mut self) {
-        let deadline = self.client.close_deadline();
         // Undelivered records stay stored, and the client warns of them when it ends.
         if self.closes {
-            let _stored = self.client.clone().close(deadline);
+            let _stored = self.client.clone().close_default();
         } else {
-            let _stored = self.client.flush(deadline);
+            let _stored = self.client.flush(self.client.close_deadline());
         }
     }
 }

@@ -7,8 +7,7 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use ::log::{Level, LevelFilter, Log, Metadata, Record, SetLoggerError, kv};
@@ -20,13 +19,6 @@ use crate::client::facade::{Guard, TARGET};
 use crate::primitives::own_thread;
 use crate::record::Severity;
 use crate::record::directives::Threshold;
-
-/// How long [`Log::flush`] waits, since it takes no deadline.
-const FLUSH_DEADLINE: Duration = Duration::from_secs(5);
-const FLUSH_STEP: Duration = Duration::from_millis(20);
-/// [`Log::flush`] gives up early if no record is acknowledged for this long.
-const STALL: Duration = Duration::from_millis(500);
-const NEVER_STALLED: u64 = u64::MAX;
 
 /// The value of `log::max_level()` that the application had set, or 0 if none is saved. It is
 /// stored as the `LevelFilter` plus 1.
@@ -88,21 +80,12 @@ pub struct Bridge {
     /// Prefixes of targets with their levels, longest first.
     targets: Vec<(String, LevelFilter)>,
     flush_deadline: Option<Duration>,
-    /// The sum of the `delivered` and `unconfirmed` counters when a flush last gave up for lack of
-    /// progress. While the sum is unchanged, delivery is still stuck, so later flushes give up
-    /// early.
-    stalled_at: Arc<AtomicU64>,
 }
 
 impl Bridge {
     /// Creates a `log::Log` implementation that writes to `client` and keeps it open.
     pub fn new(client: &Client) -> Self {
-        Self {
-            adapter: Adapter::new(client),
-            targets: Vec::new(),
-            flush_deadline: None,
-            stalled_at: Arc::new(AtomicU64::new(NEVER_STALLED)),
-        }
+        Self { adapter: Adapter::new(client), targets: Vec::new(), flush_deadline: None }
     }
 
     adapter_options!();
@@ -116,8 +99,8 @@ impl Bridge {
         self
     }
 
-    /// Sets how long [`Log::flush`] waits, even if delivery makes no progress. By default it waits
-    /// up to five seconds, and gives up once nothing was acknowledged for half a second.
+    /// Sets how long [`Log::flush`] waits, even if delivery makes no progress. By default it gives
+    /// up on each destination that has stalled.
     #[must_use]
     pub fn with_flush_deadline(mut self, deadline: Duration) -> Self {
         self.flush_deadline = Some(deadline);
@@ -155,25 +138,6 @@ impl Bridge {
             Some(_) | None => passes && own_max_level().is_none_or(|own| level <= own),
         }
     }
-
-    fn flush_unless_stalled(&self) -> Result<(), crate::Error> {
-        let client = &self.adapter.client;
-        let progress = || {
-            let stats = client.stats().sender;
-            stats.delivered + stats.unconfirmed
-        };
-        let (mut before, mut idle) = (progress(), Duration::ZERO);
-        client.flush_in_steps(FLUSH_DEADLINE, FLUSH_STEP, || {
-            let now = progress();
-            idle = if now == before { idle + FLUSH_STEP } else { Duration::ZERO };
-            before = now;
-            if idle >= STALL {
-                // Relaxed, as is the load: the value guards no other data.
-                self.stalled_at.store(now, Ordering::Relaxed);
-            }
-            self.stalled_at.load(Ordering::Relaxed) != now
-        })
-    }
 }
 
 impl Log for Bridge {
@@ -202,8 +166,8 @@ impl Log for Bridge {
         if !own_thread::is_ours() {
             // `Log::flush` cannot return an error. Unacknowledged records stay in the spool.
             let _stored = match self.flush_deadline {
-                Some(deadline) => self.adapter.client.flush(deadline),
-                None => self.flush_unless_stalled(),
+                Some(deadline) => self.adapter.client.flush(deadline).is_ok(),
+                None => self.adapter.client.flush_unless_stalled(|| true),
             };
         }
     }

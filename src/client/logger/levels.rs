@@ -42,8 +42,8 @@ pub struct Thresholds {
     /// The lowest severity that is enabled for every logger, so that calls can take the fast path.
     /// It is `OFF` if no call can.
     ///
-    /// While the flight recorder is on, calls at ERROR and above need the slow path regardless of
-    /// this value. [`Thresholds::is_direct`] checks both conditions.
+    /// Some high severities need the slow path regardless of this value.
+    /// [`Thresholds::is_direct`] checks all conditions.
     pub direct: Threshold,
     /// The lowest severity that an override by the `logdrive level` command enables, or `OFF` if
     /// there is no override.
@@ -51,6 +51,8 @@ pub struct Thresholds {
     /// The lowest severity that is written to the rings for delivery. Calls below it go at most to
     /// the flight recorder.
     shipped: Threshold,
+    /// The lowest severity whose calls may have to wait for the local outputs.
+    flushed: Threshold,
     has_recorder: bool,
     /// Whether writing a record to the flight recorder requires the slow path. That is so if
     /// `record.thread` is set. It is also so if the level of some logger is `off`, because the fast
@@ -61,9 +63,10 @@ pub struct Thresholds {
 impl Thresholds {
     /// Returns whether calls of this severity can take the fast path to the thread's ring. ERROR
     /// and above cannot while the flight recorder is on, because such a call must also trigger the
-    /// delivery of the recorder's buffered records.
+    /// delivery of the recorder's buffered records. Nor can calls that wait for their output.
     pub fn is_direct(&self, severity: Severity) -> bool {
-        self.direct.allows(severity) && !(self.has_recorder && severity >= Severity::Error)
+        let triggers_recorder = self.has_recorder && severity >= Severity::Error;
+        self.direct.allows(severity) && !triggers_recorder && !self.flushed.allows(severity)
     }
 
     /// Returns whether calls of this severity go only to the flight recorder and can take the fast
@@ -96,6 +99,9 @@ pub(crate) struct Levels {
     /// command overrides them. It is `OFF` if there is no override. A call at or above this
     /// severity might be logged if the override expired.
     overridden_from: AtomicU8,
+    /// The lowest severity whose calls may have to wait for the local outputs, because of
+    /// `flush_on` or because the process is exiting.
+    flushed_from: AtomicU8,
     /// For each severity, the key with which the fast path finds the thread's buffer to write to.
     /// The value of the `key` field below selects the thread's ring, and its bitwise complement
     /// selects the flight recorder buffer. Zero selects nothing and forces the slow path.
@@ -139,6 +145,7 @@ impl Levels {
             floor: floor.map_or(Threshold::OFF, Threshold::from),
             recorder: recorder.map_or(Threshold::OFF, Threshold::from),
             overridden_from: AtomicU8::new(0),
+            flushed_from: AtomicU8::new(Threshold::OFF.number()),
             state: AtomicU64::new(0),
             direct_keys: Default::default(),
             // Relaxed: only uniqueness matters.
@@ -240,6 +247,21 @@ impl Levels {
     pub(super) fn set_rate_max(&self, rate_max: u32) {
         // SeqCst: see `publish`.
         if self.rate_max.swap(rate_max, Ordering::SeqCst) != rate_max {
+            self.publish();
+        }
+    }
+
+    /// Returns whether a call of this severity may have to wait for the local outputs.
+    #[inline(always)]
+    pub(super) fn may_flush(&self, severity: Severity) -> bool {
+        // Relaxed: see `may_enable`.
+        severity as u8 >= self.flushed_from.load(Ordering::Relaxed)
+    }
+
+    /// Takes calls of `severity` and above off the fast path, so that they can wait.
+    pub(super) fn flush_from(&self, severity: Severity) {
+        // SeqCst: see `publish`.
+        if self.flushed_from.fetch_min(severity as u8, Ordering::SeqCst) > severity as u8 {
             self.publish();
         }
     }
@@ -369,11 +391,14 @@ impl Levels {
         let read = || {
             // SeqCst: the stores must precede the next load, which notices a concurrent change.
             let is_limited = self.rate_max.load(Ordering::SeqCst) > 0;
-            (self.state.load(Ordering::SeqCst), self.key.load(Ordering::SeqCst), is_limited)
+            let flushed = Severity::from_number(self.flushed_from.load(Ordering::SeqCst));
+            // SeqCst: as above.
+            let state = self.state.load(Ordering::SeqCst);
+            (state, self.key.load(Ordering::SeqCst), is_limited, flushed)
         };
         let mut published = None;
         while let Some(now) = Some(read()).filter(|now| Some(*now) != published) {
-            let (state, key, is_limited) = now;
+            let (state, key, is_limited, flushed) = now;
             let default = Threshold::from(effective_default(state));
             let highest = self.all_rules(state).fold(default, |highest, (_, it)| highest.max(it));
             let own = self.lowest_of(state as u32);
@@ -391,6 +416,7 @@ impl Levels {
                 direct,
                 overridden,
                 shipped,
+                flushed: flushed.map_or(Threshold::OFF, Threshold::from),
                 has_recorder,
                 recorder_needs_slow_path,
             };

@@ -6,8 +6,8 @@
 //! logger and thread. [`SiteWriter`] does that for a call with a call-site descriptor.
 //!
 //! Invariant (I5): after a thread's first record, a call makes no system call, takes no lock and
-//! allocates nothing, unless it waits under `ring.full=block`, a formatted text exceeds its buffer,
-//! or the thread has no ring of its own.
+//! allocates nothing, unless it waits for room or for its output, a formatted text exceeds its
+//! buffer, or the thread has no ring of its own.
 
 mod borrowed;
 pub(crate) mod context;
@@ -19,6 +19,7 @@ mod site_writer;
 mod values;
 mod writer;
 
+use std::cell::Cell;
 use std::fmt::{self, Display, Write as _};
 use std::sync::Arc;
 
@@ -27,7 +28,7 @@ use crate::client::logger::context::Context;
 use crate::client::logger::levels::Thresholds;
 use crate::client::logger::route::Route;
 use crate::client::logger::router::CallRouter;
-use crate::client::logger::shared::LoggerCore;
+use crate::client::logger::shared::{Caller, LoggerCore};
 use crate::client::logger::site_writer::{SiteWriter, with_message_descriptor};
 use crate::client::logger::values::typed;
 use crate::client::logger::writer::RecordWriter;
@@ -50,6 +51,11 @@ use crate::ring::Refusal;
 /// The maximum number of arguments for which `Logger::log_format` leaves formatting to the batcher.
 /// A call with more is formatted on the calling thread.
 const ARGUMENTS_MAX: usize = 16;
+
+thread_local! {
+    /// The severity and stream of the thread's latest `Logger::claim`, for its `Logger::commit`.
+    static CLAIMED_ROUTE: Cell<Option<Route>> = const { Cell::new(None) };
+}
 
 /// Writes records to one stream (Kafka topic) of a client. Thread-safe and cheap to clone.
 #[derive(Clone)]
@@ -272,7 +278,7 @@ impl Logger {
             return Ok(());
         };
         let body = Structured { text, ..Default::default() };
-        self.writer.push_routed(route, key, attributes, body, false)
+        self.writer.push_routed(route, key, attributes, body, Caller::Application)
     }
 
     #[cold]
@@ -503,14 +509,17 @@ impl Logger {
 /// Logging methods that take an already formatted message, for bindings and framework adapters.
 #[doc(hidden)]
 impl Logger {
-    /// For bindings: logs a message with typed attributes and an optional partitioning `key`. If
-    /// `truncates` is `true`, an oversized record is truncated even if `record.truncate` is off.
+    /// For bindings: logs a message with typed attributes and an optional partitioning `key`.
+    ///
+    /// `is_adapter` says that the record comes from a logging framework, whose caller never sees an
+    /// error. It is then truncated if it is oversized, and waits for room unless `ring.full` is
+    /// set.
     pub fn log_fields(
         &self,
         severity: Severity,
         key: Option<&[u8]>,
         body: Structured<'_>,
-        truncates: bool,
+        is_adapter: bool,
     ) -> Result<(), Code> {
         if !self.is_enabled(severity) {
             return Ok(());
@@ -520,7 +529,9 @@ impl Logger {
         }
         self.writer.push_at_once(severity, key, &[], body).unwrap_or_else(|| {
             let route = self.router().route(severity, &|| Label::of_attributes(body.fields));
-            route.map_or(Ok(()), |route| self.writer.push_routed(route, key, &[], body, truncates))
+            route.map_or(Ok(()), |route| {
+                self.writer.push_routed(route, key, &[], body, caller(is_adapter))
+            })
         })
     }
 
@@ -529,8 +540,7 @@ impl Logger {
     /// map values must come from a `FieldsBuf`, which limits their depth.
     ///
     /// `time` is an explicit timestamp in Unix nanoseconds, for a record that is forwarded from
-    /// another logging framework. Such a record is truncated if it is oversized, even if
-    /// `record.truncate` is off, because the code that logged it would never see an error.
+    /// another logging framework. Such a record is treated as with `is_adapter`.
     pub fn log_borrowed(
         &self,
         severity: Severity,
@@ -578,19 +588,19 @@ impl Logger {
     /// Logs a message with typed attributes that has already passed the per-logger levels and the
     /// rate limit. `route` must be the result of that check, from this logger's `route_from`.
     ///
-    /// As in [`Logger::log_fields`], `key` is the partitioning key. If `truncates` is `true`, an
-    /// oversized record is truncated even if `record.truncate` is off.
+    /// As in [`Logger::log_fields`], `key` is the partitioning key, and `is_adapter` says that the
+    /// record comes from a logging framework.
     pub fn log_routed(
         &self,
         route: Route,
         key: Option<&[u8]>,
         body: Structured<'_>,
-        truncates: bool,
+        is_adapter: bool,
     ) -> Result<(), Code> {
         if body.fields.pairs().any(|(name, _)| is_reserved(name)) {
             return self.refuse_as_invalid();
         }
-        self.writer.push_routed(route, key, &[], body, truncates)
+        self.writer.push_routed(route, key, &[], body, caller(is_adapter))
     }
 
     /// For language bindings that format in place: reserves up to `bytes_max` bytes in the ring for
@@ -621,7 +631,9 @@ impl Logger {
             false => Some(Route { severity, stream: self.writer.stream }),
         };
         let Some(route) = route else { return Ok(std::ptr::null_mut()) };
-        self.writer.claim(route, attributes, bytes_max)
+        let room = self.writer.claim(route, attributes, bytes_max)?;
+        CLAIMED_ROUTE.set(Some(route));
+        Ok(room)
     }
 
     /// Logs a message that the caller has written directly into the ring. `room` is the address
@@ -637,8 +649,12 @@ impl Logger {
         if core.finish_recorded(room, Some(bytes)) {
             return Ok(());
         }
-        core.offer(|producer| producer.finish(room, Some(bytes)))
-            .inspect_err(|code| core.forget_if_closed(*code, room))
+        core.offer(Caller::Application, |producer| producer.finish(room, Some(bytes)))
+            .inspect_err(|code| core.forget_if_closed(*code, room))?;
+        if let Some(route) = CLAIMED_ROUTE.get() {
+            core.finish_call(route);
+        }
+        Ok(())
     }
 
     /// Releases the ring space that `claim` reserved at the address `room`, without logging a
@@ -649,7 +665,7 @@ impl Logger {
         if core.finish_recorded(room, None) {
             return Ok(());
         }
-        core.offer(|producer| producer.finish(room, None))
+        core.offer(Caller::Application, |producer| producer.finish(room, None))
             .inspect_err(|code| core.forget_if_closed(*code, room))
     }
 
@@ -781,6 +797,10 @@ impl Logger {
     }
 }
 
+fn caller(is_adapter: bool) -> Caller {
+    if is_adapter { Caller::Adapter } else { Caller::Application }
+}
+
 fn label_of<'a>(attributes: &[(&'a str, &'a [u8])]) -> Label<'a> {
     Label::of_attributes(attributes.iter().map(|it| (it.0.as_bytes(), Value::String(it.1))))
 }
@@ -792,7 +812,7 @@ fn has_reserved_name(attributes: &[(&str, &[u8])]) -> bool {
 #[cfg(all(test, not(loom)))]
 mod tests {
     use super::*;
-    use crate::client::fork_chain::ForkChain;
+    use crate::client::lifecycle::fork_chain::ForkChain;
 
     #[test]
     fn a_record_below_the_configured_level_is_neither_logged_nor_refused() {

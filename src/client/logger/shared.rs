@@ -2,20 +2,57 @@
 
 use std::time::Duration;
 
-use crate::client::fork_chain::ForkChain;
+use crate::client::lifecycle::exit;
+use crate::client::lifecycle::fork_chain::ForkChain;
+use crate::client::lifecycle::process::ProcessState;
 use crate::client::logger::levels::Levels;
+use crate::client::logger::route::Route;
 use crate::config::{RingFull, Template};
 use crate::pipeline::control::{Controlled, Overrides};
+use crate::pipeline::flush::Occasion;
 use crate::primitives::error::Code;
-use crate::primitives::ids::StreamId;
+use crate::primitives::ids::{Moment, StreamId};
 use crate::record::redact::Names;
 use crate::record::volume::parse_rate;
 use crate::record::{Record, Severity};
-use crate::ring::{Producer, Refusal, Registry};
+use crate::ring::{Producer, Refusal};
 use crate::sys::cancel;
+use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The polling interval of a call that waits under `ring.full=block`.
+/// The polling interval of a call that waits for room in its ring.
 const BLOCK_POLL: Duration = Duration::from_micros(200);
+/// An adapter's call stops waiting for room once the batcher has freed none for this long.
+const BATCHER_STALL: Duration = Duration::from_secs(5);
+
+/// Who makes a log call.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Caller {
+    /// The application, which sees the call's result.
+    Application,
+    /// The adapter of a logging framework. The code that logged never sees an error, so the call
+    /// truncates an oversized record, and by default waits for room.
+    Adapter,
+}
+
+/// What a call does if its ring has no room.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum WhenFull {
+    Refuse,
+    /// Waits up to this long, also for room in the spool.
+    Block(Duration),
+    /// Waits for room in the rings while the batcher makes progress.
+    FollowBatcher,
+}
+
+impl WhenFull {
+    fn waits_for(self, refusal: Refusal) -> bool {
+        match self {
+            Self::Refuse => false,
+            Self::Block(_) => matches!(refusal, Refusal::RingFull | Refusal::SpoolFull),
+            Self::FollowBatcher => refusal == Refusal::RingFull,
+        }
+    }
+}
 
 /// The state that all loggers of a client share. Log calls read it without a lock.
 ///
@@ -31,16 +68,30 @@ pub(crate) struct LoggerCore {
     /// Whether the output keeps the types of attributes.
     pub(super) sends_types: bool,
     fork_chain: ForkChain,
-    /// How long a call may wait for room. `None` under `ring.full=refuse`.
-    block: Option<Duration>,
+    application_when_full: WhenFull,
+    adapter_when_full: WhenFull,
+    /// The batcher's progress when an adapter's call last gave up waiting for it. No call waits
+    /// again until that has changed.
+    batcher_stalled_at: AtomicU64,
     pub(super) redacted: Option<Names>,
+}
+
+/// The batcher's progress as a waiting call last saw it, and when it changed.
+struct BatcherWatch {
+    progress: Option<u64>,
+    moved_at: Moment,
 }
 
 impl LoggerCore {
     pub(crate) fn new(fork_chain: ForkChain) -> Self {
         let settings = fork_chain.settings();
         let ring = &settings.ring;
-        let block = (ring.full == RingFull::Block).then_some(ring.full_deadline);
+        let application_when_full = match ring.full {
+            RingFull::Block => WhenFull::Block(ring.full_deadline),
+            RingFull::Refuse => WhenFull::Refuse,
+        };
+        let adapter_when_full =
+            if ring.is_full_set { application_when_full } else { WhenFull::FollowBatcher };
         let sends_templates = settings.batch.template != Template::None;
         let (sends_types, sends_thread) = (settings.sends_types(), ring.record_thread);
         let redacted = settings.batch.redact.as_deref().map(Names::new);
@@ -50,7 +101,20 @@ impl LoggerCore {
             sends_thread,
         );
         levels.set_rate_max(parse_rate(&settings.client.site_rate_max).unwrap_or(0));
-        Self { levels, sends_thread, sends_templates, sends_types, fork_chain, block, redacted }
+        if let Some(severity) = settings.client.flush_on.filter(|_| settings.has_local_output()) {
+            levels.flush_from(severity);
+        }
+        Self {
+            levels,
+            sends_thread,
+            sends_templates,
+            sends_types,
+            fork_chain,
+            application_when_full,
+            adapter_when_full,
+            batcher_stalled_at: AtomicU64::new(u64::MAX),
+            redacted,
+        }
     }
 
     #[inline(always)]
@@ -63,29 +127,65 @@ impl LoggerCore {
         self.levels.set_default(level);
     }
 
+    /// Sends all further calls down the slow path, where they arrange their own flush.
+    pub(crate) fn begin_exit(&self) {
+        self.levels.flush_from(Severity::Trace);
+    }
+
+    /// Completes a call that has written its record on the slow path.
+    #[inline(always)]
+    pub(super) fn finish_call(&self, route: Route) {
+        if self.levels.may_flush(route.severity) && !route.stream.is_recorded() {
+            self.flush_record(route.severity);
+        }
+    }
+
+    /// Waits until the local outputs have the thread's latest record, if `flush_on` or the exit
+    /// requires that.
+    #[cold]
+    fn flush_record(&self, severity: Severity) {
+        let _held = cancel::hold_off();
+        let is_late = exit::on_record();
+        let flush_on = self.fork_chain.settings().client.flush_on;
+        if (is_late || flush_on.is_some_and(|lowest| severity >= lowest))
+            && let Some(flusher) = self.fork_chain.running().and_then(ProcessState::flusher)
+        {
+            // After a failure, the record stays stored and a warning gives the cause.
+            flusher.flush_local(Occasion::Record);
+        }
+    }
+
     /// Calls `write` with the producer of this thread's ring, and counts the refusal if it fails.
-    /// With `ring.full=block`, a write that finds no space is retried until `ring.full_deadline`.
+    /// A write that finds no room is retried as `ring.full` says.
     #[inline(always)]
     pub(super) fn offer(
         &self,
+        caller: Caller,
         mut write: impl FnMut(&mut Producer) -> Result<(), Refusal>,
     ) -> Result<(), Code> {
-        let Some(process) = self.fork_chain.process_for_record() else {
-            return Err(Code::Starting);
-        };
+        let process = self.fork_chain.process_for_record()?;
         let mut is_waiting = false;
         let outcome = process.registry().with(|producer| match write(producer) {
             // The call will be retried, so it is not counted as refused yet.
-            Err(Refusal::RingFull | Refusal::SpoolFull) if self.block.is_some() => {
+            Err(refusal) if self.when_full(caller).waits_for(refusal) => {
                 is_waiting = true;
                 Ok(())
             }
             outcome => outcome,
         });
         match outcome {
-            Ok(()) if is_waiting => self.write_when_there_is_room(process.registry(), &mut write),
+            Ok(()) if is_waiting => {
+                self.write_when_there_is_room(process, self.when_full(caller), &mut write)
+            }
             Ok(()) => Ok(()),
             Err(refusal) => Err(code_of(refusal)),
+        }
+    }
+
+    fn when_full(&self, caller: Caller) -> WhenFull {
+        match caller {
+            Caller::Application => self.application_when_full,
+            Caller::Adapter => self.adapter_when_full,
         }
     }
 
@@ -100,16 +200,16 @@ impl LoggerCore {
     pub(super) fn offer_to(
         &self,
         stream: StreamId,
+        caller: Caller,
         is_last_try: bool,
         mut write: impl FnMut(&mut Producer) -> Result<(), Refusal>,
     ) -> Result<(), Code> {
         if !stream.is_recorded() {
-            return self.offer(write);
+            return self.offer(caller, write);
         }
         // The call is below the client's level and goes only to the flight recorder, so it counts
         // as neither accepted nor refused.
-        if let Some(registry) =
-            self.fork_chain.process_for_record().map(|process| process.registry())
+        if let Ok(registry) = self.fork_chain.process_for_record().map(|process| process.registry())
             && !registry.record(&mut write)
             && is_last_try
             && !registry.arena().is_closed()
@@ -119,36 +219,57 @@ impl LoggerCore {
         Ok(())
     }
 
-    /// Retries `write` until it no longer fails for lack of space, or until `ring.full_deadline`
-    /// has passed. This implements `ring.full=block`.
+    /// Retries `write` until it no longer fails for lack of room, or until `when_full` gives up.
     #[cold]
     fn write_when_there_is_room(
         &self,
-        registry: &Registry,
+        process: &ProcessState,
+        when_full: WhenFull,
         write: &mut dyn FnMut(&mut Producer) -> Result<(), Refusal>,
     ) -> Result<(), Code> {
         let _held = cancel::hold_off();
         let clock = self.fork_chain.clock();
         let start = clock.moment();
-        let patience = self.block.unwrap_or_default();
+        let mut batcher = BatcherWatch { progress: None, moved_at: start };
         loop {
-            registry.arena().wake_consumer();
-            std::thread::sleep(BLOCK_POLL);
-            let mut outcome = Ok(());
-            let is_last_try = clock.moment().since(start) >= patience;
-            let called = registry.with(|producer| {
-                outcome = write(producer);
-                match outcome {
-                    // Only the refusal that the caller gets is counted.
-                    Err(Refusal::RingFull | Refusal::SpoolFull) if !is_last_try => Ok(()),
-                    outcome => outcome,
+            let is_last_try = match when_full {
+                WhenFull::Refuse => true,
+                WhenFull::Block(deadline) => clock.moment().since(start) >= deadline,
+                WhenFull::FollowBatcher => !self.is_batcher_progressing(process, &mut batcher),
+            };
+            if !is_last_try {
+                process.registry().arena().wake_consumer();
+                std::thread::sleep(BLOCK_POLL);
+            }
+            let mut is_waiting = false;
+            let outcome = process.registry().with(|producer| match write(producer) {
+                // Only the refusal that the caller gets is counted.
+                Err(refusal) if !is_last_try && when_full.waits_for(refusal) => {
+                    is_waiting = true;
+                    Ok(())
                 }
+                outcome => outcome,
             });
-            match called.and(outcome) {
-                Err(Refusal::RingFull | Refusal::SpoolFull) if !is_last_try => {}
-                other => return other.map_err(code_of),
+            if outcome.is_err() || !is_waiting {
+                return outcome.map_err(code_of);
             }
         }
+    }
+
+    /// Returns whether the batcher has recently freed ring space without help from the network.
+    fn is_batcher_progressing(&self, process: &ProcessState, watch: &mut BatcherWatch) -> bool {
+        let progress = process.flusher().and_then(|flusher| flusher.batching_progress());
+        let Some(progress) = progress else { return false };
+        let now = self.fork_chain.clock().moment();
+        if watch.progress.replace(progress) != Some(progress) {
+            watch.moved_at = now;
+        }
+        // Relaxed, both: the value only bounds a wait.
+        if now.since(watch.moved_at) >= BATCHER_STALL {
+            self.batcher_stalled_at.store(progress, Ordering::Relaxed);
+        }
+        // Relaxed: as above.
+        self.batcher_stalled_at.load(Ordering::Relaxed) != progress
     }
 
     /// Enables the fast path for this thread's later calls to `stream`. Call this after the thread
@@ -176,7 +297,7 @@ impl LoggerCore {
     /// the reservation would otherwise keep the arena mapped.
     pub(super) fn forget_if_closed(&self, code: Code, room: *const u8) {
         if code == Code::Closed
-            && let Some(process) = self.fork_chain.process_for_record()
+            && let Some(process) = self.fork_chain.process()
         {
             process.registry().forget_claim(room);
         }
@@ -185,8 +306,9 @@ impl LoggerCore {
     /// Starts the background threads, unless a record has already done so.
     pub(super) fn start_threads(&self) {
         let arena = self.fork_chain.process().map(|process| process.registry().arena());
-        if arena.is_none_or(|arena| !arena.has_rings() && !arena.is_closed()) {
-            let _retried_by_the_next_record = self.offer(|_| Ok(()));
+        let is_needed = arena.is_none_or(|arena| !arena.has_rings() && !arena.is_closed());
+        if is_needed && !self.fork_chain.is_closed() {
+            let _retried_by_the_next_record = self.offer(Caller::Application, |_| Ok(()));
         }
     }
 
@@ -277,7 +399,7 @@ mod tests {
         let settings = Config::from_url(&url).unwrap().settings().unwrap();
         let core = LoggerCore::new(ForkChain::start(Arc::new(settings), Vec::new()).unwrap());
         let mut answers = [Refusal::SpoolFull, Refusal::RingFull, Refusal::TooLarge].into_iter();
-        let outcome = core.offer(|_| answers.next().map_or(Ok(()), Err));
+        let outcome = core.offer(Caller::Application, |_| answers.next().map_or(Ok(()), Err));
         assert_eq!(outcome, Err(Code::RecordTooLarge));
         let pipeline = core.fork_chain().process().unwrap().pipeline().unwrap();
         assert_eq!(pipeline.snapshot().refused, [("record_too_large", 1)]);

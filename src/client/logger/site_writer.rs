@@ -7,6 +7,7 @@
 use std::fmt;
 
 use crate::client::logger::route::Route;
+use crate::client::logger::shared::Caller;
 use crate::client::logger::writer::RecordWriter;
 use crate::client::site::outcome_of;
 use crate::primitives::error::Code;
@@ -66,6 +67,7 @@ impl SiteWriter<'_> {
                 |context| registry::push_site_in_context(client, head, context, id, values),
             )
         {
+            self.writer.core.finish_call(route);
             return outcome_of(is_open);
         }
         self.copy_and_push(route, id, values, decimal_point)
@@ -107,13 +109,14 @@ impl SiteWriter<'_> {
             let mut is_pushed = true;
             self.writer.in_context(|context| {
                 let record = self.writer.record(route, None, &[], InContext { context, body });
-                self.writer.core.offer_to(route.stream, true, |producer| {
+                self.writer.core.offer_to(route.stream, Caller::Application, true, |producer| {
                     is_pushed = producer.push_site(&record, id)?;
                     Ok(())
                 })
             })?;
             if is_pushed {
                 self.writer.core.bind(route.stream);
+                self.writer.core.finish_call(route);
                 return Ok(());
             }
         }
@@ -210,7 +213,7 @@ impl SiteWriter<'_> {
         }
         let text = masked.as_deref().unwrap_or(message);
         let body = Structured { fields: fields.fields(), time: None, text };
-        self.writer.push_routed(route, None, &[], body, false)
+        self.writer.push_routed(route, None, &[], body, Caller::Application)
     }
 }
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::client::logger::borrowed::Borrowed;
 use crate::client::logger::context::Context;
 use crate::client::logger::route::Route;
-use crate::client::logger::shared::LoggerCore;
+use crate::client::logger::shared::{Caller, LoggerCore};
 use crate::client::site::{Shortcut, outcome_of};
 use crate::primitives::error::Code;
 use crate::primitives::ids::StreamId;
@@ -133,8 +133,8 @@ impl RecordWriter {
     }
 
     /// Logs a formatted record that has passed the levels and the rate limit, and adds the context
-    /// attributes. `key` is the partitioning key. An oversized record is truncated if `truncates`
-    /// or the option `record.truncate` is set.
+    /// attributes. `key` is the partitioning key. An oversized record is truncated if it comes from
+    /// an adapter, or if the option `record.truncate` is set.
     #[inline(never)]
     pub(super) fn push_routed(
         &self,
@@ -142,13 +142,13 @@ impl RecordWriter {
         key: Option<&[u8]>,
         attributes: &[(&str, &[u8])],
         body: Structured<'_>,
-        truncates: bool,
+        caller: Caller,
     ) -> Result<(), Code> {
         self.in_context(|context| {
             let record = self.record(route, key, attributes, InContext { context, body });
-            match (truncates || self.truncates()) && self.is_oversized(&record) {
-                true => self.push_truncated(&record),
-                false => self.push_structured(&record),
+            match self.must_truncate(&record, caller) {
+                true => self.push_truncated(&record, caller),
+                false => self.push_structured(&record, caller),
             }
         })
     }
@@ -164,15 +164,16 @@ impl RecordWriter {
         body: Borrowed<'_>,
     ) -> Result<(), Code> {
         let Borrowed { attributes, time, text, .. } = body;
+        let caller = if time.is_some() { Caller::Adapter } else { Caller::Application };
         self.in_context(|context| {
             let record = self.record(route, key, &[], InContext { context, body });
-            if !(time.is_some() || self.truncates()) || !self.is_oversized(&record) {
-                return self.push_checked(&record);
+            if !self.must_truncate(&record, caller) {
+                return self.push_checked(&record, caller);
             }
             let mut buffer = FieldsBuf::default();
             attributes.iter().for_each(|(name, value)| buffer.push(name, *value));
             let body = Structured { fields: buffer.fields(), time, text };
-            self.push_routed(route, key, &[], body, true)
+            self.push_routed(route, key, &[], body, caller)
         })
     }
 
@@ -191,7 +192,7 @@ impl RecordWriter {
             self.in_context(|context| {
                 let head =
                     empty_record(route, self.core.fork_chain().clock().ticks(), &[], context);
-                self.core.offer_to(route.stream, false, |producer| {
+                self.core.offer_to(route.stream, Caller::Application, false, |producer| {
                     is_written = format_in_place(producer, &head, text)?;
                     Ok(())
                 })
@@ -199,13 +200,14 @@ impl RecordWriter {
         }
         if is_written {
             self.bind_for_fast_path(route);
+            self.core.finish_call(route);
             return Ok(());
         }
         let mut formatted = String::new();
         // A failing formatter is reported as an error instead of causing a panic.
         formatted.write_fmt(text).map_err(|_| Code::InvalidArgument)?;
         let body = Structured { text: formatted.as_bytes(), ..Structured::default() };
-        self.push_routed(route, None, &[], body, false)
+        self.push_routed(route, None, &[], body, Caller::Application)
     }
 
     /// Begins a record with the severity and stream in `route`, and reserves `bytes_max` bytes in
@@ -222,7 +224,7 @@ impl RecordWriter {
         self.in_context(|context| {
             let head =
                 empty_record(route, self.core.fork_chain().clock().ticks(), attributes, context);
-            self.core.offer_to(route.stream, false, |producer| {
+            self.core.offer_to(route.stream, Caller::Application, false, |producer| {
                 match producer.begin(&head, bytes_max) {
                     Ok(body) => room = Ok(body),
                     // This is not counted as a refusal, since the caller can log the record another
@@ -243,7 +245,11 @@ impl RecordWriter {
     /// attributes. The context attributes are shortened too only if less than a quarter of
     /// `record.bytes_max` would otherwise remain for the rest.
     #[cold]
-    fn push_truncated(&self, record: &Record<'_, Formatted<'_>>) -> Result<(), Code> {
+    fn push_truncated(
+        &self,
+        record: &Record<'_, Formatted<'_>>,
+        caller: Caller,
+    ) -> Result<(), Code> {
         let InContext { mut context, body: Structured { mut fields, time, text } } = record.body;
         let mut strings = FieldsBuf::default();
         if !record.attributes.is_empty() {
@@ -274,26 +280,36 @@ impl RecordWriter {
         let short = truncate::fit(text, fields, budget(context), keeps_end);
         match &short {
             Some(short) => {
-                self.push_structured(&with(context, short.attributes.fields(), &short.body))
+                self.push_structured(&with(context, short.attributes.fields(), &short.body), caller)
             }
-            None => self.push_structured(record),
+            None => self.push_structured(record, caller),
         }
     }
 
     #[inline(never)]
-    fn push_structured(&self, record: &Record<'_, Formatted<'_>>) -> Result<(), Code> {
-        self.push_checked(record)
+    fn push_structured(
+        &self,
+        record: &Record<'_, Formatted<'_>>,
+        caller: Caller,
+    ) -> Result<(), Code> {
+        self.push_checked(record, caller)
     }
 
     /// Writes a record to the thread's ring on the slow path, which also handles records that span
     /// chunks. The caller must have checked that no attribute name starts with the reserved
     /// `logdrive.`.
     #[inline(always)]
-    fn push_checked<B: Body>(&self, record: &Record<'_, InContext<'_, B>>) -> Result<(), Code> {
-        self.core.offer_to(record.stream, true, |producer| producer.push(record))?;
+    fn push_checked<B: Body>(
+        &self,
+        record: &Record<'_, InContext<'_, B>>,
+        caller: Caller,
+    ) -> Result<(), Code> {
+        self.core.offer_to(record.stream, caller, true, |producer| producer.push(record))?;
+        let route = Route { severity: record.severity, stream: record.stream };
         if record.body.context.is_empty() {
-            self.bind_for_fast_path(Route { severity: record.severity, stream: record.stream });
+            self.bind_for_fast_path(route);
         }
+        self.core.finish_call(route);
         Ok(())
     }
 
@@ -337,8 +353,9 @@ impl RecordWriter {
     }
 
     #[inline]
-    fn is_oversized(&self, record: &Record<'_, impl Body>) -> bool {
-        record.encoded_bytes() > self.encoded_bytes_max()
+    fn must_truncate(&self, record: &Record<'_, impl Body>, caller: Caller) -> bool {
+        (caller == Caller::Adapter || self.truncates())
+            && record.encoded_bytes() > self.encoded_bytes_max()
     }
 
     #[inline]
@@ -349,7 +366,7 @@ impl RecordWriter {
     /// Counts a refused record, and returns its error.
     #[cold]
     pub(super) fn refuse(&self, reason: Refusal) -> Result<(), Code> {
-        self.core.offer(|_| Err(reason))
+        self.core.offer(Caller::Application, |_| Err(reason))
     }
 }
 

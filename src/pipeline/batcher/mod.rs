@@ -17,6 +17,7 @@ use std::time::Duration;
 use std::{mem, thread};
 
 use crate::config::{Console as ConsoleChoice, RingFull};
+use crate::coordination::flush_tracker::OutputState;
 use crate::coordination::mailbox::SlotLocation;
 use crate::pipeline::auto_codec::AutoCodec;
 use crate::pipeline::backpressure::Backpressure;
@@ -37,6 +38,7 @@ use crate::spool;
 use crate::spool::CommitError;
 use crate::sys::faults::{Point, crash_point};
 use crate::sys::file;
+use crate::transport::local::LocalTarget;
 
 /// Once the rings or another source's buffer are this full, from 0 to 1, the batcher encodes the
 /// records that it has collected without waiting for `linger`. Their commit frees buffer space.
@@ -233,7 +235,8 @@ impl Batcher {
             return true;
         }
         self.housekeep();
-        if !is_busy && (!(committed || more) || self.blocked.is_some()) {
+        let has_work = committed || more || self.is_flush_requested();
+        if !is_busy && (!has_work || self.blocked.is_some()) {
             self.sleep();
         }
         false
@@ -409,7 +412,7 @@ impl Batcher {
         let counters = &self.shared.counters.batch;
         if let CommitError::Full { .. } = error {
             counters.spool_full.add(1);
-            if self.backpressure.drops_oldest() {
+            if self.evicts() {
                 self.shared.mailbox.request_eviction();
                 self.shared.sender.wake();
             }
@@ -418,9 +421,22 @@ impl Batcher {
         }
     }
 
+    /// Returns whether a full spool evicts records now. That of a working file does not, because
+    /// the file makes room about as fast, and without a loss.
+    fn evicts(&self) -> bool {
+        let is_file = matches!(self.shared.settings.local.place, Some(LocalTarget::File(_)));
+        let is_working = self.shared.flush_tracker.output_state() == OutputState::Working;
+        self.backpressure.drops_oldest() && !(is_file && is_working)
+    }
+
+    /// Returns whether a flush waits to begin.
+    fn is_flush_requested(&self) -> bool {
+        self.flush.is_none() && self.shared.flush_tracker.requested() > self.served
+    }
+
     fn begin_flush(&mut self) {
-        let request = self.shared.flush_tracker.requested();
-        if request > self.served && self.flush.is_none() {
+        if self.is_flush_requested() {
+            let request = self.shared.flush_tracker.requested();
             self.flush = Some(Flush { request, ticket: None });
             self.refusals.poll(self.shared.clock.moment(), true);
             self.mark();
@@ -492,6 +508,8 @@ impl Batcher {
         }
         let topics = || topics(&self.streams, &self.shared);
         let limited = self.backpressure.limit(&self.writer, &self.shared.mailbox, topics);
+        let is_full = self.blocked.is_some() || limited != StreamSet::NONE;
+        self.shared.mailbox.set_spool_blocking(is_full && !self.backpressure.drops_oldest());
         let (limited, from) = match self.sheds_debug() {
             true => (StreamSet::ALL, Severity::Info),
             false => (limited, Severity::Warn),
@@ -526,7 +544,7 @@ impl Batcher {
     /// would lose them too.
     fn sheds_debug(&self) -> bool {
         let DestinationContext { settings, counters, flush_tracker, mailbox, .. } = &self.shared;
-        self.backpressure.drops_oldest()
+        self.evicts()
             && settings.ring.full != RingFull::Block
             && settings.role.is_none()
             && self.backpressure.is_nearly_full(&self.writer)

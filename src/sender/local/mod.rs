@@ -1,14 +1,18 @@
 //! The router for a file or standard stream. It writes one spool frame at a time, oldest first.
 //!
 //! A [`Writer`] thread makes the blocking calls, so the event loop keeps the quota and the
-//! statistics while a disk or reader hangs. No failure of the destination drops a record.
+//! statistics while a disk or reader hangs. Only one failure drops records: the reader of a
+//! pipe has closed it, as `head` does. Nobody wants the rest, least of all the next run's reader.
 
 mod writer;
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::coordination::flush_tracker::OutputState;
 use crate::primitives::ids::Moment;
+use crate::primitives::warning::CLOSED_PIPE;
 use crate::sender::backoff::{Backoff, RETRY};
 use crate::sender::context::Context;
 use crate::sender::events::ServerError;
@@ -42,6 +46,7 @@ pub(super) struct LocalRouter {
     retry_at: Moment,
     /// Whether this process is a relay, whose spool holds the batches of other producers.
     is_relay: bool,
+    is_pipe_closed: bool,
     pub(super) stats: ReceiverStats,
 }
 
@@ -56,6 +61,7 @@ impl LocalRouter {
             backoff: Backoff::default(),
             retry_at: Moment(0),
             is_relay,
+            is_pipe_closed: false,
             stats: ReceiverStats { address, is_connected: true, ..ReceiverStats::default() },
         }
     }
@@ -68,11 +74,24 @@ impl LocalRouter {
     /// therefore be stored in the spool before the next write starts.
     pub(super) fn dispatch(&mut self, cx: &mut Context) {
         self.collect(cx);
+        if self.is_pipe_closed {
+            return discard_all(cx);
+        }
         if self.in_flight.is_none() && cx.settlements.is_empty() && cx.is_due(self.retry_at) {
             self.submit(cx);
         }
         if self.in_flight.is_some() {
             cx.wake_by(cx.now.after(PROGRESS_INTERVAL));
+        }
+    }
+
+    pub(super) fn output_state(&self) -> OutputState {
+        if self.backoff.has_failed() && !self.is_pipe_closed {
+            OutputState::Failing
+        } else if self.stats.is_connected {
+            OutputState::Working
+        } else {
+            OutputState::Blocked
         }
     }
 
@@ -147,11 +166,25 @@ impl LocalRouter {
             Outcome::Unreadable => {
                 cx.settle(selection, None, Resolution::Dropped(DropReason::Unreadable));
             }
-            Outcome::Failed(reason) => {
+            Outcome::Failed(error) => {
                 cx.backlog.requeue(&selection);
-                self.fail(cx, reason);
+                if self.ends_output(cx, &error) {
+                    self.is_pipe_closed = true;
+                    self.record_outage(CLOSED_PIPE.to_owned());
+                } else {
+                    self.fail(cx, error.to_string());
+                }
             }
         }
+    }
+
+    /// Returns whether `error` means that the application's records will never be read. Commands
+    /// and relays keep theirs, since they pass on the records of others.
+    fn ends_output(&self, cx: &Context, error: &io::Error) -> bool {
+        error.kind() == io::ErrorKind::BrokenPipe
+            && !self.is_relay
+            && !cx.settings.client.is_command
+            && self.pinned.as_ref().is_some_and(|stream| stream.is_anonymous_pipe())
     }
 
     fn fail(&mut self, cx: &mut Context, reason: String) {
@@ -163,5 +196,15 @@ impl LocalRouter {
     fn record_outage(&mut self, reason: String) {
         (self.stats.is_connected, self.stats.last_failure) = (false, reason);
         self.stats.failures += 1;
+    }
+}
+
+/// Counts all waiting records as rejected. They get no loss report, which nobody could read either.
+fn discard_all(cx: &mut Context) {
+    for key in cx.backlog.keys() {
+        while let Some(offer) = cx.backlog.peek(&key) {
+            cx.backlog.claim(&offer.selection);
+            cx.backlog.resolve(&offer.selection, Resolution::Dropped(DropReason::Rejected), false);
+        }
     }
 }

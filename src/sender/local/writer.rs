@@ -46,7 +46,7 @@ pub(super) struct Job {
 pub(super) enum Outcome {
     Written,
     Unreadable,
-    Failed(String),
+    Failed(io::Error),
 }
 
 /// What the thread that writes to a file or standard stream has done since the sender last asked:
@@ -145,7 +145,7 @@ impl Worker {
             // Unwind safety: the redo log makes a retry safe at any point.
             let outcome = catch_unwind(AssertUnwindSafe(|| self.write(&job)))
                 .unwrap_or_else(|_| Err(io::Error::other("the writer has panicked")))
-                .unwrap_or_else(|error| Outcome::Failed(error.to_string()));
+                .unwrap_or_else(Outcome::Failed);
             if self.is_cancelled() {
                 return;
             }

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::time::Duration;
 
 use libc::{c_int, off_t};
@@ -74,6 +74,38 @@ pub(crate) fn fault_in(word: &AtomicU64) -> io::Result<()> {
     // SAFETY: the kernel atomically adds zero to an aligned word, on which no thread waits.
     let woken = unsafe { libc::syscall(libc::SYS_futex, word, op, 0, 0_usize, word, add_zero) };
     if woken < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
+}
+
+/// Sleeps for up to `timeout` if `word` has the value `expected`. It may return early.
+pub(crate) fn wait_while_equal(word: &AtomicU32, expected: u32, timeout: Duration) {
+    let op = libc::FUTEX_WAIT | libc::FUTEX_PRIVATE_FLAG;
+    let seconds = timeout.as_secs().min(i32::MAX as u64);
+    let timeout = libc::timespec { tv_sec: seconds as _, tv_nsec: timeout.subsec_nanos().into() };
+    // SAFETY: the kernel only reads the word and the timeout, which outlive the call.
+    unsafe { libc::syscall(libc::SYS_futex, word.as_ptr(), op, expected, &raw const timeout) };
+}
+
+/// Wakes the threads that sleep in [`wait_while_equal`] on `word`.
+pub(crate) fn wake_all(word: &AtomicU32) {
+    let op = libc::FUTEX_WAKE | libc::FUTEX_PRIVATE_FLAG;
+    // SAFETY: the address only identifies the waiters.
+    unsafe { libc::syscall(libc::SYS_futex, word.as_ptr(), op, c_int::MAX) };
+}
+
+/// Returns whether this process is known to have at most `count` threads. It needs `/proc`.
+pub(crate) fn has_at_most_threads(count: usize) -> bool {
+    // A thread stays listed for a moment after it was joined.
+    let is_exiting = |task: &std::fs::DirEntry| {
+        let Ok(stat) = std::fs::read(task.path().join("stat")) else { return true };
+        // The flags are the seventh field after the name, which is in parentheses.
+        let fields = stat.rsplit(|byte| *byte == b')').next().unwrap_or_default();
+        let fields = String::from_utf8_lossy(fields);
+        let flags = fields.split_whitespace().nth(6).map(str::parse::<u32>);
+        flags.is_some_and(|flags| flags.is_ok_and(|it| it.cast_signed() & libc::PF_EXITING != 0))
+    };
+    let Ok(tasks) = std::fs::read_dir("/proc/self/task") else { return false };
+    let tasks = Vec::from_iter(tasks.flatten());
+    tasks.len() <= count || tasks.iter().filter(|task| !is_exiting(task)).nth(count).is_none()
 }
 
 /// The errors with which `Advice::PopulateRead` reports that a read would raise SIGBUS.

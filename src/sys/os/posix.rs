@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io;
 use std::mem::MaybeUninit;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::time::Duration;
 
 use libc::{c_int, off_t};
@@ -56,6 +56,20 @@ pub(crate) unsafe fn replace_with_zeros(start: *mut u8, bytes: usize) -> io::Res
 /// Files are instead fully allocated before they are mapped.
 pub(crate) fn fault_in(_word: &AtomicU64) -> io::Result<()> {
     Err(io::Error::from_raw_os_error(libc::ENOSYS))
+}
+
+/// Sleeps briefly, so that the caller polls. POSIX has no way to wait for a word.
+pub(crate) fn wait_while_equal(_word: &AtomicU32, _expected: u32, timeout: Duration) {
+    const POLL_INTERVAL: Duration = Duration::from_micros(200);
+    std::thread::sleep(timeout.min(POLL_INTERVAL));
+}
+
+/// Has no effect, because waiters poll.
+pub(crate) fn wake_all(_word: &AtomicU32) {}
+
+/// Returns false, because POSIX cannot list threads.
+pub(crate) fn has_at_most_threads(_count: usize) -> bool {
+    false
 }
 
 pub(crate) const UNREADABLE: &[c_int] = &[];

@@ -62,6 +62,7 @@ fn open(options: &[u8]) -> Result<i64, Error> {
     config.load_environment(std::env::vars_os())?;
     // `io.logdrive.WarningPoller` polls on a timer.
     config.poll_warnings(|| ());
+    config.expect_sigsegv();
     Ok(handles::add_client(OpenClient::start(&config)?))
 }
 
@@ -170,8 +171,8 @@ pub extern "system" fn Java_io_logdrive_Native_close(
 ) -> jint {
     guard::code(|| {
         let open = handles::client(client)?;
-        let deadline = u64::try_from(deadline_ms).map_or(open.close_deadline, timeout_from_ms);
-        open.client.close(deadline).map(drop).map_err(|error| error.code())
+        let deadline = u64::try_from(deadline_ms).ok().map(timeout_from_ms);
+        open.client.close_checked(deadline).map_err(|error| error.code())
     })
 }
 

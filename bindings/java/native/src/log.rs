@@ -58,8 +58,8 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_log(
                 let key = (key_length >= 0).then_some(key);
                 let body = Structured { fields, time, text };
                 match stream.map(|stream| Route::from_parts(severity, stream)) {
-                    Some(route) => logger.log_routed(route, key, body, false),
-                    None => logger.log_fields(severity, key, body, false),
+                    Some(route) => logger.log_routed(route, key, body, time.is_some()),
+                    None => logger.log_fields(severity, key, body, time.is_some()),
                 }
             };
             // SAFETY: promised by the caller.

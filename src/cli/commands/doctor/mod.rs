@@ -197,7 +197,7 @@ fn check_client(
     let missing: BTreeSet<&Path> =
         ring.ancestors().chain(spool.ancestors()).filter(|dir| !dir.exists()).collect();
     let opened = Client::start_with(&config, vec![Box::new(EmptySource)]).map(|client| {
-        check_crash_safety(findings, &client.health().problems);
+        check_crash_safety(findings, &client.main_health().problems);
         if arguments.send {
             send(findings, &client, arguments.within, is_stopping);
         }
@@ -360,7 +360,7 @@ fn send(findings: &mut Findings, client: &Client, timeout: Duration, is_stopping
         Ok(()) if stats.accepted == 0 => findings.bad("the test record was not logged"),
         Ok(()) => findings.good("the test record was acknowledged"),
         Err(_) => {
-            let cause = client.health().obstacles();
+            let cause = client.main_health().obstacles();
             let cause = cause.as_deref().unwrap_or("no response; try a longer --within");
             findings.bad(format!("the test record was not acknowledged in {timeout:?}: {cause}"));
         }

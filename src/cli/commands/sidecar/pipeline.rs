@@ -138,7 +138,7 @@ impl Pipeline {
         if let Some(telemetry) = self.client.telemetry() {
             telemetry.set_failed_sources(self.view().failed_sources());
         }
-        let health = self.client.health();
+        let health = self.client.main_health();
         if health.problems.iter().any(|problem| problem.kind == ProblemKind::Offline) {
             return;
         }

@@ -55,7 +55,7 @@ impl PipelineView {
 /// The metrics of all destinations.
 pub(super) fn page(views: &[PipelineView]) -> Page {
     let stats: Vec<Value> = views.iter().map(PipelineView::stats).collect();
-    let health: Vec<_> = views.iter().map(|one| one.client.health()).collect();
+    let health: Vec<_> = views.iter().map(|one| one.client.main_health()).collect();
     let series = views.iter().zip(&stats).zip(&health).map(|((one, stats), health)| Series {
         label: one.label(),
         running: vec![stats],

@@ -1,0 +1,271 @@
+//! Flushes the open clients when the process exits, or gets a fatal signal.
+//!
+//! The application keeps logging after our exit handler: in later handlers, in destructors and in
+//! threads that still run. But the longer the exit takes once libraries have destroyed their static
+//! data, the likelier it is that one of those threads crashes. So each record is awaited at
+//! the stage of the exit at which it is logged:
+//!
+//! * The exit handler flushes what was accepted before it.
+//! * After that, a *late record* waits for the local outputs in its log call.
+//! * A late record of the exiting thread registers the exit handler again, which then runs directly
+//!   after the code that logged. Any other thread does so when it ends, as a framework's backend
+//!   thread does after emptying its queue.
+//!
+//! Invariant: once libraries are being finalized, the exit waits only if the application has no
+//! other thread. Pipelines are ended then, or else right after their flush.
+
+use std::cell::Cell;
+use std::panic::catch_unwind;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use crate::client::lifecycle::lease;
+use crate::client::logger::shared::LoggerCore;
+use crate::pipeline::flush::{ExitOutcome, FlushRequest, Occasion};
+use crate::primitives::own_thread;
+use crate::sys::mutex::Mutex;
+use crate::sys::per_process::PerProcess;
+use crate::sys::{cancel, exit, fatal_signals, signals, stderr, thread};
+
+/// The number of late records that wait for the local outputs. More would slow down a framework
+/// that empties its queue at exit, whose records are flushed together when its thread ends.
+const LATE_WAITS_MAX: u32 = 1_000;
+/// The time that a flushed pipeline gets to stop.
+const STOP_TIMEOUT: Duration = Duration::from_secs(1);
+const LATE_RECORDS_WARNING: &str = "logdrive: records that were logged during exit may remain in \
+    the spool; start a process with the same name, or run `logdrive drain`\n";
+
+static STATE: PerProcess<State> = PerProcess::new();
+/// Whether the exit handler is registered. This is not a `Once`, because a child that was forked
+/// during registration would block on it.
+static HAS_HANDLER: AtomicBool = AtomicBool::new(false);
+
+/// The exit state of this process. Its flags only steer waits, and publish no other data.
+#[derive(Default)]
+struct State {
+    /// Locked only with signals blocked, because the handler of fatal signals locks it too.
+    clients: Mutex<Vec<Weak<LoggerCore>>>,
+    has_begun: AtomicBool,
+    /// The number of exit flushes in progress.
+    flushes: AtomicU32,
+    /// Whether a record was logged since the latest exit flush began.
+    has_late_records: AtomicBool,
+    late_waits: AtomicU32,
+    /// The number of threads, besides the exiting one, that have logged late and are still running.
+    late_threads: AtomicU32,
+}
+
+/// The calling thread's part in the exit.
+#[derive(Clone, Copy)]
+enum Role {
+    Other,
+    /// It runs the exit handlers.
+    Exiting,
+    /// It runs the exit handlers, and has registered ours again.
+    Registered,
+}
+
+/// Exists while a thread that has logged late is running.
+struct LateThread;
+
+thread_local! {
+    static ROLE: Cell<Role> = const { Cell::new(Role::Other) };
+    static LATE_THREAD: LateThread = LateThread::new();
+}
+
+impl LateThread {
+    fn new() -> Self {
+        // Relaxed: see `State`.
+        state().late_threads.fetch_add(1, Ordering::Relaxed);
+        Self
+    }
+}
+
+impl Drop for LateThread {
+    fn drop(&mut self) {
+        // Relaxed: see `State`.
+        state().late_threads.fetch_sub(1, Ordering::Relaxed);
+        exit::register(at_exit);
+    }
+}
+
+fn state() -> &'static State {
+    STATE.get_or_init(State::default)
+}
+
+/// Returns whether this process has begun to exit.
+pub(super) fn has_begun() -> bool {
+    // SeqCst: see `flush`.
+    STATE.get().is_some_and(|state| state.has_begun.load(Ordering::SeqCst))
+}
+
+/// Registers a client to be flushed when this process exits.
+pub(crate) fn register(client: &Weak<LoggerCore>) {
+    let blocked = signals::block_all();
+    let mut clients = state().clients.lock();
+    clients.retain(|other| other.strong_count() > 0 && !other.ptr_eq(client));
+    clients.push(client.clone());
+    drop(clients);
+    drop(blocked);
+    // Relaxed: the swap only elects the thread that registers the handler.
+    if !HAS_HANDLER.swap(true, Ordering::Relaxed) {
+        exit::register(at_exit);
+        exit::register_last(at_exit);
+    }
+    let Some(client) = client.upgrade() else { return };
+    let settings = &client.fork_chain().settings().client;
+    if settings.flush_on_signal {
+        fatal_signals::install(flush_on_signal, !settings.is_sigsegv_routine);
+    }
+    if has_begun() {
+        client.begin_exit();
+    }
+}
+
+fn clients() -> Vec<Arc<LoggerCore>> {
+    let _blocked = signals::block_all();
+    state().clients.lock().iter().filter_map(Weak::upgrade).collect()
+}
+
+/// Arranges the flush of a record that was just logged, if the process is exiting. Returns whether
+/// the call must wait for the local outputs.
+pub(crate) fn on_record() -> bool {
+    if !has_begun() || own_thread::is_ours() {
+        return false;
+    }
+    let state = state();
+    // Relaxed, here and below: see `State`.
+    state.has_late_records.store(true, Ordering::Relaxed);
+    match ROLE.get() {
+        Role::Exiting => {
+            ROLE.set(Role::Registered);
+            exit::register(at_exit);
+        }
+        Role::Registered => {}
+        Role::Other => _ = LATE_THREAD.try_with(|_created| ()),
+    }
+    // During a flush there is no limit, so that no thread builds up a backlog behind it.
+    // Relaxed: as above.
+    state.flushes.load(Ordering::Relaxed) > 0
+        || state.late_waits.load(Ordering::Relaxed) < LATE_WAITS_MAX
+            && state.late_waits.fetch_add(1, Ordering::Relaxed) < LATE_WAITS_MAX
+}
+
+/// Flushes all clients for an exit, and issues their final warnings. `go_on` is called during long
+/// waits, and ends them by returning false.
+pub(crate) fn flush_all(go_on: &mut dyn FnMut() -> bool) {
+    flush(&clients(), go_on);
+}
+
+/// Flushes `clients` concurrently. Returns the outcome of each, or `None` if it has no running
+/// pipeline.
+fn flush(clients: &[Arc<LoggerCore>], go_on: &mut dyn FnMut() -> bool) -> Vec<Option<ExitOutcome>> {
+    let state = state();
+    // SeqCst: a client that registers meanwhile is either in `clients` or sees the flag.
+    state.has_begun.store(true, Ordering::SeqCst);
+    lease::stop_closing();
+    // Relaxed, here and below: see `State`.
+    state.flushes.fetch_add(1, Ordering::Relaxed);
+    state.has_late_records.store(false, Ordering::Relaxed);
+    let requests = Vec::from_iter(clients.iter().map(|client| request_flush(client)));
+    let mut outcomes = Vec::new();
+    for request in requests {
+        outcomes.push(request.map(|request| request.wait_at_exit(go_on)));
+    }
+    // Relaxed: as above.
+    state.flushes.fetch_sub(1, Ordering::Relaxed);
+    outcomes
+}
+
+fn request_flush(client: &LoggerCore) -> Option<FlushRequest> {
+    client.begin_exit();
+    client.fork_chain().start_for_orphans();
+    let process = client.fork_chain().running()?;
+    let flusher = process.flusher().filter(|flusher| !flusher.is_stopped())?;
+    process.mark_normal_end();
+    process.registry().summarize_suppressed(true);
+    if !exit::is_finalizing() {
+        // Children may have ended since the last scan.
+        process.pipeline()?.request_recovery();
+    }
+    Some(flusher.request())
+}
+
+extern "C" fn at_exit() {
+    let _held = cancel::hold_off();
+    let _reported_by_the_panic_hook = catch_unwind(flush_and_end);
+}
+
+fn flush_and_end() {
+    ROLE.set(Role::Exiting);
+    let is_finalizing = exit::is_finalizing();
+    let clients = clients();
+    let has_pipelines = clients.iter().any(|client| client.fork_chain().running().is_some());
+    // The last condition costs system calls. Relaxed: see `State`.
+    let is_alone = has_pipelines
+        && state().late_threads.load(Ordering::Relaxed) == 0
+        && thread::has_no_foreign_threads();
+    // The first flush comes this late only if a library's constructor has opened the first client.
+    if is_finalizing && !is_alone && has_begun() {
+        return warn_of_late_records(&clients);
+    }
+    for process in clients.iter().filter_map(|client| client.fork_chain().running()) {
+        if let Some(pipeline) = process.pipeline() {
+            pipeline.telemetry().warnings.use_stderr();
+        }
+    }
+    let outcomes = flush(&clients, &mut || true);
+    if is_alone && !is_finalizing {
+        // The pipelines keep their connections for the records of later exit handlers.
+        return;
+    }
+    // Relaxed: see `State`.
+    if !is_alone && state().has_late_records.load(Ordering::Relaxed) {
+        // A thread is still logging, and would only start another pipeline.
+        return;
+    }
+    for (client, outcome) in clients.iter().zip(outcomes) {
+        let timeout = match outcome {
+            Some(outcome) if outcome.is_flushed => STOP_TIMEOUT,
+            // The files stay, but leak checkers report threads that are not joined.
+            Some(outcome) if outcome.are_local_outputs_flushed && is_finalizing => Duration::ZERO,
+            Some(_) | None => continue,
+        };
+        if client.fork_chain().settings().client.warnings {
+            exit::warn_of_late_records();
+        }
+        client.fork_chain().end_at_exit(timeout);
+    }
+}
+
+/// Warns, without waiting, if late records may not have reached a network destination.
+fn warn_of_late_records(clients: &[Arc<LoggerCore>]) {
+    // Relaxed: see `State`.
+    if !state().has_late_records.swap(false, Ordering::Relaxed) {
+        return;
+    }
+    let may_have_backlog = |client: &Arc<LoggerCore>| {
+        let flusher = client.fork_chain().running().and_then(|process| process.flusher());
+        client.fork_chain().settings().client.warnings
+            && flusher.is_some_and(|it| it.has_network_destination() && !it.is_stopped())
+    };
+    if clients.iter().any(may_have_backlog) {
+        let _no_other_channel = stderr::write_within(LATE_RECORDS_WARNING, Duration::ZERO);
+    }
+}
+
+/// Waits for the local outputs of the clients with `flush_on_signal`. It runs in a signal handler,
+/// and so allocates nothing.
+fn flush_on_signal() {
+    // A fault in a background thread leaves nobody to do the writing.
+    let Some(state) = STATE.get().filter(|_| !own_thread::is_ours()) else { return };
+    for client in state.clients.lock().iter().filter_map(Weak::upgrade) {
+        let chain = client.fork_chain();
+        if chain.settings().client.flush_on_signal
+            && let Some(flusher) = chain.running().and_then(|process| process.flusher())
+        {
+            flusher.flush_local(Occasion::Record);
+        }
+    }
+}

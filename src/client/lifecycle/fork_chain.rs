@@ -1,0 +1,425 @@
+//! Starts and stops a client's pipelines: one in each process that the client is forked into.
+//!
+//! A forked child has a copy of its parent's memory but none of its threads, and must not touch the
+//! parent's rings, sockets or locks. Each log call detects a fork with one load (`sys::fork`). The
+//! child's first record creates a new slot, instance ID and threads.
+//!
+//! Each pipeline is a node in a chain. A record that finds no running node of its process appends
+//! one. That covers a client that was opened lazily, a forked child, and a record that is logged
+//! after the exit handler has ended the pipeline. Renewing the identity also appends a node.
+//!
+//! Invariants: a node is used only in the process that created it, and nothing that belongs to
+//! another process is freed, sent or unlocked.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use crate::client::lifecycle::exit;
+use crate::client::lifecycle::process::ProcessState;
+use crate::client::lifecycle::topics::Topics;
+use crate::client::logger::shared::LoggerCore;
+use crate::config::Settings;
+use crate::pipeline;
+use crate::pipeline::flush::Occasion;
+use crate::pipeline::source::RecordSource;
+use crate::pipeline::{Pipeline, StartError};
+use crate::primitives::clock::Clock;
+use crate::primitives::error::{Code, Error};
+use crate::primitives::ids::StreamId;
+use crate::ring::{Arena, Refusal};
+use crate::slots::SlotDirs;
+use crate::sys::set_once::SetOnce;
+use crate::sys::{cancel, fork, stderr};
+
+/// The delay before a record retries after a pipeline has failed to start.
+const RETRY_AFTER: Duration = Duration::from_secs(1);
+/// How long other threads wait while one thread starts a pipeline. The wait must be bounded,
+/// because the caller may be a signal handler that has interrupted that thread.
+const START_TIMEOUT: Duration = Duration::from_secs(2);
+const START_POLL_INTERVAL: Duration = Duration::from_micros(200);
+/// The least time that a close gets after the local outputs have used up `close.deadline`.
+const STOP_TIME_MIN: Duration = Duration::from_secs(1);
+
+/// The owner of a node that was replaced when the client took a new instance ID. No process has
+/// this fork generation.
+const RETIRED: u64 = 0;
+/// A flag in the owner of a node that the exit handler has ended. Such a node takes no records, but
+/// its statistics still count.
+const ENDED: u64 = 1 << 63;
+
+struct Node {
+    /// The fork generation of the process that uses this node, [`RETIRED`], or that generation with
+    /// the flag [`ENDED`].
+    owner: AtomicU64,
+    process: ProcessState,
+    next: Link,
+}
+
+/// The place for the next node, and the state of the threads that wait for it.
+#[derive(Default)]
+struct Link {
+    node: SetOnce<Node>,
+    /// A lock that a thread holds while it creates the node: 0 when free, and otherwise the fork
+    /// generation of that thread's process. A child can thus ignore a lock that it has inherited.
+    started_by: AtomicU64,
+    /// The deadline for threads that wait meanwhile, in nanoseconds of the monotonic clock.
+    awaited_until: AtomicU64,
+    /// After a failed start, the earliest time for another attempt, on the same clock.
+    retry_at: AtomicU64,
+    /// The number of calls that were refused because the node could not be created. Once it exists,
+    /// they are added to the refusal counters in its arena.
+    refused_as_starting: AtomicU64,
+    /// The number of calls that were refused because the client was closed before it had a node.
+    refused_as_closed: AtomicU64,
+}
+
+/// A client's pipelines in this process and in the ancestors that it was forked from.
+pub(crate) struct ForkChain {
+    clock: Clock,
+    first: Link,
+    settings: Arc<Settings>,
+    is_closed: AtomicBool,
+    /// The fork generation of the process that opened the client.
+    opener: u64,
+    topics: Topics,
+    /// The client that this chain belongs to.
+    core: Weak<LoggerCore>,
+}
+
+impl Node {
+    fn new(process: ProcessState) -> Box<Self> {
+        Box::new(Self { owner: AtomicU64::new(fork::generation()), process, next: Link::default() })
+    }
+
+    #[inline(always)]
+    fn owner(&self) -> u64 {
+        // Acquire: pairs with `set_owner`, so a retired node has its successor.
+        self.owner.load(Ordering::Acquire)
+    }
+
+    fn set_owner(&self, owner: u64) {
+        // Release: pairs with `owner`.
+        self.owner.store(owner, Ordering::Release);
+    }
+}
+
+impl ForkChain {
+    /// Creates a chain without files or threads. The first record starts a pipeline, with the URL's
+    /// topic as its first stream.
+    pub(crate) fn unstarted(settings: Arc<Settings>) -> Self {
+        Self {
+            clock: Clock::start(),
+            first: Link::default(),
+            topics: Topics::new(&settings.topic),
+            settings,
+            is_closed: AtomicBool::new(false),
+            opener: fork::generation(),
+            core: Weak::new(),
+        }
+    }
+
+    /// Starts this process's pipeline. `others` are record sources to read in addition to the
+    /// rings, such as the sidecar's files.
+    pub(crate) fn start(
+        settings: Arc<Settings>,
+        others: Vec<Box<dyn RecordSource>>,
+    ) -> Result<Self, StartError> {
+        let chain = Self::unstarted(settings);
+        stderr::occupy_closed_streams();
+        let pipeline = Pipeline::start(chain.settings.clone(), chain.clock, others)?;
+        chain.append(&chain.first, ProcessState::new(pipeline));
+        Ok(chain)
+    }
+
+    /// Creates rings in private memory without a pipeline. Also returns their arena, for the caller
+    /// to read.
+    pub(crate) fn without_pipeline(
+        settings: Arc<Settings>,
+    ) -> Result<(Self, Arc<Arena>), StartError> {
+        let arena = Arc::new(pipeline::private_arena(&settings)?);
+        let chain = Self::unstarted(settings);
+        chain.append(&chain.first, ProcessState::without_pipeline(arena.clone()));
+        Ok((chain, arena))
+    }
+
+    /// Sets the client that the chain belongs to. Its pipelines pass it the overrides of the
+    /// `logdrive level` command.
+    pub(crate) fn belonging_to(mut self, core: Weak<LoggerCore>) -> Self {
+        self.core = core;
+        if let Some(process) = self.process() {
+            self.register_for_overrides(process);
+        }
+        self
+    }
+
+    fn register_for_overrides(&self, process: &ProcessState) {
+        if let Some(pipeline) = process.pipeline() {
+            pipeline.control(self.core.clone());
+        }
+    }
+
+    /// Returns the client's validated configuration.
+    pub(crate) fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    /// The clock that stamps records.
+    #[inline(always)]
+    pub(crate) fn clock(&self) -> &Clock {
+        &self.clock
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        // SeqCst: see `stop`.
+        self.is_closed.load(Ordering::SeqCst)
+    }
+
+    /// Returns this process's running pipeline for logging a record, and starts one if there is
+    /// none.
+    ///
+    /// Fails and counts a refusal if the client was closed before it started, if the pipeline
+    /// cannot be started, or if another thread takes too long to start it.
+    #[inline(always)]
+    pub(crate) fn process_for_record(&self) -> Result<&ProcessState, Code> {
+        match self.find_running() {
+            Ok(node) => Ok(&node.process),
+            Err(end) => self.start_for_record(end),
+        }
+    }
+
+    /// Returns this process's latest pipeline, which may have ended. Returns `None` if it has
+    /// started none.
+    pub(crate) fn process(&self) -> Option<&ProcessState> {
+        self.processes().last()
+    }
+
+    /// Returns the pipelines whose records this process's statistics and flushes cover. There is
+    /// more than one only during exit.
+    pub(crate) fn processes(&self) -> impl Iterator<Item = &ProcessState> {
+        let generation = fork::generation();
+        let nodes = std::iter::successors(self.first.node.get(), |node| node.next.node.get());
+        nodes.filter(move |node| node.owner() & !ENDED == generation).map(|node| &node.process)
+    }
+
+    /// Returns this process's pipeline, unless it has none or the exit handler has ended it.
+    pub(crate) fn running(&self) -> Option<&ProcessState> {
+        Some(&self.find_running().ok()?.process)
+    }
+
+    /// Starts this process's pipeline, unless it has one.
+    pub(crate) fn start_now(&self) -> Result<(), Error> {
+        let Err(end) = self.find_running() else { return Ok(()) };
+        let _held = cancel::hold_off();
+        self.start_at(end).map(drop)
+    }
+
+    /// Starts a pipeline if the process that opened the client has none, but other processes have
+    /// left records. A server that only forks workers is the last one who can deliver them.
+    pub(super) fn start_for_orphans(&self) {
+        let has_orphans = |settings: &Arc<Settings>| SlotDirs::of(settings).has_orphans();
+        if self.opener == fork::generation()
+            && !self.is_closed()
+            && self.process().is_none()
+            && self.settings.each_destination().iter().any(has_orphans)
+        {
+            let _stay_stored = self.start_now();
+        }
+    }
+
+    /// Returns the stream for `topic`, adding it if it is new. Returns `None` if there are too
+    /// many.
+    pub(crate) fn stream(&self, topic: &str) -> Option<StreamId> {
+        let stream = self.topics.add(topic)?;
+        // SeqCst: pairs with the exchange in `start_at`. Either the starting thread sees the topic,
+        // or this thread sees its lock.
+        fence(Ordering::SeqCst);
+        if let Err(end) = self.find_running() {
+            self.await_start(end);
+        }
+        if let Some(process) = self.running().filter(|_| !self.is_closed()) {
+            process.add_streams(&self.topics);
+        }
+        Some(stream)
+    }
+
+    /// Closes the client, and waits up to `deadline` for delivery. Without a deadline, the options
+    /// decide. Returns whether all accepted records were acknowledged or counted as lost.
+    pub(crate) fn stop(&self, deadline: Option<Duration>) -> bool {
+        let configured = self.settings.client.close_deadline;
+        if !deadline.unwrap_or(configured).is_zero() {
+            self.start_for_orphans();
+        }
+        // SeqCst: pairs with the exchange in `start_at`. Either the starting thread sees the flag,
+        // or this thread sees its lock.
+        self.is_closed.store(true, Ordering::SeqCst);
+        if let Err(end) = self.find_running() {
+            self.await_start(end);
+        }
+        let Some(process) = self.process() else { return true };
+        process.registry().close();
+        process.stop(deadline.unwrap_or_else(|| self.wait_for_local_outputs(process)))
+    }
+
+    /// Waits for the local outputs while they make progress, which may take longer than
+    /// `close.deadline`. Returns the time that remains for the rest of the close.
+    fn wait_for_local_outputs(&self, process: &ProcessState) -> Duration {
+        let deadline = self.settings.client.close_deadline;
+        let start = self.clock.moment();
+        let is_flushed = process.flusher().is_none_or(|it| it.flush_local(Occasion::Close));
+        let rest = deadline.saturating_sub(self.clock.moment().since(start));
+        if is_flushed { rest.max(STOP_TIME_MIN.min(deadline)) } else { rest }
+    }
+
+    /// Stops this process's pipeline and removes its files, but leaves the client open. A later
+    /// record starts another pipeline.
+    pub(super) fn end_at_exit(&self, deadline: Duration) {
+        if let Ok(node) = self.find_running() {
+            node.set_owner(fork::generation() | ENDED);
+            node.process.stop_at_exit(deadline);
+        }
+    }
+
+    /// Replaces this process's pipeline with one that has a new instance ID.
+    pub(crate) fn renew(&self) -> Result<(), Code> {
+        if self.is_closed() {
+            return Err(Code::Closed);
+        }
+        // A client that has not started has no identity yet.
+        let Some(old) = self.find_running().ok().filter(|it| it.process.flusher().is_some()) else {
+            return Ok(());
+        };
+        let _held = cancel::hold_off();
+        let new = self.start_at(&old.next).map_err(|_| Code::Starting)?;
+        old.set_owner(RETIRED);
+        // Streams may have been added to the old pipeline meanwhile.
+        new.add_streams(&self.topics);
+        let deadline = self.settings.client.close_deadline;
+        let _rest_is_recovered = old.process.stop(deadline);
+        if self.is_closed() {
+            let _rest_is_recovered = new.stop(deadline);
+            return Err(Code::Closed);
+        }
+        Ok(())
+    }
+
+    /// Returns the numbers of records that were refused because no pipeline was running, by reason.
+    pub(crate) fn refused_without_pipeline(&self) -> [(Refusal, u64); 2] {
+        let end = self.find_running().err();
+        // Relaxed, both: statistics.
+        let starting = end.map_or(0, |end| end.refused_as_starting.load(Ordering::Relaxed));
+        let closed = end.map_or(0, |end| end.refused_as_closed.load(Ordering::Relaxed));
+        [(Refusal::Starting, starting), (Refusal::Closed, closed)]
+    }
+
+    /// Finds the running node of this process. If there is none, returns the end of the chain.
+    #[inline(always)]
+    fn find_running(&self) -> Result<&Node, &Link> {
+        let generation = fork::generation();
+        let mut link = &self.first;
+        loop {
+            let node = link.node.get().ok_or(link)?;
+            if node.owner() == generation {
+                return Ok(node);
+            }
+            link = &node.next;
+        }
+    }
+
+    #[cold]
+    fn start_for_record<'a>(&self, end: &'a Link) -> Result<&'a ProcessState, Code> {
+        let _held = cancel::hold_off();
+        // Relaxed: a hint.
+        let is_due = self.clock.moment().0 >= end.retry_at.load(Ordering::Relaxed);
+        let started = if is_due { self.start_at(end).ok() } else { None };
+        if started.is_none() && self.is_closed() {
+            // Relaxed: a statistic.
+            end.refused_as_closed.fetch_add(1, Ordering::Relaxed);
+            return Err(Code::Closed);
+        }
+        // AcqRel: whichever comes later of this addition and the starting thread's swap sees the
+        // other's effects, so every refusal is moved to the arena.
+        end.refused_as_starting.fetch_add(started.is_none().into(), Ordering::AcqRel);
+        if let Some(node) = end.node.get() {
+            // AcqRel: as above.
+            for _ in 0..end.refused_as_starting.swap(0, Ordering::AcqRel) {
+                node.process.registry().arena().count_refused_without_ring(Refusal::Starting);
+            }
+        }
+        started.ok_or(Code::Starting)
+    }
+
+    /// Waits up to [`START_TIMEOUT`] while another thread of this process creates the node at
+    /// `end`.
+    fn await_start(&self, end: &Link) {
+        let generation = fork::generation();
+        // SeqCst: pairs with the writes in `start_at`. Relaxed: published by them.
+        while end.started_by.load(Ordering::SeqCst) == generation
+            && self.clock.moment().0 < end.awaited_until.load(Ordering::Relaxed)
+        {
+            std::thread::sleep(START_POLL_INTERVAL);
+        }
+    }
+
+    /// Appends a node with a new pipeline at `end`, or waits for the thread that is doing so.
+    fn start_at<'a>(&self, end: &'a Link) -> Result<&'a ProcessState, Error> {
+        let generation = fork::generation();
+        // Relaxed: only this process's threads compete, and the exchange decides.
+        let holder = end.started_by.load(Ordering::Relaxed);
+        let mut has_lock = false;
+        if holder != generation {
+            // Relaxed: published by the exchange.
+            end.awaited_until.store(self.clock.moment().after(START_TIMEOUT).0, Ordering::Relaxed);
+            // SeqCst: see `stop` and `stream`. Relaxed on failure: `await_start` loads it again.
+            has_lock = end
+                .started_by
+                .compare_exchange(holder, generation, Ordering::SeqCst, Ordering::Relaxed)
+                .is_ok();
+        }
+        if !has_lock {
+            self.await_start(end);
+            return end.node.get().map(|node| &node.process).ok_or(Code::Starting.into());
+        }
+        // Another thread may have appended the node since the caller checked.
+        let started = match end.node.get() {
+            Some(node) => Ok(&node.process),
+            None => self.start_pipeline(end),
+        };
+        // Release: pairs with the exchange above, and with `await_start`.
+        end.started_by.store(0, Ordering::Release);
+        started
+    }
+
+    fn start_pipeline<'a>(&self, end: &'a Link) -> Result<&'a ProcessState, Error> {
+        if self.is_closed() {
+            return Err(Code::Closed.into());
+        }
+        if self.settings.client.is_in_memory {
+            // Only the process that opened the client can read its records.
+            return Err(Code::Starting.into());
+        }
+        if self.first.node.get().is_none() {
+            stderr::occupy_closed_streams();
+        }
+        let settings = self.settings.with_current_streams();
+        let pipeline = Pipeline::start(settings, self.clock, Vec::new()).map_err(|error| {
+            // Relaxed: a hint.
+            end.retry_at.store(self.clock.moment().after(RETRY_AFTER).0, Ordering::Relaxed);
+            Error::caused_by(Code::Io, error)
+        })?;
+        let process = ProcessState::new(pipeline);
+        self.register_for_overrides(&process);
+        if exit::has_begun() {
+            process.mark_normal_end();
+        }
+        exit::register(&self.core);
+        Ok(self.append(end, process))
+    }
+
+    /// Stores `process` at `end`. The caller must have exclusive access to that empty link.
+    fn append<'a>(&self, end: &'a Link, process: ProcessState) -> &'a ProcessState {
+        process.add_streams(&self.topics);
+        let node = end.node.set(Node::new(process)).ok().expect("the link is empty");
+        &node.process
+    }
+}

@@ -1,0 +1,26 @@
+//! The life of a client, from opening to the end of the process. Every binding uses it.
+//!
+//! In each process, a client is in one of these states:
+//!
+//! ```text
+//!                first record                 close
+//! unstarted ------------------> running ----------------> closed
+//!  ^  ^                          |  ^
+//!  |  '--- in a forked child ----'  | a later record
+//!  |                             |  |
+//!  '-- opened lazily        exit v  |
+//!                                ended
+//! ```
+//!
+//! * `fork_chain` holds the state, and makes each transition.
+//! * `process` is one running or ended pipeline.
+//! * `exit` flushes and ends the clients when the process exits or gets a fatal signal.
+//! * `lease` shares a client among the adapters of logging frameworks.
+//!
+//! `pipeline::flush` decides how long each of these steps waits.
+
+pub(crate) mod exit;
+pub(crate) mod fork_chain;
+pub(crate) mod lease;
+pub(crate) mod process;
+mod topics;

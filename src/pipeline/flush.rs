@@ -1,0 +1,373 @@
+//! Waits for the delivery of accepted records, with a limit for each destination.
+//!
+//! Every wait for delivery is defined here, so all languages follow the same rules. Requesting a
+//! flush and waiting for it take no lock and allocate nothing, because a FATAL record may be logged
+//! from a signal handler.
+
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::time::Duration;
+
+use crate::config::ClientSettings;
+use crate::coordination::flush_tracker::{FlushTracker, OutputState};
+use crate::pipeline::branch::Branch;
+use crate::pipeline::recovery_wait;
+use crate::primitives::clock::Clock;
+use crate::primitives::ids::{DESTINATIONS_MAX, Moment};
+use crate::stats::monitor::Check;
+use crate::sys::standard_stream;
+
+/// How often a wait checks for progress, and asks its caller whether to go on.
+const STEP: Duration = Duration::from_millis(20);
+/// A local output that writes nothing for this long is stalled.
+const LOCAL_STALL: Duration = Duration::from_secs(5);
+/// For a framework's flush, a server that acknowledges nothing for this long is stalled.
+const NETWORK_STALL: Duration = Duration::from_millis(500);
+/// The time that a failing destination gets to recover, for example by reconnecting.
+const RETRY_TIME: Duration = Duration::from_millis(100);
+/// The longest that a network destination delays the exit, unless `close.deadline` is set.
+const NETWORK_EXIT: Duration = Duration::from_secs(2);
+/// The minimum time between two waits for the network before a possible abort. Many programs
+/// continue after a FATAL record.
+const ABORT_INTERVAL: Duration = Duration::from_secs(10);
+/// The polling interval while the exit waits for records to appear in the statistics.
+const COUNT_POLL: Duration = Duration::from_millis(1);
+
+/// The occasion of a wait, which determines its limits.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Occasion {
+    /// The application has asked for a flush with this timeout.
+    Timeout(Duration),
+    /// A logging framework flushes its outputs, and holds up the others meanwhile.
+    Framework,
+    /// A log call or a signal handler waits for the local outputs.
+    Record,
+    /// The client closes without a deadline of its own.
+    Close,
+    /// The process exits.
+    Exit,
+}
+
+/// When a wait for one destination gives up. `None` stands for no limit.
+#[derive(Default)]
+struct Limits {
+    total: Option<Duration>,
+    /// The limit on the time without progress.
+    stall: Option<Duration>,
+    /// Whether a destination that reports errors gets only [`RETRY_TIME`] without progress.
+    heeds_errors: bool,
+}
+
+/// The flush state of all destinations of a pipeline.
+pub(crate) struct Flusher {
+    clock: Clock,
+    destinations: Vec<Destination>,
+    /// The earliest time for the next wait in [`Flusher::flush_before_abort`].
+    next_abort_wait: AtomicU64,
+}
+
+// A client must be usable across `catch_unwind`. The flusher reads only atomics and locked data.
+impl UnwindSafe for Flusher {}
+impl RefUnwindSafe for Flusher {}
+
+struct Destination {
+    branch: Branch,
+    /// The delivery progress at which a wait last gave up, and since when it had not changed. The
+    /// next wait continues that timer, so an outage delays only one wait.
+    stalled_progress: AtomicU64,
+    stalled_since: AtomicU64,
+    /// The nanoseconds for which this destination has delayed the exit.
+    exit_delay: AtomicU64,
+    /// Whether the exit has given up on this destination, which then delays it no further.
+    is_abandoned: AtomicBool,
+}
+
+/// A pending flush.
+pub(crate) struct FlushRequest {
+    flusher: Arc<Flusher>,
+    start: Moment,
+    /// For each destination that has something to flush, the request ID from its tracker.
+    requests: [Option<u64>; DESTINATIONS_MAX],
+}
+
+/// What the flush at exit has achieved.
+#[derive(Clone, Copy)]
+pub(crate) struct ExitOutcome {
+    pub(crate) is_flushed: bool,
+    pub(crate) are_local_outputs_flushed: bool,
+}
+
+impl Flusher {
+    pub(super) fn new(clock: Clock, branches: &[Branch]) -> Arc<Self> {
+        let destination = |branch: &Branch| Destination {
+            branch: branch.clone(),
+            stalled_progress: AtomicU64::new(u64::MAX),
+            stalled_since: AtomicU64::new(0),
+            exit_delay: AtomicU64::new(0),
+            is_abandoned: AtomicBool::new(false),
+        };
+        let destinations = branches.iter().map(destination).collect();
+        Arc::new(Self { clock, destinations, next_abort_wait: AtomicU64::new(0) })
+    }
+
+    /// Asks all destinations to deliver what was accepted so far.
+    pub(crate) fn request(self: &Arc<Self>) -> FlushRequest {
+        self.request_of(|_| true)
+    }
+
+    /// Waits until the local outputs have what was accepted so far, while they make progress.
+    pub(crate) fn flush_local(self: &Arc<Self>, occasion: Occasion) -> bool {
+        self.request_of(Destination::is_local).wait(occasion, &mut || true)
+    }
+
+    /// Waits up to `timeout` for the network destinations, unless an earlier call has done so
+    /// within [`ABORT_INTERVAL`].
+    pub(crate) fn flush_before_abort(self: &Arc<Self>, timeout: Duration) {
+        let now = self.clock.moment();
+        let advance = |next: u64| (now.0 >= next).then_some(now.after(ABORT_INTERVAL).0);
+        // Relaxed: only elects one thread.
+        if self.next_abort_wait.fetch_update(Ordering::Relaxed, Ordering::Relaxed, advance).is_ok()
+        {
+            let request = self.request_of(|destination| !destination.is_local());
+            let _stays_stored = request.wait(Occasion::Timeout(timeout), &mut || true);
+        }
+    }
+
+    /// Returns whether the pipeline has a network destination.
+    pub(crate) fn has_network_destination(&self) -> bool {
+        self.destinations.iter().any(|destination| !destination.is_local())
+    }
+
+    /// Returns whether the background threads have stopped.
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.destinations.iter().all(|destination| destination.tracker().is_closed())
+    }
+
+    /// Returns whether the background threads have stopped and left undelivered records.
+    pub(crate) fn has_left_records(&self) -> bool {
+        self.destinations.iter().any(|destination| destination.tracker().has_left_records())
+    }
+
+    /// Returns a number that changes whenever a batcher frees space in the rings. Returns `None` if
+    /// a batcher itself waits for the network, because its spool is full and evicts nothing.
+    pub(crate) fn batching_progress(&self) -> Option<u64> {
+        let mut groups = 0;
+        for destination in &self.destinations {
+            let shared = &destination.branch.telemetry.shared;
+            if !destination.is_local() && shared.mailbox.is_spool_blocking() {
+                return None;
+            }
+            groups += shared.counters.batch.groups.value();
+        }
+        Some(groups)
+    }
+
+    fn request_of(self: &Arc<Self>, is_wanted: fn(&Destination) -> bool) -> FlushRequest {
+        let mut requests = [None; DESTINATIONS_MAX];
+        for (request, destination) in requests.iter_mut().zip(&self.destinations) {
+            if is_wanted(destination) {
+                *request = destination.request();
+            }
+        }
+        FlushRequest { flusher: self.clone(), start: self.clock.moment(), requests }
+    }
+}
+
+impl Destination {
+    fn tracker(&self) -> &FlushTracker {
+        &self.branch.telemetry.shared.flush_tracker
+    }
+
+    fn settings(&self) -> &ClientSettings {
+        &self.branch.telemetry.settings().client
+    }
+
+    fn is_local(&self) -> bool {
+        self.branch.telemetry.settings().local.place.is_some()
+    }
+
+    /// Returns the ID of a new flush request, or `None` if there is nothing to flush.
+    fn request(&self) -> Option<u64> {
+        let Branch { telemetry, threads } = &self.branch;
+        if telemetry.arena.current().has_rings() {
+            // If the threads cannot be started, the flush times out.
+            let _tried_again = threads.start();
+        } else if threads.are_unstarted() {
+            return None;
+        }
+        let request = self.tracker().request();
+        telemetry.shared.mailbox.wake_batcher();
+        Some(request)
+    }
+
+    fn limits(&self, occasion: Occasion) -> Limits {
+        let settings = self.settings();
+        let total = |total| Limits { total: Some(total), ..Limits::default() };
+        // Relaxed, both: they only bound a wait.
+        let is_abandoned = self.is_abandoned.load(Ordering::Relaxed);
+        let exit_delay = Duration::from_nanos(self.exit_delay.load(Ordering::Relaxed));
+        match occasion {
+            Occasion::Timeout(timeout) => total(timeout),
+            _ if is_abandoned => total(Duration::ZERO),
+            Occasion::Close | Occasion::Exit if settings.is_close_deadline_set => {
+                total(settings.close_deadline.saturating_sub(exit_delay))
+            }
+            Occasion::Close | Occasion::Exit if self.may_lead_to_pager() => {
+                Limits { total: None, stall: None, heeds_errors: true }
+            }
+            _ if self.is_local() => {
+                Limits { total: None, stall: Some(LOCAL_STALL), heeds_errors: true }
+            }
+            Occasion::Exit => total(NETWORK_EXIT.saturating_sub(exit_delay)),
+            Occasion::Close => total(settings.close_deadline),
+            Occasion::Framework | Occasion::Record => Limits {
+                total: Some(settings.close_deadline),
+                stall: Some(NETWORK_STALL),
+                heeds_errors: true,
+            },
+        }
+    }
+
+    /// Returns whether the output may be read by a person, who can pause for any time and can also
+    /// interrupt the process.
+    fn may_lead_to_pager(&self) -> bool {
+        self.branch.telemetry.settings().local.stream.is_some() && standard_stream::is_interactive()
+    }
+
+    /// Waits for the flush `request`, which was made at `start`. Returns whether it has completed.
+    fn wait(
+        &self,
+        request: u64,
+        start: Moment,
+        limits: &Limits,
+        go_on: &mut dyn FnMut() -> bool,
+    ) -> bool {
+        let shared = &self.branch.telemetry.shared;
+        let tracker = self.tracker();
+        let mut progress = tracker.progress();
+        // Relaxed, here and below: a race can only shorten or lengthen one wait.
+        let mut moved_at = match self.stalled_progress.load(Ordering::Relaxed) == progress {
+            true => Moment(self.stalled_since.load(Ordering::Relaxed)),
+            false => shared.clock.moment(),
+        };
+        let mut asked_at = shared.clock.moment();
+        loop {
+            if tracker.is_complete(request) {
+                return true;
+            }
+            let now = shared.clock.moment();
+            if tracker.progress() != progress {
+                progress = tracker.progress();
+                moved_at = now;
+            }
+            let is_failing = limits.heeds_errors && tracker.output_state() == OutputState::Failing;
+            let stall = if is_failing { Some(RETRY_TIME) } else { limits.stall };
+            if stall.is_some_and(|stall| now.since(moved_at) >= stall) {
+                // Relaxed, both: as above.
+                self.stalled_since.store(moved_at.0, Ordering::Relaxed);
+                self.stalled_progress.store(progress, Ordering::Relaxed);
+                return false;
+            }
+            let rest = limits.total.map_or(STEP, |total| total.saturating_sub(now.since(start)));
+            if rest.is_zero() || tracker.is_closed() {
+                return tracker.is_complete(request);
+            }
+            if now.since(asked_at) >= STEP {
+                asked_at = now;
+                if !go_on() {
+                    return false;
+                }
+            }
+            tracker.wait_for_change(request, rest.min(STEP));
+        }
+    }
+
+    /// Waits at exit for the flush `request`, and issues the final warnings. Returns whether the
+    /// flush has completed.
+    fn wait_at_exit(&self, request: u64, start: Moment, go_on: &mut dyn FnMut() -> bool) -> bool {
+        let telemetry = &self.branch.telemetry;
+        let clock = telemetry.shared.clock;
+        let limits = self.limits(Occasion::Exit);
+        let waiting_from = clock.moment();
+        let mut has_backlog = true;
+        let is_flushed = self.wait(request, start, &limits, go_on);
+        if is_flushed {
+            let elapsed = clock.moment().since(start);
+            let rest = limits.total.map_or(Duration::MAX, |total| total.saturating_sub(elapsed));
+            has_backlog = !recovery_wait::wait(&telemetry.shared, rest);
+            let delay = clock.moment().0 - waiting_from.0;
+            // Relaxed, here and below: see `limits`.
+            self.exit_delay.fetch_add(delay, Ordering::Relaxed);
+        } else if !self.is_abandoned.swap(true, Ordering::Relaxed) {
+            // Records can be counted in a warning only after the batcher has seen them.
+            while telemetry.read().sender.stored == 0
+                && !self.tracker().is_complete(request)
+                && clock.moment().since(start) < NETWORK_EXIT
+            {
+                self.tracker().wait_for_change(request, COUNT_POLL);
+            }
+        }
+        telemetry.warn(Check::Final { has_backlog });
+        is_flushed || self.tracker().is_complete(request)
+    }
+}
+
+impl FlushRequest {
+    /// Waits until everything accepted before the request is acknowledged or accounted for. Returns
+    /// false if the wait for any destination gives up first.
+    ///
+    /// The destinations work concurrently, and their limits count from the request. `go_on` is
+    /// called every [`STEP`], and ends the wait by returning false.
+    pub(crate) fn wait(&self, occasion: Occasion, go_on: &mut dyn FnMut() -> bool) -> bool {
+        let mut is_flushed = true;
+        for (destination, request) in self.parts() {
+            is_flushed &=
+                destination.wait(request, self.start, &destination.limits(occasion), go_on);
+        }
+        is_flushed
+    }
+
+    /// Waits for the flush at exit and for the delivery of orphaned spools, and then warns of what
+    /// remains.
+    pub(crate) fn wait_at_exit(&self, go_on: &mut dyn FnMut() -> bool) -> ExitOutcome {
+        let mut outcome = ExitOutcome { is_flushed: true, are_local_outputs_flushed: true };
+        for (destination, request) in self.flusher.destinations.iter().zip(self.requests) {
+            let Some(request) = request else {
+                let check = Check::Final { has_backlog: true };
+                destination.branch.telemetry.warn(check);
+                continue;
+            };
+            if !destination.wait_at_exit(request, self.start, go_on) {
+                outcome.is_flushed = false;
+                outcome.are_local_outputs_flushed &= !destination.is_local();
+            }
+        }
+        outcome
+    }
+
+    /// Returns whether the flush has completed, without waiting.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.parts().all(|(destination, request)| destination.tracker().is_complete(request))
+    }
+
+    /// Waits up to `timeout` for a change in the first destination that has not completed.
+    pub(crate) fn wait_for_change(&self, timeout: Duration) {
+        let mut parts = self.parts();
+        if let Some((destination, request)) =
+            parts.find(|(destination, request)| !destination.tracker().is_complete(*request))
+        {
+            destination.tracker().wait_for_change(request, timeout);
+        }
+    }
+
+    /// Returns whether the pipeline has stopped, so that the result can no longer change.
+    pub(crate) fn is_final(&self) -> bool {
+        self.flusher.is_stopped()
+    }
+
+    fn parts(&self) -> impl Iterator<Item = (&Destination, u64)> {
+        let parts = self.flusher.destinations.iter().zip(&self.requests);
+        parts.filter_map(|(destination, request)| Some((destination, (*request)?)))
+    }
+}
