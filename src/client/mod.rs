@@ -350,6 +350,12 @@ impl Client {
         exit::flush_all(&mut go_on);
     }
 
+    /// Returns whether the exit flush of this process has begun.
+    #[doc(hidden)]
+    pub fn is_exiting() -> bool {
+        exit::has_begun()
+    }
+
     /// For language bindings that implement their own `flush_checked`: returns the total numbers of
     /// dropped and refused records that earlier flushes have reported. Read this before a flush.
     /// Afterwards, pass it to `report_losses_since` to get the number of new losses.
@@ -486,7 +492,52 @@ impl Client {
     /// As for [`Client::close`], or `Io` if any destination has dropped accepted records.
     #[doc(hidden)]
     pub fn close_checked(self, deadline: Option<Duration>) -> Result<(), Error> {
-        match flush::dropped(&self.close_within(deadline)?) {
+        self.clone().close_within(deadline)?;
+        self.check_drops()
+    }
+
+    /// Like [`Client::close_checked`]. `go_on` is as for [`Client::flush_interruptibly`].
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::close_checked`].
+    #[doc(hidden)]
+    pub fn close_interruptibly(
+        self,
+        deadline: Option<Duration>,
+        mut go_on: impl FnMut() -> bool,
+    ) -> Result<(), Error> {
+        let Some(request) = self.request_flush() else { return self.close_checked(deadline) };
+        let occasion = deadline.map_or(Occasion::Close, Occasion::Timeout);
+        self.close_after_flush(request.wait(occasion, &mut go_on))
+    }
+
+    /// Closes a client for a garbage collector, without waiting for a destination that is failing.
+    /// During exit the client stays open instead, so that its late records are flushed as all are.
+    #[doc(hidden)]
+    pub fn close_as_garbage(self) {
+        if exit::has_begun() {
+            return std::mem::forget(self);
+        }
+        let request = self.request_flush();
+        let is_flushed = request.is_none_or(|it| it.wait(Occasion::Collection, &mut || true));
+        let _reported_as_a_warning = self.close_after_flush(is_flushed);
+    }
+
+    fn close_after_flush(self, is_flushed: bool) -> Result<(), Error> {
+        // After a timeout, records that other threads have logged meanwhile get no extra time.
+        self.close_checked(if is_flushed { None } else { Some(Duration::ZERO) })
+    }
+
+    /// Checks that no destination has dropped an accepted record since the client was opened.
+    ///
+    /// # Errors
+    ///
+    /// `Io`, with the number of dropped records.
+    #[doc(hidden)]
+    pub fn check_drops(&self) -> Result<(), Error> {
+        let destinations = self.fork_chain().processes().flat_map(ProcessState::all_telemetry);
+        match destinations.map(|telemetry| flush::dropped(&telemetry.read())).sum() {
             0 => Ok(()),
             count => Err(Error::new(Code::Io, format!("dropped {}", records(count)))),
         }

@@ -267,6 +267,13 @@ impl Config {
         self.groups.client.warning_sink = WarningSink::Polled(Callback::new(move |()| notify()));
     }
 
+    /// Makes `Client::lease` share a client only among configurations with the same `key`. It
+    /// stands for the options that a binding handles itself.
+    #[doc(hidden)]
+    pub fn set_sharing_key(&mut self, key: u64) {
+        self.groups.client.sharing_key = key;
+    }
+
     /// Makes `flush_on_signal` leave SIGSEGV alone. This is meant for the binding of a runtime that
     /// raises it in normal operation, as the JVM does.
     #[doc(hidden)]

@@ -45,6 +45,8 @@ pub(crate) enum Occasion {
     Record,
     /// The client closes without a deadline of its own.
     Close,
+    /// A garbage collector closes the client, possibly in the middle of a request.
+    Collection,
     /// The process exits.
     Exit,
 }
@@ -221,6 +223,7 @@ impl Destination {
             }
             Occasion::Exit => total(NETWORK_EXIT.saturating_sub(exit_delay)),
             Occasion::Close => total(settings.close_deadline),
+            Occasion::Collection => Limits { heeds_errors: true, ..total(settings.close_deadline) },
             Occasion::Framework | Occasion::Record => Limits {
                 total: Some(settings.close_deadline),
                 stall: Some(NETWORK_STALL),

@@ -2,12 +2,11 @@
 
 use logdrive_core::internals::record::value::{Fields, FieldsBuf, Value};
 use pyo3::exceptions::PyValueError;
-use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyDict, PyInt, PyString};
 
 use crate::text::{Defects, Text};
-use crate::values;
+use crate::{statics, values};
 
 const NAME_BYTES_MAX: usize = u16::MAX as usize;
 /// How much of an invalid name an error message shows.
@@ -59,7 +58,7 @@ impl<'a> Attributes<'a> {
         if let Some(extra) = extra {
             self.extend(extra.cast()?)?;
         }
-        let exceptions = || py.import(intern!(py, "logdrive._exceptions"));
+        let exceptions = || statics::import(py, "logdrive._exceptions");
         if let Some(argument) = exc_info {
             match exceptions().and_then(|it| it.call_method1("of_argument", (argument,))) {
                 Ok(described) => self.extend(described.cast()?)?,

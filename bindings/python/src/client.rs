@@ -2,15 +2,15 @@
 
 use std::sync::Arc;
 
+use logdrive_core::Config;
 use logdrive_core::config::OPTIONS;
 use logdrive_core::internals::sys::forced_unwind;
-use logdrive_core::{Client as CoreClient, Config};
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyDict, PyString};
 
 use crate::errors::exception;
-use crate::lazy::LazyClient;
+use crate::handle::Handle;
 use crate::logger;
 use crate::logger::Logger;
 
@@ -21,16 +21,17 @@ type Captured = (&'static str, String, Option<String>, String, Vec<(String, Stri
 /// The native half of `logdrive.Client`.
 #[pyclass(extends = Logger, subclass, frozen, module = "logdrive._native")]
 pub(crate) struct Client {
-    client: Arc<LazyClient>,
+    client: Arc<Handle>,
 }
 
 #[pymethods]
 impl Client {
     #[new]
-    #[pyo3(signature = (url, /, **options))]
+    #[pyo3(signature = (url, sharing_key, /, **options))]
     fn new(
         py: Python<'_>,
         url: Option<&str>,
+        sharing_key: Option<u64>,
         options: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<PyClassInitializer<Self>> {
         forced_unwind::park_instead();
@@ -44,8 +45,8 @@ impl Client {
             config.set(&option_named(&name), &option_text(&name, &value)?).map_err(raise)?;
         }
         config.load_environment(std::env::vars_os()).map_err(raise)?;
-        let client = LazyClient::open(config).map_err(|error| exception(py, &error))?;
-        let base = PyClassInitializer::from(Logger::new(client.clone(), None));
+        let client = Handle::open(config, sharing_key).map_err(|error| exception(py, &error))?;
+        let base = PyClassInitializer::from(Logger::new(client.clone()));
         Ok(base.add_subclass(Self { client }))
     }
 
@@ -53,7 +54,7 @@ impl Client {
     /// earlier processes. Raises StorageError.
     fn start(&self, py: Python<'_>) -> PyResult<()> {
         forced_unwind::park_instead();
-        self.client.start().map(drop).map_err(|error| exception(py, &error))
+        self.client.core.start_now().map_err(|error| exception(py, &error))
     }
 
     /// Returns the logger for another stream (Kafka topic).
@@ -61,35 +62,34 @@ impl Client {
     /// Raises InvalidArgumentError for an invalid topic name, or TooManyStreamsError beyond 64.
     fn stream(slf: Bound<'_, Self>, name: &str) -> PyResult<Logger> {
         forced_unwind::park_instead();
-        let lazy = slf.get().client.clone();
-        let known = match lazy.started() {
-            Some(client) if !lazy.is_closed() => client.stream(name).map(drop),
-            Some(_) | None => CoreClient::check_stream_name(name),
-        };
-        known.map_err(|error| exception(slf.py(), &error))?;
-        Ok(Logger::new(lazy, Some(name.to_owned())).owned_by(slf.into_any().unbind()))
+        Logger::derive(slf.as_super(), Some(name.to_owned()))
     }
 
-    /// Flushes for up to `timeout` seconds (default: `close.deadline`) and stops the client.
+    /// Flushes for up to `timeout` seconds and stops the client. The default is `close.deadline`,
+    /// and unless that is set, a local output gets as long as it makes progress.
     ///
     /// Returns True if every accepted record was delivered. The next process with the same `name`
     /// delivers records that remain in the spool.
     #[pyo3(signature = (timeout = None))]
     fn close(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<bool> {
         forced_unwind::park_instead();
-        let deadline = logger::deadline(&self.client, timeout)?;
-        self.client.detached(py, || self.client.close(deadline))
+        self.client.close(py, timeout.map(logger::deadline).transpose()?)
     }
 
-    fn _flush_at_exit(&self, py: Python<'_>, timeout: f64) -> PyResult<()> {
+    /// Closes a shared client without waiting during a stall or an outage.
+    fn _release(&self, py: Python<'_>) -> PyResult<bool> {
         forced_unwind::park_instead();
-        let deadline = logger::deadline(&self.client, Some(timeout))?;
-        self.client.detached(py, || self.client.flush_at_exit(deadline))
+        self.client.release(py)
+    }
+
+    fn _deliver_warnings(&self, py: Python<'_>) -> PyResult<()> {
+        forced_unwind::park_instead();
+        self.client.deliver_warnings(py)
     }
 
     fn _take_records(&self) -> Vec<Captured> {
         forced_unwind::park_instead();
-        let records = self.client.started().into_iter().flat_map(CoreClient::take_records);
+        let records = self.client.core.take_records().into_iter();
         records.map(|it| (it.severity.name(), it.topic, it.key, it.text, it.attributes)).collect()
     }
 
@@ -106,7 +106,7 @@ impl Client {
 
     /// Sets the minimum level for all streams of this client.
     fn set_level(&self, level: &Bound<'_, PyAny>) -> PyResult<()> {
-        self.client.set_level(logger::severity(level)?);
+        self.client.core.set_level(logger::severity(level)?);
         Ok(())
     }
 
@@ -117,7 +117,7 @@ impl Client {
     /// duplicates. The statistics restart, and earlier records are flushed as by a close.
     fn renew_identity(&self, py: Python<'_>) -> bool {
         forced_unwind::park_instead();
-        py.detach(|| self.client.renew_identity())
+        !self.client.is_closed() && py.detach(|| self.client.core.renew_identity().is_ok())
     }
 
     /// Whether the client is closed.

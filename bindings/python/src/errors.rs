@@ -3,6 +3,8 @@
 use logdrive_core::{Code, Error};
 use pyo3::prelude::*;
 
+use crate::statics;
+
 const MODULE: &str = "logdrive._errors";
 
 /// Converts a logdrive error to the Python exception class that corresponds to its code.
@@ -24,7 +26,7 @@ pub(crate) fn exception(py: Python<'_>, error: &Error) -> PyErr {
         | Code::Starting
         | Code::SpoolFull => "Error",
     };
-    let raised =
-        py.import(MODULE).and_then(|module| module.getattr(class)?.call1((error.to_string(),)));
+    let raised = statics::import(py, MODULE)
+        .and_then(|module| module.getattr(class)?.call1((error.to_string(),)));
     raised.map_or_else(|failure| failure, PyErr::from_value)
 }

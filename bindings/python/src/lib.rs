@@ -1,7 +1,7 @@
 //! The native half of the Python package `logdrive`. Code that need not be fast is in
 //! `python/logdrive`.
 //!
-//! `lazy` starts the core's client at the first record, and `logger` and `client` are the Python
+//! `handle` wraps the core's client, and `logger` and `client` are the Python
 //! classes. `attributes`, `values` and `text` convert Python objects, `records` converts
 //! `logging.LogRecord`s, and `notices` reports warnings.
 //!
@@ -18,13 +18,14 @@ mod attributes;
 mod bound;
 mod client;
 mod errors;
-mod lazy;
+mod handle;
 mod logger;
 mod notices;
 mod origin;
 mod originals;
 mod records;
 mod shapes;
+mod statics;
 mod stats;
 mod text;
 mod trace;
@@ -33,6 +34,12 @@ mod values;
 /// The module `logdrive._native`.
 #[pymodule]
 mod _native {
+    use logdrive_core::internals::client::set_wait_hook;
+    use logdrive_core::internals::sys::forced_unwind;
+    use pyo3::prelude::*;
+
+    use crate::{handle, statics};
+
     #[pymodule_export]
     use crate::client::Client;
     #[pymodule_export]
@@ -44,9 +51,27 @@ mod _native {
     #[pymodule_export]
     const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-    /// Marks the interpreter as shutting down, after which collected clients do not wait.
-    #[pyo3::pyfunction]
-    fn _set_end(is_end: bool) {
-        crate::lazy::set_end(is_end);
+    #[pymodule_init]
+    fn init(_module: &Bound<'_, PyModule>) -> PyResult<()> {
+        set_wait_hook(handle::wait_detached);
+        Ok(())
+    }
+
+    /// Flushes all clients as the exit of the process does. Their warnings stay queued.
+    #[pyfunction]
+    fn _flush_at_exit(py: Python<'_>) -> PyResult<()> {
+        forced_unwind::park_instead();
+        statics::keep_helpers(py)?;
+        handle::interruptibly(
+            py,
+            |_| Ok(()),
+            |go_on| logdrive_core::Client::flush_all_at_exit(go_on),
+        )
+    }
+
+    /// Returns whether `_flush_at_exit` was called in this process.
+    #[pyfunction]
+    fn _is_exiting() -> bool {
+        logdrive_core::Client::is_exiting()
     }
 }

@@ -6,16 +6,17 @@ use std::time::Duration;
 use logdrive_core::internals::record::Structured;
 use logdrive_core::internals::record::value::{Fields, FieldsBuf};
 use logdrive_core::internals::sys::forced_unwind;
-use logdrive_core::internals::sys::set_once::SetOnce;
 use logdrive_core::{Code, Severity};
 use pyo3::exceptions::{PyTypeError, PyValueError};
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyString, PyTuple};
-use pyo3::{PyTraverseError, PyVisit, intern};
+use pyo3::{PyTraverseError, PyVisit};
 
 use crate::attributes::Attributes;
 use crate::bound::BoundFields;
-use crate::lazy::LazyClient;
+use crate::errors::exception;
+use crate::handle::Handle;
+use crate::statics::{self, intern};
 use crate::text::{Defects, Text};
 use crate::{origin, shapes, stats, trace};
 
@@ -29,35 +30,32 @@ const TIMEOUT_MAX: f64 = 1e9;
 /// in `logging`. Log calls do not raise: invalid arguments cause a warning.
 #[pyclass(subclass, frozen, weakref, module = "logdrive")]
 pub(crate) struct Logger {
-    client: Arc<LazyClient>,
+    client: Arc<Handle>,
     /// The name of the stream, or `None` for the topic in the client's URL.
     stream: Option<String>,
     /// The Python `Client` that this logger came from, or `None` if this object is the `Client`.
     /// Pickling and the flush at exit need the reference.
     owner: Option<Py<PyAny>>,
-    /// Whether oversized records are always truncated instead of refused. This is set for loggers
-    /// that serve a logging framework, such as that of `logdrive.Handler`.
-    truncates: bool,
+    /// Whether the logger serves a logging framework, as that of `logdrive.Handler` does. It then
+    /// truncates oversized records, and by default waits for room in the ring.
+    is_adapter: bool,
     bound: BoundFields,
-    native: SetOnce<logdrive_core::Logger>,
+    native: logdrive_core::Logger,
 }
 
 impl Logger {
-    pub(crate) fn new(client: Arc<LazyClient>, stream: Option<String>) -> Self {
-        let (bound, native) = (BoundFields::default(), SetOnce::new());
-        Self { client, stream, owner: None, truncates: false, bound, native }
+    /// Creates the logger for the topic in the client's URL.
+    pub(crate) fn new(client: Arc<Handle>) -> Self {
+        let native = (*client.core).clone();
+        let bound = BoundFields::default();
+        Self { client, stream: None, owner: None, is_adapter: false, bound, native }
     }
 
-    pub(crate) fn owned_by(mut self, owner: Py<PyAny>) -> Self {
-        self.owner = Some(owner);
-        self
-    }
-
-    pub(crate) fn client(&self) -> &Arc<LazyClient> {
+    pub(crate) fn client(&self) -> &Arc<Handle> {
         &self.client
     }
 
-    /// Logs `record` with the attributes from `bind`, starting the client if necessary.
+    /// Logs `record` with the attributes from `bind`.
     ///
     /// Returns `Ok(false)` if a per-logger level or the rate limit filters the record out. An error
     /// means that the record was refused, and has already been counted in the statistics. `fields`
@@ -65,14 +63,11 @@ impl Logger {
     #[inline]
     pub(crate) fn write(
         &self,
-        py: Python<'_>,
         severity: Severity,
         key: Option<&[u8]>,
         (record, fields): (Structured<'_>, Option<&Bound<'_, PyDict>>),
     ) -> Result<bool, Code> {
-        let Some(native) = self.native.get().or_else(|| self.resolve()) else {
-            return Err(self.client.count_refused());
-        };
+        let native = &self.native;
         let merged;
         let mut record = record;
         if !self.bound.is_empty() {
@@ -87,13 +82,13 @@ impl Logger {
             false => None,
         };
         let is_plain =
-            key.is_none() && record.fields.is_empty() && record.time.is_none() && !self.truncates;
-        let call = || match route {
-            Some(route) => native.log_routed(route, key, record, self.truncates),
+            key.is_none() && record.fields.is_empty() && record.time.is_none() && !self.is_adapter;
+        let written = match route {
+            Some(route) => native.log_routed(route, key, record, self.is_adapter),
             None if is_plain => native.log(severity, record.text),
-            None => native.log_fields(severity, key, record, self.truncates),
+            None => native.log_fields(severity, key, record, self.is_adapter),
         };
-        if self.client.waits_for_room() { py.detach(call) } else { call() }.map(|()| true)
+        written.map(|()| true)
     }
 
     /// The fast path of `write` for a call with keyword arguments, which reuses a descriptor for
@@ -105,39 +100,45 @@ impl Logger {
         text: &[u8],
         keywords: &Bound<'_, PyDict>,
     ) -> Option<Result<(), Code>> {
-        let native = self.native.get().filter(|_| !self.truncates && self.bound.is_empty())?;
-        if native.needs_origin(severity) {
+        if self.is_adapter || !self.bound.is_empty() || self.native.needs_origin(severity) {
             return None;
         }
-        shapes::with_values(text, keywords, self.client.sends_types(), |id, values| {
-            let call = || native.log_registered(severity, id, values);
-            if self.client.waits_for_room() { keywords.py().detach(call) } else { call() }
+        shapes::with_values(text, keywords, self.native.sends_types(), |id, values| {
+            self.native.log_registered(severity, id, values)
         })
     }
 
-    /// Starts the client if necessary, and then creates and caches the Rust logger for this stream.
-    /// Returns `None` if either step fails.
-    #[cold]
-    fn resolve(&self) -> Option<&logdrive_core::Logger> {
-        let client = self.client.for_record()?;
-        let native = match &self.stream {
-            Some(name) => client.stream(name).ok()?,
-            None => (**client).clone(),
-        };
-        // If another thread stored its logger first, that one is equivalent.
-        let _same = self.native.set(Box::new(native));
-        self.native.get()
+    /// Returns an equivalent logger without an owner.
+    fn duplicate(&self) -> Self {
+        Self {
+            client: self.client.clone(),
+            stream: self.stream.clone(),
+            owner: None,
+            is_adapter: self.is_adapter,
+            bound: self.bound.clone(),
+            native: self.native.clone(),
+        }
     }
 
-    /// Returns a logger for `stream` that adds `fields`, and the attributes that `slf` already
-    /// adds, to every record.
-    fn derive(slf: &Bound<'_, Self>, stream: Option<String>, fields: Fields<'_>) -> Self {
+    /// Returns a logger like `slf`, for another `stream` if one is given.
+    pub(crate) fn derive(slf: &Bound<'_, Self>, stream: Option<String>) -> PyResult<Self> {
+        let py = slf.py();
         let parent = slf.get();
-        let owner = parent.owner.as_ref().map_or(slf.as_any(), |owner| owner.bind(slf.py()));
-        let mut logger = Self::new(parent.client.clone(), stream);
-        logger.truncates = parent.truncates;
-        logger.bound = parent.bound.with(fields);
-        logger.owned_by(owner.clone().unbind())
+        let mut logger = parent.duplicate();
+        if let Some(name) = &stream {
+            logger.native =
+                parent.client.core.stream(name).map_err(|error| exception(py, &error))?;
+            logger.stream = stream;
+        }
+        let owner = parent.owner.as_ref().map_or(slf.as_any(), |owner| owner.bind(py));
+        logger.owner = Some(owner.clone().unbind());
+        Ok(logger)
+    }
+
+    /// Adds `fields` to the attributes of every record.
+    fn binding(mut self, fields: Fields<'_>) -> Self {
+        self.bound = self.bound.with(fields);
+        self
     }
 
     /// Logs `positional[message_at]`, formatted with the arguments that follow it.
@@ -150,7 +151,7 @@ impl Logger {
     ) -> PyResult<bool> {
         forced_unwind::park_instead();
         let message = required(positional, message_at, "message")?;
-        if !self.client.is_enabled(severity) {
+        if !self.native.is_enabled(severity) {
             return Ok(false);
         }
         let (py, count) = (positional.py(), positional.len());
@@ -162,12 +163,12 @@ impl Logger {
         let text = defects.text(message)?;
         let key = key.map(|key| defects.text(key)).transpose()?;
         let key = key.as_ref().map(Text::bytes);
-        let sends_types = self.client.sends_types();
+        let sends_types = self.native.sends_types();
         let span = if sends_types { trace::current(py) } else { Ok(None) };
         let span = span.or_else(|error| defects.keep(py, error).map(|()| None))?;
         let record = Structured { fields: Fields::default(), time: None, text: text.bytes() };
         let written = if keywords.is_none() && span.is_none() {
-            self.write(py, severity, key, (record, None))
+            self.write(severity, key, (record, None))
         } else if let (Some(keywords), None, None) = (keywords, key, &span)
             && let Some(written) = self.write_registered(severity, record.text, keywords)
         {
@@ -181,12 +182,7 @@ impl Logger {
             if let Some(span) = &span {
                 attributes.put_span(span);
             }
-            self.write(
-                py,
-                severity,
-                key,
-                (Structured { fields: attributes.fields(), ..record }, None),
-            )
+            self.write(severity, key, (Structured { fields: attributes.fields(), ..record }, None))
         };
         if let Some(error) = defects.value {
             self.client.tolerate(py, *error)?;
@@ -206,12 +202,12 @@ impl Logger {
         let first = arguments.get_item(0)?;
         let is_named =
             arguments.len() == 1 && first.cast::<PyDict>().is_ok_and(|names| !names.is_empty());
-        let helpers = || py.import(intern!(py, "logdrive._formatting"));
+        let helpers = || statics::import(py, "logdrive._formatting");
         let formatted = message.str().and_then(|template| match (is_named, self._redacts()) {
             (false, _) => template.rem(arguments),
             (true, false) => template.rem(&first),
             (true, true) => {
-                let logger = Bound::new(py, Self::new(self.client.clone(), None))?;
+                let logger = Bound::new(py, Self::new(self.client.clone()))?;
                 let is_redacted = logger.getattr("_is_redacted")?;
                 helpers()?.call_method1("redact_template", (template, is_redacted))?.rem(&first)
             }
@@ -222,6 +218,16 @@ impl Logger {
                 helpers().and_then(|it| it.call_method1("unformatted", (message, arguments)));
             unformatted.or_else(|error| self.client.tolerate(py, error).map(|()| message.clone()))
         })
+    }
+
+    /// Calls `_flush_blocking`, on another thread if greenlets need this one.
+    fn flush_cooperatively(slf: &Bound<'_, Self>, timeout: Option<f64>) -> PyResult<bool> {
+        let py = slf.py();
+        if timeout == Some(0.0) || trace::loaded_module(intern!(py, "gevent.monkey")).is_none() {
+            return slf.get()._flush_blocking(py, timeout);
+        }
+        let flush = slf.getattr("_flush_blocking")?;
+        statics::import(py, "logdrive._gevent")?.call_method1("wait", (flush, timeout))?.extract()
     }
 
     /// Converts the `level` argument of a log call. An invalid level causes a warning instead of an
@@ -292,17 +298,14 @@ pub(crate) fn severity_from_number(level: i64) -> Severity {
     }
 }
 
-/// Converts a timeout in seconds. `None` selects `close.deadline`.
-pub(crate) fn deadline(client: &LazyClient, timeout: Option<f64>) -> PyResult<Duration> {
-    match timeout {
-        None => Ok(client.close_deadline()),
-        Some(seconds) if (0.0..=TIMEOUT_MAX).contains(&seconds) => {
-            Ok(Duration::from_secs_f64(seconds))
-        }
-        Some(seconds) => Err(PyValueError::new_err(format!(
+/// Converts a timeout in seconds.
+pub(crate) fn deadline(seconds: f64) -> PyResult<Duration> {
+    if !(0.0..=TIMEOUT_MAX).contains(&seconds) {
+        return Err(PyValueError::new_err(format!(
             "timeout {seconds}: use seconds from 0 to {TIMEOUT_MAX}, or None"
-        ))),
+        )));
     }
+    Ok(Duration::from_secs_f64(seconds))
 }
 
 #[pymethods]
@@ -443,17 +446,17 @@ impl Logger {
     #[pyo3(signature = (**attributes))]
     fn bind(slf: &Bound<'_, Self>, attributes: Option<&Bound<'_, PyDict>>) -> PyResult<Self> {
         forced_unwind::park_instead();
-        let Self { client, stream, .. } = slf.get();
+        let Self { client, native, .. } = slf.get();
         let mut buffer = FieldsBuf::with_budget(client.nested_bytes_max);
         let mut defects = Defects::default();
         if let Some(keywords) = attributes {
-            Attributes::new(&mut buffer, &mut defects, client.sends_types())
+            Attributes::new(&mut buffer, &mut defects, native.sends_types())
                 .put_keywords(keywords)?;
         }
         if let Some(error) = defects.value {
             client.tolerate(slf.py(), *error)?;
         }
-        Ok(Self::derive(slf, stream.clone(), buffer.fields()))
+        Ok(Self::derive(slf, None)?.binding(buffer.fields()))
     }
 
     /// Unpickles a bound logger.
@@ -464,7 +467,7 @@ impl Logger {
     ) -> PyResult<Self> {
         forced_unwind::park_instead();
         let malformed = || PyValueError::new_err("the pickled attributes are malformed");
-        Ok(Self::derive(slf, stream, Fields::parse(fields).ok_or_else(malformed)?))
+        Ok(Self::derive(slf, stream)?.binding(Fields::parse(fields).ok_or_else(malformed)?))
     }
 
     /// Waits up to `timeout` seconds (default: `close.deadline`) for acknowledgements.
@@ -474,33 +477,42 @@ impl Logger {
     #[pyo3(signature = (timeout = None))]
     fn flush(slf: &Bound<'_, Self>, timeout: Option<f64>) -> PyResult<bool> {
         forced_unwind::park_instead();
-        let py = slf.py();
-        let seconds = deadline(&slf.get().client, timeout)?.as_secs_f64();
-        if seconds == 0.0 || trace::loaded_module(intern!(py, "gevent.monkey")).is_none() {
-            return slf.get()._flush_blocking(py, seconds);
-        }
-        let flush = slf.getattr("_flush_blocking")?;
-        py.import("logdrive._gevent")?.call_method1("wait", (flush, seconds))?.extract()
+        let timeout = timeout.map_or(Ok(slf.get().client.close_deadline), deadline)?;
+        Self::flush_cooperatively(slf, Some(timeout.as_secs_f64()))
     }
 
-    fn _flush_blocking(&self, py: Python<'_>, timeout: f64) -> PyResult<bool> {
+    /// Waits for each destination while it makes progress.
+    fn _flush_unless_stalled(slf: &Bound<'_, Self>) -> PyResult<bool> {
         forced_unwind::park_instead();
-        let deadline = deadline(&self.client, Some(timeout))?;
-        self.client.detached(py, || self.client.flush(deadline))
+        Self::flush_cooperatively(slf, None)
+    }
+
+    /// Blocks the thread for `flush`, or for `_flush_unless_stalled` if `timeout` is None.
+    fn _flush_blocking(&self, py: Python<'_>, timeout: Option<f64>) -> PyResult<bool> {
+        forced_unwind::park_instead();
+        match timeout {
+            Some(seconds) => self.client.flush(py, deadline(seconds)?),
+            None => self.client.flush_unless_stalled(py),
+        }
     }
 
     /// Returns a snapshot of the client's metrics.
     fn stats<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {
         forced_unwind::park_instead();
-        stats::dictionary(py, &self.client.snapshot().figures())
+        stats::dictionary(py, &self.client.core.stats().figures())
     }
 
-    /// Returns a logger for the same stream that truncates oversized records.
-    pub(crate) fn _truncating(&self) -> Self {
+    /// Returns the `name`, `stats` and `problems` of each destination, the one in the URL first.
+    fn health<'py>(&self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyDict>>> {
         forced_unwind::park_instead();
-        let mut logger = Self::new(self.client.clone(), self.stream.clone());
-        logger.truncates = true;
-        logger.bound = self.bound.clone();
+        self.client.core.health().iter().map(|destination| stats::health(py, destination)).collect()
+    }
+
+    /// Returns a logger for the same stream that serves a logging framework.
+    pub(crate) fn _for_adapter(&self) -> Self {
+        forced_unwind::park_instead();
+        let mut logger = self.duplicate();
+        logger.is_adapter = true;
         logger
     }
 
@@ -520,8 +532,10 @@ impl Logger {
         visit.call(&self.owner)
     }
 
+    /// Returns the directives of `logdrive level`, or None if the client is closed or ignores them.
     fn _level_override(&self) -> Option<String> {
-        self.client.level_override().map(|directives| directives.to_string())
+        let follows = self.client.follows_control && !self.client.is_closed();
+        follows.then(|| self.native.level_override().to_string())
     }
 
     #[getter]
@@ -532,28 +546,27 @@ impl Logger {
     /// The default level as an index, without rules and overrides.
     #[getter]
     fn _level(&self) -> u8 {
-        self.client.level() as u8
+        self.native.directives().default_level().unwrap_or(Severity::Trace) as u8
     }
 
     #[getter]
     fn _sends_types(&self) -> bool {
-        self.client.sends_types()
+        self.native.sends_types()
     }
 
     #[getter]
     fn _redacts(&self) -> bool {
-        self.client.redacted.is_some()
+        self.native.redacted_names().is_some()
     }
 
     fn _is_redacted(&self, name: &Bound<'_, PyString>) -> bool {
-        self.client
-            .redacted
-            .as_ref()
+        self.native
+            .redacted_names()
             .is_some_and(|it| it.contains(name.to_string_lossy().as_bytes()))
     }
 
     /// Returns whether the client's level, or any rule in it, enables this level.
     fn is_enabled(&self, level: &Bound<'_, PyAny>) -> PyResult<bool> {
-        Ok(self.client.is_enabled(severity(level)?))
+        Ok(self.native.is_enabled(severity(level)?))
     }
 }

@@ -3,11 +3,17 @@
 //! An `Exception` from a warning filter or the callback never reaches the log call.
 
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 
 use logdrive_core::{Client, Code, Config, WarningKind};
 use pyo3::exceptions::PyException;
 use pyo3::prelude::*;
+
+use crate::statics;
+
+/// Changes whenever any client has warnings. A shared client notifies only the handle that opened
+/// it, so there cannot be one for each handle.
+static NOTIFICATIONS: AtomicU32 = AtomicU32::new(0);
 
 #[derive(Default)]
 pub(crate) struct Notices {
@@ -17,7 +23,8 @@ pub(crate) struct Notices {
     /// Whether the client has already produced a warning about refused records. Its first one may
     /// repeat what the refused log call has reported, and is then skipped.
     has_refusals: AtomicBool,
-    is_pending: Arc<AtomicBool>,
+    /// The value of `NOTIFICATIONS` when the warnings were last taken.
+    seen: AtomicU32,
     /// The application's warning callback, if any. The lock is held only to clone or replace it,
     /// and only with the GIL held.
     callback: Mutex<Option<Py<PyAny>>>,
@@ -26,11 +33,9 @@ pub(crate) struct Notices {
 impl Notices {
     /// Subscribes to the warnings of the client that `config` will start.
     pub(crate) fn subscribe(config: &mut Config) -> Self {
-        let notices = Self::default();
-        let is_pending = notices.is_pending.clone();
-        // Relaxed: a hint; the warnings themselves are behind a lock.
-        config.poll_warnings(move || is_pending.store(true, Ordering::Relaxed));
-        notices
+        // Relaxed, both: a hint; the warnings themselves are behind a lock.
+        config.poll_warnings(|| _ = NOTIFICATIONS.fetch_add(1, Ordering::Relaxed));
+        Self { seen: NOTIFICATIONS.load(Ordering::Relaxed).into(), ..Self::default() }
     }
 
     pub(crate) fn callback(&self, py: Python<'_>) -> Option<Py<PyAny>> {
@@ -45,7 +50,7 @@ impl Notices {
     #[inline]
     pub(crate) fn is_pending(&self) -> bool {
         // Relaxed: see `subscribe`.
-        self.is_pending.load(Ordering::Relaxed)
+        self.seen.load(Ordering::Relaxed) != NOTIFICATIONS.load(Ordering::Relaxed)
     }
 
     /// Returns whether issuing a warning would block, because no callback is set and standard error
@@ -54,7 +59,9 @@ impl Notices {
         if self.callback(py).is_some() {
             return Ok(false);
         }
-        match py.import("logdrive._warnings").and_then(|it| it.call_method0("would_block")) {
+        match statics::import(py, "logdrive._warnings")
+            .and_then(|it| it.call_method0("would_block"))
+        {
             Err(raised) if raised.is_instance_of::<PyException>(py) => Ok(false),
             would_block => would_block?.is_truthy(),
         }
@@ -66,8 +73,8 @@ impl Notices {
         // A flush with nothing to report runs no Python code.
         let is_postponed = self.is_pending() && self.would_block(py)?;
         let warnings = if is_postponed { Vec::new() } else { client.take_warnings() };
-        // Relaxed: see `subscribe`. The core sets it again every second while any are pending.
-        self.is_pending.store(false, Ordering::Relaxed);
+        // Relaxed: see `subscribe`. The core notifies again every second while any are pending.
+        self.seen.store(NOTIFICATIONS.load(Ordering::Relaxed), Ordering::Relaxed);
         for warning in warnings {
             // Without a callback, the log call or the handler has reported the first refusal.
             let is_reported = warning.kind == WarningKind::Refused
@@ -116,11 +123,13 @@ impl Notices {
             return Ok(());
         }
         let issue = || {
-            let class = py.import("logdrive._types")?.getattr("DeliveryWarning")?;
+            let class = statics::import(py, "logdrive._types")?.getattr("DeliveryWarning")?;
             let warning = class.call1((format!("logdrive: {message}"), kind, count))?;
             match self.callback(py) {
                 Some(callback) => callback.bind(py).call1((warning,)),
-                None => py.import("logdrive._warnings")?.call_method1("issue", (warning,)),
+                None => {
+                    statics::import(py, "logdrive._warnings")?.call_method1("issue", (warning,))
+                }
             }
         };
         match issue() {

@@ -3,9 +3,10 @@
 //! An application can replace any of them at any time, typically to hide records or parts of them.
 //! The stable ABI has no notification for that, so every record repeats the lookups.
 
-use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
+
+use crate::statics::intern;
 
 /// The native form of `logdrive._originals.Originals`, which describes the fields.
 #[derive(FromPyObject)]

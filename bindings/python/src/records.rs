@@ -9,20 +9,21 @@ use std::sync::{OnceLock, PoisonError, RwLock};
 
 use logdrive_core::internals::record::Structured;
 use logdrive_core::internals::record::value::FieldsBuf;
+use logdrive_core::internals::sys::set_once::SetOnce;
 use logdrive_core::internals::sys::{forced_unwind, fork};
+use pyo3::IntoPyObjectExt;
 use pyo3::exceptions::{PyException, PyTypeError};
 use pyo3::prelude::*;
-use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyDict, PyFrozenSet, PyList, PyString, PyTuple};
-use pyo3::{IntoPyObjectExt, intern};
 
 use crate::attributes::Attributes;
 use crate::logger::{Logger, severity_from_number};
 use crate::originals::Originals;
+use crate::statics::{self, intern};
 use crate::text::{Defects, Text};
 use crate::trace;
 
-static STANDARD: PyOnceLock<(usize, Py<PyFrozenSet>)> = PyOnceLock::new();
+static STANDARD: SetOnce<(usize, Py<PyFrozenSet>)> = SetOnce::new();
 
 /// The native base class of `logdrive.Handler`. It precedes `logging.Handler` among the bases.
 #[pyclass(subclass, frozen, module = "logdrive._native")]
@@ -60,7 +61,7 @@ impl RecordHandler {
     /// Sets the logger that receives the records.
     fn _bind(&self, logger: &Bound<'_, Logger>, sends_location: bool) -> PyResult<()> {
         forced_unwind::park_instead();
-        let logger = Py::new(logger.py(), logger.get()._truncating())?;
+        let logger = Py::new(logger.py(), logger.get()._for_adapter())?;
         // Relaxed: see `write`.
         self.followed_in.store(0, Ordering::Relaxed);
         let mut target = self.target.write().unwrap_or_else(PoisonError::into_inner);
@@ -163,24 +164,29 @@ fn write<'py>(
     let level = fields.get_item(intern!(py, "levelno"))?;
     let level = level.map_or(Ok(0), |level| level.extract::<i64>())?;
     let client = logger.client();
-    if !client.is_enabled(severity_from_number(level)) {
+    if !client.core.is_enabled(severity_from_number(level)) {
         return Ok(());
     }
     let mut buffer = FieldsBuf::with_budget(client.nested_bytes_max);
     let mut defects = Defects::default();
-    let mut attributes = Attributes::new(&mut buffer, &mut defects, client.sends_types());
+    let mut attributes = Attributes::new(&mut buffer, &mut defects, client.core.sends_types());
     let is_custom_level = !matches!(level, 10 | 20 | 30 | 40 | 50);
-    put_origin(&fields, sends_location, is_custom_level && client.sends_types(), &mut attributes)?;
+    put_origin(
+        &fields,
+        sends_location,
+        is_custom_level && client.core.sends_types(),
+        &mut attributes,
+    )?;
     if sends_extras {
         put_exception(record, &fields, message, &mut attributes)?;
         put_extras(&fields, &mut attributes)?;
-        if client.sends_templates()
+        if client.core.sends_templates()
             && let Some(template) = template(&fields)?
         {
             attributes.put(b"template", &template)?;
         }
     }
-    if client.sends_types()
+    if client.core.sends_types()
         && let Some(span) = trace::of_record(&fields)?
     {
         attributes.put_span(&span);
@@ -191,7 +197,7 @@ fn write<'py>(
     };
     let (text, time) = (Text::of(&message)?, created_nanos(&fields));
     let structured = Structured { fields: attributes.fields(), time, text: text.bytes() };
-    let written = logger.write(py, severity_from_number(level), None, (structured, Some(&fields)));
+    let written = logger.write(severity_from_number(level), None, (structured, Some(&fields)));
     let process = fork::generation();
     // Relaxed: a repeated call is harmless.
     if client.follows_control
@@ -290,8 +296,7 @@ fn put_exception<'py>(
             Message::Formatted(text) => Some(text),
             Message::OfRecord(_) => None,
         };
-        let described = py
-            .import(intern!(py, "logdrive._exceptions"))?
+        let described = statics::import(py, "logdrive._exceptions")?
             .call_method1(intern!(py, "of_record"), (record, text))?;
         attributes.extend(described.cast::<PyDict>()?)?;
     }
@@ -302,7 +307,7 @@ fn put_exception<'py>(
 /// record's `__dict__`, so they are found as the entries that a blank `LogRecord` lacks.
 fn put_extras(fields: &Bound<'_, PyDict>, attributes: &mut Attributes<'_>) -> PyResult<()> {
     let py = fields.py();
-    let (count, standard) = STANDARD.get_or_try_init(py, || standard_fields(py))?;
+    let (count, standard) = statics::get_or_create(&STANDARD, || standard_fields(py))?;
     if fields.len() <= *count {
         return Ok(());
     }
@@ -322,8 +327,7 @@ fn put_extras(fields: &Bound<'_, PyDict>, attributes: &mut Attributes<'_>) -> Py
 }
 
 fn standard_fields(py: Python<'_>) -> PyResult<(usize, Py<PyFrozenSet>)> {
-    let blank = py
-        .import("logging")?
+    let blank = statics::import(py, "logging")?
         .getattr("LogRecord")?
         .call1(("", 0, "", 0, "", (), py.None()))?
         .getattr("__dict__")?

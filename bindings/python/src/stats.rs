@@ -1,5 +1,6 @@
 //! Converts statistics to a dictionary with the core's names.
 
+use logdrive_core::DestinationHealth;
 use logdrive_core::stats::Figure;
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
@@ -15,6 +16,25 @@ pub(crate) fn dictionary<'py>(
         named.set_item(name, object(py, figure)?)?;
     }
     Ok(named)
+}
+
+/// Converts the state of one destination to a Python dictionary.
+pub(crate) fn health<'py>(
+    py: Python<'py>,
+    destination: &DestinationHealth,
+) -> PyResult<Bound<'py, PyDict>> {
+    let problems = PyList::empty(py);
+    for problem in &destination.problems {
+        let entry = PyDict::new(py);
+        entry.set_item("kind", problem.kind)?;
+        entry.set_item("message", &problem.message)?;
+        problems.append(entry)?;
+    }
+    let health = PyDict::new(py);
+    health.set_item("name", &destination.name)?;
+    health.set_item("stats", dictionary(py, &destination.stats.figures())?)?;
+    health.set_item("problems", problems)?;
+    Ok(health)
 }
 
 fn object<'py>(py: Python<'py>, figure: &Figure<'_>) -> PyResult<Bound<'py, PyAny>> {

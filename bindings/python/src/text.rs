@@ -1,9 +1,10 @@
 //! Converts Python values to the bytes of a message, attribute name or attribute value.
 
 use pyo3::exceptions::PyException;
-use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyBool, PyBytes, PyString};
+
+use crate::statics::intern;
 
 /// The text of a Python value as bytes. It is borrowed from the object if that needs no conversion.
 pub(crate) enum Text<'a, 'py> {

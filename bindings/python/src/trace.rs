@@ -1,16 +1,17 @@
 //! Finds the OpenTelemetry span of a record, as the string `TRACE-SPAN`. Without OpenTelemetry,
 //! this costs a dictionary lookup and runs no Python code.
 
-use pyo3::intern;
+use logdrive_core::internals::sys::set_once::SetOnce;
 use pyo3::prelude::*;
-use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyDict, PyString};
+
+use crate::statics::{self, intern};
 
 /// The `LogRecord` attribute in which `logdrive._trace` saves the IDs of the OpenTelemetry span
 /// that was active when the record was created.
 pub(crate) const RECORD_FIELD: &str = "_logdrive_trace";
 
-static MODULES: PyOnceLock<Py<PyDict>> = PyOnceLock::new();
+static MODULES: SetOnce<Py<PyDict>> = SetOnce::new();
 
 /// Returns the IDs of the active OpenTelemetry span as the string `TRACE-SPAN`, if there is one.
 #[inline]
@@ -40,6 +41,8 @@ fn call<'py>(function: &Bound<'py, PyString>) -> PyResult<Option<Bound<'py, PyAn
 /// Looks up a module without importing it. Interpreter shutdown replaces modules with `None`.
 #[inline]
 pub(crate) fn loaded_module<'py>(name: &Bound<'py, PyString>) -> Option<Bound<'py, PyAny>> {
-    let modules = MODULES.import(name.py(), "sys", "modules").ok()?;
-    modules.get_item(name).ok()?.filter(|module| !module.is_none())
+    let py = name.py();
+    let find = || Ok(py.import("sys")?.getattr("modules")?.cast_into::<PyDict>()?.unbind());
+    let modules = statics::get_or_create(&MODULES, find).ok()?;
+    modules.bind(py).get_item(name).ok()?.filter(|module| !module.is_none())
 }

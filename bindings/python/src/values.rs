@@ -2,11 +2,11 @@
 //! detects cycles.
 
 use logdrive_core::internals::record::value::{FieldsBuf, Kind, Value};
-use pyo3::intern;
+use logdrive_core::internals::sys::set_once::SetOnce;
 use pyo3::prelude::*;
-use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyBool, PyBytes, PyDict, PyFloat, PyInt, PyList, PyString, PyTuple};
 
+use crate::statics::{self, intern};
 use crate::text::Defects;
 
 /// The largest value that the `record.bytes_max` option allows.
@@ -15,7 +15,7 @@ const RECORD_BYTES_MAX: usize = 1 << 20;
 /// iterated in place, because only a small part of it fits in a record.
 const COPIED_ENTRIES_MAX: usize = 4096;
 
-static TO_BUILTIN: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
+static TO_BUILTIN: SetOnce<Py<PyAny>> = SetOnce::new();
 
 /// Appends an attribute for an output that sends every value as a string, such as `format=text` or
 /// `format=json`. The value will appear as [`crate::text::Text::of`] would render it.
@@ -116,8 +116,10 @@ impl Converter<'_> {
         if self.builtin(name, value, identity)? {
             return Ok(());
         }
-        let to_builtin = TO_BUILTIN.import(py, "logdrive._values", "to_builtin");
-        match to_builtin.and_then(|convert| convert.call1((value,))) {
+        let to_builtin = statics::get_or_create(&TO_BUILTIN, || {
+            Ok(statics::import(py, "logdrive._values")?.getattr("to_builtin")?.unbind())
+        });
+        match to_builtin.and_then(|convert| convert.bind(py).call1((value,))) {
             Ok(converted) if self.builtin(name, &converted, identity)? => return Ok(()),
             Ok(_unchanged) => {}
             Err(error) => self.defects.keep(py, error)?,

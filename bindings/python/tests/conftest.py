@@ -128,6 +128,14 @@ def receiver(tmp_path: pathlib.Path) -> Iterator[Receiver]:
 
 
 @pytest.fixture
+def down() -> Iterator[str]:
+    """The URL of a port that refuses connections."""
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        yield f"receivers://127.0.0.1:{closed.getsockname()[1]}/down"
+
+
+@pytest.fixture
 def client(receiver: Receiver) -> Iterator[logdrive.Client]:
     client = logdrive.Client(receiver.url())
     yield client

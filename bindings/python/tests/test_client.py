@@ -143,6 +143,14 @@ def test_streams_are_topics_and_keys_are_keys(client, receiver):
             client.stream(f"stream-{number}")
 
 
+def test_the_stream_limit_applies_before_the_first_record(client, receiver):
+    streams = [client.stream(f"stream-{number}") for number in range(63)]
+    with pytest.raises(logdrive.TooManyStreamsError):
+        client.stream("one-more")
+    assert all(stream.info("accepted") for stream in streams) and client.flush(30)
+    assert receiver.messages("stream-62") == ["accepted"]
+
+
 def test_stats_tell_what_happened(client, receiver):
     before = client.stats()
     assert before["accepted"] == 0 and before["receivers"] == [] and before["instance"] == ""

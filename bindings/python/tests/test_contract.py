@@ -6,20 +6,12 @@ import logging
 import pathlib
 import pickle
 import shutil
-import socket
 import threading
 
 import pytest
 from conftest import PATIENCE_SECONDS, wait_until
 
 import logdrive
-
-
-@pytest.fixture
-def down():
-    with socket.socket() as closed:
-        closed.bind(("127.0.0.1", 0))
-        yield f"receivers://127.0.0.1:{closed.getsockname()[1]}/down"
 
 
 @pytest.fixture
@@ -151,6 +143,12 @@ def test_a_rejection_fails_one_flush_and_reaches_the_callback(rejecting):
     assert log.close() is False
 
 
+def test_close_reports_a_loss_in_an_additional_destination(rejecting, tmp_path):
+    log = logdrive.Client(f"file://{tmp_path}/app.log", destination_central=rejecting, warnings=False)
+    assert log.info("poison") and log.info("fine") and log.close(PATIENCE_SECONDS) is False
+    assert [sum(it["stats"]["dropped"].values()) for it in log.health()] == [0, 1]
+
+
 def test_the_environment_alone_configures_a_handler(monkeypatch, receiver):
     monkeypatch.setenv("LOGDRIVE_URL", receiver.url())
     monkeypatch.setenv("LOGDRIVE_LINGR", "1ms")
@@ -252,6 +250,7 @@ def test_an_unloadable_native_module_reports_no_success(without_native_module, d
         assert log.flush(1) is False and log.stream("audit").flush(1) is False
         stats = log.stats()
         assert (stats["accepted"], stats["delivered"], stats["refused"]) == (0, 0, dict(unavailable=3)), stats
+        assert [problem["kind"] for problem in log.health()[0]["problems"]] == ["unavailable"]
         assert log.close(1) is False
         assert "_native.abi3.so" in log.failure and logdrive.Client({down!r}).failure == log.failure
     """)

@@ -111,6 +111,20 @@ def test_the_loguru_sink_redacts_a_custom_format():
     assert record.text == "INFO login with [REDACTED]" and "user" not in record.attributes
 
 
+@pytest.mark.parametrize("enqueue", [False, True])
+@pytest.mark.parametrize(
+    ("format", "is_sent"), [("{message}", True), ("{extra[masked]}", False), (lambda _: "{message}\n", False)]
+)
+def test_a_loguru_format_that_outputs_the_message_still_hides_bound_values(format, is_sent, enqueue):
+    client = logdrive.Client("memory://")
+    loguru.logger.remove()
+    sink = loguru.logger.add(Sink(client), format=format, enqueue=enqueue)
+    loguru.logger.bind(masked="login", password="sesame").info("login")
+    loguru.logger.remove(sink)
+    [record] = client.take_records()
+    assert (record.text, "password" in record.attributes) == ("login", is_sent)
+
+
 def test_the_queue_of_loguru_is_delivered_after_the_exit_flush(receiver, programs):
     source = """
         import sys, time

@@ -1,5 +1,7 @@
 """Daemon threads and finalizers that log while the interpreter shuts down."""
 
+import json
+
 import pytest
 
 # `stall` never returns, so the thread is inside the call when finalization starts. A finalizer then
@@ -89,3 +91,78 @@ def test_a_thread_that_has_logged_still_exits_outside_native_calls(programs):
         assert libc.pthread_join(thread, None) == 0
     """
     programs.run(source)
+
+
+LATE = """
+import atexit, logging, sys
+atexit.register(logging.error, "exit handler")
+import logdrive
+path, kind, ending = sys.argv[1:]
+handler = logging.FileHandler(path) if kind == "twin" else logdrive.Handler(f"file://{path}")
+logging.root.addHandler(handler)
+
+class Late:
+    def __del__(self):
+        logging.error("finalizer")
+        logging.error("formatted %d", 1)
+        logging.error("failed", exc_info=ValueError("the cause"))
+        if kind == "logdrive":
+            print(handler.target is first)
+
+late = Late()
+first = getattr(handler, "target", None)
+if ending != "unused":
+    logging.error("working")
+if ending == "shutdown":
+    logging.shutdown()
+"""
+
+
+@pytest.mark.parametrize("ending", ["return", "unused", "shutdown"])
+def test_late_lines_appear_as_with_a_file_handler(programs, tmp_path, ending):
+    programs.run(LATE, str(tmp_path / "twin.log"), "twin", ending)
+    is_first_client = programs.run(LATE, str(tmp_path / "ours.log"), "logdrive", ending)
+    expected = (tmp_path / "twin.log").read_text().splitlines()
+    assert expected[-5:] == ["exit handler", "finalizer", "formatted 1", "failed", "ValueError: the cause"]
+    lines = (tmp_path / "ours.log").read_text().splitlines()
+    assert all(text in line for text, line in zip(expected[:-1], lines, strict=True)), lines
+    assert expected[-1] in lines[-1]
+    assert is_first_client == f"{ending != 'shutdown'}\n"
+
+
+def test_a_library_that_is_finalized_after_logdrive_can_log(programs, tmp_path):
+    library = """
+        import logging
+
+        class Pool:
+            def __del__(self, log=logging.getLogger("pool")):
+                log.error("left open", exc_info=ValueError("the cause"))
+
+        pool = Pool()
+    """
+    programs.write(library, "library.py")
+    source = """
+        import logging, library, logdrive, sys
+        logging.basicConfig(handlers=[logdrive.Handler(sys.argv[1])], format="%(message)s")
+        # A module that is still referenced is finalized in the reverse order of the imports.
+        sys.kept = library
+    """
+    programs.run(source, f"file://{tmp_path}/app.log")
+    assert "left open" in (tmp_path / "app.log").read_text()
+
+
+def test_a_finalizer_can_make_any_direct_call(programs, tmp_path):
+    source = """
+        import decimal, logdrive, sys
+        client = logdrive.Client(sys.argv[1], format="otel")
+
+        class Late:
+            def __del__(self):
+                client.error("failed", exc_info=ValueError("the cause"), price=decimal.Decimal("1.5"))
+                assert client.flush(60)
+
+        late = Late()
+    """
+    programs.run(source, f"file://{tmp_path}/app.log")
+    record = json.loads((tmp_path / "app.log").read_text())
+    assert (record["exception"]["message"], record["price"]) == ("the cause", 1.5)

@@ -374,30 +374,16 @@ def test_what_was_closed_is_opened_anew_at_the_next_record(receiver, log):
     assert len(receiver.verified()["instances"]) == 3
 
 
-def test_reconfiguring_with_a_flush_timeout_waits_once_for_receivers_that_are_away(rings, programs):
-    """Counted in waits, not in seconds: the first one is for two seconds, the others are for
-    none.
-    """
-    output = programs.run(
-        """
-        import logging, logging.config, logdrive
-        waits = []
-        class Client(logdrive.Client):
-            def flush(self, timeout=None):
-                waits.append(timeout)
-                return super().flush(timeout and 0.01)
-            def close(self, timeout=None):
-                waits.append(timeout)
-                return super().close(timeout and 0.01)
-        logdrive._handler.Client = Client
-        handlers = [logdrive.Handler(f"receivers://127.0.0.1:1/{topic}?warnings=false", flush_timeout=5) for topic in ("app", "audit", "access")]
-        logging.basicConfig(handlers=handlers, format="%(message)s")
+def test_reconfiguring_during_an_outage_does_not_wait_for_the_flush_timeout(programs, receiver):
+    receiver.kill()
+    source = """
+        import logging, logging.config, sys, logdrive
+        logging.basicConfig(handlers=[logdrive.Handler(sys.argv[1], flush_timeout=3600)], format="%(message)s")
         logging.error("nobody takes it")
         logging.config.dictConfig({"version": 1})
-        print(waits)
-        """
-    )
-    assert output == "[2.0, 0.0, 0.0, 0.0, 0.0, 0.0]\n"
+        logging.error("nor does the exit wait for it")
+    """
+    programs.run(source, receiver.url(warnings="false"))
 
 
 def test_a_close_during_a_stall_continues_until_exit(receiver, programs):

@@ -95,7 +95,7 @@ fn state() -> &'static State {
 }
 
 /// Returns whether this process has begun to exit.
-pub(super) fn has_begun() -> bool {
+pub(crate) fn has_begun() -> bool {
     // SeqCst: see `flush`.
     STATE.get().is_some_and(|state| state.has_begun.load(Ordering::SeqCst))
 }

@@ -105,14 +105,43 @@ impl Lease {
         if !is_flushed || exit::has_begun() {
             return is_flushed;
         }
-        let mut clients = clients().lock();
-        // New leases are made only under the lock.
-        if Arc::strong_count(&self.shared) == 1 {
-            clients.leased.retain(|other| other.as_ptr() != Arc::as_ptr(&self.shared));
-            drop(clients);
+        if self.stop_sharing_if_last() {
             let _reported_as_a_warning = self.client().clone().close(CLOSE_TIMEOUT);
         }
         true
+    }
+
+    /// Ends the lease as [`Client::close_interruptibly`] would close a client of its own. If there
+    /// are other leases, the client is only flushed.
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::close_checked`].
+    pub fn close(
+        self,
+        deadline: Option<Duration>,
+        mut go_on: impl FnMut() -> bool,
+    ) -> Result<(), Error> {
+        let client = self.client();
+        if self.stop_sharing_if_last() {
+            return client.clone().close_interruptibly(deadline, go_on);
+        }
+        let occasion = deadline.map_or(Occasion::Close, Occasion::Timeout);
+        if !client.request_flush().is_none_or(|request| request.wait(occasion, &mut go_on)) {
+            return Err(client.timeout_error());
+        }
+        client.check_drops()
+    }
+
+    /// Returns whether this is the client's only lease. If so, no further one can be taken.
+    fn stop_sharing_if_last(&self) -> bool {
+        let mut clients = clients().lock();
+        // New leases are made only under the lock.
+        let is_last = Arc::strong_count(&self.shared) == 1;
+        if is_last {
+            clients.leased.retain(|other| other.as_ptr() != Arc::as_ptr(&self.shared));
+        }
+        is_last
     }
 }
 

@@ -17,6 +17,7 @@ mod router;
 pub(super) mod shared;
 mod site_writer;
 mod values;
+pub(crate) mod wait_hook;
 mod writer;
 
 use std::cell::Cell;

@@ -7,6 +7,7 @@ use crate::client::lifecycle::fork_chain::ForkChain;
 use crate::client::lifecycle::process::ProcessState;
 use crate::client::logger::levels::Levels;
 use crate::client::logger::route::Route;
+use crate::client::logger::wait_hook;
 use crate::config::{RingFull, Template};
 use crate::pipeline::control::{Controlled, Overrides};
 use crate::pipeline::flush::Occasion;
@@ -151,7 +152,7 @@ impl LoggerCore {
             && let Some(flusher) = self.fork_chain.running().and_then(ProcessState::flusher)
         {
             // After a failure, the record stays stored and a warning gives the cause.
-            flusher.flush_local(Occasion::Record);
+            wait_hook::run(|| _ = flusher.flush_local(Occasion::Record));
         }
     }
 
@@ -239,7 +240,7 @@ impl LoggerCore {
             };
             if !is_last_try {
                 process.registry().arena().wake_consumer();
-                std::thread::sleep(BLOCK_POLL);
+                wait_hook::run(|| std::thread::sleep(BLOCK_POLL));
             }
             let mut is_waiting = false;
             let outcome = process.registry().with(|producer| match write(producer) {

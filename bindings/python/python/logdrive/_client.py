@@ -6,7 +6,7 @@ from collections.abc import Callable
 from types import TracebackType
 from typing import Any, TypeVar
 
-from logdrive import _exit, _native
+from logdrive import _exit, _native, _warnings
 from logdrive._errors import UnavailableError
 from logdrive._types import DeliveryWarning, LoggedRecord
 
@@ -35,6 +35,7 @@ class Client(_native.Client):
 
     __slots__ = ("_opened_with",)
     _opened_with: tuple[str | None, dict[str, Any]]
+    _is_shared = False
 
     def __new__(
         cls: type[_Self],
@@ -45,7 +46,8 @@ class Client(_native.Client):
         fail_fast: bool = False,
         **options: Any,
     ) -> _Self:
-        client = super().__new__(cls, url, **options)
+        # A warning reaches only one callback, so clients with different ones are not shared.
+        client = super().__new__(cls, url, id(on_warning) if cls._is_shared else None, **options)
         if fail_fast and client.failure is not None:
             raise UnavailableError(f"cannot load the native module: {client.failure}")
         client._opened_with = (url, {**options, "fail_fast": True} if fail_fast else options)
@@ -101,19 +103,30 @@ class Client(_native.Client):
     def _level_name(self) -> str:
         return _LEVELS[self._level]
 
-    def _opened_again(self) -> Client:
-        """Returns a new client with the same configuration, level and callback."""
-        url, options = self._opened_with
-        client = type(self)(url, **options)
-        client._on_warning = self._on_warning
-        client.set_level(self._level_name())
-        return client
-
     def __repr__(self) -> str:
         url, _ = self._opened_with
         # The query may hold credentials.
         shown = (url or "$LOGDRIVE_URL").partition("?")[0]
         return f"<logdrive.Client {shown}{' closed' if self.closed else ''}>"
+
+
+class SharedClient(Client):
+    """A handler's client. Those with equal options use the same files, threads and connections."""
+
+    __slots__ = ()
+    _is_shared = True
+
+    def _close_unless_stalled(self) -> None:
+        """During a stall or an outage, it returns at once and delivery continues in the background."""
+        if not self._release():
+            _warnings.follow_closed(self)
+
+    def _opened_again(self) -> SharedClient:
+        """Returns a new client with the same configuration, level and callback."""
+        url, options = self._opened_with
+        client = SharedClient(url, on_warning=self._on_warning, **options)
+        client.set_level(self._level_name())
+        return client
 
 
 def _reopen(url: str | None, options: dict[str, Any], level: str | None = None) -> Client:

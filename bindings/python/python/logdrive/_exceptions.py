@@ -74,4 +74,4 @@ def _has(text: str, trace: str | None) -> bool:
     """Whether a text has the trace in it, as it is or as a string of JSON."""
     if not trace:
         return False
-    return any(form in text for form in (trace, json.dumps(trace)[1:-1], json.dumps(trace, ensure_ascii=False)[1:-1]))
+    return trace in text or any(form in text for form in (json.dumps(trace)[1:-1], json.dumps(trace, ensure_ascii=False)[1:-1]))

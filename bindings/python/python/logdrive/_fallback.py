@@ -103,13 +103,18 @@ class Logger:
     def flush(self, timeout: float | None = None) -> bool:
         return self._client._failure is None
 
-    _flush_at_exit = flush
+    _flush_unless_stalled = flush
 
     def stats(self) -> dict[str, Any]:
         accepted = self._client._count if self._client._failure is None else 0
         refused = {"unavailable": self._client._count} if self._client._count > accepted else {}
         counts = {"accepted": accepted, "delivered": 0, "unconfirmed": accepted, "stored": 0}
         return {"instance": "", **counts, "refused": refused, "dropped": {}, "receivers": []}
+
+    def health(self) -> list[dict[str, Any]]:
+        failure = self._client._failure
+        problems = [] if failure is None else [{"kind": "unavailable", "message": failure}]
+        return [{"name": "main", "stats": self.stats(), "problems": problems}]
 
     @property
     def _redacts(self) -> bool:
@@ -126,7 +131,7 @@ class Logger:
     def _level_override(self) -> str | None:
         return None
 
-    def _truncating(self) -> Logger:
+    def _for_adapter(self) -> Logger:
         return self
 
     def _print(self, severity: int, text: str, attributes: dict[str, Any], key: str | None = None) -> None:
@@ -158,7 +163,7 @@ class Client(Logger):
     _records: list[tuple[object, ...]]
     _secrets: re.Pattern[str] | None
 
-    def __new__(cls, url: str | None, /, **options: object) -> Client:
+    def __new__(cls, url: str | None, sharing_key: int | None, /, **options: object) -> Client:
         address, _, query = (url or os.environ.get("LOGDRIVE_URL", "")).partition("?")
         inherited = parse_qs(query).get("redact", [os.environ.get("LOGDRIVE_REDACT", "")])[-1]
         names = [name.rpartition(".")[2].strip() for name in str(options.get("redact", inherited)).split(",")]
@@ -192,6 +197,11 @@ class Client(Logger):
     def close(self, timeout: float | None = None) -> bool:
         self.closed = True
         return self._failure is None
+
+    _release = close
+
+    def _deliver_warnings(self) -> None:
+        pass
 
     def renew_identity(self) -> bool:
         return not self.closed
@@ -247,5 +257,9 @@ def _warn_once() -> None:
             print(text, file=sys.stderr)
 
 
-def _set_end(is_end: bool) -> None:
+def _flush_at_exit() -> None:
     pass
+
+
+def _is_exiting() -> bool:
+    return False

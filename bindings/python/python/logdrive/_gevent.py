@@ -6,7 +6,7 @@ import sys
 from collections.abc import Callable
 
 
-def wait(flush: Callable[[float], bool], timeout: float) -> bool:
+def wait(flush: Callable[[float | None], bool], timeout: float | None) -> bool:
     """Runs `flush` in gevent's thread pool if the process is monkey-patched."""
     gevent = sys.modules["gevent"]
     if not gevent.monkey.is_module_patched("socket") or gevent.getcurrent() is gevent.get_hub():

@@ -3,23 +3,27 @@
 from __future__ import annotations
 
 import copy
-import functools
 import logging
+import sys
+from types import FrameType
 from typing import Any
 
-from logdrive import _exit, _formatting, _levels, _native, _originals, _stall, _trace
-from logdrive._client import Client
+from logdrive import _exit, _formatting, _levels, _native, _originals, _trace
+from logdrive._client import Client, SharedClient
 from logdrive._errors import Error
 from logdrive._interpreter import IS_SUBINTERPRETER
 from logdrive._native import Logger
 from logdrive._reports import Reports
+
+# `logging.shutdown` waits for one handler after the other, and blocks all logging meanwhile.
+_SHUTDOWN_TIMEOUT_SECONDS_MAX = 0.5
 
 
 class Handler(_native.RecordHandler, logging.Handler):
     """A handler for the `logging` module.
 
     `target` is a client, a stream or a URL, and defaults to `LOGDRIVE_URL`. For a URL the handler
-    opens its own client with `options`.
+    opens a client with `options`, which it shares with the handlers that have the same ones.
 
     The logger name, `extra=` and exception details become attributes; `location=True` adds file,
     line and function, and `thread_name=True` the thread. A custom formatter or an overridden
@@ -44,9 +48,9 @@ class Handler(_native.RecordHandler, logging.Handler):
         flush_timeout: float | None = None,
         **options: Any,
     ) -> None:
-        self._own: Client | None = None
+        self._own: SharedClient | None = None
         if target is None or isinstance(target, str):
-            target = self._own = Client(target, **options)
+            target = self._own = SharedClient(target, **options)
         elif not isinstance(target, Logger):
             raise TypeError(f"target must be a client, a stream or a URL, not {type(target).__name__}")
         elif options:
@@ -59,7 +63,6 @@ class Handler(_native.RecordHandler, logging.Handler):
         self._extras = extras
         self._redacts = target._redacts
         self._thread_name = thread_name
-        self._stalls = _stall.StallDetector()
         self._bind(target, location)
         needs_emit = extras is False or self._redacts or thread_name or IS_SUBINTERPRETER
         if not needs_emit and not self._has_late_mixin() and (originals := _originals.of_fast_path(_EMIT)):
@@ -92,41 +95,46 @@ class Handler(_native.RecordHandler, logging.Handler):
             self.handleError(record)
 
     def flush(self) -> None:
-        """Waits for acknowledgements for up to `close.deadline`, but not during a stall or an outage.
+        """Waits for each destination while it makes progress, but not during a stall or an outage.
 
-        With `flush_timeout`, it waits that many seconds whatever the destination's state. In
-        `logging.shutdown`, `dictConfig` and `fileConfig`, it waits at most two seconds.
+        With `flush_timeout`, it waits that many seconds whatever the destination's state. That does
+        not apply at exit, nor above 0.5 s in `logging.shutdown`, `dictConfig` and `fileConfig`.
         """
-        if hasattr(self, "target"):
-            _exit.wait(self._flush_target, self.flush_timeout)
+        if not hasattr(self, "target"):
+            return
+        # uvicorn configures logging, and so flushes, after it is imported.
+        _exit.hook_uvicorn()
+        timeout = self._timeout()
+        if timeout is None:
+            self.target._flush_unless_stalled()
+        else:
+            self.target.flush(timeout)
 
     def close(self) -> None:
         """Flushes and closes the client, if the handler opened it. The next record reopens it.
 
-        During a stall or an outage, the close continues in the background.
+        During a stall or an outage, the close continues in the background. At exit the client stays
+        open, for daemon threads and finalizers.
         """
         own = getattr(self, "_own", None)
         if own is not None and not own.closed:
-            _exit.wait(functools.partial(self._close_client, own), self.flush_timeout)
+            timeout = self._timeout()
+            if _native._is_exiting():
+                own._flush_unless_stalled()
+            elif timeout is None:
+                own._close_unless_stalled()
+            else:
+                own.close(timeout)
             _levels.update()
         super().close()
 
-    def _flush_target(self, timeout: float | None) -> bool:
-        """Returns False after a timeout, which makes the other handlers skip their wait."""
-        return self._skips_wait(timeout) or self.target.flush(timeout) or self._has_only_drops()
-
-    def _close_client(self, own: Client, timeout: float | None) -> bool:
-        if self._skips_wait(timeout):
-            _stall.close_in_background(own, timeout)
-            return True
-        return own.close(timeout) or self._has_only_drops()
-
-    def _skips_wait(self, timeout: float | None) -> bool:
-        return self.flush_timeout is None and timeout != 0 and self._stalls.is_stalled(self.target)
-
-    def _has_only_drops(self) -> bool:
-        stats = self.target.stats()
-        return bool(stats["dropped"]) and not stats["stored"]
+    def _timeout(self) -> float | None:
+        """Returns `flush_timeout` if it applies now."""
+        if self.flush_timeout is None or _native._is_exiting():
+            return None
+        if self.flush_timeout > _SHUTDOWN_TIMEOUT_SECONDS_MAX and _is_in_shutdown():
+            return None
+        return self.flush_timeout
 
     def _open_again(self) -> None:
         """Called for a record where the target is closed."""
@@ -168,6 +176,14 @@ class Handler(_native.RecordHandler, logging.Handler):
 
 
 _EMIT = Handler.emit
+
+
+def _is_in_shutdown() -> bool:
+    """Returns whether the caller is `logging.shutdown`, which `dictConfig` and `fileConfig` use too."""
+    frame: FrameType | None = sys._getframe(1)
+    while frame is not None and frame.f_code is not logging.shutdown.__code__:
+        frame = frame.f_back
+    return frame is not None
 
 
 def _with_thread(record: logging.LogRecord, keeps_extras: bool) -> logging.LogRecord:

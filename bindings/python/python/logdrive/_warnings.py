@@ -2,12 +2,21 @@
 
 from __future__ import annotations
 
+import collections
 import select
 import sys
 import warnings
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from logdrive._types import DeliveryWarning
+
+if TYPE_CHECKING:
+    from logdrive._client import Client
+
+# As many as the core keeps delivering in the background.
+_CLOSED_CLIENTS_MAX = 16
+
+_closed_clients: collections.deque[Client] = collections.deque(maxlen=_CLOSED_CLIENTS_MAX)
 
 
 def issue(warning: DeliveryWarning) -> None:
@@ -19,6 +28,17 @@ def issue(warning: DeliveryWarning) -> None:
     is_redirected = getattr(warnings.showwarning, "__module__", None) not in ("warnings", "_py_warnings")
     if is_redirected and sys.stderr and not _is_ignored(warning, module):
         print(warning, file=sys.stderr)
+
+
+def follow_closed(client: Client) -> None:
+    """Keeps a client that was closed with a backlog, for its warning if records remain."""
+    _closed_clients.append(client)
+
+
+def deliver_for_closed() -> None:
+    """Issues the warnings of those clients, which have no log calls of their own."""
+    for client in list(_closed_clients):
+        client._deliver_warnings()
 
 
 def would_block() -> bool:

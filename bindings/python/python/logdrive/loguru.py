@@ -9,11 +9,16 @@
 from __future__ import annotations
 
 import logging
+import sys
+from types import FrameType
 from typing import Any
 
 from logdrive import _exceptions
 from logdrive._handler import Handler
 from logdrive._native import Logger
+
+# What loguru makes of `format="{message}"`, for a stream and for a function.
+_PLAIN_FORMATS = ("{message}\n{exception}", "{message}{exception}")
 
 
 class Sink:
@@ -48,9 +53,10 @@ class Sink:
 
     def _content(self, formatted: str, event: dict[str, Any]) -> tuple[str, dict[str, Any]]:
         text, extra, exception = event["message"], event["extra"], event["exception"]
-        if formatted in (text, text + "\n"):
+        is_plain = not (extra or exception) or not _has_custom_format()
+        if is_plain and formatted in (text, text + "\n"):
             return text, extra
-        if exception and formatted.startswith(text + "\n"):
+        if is_plain and exception and formatted.startswith(text + "\n"):
             # Only the formatted text has the frames: loguru's queue drops the traceback object.
             trace = formatted[len(text) :].strip("\n")
             return text, {**_exceptions.described(exception.type, exception.value, trace), **extra}
@@ -60,6 +66,17 @@ class Sink:
 
     def stop(self) -> None:
         """Flushes, and closes the client if this sink opened it."""
-        # loguru can empty its queue after the flush at exit, when `close` no longer waits.
-        self._handler._flush_target(None)
+        self._handler.flush()
         self._handler.close()
+
+
+def _has_custom_format() -> bool:
+    """Returns whether the loguru handler that is calling has a format other than `{message}`.
+
+    loguru does not tell a sink, and the output of a masking format can equal the message.
+    """
+    frame: FrameType | None = sys._getframe(1)
+    while frame is not None and frame.f_globals.get("__name__") != "loguru._handler":
+        frame = frame.f_back
+    formatter = getattr(frame.f_locals.get("self"), "_formatter", None) if frame else None
+    return formatter is not None and (callable(formatter) or formatter.strip() not in _PLAIN_FORMATS)

@@ -32,7 +32,7 @@ class NamedLogger:
     def __init__(self, target: Logger, name: str) -> None:
         self.name = name
         self._target = target
-        writer = target._truncating()
+        writer = target._for_adapter()
         self.msg = writer.info
         for method in ("trace", "debug", "info", "warn", "warning", "error", "exception", "fatal", "critical", "log"):
             setattr(self, method, getattr(writer, method))

@@ -1,0 +1,79 @@
+//! Python objects in statics, which stay usable after a fork and during finalization.
+//!
+//! PyO3's `intern!` and `PyOnceLock` take the GIL again while they hold a lock. A daemon thread
+//! that finalization stops there, or a thread that a fork leaves behind, would block all later
+//! users.
+
+use logdrive_core::internals::sys::set_once::SetOnce;
+use pyo3::prelude::*;
+use pyo3::types::{PyDict, PyString};
+
+/// The modules that log calls need. Imports fail once finalization has emptied `sys.modules`.
+const HELPERS: [&str; 7] = [
+    "logging",
+    "logdrive._errors",
+    "logdrive._exceptions",
+    "logdrive._formatting",
+    "logdrive._types",
+    "logdrive._values",
+    "logdrive._warnings",
+];
+
+static KEPT_HELPERS: SetOnce<Py<PyDict>> = SetOnce::new();
+
+/// Returns the interned Python string for a literal, as `pyo3::intern!` does.
+macro_rules! intern {
+    ($py:expr, $text:expr) => {{
+        use logdrive_core::internals::sys::set_once::SetOnce;
+        static STRING: SetOnce<pyo3::Py<pyo3::types::PyString>> = SetOnce::new();
+        $crate::statics::interned(&STRING, $py, $text)
+    }};
+}
+pub(crate) use intern;
+
+/// The body of [`intern`].
+#[inline]
+pub(crate) fn interned<'py>(
+    cell: &'static SetOnce<Py<PyString>>,
+    py: Python<'py>,
+    text: &str,
+) -> &'py Bound<'py, PyString> {
+    cell.get().unwrap_or_else(|| store(cell, PyString::intern(py, text).unbind())).bind(py)
+}
+
+/// Returns the value in `cell`, which `create` provides at first. Several threads may call it.
+#[inline]
+pub(crate) fn get_or_create<T>(
+    cell: &SetOnce<T>,
+    create: impl FnOnce() -> PyResult<T>,
+) -> PyResult<&T> {
+    match cell.get() {
+        Some(value) => Ok(value),
+        None => Ok(store(cell, create()?)),
+    }
+}
+
+#[cold]
+fn store<T>(cell: &SetOnce<T>, value: T) -> &T {
+    cell.set(Box::new(value)).unwrap_or_else(|_| cell.get().expect("another thread has set it"))
+}
+
+/// Imports a module. After [`keep_helpers`], that also works during finalization.
+pub(crate) fn import<'py>(py: Python<'py>, name: &str) -> PyResult<Bound<'py, PyAny>> {
+    if let Some(kept) = KEPT_HELPERS.get()
+        && let Some(module) = kept.bind(py).get_item(name)?
+    {
+        return Ok(module);
+    }
+    Ok(py.import(name)?.into_any())
+}
+
+/// Keeps the modules that log calls need, for finalizers that log.
+pub(crate) fn keep_helpers(py: Python<'_>) -> PyResult<()> {
+    let kept = PyDict::new(py);
+    for name in HELPERS {
+        kept.set_item(name, import(py, name)?)?;
+    }
+    store(&KEPT_HELPERS, kept.unbind());
+    Ok(())
+}
