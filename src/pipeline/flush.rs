@@ -113,6 +113,15 @@ impl Flusher {
         Arc::new(Self { clock, destinations, next_abort_wait: AtomicU64::new(0) })
     }
 
+    /// Continues the time limits of `ended`, the pipeline that this one follows during exit.
+    pub(crate) fn continue_exit_of(&self, ended: &Self) {
+        for (new, old) in self.destinations.iter().zip(&ended.destinations) {
+            // Relaxed, all: see `Destination::limits`.
+            new.exit_delay.store(old.exit_delay.load(Ordering::Relaxed), Ordering::Relaxed);
+            new.is_abandoned.store(old.is_abandoned.load(Ordering::Relaxed), Ordering::Relaxed);
+        }
+    }
+
     /// Asks all destinations to deliver what was accepted so far.
     pub(crate) fn request(self: &Arc<Self>) -> FlushRequest {
         self.request_of(|_| true)

@@ -32,11 +32,34 @@ fn running() -> &'static AtomicUsize {
     RUNNING.get_or_init(AtomicUsize::default)
 }
 
+/// Counts a thread in [`RUNNING`], from before it is created until its function has ended.
+struct Counted;
+
+impl Counted {
+    fn new() -> Self {
+        // Relaxed: see `has_no_foreign_threads`.
+        running().fetch_add(1, Ordering::Relaxed);
+        Self
+    }
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        // Relaxed: see `has_no_foreign_threads`.
+        running().fetch_sub(1, Ordering::Relaxed);
+    }
+}
+
 /// Returns whether the caller is known to be the application's only thread.
 pub(crate) fn has_no_foreign_threads() -> bool {
-    // Relaxed: a thread of ours that is starting or ending only makes the result false.
+    // Relaxed, here and below: the count publishes nothing.
     let ours = running().load(Ordering::Relaxed);
-    os::has_at_most_threads(ours + 1)
+    if os::has_at_most_threads(ours + 1) {
+        return true;
+    }
+    // Relaxed: as above. One of our threads may have started another meanwhile.
+    let now = running().load(Ordering::Relaxed);
+    now > ours && os::has_at_most_threads(now + 1)
 }
 
 /// The system's ID of the calling thread, as `ps` and debuggers show it.
@@ -86,8 +109,6 @@ struct CompletionGuard<'a, T>(&'a JoinState<T>);
 
 impl<T> Drop for CompletionGuard<'_, T> {
     fn drop(&mut self) {
-        // Relaxed: see `has_no_foreign_threads`.
-        running().fetch_sub(1, Ordering::Relaxed);
         self.0.end.lock().is_finished = true;
         self.0.ended.notify_all();
     }
@@ -107,14 +128,14 @@ pub(crate) fn start<T: Send + 'static>(
     let end = Mutex::new(Completion { is_finished: false, result: None });
     let shared = Arc::new(JoinState { end, ended: Condvar::default(), handle: OnceLock::new() });
     let theirs = shared.clone();
+    let counted = Counted::new();
     let body = move || {
         // Only this thread sets the handle.
         let _first = theirs.handle.set(std::thread::current());
         // SeqCst: pairs with the fence in `unpark`.
         fence(Ordering::SeqCst);
-        // Relaxed: see `has_no_foreign_threads`.
-        running().fetch_add(1, Ordering::Relaxed);
         let _completion = CompletionGuard(&theirs);
+        let _counted = counted;
         let result = body();
         theirs.end.lock().result = Some(result);
     };

@@ -10,7 +10,7 @@ use std::process::Command;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use logdrive::{Client, Code, Severity};
+use logdrive::{Client, Severity};
 
 use crate::delivered::{self, Delivered};
 use crate::host::{self, HostArgs, PayloadLogger};

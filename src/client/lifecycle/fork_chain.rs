@@ -411,6 +411,10 @@ impl ForkChain {
         self.register_for_overrides(&process);
         if exit::has_begun() {
             process.mark_normal_end();
+            let ended = self.process().and_then(ProcessState::flusher);
+            if let (Some(flusher), Some(ended)) = (process.flusher(), ended) {
+                flusher.continue_exit_of(ended);
+            }
         }
         exit::register(&self.core);
         Ok(self.append(end, process))
