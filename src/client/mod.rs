@@ -565,6 +565,12 @@ impl Client {
         self.fork_chain().is_closed()
     }
 
+    /// Returns whether a close has finished, so that no further warnings follow.
+    #[doc(hidden)]
+    pub fn has_stopped(&self) -> bool {
+        self.fork_chain().has_stopped()
+    }
+
     /// Returns whether `other` is a clone of this client.
     #[doc(hidden)]
     pub fn is_same(&self, other: &Self) -> bool {

@@ -281,6 +281,13 @@ impl Config {
         self.groups.client.is_sigsegv_routine = true;
     }
 
+    /// Makes `record.truncate` apply to the records of adapters, which are otherwise always
+    /// truncated. This is meant for a binding whose frameworks can report a refused record.
+    #[doc(hidden)]
+    pub fn let_adapters_refuse_large_records(&mut self) {
+        self.groups.client.adapters_refuse_large_records = true;
+    }
+
     /// Adapts the configuration for a `logdrive` subcommand. It turns off the client's warnings,
     /// because subcommands report delivery problems themselves, and ignores `logdrive level` and
     /// any additional destinations from the environment.

@@ -88,6 +88,8 @@ options! {
         is_command: bool = false;
         /// Whether the language runtime raises and handles SIGSEGV in normal operation.
         is_sigsegv_routine: bool = false;
+        /// Whether `record.truncate` applies to the records of adapters too.
+        adapters_refuse_large_records: bool = false;
     }
 
     /// The rings that log calls write to, all in one file, the arena.

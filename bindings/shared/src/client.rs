@@ -19,11 +19,16 @@ impl OpenClient {
     /// # Errors
     /// As [`Client::start`].
     pub fn start(config: &Config) -> Result<Self, Error> {
-        let settings = config.settings()?;
-        Ok(Self {
-            client: Client::start(config)?,
-            record_bytes_max: settings.ring.record_bytes_max as usize,
-        })
+        Self::over(Client::start(config)?, config)
+    }
+
+    /// Wraps a client that was started with `config`.
+    ///
+    /// # Errors
+    /// If `config` is invalid.
+    pub fn over(client: Client, config: &Config) -> Result<Self, Error> {
+        let record_bytes_max = config.settings()?.ring.record_bytes_max as usize;
+        Ok(Self { client, record_bytes_max })
     }
 }
 

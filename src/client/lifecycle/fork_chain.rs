@@ -80,6 +80,8 @@ pub(crate) struct ForkChain {
     first: Link,
     settings: Arc<Settings>,
     is_closed: AtomicBool,
+    /// Whether a close has returned.
+    has_stopped: AtomicBool,
     /// The fork generation of the process that opened the client.
     opener: u64,
     topics: Topics,
@@ -114,6 +116,7 @@ impl ForkChain {
             topics: Topics::new(&settings.topic),
             settings,
             is_closed: AtomicBool::new(false),
+            has_stopped: AtomicBool::new(false),
             opener: fork::generation(),
             core: Weak::new(),
         }
@@ -173,6 +176,11 @@ impl ForkChain {
     pub(crate) fn is_closed(&self) -> bool {
         // SeqCst: see `stop`.
         self.is_closed.load(Ordering::SeqCst)
+    }
+
+    pub(crate) fn has_stopped(&self) -> bool {
+        // Acquire: pairs with `stop`.
+        self.has_stopped.load(Ordering::Acquire)
     }
 
     /// Returns this process's running pipeline for logging a record, and starts one if there is
@@ -256,9 +264,15 @@ impl ForkChain {
         if let Err(end) = self.find_running() {
             self.await_start(end);
         }
-        let Some(process) = self.process() else { return true };
-        process.registry().close();
-        process.stop(deadline.unwrap_or_else(|| self.wait_for_local_outputs(process)))
+        let mut is_drained = true;
+        if let Some(process) = self.process() {
+            process.registry().close();
+            let deadline = deadline.unwrap_or_else(|| self.wait_for_local_outputs(process));
+            is_drained = process.stop(deadline);
+        }
+        // Release: publishes the final statistics and warnings.
+        self.has_stopped.store(true, Ordering::Release);
+        is_drained
     }
 
     /// Waits for the local outputs while they make progress, which may take longer than

@@ -1,6 +1,6 @@
 //! The native methods that open, configure, flush and close a client.
 
-use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jlong};
+use jni_sys::{JNIEnv, jboolean, jbyteArray, jclass, jint, jlong};
 use logdrive::{Code, Config, Error};
 use logdrive_bindings::client::{OpenClient, timeout_from_ms};
 use logdrive_bindings::guard;
@@ -51,6 +51,11 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_open(
 }
 
 fn open(options: &[u8]) -> Result<i64, Error> {
+    Ok(handles::add_client(OpenClient::start(&config_of(options)?)?))
+}
+
+/// Parses the `options` of `Native.open`, and adds those of the environment.
+pub(crate) fn config_of(options: &[u8]) -> Result<Config, Error> {
     let malformed = || Error::new(Code::InvalidArgument, "options are not pairs of UTF-8");
     let text = std::str::from_utf8(options).map_err(|_| malformed())?;
     let mut words = text.split_terminator('\0');
@@ -63,7 +68,9 @@ fn open(options: &[u8]) -> Result<i64, Error> {
     // `io.logdrive.WarningPoller` polls on a timer.
     config.poll_warnings(|| ());
     config.expect_sigsegv();
-    Ok(handles::add_client(OpenClient::start(&config)?))
+    // Appenders turn `record.truncate` on by default, and report a refusal to their framework.
+    config.let_adapters_refuse_large_records();
+    Ok(config)
 }
 
 /// Sets the default level.
@@ -174,6 +181,16 @@ pub extern "system" fn Java_io_logdrive_Native_close(
         let deadline = u64::try_from(deadline_ms).ok().map(timeout_from_ms);
         open.client.close_checked(deadline).map_err(|error| error.code())
     })
+}
+
+/// Returns whether the client is closed and has issued its final warnings.
+#[unsafe(no_mangle)]
+pub extern "system" fn Java_io_logdrive_Native_hasStopped(
+    _environment: *mut JNIEnv,
+    _class: jclass,
+    client: jlong,
+) -> jboolean {
+    guard::value(false, || handles::client(client).is_ok_and(|open| open.client.has_stopped()))
 }
 
 /// Invalidates the handles of a closed client.

@@ -1,7 +1,7 @@
 //! The native methods that `io.logdrive.Native` declares.
 //!
 //! ```text
-//! io.logdrive.Native --> entries (client, log, stats) --> guard --> handles --> logdrive
+//! io.logdrive.Native --> entries (client, lease, log, ...) --> guard --> handles --> logdrive
 //! ```
 //!
 //! Only numbers and `byte[]` cross the boundary. No class or field is looked up, no reference is
@@ -12,6 +12,7 @@
 mod arrays;
 pub mod client;
 mod handles;
+pub mod lease;
 pub mod log;
 pub mod reports;
 pub mod stats;

@@ -16,6 +16,8 @@ use crate::handles;
 /// stream ID that this method returned.
 const ROUTED: jint = 1 << 3;
 const STREAM_SHIFT: jint = 4;
+/// A flag in the same argument, above the stream ID: the record comes from a logging framework.
+const FROM_ADAPTER: jint = 1 << 20;
 
 /// Logs one record. Starting at `offset`, `bytes` holds its encoded attributes, its message and its
 /// key, in that order.
@@ -39,6 +41,7 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_log(
     key_length: jint,
 ) -> jint {
     guard::code(|| {
+        let is_adapter = severity & FROM_ADAPTER != 0;
         let stream = (severity & ROUTED != 0).then_some((severity >> STREAM_SHIFT) as u16);
         let severity = self::severity(severity & (ROUTED - 1))?;
         let length = fields_length
@@ -49,7 +52,8 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_log(
         let time = (epoch_nanos > 0).then_some(epoch_nanos as u64);
         handles::with_logger(logger, |logger| {
             let log = |bytes: &[u8]| {
-                if fields_length == 0 && key_length < 0 && time.is_none() && stream.is_none() {
+                let is_text = fields_length == 0 && key_length < 0 && time.is_none();
+                if is_text && stream.is_none() && !is_adapter {
                     return logger.log(severity, bytes);
                 }
                 let (fields, rest) = bytes.split_at(fields_length as usize);
@@ -58,8 +62,8 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_log(
                 let key = (key_length >= 0).then_some(key);
                 let body = Structured { fields, time, text };
                 match stream.map(|stream| Route::from_parts(severity, stream)) {
-                    Some(route) => logger.log_routed(route, key, body, time.is_some()),
-                    None => logger.log_fields(severity, key, body, time.is_some()),
+                    Some(route) => logger.log_routed(route, key, body, is_adapter),
+                    None => logger.log_fields(severity, key, body, is_adapter),
                 }
             };
             // SAFETY: promised by the caller.

@@ -1,4 +1,4 @@
-//! Structured results: warnings, levels, flush reports and captured records.
+//! Structured results: warnings, levels, health, flush reports and captured records.
 
 use jni_sys::{JNIEnv, jbyteArray, jclass, jlong};
 use logdrive::{Client, Code, Error, Severity};
@@ -6,7 +6,7 @@ use logdrive_bindings::client::timeout_from_ms;
 use logdrive_bindings::guard;
 
 use crate::arrays::Environment;
-use crate::handles;
+use crate::{handles, stats};
 
 /// The encoded result of a native method, which is returned to Java as a `byte[]`. It is a sequence
 /// of big-endian 64-bit integers and length-prefixed UTF-8 strings.
@@ -84,6 +84,30 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_levels(
             let lowest = Severity::ALL.into_iter().find(|it| client.is_enabled(*it));
             let lowest = lowest.unwrap_or(Severity::Fatal);
             reply.long(lowest as u64).long(client.needs_origin(lowest).into()).string(&directives);
+        })
+    })
+}
+
+/// Returns the name, the serialized statistics and the problems of each destination.
+///
+/// # Safety
+/// Called by the JVM.
+#[unsafe(no_mangle)]
+pub unsafe extern "system" fn Java_io_logdrive_Native_health(
+    environment: *mut JNIEnv,
+    _class: jclass,
+    client: jlong,
+) -> jbyteArray {
+    guard::value(std::ptr::null_mut(), || {
+        // SAFETY: promised by the caller.
+        reply(unsafe { Environment::new(environment) }, client, |client, reply| {
+            for destination in client.health() {
+                reply.string(&destination.name).string(&stats::lines(&destination.stats));
+                reply.long(destination.problems.len() as u64);
+                for problem in &destination.problems {
+                    reply.string(problem.kind).string(&problem.message);
+                }
+            }
         })
     })
 }

@@ -34,7 +34,7 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_stats(
 ///
 /// A number is written as `name value` and a string as `name=value`. Statistics per reason or per
 /// server have dotted names, such as `refused.ring_full` and `receiver.ADDRESS.records`.
-fn lines(snapshot: &Snapshot) -> String {
+pub(crate) fn lines(snapshot: &Snapshot) -> String {
     let mut text = format!("{}\n", snapshot.instance);
     number(&mut text, "refused", snapshot.refused_total());
     number(&mut text, "dropped", snapshot.dropped_total());

@@ -4,6 +4,7 @@ import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.time.Duration;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
@@ -15,8 +16,9 @@ import java.util.function.Consumer;
 /**
  * A thread-safe client, created by {@link Logdrive#open}. The garbage collector does not close it.
  *
- * <p>At JVM exit, after the shutdown hooks, open clients are flushed for up to two seconds in
- * total. The next process with the same {@code name} delivers any remaining records.
+ * <p>At JVM exit, after the shutdown hooks, open clients are flushed: local outputs while they make
+ * progress, and others for up to two seconds. The next process with the same {@code name} delivers
+ * any remaining records.
  */
 public final class Client implements AutoCloseable {
   /**
@@ -52,6 +54,7 @@ public final class Client implements AutoCloseable {
   private final Map<String, Logger> streams = new ConcurrentHashMap<>();
   private final Object levelLock = new Object();
   private volatile Stats statsAtClose;
+  private volatile List<DestinationHealth> healthAtClose;
   private volatile Consumer<String> overrideListener = directives -> {};
 
   Client(long handle) {
@@ -65,7 +68,7 @@ public final class Client implements AutoCloseable {
     nestedBytesMax = Native.nestedBytesMax(handle);
     logger = new Logger(this, opened(Native.stream(handle, null), ""), null);
     fallback = null;
-    warnings = new WarningPoller(handle, () -> overrideListener.accept(fetchLevels()));
+    warnings = new WarningPoller(handle, () -> overrideListener.accept(fetchLevels()), this::finishIfStopped);
     warnings.start();
   }
 
@@ -239,7 +242,28 @@ public final class Client implements AutoCloseable {
     return statsAtClose == null ? current : statsAtClose;
   }
 
-  /** Like {@link #close(Duration)}, with the configured {@code close.deadline}. */
+  /**
+   * Returns the metrics and problems of each destination, the one in the URL first. A closed client
+   * returns its final ones. Takes a lock and allocates.
+   */
+  public List<DestinationHealth> health() {
+    if (!hasLibrary()) {
+      List<Problem> problems = new ArrayList<>();
+      failure().ifPresent(reason -> problems.add(new Problem("losing", reason)));
+      return Collections.singletonList(new DestinationHealth("main", stats(), problems));
+    }
+    List<DestinationHealth> current = new ArrayList<>();
+    ByteBuffer reply = Native.reply(Native.health(handle));
+    while (reply.hasRemaining()) {
+      current.add(DestinationHealth.read(reply));
+    }
+    return Collections.unmodifiableList(healthAtClose == null ? current : healthAtClose);
+  }
+
+  /**
+   * Like {@link #close(Duration)}, with the configured {@code close.deadline}. Unless that is set, it
+   * waits for a local output as long as that makes progress.
+   */
   @Override
   public void close() {
     closeWithin(-1);
@@ -248,8 +272,8 @@ public final class Client implements AutoCloseable {
   /**
    * Stops accepting records, flushes, and releases threads and shared memory.
    *
-   * @return {@code DEADLINE_EXCEEDED} if records remain in the spool; {@code CLOSED} if already
-   *     closed
+   * @return {@code DEADLINE_EXCEEDED} if records remain in the spool; {@code IO} if a destination has
+   *     dropped records; {@code CLOSED} if already closed
    */
   public Code close(Duration deadline) {
     return closeWithin(millis(deadline));
@@ -263,11 +287,25 @@ public final class Client implements AutoCloseable {
       return Code.CLOSED;
     }
     Code code = Code.of(Native.close(handle, deadlineMillis));
+    finish();
+    return code;
+  }
+
+  /** The native library closes a shared client itself, after its last {@link Lease}. */
+  void finishIfStopped() {
+    if (Native.hasStopped(handle) && !isClosed.getAndSet(true)) {
+      finish();
+    }
+  }
+
+  /** Fetches what the closed native client still has, and frees it. */
+  private void finish() {
     warnings.stop();
     fetchRecords();
     statsAtClose = stats();
+    healthAtClose = health();
     Native.free(handle);
-    return code;
+    Lease.forget(handle);
   }
 
   private static long millis(Duration deadline) {

@@ -4,6 +4,7 @@ import java.nio.charset.StandardCharsets;
 import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.function.ToLongBiFunction;
 
 /** Opens clients: {@code Logdrive.open("receivers://localhost:9092/app-logs")}. */
 public final class Logdrive {
@@ -42,21 +43,32 @@ public final class Logdrive {
 
   /** Like {@link #fromEnvironment()}, with options that override the environment. */
   public static Client fromEnvironment(Map<String, String> options) {
-    StringBuilder words = new StringBuilder();
-    options.forEach((name, value) -> append(words, name, value));
     if (NativeLibrary.failure() != null) {
+      // Invalid options are refused without the library too.
+      encode(options);
       return new Client(NativeLibrary.isForPlatform() ? NativeLibrary.failure() : null, options);
     }
+    return new Client(handleOf(options, Native::open));
+  }
+
+  /** Calls a native method that takes options and returns a handle, and throws its error. */
+  static long handleOf(Map<String, String> options, ToLongBiFunction<byte[], byte[]> open) {
     byte[] error = new byte[ERROR_BYTES];
-    long handle = Native.open(words.toString().getBytes(StandardCharsets.UTF_8), error);
+    long handle = open.applyAsLong(encode(options), error);
     if (handle > 0) {
-      return new Client(handle);
+      return handle;
     }
     int length = 0;
     while (length < error.length && error[length] != 0) {
       length++;
     }
     throw new LogdriveException(Code.of(-handle), new String(error, 0, length, StandardCharsets.UTF_8));
+  }
+
+  private static byte[] encode(Map<String, String> options) {
+    StringBuilder words = new StringBuilder();
+    options.forEach((name, value) -> append(words, name, value));
+    return words.toString().getBytes(StandardCharsets.UTF_8);
   }
 
   private static void append(StringBuilder words, String name, String value) {

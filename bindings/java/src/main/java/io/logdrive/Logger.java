@@ -7,8 +7,8 @@ import java.nio.charset.StandardCharsets;
  * Writes records to one stream (Kafka topic) of a {@link Client}. Thread-safe.
  *
  * <p>Log methods do not throw. They return a {@link Code}, and {@link Client#stats} counts refused
- * records by reason. They block only with {@code ring.full=block}, which also blocks a virtual
- * thread's carrier.
+ * records by reason. They block only with {@code ring.full=block} and for the severities of {@code
+ * flush_on}, and then also block a virtual thread's carrier.
  */
 public final class Logger {
   private final Client client;
@@ -17,7 +17,7 @@ public final class Logger {
   private final String topic;
 
   private final BoundFields bound;
-  /** A result of {@link Native#route}, or 0. */
+  /** Bits for the severity of {@link Native#log}: a result of {@link Native#route}, and the caller. */
   private final int flags;
 
   Logger(Client client, long handle, String topic) {
@@ -62,6 +62,11 @@ public final class Logger {
       attributes.put(Texts.of(namesAndValues[at]), at + 1 < namesAndValues.length ? namesAndValues[at + 1] : null);
     }
     return attributes;
+  }
+
+  /** Returns a logger whose calls wait for ring space, unless {@code ring.full} is set. */
+  Logger forAdapter() {
+    return new Logger(client, handle, topic, bound, flags | Native.FROM_ADAPTER);
   }
 
   boolean sendsTypes() {
@@ -197,7 +202,7 @@ public final class Logger {
       return null;
     }
     int route = client.needsOrigin ? Native.route(handle, severity.ordinal(), utf8(loggerName), utf8(template)) : 0;
-    return route < 0 ? null : route == 0 ? this : new Logger(client, handle, topic, bound, route);
+    return route < 0 ? null : route == 0 ? this : new Logger(client, handle, topic, bound, route | flags & Native.FROM_ADAPTER);
   }
 
   private static byte[] utf8(String text) {

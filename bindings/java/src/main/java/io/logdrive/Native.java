@@ -12,6 +12,9 @@ final class Native {
   static final int SENDS_TEMPLATES = 1;
   static final int SENDS_TYPES = 2;
 
+  /** A bit in the severity of {@link #log}: the record comes from a logging framework. */
+  static final int FROM_ADAPTER = 1 << 20;
+
   /** The key length of a record without a key. */
   static final int NO_KEY = -1;
 
@@ -22,6 +25,23 @@ final class Native {
 
   /** A client's handle, or a negated code; then {@code error} begins with the reason in UTF-8. */
   static native long open(byte[] options, byte[] error);
+
+  /** Like {@link #open}, but shares a client, and returns a lease's handle. The stream may be null. */
+  static native long lease(byte[] options, byte[] stream, byte[] error);
+
+  /** The handle of a lease's client, which all its leases have in common. */
+  static native long leasedClient(long lease);
+
+  static native int flushUnlessStalled(long lease);
+
+  /** Invalidates the handle. {@code DEADLINE_EXCEEDED} if the flush has left records. */
+  static native int release(long lease, boolean flushes);
+
+  /** Whether the client is closed, and has issued its final warnings. */
+  static native boolean hasStopped(long client);
+
+  /** A reply with each destination. See {@link DestinationHealth#read}. */
+  static native byte[] health(long client);
 
   /** A reply with the lowest enabled severity, whether origins matter, and the level override. */
   static native byte[] levels(long client);

@@ -1,7 +1,14 @@
 package io.logdrive;
 
-import io.logdrive.internal.Threads;
+import java.io.PrintStream;
+import java.nio.Buffer;
 import java.nio.ByteBuffer;
+import java.nio.charset.StandardCharsets;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.Iterator;
+import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Consumer;
@@ -12,20 +19,39 @@ final class WarningPoller {
 
   private static final long INTERVAL_MILLIS = 500;
 
+  /**
+   * A client with a backlog outlives its web application, and Tomcat's class loader refuses all
+   * requests after an undeploy, even for JDK classes. The thread may not have used these by then.
+   */
+  private static final Class<?>[] PRELOADED = {
+    ArrayList.class, Buffer.class, ByteBuffer.class, Collections.class, CountDownLatch.class, DestinationHealth.class,
+    Iterator.class, LinkedHashMap.class, List.class, PrintStream.class, Problem.class, StandardCharsets.class,
+    Stats.class, StringBuilder.class, System.class, TimeUnit.class, Warning.class
+  };
+
   volatile Consumer<Warning> listener = STANDARD_ERROR;
 
   private final long client;
   private final Runnable levelUpdate;
+  private final Runnable stopCheck;
   private boolean hasUpdateFailed;
   private final CountDownLatch stopped = new CountDownLatch(1);
-  private final Thread thread = Threads.daemon("logdrive-warnings", this::run);
+  private final Thread thread = new Thread(this::run, "logdrive-warnings");
 
-  WarningPoller(long client, Runnable levelUpdate) {
+  WarningPoller(long client, Runnable levelUpdate, Runnable stopCheck) {
+    this.stopCheck = stopCheck;
     this.levelUpdate = levelUpdate;
     this.client = client;
   }
 
   void start() {
+    thread.setDaemon(true);
+    try {
+      // The thread can outlive the web application whose loader it would inherit.
+      thread.setContextClassLoader(ClassLoader.getSystemClassLoader());
+    } catch (SecurityException denied) {
+      // The inherited loader works too, but is retained for longer.
+    }
     try {
       thread.start();
     } catch (OutOfMemoryError noThreads) {
@@ -51,6 +77,7 @@ final class WarningPoller {
       while (!stopped.await(INTERVAL_MILLIS, TimeUnit.MILLISECONDS)) {
         updateLevels();
         poll();
+        stopCheck.run();
       }
     } catch (InterruptedException shuttingDown) {
       Thread.currentThread().interrupt();

@@ -3,33 +3,42 @@ package io.logdrive.internal;
 import io.logdrive.Attributes;
 import io.logdrive.Client;
 import io.logdrive.Code;
+import io.logdrive.DestinationHealth;
+import io.logdrive.Lease;
 import io.logdrive.Logdrive;
 import io.logdrive.Logger;
+import io.logdrive.Problem;
 import io.logdrive.Severity;
 import java.io.PrintWriter;
 import java.io.StringWriter;
 import java.time.Instant;
-import java.util.HashMap;
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Consumer;
 
 /** An appender's stream on a shared client, and the attributes that all appenders use. Not API. */
 public final class Outlet {
-  private final SharedClient.Lease lease;
+  private final Lease lease;
   private final Client client;
   private final Logger logger;
   private final EventBuffer.Pool buffers;
   /** Later refusals are left to the client's warnings, which count them. */
   private final Set<Code> reported;
+  /** The levels that {@code logdrive level} changes, or null. */
+  private final AtomicReference<FrameworkLevels> controlled;
 
-  private Outlet(SharedClient.Lease lease) {
+  private Outlet(Lease lease) {
     this.lease = lease;
-    client = lease.shared.client;
-    logger = lease.logger;
+    client = lease.client();
+    logger = lease.logger();
     buffers = new EventBuffer.Pool(logger);
     reported = ConcurrentHashMap.newKeySet();
+    controlled = new AtomicReference<>();
   }
 
   private Outlet(Outlet original, Logger logger) {
@@ -38,6 +47,7 @@ public final class Outlet {
     client = original.client;
     buffers = original.buffers;
     reported = original.reported;
+    controlled = original.controlled;
   }
 
   /**
@@ -45,12 +55,17 @@ public final class Outlet {
    * means the topic of the URL. Throws like {@link Logdrive#open}.
    */
   public static Outlet open(String url, Map<String, String> options, String stream, Consumer<String> warnings) {
-    Map<String, String> all = new HashMap<>(options);
+    Map<String, String> all = new LinkedHashMap<>();
+    // First, because the other options override those in the URL.
+    if (url != null) {
+      all.put("url", url);
+    }
+    all.putAll(options);
     boolean isInUrl = (url + System.getenv("LOGDRIVE_URL")).contains("record.truncate=");
     if (!isInUrl && System.getenv("LOGDRIVE_RECORD_TRUNCATE") == null) {
       all.putIfAbsent("record.truncate", "true");
     }
-    return new Outlet(SharedClient.lease(url, all, stream, warnings));
+    return new Outlet(Lease.take(all, stream == null || stream.isEmpty() ? null : stream, warnings));
   }
 
   /** The client behind it. */
@@ -80,7 +95,11 @@ public final class Outlet {
 
   /** Makes {@code logdrive level} change these levels, until the outlet is closed or released. */
   public void control(FrameworkLevels levels) {
-    lease.control(levels);
+    lease.onLevelOverride(levels == null ? directives -> {} : levels::apply);
+    FrameworkLevels previous = controlled.getAndSet(levels);
+    if (previous != null) {
+      previous.close();
+    }
   }
 
   /** Returns an empty buffer for an event of this time. Close it after logging. */
@@ -120,26 +139,35 @@ public final class Outlet {
     return reported.add(Code.INVALID_ARGUMENT);
   }
 
-  /** Waits for acknowledgements for up to two seconds, but not during a stall or an outage. */
+  /** Waits for each destination only while it makes progress. */
   public void flush() {
-    lease.shared.backlog.flush();
+    lease.flush();
   }
 
   /**
    * Flushes, and releases the client. Delivery of any backlog continues in the background.
    *
-   * @return a report if the destination cannot be reached, otherwise null
+   * @return a report if a destination cannot be reached, otherwise null
    */
   public String close() {
-    Backlog backlog = lease.shared.backlog;
-    boolean isFlushed = backlog.flush();
-    String outage = isFlushed ? null : backlog.outage();
-    lease.release(isFlushed);
-    return outage == null ? null : "cannot reach the destination; records remain in the spool: " + outage;
+    control(null);
+    if (lease.release(true)) {
+      return null;
+    }
+    List<String> outages = new ArrayList<>();
+    for (DestinationHealth destination : client.health()) {
+      for (Problem problem : destination.problems()) {
+        if (problem.kind().equals("offline")) {
+          outages.add(problem.message());
+        }
+      }
+    }
+    return outages.isEmpty() ? null : "cannot reach the destination; records remain in the spool: " + String.join("; ", outages);
   }
 
   /** Releases the client without any wait. Delivery continues in the background. */
   public void release() {
+    control(null);
     lease.release(false);
   }
 

@@ -214,8 +214,8 @@ public final class LogdriveHandler extends Handler {
   }
 
   /**
-   * Waits up to two seconds for acknowledgements, but not during a stall or an outage, or under
-   * JBoss LogManager. Accepted records survive a crash without it.
+   * Waits for each destination while it makes progress, but not under JBoss LogManager, which
+   * flushes after every record. Accepted records survive a crash without it.
    */
   @Override
   public void flush() {

@@ -1,17 +1,24 @@
 package io.logdrive.micrometer;
 
 import io.logdrive.Client;
+import io.logdrive.DestinationHealth;
 import io.logdrive.Stats;
 import io.micrometer.core.instrument.FunctionCounter;
 import io.micrometer.core.instrument.Gauge;
 import io.micrometer.core.instrument.MeterRegistry;
 import io.micrometer.core.instrument.Tags;
 import io.micrometer.core.instrument.binder.MeterBinder;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.function.Supplier;
 import java.util.function.ToLongFunction;
 
 /** Publishes a client's metrics to Micrometer. In Spring Boot, declare it as a bean. */
 public final class LogdriveMetrics implements MeterBinder {
+  private static final String DELIVERED = "Records acknowledged by the destination";
+  private static final String DROPPED = "Accepted records that were lost";
+  private static final String STORED = "Records awaiting acknowledgement";
+
   private final Supplier<Client> client;
   private final Tags tags;
 
@@ -28,13 +35,54 @@ public final class LogdriveMetrics implements MeterBinder {
 
   @Override
   public void bindTo(MeterRegistry registry) {
-    counter(registry, "records.accepted", "Records accepted by log calls", Stats::accepted);
-    counter(registry, "records.refused", "Records refused by log calls", Stats::refused);
-    counter(registry, "records.delivered", "Records acknowledged by the destination", Stats::delivered);
-    counter(registry, "records.dropped", "Accepted records that were lost", stats -> stats.dropped() + stats.value("damaged"));
-    gauge(registry, "records.stored", "Records awaiting acknowledgement", Stats::stored);
-    gauge(registry, "receivers.connected", "Connected receivers or brokers", stats -> stats.value("receivers_connected"));
-    gauge(registry, "crash.safe", "1 if accepted records survive a crash", LogdriveMetrics::crashSafe);
+    Meters main = new Meters(registry, "logdrive.", tags);
+    main.counter("records.accepted", "Records accepted by log calls", it -> it.latestStats().accepted());
+    main.counter("records.refused", "Records refused by log calls", it -> it.latestStats().refused());
+    main.counter("records.delivered", DELIVERED, it -> it.latestStats().delivered());
+    main.counter("records.dropped", DROPPED, it -> lost(it.latestStats()));
+    main.gauge("records.stored", STORED, it -> it.stats().stored());
+    main.gauge("receivers.connected", "Connected receivers or brokers", it -> it.stats().value("receivers_connected"));
+    main.gauge("crash.safe", "1 if accepted records survive a crash", it -> crashSafe(it.stats()));
+
+    // A reconfiguration can add destinations, and Micrometer calls nothing but the meters.
+    Set<String> bound = ConcurrentHashMap.newKeySet();
+    main.gauge("destinations", "Configured destinations", it -> bindDestinations(registry, it, bound));
+    Client current;
+    try {
+      current = client.get();
+    } catch (RuntimeException notReady) {
+      // The supplier may depend on something that starts later. The gauge above catches up.
+      return;
+    }
+    if (current != null) {
+      bindDestinations(registry, current, bound);
+    }
+  }
+
+  /** Registers the meters of the destinations that are not in {@code bound}. Returns the number of all. */
+  private long bindDestinations(MeterRegistry registry, Client current, Set<String> bound) {
+    long count = 0;
+    for (DestinationHealth destination : current.health()) {
+      String name = destination.name();
+      count++;
+      if (bound.add(name)) {
+        Meters meters = new Meters(registry, "logdrive.destination.", tags.and("destination", name));
+        meters.counter("records.delivered", DELIVERED, of(name, it -> it.stats().delivered()));
+        meters.counter("records.dropped", DROPPED, of(name, it -> lost(it.stats())));
+        meters.gauge("records.stored", STORED, of(name, it -> it.stats().stored()));
+        meters.gauge("problems", "Current faults of the destination", of(name, it -> it.problems().size()));
+      }
+    }
+    return count;
+  }
+
+  /** Reads a metric of the named destination, or 0 if a client has no such destination. */
+  private static ToLongFunction<Client> of(String name, ToLongFunction<DestinationHealth> metric) {
+    return current -> current.health().stream().filter(it -> it.name().equals(name)).mapToLong(metric).sum();
+  }
+
+  private static long lost(Stats stats) {
+    return stats.dropped() + stats.value("damaged");
   }
 
   private static long crashSafe(Stats stats) {
@@ -42,43 +90,56 @@ public final class LogdriveMetrics implements MeterBinder {
     return isInMemory || stats.instance().isEmpty() ? 0 : 1;
   }
 
-  private void counter(MeterRegistry registry, String name, String description, ToLongFunction<Stats> metric) {
-    Total total = new Total(metric);
-    // Micrometer holds the object weakly, but the function strongly.
-    FunctionCounter.builder("logdrive." + name, total, ignored -> total.read(client.get()))
-        .description(description)
-        .tags(tags)
-        .register(registry);
-  }
+  /** Registers meters with a common prefix and tags. */
+  private final class Meters {
+    private final MeterRegistry registry;
+    private final String prefix;
+    private final Tags tags;
 
-  private void gauge(MeterRegistry registry, String name, String description, ToLongFunction<Stats> metric) {
-    Supplier<Number> read =
-        () -> {
-          Client current = client.get();
-          return current == null ? 0 : metric.applyAsLong(current.stats());
-        };
-    Gauge.builder("logdrive." + name, read).description(description).tags(tags).register(registry);
+    Meters(MeterRegistry registry, String prefix, Tags tags) {
+      this.registry = registry;
+      this.prefix = prefix;
+      this.tags = tags;
+    }
+
+    void counter(String name, String description, ToLongFunction<Client> metric) {
+      Total total = new Total(metric);
+      // Micrometer holds the object weakly, but the function strongly.
+      FunctionCounter.builder(prefix + name, total, ignored -> total.read(client.get()))
+          .description(description)
+          .tags(tags)
+          .register(registry);
+    }
+
+    void gauge(String name, String description, ToLongFunction<Client> metric) {
+      Supplier<Number> read =
+          () -> {
+            Client current = client.get();
+            return current == null ? 0 : metric.applyAsLong(current);
+          };
+      Gauge.builder(prefix + name, read).description(description).tags(tags).register(registry);
+    }
   }
 
   /** Keeps a counter monotonic when the client is closed or replaced. */
   private static final class Total {
-    private final ToLongFunction<Stats> metric;
+    private final ToLongFunction<Client> metric;
     private Client source;
     private long earlier;
     private long latest;
 
-    Total(ToLongFunction<Stats> metric) {
+    Total(ToLongFunction<Client> metric) {
       this.metric = metric;
     }
 
     synchronized long read(Client current) {
       if (source != null) {
-        latest = Math.max(latest, metric.applyAsLong(source.latestStats()));
+        latest = Math.max(latest, metric.applyAsLong(source));
       }
       if (current != null && current != source) {
         source = current;
         earlier += latest;
-        latest = metric.applyAsLong(current.latestStats());
+        latest = metric.applyAsLong(current);
       }
       return earlier + latest;
     }

@@ -24,6 +24,7 @@ import java.util.logging.Handler;
 import java.util.logging.Level;
 import java.util.logging.LogRecord;
 import java.util.stream.IntStream;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
@@ -134,18 +135,25 @@ class SharedClientTest {
     }
   }
 
+  private static Stream<Thread> pollers() {
+    return Thread.getAllStackTraces().keySet().stream().filter(it -> it.getName().equals("logdrive-warnings"));
+  }
+
   @Test
   void theBackgroundCloseLoadsNoClassAfterAnUndeploy() throws Exception {
     receiver.pause();
+    List<Thread> others = pollers().toList();
     try (Undeployable loader = new Undeployable()) {
       Class<?> type = loader.loadClass(LogdriveHandler.class.getName());
       Handler handler =
           (Handler) type.getConstructor(String.class, Map.class, String.class)
-              .newInstance(receiver.url(), Map.of("close.deadline", "0s"), null);
+              .newInstance(receiver.url(), Map.of("close.deadline", "1s"), null);
+      List<Thread> pollers = pollers().filter(it -> !others.contains(it)).toList();
+      assertEquals(1, pollers.size());
       handler.publish(new LogRecord(Level.INFO, "stays in the spool"));
       handler.close();
       loader.isStopped = true;
-      Receiver.awaitClosers();
+      Program.await("the client's thread ends", () -> pollers.stream().noneMatch(Thread::isAlive));
       assertEquals(List.of(), loader.refused);
     }
   }

@@ -2,6 +2,7 @@ package io.logdrive.support;
 
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.io.File;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.nio.file.Files;
@@ -79,9 +80,20 @@ public final class Receiver implements AutoCloseable {
 
   /** On a busy machine, stopping an appender leaves its backlog to a background thread. */
   public static void awaitClosers() {
-    Program.await(
-        "clients are closed",
-        () -> Thread.getAllStackTraces().keySet().stream().noneMatch(it -> it.getName().equals("logdrive-close")));
+    Program.await("clients are closed", () -> !hasNativeThread("logdrive-close"));
+  }
+
+  private static boolean hasNativeThread(String name) {
+    for (File task : new File("/proc/self/task").listFiles()) {
+      try {
+        if (Files.readString(task.toPath().resolve("comm")).strip().equals(name)) {
+          return true;
+        }
+      } catch (IOException ended) {
+        // The thread has ended since the listing.
+      }
+    }
+    return false;
   }
 
   /** Apart from other tests' slots. */

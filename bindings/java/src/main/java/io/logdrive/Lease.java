@@ -1,0 +1,141 @@
+package io.logdrive;
+
+import java.nio.charset.StandardCharsets;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Consumer;
+
+/**
+ * For adapters: one appender's use of a shared client. The native library decides which appenders
+ * share a client and when it closes. This class passes the client's notifications on to them.
+ */
+public final class Lease {
+  /** By the handle of the native client. An entry ends when that client is closed. */
+  private static final Map<Long, Holders> HOLDERS = new HashMap<>();
+
+  private final long handle;
+  private final Holders holders;
+  private final Logger logger;
+  private final Consumer<String> warnings;
+  private final AtomicBoolean isReleased = new AtomicBoolean();
+  private volatile Consumer<String> overrideListener = directives -> {};
+
+  private Lease(long handle, Holders holders, String stream, Consumer<String> warnings) {
+    this.handle = handle;
+    this.holders = holders;
+    this.warnings = warnings;
+    logger = (stream == null ? holders.client.logger() : holders.client.stream(stream)).forAdapter();
+    holders.leases.add(this);
+  }
+
+  /**
+   * Shares the client that has these options and room for the stream, or else opens one. Throws like
+   * {@link Logdrive#fromEnvironment(Map)} and {@link Client#stream}.
+   *
+   * @param stream null for the topic of the URL
+   * @param warnings receives the client's warnings while this is its newest lease
+   */
+  public static Lease take(Map<String, String> options, String stream, Consumer<String> warnings) {
+    if (NativeLibrary.failure() != null) {
+      return new Lease(0, new Holders(Logdrive.fromEnvironment(options)), stream, warnings);
+    }
+    byte[] name = stream == null ? null : stream.getBytes(StandardCharsets.UTF_8);
+    long handle = Logdrive.handleOf(options, (words, error) -> Native.lease(words, name, error));
+    try {
+      return new Lease(handle, holdersOf(Native.leasedClient(handle)), stream, warnings);
+    } catch (RuntimeException closedMeanwhile) {
+      Native.release(handle, false);
+      throw closedMeanwhile;
+    }
+  }
+
+  private static Holders holdersOf(long client) {
+    synchronized (HOLDERS) {
+      return HOLDERS.computeIfAbsent(client, absent -> new Holders(new Client(client)));
+    }
+  }
+
+  /** Called when the client with this handle has been closed. */
+  static void forget(long client) {
+    synchronized (HOLDERS) {
+      HOLDERS.remove(client);
+    }
+  }
+
+  /** Returns the shared client. */
+  public Client client() {
+    return holders.client;
+  }
+
+  /** Returns the stream's logger. By default, its calls wait for ring space instead of refusing. */
+  public Logger logger() {
+    return logger;
+  }
+
+  /** Like {@link Client#onLevelOverride}, without affecting the client's other leases. */
+  public void onLevelOverride(Consumer<String> listener) {
+    overrideListener = listener;
+  }
+
+  /** Waits for each destination only while it makes progress. */
+  public void flush() {
+    if (handle != 0) {
+      Native.flushUnlessStalled(handle);
+    }
+  }
+
+  /**
+   * Ends the lease. After the last one, the client closes, in the background if it has a backlog.
+   *
+   * @param flushes whether to {@link #flush} first
+   * @return false if that flush has left records in a spool
+   */
+  public boolean release(boolean flushes) {
+    if (handle == 0 || isReleased.getAndSet(true)) {
+      return true;
+    }
+    Code code = Code.of(Native.release(handle, flushes));
+    // Before the removal, so that the framework gets the final warnings.
+    holders.client.finishIfStopped();
+    holders.leases.remove(this);
+    return code != Code.DEADLINE_EXCEEDED;
+  }
+
+  /** The leases of one client, oldest first. */
+  private static final class Holders {
+    final Client client;
+    final List<Lease> leases = new CopyOnWriteArrayList<>();
+    private volatile boolean hasRefusals;
+
+    Holders(Client client) {
+      this.client = client;
+      client.onWarning(this::warn);
+      client.onLevelOverride(this::override);
+    }
+
+    private void override(String directives) {
+      for (Lease lease : leases) {
+        lease.overrideListener.accept(directives);
+      }
+    }
+
+    private void warn(Warning warning) {
+      boolean isRefusal = warning.kind().equals("refused");
+      // The appender reports the first refusal itself, on the thread that logs.
+      boolean isReported = isRefusal && !hasRefusals && warning.count() <= 1;
+      hasRefusals |= isRefusal;
+      if (isReported) {
+        return;
+      }
+      Object[] current = leases.toArray();
+      if (current.length == 0) {
+        WarningPoller.STANDARD_ERROR.accept(warning);
+      } else {
+        ((Lease) current[current.length - 1]).warnings.accept(warning.message());
+      }
+    }
+  }
+}
