@@ -8,6 +8,7 @@ set(LOGDRIVE_CARGO_PROFILE release CACHE STRING "Cargo profile: dev, release or 
 set(LOGDRIVE_CARGO_FEATURES "" CACHE STRING "Additional cargo features, such as zookeeper")
 set(LOGDRIVE_CARGO_TARGET "" CACHE STRING "Rust target triple, for cross-compiling")
 set(LOGDRIVE_CARGO_TARGET_DIR "${PROJECT_BINARY_DIR}/cargo" CACHE PATH "Cargo's build directory")
+option(LOGDRIVE_INSTALL "Install the shared library with the project that uses it" ON)
 
 # The version in the soname.
 file(STRINGS bindings/c/build.rs definition REGEX "^const SONAME_VERSION" LIMIT_COUNT 1)
@@ -63,3 +64,9 @@ foreach(library logdrive::logdrive logdrive::static)
 endforeach()
 add_dependencies(logdrive::logdrive logdrive_cargo)
 add_dependencies(logdrive::static logdrive_archive)
+
+if(LOGDRIVE_INSTALL)
+  include(GNUInstallDirs)
+  # The library is built only if a target links to it.
+  install(PROGRAMS "${shared}" TYPE LIB OPTIONAL)
+endif()

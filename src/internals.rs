@@ -161,7 +161,16 @@ pub mod sys {
     pub mod mapping {
         pub use crate::sys::mapping::Mapping;
     }
+    pub mod sanitizers {
+        pub use crate::sys::sanitizers::{call_host, exempt, exempt_block};
+    }
     pub mod set_once {
         pub use crate::sys::set_once::SetOnce;
+    }
+    pub mod signal_stack {
+        pub use crate::sys::signal_stack::with_room;
+    }
+    pub mod valgrind {
+        pub use crate::sys::valgrind::{Allocator, keep_reachable};
     }
 }

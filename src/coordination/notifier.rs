@@ -16,7 +16,6 @@ use std::collections::VecDeque;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, MutexGuard};
-use std::thread::ThreadId;
 use std::time::Duration;
 
 use crate::coordination::supervise;
@@ -25,6 +24,7 @@ use crate::primitives::loss::Loss;
 use crate::primitives::own_thread;
 use crate::stats::Counters;
 use crate::sys::mutex::{Condvar, Mutex};
+use crate::sys::thread;
 
 /// The queue's capacity. Further events are dropped and counted in `Snapshot::events_lost`.
 const QUEUE_EVENTS_MAX: usize = 1024;
@@ -50,7 +50,7 @@ struct EventQueue {
 struct State {
     queue: VecDeque<Queued>,
     /// The thread that is currently running the callback, if any.
-    calling: Option<ThreadId>,
+    calling: Option<u64>,
     /// Whether the event thread must deliver the remaining events without pauses and then exit.
     ends: bool,
     /// Whether the notifier has stopped, after which no further event may be delivered.
@@ -152,13 +152,13 @@ impl Notifier {
         let mut state = shared.state.lock();
         state.ends = true;
         shared.changed.notify_all();
-        if state.calling != Some(std::thread::current().id()) {
+        if state.calling != Some(thread::current_id()) {
             state = shared.wait(state, deadline, |state| state.is_running);
         }
         state.is_stopped = true;
         shared.counters.events.lost.add(state.queue.len() as u64);
         state.queue.clear();
-        if state.calling.is_some_and(|thread| thread != std::thread::current().id()) {
+        if state.calling.is_some_and(|caller| caller != thread::current_id()) {
             drop(shared.wait(state, CALLBACK_WAIT_MIN, |state| state.calling.is_some()));
         }
     }
@@ -200,7 +200,7 @@ impl EventQueue {
     fn begin_call(&self) -> Option<Event> {
         let mut state = self.state.lock();
         let item = state.queue.pop_front()?;
-        state.calling = Some(std::thread::current().id());
+        state.calling = Some(thread::current_id());
         Some(item.into_event())
     }
 

@@ -7,7 +7,6 @@ use std::collections::VecDeque;
 use std::mem::ManuallyDrop;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::thread::ThreadId;
 use std::time::Duration;
 
 use crate::config::ClientSettings;
@@ -37,7 +36,7 @@ struct State {
     monitors: [Monitor; DESTINATIONS_MAX],
     pending: VecDeque<Warning>,
     is_dispatching: bool,
-    dispatcher: Option<ThreadId>,
+    dispatcher: Option<u64>,
     /// The handle of the `logdrive-warn` thread. It is not dropped implicitly, because a forked
     /// child must not detach its parent's thread.
     thread: ManuallyDrop<Option<thread::Thread<()>>>,
@@ -94,7 +93,7 @@ impl Warnings {
             let _no_other_channel =
                 stderr::write_within(&String::from_iter(pending.iter().map(line)), DRAIN_TIMEOUT);
         } else if check != Check::Periodic
-            && state.dispatcher.is_none_or(|id| id != std::thread::current().id())
+            && state.dispatcher.is_none_or(|id| id != thread::current_id())
         {
             // The thread is joined, so that it outlives neither an unloaded plugin nor a leak check
             // at exit.
@@ -138,7 +137,7 @@ impl Warnings {
         let mut state = self.state.lock();
         while let Some(warning) = state.pending.pop_front() {
             if let WarningSink::Callback(callback) = state.sink.clone() {
-                state.dispatcher = Some(std::thread::current().id());
+                state.dispatcher = Some(thread::current_id());
                 drop(state);
                 if catch_unwind(AssertUnwindSafe(|| callback.call(&warning))).is_err() {
                     self.counters.events.panics.add(1);

@@ -6,8 +6,8 @@
 
 use libc::c_int;
 
-use crate::sys::errno;
 use crate::sys::os::PTHREAD_CANCEL_DISABLE as DISABLE;
+use crate::sys::{errno, sanitizers};
 
 unsafe extern "C" {
     /// The `libc` crate does not declare this.
@@ -19,16 +19,20 @@ unsafe extern "C" {
 #[must_use = "the thread can be cancelled again when this is dropped"]
 pub struct HeldOff {
     previous: c_int,
+    _exempt: sanitizers::Exempt,
     _errno: errno::Saved,
 }
 
 /// Disables cancellation of the calling thread and preserves its `errno`. May be nested.
+///
+/// Such a call shares memory and descriptors with our threads, so it is also exempt from the host's
+/// sanitizers.
 pub fn hold_off() -> HeldOff {
     let mut previous = DISABLE;
     // SAFETY: it affects only the calling thread, and `previous` is writable. With a valid state
     // the call cannot fail.
     unsafe { pthread_setcancelstate(DISABLE, &raw mut previous) };
-    HeldOff { previous, _errno: errno::save() }
+    HeldOff { previous, _errno: errno::save(), _exempt: sanitizers::exempt() }
 }
 
 impl Drop for HeldOff {

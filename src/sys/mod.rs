@@ -34,7 +34,9 @@ pub(crate) mod per_process;
 pub(crate) mod prefetch;
 pub(crate) mod process;
 pub(crate) mod reopen;
+pub(crate) mod sanitizers;
 pub(crate) mod set_once;
+pub(crate) mod signal_stack;
 pub(crate) mod signals;
 pub(crate) mod standard_stream;
 pub(crate) mod stderr;
@@ -43,5 +45,6 @@ pub(crate) mod thread;
 pub(crate) mod thread_end;
 pub(crate) mod tsc;
 pub(crate) mod uptime;
+pub(crate) mod valgrind;
 #[cfg(feature = "receiver")]
 pub(crate) mod wall_clock;

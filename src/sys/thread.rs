@@ -204,7 +204,8 @@ fn create(
         return Err((start, io::Error::from_raw_os_error(code)));
     }
     set(attributes.as_mut_ptr());
-    let stack_bytes = STACK_BYTES + super::module::thread_local_bytes();
+    let stack_bytes =
+        STACK_BYTES + super::module::thread_local_bytes() + super::sanitizers::extra_stack_bytes();
     // SAFETY: the attributes are initialised. If the size is refused, the default stays.
     unsafe { libc::pthread_attr_setstacksize(attributes.as_mut_ptr(), stack_bytes) };
     let argument = Box::into_raw(start);
@@ -226,6 +227,8 @@ fn create(
 }
 
 extern "C" fn enter(argument: *mut libc::c_void) -> *mut libc::c_void {
+    let _exempt = super::sanitizers::exempt();
+    super::valgrind::keep_thread_reachable();
     // SAFETY: `create` has passed ownership of this box to this thread.
     let start = unsafe { Box::from_raw(argument.cast::<Start>()) };
     os::set_thread_name(&start.name);

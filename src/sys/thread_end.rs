@@ -61,6 +61,7 @@ fn create_key() -> Option<libc::pthread_key_t> {
 }
 
 extern "C" fn end(hook: *mut libc::c_void) {
+    let _exempt = super::sanitizers::exempt();
     // SAFETY: only `call_at_end` sets the key's value, to a `fn()`, and null is never passed.
     let hook = unsafe { std::mem::transmute::<*mut libc::c_void, fn()>(hook) };
     if let Err(payload) = catch_unwind(hook) {

@@ -3,6 +3,7 @@
 use std::ffi::{c_char, c_void};
 
 use logdrive_bindings::guard;
+use logdrive_core::internals::sys::sanitizers;
 use logdrive_core::{Code, LoggedRecord};
 
 use crate::attributes::Attribute;
@@ -61,7 +62,7 @@ pub unsafe extern "C" fn logdrive_take_records(
                 attributes_count: attributes.len() as u64,
             };
             // SAFETY: promised by the caller; `logged` and `attributes` outlive the call.
-            unsafe { callback(&raw const record, user_data) };
+            sanitizers::call_host(|| unsafe { callback(&raw const record, user_data) });
         }
         Ok(())
     })

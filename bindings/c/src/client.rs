@@ -4,6 +4,7 @@ use std::ffi::c_char;
 
 use logdrive_bindings::client::{OpenClient, timeout_from_ms};
 use logdrive_bindings::guard;
+use logdrive_core::internals::sys::signal_stack;
 use logdrive_core::{Code, Config, Error};
 
 use crate::arguments::TextBuffer;
@@ -109,7 +110,7 @@ pub unsafe extern "C" fn logdrive_stream(
 /// Sets the client's default level. Rules for names and paths in the `level` option still apply.
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_set_level(client: *mut ClientHandle, severity: i32) -> i32 {
-    guard::code(|| {
+    guard::blocking(|| {
         let severity = codes::severity(severity)?;
         handles::client(client)?.client.set_level(severity);
         Ok(())
@@ -135,8 +136,11 @@ pub extern "C" fn logdrive_renew_identity(client: *mut ClientHandle) -> i32 {
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_flush(client: *mut ClientHandle, deadline_ms: u64) -> i32 {
     guard::blocking(|| {
-        let open = handles::client(client)?;
-        open.client.flush(timeout_from_ms(deadline_ms)).map_err(|error| error.code())
+        // A crash handler may call it.
+        signal_stack::with_room(|| {
+            let open = handles::client(client)?;
+            open.client.flush(timeout_from_ms(deadline_ms)).map_err(|error| error.code())
+        })
     })
 }
 

@@ -4,6 +4,7 @@ use std::ffi::{OsStr, c_char};
 use std::os::unix::ffi::OsStrExt;
 
 use logdrive_bindings::guard;
+use logdrive_core::internals::sys::sanitizers;
 use logdrive_core::{Config, Error};
 
 use crate::arguments::TextBuffer;
@@ -16,6 +17,7 @@ use crate::{arguments, handles};
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_config_new() -> *mut ConfigHandle {
     guard::value(std::ptr::null_mut(), || {
+        let _exempt = sanitizers::exempt();
         handles::add_config(Config::new()).unwrap_or(std::ptr::null_mut())
     })
 }
@@ -35,7 +37,7 @@ pub unsafe extern "C" fn logdrive_config_set(
     error: *mut c_char,
     error_size: usize,
 ) -> i32 {
-    guard::code(|| {
+    guard::blocking(|| {
         // SAFETY: promised by the caller.
         let report = unsafe { TextBuffer::new(error, error_size) };
         report.report((|| {
@@ -79,7 +81,7 @@ pub unsafe extern "C" fn logdrive_config_load_environment(
     error: *mut c_char,
     error_size: usize,
 ) -> i32 {
-    guard::code(|| {
+    guard::blocking(|| {
         // SAFETY: promised by the caller.
         let report = unsafe { TextBuffer::new(error, error_size) };
         let load = |config: &mut Config| config.load_environment(std::env::vars_os());
@@ -95,5 +97,5 @@ pub unsafe extern "C" fn logdrive_config_load_environment(
 /// LOGDRIVE_CLOSED.
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_config_free(config: *mut ConfigHandle) -> i32 {
-    guard::code(|| if config.is_null() { Ok(()) } else { handles::remove_config(config) })
+    guard::blocking(|| if config.is_null() { Ok(()) } else { handles::remove_config(config) })
 }

@@ -59,7 +59,9 @@ pub unsafe extern "C" fn logdrive_logger_with(
     })
 }
 
-/// Releases a child logger. NULL is ignored. A later call with it may return LOGDRIVE_CLOSED.
+/// Releases a child logger. NULL is ignored, and a second call returns LOGDRIVE_CLOSED.
+///
+/// Later records with this handle still go to its stream, but may lack its name and attributes.
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_logger_free(child: *mut LoggerHandle) -> i32 {
     guard::blocking(|| if child.is_null() { Ok(()) } else { handles::remove_child(child) })

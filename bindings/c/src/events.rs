@@ -7,6 +7,7 @@ use std::ffi::{CString, c_char, c_void};
 use std::sync::Arc;
 
 use logdrive_bindings::guard;
+use logdrive_core::internals::sys::sanitizers;
 use logdrive_core::{Code, Event as CoreEvent};
 
 use crate::handles;
@@ -115,7 +116,7 @@ impl<T> Host<T> {
         if let Some(callback) = self.callback {
             // SAFETY: the caller promises that the function and its data are valid until
             // `free_user_data`.
-            unsafe { callback(argument, self.user_data) };
+            sanitizers::call_host(|| unsafe { callback(argument, self.user_data) });
         }
     }
 }
@@ -125,7 +126,7 @@ impl<T> Drop for Host<T> {
         if let Some(free) = self.free_user_data {
             // SAFETY: this is the caller's own function, called once after the last possible
             // callback.
-            unsafe { free(self.user_data) };
+            sanitizers::call_host(|| unsafe { free(self.user_data) });
         }
     }
 }
@@ -150,7 +151,7 @@ pub unsafe extern "C" fn logdrive_config_on_event(
     user_data: *mut c_void,
     free_user_data: FreeUserData,
 ) -> i32 {
-    guard::code(|| {
+    guard::blocking(|| {
         let host = Host { callback, user_data, free_user_data };
         let host = Arc::new(host);
         let changed = handles::change_config(config, |config| {
@@ -181,7 +182,7 @@ pub unsafe extern "C" fn logdrive_config_on_warning(
     user_data: *mut c_void,
     free_user_data: FreeUserData,
 ) -> i32 {
-    guard::code(|| {
+    guard::blocking(|| {
         let host = Arc::new(Host { callback, user_data, free_user_data });
         handles::change_config(config, |config| {
             let host = callback.map(|_| host.clone()).ok_or(Code::InvalidArgument)?;

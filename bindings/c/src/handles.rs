@@ -16,7 +16,7 @@ use arc_swap::ArcSwapOption;
 use logdrive_bindings::client::OpenClient;
 use logdrive_bindings::recent;
 use logdrive_core::internals::client::site::Shortcut;
-use logdrive_core::internals::sys::cancel;
+use logdrive_core::internals::sys::{cancel, sanitizers, signal_stack};
 use logdrive_core::{Code, Config, Logger, Severity};
 
 use crate::{children, codes, levels};
@@ -40,8 +40,15 @@ pub struct LoggerHandle {
 #[derive(Clone)]
 enum Entry {
     Config(Arc<Config>),
-    Client(OpenClient),
+    Client(ClientEntry),
     Logger(Logger),
+}
+
+#[derive(Clone)]
+struct ClientEntry {
+    open: OpenClient,
+    /// The lowest serial number that a child logger of this client can have.
+    first_child_serial: usize,
 }
 
 /// The open objects, by handle.
@@ -58,7 +65,7 @@ const LOGGER: usize = STEP / 2;
 /// The bit position of the stream ID in a logger's handle. The bits below it are zero, so that
 /// handles are aligned like real pointers.
 const STREAM_SHIFT: u32 = 4;
-const STREAM_BITS: usize = LOGGER - (1 << STREAM_SHIFT);
+pub(crate) const STREAM_BITS: usize = LOGGER - (1 << STREAM_SHIFT);
 
 /// The process-wide table of open handles. It is `None` instead of an empty table while nothing is
 /// open, so that leak checkers find no allocation at exit.
@@ -103,6 +110,31 @@ impl Table {
         }
     }
 
+    /// Returns the handle of the stream's logger that `handle` was derived from. A handle that is
+    /// not a child logger's is returned unchanged.
+    fn root_of(&self, handle: usize) -> Result<usize, Code> {
+        if !children::is_child(handle) {
+            return Ok(handle);
+        }
+        if let Ok(child) = children::get(handle) {
+            return Ok(child.root);
+        }
+        let owner = self.0.iter().find(|(client, entry)| match entry {
+            Entry::Client(it) => children::belongs_to(handle, **client, it.first_child_serial),
+            Entry::Config(_) | Entry::Logger(_) => false,
+        });
+        let (client, _) = owner.ok_or(Code::Closed)?;
+        Ok(client | LOGGER | handle & STREAM_BITS)
+    }
+
+    /// Looks up a stream's logger or a child logger. A freed child stands for its stream's logger.
+    fn logger_or_child(&self, handle: usize) -> Result<Logger, Code> {
+        match children::get(handle) {
+            Ok(child) => Ok(child.logger.clone()),
+            Err(_freed_or_no_child) => self.logger(self.root_of(handle)?),
+        }
+    }
+
     fn config(&self, handle: *const ConfigHandle) -> Result<&Arc<Config>, Code> {
         match self.find(handle.addr())? {
             Entry::Config(config) => Ok(config),
@@ -120,6 +152,11 @@ fn absent(handle: usize) -> Code {
     let is_logger = (handle & !STREAM_BITS) % STEP == LOGGER;
     let was_given = (handle.is_multiple_of(STEP) || is_logger) && (1..=given).contains(&number);
     if was_given { Code::Closed } else { Code::InvalidArgument }
+}
+
+/// Returns the handle of the client that a stream's logger belongs to.
+pub(crate) fn client_of(logger: usize) -> usize {
+    logger - logger % STEP
 }
 
 /// Returns a new, unique handle.
@@ -175,7 +212,8 @@ pub(crate) fn remove_config(handle: *const ConfigHandle) -> Result<(), Code> {
 /// Stores a client and returns its handle.
 pub(crate) fn add_client(client: OpenClient) -> Result<*mut ClientHandle, Code> {
     let (handle, core) = (levels::claim(next_handle), client.client.clone());
-    add(handle, &Entry::Client(client))?;
+    let entry = ClientEntry { open: client, first_child_serial: children::next_serial() };
+    add(handle, &Entry::Client(entry))?;
     core.set_shortcut_key((handle | LOGGER) as u64);
     core.watch_levels(Box::new(move |thresholds| {
         // Once the client is closed, its entry in the level tables may belong to another client.
@@ -188,7 +226,7 @@ pub(crate) fn add_client(client: OpenClient) -> Result<*mut ClientHandle, Code> 
 
 pub(crate) fn client(handle: *const ClientHandle) -> Result<OpenClient, Code> {
     match Table::now().find(handle.addr())? {
-        Entry::Client(client) => Ok(client.clone()),
+        Entry::Client(client) => Ok(client.open.clone()),
         Entry::Config(_) | Entry::Logger(_) => Err(Code::InvalidArgument),
     }
 }
@@ -198,7 +236,7 @@ pub(crate) fn remove_client(handle: *const ClientHandle) -> Result<OpenClient, C
     let owner = handle.addr();
     Table::change(|table| match table.find(owner)? {
         Entry::Client(client) => {
-            let client = client.clone();
+            let client = client.open.clone();
             table.0.retain(|handle, _| handle / STEP != owner / STEP);
             Ok(client)
         }
@@ -231,21 +269,18 @@ pub(crate) fn add_child(
     parent: *const LoggerHandle,
     derive: &dyn Fn(&Logger) -> Logger,
 ) -> Result<*mut LoggerHandle, Code> {
-    let root = root_of(parent).addr();
-    let (client, parent) = find_logger(&Table::now(), parent.addr())?;
-    let handle = children::add(client, root, derive(&parent))?;
+    let table = Table::now();
+    let root = table.root_of(parent.addr())?;
+    let handle = children::add(root, derive(&table.logger_or_child(parent.addr())?))?;
     // A concurrent close may have missed the child.
-    Table::now().find(client).inspect_err(|_| _ = children::remove(handle))?;
+    Table::now().find(root).inspect_err(|_| _ = children::remove(handle))?;
     Ok(std::ptr::without_provenance_mut(handle))
 }
 
 /// Given a child logger, returns the handle of the stream's logger that it was derived from, or
-/// NULL if the child was freed. Any other handle is returned unchanged.
+/// NULL if its client is closed. Any other handle is returned unchanged.
 pub(crate) fn root_of(handle: *const LoggerHandle) -> *mut LoggerHandle {
-    let root = match children::is_child(handle.addr()) {
-        true => children::get(handle.addr()).map_or(0, |child| child.root),
-        false => handle.addr(),
-    };
+    let root = Table::now().root_of(handle.addr()).unwrap_or(0);
     std::ptr::without_provenance_mut(root)
 }
 
@@ -256,22 +291,15 @@ pub(crate) fn remove_child(handle: *const LoggerHandle) -> Result<(), Code> {
     }
 }
 
-/// Looks up a stream's logger or a child logger. Returns its client's handle and the logger.
-fn find_logger(table: &Table, handle: usize) -> Result<(usize, Logger), Code> {
-    match children::is_child(handle) {
-        true => children::get(handle).map(|child| (child.client, child.logger.clone())),
-        false => Ok((handle - handle % STEP, table.logger(handle)?)),
-    }
-}
-
-/// Runs `body` with the logger behind a handle.
+/// Runs `body` with the logger behind a handle. Every log call outside the fast path passes here.
 #[inline(always)]
 pub(crate) fn with_logger<T>(
     handle: *const LoggerHandle,
     body: impl FnOnce(&Logger) -> Result<T, Code>,
 ) -> Result<T, Code> {
     let handle = handle.addr();
-    recent::with_logger(handle as u64, || look_up(handle), body)
+    let _exempt = sanitizers::exempt();
+    signal_stack::with_room(move || recent::with_logger(handle as u64, || look_up(handle), body))
 }
 
 /// Runs `body` with the logger behind `handle`, if `severity` is enabled.
@@ -323,8 +351,11 @@ fn look_up(handle: usize) -> Result<Logger, Code> {
     // Evicting a closed client from the cache closes its file descriptors.
     let _held = cancel::hold_off();
     let table = Table::now();
-    let (_, logger) = find_logger(&table, handle)?;
+    let logger = table.logger_or_child(handle)?;
+    // Freed children that are still in use must not evict each other.
+    let is_freed = children::is_child(handle) && !children::exists(handle);
     let is_open = |known: u64| match children::is_child(known as usize) {
+        true if is_freed => table.root_of(known as usize).is_ok(),
         true => children::exists(known as usize),
         false => table.0.contains_key(&(known as usize)),
     };

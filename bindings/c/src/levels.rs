@@ -43,7 +43,7 @@ fn bits_of(is_set: &dyn Fn(Severity) -> bool) -> u8 {
 
 /// Returns whether the client has an entry of its own in the level tables. If not, it uses the
 /// shared overflow entry, which does not reflect its levels.
-fn is_exact(handle: usize) -> bool {
+pub(crate) fn is_exact(handle: usize) -> bool {
     index(handle) != SHARED
 }
 

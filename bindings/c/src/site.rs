@@ -5,6 +5,7 @@ use std::ffi::c_char;
 use logdrive_bindings::guard;
 use logdrive_core::internals::record::site::{self, Dialect, Kind, SiteId, VALUES_MAX, Values};
 use logdrive_core::internals::record::value::{FieldsBuf, Value};
+use logdrive_core::internals::sys::{sanitizers, signal_stack};
 use logdrive_core::statement::Argument;
 use logdrive_core::{Code, Logger, Severity};
 
@@ -115,12 +116,14 @@ impl Values for RawValues {
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn logdrive_register(descriptor: *const Descriptor) -> u64 {
     guard::value(0, || {
+        let _exempt = sanitizers::exempt();
         let register = |descriptor: &site::Descriptor<'_>, kinds: &[Kind]| {
             let is_flat = !kinds.iter().any(|kind| matches!(kind, Kind::Array | Kind::Map));
             is_flat.then(|| descriptor.register(kinds)).flatten().ok_or(Code::InvalidArgument)
         };
         // SAFETY: promised by the caller.
-        unsafe { with_descriptor(descriptor, register) }.map_or(0, SiteId::to_bits)
+        let id = signal_stack::with_room(|| unsafe { with_descriptor(descriptor, register) });
+        id.map_or(0, SiteId::to_bits)
     })
 }
 

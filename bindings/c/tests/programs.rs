@@ -303,6 +303,23 @@ fn a_signal_handler_logs_or_is_refused_as_reentrant() {
 }
 
 #[test]
+fn log_calls_fit_a_small_signal_stack() {
+    let receiver = Receiver::start();
+    let program = support::compile("c/signal_stack.c", &[support::SIGNAL_STACK], receiver.path());
+    let accepted = support::succeed(Command::new(program).arg(receiver.url()));
+    assert_eq!(accepted.trim().parse(), Ok(receiver.verified()));
+}
+
+#[test]
+fn a_logger_that_outlives_its_child_logger_logs_to_the_same_stream() {
+    let receiver = Receiver::start();
+    let program = support::compile("cpp/copied_child.cpp", &[], receiver.path());
+    support::succeed(Command::new(program).arg(receiver.url()));
+    assert_eq!(receiver.lines(&["--topic", "c-tests"]), "query 0\nquery 1\nnested\n");
+    assert_eq!(receiver.lines(&["--topic", "audit"]), "login 0\nlogin 1\n");
+}
+
+#[test]
 fn every_cpp_log_call_is_delivered_exactly_once() {
     let variants: [(&str, &[&str]); 5] = [
         ("g++", &["-std=c++17"]),

@@ -5,13 +5,25 @@
 
 use std::cell::RefCell;
 
+use logdrive::internals::sys::cancel;
 use logdrive::{Code, Logger};
 
 /// The maximum number of loggers in each thread's cache.
 const RECENT_MAX: usize = 64;
 
+/// A thread's loggers, each with its handle.
+struct Cache(RefCell<Vec<(u64, Logger)>>);
+
+impl Drop for Cache {
+    fn drop(&mut self) {
+        // The last logger of a closed client closes its file descriptors.
+        let _held = cancel::hold_off();
+        drop(self.0.take());
+    }
+}
+
 thread_local! {
-    static RECENT: RefCell<Vec<(u64, Logger)>> = const { RefCell::new(Vec::new()) };
+    static RECENT: Cache = const { Cache(RefCell::new(Vec::new())) };
 }
 
 /// Runs `body` with the logger for `handle`, calling `look_up` on a cache miss.
@@ -28,7 +40,7 @@ pub fn with_logger<T>(
 ) -> Result<T, Code> {
     let mut body = Some(body);
     let tried = RECENT.try_with(|recent| {
-        let Ok(recent) = recent.try_borrow() else { return Some(Err(Code::Reentrant)) };
+        let Ok(recent) = recent.0.try_borrow() else { return Some(Err(Code::Reentrant)) };
         let (_, logger) = recent.iter().find(|(known, _)| *known == handle)?;
         Some(body.take()?(logger))
     });
@@ -46,7 +58,7 @@ pub fn with_logger<T>(
 #[must_use]
 pub fn remember(handle: u64, logger: &Logger, is_open: impl Fn(u64) -> bool) -> Vec<(u64, Logger)> {
     let forgotten = RECENT.try_with(|recent| {
-        let Ok(mut recent) = recent.try_borrow_mut() else { return Vec::new() };
+        let Ok(mut recent) = recent.0.try_borrow_mut() else { return Vec::new() };
         let mut forgotten: Vec<_> = recent.extract_if(.., |(known, _)| !is_open(*known)).collect();
         if recent.len() >= RECENT_MAX {
             forgotten.push(recent.remove(0));

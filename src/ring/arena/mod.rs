@@ -187,6 +187,8 @@ impl Arena {
         let description = Description { instance, ring_count, chunk_count, file, sections };
         let buffers = Buffers::new(&description, recorder_bytes);
         let mapping = map(buffers.end() as u64)?;
+        // Threads reuse each other's chunks.
+        crate::sys::sanitizers::exempt_range(mapping.as_ptr(), mapping.len());
         let description = Description { file: mapping.file_id(), ..description };
         let arena =
             Self::over(Memory::new(mapping), description, options, destination_infos.to_vec());

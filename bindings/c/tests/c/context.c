@@ -46,10 +46,20 @@ static void check_handles(void) {
   CHECK_CODE(logdrive_logger_free(children[5]), LOGDRIVE_OK);
   CHECK_CODE(logdrive_logger_with(root, NULL, 0, &child), LOGDRIVE_OK);
   CHECK_CODE(logdrive_logger_free(children[5]), LOGDRIVE_CLOSED);
-  CHECK_CODE(logdrive_log(children[5], LOGDRIVE_SEVERITY_INFO, "", 0), LOGDRIVE_CLOSED);
+  CHECK_CODE(logdrive_log(children[5], LOGDRIVE_SEVERITY_INFO, "", 0), LOGDRIVE_OK);
   CHECK_CODE(logdrive_log(child, LOGDRIVE_SEVERITY_INFO, "", 0), LOGDRIVE_OK);
   CHECK_CODE(logdrive_close(other, 0), LOGDRIVE_OK);
   CHECK_CODE(logdrive_log(child, LOGDRIVE_SEVERITY_INFO, "", 0), LOGDRIVE_CLOSED);
+  /* Handles repeat their index in the level table, but a later client never gets the record. */
+  for (int at = 0; at < LOGDRIVE_LEVELS_COUNT - 4; ++at) {
+    CHECK_CODE(logdrive_config_free(logdrive_config_new()), LOGDRIVE_OK);
+  }
+  for (int at = 0; at < 8; ++at) {
+    CHECK_CODE(logdrive_open_url("memory://?ring.bytes_max=1MiB", &other, NULL, 0), LOGDRIVE_OK);
+    CHECK_CODE(logdrive_stream(other, NULL, &root), LOGDRIVE_OK);
+    CHECK_CODE(logdrive_log(children[6], LOGDRIVE_SEVERITY_INFO, "", 0), LOGDRIVE_CLOSED);
+    CHECK_CODE(logdrive_close(other, 0), LOGDRIVE_OK);
+  }
 }
 
 int main(int count, char **arguments) {

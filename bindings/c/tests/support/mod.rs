@@ -46,6 +46,9 @@ pub fn tool() -> PathBuf {
 /// The warning flags for every test program. Any warning is an error.
 const STRICT: &[&str] = &["-Wall", "-Wextra", "-Wpedantic", "-Wconversion", "-Wshadow", "-Werror"];
 
+/// The signal stack for an unoptimized library. `.ci/c-package` runs the same programs with 8 KiB.
+pub const SIGNAL_STACK: &str = "-DSIGNAL_STACK_KIB=24";
+
 /// Returns a command for the compiler `name`, with strict warnings and logdrive's include path.
 pub fn compiler(name: &str) -> Command {
     let mut compiler = Command::new(name);
@@ -133,6 +136,36 @@ pub fn run(command: &mut Command) -> Output {
         };
     }
     limited.output().unwrap()
+}
+
+/// A tool that checks a running program, and makes it fail if it finds an error.
+#[derive(Clone, Copy, Debug)]
+pub enum Checker {
+    Address,
+    Thread,
+    Valgrind,
+}
+
+impl Checker {
+    pub fn compiler_options(self) -> &'static [&'static str] {
+        match self {
+            Self::Address => &["-fsanitize=address"],
+            Self::Thread => &["-fsanitize=thread"],
+            Self::Valgrind => &[],
+        }
+    }
+
+    /// Returns a command that runs `program` under this tool.
+    pub fn command(self, program: &Path) -> Command {
+        let wrapper: &[&str] = match self {
+            // GCC 12's runtimes cannot start with the address randomization of newer kernels.
+            Self::Address | Self::Thread => &["setarch", "--addr-no-randomize"],
+            Self::Valgrind => &["valgrind", "-q", "--leak-check=full", "--error-exitcode=9"],
+        };
+        let mut command = Command::new(wrapper[0]);
+        command.args(&wrapper[1..]).arg(program);
+        command
+    }
 }
 
 /// A `logdrive receive` process with a temporary directory. Dropping it kills the process.

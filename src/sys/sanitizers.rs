@@ -1,0 +1,175 @@
+//! Keeps ThreadSanitizer and LeakSanitizer from reporting this library in an instrumented host.
+//!
+//! The library is not instrumented. ThreadSanitizer therefore sees its calls of `malloc`, `memcpy`
+//! and `close`, but not the atomics that order them. In a forked child, LeakSanitizer sees the
+//! memory of the parent's background threads, but not the stacks that point to it.
+//!
+//! So our threads, and the host's threads outside the fast path, are *exempt* from both checks. The
+//! fast path writes only to the rings, which are exempt as a whole. The sanitizers' functions are
+//! weak symbols, so without a sanitizer an exemption costs one load.
+
+use std::cell::Cell;
+use std::ffi::{c_char, c_int, c_void};
+use std::marker::PhantomData;
+
+use crate::sys::fork;
+
+/// Evaluates to the function with this name and type, or to `None` if the process has none. Stable
+/// Rust cannot declare a weak symbol, and `dlsym` would lock and allocate.
+macro_rules! weak {
+    ($name:literal, $function:ty) => {{
+        let address: usize;
+        std::cfg_select! {
+            all(target_os = "linux", target_arch = "x86_64", not(miri)) => {
+                // SAFETY: reads the symbol's entry in the global offset table.
+                unsafe {
+                    std::arch::asm!(
+                        concat!(".weak ", $name),
+                        concat!("mov {0}, qword ptr [rip + ", $name, "@GOTPCREL]"),
+                        out(reg) address,
+                        options(pure, nomem, nostack, preserves_flags),
+                    );
+                }
+            }
+            all(target_os = "linux", target_arch = "aarch64", not(miri)) => {
+                // SAFETY: reads the symbol's entry in the global offset table.
+                unsafe {
+                    std::arch::asm!(
+                        concat!(".weak ", $name),
+                        concat!("adrp {0}, :got:", $name),
+                        concat!("ldr {0}, [{0}, :got_lo12:", $name, "]"),
+                        out(reg) address,
+                        options(pure, nomem, nostack, preserves_flags),
+                    );
+                }
+            }
+            _ => { address = 0; }
+        }
+        // SAFETY: the address is null, or that of a function which the sanitizers' headers declare
+        // with this type. Those used here never dereference an address that they are asked about.
+        unsafe { std::mem::transmute::<usize, Option<$function>>(address) }
+    }};
+}
+
+/// An annotation that takes the caller's file and line.
+type Annotation = extern "C" fn(*const c_char, c_int);
+type RangeAnnotation = extern "C" fn(*const c_char, c_int, *const c_void, usize, *const c_char);
+
+/// The address on which the host's calls into the library are ordered before later callbacks.
+static CALLS: u8 = 0;
+/// The address on which callbacks are ordered before what follows a later call, such as a close.
+static CALLBACKS: u8 = 0;
+
+thread_local! {
+    /// The number of this thread's [`Exempt`] guards.
+    static DEPTH: Cell<u32> = const { Cell::new(0) };
+}
+
+/// A guard that exempts the calling thread's memory accesses and allocations from the checks.
+#[must_use = "the exemption ends when this is dropped"]
+pub struct Exempt(PhantomData<*const ()>);
+
+/// Exempts the calling thread until the result is dropped. May be nested.
+#[inline(always)]
+pub fn exempt() -> Exempt {
+    if has_sanitizer() {
+        enter();
+    }
+    Exempt(PhantomData)
+}
+
+impl Drop for Exempt {
+    #[inline(always)]
+    fn drop(&mut self) {
+        if has_sanitizer() {
+            leave();
+        }
+    }
+}
+
+/// Runs a callback of the host with all checks enabled.
+pub fn call_host(callback: impl FnOnce()) {
+    let depth = DEPTH.replace(0);
+    for _ in 0..depth {
+        enable_checks();
+    }
+    acquire(&CALLS);
+    acquire(&CALLBACKS);
+    callback();
+    release(&CALLBACKS);
+    for _ in 0..depth {
+        disable_checks();
+    }
+    DEPTH.set(depth);
+}
+
+/// Exempts a range of memory from ThreadSanitizer's checks, for the rest of the process's life.
+pub(crate) fn exempt_range(start: *const u8, bytes: usize) {
+    if let Some(annotate) = weak!("AnnotateBenignRaceSized", RangeAnnotation) {
+        annotate(c"".as_ptr(), 0, start.cast(), bytes, c"logdrive's rings".as_ptr());
+    }
+}
+
+/// Exempts the heap block at `block` from LeakSanitizer's check.
+pub fn exempt_block(block: *const u8) {
+    if let Some(ignore) = weak!("__lsan_ignore_object", extern "C" fn(*const u8)) {
+        ignore(block);
+    }
+}
+
+/// Returns how much larger the stack of a new thread must be. glibc would otherwise give a forked
+/// child the stack, and so the ID, of one of its parent's threads, which ThreadSanitizer rejects.
+pub(super) fn extra_stack_bytes() -> usize {
+    const BYTES_PER_FORK: usize = 64 << 10;
+    if has_sanitizer() { fork::generation() as usize * BYTES_PER_FORK } else { 0 }
+}
+
+#[inline(always)]
+fn has_sanitizer() -> bool {
+    weak!("__sanitizer_set_report_path", unsafe extern "C" fn(*const c_char)).is_some()
+}
+
+#[cold]
+fn enter() {
+    release(&CALLS);
+    disable_checks();
+    DEPTH.set(DEPTH.get() + 1);
+}
+
+#[cold]
+fn leave() {
+    DEPTH.set(DEPTH.get() - 1);
+    enable_checks();
+    acquire(&CALLBACKS);
+}
+
+fn disable_checks() {
+    // Despite its name, this also covers writes.
+    if let Some(begin) = weak!("AnnotateIgnoreReadsBegin", Annotation) {
+        begin(c"".as_ptr(), 0);
+    }
+    if let Some(disable) = weak!("__lsan_disable", extern "C" fn()) {
+        disable();
+    }
+}
+
+fn enable_checks() {
+    if let Some(end) = weak!("AnnotateIgnoreReadsEnd", Annotation) {
+        end(c"".as_ptr(), 0);
+    }
+    if let Some(enable) = weak!("__lsan_enable", extern "C" fn()) {
+        enable();
+    }
+}
+
+fn acquire(address: &'static u8) {
+    if let Some(acquire) = weak!("__tsan_acquire", extern "C" fn(*const u8)) {
+        acquire(address);
+    }
+}
+
+fn release(address: &'static u8) {
+    if let Some(release) = weak!("__tsan_release", extern "C" fn(*const u8)) {
+        release(address);
+    }
+}

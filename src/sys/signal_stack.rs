@@ -1,0 +1,236 @@
+//! Moves a call from a small signal stack to a temporary larger one.
+//!
+//! A crash handler often has 8 KiB, of which the kernel's signal frame can take 3.5. The slow paths
+//! of a log call need more: they may format, start threads or wait for a flush.
+//!
+//! Only a system call can tell whether a thread is on its signal stack. So each thread remembers
+//! the addresses at which it was not, and asks again only outside them.
+
+use std::cell::Cell;
+use std::ffi::c_void;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::ptr;
+
+use memmap2::MmapOptions;
+
+use crate::sys::mapping::page_bytes;
+use crate::sys::{errno, signals};
+
+/// The size of the temporary stack. Only the pages that a call touches are allocated.
+const STACK_BYTES: usize = 1 << 20;
+/// How far below and above a frame on an ordinary stack the addresses count as part of that stack.
+/// A signal stack can be the next mapping on either side.
+const KNOWN_BYTES_BELOW: usize = 16 << 10;
+const KNOWN_BYTES_ABOVE: usize = 4 << 10;
+
+/// An inclusive range of addresses.
+#[derive(Clone, Copy)]
+struct Addresses {
+    lowest: usize,
+    highest: usize,
+}
+
+thread_local! {
+    /// The addresses that are taken to be outside this thread's signal stack. It starts empty.
+    static ORDINARY: Cell<Addresses> =
+        const { Cell::new(Addresses { lowest: usize::MAX, highest: 0 }) };
+}
+
+/// Runs `body`, on a temporary stack if the caller is on its signal stack. Async-signal-safe.
+#[inline(always)]
+pub fn with_room<T>(body: impl FnOnce() -> T) -> T {
+    let Addresses { lowest, highest } = ORDINARY.get();
+    if (lowest..=highest).contains(&stack_address()) { run(body) } else { check_and_run(body) }
+}
+
+#[inline(always)]
+fn stack_address() -> usize {
+    let local = 0u8;
+    (&raw const local).addr()
+}
+
+/// Keeps the locals of `body` out of the caller's frame, which exists before the stack is checked.
+#[inline(never)]
+fn run<T>(body: impl FnOnce() -> T) -> T {
+    body()
+}
+
+#[cold]
+#[inline(never)]
+fn check_and_run<T>(body: impl FnOnce() -> T) -> T {
+    let mut body = Some(body);
+    let mut outcome = None;
+    run_where_it_fits(&mut || {
+        // Unwind safety: the panic continues below.
+        outcome = body.take().map(|body| catch_unwind(AssertUnwindSafe(|| run(body))));
+    });
+    outcome.expect("the body runs once").unwrap_or_else(|payload| resume_unwind(payload))
+}
+
+/// Calls `body`, which must not unwind, exactly once.
+fn run_where_it_fits(body: &mut dyn FnMut()) {
+    let _errno = errno::save();
+    let Some(signal_stack) = active_signal_stack() else {
+        let known = ORDINARY.get();
+        let lowest = known.lowest.min(stack_address().saturating_sub(KNOWN_BYTES_BELOW));
+        let highest = known.highest.max(stack_address().saturating_add(KNOWN_BYTES_ABOVE));
+        ORDINARY.set(Addresses { lowest, highest });
+        return body();
+    };
+    let Ok(mut stack) = MmapOptions::new().len(STACK_BYTES).stack().map_anon() else {
+        return body();
+    };
+    // SAFETY: the page is the first of our mapping, and only serves as a guard.
+    unsafe { libc::mprotect(stack.as_mut_ptr().cast(), page_bytes(), libc::PROT_NONE) };
+    // Once the thread has left its signal stack, the kernel would start the next handler at the top
+    // of it, over the frames of this one. So signals stay blocked unless that stack is disabled.
+    let mut blocked = Some(signals::block_all());
+    let mut on_new_stack = || {
+        set_signal_stack(libc::stack_t { ss_flags: libc::SS_DISABLE, ..signal_stack });
+        blocked = None;
+        // Nested calls must not take the temporary stack for an ordinary one.
+        let ordinary = ORDINARY.replace(Addresses { lowest: 0, highest: usize::MAX });
+        body();
+        ORDINARY.set(ordinary);
+        blocked = Some(signals::block_all());
+        set_signal_stack(libc::stack_t { ss_flags: 0, ..signal_stack });
+    };
+    let mut on_new_stack: &mut dyn FnMut() = &mut on_new_stack;
+    // SAFETY: the end of a mapping is aligned, the mapping outlives the call, and `enter` gets the
+    // argument that it expects.
+    unsafe { call_on_stack((&raw mut on_new_stack).cast(), enter, stack.as_mut_ptr_range().end) };
+}
+
+/// Returns the thread's signal stack, if the thread is running on it.
+fn active_signal_stack() -> Option<libc::stack_t> {
+    if cfg!(miri) {
+        return None;
+    }
+    let mut current = libc::stack_t { ss_sp: ptr::null_mut(), ss_flags: 0, ss_size: 0 };
+    // SAFETY: it only writes to `current`, which stays unchanged after a failure.
+    unsafe { libc::sigaltstack(ptr::null(), &raw mut current) };
+    (current.ss_flags & libc::SS_ONSTACK != 0).then_some(current)
+}
+
+fn set_signal_stack(stack: libc::stack_t) {
+    // SAFETY: the memory is the host's own signal stack, which is in use by its handler.
+    unsafe { libc::sigaltstack(&raw const stack, ptr::null_mut()) };
+}
+
+/// # Safety
+/// `body` points to a `&mut dyn FnMut()`.
+unsafe extern "C" fn enter(body: *mut c_void) {
+    // SAFETY: promised by the caller.
+    unsafe { (*body.cast::<&mut dyn FnMut()>())() };
+}
+
+/// Calls `function(argument)` with the stack pointer at `top`. The call frame information lets
+/// debuggers and backtraces continue on the old stack.
+///
+/// # Safety
+/// `top` is the 16-byte aligned end of enough unused memory, and `function` accepts `argument`.
+#[cfg(all(any(target_arch = "x86_64", target_arch = "aarch64"), not(miri)))]
+#[unsafe(naked)]
+unsafe extern "C" fn call_on_stack(
+    argument: *mut c_void,
+    function: unsafe extern "C" fn(*mut c_void),
+    top: *mut u8,
+) {
+    #[cfg(target_arch = "x86_64")]
+    std::arch::naked_asm!(
+        ".cfi_startproc",
+        "push rbp",
+        ".cfi_def_cfa_offset 16",
+        ".cfi_offset rbp, -16",
+        "mov rbp, rsp",
+        ".cfi_def_cfa_register rbp",
+        "mov rsp, rdx",
+        "call rsi",
+        "leave",
+        ".cfi_def_cfa rsp, 8",
+        "ret",
+        ".cfi_endproc",
+    );
+    #[cfg(target_arch = "aarch64")]
+    std::arch::naked_asm!(
+        ".cfi_startproc",
+        "stp x29, x30, [sp, #-16]!",
+        "mov x29, sp",
+        ".cfi_def_cfa x29, 16",
+        ".cfi_offset x30, -8",
+        ".cfi_offset x29, -16",
+        "mov sp, x2",
+        "blr x1",
+        "mov sp, x29",
+        "ldp x29, x30, [sp], #16",
+        ".cfi_def_cfa sp, 0",
+        "ret",
+        ".cfi_endproc",
+    );
+}
+
+/// Other processors stay on the signal stack, which the kernel then refuses to disable.
+///
+/// # Safety
+/// `function` accepts `argument`.
+#[cfg(not(all(any(target_arch = "x86_64", target_arch = "aarch64"), not(miri))))]
+unsafe fn call_on_stack(
+    argument: *mut c_void,
+    function: unsafe extern "C" fn(*mut c_void),
+    _top: *mut u8,
+) {
+    // SAFETY: promised by the caller.
+    unsafe { function(argument) };
+}
+
+#[cfg(all(test, not(miri)))]
+mod tests {
+    use super::*;
+
+    use std::hint::black_box;
+
+    thread_local! {
+        static NESTED_SIGNALS: Cell<u32> = const { Cell::new(0) };
+        static IS_INTACT: Cell<bool> = const { Cell::new(false) };
+    }
+
+    extern "C" fn nested_handler(_signal: libc::c_int) {
+        black_box([0xffu8; 2048]);
+        NESTED_SIGNALS.set(NESTED_SIGNALS.get() + 1);
+    }
+
+    extern "C" fn handler(_signal: libc::c_int) {
+        let local = black_box([7u8; 256]);
+        let length = with_room(|| {
+            // SAFETY: the signal has a handler.
+            unsafe { libc::raise(libc::SIGRTMAX() - 1) };
+            black_box(&[1u8; 100_000].map(black_box)).len()
+        });
+        let is_restored = active_signal_stack().is_some();
+        IS_INTACT.set(length == 100_000 && is_restored && *black_box(&local) == [7; 256]);
+    }
+
+    fn handle(signal: libc::c_int, handler: extern "C" fn(libc::c_int)) {
+        // SAFETY: all zeros is a valid action, and no other test uses these signals.
+        unsafe {
+            let mut action: libc::sigaction = std::mem::zeroed();
+            action.sa_sigaction = handler as usize;
+            action.sa_flags = libc::SA_ONSTACK;
+            assert_eq!(libc::sigaction(signal, &raw const action, ptr::null_mut()), 0);
+        }
+    }
+
+    #[test]
+    fn a_handler_gets_room_and_survives_a_nested_signal() {
+        let memory = vec![0u8; 16 << 10].leak();
+        let ss_sp = memory.as_mut_ptr().cast();
+        set_signal_stack(libc::stack_t { ss_sp, ss_flags: 0, ss_size: memory.len() });
+        handle(libc::SIGRTMAX(), handler);
+        handle(libc::SIGRTMAX() - 1, nested_handler);
+        assert_eq!(with_room(|| 5), 5);
+        // SAFETY: the signal has a handler.
+        unsafe { libc::raise(libc::SIGRTMAX()) };
+        assert!(IS_INTACT.get());
+        assert_eq!(NESTED_SIGNALS.get(), 1);
+    }
+}
