@@ -335,11 +335,12 @@ impl Client {
 
     /// For a framework that may abort after a FATAL record: waits up to `timeout` for the network
     /// destinations, but at most once in ten seconds. `flush_on` covers the local outputs.
+    ///
+    /// Returns false if it timed out or did not wait.
     #[doc(hidden)]
-    pub fn flush_before_abort(&self, timeout: Duration) {
-        if let Some(flusher) = self.fork_chain().running().and_then(ProcessState::flusher) {
-            flusher.flush_before_abort(timeout);
-        }
+    pub fn flush_before_abort(&self, timeout: Duration) -> bool {
+        let flusher = self.fork_chain().running().and_then(ProcessState::flusher);
+        flusher.is_none_or(|flusher| flusher.flush_before_abort(timeout))
     }
 
     /// Flushes all clients of the process as a normal exit does, and issues their final warnings.

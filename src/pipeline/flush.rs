@@ -133,16 +133,17 @@ impl Flusher {
     }
 
     /// Waits up to `timeout` for the network destinations, unless an earlier call has done so
-    /// within [`ABORT_INTERVAL`].
-    pub(crate) fn flush_before_abort(self: &Arc<Self>, timeout: Duration) {
+    /// within [`ABORT_INTERVAL`]. Returns whether it has waited, and they have all records.
+    pub(crate) fn flush_before_abort(self: &Arc<Self>, timeout: Duration) -> bool {
         let now = self.clock.moment();
         let advance = |next: u64| (now.0 >= next).then_some(now.after(ABORT_INTERVAL).0);
         // Relaxed: only elects one thread.
-        if self.next_abort_wait.fetch_update(Ordering::Relaxed, Ordering::Relaxed, advance).is_ok()
-        {
-            let request = self.request_of(|destination| !destination.is_local());
-            let _stays_stored = request.wait(Occasion::Timeout(timeout), &mut || true);
+        let due = self.next_abort_wait.fetch_update(Ordering::Relaxed, Ordering::Relaxed, advance);
+        if due.is_err() {
+            return false;
         }
+        let request = self.request_of(|destination| !destination.is_local());
+        request.wait(Occasion::Timeout(timeout), &mut || true)
     }
 
     /// Returns whether the pipeline has a network destination.

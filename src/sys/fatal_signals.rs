@@ -9,7 +9,7 @@ use std::ptr;
 use libc::{c_int, c_void, siginfo_t};
 
 use crate::sys::set_once::SetOnce;
-use crate::sys::{errno, signals};
+use crate::sys::{errno, signal_stack, signals};
 
 const SIGNALS: [c_int; 4] = [libc::SIGSEGV, libc::SIGABRT, libc::SIGTERM, libc::SIGINT];
 
@@ -59,7 +59,7 @@ extern "C" fn handle(signal: c_int, info: *mut siginfo_t, context: *mut c_void) 
     if let Some(hook) = HOOK.get() {
         let _errno = errno::save();
         let _blocked = signals::block_all();
-        hook();
+        signal_stack::with_room(hook);
     }
     let index = SIGNALS.iter().position(|known| *known == signal);
     if let Some(previous) = index.and_then(|index| PREVIOUS[index].get()) {

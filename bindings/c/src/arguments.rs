@@ -151,6 +151,12 @@ pub(crate) unsafe fn sized<T>(at: *const T) -> Result<T, Code> {
     unsafe { rest_is_zero(at, size).map(|()| at.read_unaligned()) }
 }
 
+/// Appends a NUL to `text`, and returns it as a C string.
+pub(crate) fn terminate(text: &mut String) -> *const c_char {
+    text.push('\0');
+    text.as_ptr().cast()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

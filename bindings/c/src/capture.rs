@@ -6,6 +6,7 @@ use logdrive_bindings::guard;
 use logdrive_core::internals::sys::sanitizers;
 use logdrive_core::{Code, LoggedRecord};
 
+use crate::arguments::terminate;
 use crate::attributes::Attribute;
 use crate::codes;
 use crate::handles::{self, ClientHandle};
@@ -48,7 +49,7 @@ pub unsafe extern "C" fn logdrive_take_records(
 ) -> i32 {
     guard::blocking(|| {
         let callback = callback.ok_or(Code::InvalidArgument)?;
-        for mut logged in handles::client(client)?.client.take_records() {
+        for mut logged in handles::client(client)?.take_records() {
             let LoggedRecord { severity, topic, key, text, attributes, .. } = &mut logged;
             let attributes: Vec<_> = attributes.iter_mut().map(attribute).collect();
             let record = Record {
@@ -79,9 +80,4 @@ fn attribute((name, value): &mut (String, String)) -> Attribute {
         integer: 0,
         real: 0.0,
     }
-}
-
-fn terminate(text: &mut String) -> *const c_char {
-    text.push('\0');
-    text.as_ptr().cast()
 }

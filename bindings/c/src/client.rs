@@ -2,19 +2,20 @@
 
 use std::ffi::c_char;
 
-use logdrive_bindings::client::{OpenClient, timeout_from_ms};
+use logdrive_bindings::client::timeout_from_ms;
 use logdrive_bindings::guard;
+use logdrive_core::internals::client::Start;
 use logdrive_core::internals::sys::signal_stack;
-use logdrive_core::{Code, Config, Error};
+use logdrive_core::{Client, Code, Config, Error};
 
 use crate::arguments::TextBuffer;
-use crate::handles::{ClientHandle, ConfigHandle, LoggerHandle};
+use crate::handles::{ClientEntry, ClientHandle, ConfigHandle, LoggerHandle, Sharing};
 use crate::{arguments, codes, handles};
 
 /// Opens a client. It does not connect, so it succeeds during an outage.
 ///
 /// The configuration is copied. The first record starts the background threads. At a normal exit,
-/// open clients are flushed for up to two seconds. On failure, `*client` is NULL and `error`
+/// open clients are flushed, as docs/sdk.md describes. On failure, `*client` is NULL and `error`
 /// (optional) receives the reason.
 ///
 /// # Safety
@@ -68,11 +69,55 @@ pub unsafe extern "C" fn logdrive_open_url(
     })
 }
 
+/// Like logdrive_open_url, for the sinks of a logging framework. A NULL `url` means LOGDRIVE_URL.
+///
+/// All callers with the same URL get the same client, also from different plugins. It is meant to
+/// stay open until exit, so that replacing a sink does not wait and destructors can log.
+/// logdrive_close closes it for all of them.
+///
+/// # Safety
+/// `url` is NULL or NUL-terminated; `client` is writable; `error` has `error_size` bytes.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn logdrive_open_shared(
+    url: *const c_char,
+    client: *mut *mut ClientHandle,
+    error: *mut c_char,
+    error_size: usize,
+) -> i32 {
+    guard::blocking(|| {
+        // SAFETY: promised by the caller.
+        let report = unsafe { TextBuffer::new(error, error_size) };
+        report.report((|| {
+            // SAFETY: promised by the caller.
+            let url = unsafe {
+                arguments::store(client, std::ptr::null_mut())?;
+                if url.is_null() { None } else { Some(arguments::c_text(url, "url")?) }
+            };
+            let handle = open_shared(url)?;
+            // SAFETY: promised by the caller.
+            unsafe { arguments::store(client, handle) }.map_err(Error::from)
+        })())
+    })
+}
+
+fn open_shared(url: Option<&str>) -> Result<*mut ClientHandle, Error> {
+    if let Some(handle) = handles::shared_client(url) {
+        return Ok(handle);
+    }
+    let mut config = url.map_or_else(|| Ok(Config::new()), Config::from_url)?;
+    config.load_environment(std::env::vars_os())?;
+    // A lazy start would create the files in the first log call, which may be a crash handler's.
+    let lease = Client::lease(&config, Start::Now, None)?;
+    let open = lease.client().clone();
+    let sharing = Sharing { url: url.map(str::to_owned), _lease: lease };
+    Ok(handles::add_client(open, Some(sharing))?)
+}
+
 /// # Safety
 /// `client` points to a writable pointer, if it is not NULL.
 unsafe fn open(config: &Config, client: *mut *mut ClientHandle) -> Result<(), Error> {
-    let opened = OpenClient::start(config)?;
-    let handle = handles::add_client(opened)?;
+    let opened = Client::start(config)?;
+    let handle = handles::add_client(opened, None)?;
     // SAFETY: promised by the caller.
     unsafe { arguments::store(client, handle) }.map_err(Error::from)
 }
@@ -93,7 +138,7 @@ pub unsafe extern "C" fn logdrive_stream(
     guard::blocking(|| {
         // SAFETY: promised by the caller.
         unsafe { arguments::store(logger, std::ptr::null_mut())? };
-        let open = handles::client(client)?.client;
+        let open = handles::client(client)?;
         let found = if name.is_null() {
             handles::add_logger(client, &open)?
         } else {
@@ -112,7 +157,7 @@ pub unsafe extern "C" fn logdrive_stream(
 pub extern "C" fn logdrive_set_level(client: *mut ClientHandle, severity: i32) -> i32 {
     guard::blocking(|| {
         let severity = codes::severity(severity)?;
-        handles::client(client)?.client.set_level(severity);
+        handles::client(client)?.set_level(severity);
         Ok(())
     })
 }
@@ -126,7 +171,7 @@ pub extern "C" fn logdrive_set_level(client: *mut ClientHandle, severity: i32) -
 pub extern "C" fn logdrive_renew_identity(client: *mut ClientHandle) -> i32 {
     guard::blocking(|| {
         let open = handles::client(client)?;
-        open.client.renew_identity().map_err(|error| error.code())
+        open.renew_identity().map_err(|error| error.code())
     })
 }
 
@@ -139,7 +184,23 @@ pub extern "C" fn logdrive_flush(client: *mut ClientHandle, deadline_ms: u64) ->
         // A crash handler may call it.
         signal_stack::with_room(|| {
             let open = handles::client(client)?;
-            open.client.flush(timeout_from_ms(deadline_ms)).map_err(|error| error.code())
+            open.flush(timeout_from_ms(deadline_ms)).map_err(|error| error.code())
+        })
+    })
+}
+
+/// Waits up to `deadline_ms` for the network destinations, after a FATAL record that may be
+/// followed by an abort. The option flush_on covers the local outputs.
+///
+/// A program may continue after such a record, so a client waits at most once in ten seconds.
+/// Returns LOGDRIVE_DEADLINE_EXCEEDED if it timed out or did not wait.
+#[unsafe(no_mangle)]
+pub extern "C" fn logdrive_flush_before_abort(client: *mut ClientHandle, deadline_ms: u64) -> i32 {
+    guard::blocking(|| {
+        signal_stack::with_room(|| {
+            let open = handles::client(client)?;
+            let is_flushed = open.flush_before_abort(timeout_from_ms(deadline_ms));
+            if is_flushed { Ok(()) } else { Err(Code::DeadlineExceeded) }
         })
     })
 }
@@ -160,7 +221,7 @@ pub unsafe extern "C" fn logdrive_flush_checked(
     guard::blocking(|| {
         // SAFETY: promised by the caller.
         unsafe { arguments::store(lost, 0)? };
-        let client = handles::client(client)?.client;
+        let client = handles::client(client)?;
         let report =
             client.flush_checked(timeout_from_ms(deadline_ms)).map_err(|error| error.code())?;
         // SAFETY: promised by the caller.
@@ -188,6 +249,7 @@ fn close(client: *mut ClientHandle, deadline_ms: Option<u64>) -> Result<(), Code
     if client.is_null() {
         return Ok(());
     }
-    let open = handles::remove_client(client)?;
-    open.client.close_checked(deadline_ms.map(timeout_from_ms)).map_err(|error| error.code())
+    // The lease must outlast the close, because its end would start another.
+    let ClientEntry { client, sharing: _kept, .. } = handles::remove_client(client)?;
+    client.close_checked(deadline_ms.map(timeout_from_ms)).map_err(|error| error.code())
 }

@@ -13,11 +13,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use arc_swap::ArcSwapOption;
-use logdrive_bindings::client::OpenClient;
 use logdrive_bindings::recent;
+use logdrive_core::internals::client::Lease;
 use logdrive_core::internals::client::site::Shortcut;
 use logdrive_core::internals::sys::{cancel, sanitizers, signal_stack};
-use logdrive_core::{Code, Config, Logger, Severity};
+use logdrive_core::{Client, Code, Config, Logger, Severity};
 
 use crate::{children, codes, levels};
 
@@ -45,10 +45,19 @@ enum Entry {
 }
 
 #[derive(Clone)]
-struct ClientEntry {
-    open: OpenClient,
+pub(crate) struct ClientEntry {
+    pub(crate) client: Client,
     /// The lowest serial number that a child logger of this client can have.
     first_child_serial: usize,
+    pub(crate) sharing: Option<Arc<Sharing>>,
+}
+
+/// What makes a client the result of logdrive_open_shared.
+pub(crate) struct Sharing {
+    /// The URL as its first caller wrote it, or `None` for LOGDRIVE_URL. The same text gets the
+    /// same client even where leases do not: for `memory://`, and after a fork.
+    pub(crate) url: Option<String>,
+    pub(crate) _lease: Lease,
 }
 
 /// The open objects, by handle.
@@ -110,6 +119,15 @@ impl Table {
         }
     }
 
+    /// Returns the handle of a shared client for which `is_match` returns true.
+    fn find_shared(&self, is_match: impl Fn(&Client, &Sharing) -> bool) -> Option<usize> {
+        let found = self.0.iter().find(|(_, entry)| match entry {
+            Entry::Client(it) => it.sharing.as_ref().is_some_and(|how| is_match(&it.client, how)),
+            Entry::Config(_) | Entry::Logger(_) => false,
+        });
+        found.map(|(handle, _)| *handle)
+    }
+
     /// Returns the handle of the stream's logger that `handle` was derived from. A handle that is
     /// not a child logger's is returned unchanged.
     fn root_of(&self, handle: usize) -> Result<usize, Code> {
@@ -165,16 +183,14 @@ fn next_handle() -> usize {
     MARK | ((ISSUED.fetch_add(1, Ordering::Relaxed) + 1) * STEP)
 }
 
-fn add(handle: usize, entry: &Entry) -> Result<usize, Code> {
-    Table::change(|table| {
-        table.0.insert(handle, entry.clone());
-        Ok(handle)
-    })
-}
-
 /// Stores a configuration and returns its handle.
 pub(crate) fn add_config(config: Config) -> Result<*mut ConfigHandle, Code> {
-    let handle = add(next_handle(), &Entry::Config(Arc::new(config)))?;
+    let handle = next_handle();
+    let entry = Entry::Config(Arc::new(config));
+    Table::change(|table| {
+        table.0.insert(handle, entry.clone());
+        Ok(())
+    })?;
     Ok(std::ptr::without_provenance_mut(handle))
 }
 
@@ -209,11 +225,32 @@ pub(crate) fn remove_config(handle: *const ConfigHandle) -> Result<(), Code> {
     })
 }
 
-/// Stores a client and returns its handle.
-pub(crate) fn add_client(client: OpenClient) -> Result<*mut ClientHandle, Code> {
-    let (handle, core) = (levels::claim(next_handle), client.client.clone());
-    let entry = ClientEntry { open: client, first_child_serial: children::next_serial() };
-    add(handle, &Entry::Client(entry))?;
+/// Returns the handle of the shared client that was opened with this `url`, if there is one.
+pub(crate) fn shared_client(url: Option<&str>) -> Option<*mut ClientHandle> {
+    let handle = Table::now().find_shared(|_, sharing| sharing.url.as_deref() == url)?;
+    Some(std::ptr::without_provenance_mut(handle))
+}
+
+/// Stores a client and returns its handle. A shared client that is already stored keeps its handle.
+pub(crate) fn add_client(
+    client: Client,
+    sharing: Option<Sharing>,
+) -> Result<*mut ClientHandle, Code> {
+    let handle = levels::claim(next_handle);
+    let core = client.clone();
+    let first_child_serial = children::next_serial();
+    let entry = ClientEntry { client, first_child_serial, sharing: sharing.map(Arc::new) };
+    let stored = Table::change(|table| {
+        if let Some(known) = table.find_shared(|other, _| other.is_same(&core)) {
+            return Ok(known);
+        }
+        table.0.insert(handle, Entry::Client(entry.clone()));
+        Ok(handle)
+    })?;
+    if stored != handle {
+        levels::release(handle);
+        return Ok(std::ptr::without_provenance_mut(stored));
+    }
     core.set_shortcut_key((handle | LOGGER) as u64);
     core.watch_levels(Box::new(move |thresholds| {
         // Once the client is closed, its entry in the level tables may belong to another client.
@@ -224,19 +261,19 @@ pub(crate) fn add_client(client: OpenClient) -> Result<*mut ClientHandle, Code> 
     Ok(std::ptr::without_provenance_mut(handle))
 }
 
-pub(crate) fn client(handle: *const ClientHandle) -> Result<OpenClient, Code> {
+pub(crate) fn client(handle: *const ClientHandle) -> Result<Client, Code> {
     match Table::now().find(handle.addr())? {
-        Entry::Client(client) => Ok(client.open.clone()),
+        Entry::Client(entry) => Ok(entry.client.clone()),
         Entry::Config(_) | Entry::Logger(_) => Err(Code::InvalidArgument),
     }
 }
 
 /// Takes a client and its loggers out of the table.
-pub(crate) fn remove_client(handle: *const ClientHandle) -> Result<OpenClient, Code> {
+pub(crate) fn remove_client(handle: *const ClientHandle) -> Result<ClientEntry, Code> {
     let owner = handle.addr();
     Table::change(|table| match table.find(owner)? {
         Entry::Client(client) => {
-            let client = client.open.clone();
+            let client = client.clone();
             table.0.retain(|handle, _| handle / STEP != owner / STEP);
             Ok(client)
         }

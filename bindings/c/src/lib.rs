@@ -25,6 +25,7 @@ pub mod context;
 pub mod events;
 pub mod format;
 pub mod handles;
+pub mod health;
 pub mod leaks;
 pub mod levels;
 pub mod log;

@@ -52,7 +52,7 @@ pub struct Stats {
 }
 
 impl Stats {
-    fn new(snapshot: &Snapshot) -> Self {
+    pub(crate) fn new(snapshot: &Snapshot) -> Self {
         let sender = &snapshot.sender;
         let connected = sender.receivers.iter().filter(|receiver| receiver.is_connected).count();
         Self {
@@ -95,7 +95,7 @@ pub unsafe extern "C" fn logdrive_get_stats(client: *mut ClientHandle, stats: *m
         if !(OLDEST_STATS_BYTES..=arguments::STRUCT_BYTES_MAX).contains(&bytes) {
             return Err(Code::InvalidArgument);
         }
-        let snapshot = handles::client(client)?.client.stats();
+        let snapshot = handles::client(client)?.stats();
         let known = Stats { struct_size: size, ..Stats::new(&snapshot) };
         let common = bytes.min(size_of::<Stats>());
         let target = stats.cast::<u8>();
@@ -128,7 +128,7 @@ pub unsafe extern "C" fn logdrive_get_stats_json(
     needed: *mut usize,
 ) -> i32 {
     guard::blocking(|| {
-        let mut snapshot = handles::client(client)?.client.stats();
+        let mut snapshot = handles::client(client)?.stats();
         snapshot.panics += guard::caught();
         let json = snapshot.to_json();
         if !needed.is_null() {

@@ -49,3 +49,14 @@ fn cpp_follows_the_sdk_contract_without_exceptions() {
     assert!(stderr.contains("logdrive: left 1 record"), "{stderr}");
     assert_eq!(receiver.verified(), 1);
 }
+
+#[test]
+fn each_destination_has_its_own_statistics_and_problems() {
+    let receiver = Receiver::start();
+    let (down, _sockets) = closed_port(&receiver);
+    let (down, _options) = down.split_once('?').unwrap();
+    let program = support::compile("cpp/health.cpp", &[], receiver.path());
+    let url = format!("{}&close.deadline=100ms", receiver.url());
+    let report = support::succeed(Command::new(program).args([&url, down]));
+    assert_eq!(report, "main 1 healthy\nbackup 0 offline\n");
+}

@@ -1,6 +1,6 @@
 //! Tests the sinks for C++ logging frameworks by comparing the delivered records with the
 //! framework's own log file. Each program runs without logdrive, with it, with a stalled server,
-//! and with an abort at the end.
+//! and with an abort at the end. Further tests cover exit, plugins, signal stacks and formatters.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod support;
@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::Value;
-use support::Receiver;
+use support::{Checker, Receiver};
 
 /// URL options with a `linger` so long that records are delivered only by a flush.
 const OPTIONS: &str = "format=otel&linger=10s&name=sinks";
@@ -49,6 +49,13 @@ impl Line {
     }
 }
 
+/// Compiles the program `name` from `tests/sinks` into `dir`.
+fn compile(name: &str, flags: &[String], dir: &Path) -> PathBuf {
+    let flags: Vec<_> =
+        ["-O0", "-g0"].into_iter().chain(flags.iter().map(String::as_str)).collect();
+    support::compile(&format!("sinks/{name}.cpp"), &flags, dir)
+}
+
 /// Runs a program from `tests/sinks`, and returns the lines of the framework's own log file. `end`
 /// tells the program how to terminate: "exit" or "abort".
 fn run(program: &Path, end: &str, url: Option<&str>) -> Vec<Line> {
@@ -81,9 +88,7 @@ fn is_stack_trace(record: &Value) -> bool {
 /// scenario that aborts.
 fn compare(framework: &str, flags: &[String]) -> Vec<Value> {
     let dir = tempfile::tempdir().unwrap();
-    let flags: Vec<_> =
-        ["-O0", "-g0"].into_iter().chain(flags.iter().map(String::as_str)).collect();
-    let program = support::compile(&format!("sinks/{framework}.cpp"), &flags, dir.path());
+    let program = compile(framework, flags, dir.path());
     let events = |file: &[Line]| file.iter().map(|it| it.event.clone()).collect::<Vec<_>>();
     let url = |receiver: &Receiver| format!("{}&{OPTIONS}", receiver.url());
     let alone = events(&run(&program, "exit", None));
@@ -168,4 +173,94 @@ fn abseil_sink_matches_the_log_output_and_sends_the_stack_trace() {
 #[test]
 fn quill_sink_matches_the_log_file_and_sends_named_arguments() {
     assert_eq!(warning(&compare("quill", &newest(&[])))["user"], "ada");
+}
+
+#[test]
+fn the_spdlog_sink_sends_only_the_output_of_a_custom_formatter() {
+    let dir = tempfile::tempdir().unwrap();
+    for option in ["-frtti", "-fno-rtti"] {
+        let flags = [support::package_flags("spdlog"), vec![option.to_owned()]].concat();
+        let program = compile("spdlog_formatter", &flags, dir.path());
+        assert_eq!(support::succeed(&mut Command::new(program)), "password ***\nplain\n");
+    }
+}
+
+#[test]
+fn fatal_records_fit_a_small_signal_stack() {
+    let receiver = Receiver::start();
+    let mut flags = support::package_flags("spdlog");
+    flags.extend(["-lglog", support::SIGNAL_STACK].map(str::to_owned));
+    let program = compile("signal_stack", &flags, receiver.path());
+    support::succeed(Command::new(program).arg(receiver.url()));
+    assert_eq!(receiver.verified(), 3);
+}
+
+#[test]
+fn every_load_of_a_plugin_shares_one_client_and_passes_the_checkers() {
+    const LOADS: u64 = 3;
+    let dir = tempfile::tempdir().unwrap();
+    let exports = support::package().join("tests/c/plugin.map");
+    let exports = format!("-Wl,--version-script={}", exports.display());
+    let flags = ["-shared", "-fPIC", "-fvisibility=hidden", "-fno-gnu-unique", &exports];
+    let plugin = compile("plugin", &flags.map(str::to_owned), dir.path());
+    for checker in [Checker::Address, Checker::Thread, Checker::Valgrind] {
+        let receiver = Receiver::start();
+        let host = support::compile("c/reload.c", checker.compiler_options(), dir.path());
+        let mut host = checker.command(&host);
+        support::succeed(host.arg(&plugin).arg(receiver.url()).arg(LOADS.to_string()));
+        assert_eq!(receiver.verified(), LOADS, "{checker:?}");
+    }
+}
+
+/// Returns the linker flags that put `library` before and after logdrive, which decides the order
+/// in which they are finalized.
+fn link_orders(library: &str) -> [String; 2] {
+    [format!("-Wl,-l{library}"), format!("-l{library}")]
+}
+
+#[test]
+fn a_library_destructor_can_log_in_either_link_order() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut linker = support::compiler("g++");
+    linker.args(["-shared", "-fPIC", "-o"]).arg(dir.path().join("libpool.so"));
+    support::succeed(
+        linker.arg(support::package().join("tests/sinks/glog_pool.cpp")).arg("-lglog"),
+    );
+    let path = dir.path().display();
+    for pool in link_orders("pool") {
+        let search = format!("-Wl,--no-as-needed,-L{path},-rpath,{path}");
+        let program = compile("glog_exit", &[search, pool.clone(), "-lglog".into()], dir.path());
+        let files = tempfile::tempdir().unwrap();
+        support::succeed(Command::new(program).args([&file_url(files.path()), "return"]));
+        let text = fs::read_to_string(files.path().join("out.log")).unwrap();
+        assert!(text.contains("connections were not returned"), "{pool}: {text}");
+    }
+}
+
+/// glog itself crashes in a few exits, if a thread logs just after its static data is destroyed. A
+/// wait at that point would make it crash in all.
+#[test]
+fn the_exit_does_not_wait_after_glog_is_finalized() {
+    const EXITS: usize = 10;
+    let dir = tempfile::tempdir().unwrap();
+    for glog in link_orders("glog") {
+        let flags = newest(&["-DGLOG_USE_GLOG_EXPORT", "-Wl,--no-as-needed", &glog]);
+        let mut program = Command::new(compile("glog_exit", &flags, dir.path()));
+        program.args([&file_url(dir.path()), "thread"]);
+        let crashes = (0..EXITS).filter(|_| !support::run(&mut program).status.success()).count();
+        assert!(crashes <= EXITS / 2, "{glog}: {crashes} crashes");
+    }
+}
+
+#[test]
+fn a_sink_that_glog_forgets_at_shutdown_is_not_reported_as_a_leak() {
+    let dir = tempfile::tempdir().unwrap();
+    let flags = newest(&["-DGLOG_USE_GLOG_EXPORT", "-lglog", "-fsanitize=address"]);
+    let mut program = Checker::Address.command(&compile("glog_exit", &flags, dir.path()));
+    support::succeed(program.args([&file_url(dir.path()), "shutdown"]));
+}
+
+fn file_url(dir: &Path) -> String {
+    let dir = dir.display();
+    format!("file://{dir}/out.log?ring.dir={dir}/ring&spool.dir={dir}/spool")
 }

@@ -294,6 +294,23 @@ static void closed(void) {
   CHECK_CODE(logdrive_logf(logger, LOGDRIVE_SEVERITY_INFO, "x"), LOGDRIVE_CLOSED);
 }
 
+static void shared_clients(void) {
+  logdrive_client *first, *second;
+  char error[256];
+  CHECK_CODE(logdrive_open_shared("memory://", NULL, NULL, 0), LOGDRIVE_INVALID_ARGUMENT);
+  CHECK_CODE(logdrive_open_shared("nonsense", &first, error, sizeof error), LOGDRIVE_CONFIGURATION);
+  CHECK(first == NULL && strstr(error, "malformed URL") != NULL);
+  CHECK_CODE(logdrive_open_shared("memory://", &first, NULL, 0), LOGDRIVE_OK);
+  CHECK_CODE(logdrive_get_health(first, NULL, NULL), LOGDRIVE_INVALID_ARGUMENT);
+  CHECK_CODE(logdrive_flush_before_abort(NULL, 0), LOGDRIVE_INVALID_ARGUMENT);
+  CHECK_CODE(logdrive_close(first, 0), LOGDRIVE_OK);
+  CHECK_CODE(logdrive_flush_before_abort(first, 0), LOGDRIVE_CLOSED);
+  CHECK_CODE(logdrive_open_shared("memory://", &second, NULL, 0), LOGDRIVE_OK);
+  CHECK(second != first);
+  CHECK_CODE(logdrive_close(second, 0), LOGDRIVE_OK);
+  logdrive_ignore_leak(NULL);
+}
+
 int main(int count, char **arguments) {
   CHECK(count == 2);
   configuration(arguments[1]);
@@ -304,5 +321,6 @@ int main(int count, char **arguments) {
   attributes();
   sites_and_stats();
   closed();
+  shared_clients();
   return 0;
 }

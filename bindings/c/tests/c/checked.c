@@ -46,7 +46,7 @@ static void *log_all(void *unused) {
     CHECK_CODE(logdrive_scope_exit(scope), LOGDRIVE_OK);
     CHECK_CODE(logdrive_logger_free(child), LOGDRIVE_OK);
     /* Frees chunks of the rings, for the other threads to reuse. */
-    if (at % 500 == 0) CHECK_CODE(logdrive_flush(client, 50000), LOGDRIVE_OK);
+    if (at % 500 == 0) CHECK_CODE(logdrive_flush(client, UINT64_MAX), LOGDRIVE_OK);
   }
   return NULL;
 }
@@ -58,7 +58,7 @@ static void run_child(int logs) {
     if (logs) {
       CHECK_CODE(logdrive_stream(client, NULL, &logger), LOGDRIVE_OK);
       LOGDRIVE_INFO(logger, "child");
-      CHECK_CODE(logdrive_flush(client, 50000), LOGDRIVE_OK);
+      CHECK_CODE(logdrive_flush(client, UINT64_MAX), LOGDRIVE_OK);
     }
     exit(0);
   }
@@ -78,11 +78,11 @@ int main(int count, char **arguments) {
   for (int at = 0; at < THREADS; ++at) CHECK(pthread_create(&threads[at], NULL, log_all, NULL) == 0);
   ++unguarded;
   for (int at = 0; at < THREADS; ++at) CHECK(pthread_join(threads[at], NULL) == 0);
-  CHECK_CODE(logdrive_flush(client, 50000), LOGDRIVE_OK);
+  CHECK_CODE(logdrive_flush(client, UINT64_MAX), LOGDRIVE_OK);
   CHECK_CODE(logdrive_get_stats(client, &stats), LOGDRIVE_OK);
   if (strcmp(arguments[2], "fork") == 0) {
     run_child(0);
     run_child(1);
   }
-  return strcmp(arguments[2], "exit") == 0 ? 0 : logdrive_close(client, 50000);
+  return strcmp(arguments[2], "exit") == 0 ? 0 : logdrive_close(client, UINT64_MAX);
 }

@@ -48,6 +48,19 @@ AT(logdrive_stats, receivers_connected, 104);
 AT(logdrive_stats, panics, 112);
 AT(logdrive_stats, events_lost, 120);
 
+/* Has no struct_size, like logdrive_value. */
+SIZE(logdrive_problem, 16);
+AT(logdrive_problem, kind, 0);
+AT(logdrive_problem, message, 8);
+
+SIZE(logdrive_destination, 48);
+AT(logdrive_destination, struct_size, 0);
+AT(logdrive_destination, name, 8);
+AT(logdrive_destination, stats, 16);
+AT(logdrive_destination, stats_json, 24);
+AT(logdrive_destination, problems, 32);
+AT(logdrive_destination, problems_count, 40);
+
 SIZE(logdrive_statement, 24);
 AT(logdrive_statement, logger, 0);
 AT(logdrive_statement, severity, 8);

@@ -16,7 +16,7 @@ static void *use_client(void *url) {
   CHECK_CODE(logdrive_stream(client, NULL, &logger), LOGDRIVE_OK);
   CHECK_CODE(logdrive_logger_named(logger, "child", &child), LOGDRIVE_OK);
   LOGDRIVE_INFO(child, "order %d", 4711);
-  CHECK_CODE(logdrive_close(client, 50000), LOGDRIVE_OK);
+  CHECK_CODE(logdrive_close(client, UINT64_MAX), LOGDRIVE_OK);
   return NULL;
 }
 

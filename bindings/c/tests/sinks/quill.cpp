@@ -32,7 +32,7 @@ int main(int count, char **arguments) {
     LOG_WARNING(log, "slow for {user}", "ada");
     log->flush_log();
   }).join();
-  for (int at = 0; at < repeats; ++at) {
+  for (int at = 0; at < run.criticals(); ++at) {
     LOG_CRITICAL(log, "critical {}", at);
     log->flush_log();
   }

@@ -4,6 +4,9 @@
 #include <string>
 #include <thread>
 
+// If each flush or critical record waited during a stall, this many would exceed the test's limit.
+constexpr int repeats = 40;
+
 struct scenario {
   scenario(int count, char **arguments)
       : file(arguments[1]), aborts(arguments[2][0] == 'a'), url(count > 3 ? arguments[3] : nullptr) {}
@@ -11,7 +14,8 @@ struct scenario {
   const char *file;
   bool aborts;
   const char *url;
-};
 
-// If each flush or critical record waited during a stall, this many would exceed the test's limit.
-constexpr int repeats = 40;
+  // A sink waits for the network once in ten seconds, so the record before the abort must be the
+  // first critical one.
+  int criticals() const { return aborts ? 1 : repeats; }
+};

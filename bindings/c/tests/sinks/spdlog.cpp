@@ -30,7 +30,7 @@ int main(int count, char **arguments) {
   SPDLOG_LOGGER_CALL(log, spdlog::level::trace, "detail");
   SPDLOG_LOGGER_ERROR(log, "failed");
   log->dump_backtrace();
-  for (int at = 0; at < repeats; ++at) {
+  for (int at = 0; at < run.criticals(); ++at) {
     SPDLOG_LOGGER_CRITICAL(log, "critical {}", at);
   }
   if (run.aborts) {

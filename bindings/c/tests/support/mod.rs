@@ -125,10 +125,12 @@ pub fn succeed(command: &mut Command) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// Runs a command and returns its output. Aborts it after a minute, so that a hang fails the test.
+/// Runs a command and returns its output. Aborts it after a minute, or five under Valgrind, so that
+/// a hang fails the test.
 pub fn run(command: &mut Command) -> Output {
+    let seconds = if command.get_program() == "valgrind" { "300" } else { "60" };
     let mut limited = Command::new("timeout");
-    limited.args(["--signal=ABRT", "60"]).arg(command.get_program()).args(command.get_args());
+    limited.args(["--signal=ABRT", seconds]).arg(command.get_program()).args(command.get_args());
     for (name, value) in command.get_envs() {
         match value {
             Some(value) => limited.env(name, value),
