@@ -14,7 +14,7 @@ const REGEX_SIGNS: [&str; 9] = ["\\d", "\\s", "\\S", "\\w", "\\[", "]{", "]+", "
 /// The maximum number of unindented lines in an exception message.
 const MESSAGE_LINES_MAX: u8 = 16;
 /// Prefixes of unindented lines that always continue the current record as part of a stack trace.
-const CONTINUATIONS: [&str; 18] = [
+const CONTINUATIONS: [&str; 20] = [
     "Caused by",
     "Suppressed:",
     "...",
@@ -28,6 +28,8 @@ const CONTINUATIONS: [&str; 18] = [
     "note: Some details are omitted",
     "Node.js v",
     "Stack trace:",
+    "[stacktrace]",
+    "[previous exception] ",
     "*** Check failure stack trace: ***",
     "<asynchronous suspension>",
     "[SQL: ",
@@ -164,6 +166,10 @@ impl Trace {
         }
         if starts_with_any(line, &CONTINUATIONS) || line == b"]" || is_frame(line) {
             return Some(if matches!(self, Self::Go | Self::Log) { self } else { Self::Frames });
+        }
+        // Laravel writes the trace inside the JSON context of its log line, which ends here.
+        if line.starts_with(b"\"") && record.trim_ascii_end().ends_with(b" {main}") {
+            return Some(self);
         }
         if starts_with_any(line, &PYTHON_CHAINS) {
             return Some(Self::Chained);

@@ -1,62 +1,64 @@
 //! Timestamps in a format that the user gave.
 
-use chrono::format::{Fixed, Item, Parsed, StrftimeItems, parse_and_remainder};
+use std::ops::RangeInclusive;
+
+use chrono::format::{Fixed, Item, Numeric, Parsed, StrftimeItems, parse_and_remainder};
 use chrono::{Datelike, Timelike};
 use jiff::tz::Offset;
 
-use crate::sidecar::time::{ParsedTime, RawTimestamp, Zone, ZoneSuffix, fraction};
+use crate::sidecar::time::{ParsedTime, RawTimestamp, Zone, ZoneSuffix, fraction, split_digits};
+
+/// The numbers that `%s` takes for a time: those with ten digits, as in JSON. Others are counts,
+/// IDs or durations.
+const UNIX_SECONDS: RangeInclusive<i64> = 1_000_000_000..=9_999_999_999;
+const NANOS_DIGITS: usize = 9;
 
 /// A compiled format.
 #[derive(Clone, Debug)]
 pub(super) struct Strftime {
-    /// The items of the format before `%Z`, or all of them if it has none. chrono would ignore the
-    /// zone name, so `%Z` is parsed separately.
     items: Vec<Item<'static>>,
-    /// The items after `%Z`, if the format has one.
-    after_zone: Option<Vec<Item<'static>>>,
     /// Whether `Z`, `UTC` or `GMT` is a literal of the format.
     is_utc: bool,
 }
 
 impl Strftime {
     pub(super) fn new(format: &str) -> Result<Self, String> {
-        // Python and C write fractions as `.%f`; chrono would read that as nanoseconds.
-        let items = StrftimeItems::new(&format.replace(".%f", "%.f").replace(",%f", ",%3f"))
-            .parse_to_owned();
-        let mut items =
-            items.ok().filter(|_| format.contains('%')).ok_or_else(|| invalid(format))?;
+        // With `%.f`, a time may omit its fraction, as Python's `isoformat` does.
+        let items = StrftimeItems::new(&format.replace(".%f", "%.f")).parse_to_owned();
+        let items = items.ok().filter(|_| format.contains('%')).ok_or_else(|| invalid(format))?;
         let is_utc = items.iter().any(|item| match item {
             Item::OwnedLiteral(text) => text
                 .split(|it: char| !it.is_alphabetic())
                 .any(|it| ["Z", "UTC", "GMT"].contains(&it)),
             _ => false,
         });
-        let zone = items.iter().position(|item| *item == Item::Fixed(Fixed::TimezoneName));
-        let after_zone = zone.map(|at| items.drain(at..).skip(1).collect());
-        Ok(Self { items, after_zone, is_utc })
+        Ok(Self { items, is_utc })
     }
 
     /// Parses a timestamp in this format at the start of `text`. Returns `None` if the text does
     /// not match. Returns `Some(None)` if it matches but gives no reliable time, for example
     /// because its zone is unknown.
     pub(super) fn read(&self, text: &str, zone: &Zone, now: u64) -> Option<Option<ParsedTime>> {
-        let (mut parsed, mut named) = (Parsed::new(), None);
-        let mut rest = parse_and_remainder(&mut parsed, text, self.items.iter()).ok()?;
-        if let Some(items) = &self.after_zone {
-            let (stated, length) = match ZoneSuffix::parse(rest.as_bytes()) {
-                (ZoneSuffix::None, _) => {
-                    (ZoneSuffix::Unknown, rest.find(|it: char| !it.is_alphanumeric()))
+        let mut parsed = Parsed::new();
+        let mut named = None;
+        let mut rest = text;
+        for item in &self.items {
+            rest = match item {
+                // chrono would ignore the name.
+                Item::Fixed(Fixed::TimezoneName) => {
+                    let (stated, after) = split_zone(rest)?;
+                    named = Some(stated);
+                    after
                 }
-                (ZoneSuffix::Number(offset), after) => {
-                    (ZoneSuffix::Offset(offset), Some(rest.len() - after.len()))
-                }
-                (stated, after) => (stated, Some(rest.len() - after.len())),
+                // chrono would read `%f` as a count of nanoseconds, unlike Python and C.
+                Item::Numeric(Numeric::Nanosecond, _) => read_fraction(&mut parsed, rest)?,
+                _ => parse_and_remainder(&mut parsed, rest, std::iter::once(item)).ok()?,
             };
-            let after = rest.get(length.unwrap_or(rest.len())..)?;
-            (named, rest) =
-                (Some(stated), parse_and_remainder(&mut parsed, after, items.iter()).ok()?);
         }
-        if parsed.timestamp().is_some() {
+        if let Some(seconds) = parsed.timestamp() {
+            if !UNIX_SECONDS.contains(&seconds) {
+                return None;
+            }
             let nanos = parsed.to_datetime().ok()?.timestamp_nanos_opt()?;
             return Some(u64::try_from(nanos).ok().map(ParsedTime::Explicit));
         }
@@ -71,6 +73,26 @@ impl Strftime {
         };
         Some(zone.read(&written, now))
     }
+}
+
+/// Splits the zone that `%Z` stands for off the start of `text`.
+fn split_zone(text: &str) -> Option<(ZoneSuffix<'_>, &str)> {
+    let (stated, after) = ZoneSuffix::parse(text.as_bytes());
+    let rest = text.get(text.len() - after.len()..)?;
+    Some(match stated {
+        ZoneSuffix::None => (ZoneSuffix::Unknown, text.trim_start_matches(char::is_alphanumeric)),
+        ZoneSuffix::Number(offset) => (ZoneSuffix::Offset(offset), rest),
+        stated => (stated, rest),
+    })
+}
+
+/// Reads the digits at the start of `text` as a fraction of a second, and returns the rest.
+fn read_fraction<'a>(parsed: &mut Parsed, text: &'a str) -> Option<&'a str> {
+    let count = split_digits(text.as_bytes()).0.len();
+    let used = count.min(NANOS_DIGITS);
+    let value: i64 = text[..used].parse().ok()?;
+    parsed.set_nanosecond(value * 10_i64.pow((NANOS_DIGITS - used) as u32)).ok()?;
+    Some(&text[count..])
 }
 
 fn fields<'a>(parsed: &Parsed) -> Option<RawTimestamp<'a>> {

@@ -232,8 +232,13 @@ impl Timestamps {
     fn formatted(&self, format: &Strftime, line: &[u8], now: u64) -> Option<ParsedTime> {
         let text = line[..line.len().min(SEARCH_BYTES)].utf8_chunks().next()?.valid();
         // An `m` ends an ANSI colour sequence.
-        let is_separator = |it: char| it.is_whitespace() || "m[(\"=|,;>".contains(it);
-        let starts = text.match_indices(is_separator).map(|(at, found)| at + found.len());
+        let is_separator = |it: char| it.is_whitespace() || "m[(\"=|,;>:".contains(it);
+        // A colon after a digit is part of a time or an address. Any other ends a name.
+        let is_in_number = |(at, found): &(usize, &str)| {
+            *found == ":" && text[..*at].ends_with(|it: char| it.is_ascii_digit())
+        };
+        let separators = text.match_indices(is_separator).filter(|it| !is_in_number(it));
+        let starts = separators.map(|(at, found)| at + found.len());
         let user = std::cell::LazyCell::new(|| AccessLog::of(line).map_or(0..0, |log| log.user));
         let starts = starts.filter(|at| !user.contains(at));
         std::iter::once(0).chain(starts).find_map(|at| format.read(&text[at..], &self.zone, now))?

@@ -10,14 +10,17 @@ const POSTGRES_PREFIX_BYTES: usize = 192;
 const POSTGRES_COLUMNS: usize = 10;
 
 /// Returns the severity of `line` if its format has the level in a fixed place: glog, .NET, Redis,
-/// PostgreSQL, or a level right after an ISO 8601 time.
+/// CUPS, PostgreSQL, MongoDB, Telegraf, or a level right after an ISO 8601 time.
 #[inline]
 pub(super) fn of(line: &[u8], default: Severity) -> Option<Severity> {
     match line {
         [b'I' | b'W' | b'E' | b'F', b'0'..=b'9', ..] => glog(line),
+        [letter, b' ', b'[', _, _, b'/', _, _, _, b'/', ..] => cups(*letter),
         // .NET's `fail: `.
         [b'a'..=b'z', _, _, _, b':', b' ', ..] => of_name(&line[..4]),
         [b'2', _, _, _, b'-', ..] => after_time(after_iso_time(line)?, line, default),
+        // The time of Go's `log` package.
+        [b'2', _, _, _, b'/', _, _, b'/', _, _, b' ', _, _, b':', ..] => letter(line.get(19..)?),
         // An access log's address.
         [b'1'..=b'9', _, b'.', ..] | [b'1'..=b'9', _, _, b'.', ..] => None,
         [b'1'..=b'9', ..] => redis(line),
@@ -44,6 +47,33 @@ pub(super) fn mongodb(letter: &[u8]) -> Option<Severity> {
     }
 }
 
+/// Returns the severity of a CUPS line from its first letter, as in `E [23/Dec/2026:10:00:00`.
+fn cups(letter: u8) -> Option<Severity> {
+    match letter {
+        b'd' => Some(Severity::Trace),
+        b'N' => Some(Severity::Info),
+        b'C' | b'A' | b'X' => Some(Severity::Fatal),
+        _ => mongodb(&[letter]),
+    }
+}
+
+/// Returns the severity that a letter states in `rest`, which follows a time and may start with its
+/// zone. Telegraf writes `E! text`, and MongoDB before 4.4 `E  NETWORK  [conn1] text`.
+#[inline(never)]
+fn letter(rest: &[u8]) -> Option<Severity> {
+    let mut words = rest.split(|byte| *byte == b' ');
+    let ([] | [b'Z'] | [b'+' | b'-', b'0'..=b'9', ..]) = words.next()? else { return None };
+    let level = words.next()?;
+    if let Some(letter) = level.strip_suffix(b"!") {
+        return mongodb(letter);
+    }
+    let severity = mongodb(level)?;
+    let mut words = words.filter(|word| !word.is_empty());
+    let component = words.next()?;
+    let is_component = component.iter().all(|it| matches!(it, b'A'..=b'Z' | b'_' | b'-'));
+    (is_component && words.next()?.starts_with(b"[")).then_some(severity)
+}
+
 /// Returns the severity of a Redis log line. The symbol after the time is the level, such as the
 /// `#` in `7:M 23 Dec 2026 10:00:00.000 # text`.
 #[inline(never)]
@@ -63,13 +93,18 @@ fn redis(line: &[u8]) -> Option<Severity> {
 /// have it there, so this avoids a search. A PostgreSQL prefix is recognized too.
 #[inline(always)]
 fn after_time(rest: &[u8], line: &[u8], default: Severity) -> Option<Severity> {
-    match rest.strip_prefix(b"Z").unwrap_or(rest).strip_prefix(b" ")? {
+    let Some(word) = rest.strip_prefix(b"Z").unwrap_or(rest).strip_prefix(b" ") else {
+        return letter(rest);
+    };
+    match word {
         word if word.starts_with(b"INFO ") => Some(Severity::Info),
         word if word.starts_with(b"DEBUG ") => Some(Severity::Debug),
         word if word.starts_with(b"WARN ") => Some(Severity::Warn),
         word if word.starts_with(b"ERROR ") => Some(Severity::Error),
-        [b'A'..=b'Z' | b'+' | b'-', b'0'..=b'z', ..] => postgres(rest, line, default),
-        _ => None,
+        [b'A'..=b'Z' | b'+' | b'-', b'0'..=b'z', ..] => {
+            postgres(rest, line, default).or_else(|| letter(rest))
+        }
+        _ => letter(rest),
     }
 }
 

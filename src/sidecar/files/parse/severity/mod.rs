@@ -30,6 +30,7 @@ const FIELDS: [(&str, u8); 12] = [
     ("error_severity", 4),
 ];
 const NESTED_RANK: u8 = 5;
+const OTEL_NAMES: [&[u8]; 6] = [b"trace", b"debug", b"info", b"warn", b"error", b"fatal"];
 
 /// Returns the severity that a text or JSON line states, or `None` if it states none. `default` is
 /// the configured severity for such lines. A level that may be part of the message never gives a
@@ -204,7 +205,12 @@ fn of_any_name(name: &[u8]) -> Option<Severity> {
     let lower = lower.get_mut(..name.len())?;
     lower.copy_from_slice(name);
     lower.make_ascii_lowercase();
-    Some(match &*lower {
+    // OpenTelemetry divides each level into four, as in `ERROR2`.
+    let lower = match &*lower {
+        [name @ .., b'2'..=b'4'] if OTEL_NAMES.contains(&name) => name,
+        name => name,
+    };
+    Some(match lower {
         b"trace" | b"trac" | b"trce" | b"finest" | b"finer" | b"verbose" | b"vrb" => {
             Severity::Trace
         }

@@ -155,12 +155,14 @@ fn php<'a>(before: &'a [u8], severity: Severity, after: &[u8]) -> Option<(&'a [u
 /// Classifies how the level name `word` is set off from the text `before` and `after` it. Returns
 /// `None` if it looks like an ordinary word instead of a level.
 fn marker(before: &[u8], word: &[u8], after: &[u8]) -> Option<Marker> {
-    let is_upper = word.iter().all(u8::is_ascii_uppercase);
+    let is_upper = !word.iter().any(u8::is_ascii_lowercase);
     match (before, after) {
         ([name @ .., b'"', b':', b'"'] | [name @ .., b'"', b':', b' ', b'"'], _) => {
             ends_with_field(name).then_some(Marker::Member)
         }
         ([.., last], _) if is_word(*last) || matches!(last, b'@' | b'=') => None,
+        // Threads and hosts have names such as `trace2`.
+        _ if !is_upper && word.last().is_some_and(u8::is_ascii_digit) => None,
         ([.., b'-'], [b'-', ..]) if is_upper => Some(Marker::Delimited),
         (_, [b'=' | b'@', ..] | [b'-' | b'.', b'a'..=b'z', ..]) => None,
         (_, [b' ', b'/', ..]) if word == b"TRACE" => None,
@@ -170,7 +172,9 @@ fn marker(before: &[u8], word: &[u8], after: &[u8]) -> Option<Marker> {
         ([.., b'[' | b':'], _) if after.trim_ascii_start().starts_with(b"]") => {
             Some(Marker::Delimited)
         }
-        ([.., b'\t'], [b'\t', ..])
+        // Fluent Bit pads its levels on the left.
+        ([.., b'[', b' '], [b']', ..])
+        | ([.., b'\t'], [b'\t', ..])
         | ([.., b'|'], [b'|', ..])
         | ([.., b'<'], [b'>', ..])
         | (_, [b'\x1b', ..]) => Some(Marker::Delimited),

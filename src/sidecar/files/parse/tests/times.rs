@@ -71,6 +71,11 @@ fn usual_and_custom_formats_are_read_in_the_zone_that_they_state() {
         ("%F %T MEZ", "2026-12-23 11:00:00 MEZ x", 0),
         ("%F %T %z", "2026-12-23 12:00:00 +0200 x", 0),
         ("%s", "1798020000 x", 0),
+        ("%s%.f", "pid=42 msg=audit(1798020000.123:7): x", 123),
+        ("%F %T,%f", "2026-12-23 11:00:00,5 x", 500),
+        ("%F %T,%f %z", "2026-12-23 12:00:00,250000 +0200 x", 250),
+        ("%F %T:%f", "2026-12-23 11:00:00:007 x", 7),
+        ("%d.%m.%Y %T", "host:web time:23.12.2026 11:00:00 x", 0),
     ] {
         assert_eq!(time_of(format, text), Some(nanos(TIME) + millis * 1_000_000), "{text}");
     }
@@ -100,6 +105,7 @@ fn an_uncertain_time_is_counted_and_not_used() {
         ("auto", "expires=2017-07-21T02:40:00Z"),
         ("auto", "10:00:00 INFO 2017-07-21T02:40:00Z"),
         ("auto", r#"{"time":12.5}"#),
+        ("%s", "sold 3 items"),
         ("%F %T %Z", "2026-12-23 10:00:00 PST"),
         ("%F %T %Z", "2026-12-23 10:00:00 XYZ"),
         ("%F %T", "2026-12-23 10:00:00 PST 2020-01-01 00:00:00"),
