@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::{Shutdown, TcpListener, TcpStream, UdpSocket};
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::os::unix::net::UnixDatagram;
 
 use crate::Host;
@@ -127,4 +127,51 @@ fn each_listener_has_its_own_zone_or_uses_the_time_of_arrival() {
     let counter = page.lines().find(|line| line.starts_with("logdrive_syslog_unparsed_timestamps"));
     assert!(counter.unwrap().ends_with(" 1"), "{page}");
     host.stop();
+}
+
+/// A version 2 header for a TCP connection from 192.0.2.8.
+const PROXY_V2: &[u8] = b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c\xc0\0\x02\x08\x7f\0\0\x01\0\x01\0\x02";
+const PROXY_V1: &[u8] = b"PROXY TCP4 192.0.2.7 127.0.0.1 1 2\r\n";
+
+/// Sends `parts` on one connection. Returns whether the sidecar confirmed them by a clean close.
+fn send(address: SocketAddr, parts: &[&[u8]]) -> bool {
+    let mut stream = TcpStream::connect(address).unwrap();
+    stream.set_nodelay(true).unwrap();
+    parts.iter().all(|part| stream.write_all(part).is_ok())
+        && stream.shutdown(Shutdown::Write).is_ok()
+        && matches!(stream.read(&mut [0]), Ok(0))
+}
+
+#[test]
+fn the_proxy_protocol_names_the_sender_if_it_is_enabled() {
+    let (mut host, address, metrics) = Host::with_listener("syslog", "proxy_protocol = true");
+    assert!(send(address, &[&[PROXY_V1, b"<14>first\n"].concat()]));
+    assert!(send(address, &[&PROXY_V2[..5], &PROXY_V2[5..], b"<14>second\n"]));
+    let datagram = [PROXY_V2, b"<14>third"].concat();
+    UdpSocket::bind((address.ip(), 0)).unwrap().send_to(&datagram, address).unwrap();
+    assert!(!send(address, &[b"<14>no header\n"]));
+    for (text, sender) in [("first", "192.0.2.7"), ("second", "192.0.2.8"), ("third", "192.0.2.8")]
+    {
+        let attributes = &host.record(text)["attributes"];
+        assert_eq!([&attributes["peer"], &attributes["host"]], [sender; 2]);
+    }
+    assert_eq!(metrics.sum("malformed"), 1);
+    host.stop();
+    assert_eq!(host.records().len(), 3);
+}
+
+#[test]
+fn an_unexpected_proxy_header_is_removed_and_named_in_a_warning() {
+    let (mut host, address) = (Host::new(), reserved_address());
+    let log = host.env.file("sidecar.log");
+    let mut command = host.command(&["--syslog", &address.to_string()]);
+    host.sidecar = Some(command.stderr(fs::File::create(&log).unwrap()).spawn().unwrap());
+    wait::until("it listens", || TcpStream::connect(address).is_ok());
+    assert!(send(address, &[&[PROXY_V1, b"<14>first\n"].concat()]));
+    assert!(send(address, &[&[PROXY_V2, b"<14>second\n"].concat()]));
+    assert!(send(address, &[b"PROXY is down\n"]));
+    assert_eq!(host.texts(3), ["first", "second", "PROXY is down"]);
+    assert!(host.record("first")["attributes"]["peer"].as_str().unwrap().starts_with("127."));
+    host.stop();
+    assert!(fs::read_to_string(log).unwrap().contains("set `proxy_protocol = true`"));
 }

@@ -79,6 +79,8 @@ pub(crate) struct Listen {
     token_file: Option<PathBuf>,
     /// Whether a syslog record's text includes the header.
     pub(super) raw: bool,
+    /// Whether each syslog connection starts with a PROXY protocol header.
+    pub(super) proxy_protocol: bool,
     socket_mode: Option<String>,
     timestamp: Option<Timestamp>,
     timezone: Option<String>,
@@ -110,6 +112,7 @@ impl Listen {
             (Protocol::Otlp, _) => "HTTP, gRPC",
             (Protocol::Http, _) => "HTTP",
         }];
+        features.extend(self.proxy_protocol.then_some("PROXY protocol"));
         features.extend(has_tls.then_some("TLS"));
         features.extend(self.tls_client_ca.as_ref().map(|_| "client certificate required"));
         features.extend(self.token_file.as_ref().map(|_| "token required"));
@@ -133,6 +136,10 @@ impl Listen {
             (
                 !is_syslog && (self.timestamp.is_some() || self.timezone.is_some()),
                 "`timestamp` and `timezone` apply only to [[syslog]]",
+            ),
+            (
+                self.proxy_protocol && (!is_syslog || is_unix),
+                "`proxy_protocol` applies only to [[syslog]] on IP:PORT",
             ),
             (!is_unix && self.socket_mode.is_some(), "`socket_mode` applies only to unix:PATH"),
         ];

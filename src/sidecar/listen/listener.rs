@@ -22,7 +22,7 @@ use crate::sys::mutex::Mutex;
 
 /// The first bytes of a TLS handshake.
 pub(super) const TLS_RECORD: [u8; 2] = [0x16, 0x03];
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// At shutdown, a socket that is silent for this long counts as drained.
 const SHUTDOWN_QUIET: Duration = Duration::from_millis(50);
 

@@ -158,8 +158,14 @@ impl Server {
 
 /// Serves one accepted connection with the listener's protocol.
 async fn serve(listener: Arc<Listener>, mut socket: TcpStream, peer: SocketAddr) {
-    let peer = peer.ip().to_canonical();
+    let mut peer = peer.ip().to_canonical();
     // The large futures are boxed to keep thousands of plain syslog connections small.
+    if listener.config.protocol == Protocol::Syslog {
+        match Box::pin(syslog::proxy::accept(&mut socket, peer, &listener)).await {
+            Some(sender) => peer = sender,
+            None => return,
+        }
+    }
     let Some(mut stream) = Box::pin(listener.handshake(&mut socket, peer)).await else { return };
     if listener.config.protocol != Protocol::Syslog {
         return Box::pin(http::serve(&mut *stream, peer, &listener)).await;

@@ -11,8 +11,8 @@ use socket2::SockRef;
 use tokio::net::{UdpSocket, UnixDatagram};
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::Encoder;
 use super::framing::Frame;
+use super::{Encoder, proxy};
 use crate::primitives::loss::DropReason;
 use crate::sidecar::admission::{InputKind, Records};
 use crate::sidecar::listen::listener::Listener;
@@ -113,6 +113,9 @@ fn admit(bytes: &[u8], peer: Option<IpAddr>, listener: &Listener) {
             "a datagram exceeds 1 MiB; use TCP",
         );
     }
+    let unwrapped = peer.map(|peer| proxy::unwrap_datagram(bytes, peer, listener));
+    let peer = unwrapped.map(|(sender, _)| sender);
+    let bytes = unwrapped.map_or(bytes, |(_, message)| message);
     let (mut encoder, mut records) = (Encoder::new(listener, peer), Records::default());
     encoder.encode(Frame { bytes, is_first: true, is_last: true }, &mut records);
     listener.source.push(records, InputKind::Datagram(encoder.severity));

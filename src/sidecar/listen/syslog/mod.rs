@@ -5,6 +5,7 @@
 mod datagram;
 pub(crate) mod framing;
 pub(crate) mod header;
+pub(super) mod proxy;
 mod relp;
 mod stream;
 
