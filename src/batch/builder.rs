@@ -5,7 +5,9 @@
 //! size (`record.bytes_max`) and seal the batch before it exceeds `RECORDS_BYTES_MAX_HARD`.
 //!
 //! Records are contiguous, with offset deltas from 0 to n-1. The first one has the identity header,
-//! which `push` reserves and `seal` fills in.
+//! which `push` reserves and `seal` fills in, and then the origin header, if there is one.
+
+use std::sync::Arc;
 
 use thiserror::Error;
 
@@ -13,6 +15,7 @@ pub use crate::batch::RecordHeader;
 use crate::batch::codec::{Codec, CompressError, Compressor, Hint};
 use crate::batch::format::{HEADER_BYTES, Header, LENGTH_OVERHEAD_BYTES};
 use crate::batch::identity::{IDENTITY_BYTES, IDENTITY_NAME};
+use crate::batch::origin::ORIGIN_NAME;
 use crate::batch::reader::RecordProblem;
 use crate::batch::{RECORDS_BYTES_MAX_HARD, identity, reader, varint};
 use crate::primitives::checksum;
@@ -112,6 +115,8 @@ pub struct Builder {
     /// The offset in `records` of the value of the first record's `logdrive.id` header. `push`
     /// reserves that space and `seal` fills it in.
     identity_at: usize,
+    /// The value of the `logdrive.origin` header that the first record of each batch gets.
+    origin: Option<Arc<[u8]>>,
 }
 
 /// The number of headers, and their encoding.
@@ -134,6 +139,16 @@ impl Builder {
     /// Creates a builder with an initial capacity of `raw_bytes`.
     pub fn with_capacity(raw_bytes: usize) -> Self {
         Self { records: Vec::with_capacity(raw_bytes), ..Self::default() }
+    }
+
+    /// Sets the value of the `logdrive.origin` header for the batches that start from now on.
+    pub(crate) fn set_origin(&mut self, origin: Option<Arc<[u8]>>) {
+        self.origin = origin;
+    }
+
+    /// Removes all records and frees the memory.
+    pub(crate) fn release(&mut self) {
+        *self = Self { origin: self.origin.take(), ..Self::default() };
     }
 
     /// Returns the uncompressed size in bytes of the records appended so far.
@@ -405,6 +420,10 @@ impl Builder {
         if with_identity {
             header_count += 1;
             headers_bytes += IDENTITY_HEADER_BYTES;
+            if let Some(origin) = &self.origin {
+                header_count += 1;
+                headers_bytes += nullable_bytes(Some(ORIGIN_NAME)) + nullable_bytes(Some(origin));
+            }
         }
         for (name, value) in record.headers.clone() {
             header_count += 1;
@@ -442,15 +461,25 @@ impl Builder {
         self.record_count += 1;
         varint::append(&mut self.records, header_count);
         if with_identity {
-            append_nullable(&mut self.records, Some(IDENTITY_NAME));
-            append_nullable(&mut self.records, Some(&[0; IDENTITY_BYTES]));
-            self.identity_at = self.records.len() - IDENTITY_BYTES;
+            self.append_batch_headers();
         }
         for (name, value) in record.headers.clone() {
             append_nullable(&mut self.records, Some(name));
             append_nullable(&mut self.records, value);
         }
         self.records.extend_from_slice(common_bytes);
+    }
+
+    /// Appends the headers that only the first record of a batch has.
+    #[inline(never)]
+    fn append_batch_headers(&mut self) {
+        append_nullable(&mut self.records, Some(IDENTITY_NAME));
+        append_nullable(&mut self.records, Some(&[0; IDENTITY_BYTES]));
+        self.identity_at = self.records.len() - IDENTITY_BYTES;
+        if let Some(origin) = &self.origin {
+            append_nullable(&mut self.records, Some(ORIGIN_NAME));
+            append_nullable(&mut self.records, Some(origin));
+        }
     }
 
     /// Appends `bytes[..count]`. It copies all of `bytes` and then truncates: callers pass a slice

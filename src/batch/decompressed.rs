@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use crate::batch::identity::{self, IDENTITY_NAME};
+use crate::batch::origin::{ORIGIN_NAME, Origin};
 use crate::batch::part::{Rewrite, SplitBatch, SplitError, TIME_BEFORE_NAME};
 use crate::batch::reader::{self, RecordProblem};
 use crate::batch::{
@@ -112,6 +113,18 @@ impl DecompressedBatch {
             .map_err(|problem| RecordError { index, problem })
     }
 
+    /// Returns the entry of `runs` that covers the record at `index`.
+    fn run_of(&self, index: u32) -> Option<(u32, BatchIdentity)> {
+        let run = self.runs.partition_point(|(first, _)| *first <= index).checked_sub(1)?;
+        Some(self.runs[run])
+    }
+
+    /// Returns the origin of the run that covers the record at `index`.
+    fn origin_of(&self, index: u32) -> Option<Origin<'_>> {
+        let (first, _) = self.run_of(index)?;
+        Origin::of(&self.record(first).ok()?)
+    }
+
     /// Returns the `logdrive.id` value for a copy of the records whose indices are in `part`, or
     /// `None` if the batch has no valid `logdrive.id` headers.
     ///
@@ -119,8 +132,7 @@ impl DecompressedBatch {
     /// The result covers `part` only up to the end of the run in which it starts. The `bool` says
     /// whether `part` starts with the first record of that run, which carries the header.
     fn identity_of(&self, part: Range<u32>) -> Option<(BatchIdentity, bool)> {
-        let run = self.runs.partition_point(|(first, _)| *first <= part.start).checked_sub(1)?;
-        let (first, run) = self.runs[run];
+        let (first, run) = self.run_of(part.start)?;
         let first_record = run.first_record.wrapping_add(u64::from(part.start - first));
         let record_count = part.end.min(first + run.record_count) - part.start;
         Some((BatchIdentity { first_record, record_count, ..run }, first == part.start))
@@ -167,7 +179,8 @@ impl DecompressedBatch {
 
     /// Appends the record at `index` to the builder `to`, changed as `rewrite` says. If `identity`
     /// is given, it becomes the record's first header, `logdrive.id`. Its `bool` is `true` if the
-    /// record already has such a header, which is then replaced.
+    /// record already has such a header, which is then replaced. Otherwise the record also gets the
+    /// origin of its run.
     fn rewrite(
         &self,
         to: &mut Builder,
@@ -180,9 +193,14 @@ impl DecompressedBatch {
         let before = (timestamp_ms != record.timestamp_ms).then(|| record.timestamp_ms.to_string());
         let before = before.as_ref().map(|text| (TIME_BEFORE_NAME, Some(text.as_bytes())));
         let own = record.headers().skip(identity.map_or(0, |(_, has_own)| usize::from(has_own)));
+        let origin = match identity {
+            Some((_, false)) => self.origin_of(index).map(|origin| (ORIGIN_NAME, Some(origin.0))),
+            Some((_, true)) | None => None,
+        };
         let identity = identity.map(|(identity, _)| identity::encode(&identity));
         let identity = identity.as_ref().map(|value| (IDENTITY_NAME, Some(&value[..])));
-        let headers = identity.into_iter().chain(own).chain(before).chain(rewrite.note);
+        let headers =
+            identity.into_iter().chain(origin).chain(own).chain(before).chain(rewrite.note);
         to.push_as_is(&Record { timestamp_ms, key: record.key, value: record.value, headers });
         Ok(())
     }

@@ -207,7 +207,8 @@ impl Header {
         total.saturating_sub(HEADER_BYTES)
     }
 
-    fn check(&self) -> Result<(), HeaderError> {
+    /// Validates the fields, as [`Header::decode`] does.
+    pub(crate) fn check(&self) -> Result<(), HeaderError> {
         let Header { batch_length, record_count, last_offset_delta, producer_id, .. } = *self;
         let header_length = HEADER_BYTES - LENGTH_OVERHEAD_BYTES;
         if !usize::try_from(batch_length).is_ok_and(|length| length >= header_length) {

@@ -26,6 +26,7 @@ mod decompressed;
 pub mod format;
 pub mod identity;
 pub(crate) mod merge;
+pub(crate) mod origin;
 mod part;
 pub mod reader;
 pub mod split;

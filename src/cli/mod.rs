@@ -14,6 +14,7 @@ mod json;
 mod metrics;
 mod option_file;
 mod plain_text;
+mod printer;
 mod processes;
 mod progress;
 mod prometheus;

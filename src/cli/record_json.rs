@@ -8,6 +8,7 @@ use serde::Serialize;
 
 use crate::batch::RecordView;
 use crate::batch::identity::IDENTITY_NAME;
+use crate::batch::origin::{ORIGIN_NAME, Origin};
 use crate::inspect::records::CataloguedRecord;
 use crate::inspect::survey;
 use crate::inspect::survey::Owner;
@@ -27,6 +28,10 @@ struct Record<'a> {
     timestamp: i64,
     #[serde(flatten)]
     identity: Option<RecordIdentity>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    host: Option<Cow<'a, str>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    name: Option<Cow<'a, str>>,
     key: Option<Bytes<'a>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     severity: Option<Option<Bytes<'a>>>,
@@ -90,7 +95,11 @@ impl<'a> Bytes<'a> {
 }
 
 /// Writes the object and a newline.
-pub(crate) fn write(out: impl Write, found: &CataloguedRecord<'_>) -> io::Result<()> {
+pub(crate) fn write(
+    out: impl Write,
+    found: &CataloguedRecord<'_>,
+    origin: Option<Origin<'_>>,
+) -> io::Result<()> {
     let CataloguedRecord { file, entry, number, offset, view } = found;
     let identity = match entry.owner {
         Owner::Ours { instance, first_record } => Some(RecordIdentity {
@@ -112,6 +121,8 @@ pub(crate) fn write(out: impl Write, found: &CataloguedRecord<'_>) -> io::Result
         offset: *offset,
         timestamp: view.timestamp_ms,
         identity,
+        host: origin.map(|origin| String::from_utf8_lossy(origin.host())),
+        name: origin.map(|origin| String::from_utf8_lossy(origin.name())),
         key: view.key.map(Bytes::new),
         severity: severity.map(|(_, value)| value.map(Bytes::new)),
         attributes: attributes(view),
@@ -128,8 +139,13 @@ fn attributes<'a>(record: &RecordView<'a>) -> Vec<Attribute<'a>> {
     // name.
     let severity = record.headers().position(|(name, _)| name == SEVERITY_NAME);
     let headers = record.headers().enumerate().filter(|(place, _)| Some(*place) != severity);
-    let special =
-        [IDENTITY_NAME, survey::LOSS_NAME, TYPES_HEADER.as_bytes(), RESOURCE_NAME.as_bytes()];
+    let special = [
+        IDENTITY_NAME,
+        ORIGIN_NAME,
+        survey::LOSS_NAME,
+        TYPES_HEADER.as_bytes(),
+        RESOURCE_NAME.as_bytes(),
+    ];
     let attributes = headers.map(|(_, it)| it).filter(|(name, _)| !special.contains(name));
     let mut names = UniqueNames::default();
     attributes

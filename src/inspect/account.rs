@@ -366,8 +366,9 @@ impl Builder {
         for file in snapshot::take(dirs, None)? {
             let known = positions.remove(&file.source.path);
             let known = known.filter(|(earlier, position)| file.continues(earlier, *position));
+            let has_changed = known.as_ref().is_none_or(|(earlier, _)| !file.is_unchanged(earlier));
             let mut position = known.map_or(0, |(_, position)| position);
-            if position < file.bytes {
+            if has_changed || position < file.bytes {
                 file.walk(position, |found| {
                     if let Found::Batch(batch) = found {
                         (position, has_grown) = (batch.end(), true);

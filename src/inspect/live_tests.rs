@@ -1,5 +1,6 @@
-//! Tests the readers against simulated receivers, which write, restart, rotate and delete files
-//! between any two steps of a reader. tests/cli/live_readers.rs does the same with real processes.
+//! Tests the readers against simulated receivers, which write, restart, rotate, compress and
+//! delete files between any two steps of a reader. tests/cli/live_readers.rs does the same with
+//! real processes.
 
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
@@ -10,12 +11,14 @@ use std::path::{Path, PathBuf};
 
 use proptest::prelude::*;
 
+use crate::batch::origin::Origin;
 use crate::batch::{self, Builder, Codec, Compressor, Record};
 use crate::inspect::account::Account;
 use crate::inspect::catalogue::Catalogue;
 use crate::inspect::records::{self, CataloguedRecord, ReadError};
 use crate::inspect::snapshot;
 use crate::inspect::timeline::Timeline;
+use crate::log_files::compress::{Outcome, compress};
 use crate::log_files::{Deleted, Found, SegmentReader, layout};
 use crate::primitives::ids::{BatchIdentity, InstanceId};
 
@@ -94,6 +97,12 @@ impl Partition {
         }
     }
 
+    fn compress(&self) {
+        for (path, _) in self.segments.iter().rev().skip(1) {
+            assert_eq!(compress(path, || true).unwrap(), Outcome::Compressed);
+        }
+    }
+
     /// Deletes the oldest segment unless it is active, and returns its records.
     fn expire(&mut self) -> Vec<u64> {
         if self.segments.len() == 1 {
@@ -135,7 +144,7 @@ impl Receivers {
     fn work(&mut self) {
         for _ in 0..self.random.usize(..6) {
             let partition = &mut self.partitions[self.random.usize(..4)];
-            match self.random.usize(..10) {
+            match self.random.usize(..11) {
                 0 => partition.rotate(),
                 1 => self.deleted.extend(partition.expire()),
                 2 => {
@@ -144,6 +153,7 @@ impl Receivers {
                     }
                 }
                 3 | 4 => partition.finish(),
+                5 => partition.compress(),
                 _ => {
                     let first = self.logged;
                     self.logged += self.random.u64(1..20);
@@ -175,7 +185,7 @@ impl Receivers {
 }
 
 fn read_step(timeline: &mut Timeline, printed: &mut Vec<u64>) -> bool {
-    let print = |record: &CataloguedRecord<'_>| {
+    let print = |record: &CataloguedRecord<'_>, _: Option<Origin<'_>>| {
         printed.push(number(record));
         Ok::<_, ReadError>(())
     };
@@ -189,7 +199,7 @@ proptest! {
     fn cat_prints_what_was_stored_and_follow_prints_the_rest(seed: u64) {
         let (mut receivers, mut printed) = (Receivers::new(seed), Vec::new());
         let (owed, deleted_before) = (receivers.stored(), receivers.deleted.clone());
-        let mut timeline = Timeline::of(&receivers.dirs, None).unwrap();
+        let mut timeline = Timeline::of(&receivers.dirs, None, None).unwrap();
         receivers.work();
         while read_step(&mut timeline, &mut printed) {
             receivers.work();
@@ -218,7 +228,7 @@ proptest! {
         let (owed, files) = (receivers.stored(), snapshot::take(&receivers.dirs, None).unwrap());
         receivers.work();
         let (catalogue, has_skipped) = Catalogue::of_snapshot(&files).unwrap();
-        let print = |record: &CataloguedRecord<'_>| {
+        let print = |record: &CataloguedRecord<'_>, _: Option<Origin<'_>>| {
             printed.push(number(record));
             receivers.work();
             Ok::<_, ReadError>(())
@@ -250,7 +260,7 @@ fn one_partition(root: &Path) -> ([PathBuf; 1], Partition) {
 
 #[test]
 fn batches_appended_while_the_read_ahead_is_full_are_read_after_a_rescan() {
-    const STORED: u64 = 67_000;
+    const STORED: u64 = 76_000;
     let root = tempfile::tempdir().unwrap();
     let ((dirs, mut partition), mut printed) = (one_partition(root.path()), Vec::new());
     let mut append = |numbers: Range<u64>| {
@@ -258,7 +268,7 @@ fn batches_appended_while_the_read_ahead_is_full_are_read_after_a_rescan() {
         partition.file.write_all(&batches.collect::<Vec<_>>()).unwrap();
     };
     append(0..STORED);
-    let mut timeline = Timeline::of(&dirs, None).unwrap();
+    let mut timeline = Timeline::of(&dirs, None, None).unwrap();
     while printed.is_empty() {
         assert!(read_step(&mut timeline, &mut printed));
     }
@@ -296,7 +306,7 @@ fn a_time_range_finds_records_that_are_older_than_the_first_of_their_batch() {
     let ((dirs, mut partition), mut printed) = (one_partition(root.path()), Vec::new());
     let batches = [batch(0..2, 0, |at| [900, 100][at as usize]), batch(2..3, 2, |_| 900)];
     partition.file.write_all(&batches.concat()).unwrap();
-    let mut timeline = Timeline::of(&dirs, None).unwrap();
+    let mut timeline = Timeline::of(&dirs, None, None).unwrap();
     timeline.restrict_to(0..=500);
     while read_step(&mut timeline, &mut printed) {}
     assert_eq!(printed, [1, 0]);

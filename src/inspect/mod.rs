@@ -3,7 +3,7 @@
 //! * [`source`] lists the batches in receiver directories, and [`survey`] finds their producers.
 //! * `snapshot` lists files and their lengths, so that live directories can be read.
 //! * [`catalogue`] and [`records`] read records in logging order, without duplicates.
-//! * `timeline` reads them in time order and follows growing files.
+//! * `timeline` searches them, reads them in time order and follows growing files.
 //! * [`account`] checks that no record is missing, and `collisions` that duplicates are equal.
 //! * [`spool`] reports the backlog of a spool.
 //!

@@ -5,10 +5,13 @@
 use std::collections::{HashMap, hash_map};
 use std::path::PathBuf;
 
+use crate::batch;
+use crate::batch::origin::Origin;
 use crate::batch::{DecompressError, RecordError, RecordIter, RecordView};
 use crate::inspect::catalogue::{Catalogue, Entry};
 use crate::inspect::snapshot::ListedFile;
 use crate::inspect::source::{SourceError, SourceFile};
+use crate::inspect::survey::Owner;
 use crate::inspect::{source, survey};
 use crate::log_files::{Found, SegmentReader, StoredBatch};
 
@@ -53,17 +56,25 @@ pub struct CataloguedRecord<'a> {
 /// The error of `visit`, or a [`ReadError`].
 pub fn for_each<E: From<ReadError>>(
     catalogue: &Catalogue,
-    visit: impl FnMut(&CataloguedRecord<'_>) -> Result<(), E>,
+    mut visit: impl FnMut(&CataloguedRecord<'_>) -> Result<(), E>,
+) -> Result<(), E> {
+    for_each_with_origin(catalogue, |record, _origin| visit(record))
+}
+
+/// Like [`for_each`], and also passes the client and host that logged each record, if known.
+pub(crate) fn for_each_with_origin<E: From<ReadError>>(
+    catalogue: &Catalogue,
+    visit: impl FnMut(&CataloguedRecord<'_>, Option<Origin<'_>>) -> Result<(), E>,
 ) -> Result<(), E> {
     for_each_stored(catalogue, |index| open(&catalogue.files[index]), visit).map(drop)
 }
 
-/// Like [`for_each`], but tolerates deleted files. `open` opens the file with the given index in
-/// the catalogue, or returns `None` to skip it. Returns whether any file was skipped.
+/// Like [`for_each_with_origin`], but tolerates deleted files. `open` opens the file with the given
+/// index in the catalogue, or returns `None` to skip it. Returns whether any file was skipped.
 pub(crate) fn for_each_stored<E: From<ReadError>>(
     catalogue: &Catalogue,
     open: impl Fn(usize) -> Result<Option<SegmentReader>, SourceError>,
-    mut visit: impl FnMut(&CataloguedRecord<'_>) -> Result<(), E>,
+    mut visit: impl FnMut(&CataloguedRecord<'_>, Option<Origin<'_>>) -> Result<(), E>,
 ) -> Result<bool, E> {
     let (mut readers, mut has_skipped) = (Readers::default(), false);
     let mut scratch = Vec::new();
@@ -80,17 +91,24 @@ pub(crate) fn for_each_stored<E: From<ReadError>>(
         let records = survey::uncompressed(&batch.header, batch.body, &mut scratch);
         let records = RecordIter::new(&batch.header, records.map_err(ReadError::from)?);
         let (mut views, mut next) = (records.clone(), 0);
+        let mut origin = None;
         for entry in entries {
             if entry.index < next {
                 (views, next) = (records.clone(), 0);
             }
-            let of_entry = views.by_ref().skip((entry.index - next) as usize);
-            for (number, view) in (0u32..).zip(of_entry.take(entry.count as usize)) {
+            let end = entry.index.saturating_add(entry.count);
+            for (index, view) in (next..end).zip(views.by_ref()) {
                 let view = view.map_err(ReadError::from)?;
+                // The record with the origin may be a duplicate, which no entry covers.
+                if batch::identity(&view).is_some() {
+                    origin = Origin::of(&view);
+                }
+                let Some(number) = index.checked_sub(entry.index) else { continue };
+                let origin = origin.filter(|_| entry.owner != Owner::Foreign);
                 let offset = batch.header.base_offset.saturating_add(view.offset_delta.into());
-                visit(&CataloguedRecord { file, entry, number, offset, view })?;
+                visit(&CataloguedRecord { file, entry, number, offset, view }, origin)?;
             }
-            next = entry.index.saturating_add(entry.count);
+            next = end;
         }
     }
     Ok(has_skipped)
@@ -129,6 +147,12 @@ impl Readers {
         position: u64,
     ) -> Result<Option<StoredBatch<'_>>, ReadError> {
         self.read(index, &file.source, position, || file.open())
+    }
+
+    /// Returns whether the batch at `position` of the file with this `index` is in a block of a
+    /// compressed segment that is already decompressed.
+    pub(crate) fn has_decompressed(&self, index: usize, position: u64) -> bool {
+        self.0.get(&index).is_some_and(|reader| reader.has_decompressed(position))
     }
 
     fn read(

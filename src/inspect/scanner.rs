@@ -1,9 +1,9 @@
 //! Scans the batches of several receiver directories in approximate time order, and follows growing
 //! files.
 //!
-//! Each partition is read in stored order. The partition whose last batch is oldest is read next,
-//! so all partitions advance in time together. A rescan finds appended data, new files and
-//! partitions, and files recreated under an old name. One file is open at a time.
+//! Each partition is read in stored order. The partition whose last batches are oldest is read
+//! next, so all partitions advance in time together. A rescan finds appended data, new files and
+//! partitions, and files recreated under an old name. Nothing is decompressed here.
 
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
@@ -14,12 +14,27 @@ use std::time::SystemTime;
 use crate::inspect::snapshot::{self, ListedFile};
 use crate::inspect::source;
 use crate::inspect::source::SourceError;
-use crate::log_files::Found;
+use crate::log_files::{Piece, SegmentReader, layout};
 
 /// One call of `Scanner::read` stops after this many bytes or `TURN_BATCHES` batches. Each call
 /// opens a file, so it should read enough to make that cost small.
 const TURN_BYTES: u64 = 1 << 20;
-const TURN_BATCHES: u32 = 256;
+const TURN_BATCHES: usize = 256;
+/// The fewest batches by which a partition's time is judged. Their median is used, because a
+/// partition would wait for all others after one record from the future.
+const TURN_BATCHES_MIN: usize = 3;
+/// The maximum number of compressed segments that stay open between two turns. Their readers know
+/// where the blocks are. Other files are closed, so that retention can free their space.
+const OPEN_FILES_MAX: usize = 64;
+
+/// Consecutive pieces of one file.
+pub(crate) struct Turn {
+    /// The index of the file in `Scanner::files`.
+    pub file: usize,
+    pub pieces: Vec<Piece>,
+    /// The time up to which every partition had been read before, in Unix milliseconds.
+    pub time: i64,
+}
 
 /// A listed file and the read position in it.
 pub(crate) struct ScannedFile {
@@ -30,6 +45,8 @@ pub(crate) struct ScannedFile {
     /// same when the directories are listed again.
     pub partition: usize,
     position: u64,
+    /// Whether all that was listed of the file has been read or skipped.
+    is_finished: bool,
     /// The Kafka offset after the last record that was read from the file, or `None` if the rest of
     /// the file was skipped.
     next_offset: Option<u64>,
@@ -38,6 +55,18 @@ pub(crate) struct ScannedFile {
 impl ScannedFile {
     fn dir(&self) -> Option<&Path> {
         self.listed.source.path.parent()
+    }
+
+    fn advance_past(&mut self, piece: &Piece) {
+        self.position = piece.end();
+        match piece {
+            Piece::Batch { header, .. } => {
+                let end = header.base_offset.saturating_add(header.record_count.into());
+                self.next_offset = end.try_into().ok();
+            }
+            Piece::Block { block, .. } => self.next_offset = Some(block.header.next_offset),
+            Piece::Damaged(_) | Piece::Torn(_) => {}
+        }
     }
 }
 
@@ -52,6 +81,8 @@ pub(crate) struct Scanner {
     turns: BinaryHeap<Reverse<(i64, usize)>>,
     /// Maps topic names and partition directory names to the IDs that `ScannedFile` uses for them.
     numbers: HashMap<String, usize>,
+    /// The open compressed segments, by their index in `files`.
+    readers: HashMap<usize, SegmentReader>,
     /// Whether records were deleted before they were read.
     has_skipped: bool,
 }
@@ -70,6 +101,7 @@ impl Scanner {
             files: Vec::new(),
             turns: BinaryHeap::new(),
             numbers: HashMap::new(),
+            readers: HashMap::new(),
             has_skipped: false,
         };
         scanner.list(snapshot::take(dirs, topic)?);
@@ -81,11 +113,17 @@ impl Scanner {
         &self.files
     }
 
-    /// Skips the files that were last modified before `time`.
+    /// Skips the files that were last modified before `time`, except those with records from the
+    /// future.
     pub(crate) fn skip_older(&mut self, time: SystemTime) {
         for file in &mut self.files {
-            if file.listed.modified.is_some_and(|modified| modified < time) {
-                (file.position, file.next_offset) = (file.listed.bytes, None);
+            if !file.is_finished
+                && file.listed.modified.is_some_and(|modified| modified < time)
+                && !layout::ahead_path(&file.listed.source.path).exists()
+            {
+                file.position = file.listed.bytes;
+                file.is_finished = true;
+                file.next_offset = None;
             }
         }
     }
@@ -98,7 +136,7 @@ impl Scanner {
     /// Returns the bytes read so far and the total size of the latest listing.
     pub(crate) fn progress(&self) -> (u64, u64) {
         let sum = |bytes: fn(&ScannedFile) -> u64| self.files.iter().map(bytes).sum();
-        (sum(|file| file.position), sum(|file| file.listed.bytes))
+        (sum(|file| file.position.min(file.listed.bytes)), sum(|file| file.listed.bytes))
     }
 
     /// Lists the directories again. A missing directory is ignored, since it may reappear.
@@ -119,6 +157,7 @@ impl Scanner {
     }
 
     fn list(&mut self, found: Vec<ListedFile>) {
+        self.readers.clear();
         let earlier = std::mem::take(&mut self.files);
         let known: HashMap<_, _> = earlier.iter().map(|it| (&it.listed.source.path, it)).collect();
         let read_until: HashMap<_, _> =
@@ -128,9 +167,11 @@ impl Scanner {
             let known = known.filter(|known| listed.continues(&known.listed, known.position));
             let (position, next_offset) =
                 known.map_or((0, listed.base_offset()), |it| (it.position, it.next_offset));
+            let is_finished =
+                known.is_some_and(|it| it.is_finished && listed.is_unchanged(&it.listed));
             let topic = self.number(&listed.source.partition.topic);
             let partition = self.number(&listed.source.partition.directory_name());
-            let file = ScannedFile { listed, topic, partition, position, next_offset };
+            let file = ScannedFile { listed, topic, partition, position, is_finished, next_offset };
             // Records can be both written and deleted between two listings.
             let is_first = self.files.last().is_none_or(|before| before.dir() != file.dir());
             if is_first && let Some(Some(offset)) = read_until.get(&file.dir()) {
@@ -156,65 +197,100 @@ impl Scanner {
         dir(at) == dir(at + 1)
     }
 
-    /// Returns the timestamp, in Unix milliseconds, up to which every partition has been read.
-    /// Returns `None` if all listed data has been read.
-    pub(crate) fn time(&self) -> Option<i64> {
-        self.turns.peek().map(|Reverse((time, _))| *time)
-    }
-
-    /// Reads up to about `TURN_BYTES` from the partition that is furthest behind in time. Calls
-    /// `visit` for each batch or damaged range, with the file that contains it and that file's
-    /// index in `files`.
+    /// Reads about `TURN_BYTES` from the partition that is furthest behind in time. Returns `None`
+    /// if all listed data has been read.
     ///
     /// # Errors
     ///
     /// When a file cannot be read.
-    pub(crate) fn read(
+    pub(crate) fn read(&mut self) -> Result<Option<Turn>, SourceError> {
+        while let Some(Reverse((time, at))) = self.turns.pop() {
+            // There may be thousands of partitions, so read little of each at first.
+            let batches_max = if time == i64::MIN { TURN_BATCHES_MIN } else { TURN_BATCHES };
+            let mut pieces = Vec::new();
+            let has_more = self.read_pieces(at, batches_max, &mut pieces)?;
+            let reached = median_time(&pieces).map_or(time, |median| median.max(time));
+            if has_more {
+                self.turns.push(Reverse((reached, at)));
+            } else if self.has_next_segment(at) {
+                self.turns.push(Reverse((reached, at + 1)));
+            }
+            if !pieces.is_empty() {
+                return Ok(Some(Turn { file: at, pieces, time }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Reads one turn's `pieces` of the file at index `at`. Returns whether it may have more.
+    fn read_pieces(
         &mut self,
-        mut visit: impl FnMut(usize, &ScannedFile, &Found<'_>),
-    ) -> Result<(), SourceError> {
-        let Some(Reverse((mut time, at))) = self.turns.pop() else { return Ok(()) };
+        at: usize,
+        batches_max: usize,
+        pieces: &mut Vec<Piece>,
+    ) -> Result<bool, SourceError> {
+        let Some(mut reader) = self.reader_of(at)? else { return Ok(false) };
         let has_next_segment = self.has_next_segment(at);
         let file = &mut self.files[at];
-        // There may be thousands of partitions, so read only one batch of each at first.
-        let mut batches = if time == i64::MIN { 1 } else { TURN_BATCHES };
         let turn_ends = file.position + TURN_BYTES;
-        let has_unread = file.position < file.listed.bytes;
-        let mut reader = if has_unread { file.listed.open()? } else { None };
-        match &mut reader {
-            Some(reader) => {
-                reader.seek(file.position).map_err(source::error_at(&file.listed.source.path))?;
+        loop {
+            let piece = reader.next_piece().map_err(source::error_at(&file.listed.source.path))?;
+            let Some(piece) = piece else {
+                file.is_finished = true;
+                return Ok(false);
+            };
+            // The receiver may still be writing the rest of this batch.
+            if matches!(piece, Piece::Torn(_)) && !has_next_segment {
+                return Ok(false);
             }
-            None if has_unread => (self.has_skipped, file.next_offset) = (true, None),
-            None => {}
-        }
-        while let Some(reader) = &mut reader {
-            let found = reader.next_found().map_err(source::error_at(&file.listed.source.path))?;
-            let Some(found) = found else { break };
-            match &found {
-                Found::Batch(batch) => {
-                    file.position = batch.end();
-                    let count = batch.header.record_count.into();
-                    file.next_offset =
-                        batch.header.base_offset.saturating_add(count).try_into().ok();
-                    time = time.max(batch.header.max_timestamp);
+            file.advance_past(&piece);
+            pieces.push(piece);
+            if reader.ends_before(file.position) {
+                file.is_finished = true;
+                return Ok(false);
+            }
+            if reader.is_compressed() {
+                if self.readers.len() < OPEN_FILES_MAX {
+                    self.readers.insert(at, reader);
                 }
-                // The receiver may still be writing the rest of this batch.
-                Found::Torn { .. } if !has_next_segment => return Ok(()),
-                Found::Damaged { position, bytes } | Found::Torn { position, bytes } => {
-                    file.position = position + bytes;
-                }
+                return Ok(true);
             }
-            visit(at, file, &found);
-            batches -= 1;
-            if batches == 0 || file.position >= turn_ends {
-                self.turns.push(Reverse((time, at)));
-                return Ok(());
+            let is_long = file.position >= turn_ends && pieces.len() >= TURN_BATCHES_MIN;
+            if is_long || pieces.len() >= batches_max {
+                return Ok(true);
             }
         }
-        if has_next_segment {
-            self.turns.push(Reverse((time, at + 1)));
-        }
-        Ok(())
     }
+
+    /// Returns a reader at the unread part of the file at index `at`, or `None` if there is none.
+    fn reader_of(&mut self, at: usize) -> Result<Option<SegmentReader>, SourceError> {
+        if let Some(reader) = self.readers.remove(&at) {
+            return Ok(Some(reader));
+        }
+        let file = &mut self.files[at];
+        if file.is_finished || file.listed.bytes == 0 {
+            return Ok(None);
+        }
+        let Some(mut reader) = file.listed.open()? else {
+            self.has_skipped = true;
+            file.next_offset = None;
+            return Ok(None);
+        };
+        reader.seek(file.position).map_err(source::error_at(&file.listed.source.path))?;
+        Ok(Some(reader))
+    }
+}
+
+/// Returns the typical time of the batches in `pieces`, or `None` if they are too few to tell.
+fn median_time(pieces: &[Piece]) -> Option<i64> {
+    let mut times = Vec::new();
+    for piece in pieces {
+        match piece {
+            Piece::Batch { header, .. } => times.push(header.base_timestamp),
+            Piece::Block { block, .. } => return Some(block.header.median_ms),
+            Piece::Damaged(_) | Piece::Torn(_) => {}
+        }
+    }
+    times.sort_unstable();
+    (times.len() >= TURN_BATCHES_MIN).then(|| times[times.len() / 2])
 }

@@ -59,13 +59,17 @@ impl FileId {
 
 impl ListedFile {
     /// Opens a reader that ignores the batches appended since the file was listed. Returns `None`
-    /// if the file has been deleted or replaced.
+    /// if the file has been deleted, or replaced by another than its compressed form.
     pub(crate) fn open(&self) -> Result<Option<SegmentReader>, SourceError> {
         let open = || -> io::Result<_> {
             let (mut reader, metadata) = SegmentReader::open_with_metadata(&self.source.path)?;
-            reader.stop_at(self.bytes);
+            // `bytes` is a position in the segment unless it is the size of its compressed form.
+            if !reader.is_compressed() || metadata.len() != self.bytes {
+                reader.stop_at(self.bytes);
+            }
             // Inodes are not compared, because some FUSE file systems renumber files at any time.
-            Ok((FileId::of(&metadata).created == self.id.created).then_some(reader))
+            let is_same = FileId::of(&metadata).created == self.id.created;
+            Ok((is_same || reader.replaces(self.id.created)).then_some(reader))
         };
         let reader = layout::unless_deleted(open()).map_err(source::error_at(&self.source.path))?;
         Ok(reader.flatten())
@@ -87,9 +91,19 @@ impl ListedFile {
         Ok(true)
     }
 
-    /// Returns whether this is the same file as `earlier` and is at least `position` bytes long.
+    /// Returns whether this is the same file as `earlier`, with the same length.
+    pub(crate) fn is_unchanged(&self, earlier: &Self) -> bool {
+        self.id == earlier.id && self.bytes == earlier.bytes
+    }
+
+    /// Returns whether a reader that has read `earlier` up to `position` can continue there: this
+    /// is the same file and was not truncated, or it is its compressed form.
     pub(crate) fn continues(&self, earlier: &Self, position: u64) -> bool {
-        self.id == earlier.id && position <= self.bytes
+        if self.id == earlier.id {
+            return self.bytes == earlier.bytes || position <= self.bytes;
+        }
+        let reader = SegmentReader::open(&self.source.path);
+        reader.is_ok_and(|reader| reader.replaces(earlier.id.created))
     }
 
     /// The offset of the file's first record.

@@ -5,6 +5,7 @@
 //! Records that no identity header covers are *foreign*: another Kafka producer wrote them.
 
 use crate::batch;
+use crate::batch::origin::Origin;
 use crate::batch::{Codec, DecompressError, Header, RecordError, RecordIter, RecordView};
 use crate::primitives::ids::InstanceId;
 use crate::primitives::loss;
@@ -105,24 +106,56 @@ pub(super) fn visit(
     mut visitor: impl FnMut(&RecordView<'_>, InstanceId, u64),
 ) -> Result<Survey, SurveyError> {
     let records = uncompressed(header, body, scratch)?;
+    let mut reported = Vec::new();
+    let survey = walk(header, records, |record| {
+        if let Owner::Ours { instance, first_record } = record.run.owner {
+            reported.extend(losses(record.view, instance));
+            visitor(record.view, instance, first_record.saturating_add(record.run.count.into()));
+        }
+    })?;
+    Ok(Survey { losses: reported, ..survey })
+}
+
+/// A record that [`walk`] has reached.
+pub(crate) struct WalkedRecord<'a> {
+    pub view: &'a RecordView<'a>,
+    /// The record as it is encoded in the batch.
+    pub encoded: &'a [u8],
+    /// The client and host that logged it, if its batch says so.
+    pub origin: Option<Origin<'a>>,
+    /// The records of its run that precede it.
+    pub run: Run,
+}
+
+/// Parses the uncompressed `records` of a batch, and calls `visit` with each. The result lists no
+/// losses.
+#[inline]
+pub(super) fn walk(
+    header: &Header,
+    records: &[u8],
+    mut visit: impl FnMut(&WalkedRecord<'_>),
+) -> Result<Survey, RecordError> {
     let mut found = Survey::default();
     let mut covered_until = 0;
-    for (index, record) in (0u32..).zip(RecordIter::new(header, records)) {
-        let record = record?;
-        let time = record.timestamp_ms;
+    let mut origin = None;
+    let mut views = RecordIter::new(header, records);
+    for index in 0_u32.. {
+        let rest = views.rest();
+        let Some(view) = views.next().transpose()? else { break };
+        let time = view.timestamp_ms;
         found.oldest_ms = Some(found.oldest_ms.map_or(time, |oldest| oldest.min(time)));
-        if let Some(identity) = batch::identity(&record) {
+        if let Some(identity) = batch::identity(&view) {
             covered_until = index.saturating_add(identity.record_count);
+            origin = Origin::of(&view);
             let (instance, first_record) = (identity.instance, identity.first_record);
             found.runs.push(Run { index, count: 0, owner: Owner::Ours { instance, first_record } });
         } else if index >= covered_until && !found.ends_foreign() {
+            origin = None;
             found.runs.push(Run { index, count: 0, owner: Owner::Foreign });
         }
         if let Some(run) = found.runs.last_mut() {
-            if let Owner::Ours { instance, first_record } = run.owner {
-                found.losses.extend(losses(&record, instance));
-                visitor(&record, instance, first_record.saturating_add(run.count.into()));
-            }
+            let encoded = &rest[..rest.len() - views.rest().len()];
+            visit(&WalkedRecord { view: &view, encoded, origin, run: *run });
             run.count += 1;
         }
     }

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 
 use crate::batch;
 use crate::batch::identity::IDENTITY_NAME;
+use crate::batch::origin::Origin;
 use crate::batch::{Builder, Codec, Compressor, HEADER_BYTES, Header, Record, RecordHeader};
 use crate::inspect::account::Account;
 use crate::inspect::catalogue::Catalogue;
@@ -217,12 +218,12 @@ fn different_batches_with_the_same_sequences_are_not_duplicates() {
 fn timeline_emits_records_before_the_scan_is_complete() {
     let place = tempfile::tempdir().unwrap();
     let dir = store(place.path(), "t", &[]);
-    let many = foreign_batch((-1, -1), &[&[]]).repeat(66_000);
+    let many = foreign_batch((-1, -1), &[&[]]).repeat(76_000);
     std::fs::write(dir.join("t-0").join(layout::segment_name(0)), many).unwrap();
-    let mut timeline = Timeline::of(&[dir], None).unwrap();
+    let mut timeline = Timeline::of(&[dir], None, None).unwrap();
     let mut records = 0;
     while records == 0 {
-        let visit = |_: &CataloguedRecord<'_>| {
+        let visit = |_: &CataloguedRecord<'_>, _: Option<Origin<'_>>| {
             records += 1;
             Ok::<_, ReadError>(())
         };
@@ -292,10 +293,10 @@ proptest::proptest! {
         let dirs = [dir.path().to_owned()];
         let account = Account::of(&dirs).unwrap();
         let catalogue = Catalogue::of(&dirs, None).unwrap();
-        let mut timeline = Timeline::of(&dirs, None).unwrap();
+        let mut timeline = Timeline::of(&dirs, None, None).unwrap();
         let mut by_time = 0;
         while timeline
-            .read(|_| {
+            .read(|_, _| {
                 by_time += 1;
                 Ok::<_, ReadError>(())
             })

@@ -6,9 +6,12 @@
 //! <dir>/<topic>-<partition>/<offset>.log       a segment, named by its first offset in 20 digits
 //! <dir>/<topic>-<partition>/<offset>.log.torn  the tail that recovery truncated; never read
 //! <dir>/<topic>-<partition>/<offset>.log.doubt an empty marker: a sync of the segment failed
+//! <dir>/<topic>-<partition>/<offset>.ahead     an empty marker: a record is dated in the future
+//! <dir>/<topic>-<partition>/compressing        the compressed form of a segment, while incomplete
 //! ```
 //!
-//! A segment holds only consecutive Kafka record batches, so Kafka's `DumpLogSegments` can read it.
+//! Until it is compressed, a segment holds only consecutive Kafka record batches, so Kafka's
+//! `DumpLogSegments` can read it.
 //!
 //! Only names that pass [`names::is_topic`] become paths, so a topic name from the network cannot
 //! escape the directory.
@@ -20,6 +23,9 @@ use crate::primitives::sort::Sort;
 
 /// Name of the file that a receiver locks in its directory.
 pub const LOCK_FILE: &str = "lock";
+
+/// Name of the file in a partition's directory to which a segment is being compressed.
+pub(crate) const COMPRESSING_FILE: &str = "compressing";
 
 const SEGMENT_SUFFIX: &str = ".log";
 const TORN_SUFFIX: &str = ".torn";
@@ -64,6 +70,12 @@ pub fn torn_path(path: &Path) -> PathBuf {
 /// sync of the segment failed, so that its contents may not be on disk.
 pub fn doubt_path(path: &Path) -> PathBuf {
     suffixed(path, DOUBT_SUFFIX)
+}
+
+/// Returns the path of the empty `.ahead` file for the segment at `path`. That file exists if the
+/// segment has a record whose time is much later than the segment's modification time.
+pub(crate) fn ahead_path(path: &Path) -> PathBuf {
+    path.with_extension("ahead")
 }
 
 fn suffixed(path: &Path, suffix: &str) -> PathBuf {
@@ -139,12 +151,19 @@ pub fn segments(partition_dir: &Path) -> std::io::Result<Vec<SegmentFile>> {
 ///
 /// Listing a directory is not atomic. If two files are created meanwhile, it can miss the older and
 /// find the newer. The directory is therefore listed twice, and the second listing is used up to
-/// the last segment of the first.
+/// the last segment of the first. On some file systems, a listing can also miss a segment that is
+/// replaced by its compressed form meanwhile, so the segments of the first are added.
 pub(crate) fn live_segments(partition_dir: &Path) -> std::io::Result<Vec<SegmentFile>> {
     let list = || unless_deleted(segments(partition_dir)).map(Option::unwrap_or_default);
-    let Some(last) = list()?.pop() else { return Ok(Vec::new()) };
+    let first = list()?;
+    let Some(last) = first.last().map(|last| last.base_offset) else { return Ok(first) };
     let mut found = list()?;
-    found.retain(|segment| segment.base_offset <= last.base_offset);
+    found.retain(|segment| segment.base_offset <= last);
+    if found != first {
+        found.extend(first.into_iter().filter(|segment| segment.path.exists()));
+        found.order_by_key(|segment| segment.base_offset);
+        found.dedup();
+    }
     Ok(found)
 }
 

@@ -10,6 +10,7 @@ use std::io::{IoSlice, Seek, SeekFrom, Write};
 use std::ops::Range;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use crate::batch;
 use crate::batch::HEADER_BYTES;
@@ -21,6 +22,10 @@ use crate::sys::file;
 const RENAMED_OR_DELETED: &str =
     "the active segment was renamed or deleted; exclude it from external log rotation";
 
+/// How far a record's time may be ahead of its segment's modification time, unless the segment has
+/// an `.ahead` file.
+pub(crate) const CLOCK_SKEW_MAX: Duration = Duration::from_secs(3600);
+
 /// A writable segment. Its file can be closed to save descriptors, and is reopened on demand.
 #[derive(Debug)]
 pub(crate) struct Segment {
@@ -30,6 +35,8 @@ pub(crate) struct Segment {
     file: Option<Descriptor<File>>,
     /// Offsets that were appended since the last sync.
     unsynced: Option<Range<u64>>,
+    /// Records up to this time, in Unix milliseconds, need no new `.ahead` file.
+    covered_until_ms: i64,
 }
 
 impl Segment {
@@ -38,13 +45,13 @@ impl Segment {
     pub(crate) fn create(dir: &Path, base_offset: u64) -> io::Result<Self> {
         let path = dir.join(layout::segment_name(base_offset));
         let file = open_private(&path, OpenOptions::new().write(true).create_new(true))?;
-        Ok(Self { path, base_offset, bytes: 0, file: Some(Descriptor::new(file)), unsynced: None })
+        Ok(Self { file: Some(Descriptor::new(file)), ..Self::existing(path, base_offset, 0) })
     }
 
     /// Wraps an existing segment that holds `bytes` of whole batches. The file is opened on first
     /// use.
     pub(crate) fn existing(path: PathBuf, base_offset: u64, bytes: u64) -> Self {
-        Self { path, base_offset, bytes, file: None, unsynced: None }
+        Self { path, base_offset, bytes, file: None, unsynced: None, covered_until_ms: 0 }
     }
 
     /// Truncates the file after the last whole batch.
@@ -71,6 +78,26 @@ impl Segment {
         let from = self.unsynced.as_ref().map_or(records.start, |unsynced| unsynced.start);
         self.unsynced = Some(from..records.end);
         Ok(())
+    }
+
+    /// Creates an `.ahead` marker file next to the segment if `time_ms`, the latest time in the
+    /// batch that was just appended, is too far in the future. Readers that look for a time skip
+    /// older segments without one.
+    pub(crate) fn mark_if_ahead(&mut self, time_ms: i64) {
+        if time_ms <= self.covered_until_ms {
+            return;
+        }
+        let Ok(metadata) = self.open().and_then(File::metadata) else { return };
+        let seconds = metadata.mtime().saturating_add(CLOCK_SKEW_MAX.as_secs().cast_signed());
+        self.covered_until_ms = seconds.saturating_mul(1000);
+        if time_ms <= self.covered_until_ms {
+            return;
+        }
+        // The batch is stored, so a failure must not reject it. The next such batch tries again.
+        let options = &mut OpenOptions::new();
+        if open_private(&layout::ahead_path(&self.path), options.write(true).create(true)).is_ok() {
+            self.covered_until_ms = i64::MAX;
+        }
     }
 
     /// Syncs the appended data. Call [`Segment::mark_synced`] once the directory entry is durable

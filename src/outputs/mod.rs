@@ -8,7 +8,7 @@
 //! time. Responses are untrusted.
 
 #[cfg(feature = "http")]
-mod decoder;
+pub(crate) mod decoder;
 #[cfg(feature = "http")]
 mod documents;
 #[cfg(feature = "http")]

@@ -16,7 +16,9 @@ use crate::config::Settings;
 use crate::coordination::topic_metadata;
 use crate::coordination::topic_metadata::TopicMetadata;
 use crate::outputs::kafka::murmur2::partition_of;
+use crate::outputs::kafka::output::RECEIVERS;
 use crate::pipeline::mapping::RecordMapper;
+use crate::pipeline::prepare;
 use crate::primitives::clock::Calibration;
 use crate::primitives::ids::{BatchIdentity, InstanceId, STREAMS_MAX, SourcePosition, StreamId};
 use crate::primitives::names::{HOST_NAME, PROCESS_ID};
@@ -255,7 +257,8 @@ impl Encoder {
         }
         let mapping = RecordMapper::new(&settings.batch, origin.fields(), settings.target.scheme);
         let ratio = if codec == Codec::None { 1.0 } else { RATIO_AT_START };
-        Ok(Self {
+        let own_origin = prepare::origin(&settings);
+        let mut encoder = Self {
             keyed_partitions: 0,
             spread_bytes: 0,
             arena_bytes: 0,
@@ -269,12 +272,28 @@ impl Encoder {
             open: Vec::from_iter((0..2 * STREAMS_MAX).map(|_| OpenBatch::default())),
             spare_bodies: Vec::new(),
             ratio,
-        })
+        };
+        encoder.set_origin(&own_origin);
+        Ok(encoder)
+    }
+
+    /// Sets the client and host that each batch names, unless `origin` is empty. Only batches for
+    /// receivers do, because the consumers of a Kafka topic may depend on its headers.
+    fn set_origin(&mut self, origin: &str) {
+        if origin.is_empty() || self.settings.target.scheme.name != RECEIVERS.name {
+            return;
+        }
+        let origin: Arc<[u8]> = origin.as_bytes().into();
+        for open in &mut self.open {
+            open.builder.set_origin(Some(origin.clone()));
+        }
     }
 
     /// Returns this encoder, set up for records that another process logged. `table` holds the
-    /// call-site descriptors from that process's arena. Call it before anything is encoded.
-    pub(super) fn with_stored_sites(self, table: Arc<[u8]>) -> Self {
+    /// call-site descriptors from that process's arena, and `origin` its name and host. Call it
+    /// before anything is encoded.
+    pub(super) fn for_orphan(mut self, table: Arc<[u8]>, origin: &str) -> Self {
+        self.set_origin(origin);
         Self { stored_sites: Some(table), ..self }
     }
 
@@ -329,7 +348,7 @@ impl Encoder {
             open.builder.clear();
             match room.checked_sub(open.builder.capacity()) {
                 Some(left) => room = left,
-                None => open.builder = Builder::default(),
+                None => open.builder.release(),
             }
         }
     }

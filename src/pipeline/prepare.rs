@@ -15,6 +15,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::{fs, io};
 
+use crate::batch::origin::Origin;
 use crate::config::{Settings, SpoolStore};
 use crate::coordination::topic_metadata::TopicMetadata;
 use crate::outputs::session::Routing;
@@ -25,6 +26,7 @@ use crate::slots::{Slot, SlotDirs};
 use crate::sys::file::FileSystem;
 use crate::sys::mapping::Mapping;
 use crate::sys::memory;
+use crate::transport::host;
 use crate::{record, ring, slots, spool};
 
 const MIB: u64 = 1 << 20;
@@ -66,7 +68,14 @@ pub(crate) fn destination_info(slot: &Slot, settings: &Settings) -> DestinationI
         topic: settings.topic.clone(),
         level: settings.role.as_ref().and_then(|role| role.level),
         redact: settings.batch.redact.clone(),
+        origin: origin(settings),
     }
+}
+
+/// Returns the value of the `logdrive.origin` header for the records that this process logs.
+pub(crate) fn origin(settings: &Settings) -> String {
+    let name = settings.role.as_ref().map_or(&settings.client.name, |role| &role.client);
+    Origin::encode(name, &host::own_name().unwrap_or_default())
 }
 
 /// Returns the size of each thread's buffer in the flight recorder, or 0 if the recorder is off.

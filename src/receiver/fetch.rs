@@ -7,7 +7,6 @@ use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::log_files::layout::SegmentFile;
 use crate::log_files::{Found, SegmentReader, layout};
 
 /// The maximum number of bytes that one call scans in search of an offset.
@@ -49,7 +48,7 @@ impl PositionIndex {
         (offset, end): (u64, u64),
         bytes_max: usize,
     ) -> io::Result<Fetched> {
-        let segments = segments(dir)?;
+        let segments = layout::live_segments(dir)?;
         let start = segments.first().map_or(end, |segment| segment.base_offset);
         let mut fetched = Fetched { start, ..Fetched::default() };
         if !(start..end).contains(&offset) {
@@ -106,21 +105,14 @@ impl PositionIndex {
 
 /// Returns the earliest retained offset, or `end` if there are no segments.
 pub(crate) fn start_of(dir: &Path, end: u64) -> io::Result<u64> {
-    Ok(segments(dir)?.first().map_or(end, |segment| segment.base_offset))
-}
-
-/// Lists the segments in the partition directory `dir`. A deleted directory yields an empty list.
-pub(super) fn segments(dir: &Path) -> io::Result<Vec<SegmentFile>> {
-    match layout::segments(dir) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
-        segments => segments,
-    }
+    Ok(layout::live_segments(dir)?.first().map_or(end, |segment| segment.base_offset))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::batch::Codec;
+    use crate::log_files::compress::compress;
     use crate::primitives::ids::Moment;
     use crate::receiver::partition::{Partition, RollPolicy};
     use crate::receiver::tests::batch_of;
@@ -149,7 +141,13 @@ mod tests {
             partition.append(&batch, 3, &policy, Moment(0)).unwrap();
         }
         let mut index = PositionIndex::default();
-        for offset in (0..15).chain((0..15).rev()) {
+        for (step, offset) in (0..15).chain((0..15).rev()).enumerate() {
+            // The cached positions stay valid.
+            if step == 15 {
+                for base_offset in [0, 6] {
+                    compress(&dir.path().join(layout::segment_name(base_offset)), || true).unwrap();
+                }
+            }
             let fetched = index.read(dir.path(), (offset, 15), 1).unwrap();
             assert_eq!(offsets(&fetched), [offset / 3 * 3]);
             let fetched = index.read(dir.path(), (offset, 15), usize::MAX).unwrap();

@@ -20,6 +20,7 @@
 //!   idle connection is freed.
 
 mod auth;
+mod compression;
 mod connection;
 mod consumers;
 mod control;
@@ -57,6 +58,7 @@ use mio::{Poll, Waker};
 use crate::pipeline::relay::{RejectionMode, Relay};
 use crate::primitives::clock::Clock;
 use crate::receiver::auth::Authenticator;
+use crate::receiver::compression::CompressionThread;
 use crate::receiver::control::Control;
 use crate::receiver::event_loop::EventLoop;
 use crate::receiver::forward::Forwarder;
@@ -86,6 +88,8 @@ pub struct Receiver {
     thread: Option<JoinHandle<Result<(), ReceiverError>>>,
     /// Held so that the retention thread runs until the receiver is dropped.
     _retention: RetentionThread,
+    /// Likewise for the compression thread.
+    _compression: Option<CompressionThread>,
 }
 
 /// A handle for reading a receiver's statistics from any thread, even after it stops.
@@ -180,7 +184,29 @@ impl Receiver {
             .name("logdrive-recv".to_owned())
             .spawn(move || event_loop.run_supervised())?;
         let observer = Observer { counters, forwarding, clock };
-        Ok(Self { local_addr, observer, stopper, thread: Some(thread), _retention: retention })
+        Ok(Self {
+            local_addr,
+            observer,
+            stopper,
+            thread: Some(thread),
+            _retention: retention,
+            _compression: None,
+        })
+    }
+
+    /// Like [`Receiver::start`], and also compresses closed segments in the background. Versions
+    /// before 0.2.0 cannot read those.
+    ///
+    /// # Errors
+    /// As [`Receiver::start`], or if `options` describe a relay, which has no segments.
+    pub fn start_compressing(options: Options) -> Result<Self, ReceiverError> {
+        if options.forward.is_some() {
+            return Err(ReceiverError::Options("compression does not apply to a relay".into()));
+        }
+        let mut receiver = Self::start(options.clone())?;
+        let counters = Arc::clone(&receiver.observer.counters);
+        receiver._compression = Some(CompressionThread::start(&options, counters)?);
+        Ok(receiver)
     }
 
     /// Returns the bound address.

@@ -89,6 +89,9 @@ impl Partition {
         if let Err(error) = active.append(header, body, records.clone()) {
             return Err(self.fail(error));
         }
+        if let Ok(header) = batch::Header::decode(&header) {
+            active.mark_if_ahead(header.max_timestamp);
+        }
         self.next_offset = records.end;
         Ok(base_offset)
     }

@@ -11,7 +11,7 @@ use std::path::Path;
 
 use crate::log_files;
 use crate::log_files::layout::SegmentFile;
-use crate::log_files::{End, Segment, layout};
+use crate::log_files::{End, Segment, SegmentReader, layout};
 use crate::primitives::ids::Moment;
 use crate::receiver::dedupe::ProducerBatch;
 use crate::receiver::error::StoreError;
@@ -26,6 +26,8 @@ pub(crate) fn recover(
     now: Moment,
     mut remember: impl FnMut(ProducerBatch, u64),
 ) -> Result<Partition, StoreError> {
+    let incomplete = dir.join(layout::COMPRESSING_FILE);
+    file::remove_if_exists(&incomplete).map_err(StoreError::io(&incomplete))?;
     let segments = layout::segments(dir).map_err(StoreError::io(dir))?;
     let Some(last) = segments.into_iter().next_back() else {
         return Ok(Partition::new(dir.to_owned(), 0));
@@ -42,6 +44,10 @@ pub(crate) fn recover(
         }
     });
     let end = end.map_err(StoreError::io(&path))?;
+    // A compressed segment is the last one if its successor was removed after a failed write.
+    if SegmentReader::open(&path).map_err(StoreError::io(&path))?.is_compressed() {
+        return Ok(Partition::new(dir.to_owned(), end.next_offset.max(base_offset + 1)));
+    }
     let is_appendable = match truncate_and_sync(&path, end.bytes) {
         Ok(()) => !is_in_doubt,
         // The torn tail stays in the segment. Refusing to start would also stop retention.

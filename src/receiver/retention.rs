@@ -137,8 +137,8 @@ impl Retention {
             }
             let bytes = fs::metadata(path)?.len();
             fs::remove_file(path)?;
-            for beside in [layout::torn_path(path), layout::doubt_path(path)] {
-                file::remove_if_exists(&beside)?;
+            for beside in [layout::torn_path, layout::doubt_path, layout::ahead_path] {
+                file::remove_if_exists(&beside(path))?;
             }
             stats::add(&self.counters.deleted_bytes, bytes);
         }

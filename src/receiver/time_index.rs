@@ -11,8 +11,7 @@ use std::time::{Duration, SystemTime};
 
 use crate::batch::RecordIter;
 use crate::inspect::survey;
-use crate::log_files::{Found, SegmentReader, StoredBatch};
-use crate::receiver::fetch;
+use crate::log_files::{Found, SegmentReader, StoredBatch, layout};
 
 /// The minimum distance between two index entries, in bytes of the segment. An entry takes 16 bytes
 /// of memory.
@@ -47,7 +46,7 @@ impl TimeIndex {
         time_ms: u64,
         end: u64,
     ) -> io::Result<Poll<u64>> {
-        let segments = fetch::segments(dir)?;
+        let segments = layout::live_segments(dir)?;
         let indexes = self.0.entry(dir.to_owned()).or_default();
         indexes.retain(|base, _| segments.first().is_some_and(|first| first.base_offset <= *base));
         let (time, mut budget) =

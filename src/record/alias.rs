@@ -29,6 +29,13 @@ pub(crate) struct Known {
     aliases: &'static [&'static str],
 }
 
+impl Known {
+    /// Returns all names of the attribute.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &'static str> {
+        [self.otel, self.ecs].into_iter().chain(self.aliases.iter().copied())
+    }
+}
+
 /// Alternative names for the logger, service and host attributes that applications also use for
 /// other things. With the option `aliases=false`, they are ordinary attribute names.
 const AMBIGUOUS: [&[u8]; 3] = [b"target", b"service", b"host"];
@@ -92,9 +99,7 @@ pub(crate) fn resolve(name: &[u8], accepts_ambiguous: bool) -> Option<&'static K
     if !accepts_ambiguous && AMBIGUOUS.contains(&name) {
         return None;
     }
-    KNOWN.iter().find(|known| {
-        [known.otel, known.ecs].iter().chain(known.aliases).any(|own| own.as_bytes() == name)
-    })
+    KNOWN.iter().find(|known| known.names().any(|own| own.as_bytes() == name))
 }
 
 /// Converts an integer, or a string of decimal digits, to an `i64`. Returns `None` for any other

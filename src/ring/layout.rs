@@ -66,6 +66,11 @@ pub(crate) const RESOLVED_AT: usize = 512;
 /// the sender could not read from the spool. Recovery must not assume that these records were
 /// delivered. Both numbers are zero if there is no such range.
 pub(crate) const UNREADABLE_AT: usize = 520;
+/// Offset of the client's name and host, as in the `logdrive.origin` header, padded with zeros. A
+/// section has it at the same offset. It is all zeros in the arenas of version 0.1.0.
+pub(crate) const ORIGIN_AT: usize = 1536;
+/// Room for the longest `name`, a space and the longest host name.
+pub(crate) const ORIGIN_BYTES: usize = 320;
 /// Offset of the header field that says how many bytes of the arena's table of rings are backed by
 /// memory. The value 0 means all of them.
 ///

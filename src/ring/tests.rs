@@ -594,6 +594,7 @@ fn each_destination_of_a_shared_arena_gets_its_records_once() {
             topic: format!("topic-{index}"),
             level,
             redact: level.map(|level| level.to_string()),
+            origin: "shop web1".to_owned(),
         }));
     let options =
         Options { bytes: 1 << 19, threads_max: 4, reserve_percent: 0, record_bytes_max: 1 << 16 };

@@ -1,4 +1,4 @@
-//! `cat`, `cat --follow` and `verify` while real receivers write, rotate and delete.
+//! `cat`, `cat --follow` and `verify` while real receivers write, rotate, compress and delete.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -52,7 +52,7 @@ fn readers_skip_nothing_and_find_no_damage() {
     let env = TestEnv::new();
     let dirs = [env.receiver_dir(0), env.receiver_dir(1)];
     // This also rotates every second.
-    let flags = ["--keep", "3s"];
+    let flags = ["--keep", "3s", "--compress"];
     let receivers = dirs.each_ref().map(|dir| ReceiverProcess::start(dir, &flags));
     let names = dirs.each_ref().map(|dir| dir.to_str().unwrap());
     let (acknowledged, stop) = (AtomicU64::new(0), AtomicBool::new(false));

@@ -6,6 +6,7 @@
 mod support;
 
 mod cat_verify;
+mod compression;
 mod control;
 mod doctor;
 mod documentation;
@@ -17,6 +18,7 @@ mod messages;
 mod monitoring;
 mod receiver;
 mod relay;
+mod search;
 mod server_errors;
 mod spool_drain;
 mod topic_limit;

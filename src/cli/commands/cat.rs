@@ -9,21 +9,25 @@ use std::os::fd::AsFd as _;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::batch::RecordView;
-use crate::inspect::catalogue::Catalogue;
-use crate::inspect::records::CataloguedRecord;
-use crate::inspect::timeline::{TIME_NAME, Timeline};
-use crate::inspect::{records, snapshot, source, survey};
-use crate::primitives::clock::UtcMillis;
-use crate::record::line;
 use clap::ValueEnum;
 
+use crate::batch::origin::Origin;
 use crate::cli::filter::Filter;
+use crate::cli::printer::{Format, Printer};
 use crate::cli::progress::Progress;
-use crate::cli::record_json::SEVERITY_NAME;
-use crate::cli::{Outcome, record_json, wrong_dir};
+use crate::cli::{Outcome, wrong_dir};
+use crate::inspect::catalogue::Catalogue;
+use crate::inspect::records::CataloguedRecord;
+use crate::inspect::timeline::{Selector, Timeline};
+use crate::inspect::{records, snapshot, source};
+use crate::primitives::clock::Clock;
 use crate::primitives::stdio;
 
+const NANOS_PER_MILLI: u64 = 1_000_000;
+const MINUTE_MS: i64 = 60_000;
+/// How far back `--lines` looks in turn, before it reads everything.
+const RECENT_MS: [i64; 4] =
+    [MINUTE_MS, 30 * MINUTE_MS, 12 * 60 * MINUTE_MS, 7 * 24 * 60 * MINUTE_MS];
 /// The interval between checks for new data with `--follow`.
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -31,7 +35,8 @@ const FOLLOW_INTERVAL: Duration = Duration::from_millis(100);
 ///
 /// Merges all directories, topics and processes by time. Each thread's records keep their order
 /// within a topic. Records that arrived very late (after 128 MiB or 65,536 newer batches) may be
-/// out of order.
+/// out of order. A record that is dated in the future appears among those that its process logged
+/// next.
 ///
 /// Prints what was stored when it started, also while receivers are running. Says on standard error
 /// if retention deletes records before they are read.
@@ -40,6 +45,7 @@ const FOLLOW_INTERVAL: Duration = Duration::from_millis(100);
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   logdrive cat logs --since 10m --level warn
+  logdrive cat logs --name shop --origin -n 20
   logdrive cat logs --follow --where order=4711")]
 pub(crate) struct Arguments {
     /// Receiver data directories.
@@ -53,23 +59,19 @@ pub(crate) struct Arguments {
     /// Output format [default: line on a terminal, otherwise text].
     #[arg(long, value_enum)]
     format: Option<Format>,
+    /// Start each line with the host and the name of the client that logged it. The JSON format
+    /// always has them.
+    #[arg(long)]
+    origin: bool,
+    /// Only print the last N of the matching records. With --follow, new ones come after them.
+    #[arg(short = 'n', long, value_name = "N")]
+    lines: Option<usize>,
     /// Sort order.
     #[arg(long, value_enum, default_value_t = Order::Time)]
     order: Order,
     /// Keep printing new records as they arrive.
     #[arg(short, long)]
     follow: bool,
-}
-
-#[derive(Clone, Copy, PartialEq, ValueEnum)]
-enum Format {
-    /// The raw message and a newline.
-    Text,
-    /// One object per record. Invalid UTF-8 appears as "value_base64" in a message and as
-    /// {"base64":"..."} in a key or attribute. A duplicate attribute name gets the suffix _2.
-    Json,
-    /// Time, severity, message and attributes, with control characters escaped.
-    Line,
 }
 
 #[derive(Clone, Copy, PartialEq, ValueEnum)]
@@ -89,19 +91,16 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     }
     wrong_dir::warn_of_renamed(&arguments.dirs);
     let is_terminal = io::stdout().is_terminal();
-    let mut printer = Printer {
-        out: BufWriter::with_capacity(1 << 20, io::stdout().lock()),
-        format: arguments.format.unwrap_or(if is_terminal { Format::Line } else { Format::Text }),
-        line: String::new(),
-        filter: &arguments.filter,
-        times: arguments.filter.times(),
-    };
+    let format = arguments.format.unwrap_or(if is_terminal { Format::Line } else { Format::Text });
+    let out = BufWriter::with_capacity(1 << 20, io::stdout().lock());
+    let mut printer = Printer::new(out, format, arguments.origin);
+    let now_ms = (Clock::start().wall_nanos() / NANOS_PER_MILLI).cast_signed();
     let printed = match arguments.order {
-        Order::Time => print_by_time(arguments, &mut printer),
+        Order::Time => print_by_time(arguments, now_ms, &mut printer),
         Order::Process if arguments.follow => {
             return Err("--follow cannot be used with --order process".into());
         }
-        Order::Process => print_by_process(arguments, &mut printer),
+        Order::Process => print_by_process(arguments, now_ms, &mut printer),
     };
     let damaged = match printed {
         // The reader closed the pipe, as `head` does. That is not an error.
@@ -140,22 +139,22 @@ fn is_stdout_a_file() -> bool {
 /// Prints in time order, and returns the number of unreadable ranges.
 fn print_by_time(
     arguments: &Arguments,
-    printer: &mut Printer<'_, impl Write>,
+    now_ms: i64,
+    printer: &mut Printer<impl Write>,
 ) -> Result<u64, Box<dyn Error>> {
-    let mut timeline = Timeline::of(&arguments.dirs, arguments.topic.as_deref())?;
-    timeline.restrict_to(printer.times.clone());
-    let mut progress = Progress::start(is_stdout_a_file());
+    let times = arguments.filter.times(now_ms);
+    let mut timeline = match arguments.lines {
+        Some(count) => print_last(arguments, &times, now_ms, count, printer)?,
+        None => print_stored(arguments, &times, printer)?,
+    };
     let mut reported = 0;
     loop {
-        while timeline.read(|record| Ok::<_, Box<dyn Error>>(printer.print(record)?))? {
-            progress.show(|| timeline.progress());
-        }
         let damaged = timeline.damaged();
         if arguments.follow && damaged > reported {
             report_damage(damaged);
             reported = damaged;
         }
-        printer.out.flush()?;
+        printer.flush()?;
         if timeline.take_skipped() {
             report_skipped();
         }
@@ -164,66 +163,89 @@ fn print_by_time(
         }
         std::thread::sleep(FOLLOW_INTERVAL);
         timeline.rescan()?;
+        while print_next(&mut timeline, &times, printer)? {}
     }
+}
+
+/// Finds the last `count` records within `times`. It reads older files only if the recent ones
+/// have too few. Returns a timeline that continues after them.
+fn print_last(
+    arguments: &Arguments,
+    times: &RangeInclusive<i64>,
+    now_ms: i64,
+    count: usize,
+    printer: &mut Printer<impl Write>,
+) -> Result<Timeline, Box<dyn Error>> {
+    let starts = RECENT_MS.map(|span| now_ms.min(*times.end()).saturating_sub(span));
+    for start in starts.into_iter().filter(|start| start > times.start()) {
+        printer.hold_last(count);
+        let mut timeline = print_stored(arguments, &(start..=*times.end()), printer)?;
+        if printer.held() == count {
+            // Older records may still arrive.
+            timeline.restrict_to(times.clone());
+            return Ok(timeline);
+        }
+    }
+    printer.hold_last(count);
+    print_stored(arguments, times, printer)
+}
+
+/// Prints the stored records within `times`, and returns a timeline that continues after them.
+fn print_stored(
+    arguments: &Arguments,
+    times: &RangeInclusive<i64>,
+    printer: &mut Printer<impl Write>,
+) -> Result<Timeline, Box<dyn Error>> {
+    let selector = arguments.filter.matcher().map(|it| Box::new(it) as Box<dyn Selector>);
+    let mut timeline = Timeline::of(&arguments.dirs, arguments.topic.as_deref(), selector)?;
+    timeline.restrict_to(times.clone());
+    let mut progress = Progress::start(is_stdout_a_file());
+    while print_next(&mut timeline, times, printer)? {
+        progress.show(|| timeline.progress());
+    }
+    Ok(timeline)
+}
+
+/// Advances `timeline` by one step. Returns false if no records remain.
+fn print_next(
+    timeline: &mut Timeline,
+    times: &RangeInclusive<i64>,
+    printer: &mut Printer<impl Write>,
+) -> Result<bool, Box<dyn Error>> {
+    timeline.read(|record, origin| {
+        if times.contains(&record.view.timestamp_ms) {
+            printer.print(record, origin)?;
+        }
+        Ok(())
+    })
 }
 
 /// Prints the records grouped by process, each group in the order in which it was logged. Returns
 /// the number of corrupt byte ranges found in the segment files.
 fn print_by_process(
     arguments: &Arguments,
-    printer: &mut Printer<'_, impl Write>,
+    now_ms: i64,
+    printer: &mut Printer<impl Write>,
 ) -> Result<u64, Box<dyn Error>> {
     let files = snapshot::take(&arguments.dirs, arguments.topic.as_deref())?;
     let (catalogue, mut has_skipped) = Catalogue::of_snapshot(&files)?;
-    let print = |record: &CataloguedRecord<'_>| Ok::<_, Box<dyn Error>>(printer.print(record)?);
+    let times = arguments.filter.times(now_ms);
+    let mut matcher = arguments.filter.matcher();
+    if let Some(count) = arguments.lines {
+        printer.hold_last(count);
+    }
+    let print = |record: &CataloguedRecord<'_>, origin: Option<Origin<'_>>| {
+        if times.contains(&record.view.timestamp_ms)
+            && matcher.as_mut().is_none_or(|matcher| matcher.matches(&record.view, origin))
+        {
+            printer.print(record, origin)?;
+        }
+        Ok::<_, Box<dyn Error>>(())
+    };
     has_skipped |= records::for_each_stored(&catalogue, |index| files[index].open(), print)?;
-    printer.out.flush()?;
+    printer.flush()?;
     if has_skipped {
         report_skipped();
     }
     Ok(catalogue.damaged)
-}
-
-struct Printer<'a, W: Write> {
-    out: W,
-    format: Format,
-    line: String,
-    filter: &'a Filter,
-    times: RangeInclusive<i64>,
-}
-
-impl<W: Write> Printer<'_, W> {
-    fn print(&mut self, record: &CataloguedRecord<'_>) -> io::Result<()> {
-        if !self.times.contains(&record.view.timestamp_ms) || !self.filter.matches(&record.view) {
-            return Ok(());
-        }
-        self.line.clear();
-        match self.format {
-            Format::Text => {
-                // A loss report is generated by logdrive, so it is not part of the application's
-                // text.
-                if record.view.headers().any(|(name, _)| name == survey::LOSS_NAME) {
-                    return Ok(());
-                }
-                self.out.write_all(record.view.value.unwrap_or_default())?;
-                return self.out.write_all(b"\n");
-            }
-            Format::Json => return record_json::write(&mut self.out, record),
-            Format::Line => log_line(&mut self.line, &record.view),
-        }
-        self.out.write_all(self.line.as_bytes())
-    }
-}
-
-fn log_line(out: &mut String, record: &RecordView<'_>) {
-    // Only the first header of each name is logdrive's. An application attribute may share the
-    // name.
-    let place = |own: &[u8]| record.headers().position(|(name, _)| name == own);
-    let places = [place(SEVERITY_NAME), place(TIME_NAME)];
-    let severity = places[0].and_then(|place| record.headers().nth(place)?.1);
-    let attributes = record.headers().enumerate().filter(|(at, _)| !places.contains(&Some(*at)));
-    let attributes = attributes.map(|(_, attribute)| attribute);
-    let (time, text) = (UtcMillis(record.timestamp_ms), record.value.unwrap_or_default());
-    line::append(out, time, severity, text, attributes);
-    out.push('\n');
 }

@@ -20,7 +20,7 @@ use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
 use crate::cli::retention::{self, RetentionLog};
-use crate::cli::{Outcome, metrics, prometheus};
+use crate::cli::{Outcome, metrics, prometheus, units};
 use crate::primitives::{service, stdio};
 
 /// How long shutdown may take to answer pending requests.
@@ -29,7 +29,6 @@ const STOP_DEADLINE: Duration = Duration::from_secs(5);
 const REPORTS_MAX: usize = 64;
 /// How often the log checks for deletions by retention.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
-const SECONDS_PER_DAY: Duration = Duration::from_secs(24 * 3600);
 
 /// Store or relay records from logdrive clients and Kafka producers.
 ///
@@ -76,6 +75,9 @@ pub(crate) struct Arguments {
     /// Segments are limited to an eighth of --keep-bytes and of --keep [default: no limit].
     #[arg(long, value_name = "SIZE", value_parser = parse_size)]
     keep_bytes: Option<u64>,
+    /// Compress closed segments in the background. Versions before 0.2.0 cannot read them.
+    #[arg(long, conflicts_with = "forward")]
+    compress: bool,
     /// Minimum free disk space. Below it, producers get a retriable error.
     #[arg(long, value_name = "SIZE", default_value_t = 0, value_parser = parse_size)]
     reserve: u64,
@@ -174,7 +176,8 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, Box<dyn Error>> {
     // Register the handlers first, so that a signal during startup also stops the receiver cleanly.
     let signals = Signals::new([SIGTERM, SIGINT, SIGHUP])?;
     let retention = RetentionLog::start(&options);
-    let receiver = Receiver::start(options)?;
+    let start = if arguments.compress { Receiver::start_compressing } else { Receiver::start };
+    let receiver = start(options)?;
     handle_signals(signals, receiver.stopper())?;
     if let Some(address) = arguments.metrics {
         let (observer, dir) = (receiver.observer(), arguments.dir);
@@ -313,9 +316,7 @@ fn parse_keep(text: &str) -> Result<Duration, String> {
 }
 
 fn parse_age(text: &str) -> Result<Duration, String> {
-    let days = text.strip_suffix('d').and_then(|days| days.trim().parse::<u32>().ok());
-    let days = days.map(|days| SECONDS_PER_DAY * days);
-    let age = days.or_else(|| parse_time(text, Duration::from_secs));
+    let age = units::parse_days(text).or_else(|| parse_time(text, Duration::from_secs));
     age.ok_or_else(|| "expected a duration such as 90m, 24h or 30d".to_owned())
 }
 

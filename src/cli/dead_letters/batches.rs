@@ -2,6 +2,7 @@
 
 use std::error::Error;
 
+use crate::batch::origin::ORIGIN_NAME;
 use crate::batch::{self, Builder, Compressor, Header, Record};
 use crate::inspect::catalogue::{Catalogue, Entry};
 use crate::inspect::records::{self, CataloguedRecord};
@@ -41,7 +42,7 @@ pub(super) fn for_each(
         send(&entry, Incoming { topic, key: key.as_deref(), header: &header, body: &body })
     };
     let (mut builder, mut open, mut identities) = (Builder::default(), None, Identities::new()?);
-    records::for_each(catalogue, |record| {
+    records::for_each_with_origin(catalogue, |record, origin| {
         let (view, entry, identity) = (&record.view, *record.entry, identities.next(record));
         // A loss report would declare the replayed records lost.
         let is_report = view.headers().any(|(name, _)| name == LOSS_NAME);
@@ -59,12 +60,15 @@ pub(super) fn for_each(
                 identity,
                 key: view.key.map(<[u8]>::to_vec),
             });
+            if builder.is_empty() {
+                builder.set_origin(origin.map(|origin| origin.0.into()));
+            }
             let headers = view.headers().skip(usize::from(batch::identity(view).is_some()));
             builder.push(&Record {
                 timestamp_ms: view.timestamp_ms,
                 key: view.key,
                 value: view.value,
-                headers: headers.filter(|(name, _)| *name != REJECTED_HEADER),
+                headers: headers.filter(|(name, _)| ![REJECTED_HEADER, ORIGIN_NAME].contains(name)),
             });
         }
         Ok::<_, Box<dyn Error>>(())

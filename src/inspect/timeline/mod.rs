@@ -1,38 +1,48 @@
 //! Streams the records of several receiver directories in time order, without duplicates.
 //!
-//! It works in two stages. The scanner reads ahead and queues the position and earliest timestamp
-//! of each batch (see `queue`). When a batch reaches the front of the queue it is decompressed (see
-//! `open_batch`), and its records are merged by time with those of other decompressed batches.
+//! It works in three stages. The scanner reads ahead. `workers` decompress what it has read, and
+//! find the batches with records that the search selects (see `selection`). Their positions and
+//! earliest timestamps are queued (see `queue`). When a batch reaches the front of the queue, its
+//! records are read again unless they are still in memory (see `open_batch`), and merged by time
+//! with those of other such batches.
 //!
 //! The batches of one instance and topic are emitted in record number order, and the records within
 //! a batch by time, so each thread's records keep their order. A batch stored later than the
 //! read-ahead window covers is emitted out of order. Memory is bounded by the limits in `queue`.
 
 mod open_batch;
+mod outliers;
 mod queue;
+mod selection;
+mod workers;
 
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
+use crate::batch::origin::Origin;
 use crate::inspect::records::{CataloguedRecord, ReadError, Readers};
-use crate::inspect::scanner::Scanner;
+use crate::inspect::scanner::{ScannedFile, Scanner};
 use crate::inspect::source::SourceError;
-use crate::inspect::timeline::open_batch::{NANOS_PER_MILLI, OpenBatch};
+use crate::inspect::timeline::open_batch::OpenBatch;
 use crate::inspect::timeline::queue::{BatchChain, Head, MergeQueue, QueuedBatch};
-use crate::log_files::Found;
+use crate::inspect::timeline::selection::{NANOS_PER_MILLI, Searcher, Selection};
+use crate::inspect::timeline::workers::Workers;
+use crate::log_files::CLOCK_SKEW_MAX;
 
-pub(crate) use crate::inspect::timeline::open_batch::TIME_NAME;
+pub(crate) use crate::inspect::timeline::selection::{Selector, TIME_NAME};
 
-/// How far a producer's clock may be ahead of the receiver's. A file is skipped as too old only if
-/// it was last modified more than this long before the requested time range.
-const CLOCK_SKEW_MAX: Duration = Duration::from_secs(3600);
+/// How much of a chain is kept from a decompressed block. Other chains may displace the block
+/// before the chain's next batch is due.
+const KEPT_BYTES_MAX: usize = 32 << 10;
 
 /// A time-ordered cursor over the records of several directories.
 pub(crate) struct Timeline {
     scanner: Scanner,
+    workers: Workers,
     queue: MergeQueue,
     readers: Readers,
+    searcher: Searcher,
     damaged: u64,
     /// Whether the file of a queued batch was deleted before the batch's records could be read.
     has_skipped: bool,
@@ -43,18 +53,23 @@ pub(crate) struct Timeline {
 
 impl Timeline {
     /// Opens a timeline over the receiver directories `dirs`. If `topic` is given, other topics are
-    /// skipped.
+    /// skipped. If `selector` is given, only the records that it selects are returned.
     ///
     /// # Errors
     ///
     /// When a directory cannot be listed.
-    pub(crate) fn of(dirs: &[PathBuf], topic: Option<&str>) -> Result<Self, SourceError> {
-        let scanner = Scanner::of(dirs, topic)?;
-        let (queue, readers) = (MergeQueue::default(), Readers::default());
+    pub(crate) fn of(
+        dirs: &[PathBuf],
+        topic: Option<&str>,
+        selector: Option<Box<dyn Selector>>,
+    ) -> Result<Self, SourceError> {
+        let searcher = Searcher::new(selector);
         Ok(Self {
-            scanner,
-            queue,
-            readers,
+            scanner: Scanner::of(dirs, topic)?,
+            workers: Workers::start(&searcher),
+            queue: MergeQueue::default(),
+            readers: Readers::default(),
+            searcher,
             damaged: 0,
             has_skipped: false,
             times: i64::MIN..=i64::MAX,
@@ -95,6 +110,7 @@ impl Timeline {
     pub(crate) fn rescan(&mut self) -> Result<(), SourceError> {
         // The cached readers are stale: files have grown, and their indices change.
         self.readers = Readers::default();
+        self.queue.restart();
         self.scanner.rescan()
     }
 
@@ -106,7 +122,7 @@ impl Timeline {
     /// The error of `visit`, or a [`ReadError`].
     pub(crate) fn read<E: From<ReadError>>(
         &mut self,
-        visit: impl FnMut(&CataloguedRecord<'_>) -> Result<(), E>,
+        visit: impl FnMut(&CataloguedRecord<'_>, Option<Origin<'_>>) -> Result<(), E>,
     ) -> Result<bool, E> {
         self.read_ahead().map_err(ReadError::from)?;
         match self.queue.take_head() {
@@ -121,32 +137,38 @@ impl Timeline {
     /// scanned up to the time of the next record to emit, scanning continues even then, because
     /// that partition may hold an earlier record.
     fn read_ahead(&mut self) -> Result<(), SourceError> {
-        while let Some(time) = self.scanner.time() {
+        loop {
+            while !self.workers.is_full()
+                && let Some(turn) = self.scanner.read()?
+            {
+                self.workers.submit(turn, self.times.clone());
+            }
+            let Some(time) = self.workers.next_time() else { return Ok(()) };
             let has_come = |next| next <= time.saturating_mul(NANOS_PER_MILLI);
             if self.queue.is_full() && self.queue.next_time().is_some_and(has_come) {
-                break;
+                return Ok(());
             }
-            let Self { scanner, queue, damaged, times, .. } = self;
-            scanner.read(|index, file, found| {
-                let is_good = match found {
-                    Found::Batch(batch) if batch.header.max_timestamp < *times.start() => true,
-                    Found::Batch(batch) => queue.add(index, file, batch, *times.end()).is_ok(),
-                    Found::Damaged { .. } | Found::Torn { .. } => false,
-                };
-                *damaged += u64::from(!is_good);
-            })?;
+            let Some((file, findings)) = self.workers.take() else { return Ok(()) };
+            self.damaged += findings.damaged;
+            for candidate in findings.candidates {
+                self.queue.add(file, &self.scanner.files()[file], candidate);
+            }
         }
-        Ok(())
     }
 
     fn open(&mut self, chain: BatchChain) -> Result<(), ReadError> {
-        let Some(QueuedBatch { file, position, entries, .. }) = self.queue.take_queued(chain)
+        let Some(QueuedBatch { file, position, entries, selection, .. }) =
+            self.queue.take_queued(chain)
         else {
             return Ok(());
         };
-        match OpenBatch::read(&mut self.readers, self.scanner.files(), file, position, entries) {
-            Ok(Some(batch)) => {
-                self.queue.put(chain, batch);
+        let selection = match selection {
+            Some(selection) => Ok(Some(selection)),
+            None => self.read_again(chain, file, position),
+        };
+        match selection {
+            Ok(Some(selection)) => {
+                self.queue.put(chain, OpenBatch::new(selection, entries));
                 return Ok(());
             }
             Ok(None) => self.has_skipped = true,
@@ -160,22 +182,60 @@ impl Timeline {
         Ok(())
     }
 
+    /// Reads the selected records of a queued batch. Returns `None` if its file was deleted.
+    fn read_again(
+        &mut self,
+        chain: BatchChain,
+        file: usize,
+        position: u64,
+    ) -> Result<Option<Box<Selection>>, ReadError> {
+        let Self { scanner, queue, readers, searcher, .. } = self;
+        let selection = load(readers, searcher, scanner.files(), file, position)?;
+        if readers.has_decompressed(file, position) {
+            // An error occurs again, and is reported, when that batch is due.
+            queue.hold_next(chain, KEPT_BYTES_MAX, |file, position| {
+                if !readers.has_decompressed(file, position) {
+                    return None;
+                }
+                load(readers, searcher, scanner.files(), file, position).ok()?
+            });
+        }
+        Ok(selection)
+    }
+
     /// Calls `visit` with the next record of `batch`, and continues with the following ones until
     /// another batch in the merge queue has an earlier record. The rest goes back into the queue.
     fn emit<E: From<ReadError>>(
         &mut self,
         chain: BatchChain,
         mut batch: OpenBatch,
-        mut visit: impl FnMut(&CataloguedRecord<'_>) -> Result<(), E>,
+        mut visit: impl FnMut(&CataloguedRecord<'_>, Option<Origin<'_>>) -> Result<(), E>,
     ) -> Result<(), E> {
         let turn_ends = self.queue.next_turn();
+        let outliers = self.queue.outliers(chain);
         loop {
             batch.visit_next(self.scanner.files(), &mut visit)?;
-            let next = batch.next_time();
+            let next = batch.next_time().map(|time| outliers.merge_time(time));
             if next.is_none_or(|next| turn_ends.is_some_and(|end| (next, chain) > end)) {
                 self.queue.put(chain, batch);
                 return Ok(());
             }
         }
+    }
+}
+
+fn load(
+    readers: &mut Readers,
+    searcher: &mut Searcher,
+    files: &[ScannedFile],
+    file: usize,
+    position: u64,
+) -> Result<Option<Box<Selection>>, ReadError> {
+    let Some(batch) = readers.listed_batch(file, &files[file].listed, position)? else {
+        return Ok(None);
+    };
+    match searcher.select(&batch.header, batch.body) {
+        Ok(selection) => Ok(Some(Box::new(selection))),
+        Err(_) => Err(ReadError::Changed(files[file].listed.source.path.clone())),
     }
 }

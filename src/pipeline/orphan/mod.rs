@@ -423,7 +423,7 @@ impl OrphanRings {
                 topic_metadata,
                 None,
             )?
-            .with_stored_sites(arena.sites().snapshot())
+            .for_orphan(arena.sites().snapshot(), &destination_info.origin)
             .into(),
             // The first release used the same file name for a corrupt arena that it had already
             // read.

@@ -254,3 +254,26 @@ fn an_arena_without_a_time_anchor_from_this_boot_keeps_the_time_of_the_call() {
         assert_eq!(recovered_time(&owner, 77), created);
     }
 }
+
+/// The process that recovers an orphan may run in another container.
+#[test]
+fn recovered_records_keep_the_origin_of_their_process() {
+    let dir = tempfile::tempdir().unwrap();
+    let slot_dirs = slot_dirs(dir.path());
+    let Owner { slot, options, clock, arena, consumer, writer, .. } = Owner::new(&slot_dirs);
+    log(&mut Producer::claim(arena.clone()).unwrap(), 0..1, 20);
+    let (instance, path) = (slot.instance(), slot.arena_path());
+    drop((slot, arena, consumer, writer));
+    let mut bytes = fs::read(&path).unwrap();
+    let own = prepare::origin(&options.settings);
+    assert!(bytes[ring::layout::ORIGIN_AT..].starts_with(own.as_bytes()));
+    bytes[ring::layout::ORIGIN_AT..][..10].copy_from_slice(b"shop pod-7");
+    fs::write(&path, bytes).unwrap();
+
+    let place = &slot_dirs.searched()[0];
+    let slot = place.adopt(instance).unwrap();
+    let mut orphan = OpenOrphan::begin(slot, &options, &clock, place, false).unwrap();
+    while orphan.commit_next().unwrap() {}
+    let frame = orphan.finish().unwrap().unwrap().reader.next().unwrap();
+    assert!(String::from_utf8_lossy(frame.body()).contains("shop pod-7"));
+}

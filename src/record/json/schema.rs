@@ -91,6 +91,11 @@ impl Schema {
         self.names().exception.iter().position(is_path).map(|index| EXCEPTION[index])
     }
 
+    /// Returns the OpenTelemetry name and the ECS name of each exception attribute.
+    pub(crate) fn exception_names() -> impl Iterator<Item = [&'static str; 2]> {
+        EXCEPTION.into_iter().zip(Schema::Ecs.names().exception).map(|(otel, ecs)| [otel, *ecs])
+    }
+
     /// Returns the names of the built-in fields that no attribute may set.
     pub(super) fn fixed(self) -> impl Iterator<Item = &'static str> {
         let names = self.names();

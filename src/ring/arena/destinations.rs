@@ -31,13 +31,23 @@ pub(crate) struct DestinationInfo {
     /// The value of the `redact` option, which lists the attributes whose values must be hidden
     /// before delivery. It is `None` if the option is unset.
     pub redact: Option<String>,
+    /// The client's name and host, as in the `logdrive.origin` header. The process that recovers
+    /// the records may have another host name, in a container for example. It is empty if unknown.
+    pub origin: String,
 }
 
 impl DestinationInfo {
     /// Returns the default settings for `instance`: an empty name and topic, the client's level,
     /// and no attributes to redact. They suit an arena with a single destination.
     pub(crate) fn plain(instance: InstanceId) -> Self {
-        Self { instance, name: String::new(), topic: String::new(), level: None, redact: None }
+        Self {
+            instance,
+            name: String::new(),
+            topic: String::new(),
+            level: None,
+            redact: None,
+            origin: String::new(),
+        }
     }
 
     /// Returns whether a record passes this destination's level. `head` is the record's first eight
@@ -53,6 +63,8 @@ impl DestinationInfo {
     pub(super) fn write(&self, memory: &Memory, description: &Description, index: usize) {
         let at = description.section_at(index);
         memory.write(at + layout::REDACT_AT, self.redact.as_deref().unwrap_or("").as_bytes());
+        let origin = &self.origin.as_bytes()[..self.origin.len().min(layout::ORIGIN_BYTES)];
+        memory.write(at + layout::ORIGIN_AT, origin);
         if description.sections > 0 {
             memory.write(at + layout::SECTION_INSTANCE_AT, &self.instance.0);
             let level = self.level.map_or(0, |level| level as u8 + 1);
@@ -72,8 +84,9 @@ impl DestinationInfo {
         let text = |at, length| String::from_utf8_lossy(&bytes(at, length)).replace('\0', "");
         let redact = text(layout::REDACT_AT, redact::LIST_BYTES_MAX);
         let redact = (!redact.is_empty()).then_some(redact);
+        let origin = text(layout::ORIGIN_AT, layout::ORIGIN_BYTES);
         if description.sections == 0 {
-            return Some(Self { redact, ..Self::plain(description.instance) });
+            return Some(Self { redact, origin, ..Self::plain(description.instance) });
         }
         let level = match bytes(layout::SECTION_LEVEL_AT, 1).first()?.checked_sub(1) {
             Some(number) => Some(Severity::from_number(number)?),
@@ -85,6 +98,7 @@ impl DestinationInfo {
             topic: text(layout::SECTION_TOPIC_AT, layout::SECTION_TEXT_BYTES),
             level,
             redact,
+            origin,
         })
     }
 }

@@ -1,17 +1,13 @@
-//! The record filters of `logdrive cat`: time, severity, text and attributes.
+//! The values of `--since` and `--until`.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::batch::RecordView;
-use crate::primitives::clock::Clock;
-use crate::{Severity, config};
-use chrono::{DateTime, Days, Local, NaiveDate, NaiveDateTime, NaiveTime, TimeZone};
-use memchr::memmem;
+use chrono::{DateTime, Days, NaiveDate, NaiveDateTime, NaiveTime, TimeZone};
 
-use crate::cli::record_json::SEVERITY_NAME;
+use crate::cli::units;
+use crate::config;
 
-const NANOS_PER_MILLI: u64 = 1_000_000;
 /// The accepted formats of a date with a time.
 const DAY_TIMES: [&str; 4] =
     ["%Y-%m-%d %H:%M", "%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M", "%Y-%m-%dT%H:%M:%S"];
@@ -20,29 +16,9 @@ const TIMES: [&str; 2] = ["%H:%M", "%H:%M:%S"];
 /// The daylight saving shift. A local time that does not exist is moved forward by this much.
 const GAP: Duration = Duration::from_secs(3600);
 
-#[derive(clap::Args)]
-pub(crate) struct Filter {
-    /// Start time: 02:00 (most recent, local time), "2026-12-23 02:00", 2026-12-23T02:00:00Z, or a
-    /// duration ago such as 10m.
-    #[arg(long, value_name = "TIME", value_parser = When::parse)]
-    since: Option<When>,
-    /// End time. A time without a date means its first occurrence after --since.
-    #[arg(long, value_name = "TIME", value_parser = When::parse)]
-    until: Option<When>,
-    /// Minimum severity: trace, debug, info, warn, error or fatal.
-    #[arg(long, value_parser = str::parse::<Severity>)]
-    level: Option<Severity>,
-    /// Only print records whose message contains TEXT (not a regular expression).
-    #[arg(long, value_name = "TEXT")]
-    grep: Option<String>,
-    /// Only print records with this attribute value. If repeated, all must match.
-    #[arg(long = "where", value_name = "NAME=VALUE", value_parser = parse_pair)]
-    attributes: Vec<(String, String)>,
-}
-
 /// A value of `--since` or `--until`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum When {
+pub(super) enum When {
     /// A local time of day without a date.
     Clock(NaiveTime),
     /// A local date and time.
@@ -53,24 +29,8 @@ enum When {
     Ago(Duration),
 }
 
-impl Filter {
-    /// Returns the selected time range in Unix milliseconds.
-    pub(crate) fn times(&self) -> RangeInclusive<i64> {
-        let now_ms = (Clock::start().wall_nanos() / NANOS_PER_MILLI).cast_signed();
-        times(self.since, self.until, now_ms, &Local)
-    }
-
-    /// Returns whether a record passes all filters except the time range.
-    pub(crate) fn matches(&self, record: &RecordView<'_>) -> bool {
-        let text = record.value.unwrap_or_default();
-        self.level.is_none_or(|least| severity(record).is_some_and(|severity| severity >= least))
-            && self.grep.as_ref().is_none_or(|part| memmem::find(text, part.as_bytes()).is_some())
-            && self.attributes.iter().all(|(name, value)| has(record, name, value))
-    }
-}
-
 impl When {
-    fn parse(text: &str) -> Result<Self, String> {
+    pub(super) fn parse(text: &str) -> Result<Self, String> {
         let day_time = || {
             let found =
                 DAY_TIMES.iter().find_map(|form| NaiveDateTime::parse_from_str(text, form).ok());
@@ -82,10 +42,12 @@ impl When {
         if let Ok(at) = DateTime::parse_from_rfc3339(text) {
             return Ok(Self::At(at.timestamp_millis()));
         }
-        let found = config::parse_duration(text).map(Self::Ago);
+        let found = config::parse_duration(text).or_else(|| units::parse_days(text)).map(Self::Ago);
         let found = found.or_else(|| day_time().map(Self::Day)).or_else(|| time().map(Self::Clock));
         found.ok_or_else(|| {
-            format!("`{text}`: expected 02:00, \"2026-12-23 02:00\", 2026-12-23T02:00:00Z or 10m")
+            format!(
+                "`{text}`: expected 02:00, \"2026-12-23 02:00\", 2026-12-23T02:00:00Z, 10m or 2d"
+            )
         })
     }
 
@@ -116,7 +78,8 @@ impl When {
     }
 }
 
-fn times(
+/// Returns the range from `since` to `until` in Unix milliseconds.
+pub(super) fn times(
     since: Option<When>,
     until: Option<When>,
     now_ms: i64,
@@ -125,32 +88,6 @@ fn times(
     let since = since.map(|since| since.resolve(now_ms, None, zone));
     let until = until.map(|until| until.resolve(now_ms, since, zone));
     since.unwrap_or(i64::MIN)..=until.unwrap_or(i64::MAX)
-}
-
-fn parse_pair(text: &str) -> Result<(String, String), String> {
-    let pair = text.split_once('=').ok_or("expected NAME=VALUE")?;
-    Ok((pair.0.to_owned(), pair.1.to_owned()))
-}
-
-fn severity(record: &RecordView<'_>) -> Option<Severity> {
-    let (_, name) = record.headers().find(|(name, _)| *name == SEVERITY_NAME)?;
-    std::str::from_utf8(name?).ok()?.parse().ok()
-}
-
-/// Returns whether a record has the attribute, as a header or as a member of a JSON message.
-fn has(record: &RecordView<'_>, name: &str, value: &str) -> bool {
-    let is_it = |own: &[u8], found: Option<&[u8]>| {
-        own == name.as_bytes() && found.unwrap_or_default() == value.as_bytes()
-    };
-    if record.headers().any(|(own, found)| is_it(own, found)) {
-        return true;
-    }
-    let text = record.value.filter(|text| text.starts_with(b"{"));
-    let object = text.and_then(|text| serde_json::from_slice::<serde_json::Value>(text).ok());
-    object.and_then(|object| object.get(name).cloned()).is_some_and(|found| match found {
-        serde_json::Value::String(text) => text == value,
-        other => serde_json::from_str(value).is_ok_and(|wanted: serde_json::Value| wanted == other),
-    })
 }
 
 #[cfg(test)]
@@ -172,6 +109,7 @@ mod tests {
             ("02:00", "03:00", "2026-12-23T01:00:00Z", "2026-12-23T02:00:00Z"),
             ("23:00", "01:00", "2026-12-22T22:00:00Z", "2026-12-23T00:00:00Z"),
             ("2026-12-20", "2026-12-20 06:30", "2026-12-19T23:00:00Z", "2026-12-20T05:30:00Z"),
+            ("2d", "1d", "2026-12-21T01:30:00Z", "2026-12-22T01:30:00Z"),
             ("30m", "2026-12-23T01:15:00Z", "2026-12-23T01:00:00Z", "2026-12-23T01:15:00Z"),
         ] {
             assert_eq!(resolved(since, until), utc(from)..=utc(to), "{since} {until}");

@@ -1,0 +1,189 @@
+//! The record filters of `logdrive cat`: time, severity, origin, text and attributes.
+//!
+//! A filter selects the same records whatever `format` their client has used.
+
+mod attribute;
+mod needle;
+mod when;
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use chrono::Local;
+use memchr::memmem::Finder;
+
+use crate::Severity;
+use crate::batch::RecordView;
+use crate::batch::origin::Origin;
+use crate::cli::filter::attribute::Attribute;
+use crate::cli::filter::needle::Needle;
+use crate::cli::filter::when::When;
+use crate::cli::record_json::SEVERITY_NAME;
+use crate::inspect::survey::WalkedRecord;
+use crate::inspect::timeline::Selector;
+use crate::outputs::decoder::Decoder;
+use crate::record::value::{Fields, FieldsBuf, Value};
+
+#[derive(clap::Args)]
+pub(crate) struct Filter {
+    /// Start time: 02:00 (most recent, local time), "2026-12-23 02:00", 2026-12-23T02:00:00Z, or a
+    /// duration ago such as 10m or 2d.
+    #[arg(long, value_name = "TIME", value_parser = When::parse)]
+    since: Option<When>,
+    /// End time. A time without a date means its first occurrence after --since.
+    #[arg(long, value_name = "TIME", value_parser = When::parse)]
+    until: Option<When>,
+    /// Minimum severity: trace, debug, info, warn, error or fatal.
+    #[arg(long, value_parser = str::parse::<Severity>)]
+    level: Option<Severity>,
+    /// Only print records of clients that ran on this host.
+    #[arg(long)]
+    host: Option<String>,
+    /// Only print records of clients with this "name" option.
+    #[arg(long)]
+    name: Option<String>,
+    /// Only print records whose message contains TEXT (not a regular expression).
+    #[arg(long, value_name = "TEXT")]
+    grep: Option<String>,
+    /// Only print records with this attribute value. NAME may be an alias, or a path such as
+    /// user.id. If repeated, all must match.
+    #[arg(long = "where", value_name = "NAME=VALUE", value_parser = parse_pair)]
+    attributes: Vec<(String, String)>,
+}
+
+impl Filter {
+    /// Returns the selected time range in Unix milliseconds, if the time is now `now_ms`.
+    pub(crate) fn times(&self, now_ms: i64) -> RangeInclusive<i64> {
+        when::times(self.since, self.until, now_ms, &Local)
+    }
+
+    /// Returns the filters other than the time range, or `None` if there are none.
+    pub(crate) fn matcher(&self) -> Option<Matcher> {
+        let attributes: Vec<_> =
+            self.attributes.iter().map(|(name, value)| Attribute::new(name, value)).collect();
+        let texts = [&self.grep, &self.host, &self.name].into_iter().flatten();
+        if self.level.is_none() && attributes.is_empty() && texts.clone().count() == 0 {
+            return None;
+        }
+        let texts = texts.map(String::as_str).chain(attributes.iter().map(Attribute::known_text));
+        let mut needles: Vec<_> = texts.filter_map(Needle::of).collect();
+        // A longer needle is probably rarer.
+        needles.sort_by_key(|needle| std::cmp::Reverse(needle.bytes()));
+        let conditions = Conditions {
+            level: self.level,
+            host: self.host.clone(),
+            name: self.name.clone(),
+            text: self.grep.as_ref().map(|text| Finder::new(text).into_owned()),
+            attributes,
+            needles,
+        };
+        Some(Matcher { conditions: Arc::new(conditions), decoder: Decoder::default() })
+    }
+}
+
+struct Conditions {
+    level: Option<Severity>,
+    host: Option<String>,
+    name: Option<String>,
+    text: Option<Finder<'static>>,
+    attributes: Vec<Attribute>,
+    /// Each of these is in a selected record or in its origin.
+    needles: Vec<Needle>,
+}
+
+/// Tests records against the filters other than the time range.
+pub(crate) struct Matcher {
+    conditions: Arc<Conditions>,
+    decoder: Decoder,
+}
+
+impl Matcher {
+    /// Returns whether `record`, which came from `origin`, passes the filters.
+    #[inline]
+    pub(crate) fn matches(&mut self, record: &RecordView<'_>, origin: Option<Origin<'_>>) -> bool {
+        let Conditions { level, host, name, .. } = &*self.conditions;
+        let is = |wanted: &Option<String>, found: Option<&[u8]>| {
+            wanted.as_ref().is_none_or(|wanted| found == Some(wanted.as_bytes()))
+        };
+        level.is_none_or(|least| severity(record).is_some_and(|severity| severity >= least))
+            && (host.is_none() || is(host, origin.map(Origin::host)))
+            && (name.is_none() || is(name, origin.map(Origin::name)))
+            && self.matches_contents(record, origin)
+    }
+
+    fn matches_contents(&mut self, record: &RecordView<'_>, origin: Option<Origin<'_>>) -> bool {
+        let Conditions { text, attributes, needles, .. } = &*self.conditions;
+        let value = record.value.unwrap_or_default();
+        let parts = [value, record.headers().as_bytes(), origin.map_or(&[], |origin| origin.0)];
+        if !needles.iter().all(|needle| parts.iter().any(|part| needle.may_be_in(part))) {
+            return false;
+        }
+        if text.is_none() && attributes.is_empty() {
+            return true;
+        }
+        // With a JSON format, the message is a member of the value.
+        let message =
+            if value.starts_with(b"{") { self.decoder.decode(record).text } else { value };
+        if text.as_ref().is_some_and(|text| !contains(message, text)) {
+            return false;
+        }
+        if attributes.is_empty() {
+            return true;
+        }
+        let mut fields = members(value);
+        if message != value {
+            fields.extend(members(message).fields());
+        }
+        for (name, value) in record.headers() {
+            fields.push(name, Value::String(value.unwrap_or_default()));
+        }
+        attributes.iter().all(|attribute| attribute.is_in(fields.fields(), origin))
+    }
+}
+
+impl Selector for Matcher {
+    fn may_select(&self, records: &[u8]) -> bool {
+        self.conditions.needles.iter().all(|needle| needle.may_be_in(records))
+    }
+
+    fn selects(&mut self, record: &WalkedRecord<'_>) -> bool {
+        self.matches(record.view, record.origin)
+    }
+
+    fn duplicate(&self) -> Box<dyn Selector> {
+        Box::new(Self { conditions: Arc::clone(&self.conditions), decoder: Decoder::default() })
+    }
+}
+
+fn parse_pair(text: &str) -> Result<(String, String), String> {
+    let pair = text.split_once('=').ok_or("expected NAME=VALUE")?;
+    Ok((pair.0.to_owned(), pair.1.to_owned()))
+}
+
+#[inline]
+fn severity(record: &RecordView<'_>) -> Option<Severity> {
+    let (_, name) = record.headers().find(|(name, _)| *name == SEVERITY_NAME)?;
+    let name = name?;
+    let usual = Severity::ALL.into_iter().find(|severity| severity.name().as_bytes() == name);
+    usual.or_else(|| std::str::from_utf8(name).ok()?.parse().ok())
+}
+
+/// Returns the members of `json`, or none if it is not a JSON object.
+fn members(json: &[u8]) -> FieldsBuf {
+    let mut members = FieldsBuf::unbounded();
+    let _is_object = members.push_json_members(json);
+    members
+}
+
+/// Returns whether `message` contains `text`. If the message is a JSON object, so may one of its
+/// decoded strings.
+fn contains(message: &[u8], text: &Finder<'_>) -> bool {
+    fn is_in(mut fields: Fields<'_>, text: &Finder<'_>) -> bool {
+        fields.any(|(_, value)| match value {
+            Value::String(string) => text.find(string).is_some(),
+            Value::Array(inner) | Value::Map(inner) => is_in(inner, text),
+            _ => false,
+        })
+    }
+    text.find(message).is_some() || is_in(members(message).fields(), text)
+}

@@ -1,0 +1,184 @@
+//! Finding a line with `logdrive cat`: origins, filters in every format, and `--lines`.
+
+use std::fs::{self, File};
+use std::path::Path;
+use std::time::{Duration, SystemTime};
+
+use logdrive::Severity;
+use logdrive::batch::{Builder, Record};
+
+use crate::support::test_env::{TestEnv, cat};
+use crate::support::{BatchSpec, Client, DEADLINE, ReceiverProcess};
+
+const HOUR_MS: i64 = 3_600_000;
+
+fn lines(dir: &Path, arguments: &[&str]) -> Vec<String> {
+    let out = String::from_utf8(cat(&[dir.to_owned()], arguments)).unwrap();
+    out.lines().map(str::to_owned).collect()
+}
+
+fn own_host() -> String {
+    fs::read_to_string("/proc/sys/kernel/hostname").unwrap().trim().to_owned()
+}
+
+fn now_ms() -> i64 {
+    logdrive::clock::Clock::start().wall_nanos().cast_signed() / 1_000_000
+}
+
+/// Sends one batch of `instance` with these times and texts.
+fn send(client: &mut Client, instance: u8, first_record: u64, records: &[(i64, &str)]) {
+    let mut builder = Builder::default();
+    for (timestamp_ms, text) in records {
+        let (value, headers) = (Some(text.as_bytes()), std::iter::empty());
+        builder.push(&Record { timestamp_ms: *timestamp_ms, key: None, value, headers });
+    }
+    let spec = BatchSpec::of(first_record, records.len() as u32);
+    let spec = BatchSpec { instance, producer_id: instance.into(), ..spec };
+    assert_eq!(client.produce("t", &spec.seal(builder)).unwrap().0, 0);
+}
+
+#[test]
+fn host_and_name_pass_a_relay_and_select_records() {
+    let env = TestEnv::new();
+    let dir = env.receiver_dir(0);
+    let receiver = ReceiverProcess::start(&dir, &[]);
+    let next = env.url(&[receiver.address], "");
+    let relay = ReceiverProcess::start(&env.file("relay"), &["--forward", &next]);
+    for name in ["billing", "checkout"] {
+        let url = format!(
+            "receivers://{}/t?name={name}&ring.dir={}",
+            relay.address,
+            env.ring_dir().display()
+        );
+        let client = logdrive::Client::open(&url).unwrap();
+        client.info("first");
+        client.info("second");
+        client.close(DEADLINE).unwrap();
+    }
+    let host = own_host();
+    for order in ["time", "process"] {
+        let found = lines(&dir, &["--order", order, "--origin", "--name", "checkout"]);
+        assert_eq!(found, [format!("{host} checkout first"), format!("{host} checkout second")]);
+    }
+    assert_eq!(lines(&dir, &["--host", &host, "--grep", "second"]), ["second"; 2]);
+    assert_eq!(lines(&dir, &["--where", &format!("host={host}")]).len(), 4);
+    assert_eq!(lines(&dir, &["--host", "billing"]).len(), 0);
+    let first = &lines(&dir, &["--format", "json"])[0];
+    let first: serde_json::Value = serde_json::from_str(first).unwrap();
+    assert_eq!([&first["host"], &first["name"]], [&host, "billing"]);
+    assert_eq!(first["attributes"], serde_json::json!({}));
+}
+
+#[test]
+fn filters_select_the_same_records_in_every_format() {
+    let env = TestEnv::new();
+    let dir = env.receiver_dir(0);
+    let receiver = ReceiverProcess::start(&dir, &[]);
+    let formats = ["text", "json", "otel", "ecs"];
+    for format in formats {
+        let url = env.url_of_topic(format, &[receiver.address], &format!("format={format}"));
+        let log = logdrive::Client::open(&url).unwrap();
+        let user = std::collections::BTreeMap::from([("id", 7)]);
+        logdrive::error!(log, trace_id = "abc", service = "shop", user = user, ms = 2.0, "first");
+        logdrive::info!(log, error = "a \"b\"", r#"say "hi" to C:\dir"#);
+        log.log_with(Severity::Warn, "third", &[("exception.type", b"Oops")]).unwrap();
+        log.info(r#"{"order":{"id":4711},"note":"\u0071uite \"new\""}"#);
+        log.close(DEADLINE).unwrap();
+    }
+    let queries: [(&[&str], &[u64]); 19] = [
+        (&["--where", "trace_id=abc"], &[0]),
+        (&["--where", "trace.id=abc", "--where", "service=shop"], &[0]),
+        (&["--where", "service.name=shop", "--level", "error"], &[0]),
+        (&["--where", "user.id=7"], &[0]),
+        (&["--where", r#"user={"id": 7}"#], &[0]),
+        (&["--where", "user.id=71"], &[]),
+        (&["--where", "id=7"], &[]),
+        (&["--where", "ms=2"], &[0]),
+        (&["--where", r#"error=a "b""#], &[1]),
+        (&["--where", "exception.type=Oops"], &[2]),
+        (&["--where", "order.id=4711"], &[3]),
+        (&["--where", r#"note=quite "new""#], &[3]),
+        (&["--grep", r#"say "hi""#], &[1]),
+        (&["--grep", r"C:\dir"], &[1]),
+        (&["--grep", r#"quite "new""#], &[3]),
+        (&["--grep", "\""], &[1, 3]),
+        (&["--grep", "shop"], &[]),
+        (&["--grep", "ERROR"], &[]),
+        (&["--level", "warn"], &[0, 2]),
+    ];
+    for (query, expected) in queries {
+        let found = lines(&dir, &[query, &["--format", "json"]].concat());
+        let parse = |line: &String| serde_json::from_str::<serde_json::Value>(line).unwrap();
+        let found: Vec<_> = found.iter().map(parse).collect();
+        for format in formats {
+            let of_format = found.iter().filter(|record| record["topic"] == format);
+            let numbers: Vec<_> = of_format.map(|it| it["record"].as_u64().unwrap()).collect();
+            assert_eq!(numbers, expected, "{format}: {query:?}");
+        }
+    }
+}
+
+#[test]
+fn lines_from_the_future_or_the_past_displace_no_others() {
+    let env = TestEnv::new();
+    let dir = env.receiver_dir(0);
+    let receiver = ReceiverProcess::start(&dir, &[]);
+    let mut client = Client::connect(receiver.address);
+    // The outliers are in the past too, as when a sidecar reads an old file.
+    let at = |minutes: i64| 1_700_000_000_000 + minutes * 60_000;
+    let ahead = (at(0) + 8 * HOUR_MS, "ahead");
+    send(&mut client, 1, 0, &[ahead]);
+    send(&mut client, 1, 1, &[(at(0), "a0"), ahead, (at(2), "a2")]);
+    send(&mut client, 1, 4, &[ahead]);
+    send(&mut client, 1, 5, &[(at(4), "a4")]);
+    send(&mut client, 1, 6, &[(at(6), "a6")]);
+    send(&mut client, 1, 7, &[(0, "behind")]);
+    send(&mut client, 1, 8, &[(at(8), "a8")]);
+    send(&mut client, 2, 0, &[(at(1), "b1"), (at(3), "b3"), (at(5), "b5"), (at(7), "b7")]);
+    let expected =
+        ["ahead", "a0", "b1", "a2", "b3", "ahead", "ahead", "a4", "b5", "a6", "behind", "b7", "a8"];
+    assert_eq!(lines(&dir, &[]), expected);
+}
+
+#[test]
+fn a_line_that_is_later_than_its_arrival_does_not_hold_back_a_single_other() {
+    let env = TestEnv::new();
+    let dir = env.receiver_dir(0);
+    let receiver = ReceiverProcess::start(&dir, &[]);
+    let mut client = Client::connect(receiver.address);
+    let start = now_ms() - HOUR_MS;
+    send(&mut client, 1, 0, &[(start + 8 * HOUR_MS, "ahead")]);
+    send(&mut client, 1, 1, &[(start + 1, "a1")]);
+    send(&mut client, 2, 0, &[(start, "b0"), (start + 2, "b2")]);
+    send(&mut client, 2, 2, &[(start - 8 * HOUR_MS, "behind")]);
+    assert_eq!(lines(&dir, &[]), ["b0", "ahead", "a1", "b2", "behind"]);
+}
+
+#[test]
+fn since_finds_a_line_from_the_future_in_an_old_segment() {
+    let env = TestEnv::new();
+    let dir = env.receiver_dir(0);
+    let receiver = ReceiverProcess::start(&dir, &[]);
+    let mut client = Client::connect(receiver.address);
+    send(&mut client, 1, 0, &[(now_ms() - 72 * HOUR_MS, "old"), (now_ms() + 8 * HOUR_MS, "ahead")]);
+    let segment = File::options().append(true).open(dir.join("t-0/00000000000000000000.log"));
+    segment.unwrap().set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(1)).unwrap();
+    assert_eq!(lines(&dir, &["--since", "2d"]), ["ahead"]);
+}
+
+#[test]
+fn lines_prints_the_last_matching_records_however_old() {
+    let env = TestEnv::new();
+    let dir = env.receiver_dir(0);
+    let receiver = ReceiverProcess::start(&dir, &[]);
+    let mut client = Client::connect(receiver.address);
+    let ago = |hours: i64| now_ms() - hours * HOUR_MS;
+    send(&mut client, 1, 0, &[(ago(9_000), "x1"), (ago(50), "y2"), (ago(2), "x3"), (ago(0), "y4")]);
+    assert_eq!(lines(&dir, &["-n", "0"]), [""; 0]);
+    assert_eq!(lines(&dir, &["-n", "1"]), ["y4"]);
+    assert_eq!(lines(&dir, &["-n", "3"]), ["y2", "x3", "y4"]);
+    assert_eq!(lines(&dir, &["-n", "9", "--grep", "x"]), ["x1", "x3"]);
+    assert_eq!(lines(&dir, &["-n", "9", "--since", "1d"]), ["x3", "y4"]);
+    assert_eq!(lines(&dir, &["-n", "1", "--until", "1d"]), ["y2"]);
+    assert_eq!(lines(&dir, &["-n", "2", "--order", "process"]), ["x3", "y4"]);
+}
