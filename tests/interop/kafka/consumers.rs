@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use crate::kafka::peers::consume;
 use crate::support::peers::{python, spark_submit};
 use crate::support::test_env::TestEnv;
-use crate::support::{ReceiverProcess, reserved_address};
+use crate::support::{ReceiverProcess, reserved_address, wait};
 
 const ALLOWED: [&str; 3] = ["--consumers", "--segment-bytes", "1MiB"];
 
@@ -48,7 +48,10 @@ fn every_record_is_read_over_all_files_and_after_a_restart() {
         let _receiver = ReceiverProcess::start_at(address, &dir, &ALLOWED);
         ship(&env, address, part * RECORDS / 2..(part + 1) * RECORDS / 2);
     }
-    let _receiver = ReceiverProcess::start_at(address, &dir, &ALLOWED);
+    let arguments = [&ALLOWED[..], &["--compress"]].concat();
+    let _receiver = ReceiverProcess::start_at(address, &dir, &arguments);
+    let first = dir.join("lines-0/00000000000000000000.log");
+    wait::until("it is compressed", || fs::read(&first).unwrap().starts_with(b"LDZBLK"));
     let records = consume(&address.to_string(), "lines");
     assert!(records.iter().map(|record| record.offset).eq(0..u64::from(RECORDS)));
     let numbers: BTreeSet<u32> = records
@@ -59,6 +62,7 @@ fn every_record_is_read_over_all_files_and_after_a_restart() {
 
     let mut files: Vec<_> =
         fs::read_dir(dir.join("lines-0")).unwrap().map(|file| file.unwrap().path()).collect();
+    files.retain(|file| file.extension().is_some_and(|it| it == "log"));
     files.sort();
     assert!(files.len() > 2, "{files:?}");
     fs::remove_file(&files[0]).unwrap();
@@ -96,12 +100,14 @@ fn consumer_gets_new_records_only_if_consumers_are_enabled() {
 }
 
 #[test]
-fn spark_reads_a_receiver_and_accounts_for_every_record() {
+fn spark_reads_several_receivers_and_accounts_for_every_record() {
     let env = TestEnv::new();
-    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &["--consumers"]);
-    ship(&env, receiver.address, 0..20_000);
+    let receivers = [0, 1].map(|at| ReceiverProcess::start(&env.receiver_dir(at), &ALLOWED));
+    ship(&env, receivers[0].address, 0..5_000);
+    ship(&env, receivers[1].address, 5_000..20_000);
+    let servers = format!("{},{}", receivers[0].address, receivers[1].address);
     let mut command = spark_submit("examples/spark/job.py");
-    command.args(["--topic", "lines", "--once", "--servers", &receiver.address.to_string()]);
+    command.args(["--topic", "lines", "--once", "--servers", &servers]);
     let output = command.arg("--to").arg(env.file("parquet")).output().unwrap();
     let printed = String::from_utf8(output.stdout).unwrap();
     let errors = String::from_utf8_lossy(&output.stderr);
