@@ -172,7 +172,7 @@ impl Adapter {
                 add_thread(scratch);
             }
             #[cfg(feature = "opentelemetry")]
-            add_trace_context(scratch);
+            super::trace_context::add_ids(scratch);
             let (fields, text) = (scratch.attributes.fields(), scratch.text.as_bytes());
             let body = Structured { fields, time: None, text };
             match admission {
@@ -225,29 +225,6 @@ fn add_thread(scratch: &mut Scratch) {
         Some(name) => scratch.add(THREAD, name),
         None => scratch.add(THREAD, format_args!("{:?}", thread.id())),
     }
-}
-
-/// Adds `trace_id` and `span_id` from the thread's current OpenTelemetry context.
-///
-/// tracing-opentelemetry activates a span's context when the span is entered. Asking that layer
-/// instead would start the span, after which its parent can no longer be set.
-#[cfg(feature = "opentelemetry")]
-fn add_trace_context(scratch: &mut Scratch) {
-    use opentelemetry::trace::TraceContextExt;
-
-    if scratch.is_detached {
-        return;
-    }
-    opentelemetry::Context::map_current(|context| {
-        let span = context.span();
-        let ids = span.span_context();
-        if ids.is_valid() && !scratch.has("trace_id") {
-            scratch.add("trace_id", format_args!("{:032x}", ids.trace_id()));
-            if !scratch.has("span_id") {
-                scratch.add("span_id", format_args!("{:016x}", ids.span_id()));
-            }
-        }
-    });
 }
 
 #[cfg(test)]

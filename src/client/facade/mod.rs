@@ -19,6 +19,8 @@ mod scratch;
 pub mod slog;
 #[cfg(feature = "tracing")]
 pub mod tracing;
+#[cfg(feature = "opentelemetry")]
+mod trace_context;
 mod writer;
 
 pub use guard::Guard;
