@@ -6,7 +6,7 @@
 
 TEST := build unit doctest smoke
 LINT := fmt clippy docs scripts
-BINDINGS := c c-package faults-absent python java compat darwin
+BINDINGS := c c-package faults-absent python java compat twin darwin
 PEERS := interop
 SYSTEM := privileged network faults models loom fuzz-smoke posix
 CHECKS := $(TEST) $(LINT) $(BINDINGS) $(PEERS) $(SYSTEM)

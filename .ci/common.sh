@@ -69,6 +69,18 @@ build_workspace() {
     cargo build "${workspace[@]}" --lib --bins --examples "$@"
 }
 
+is_current() {
+    [ -f "$1" ] && [ -z "$(find src bindings/{shared,python,java} -name target -prune -o \
+        -type f -regex '.*\.\(rs\|py\|java\)' -newer "$1" -print -quit)" ]
+}
+
+# Sets WHEEL and JAR to the packages of `make python java`, unless a source is newer.
+export_current_packages() {
+    local wheel jar
+    for wheel in "$target_dir"/python-package/wheels/*.whl; do if is_current "$wheel"; then export WHEEL=$wheel; fi; done
+    for jar in bindings/java/target/logdrive-*[0-9].jar; do if is_current "$jar"; then export JAR=$jar; fi; done
+}
+
 # Runs a test runner, and fails if its summary lines show a skipped test or no passed test.
 without_skips() {
     local log status=0
