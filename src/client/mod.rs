@@ -625,12 +625,6 @@ impl Client {
         self.telemetry().map(|telemetry| telemetry.health()).unwrap_or_default()
     }
 
-    /// Returns the `close.deadline` option.
-    #[cfg(any(feature = "log", feature = "tracing", feature = "slog"))]
-    pub(crate) fn close_deadline(&self) -> Duration {
-        self.fork_chain().settings().client.close_deadline
-    }
-
     /// Sets the minimum severity for all loggers that no rule of the option `level` matches.
     pub fn set_level(&self, level: Severity) {
         self.shared.core.set_level(level);

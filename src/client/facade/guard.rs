@@ -24,8 +24,9 @@ impl Guard {
         Self { client: client.clone(), closes: true }
     }
 
-    /// Makes the guard flush the client instead of closing it when dropped. Later records, such as
-    /// those of tasks that a runtime cancels at shutdown, are delivered by the flush at exit.
+    /// Makes the guard flush the client instead of closing it when dropped, for as long as delivery
+    /// makes progress. Later records, such as those of tasks that a runtime cancels at shutdown,
+    /// are delivered by the flush at exit.
     pub fn keep_open(mut self) -> Self {
         self.closes = false;
         self
@@ -53,7 +54,7 @@ impl Drop for Guard {
         if self.closes {
             let _stored = self.client.clone().close_default();
         } else {
-            let _stored = self.client.flush(self.client.close_deadline());
+            let _stored = self.client.flush_unless_stalled(|| true);
         }
     }
 }
