@@ -18,12 +18,27 @@ groups:
         for: 1m
         annotations:
           summary: "{{ $labels.instance }} reaches no receiver; its records wait in the spool"
+      - alert: LogReceiverDown
+        expr: max by (address) (logdrive_receiver_up) == 0
+        for: 5m
+        annotations:
+          summary: "no client can deliver to {{ $labels.address }}"
+      - alert: LogReceiverNotReady
+        expr: logdrive_ready == 0
+        for: 1m
+        annotations:
+          summary: "{{ $labels.instance }} cannot take records; see its /ready"
+      - alert: LogDeliveryDegraded
+        expr: logdrive_problem{kind="degraded"} == 1
+        for: 10m
+        annotations:
+          summary: "{{ $labels.instance }} is degraded; see its status page"
       - alert: LogQueueBlocked
         expr: logdrive_queue_blocked_seconds > 60
         annotations:
           summary: "{{ $labels.instance }} cannot deliver to {{ $labels.topic }}: {{ $labels.cause }}"
       - alert: LogDeliveryStopped
-        expr: logdrive_problem{kind=~"silent|errors|stalled"} == 1
+        expr: logdrive_problem{kind=~"silent|offline|errors|stalled"} == 1
         for: 10m
         annotations:
           summary: "{{ $labels.instance }} is in state {{ $labels.kind }}; see its status page"

@@ -28,7 +28,42 @@ tests:
         values: "10+60x35"
       - series: 'logdrive_problem{instance="web4", kind="stalled"}'
         values: "1x35"
+      - series: 'logdrive_problem{instance="web5", kind="degraded"}'
+        values: "1x35"
+      - series: 'logdrive_receiver_up{instance="web2", name="shop", address="r2:9092"}'
+        values: "0x35"
+      - series: 'logdrive_problem{instance="relay1", kind="offline"}'
+        values: "0x15 1x20"
+      - series: 'logdrive_ready{instance="relay1"}'
+        values: "1x15 0x20"
     alert_rule_test:
+      - eval_time: 11m
+        alertname: LogDeliveryDegraded
+        exp_alerts:
+          - exp_labels: {instance: web5, kind: degraded}
+            exp_annotations:
+              summary: "web5 is degraded; see its status page"
+      - eval_time: 14m
+        alertname: LogReceiverDown
+        exp_alerts:
+          - exp_labels: {address: "r2:9092"}
+            exp_annotations:
+              summary: "no client can deliver to r2:9092"
+      - eval_time: 20m
+        alertname: LogReceiverNotReady
+        exp_alerts:
+          - exp_labels: {instance: relay1}
+            exp_annotations:
+              summary: "relay1 cannot take records; see its /ready"
+      - eval_time: 30m
+        alertname: LogDeliveryStopped
+        exp_alerts:
+          - exp_labels: {instance: relay1, kind: offline}
+            exp_annotations:
+              summary: "relay1 is in state offline; see its status page"
+          - exp_labels: {instance: web4, kind: stalled}
+            exp_annotations:
+              summary: "web4 is in state stalled; see its status page"
       - eval_time: 2m
         alertname: LogQueueBlocked
         exp_alerts:

@@ -1,5 +1,6 @@
 //! Derives the health problems of other processes from their published statistics.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -8,6 +9,7 @@ use crate::cli::json::number;
 use crate::pipeline::Refusal;
 use crate::primitives::loss::DropReason;
 use crate::stats::blocked::BlockedQueue;
+use crate::stats::delivery::Condition;
 use crate::stats::health::records;
 use crate::stats::problem::{Problem, ProblemKind};
 use crate::stats::{ReceiverStats, SenderStats, Snapshot};
@@ -75,6 +77,31 @@ pub(crate) fn snapshot(stats: &Value) -> Snapshot {
     }
 }
 
+/// Parses the `servers` of a statistics file.
+pub(crate) fn parse_conditions(servers: &Value) -> BTreeMap<String, Condition> {
+    let parse = |(address, name): (&String, &Value)| {
+        Some((address.clone(), Condition::parse(name.as_str()?)?))
+    };
+    servers.as_object().into_iter().flatten().filter_map(parse).collect()
+}
+
+/// Adds the servers in the JSON statistics `stats` that have no `known` condition: local outputs,
+/// and those of an older logdrive version.
+pub(crate) fn conditions(
+    stats: &Value,
+    mut known: BTreeMap<String, Condition>,
+) -> BTreeMap<String, Condition> {
+    for server in stats["receivers"].as_array().into_iter().flatten() {
+        let is_up = server["is_connected"] == true;
+        known.entry(text(server, "address")).or_insert(if is_up {
+            Condition::Up
+        } else {
+            Condition::Down
+        });
+    }
+    known
+}
+
 /// The problem of a process that left a spool with `count` records.
 pub(crate) fn exited(count: u64) -> Problem {
     let message = format!(
@@ -120,7 +147,12 @@ mod tests {
             blocked_for: Duration::from_secs(12),
         });
         let (sender, blocked) = (SenderStats::default(), blocked.to_vec());
-        counters.publish(SenderSnapshot { stats: sender, blocked, taken_at: Moment(0) });
+        counters.publish(SenderSnapshot {
+            stats: sender,
+            blocked,
+            delivery: Default::default(),
+            taken_at: Moment(0),
+        });
         let problems = counters.assess(stats, Moment(0)).problems;
         let published: Vec<Value> = serde_json::from_str(&problems_to_json(&problems)).unwrap();
         assert_eq!((problems.len(), parse(&published)), (4, problems));

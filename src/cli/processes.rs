@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use crate::cli::health;
 use crate::cli::json::number;
@@ -15,6 +15,7 @@ use crate::inspect::spool;
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::Moment;
 use crate::slots::{FoundSlot, Owner, StatsFileReader};
+use crate::stats::delivery::{Condition, Delivery};
 use crate::stats::health::{HealthCheck, Observation};
 use crate::stats::problem::Problem;
 use crate::sys::file::effective_user;
@@ -45,6 +46,8 @@ pub(crate) struct Waiting {
     pub bytes: u64,
     /// The timestamp of the oldest record in Unix milliseconds, or 0.
     pub oldest_ms: u64,
+    /// When that record entered the spool, in Unix milliseconds, or 0.
+    pub since_ms: u64,
 }
 
 /// One client in one process.
@@ -74,6 +77,8 @@ pub(crate) struct Process {
     pub written_ms: u64,
     /// The process's current problems, most serious first.
     pub problems: Vec<Problem>,
+    /// The condition of each server, by address.
+    pub servers: BTreeMap<String, Condition>,
 }
 
 /// Identifies a ring directory by its device and inode. Its path is not stable, because a
@@ -106,6 +111,9 @@ struct Published {
     /// The problems that the process reports, or `None` if its logdrive version is too old to
     /// publish them.
     problems: Option<Vec<Problem>>,
+    servers: BTreeMap<String, Condition>,
+    /// [`Waiting::since_ms`], or `None` if the process's logdrive version is too old.
+    waiting_since_ms: Option<u64>,
 }
 
 /// Scans for processes, and keeps state between scans.
@@ -212,11 +220,16 @@ impl Processes {
             Owner::Alive | Owner::Unknown(_) => State::Running,
         };
         let waiting = match (state, &published.snapshot) {
-            (State::Orphaned, _) | (State::Running, Value::Null) => self.read_spool(slot),
+            (State::Orphaned, _) | (State::Running, Value::Null) => {
+                let waiting = self.read_spool(slot);
+                let known = published.waiting_since_ms.filter(|at| *at > 0 && waiting.records > 0);
+                Waiting { since_ms: known.unwrap_or(waiting.since_ms), ..waiting }
+            }
             (State::Running | State::Adopted, snapshot) => Waiting {
                 records: number(snapshot, "stored"),
                 bytes: number(snapshot, "stored_bytes"),
                 oldest_ms: number(snapshot, "oldest_ms"),
+                since_ms: published.waiting_since_ms.unwrap_or(number(snapshot, "oldest_ms")),
             },
         };
         let problems = match state {
@@ -232,6 +245,7 @@ impl Processes {
             state,
             destination: slot.destination.as_ref().map(ToString::to_string),
             waiting,
+            servers: health::conditions(&published.snapshot, published.servers),
             snapshot: published.snapshot,
             unread: published.unread,
             control: published.control,
@@ -250,7 +264,12 @@ impl Processes {
         }
         let problems = published.problems.clone().unwrap_or_else(|| {
             let stats = health::snapshot(&published.snapshot);
-            let observed = Observation { stats: &stats, blocked: &[], failed_sources: &[] };
+            let observed = Observation {
+                stats: &stats,
+                blocked: &[],
+                delivery: &Delivery::default(),
+                failed_sources: &[],
+            };
             self.health_checks.entry(instance).or_default().assess(&observed, self.clock.moment())
         });
         let age_ms = (Clock::start().wall_nanos() / 1_000_000).saturating_sub(published.written_ms);
@@ -262,7 +281,18 @@ impl Processes {
 fn waiting_in(slot: &FoundSlot) -> Waiting {
     let view = spool::read(&slot.spool_dir, slot.instance).unwrap_or_default();
     let oldest_ms = view.oldest_ms.unwrap_or_default().try_into().unwrap_or_default();
-    Waiting { records: view.records, bytes: view.bytes, oldest_ms }
+    let since_ms = if view.records == 0 { 0 } else { estimate_arrival(&slot.spool_dir, oldest_ms) };
+    Waiting { records: view.records, bytes: view.bytes, oldest_ms, since_ms }
+}
+
+/// Estimates when a record with the timestamp `time_ms` entered the spool in `dir`. That is not
+/// stored, but cannot be before the spool was created, nor in the future.
+fn estimate_arrival(dir: &Path, time_ms: u64) -> u64 {
+    let created = fs::metadata(dir).and_then(|it| it.created().or_else(|_| it.modified())).ok();
+    let created = created.and_then(|at| at.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
+    let created_ms = created.as_millis() as u64;
+    let is_future = time_ms > Clock::start().wall_nanos() / 1_000_000;
+    if is_future { created_ms } else { time_ms.max(created_ms) }
 }
 
 /// The call sites of the running ones among `processes`, by descending bytes.
@@ -302,6 +332,8 @@ fn published(reader: &StatsFileReader) -> Published {
         control: published.get_mut("control").map(Value::take).unwrap_or_default(),
         sites: serde::Deserialize::deserialize(&published["sites"]).unwrap_or_default(),
         suppressed: number(&published, "suppressed"),
+        servers: health::parse_conditions(&published["servers"]),
+        waiting_since_ms: published["waiting_since_ms"].as_u64(),
         problems: published["problems"].as_array().map(|problems| health::parse(problems)),
     }
 }

@@ -7,12 +7,14 @@ use crate::pipeline;
 use crate::pipeline::source::Unread;
 use crate::primitives::clock::Clock;
 use crate::primitives::loss::DropReason;
-use crate::receiver::{Refusal, Stats};
-use crate::stats::ANSWER_SECONDS;
+use crate::receiver::{Refusal, Status};
+use crate::stats::delivery::Condition;
 use crate::stats::problem::{Problem, ProblemKind};
+use crate::stats::{ANSWER_SECONDS, Health};
 use crate::sys::file::FileSystem;
 use serde_json::Value;
 
+use crate::cli::health;
 use crate::cli::metrics::Kind::{Counter, Gauge};
 use crate::cli::metrics::{Kind, Page, Sample};
 
@@ -28,8 +30,10 @@ pub(crate) struct Series<'a> {
     pub running: Vec<&'a Value>,
     /// The final statistics of exited clients. Only their counters are used.
     pub ended: Vec<&'a Value>,
-    /// The timestamp of the oldest undelivered record in Unix milliseconds, or 0.
-    pub oldest_ms: u64,
+    /// When the oldest undelivered record entered its spool, in Unix milliseconds, or 0.
+    pub waiting_since_ms: u64,
+    /// The condition of each server of each running client.
+    pub servers: Vec<(String, Condition)>,
     pub problems: Vec<&'a Problem>,
 }
 
@@ -95,25 +99,12 @@ const REASONS: &[ByReason] = &[
     }),
 ];
 
-/// The metrics that a client has for each server: the metric type, how values of several clients
-/// are combined, the metric name, the help text, and the field in the statistics.
-const OF_RECEIVERS: &[(Kind, Fold, &str, &str, &str)] = &[
-    (
-        Counter,
-        Fold::Sum,
-        "receiver_records_total",
-        "Records acknowledged by the receiver.",
-        "records",
-    ),
-    (Counter, Fold::Sum, "receiver_bytes_total", "Bytes acknowledged by the receiver.", "bytes"),
-    (
-        Counter,
-        Fold::Sum,
-        "receiver_failures_total",
-        "Failed connections to the receiver.",
-        "failures",
-    ),
-    (Gauge, Fold::Max, "receiver_up", "Whether the receiver is connected.", "is_connected"),
+/// The counters that a client has for each server: the metric name, the help text, and the field in
+/// the statistics.
+const OF_RECEIVERS: &[(&str, &str, &str)] = &[
+    ("receiver_records_total", "Records acknowledged by the receiver.", "records"),
+    ("receiver_bytes_total", "Bytes acknowledged by the receiver.", "bytes"),
+    ("receiver_failures_total", "Failed connections to the receiver.", "failures"),
 ];
 
 /// Returns a numeric or boolean statistic, or 0 if it is missing.
@@ -132,6 +123,22 @@ impl Fold {
 }
 
 impl<'a> Series<'a> {
+    /// Returns the series of one client in this process. `stats` is the JSON of its statistics.
+    pub(crate) fn of_client(
+        label: (&'static str, &'a str),
+        stats: &'a Value,
+        health: &'a Health,
+    ) -> Self {
+        Self {
+            label,
+            running: vec![stats],
+            ended: Vec::new(),
+            waiting_since_ms: health.delivery.waiting_since_ms(now_ms()),
+            servers: Vec::from_iter(health::conditions(stats, health.delivery.servers.clone())),
+            problems: health.problems.iter().collect(),
+        }
+    }
+
     fn counted(&self) -> impl Iterator<Item = &'a Value> {
         self.running.iter().chain(&self.ended).copied()
     }
@@ -141,14 +148,29 @@ impl<'a> Series<'a> {
         self.running.iter().chain(ended).copied()
     }
 
-    /// Returns the age of the oldest undelivered record.
+    /// Returns how long the oldest undelivered record has been in its spool.
     fn age_seconds(&self, now_ms: u64) -> f64 {
-        if self.oldest_ms == 0 { 0.0 } else { now_ms.saturating_sub(self.oldest_ms) as f64 / 1e3 }
+        match self.waiting_since_ms {
+            0 => 0.0,
+            since_ms => now_ms.saturating_sub(since_ms) as f64 / 1e3,
+        }
     }
+}
+
+fn now_ms() -> u64 {
+    Clock::start().wall_nanos() / 1_000_000
 }
 
 /// Returns the metrics of clients.
 pub(crate) fn of_clients(series: &[Series<'_>]) -> Page {
+    let mut page = of_senders(series);
+    let problems = series.iter().map(|one| (Some(one.label), one.problems.as_slice()));
+    add_problems(&mut page, &problems.collect::<Vec<_>>());
+    page
+}
+
+/// Returns the metrics that clients and relays have in common.
+fn of_senders(series: &[Series<'_>]) -> Page {
     let mut page = Page::default();
     let counters = COUNTERS.iter().map(|single| (Counter, Fold::Sum, single));
     let gauges = GAUGES.iter().map(|(fold, single)| (Gauge, *fold, single));
@@ -160,10 +182,10 @@ pub(crate) fn of_clients(series: &[Series<'_>]) -> Page {
         });
         page.add(name, kind, help, samples);
     }
-    let now_ms = Clock::start().wall_nanos() / 1_000_000;
+    let now_ms = now_ms();
     let ages = series.iter();
     let ages = ages.map(|one| Sample { labels: vec![one.label], value: one.age_seconds(now_ms) });
-    let help = "Age of the oldest unacknowledged record.";
+    let help = "Time that the oldest unacknowledged record has spent in the spool.";
     page.add("oldest_record_age_seconds", Gauge, help, ages);
     for (name, help, member, all) in REASONS {
         let samples = series.iter().flat_map(|one| {
@@ -179,8 +201,7 @@ pub(crate) fn of_clients(series: &[Series<'_>]) -> Page {
     }
     add_answers(&mut page, series);
     add_receivers(&mut page, series);
-    let problems = series.iter().map(|one| (Some(one.label), one.problems.as_slice()));
-    add_problems(&mut page, &problems.collect::<Vec<_>>());
+    add_conditions(&mut page, series);
     page
 }
 
@@ -253,22 +274,40 @@ fn add_answers(page: &mut Page, series: &[Series<'_>]) {
 }
 
 fn add_receivers(page: &mut Page, series: &[Series<'_>]) {
-    for (kind, fold, name, help, member) in OF_RECEIVERS {
+    for (name, help, member) in OF_RECEIVERS {
         let mut samples = Vec::new();
         for one in series {
-            let mut values = BTreeMap::<&str, Vec<f64>>::new();
-            let receivers = one.of_kind(*kind).filter_map(|of| of["receivers"].as_array());
-            for receiver in receivers.flatten() {
+            let mut sums = BTreeMap::<&str, f64>::new();
+            for receiver in one.counted().filter_map(|of| of["receivers"].as_array()).flatten() {
                 let address = receiver["address"].as_str().unwrap_or_default();
-                values.entry(address).or_default().push(number(receiver, member));
+                *sums.entry(address).or_default() += number(receiver, member);
             }
-            samples.extend(values.into_iter().map(|(address, values)| Sample {
+            samples.extend(sums.into_iter().map(|(address, value)| Sample {
                 labels: vec![one.label, ("address", address)],
-                value: fold.of(values.into_iter()),
+                value,
             }));
         }
-        page.add(name, *kind, help, samples);
+        page.add(name, Counter, help, samples);
     }
+}
+
+/// Adds the condition of each server to both the metrics and the status page.
+fn add_conditions(page: &mut Page, series: &[Series<'_>]) {
+    let mut samples = Vec::new();
+    for one in series {
+        let mut is_up = BTreeMap::<&str, bool>::new();
+        for (address, condition) in one.servers.iter().filter(|it| it.1 != Condition::Removed) {
+            *is_up.entry(address).or_default() |= *condition != Condition::Down;
+            let worst = page.servers.entry(address.clone()).or_insert(*condition);
+            *worst = (*condition).max(*worst);
+        }
+        samples.extend(is_up.into_iter().map(|(address, is_up)| Sample {
+            labels: vec![one.label, ("address", address)],
+            value: is_up.into(),
+        }));
+    }
+    let help = "0 while the receiver cannot be reached or refuses all records, else 1.";
+    page.add("receiver_up", Gauge, help, samples);
 }
 
 /// Sums JSON objects of numbers by key.
@@ -311,12 +350,19 @@ pub(crate) fn add_ended(sum: &mut Value, ended: &Value) {
 }
 
 /// Returns the metrics of a receiver that stores in `dir`.
-pub(crate) fn of_receiver(stats: &Stats, problems: &[Problem], dir: &Path) -> Page {
-    let mut page = Page::default();
-    add_problems(&mut page, &[(None, &Vec::from_iter(problems))]);
+pub(crate) fn of_receiver(status: &Status, dir: &Path) -> Page {
+    let stats = &status.stats;
+    let mut page = status.sender.as_ref().map_or_else(Page::default, |health| {
+        let stats = serde_json::from_str(&health.stats.to_json()).unwrap_or_default();
+        of_senders(&[Series::of_client(("destination", ""), &stats, health)])
+    });
+    add_problems(&mut page, &[(None, &Vec::from_iter(&status.problems))]);
+    page.unready_causes.extend(status.unready_cause.clone());
     let mut add = |name, kind, help, value: u64| {
         page.add(name, kind, help, [Sample { labels: Vec::new(), value: value as f64 }]);
     };
+    let is_ready = status.unready_cause.is_none();
+    add("ready", Gauge, "Whether the receiver can take records.", is_ready.into());
     add("received_records_total", Counter, "Records stored.", stats.records);
     add("received_batches_total", Counter, "Batches stored.", stats.batches);
     add("received_bytes_total", Counter, "Bytes stored.", stats.bytes);
@@ -344,18 +390,19 @@ pub(crate) fn of_receiver(stats: &Stats, problems: &[Problem], dir: &Path) -> Pa
             forwarded.dropped,
         );
         add("forward_spool_records", Gauge, "Records waiting to be forwarded.", forwarded.stored);
+        let help = "Batches left with their producers because the next hop took no records.";
+        add("forward_deferred_total", Counter, help, status.deferred);
     }
     let refused = Refusal::ALL.iter().map(|reason| Sample {
         labels: vec![("reason", reason.name())],
         value: stats.refused_for(*reason) as f64,
     });
     page.add("refused_total", Counter, "Batches and connections refused.", refused);
-    let now_ms = Clock::start().wall_nanos() as f64 / 1e6;
-    let ages = stats.newest_ms.iter().map(|(topic, newest_ms)| Sample {
+    let ages = status.silences.iter().map(|(topic, silence)| Sample {
         labels: vec![("topic", topic)],
-        value: ((now_ms - *newest_ms as f64) / 1e3).max(0.0),
+        value: silence.as_secs_f64(),
     });
-    let help = "Age of the newest record received.";
+    let help = "Time since the latest record arrived.";
     page.add("newest_record_age_seconds", Gauge, help, ages);
     page
 }

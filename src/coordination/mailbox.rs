@@ -106,7 +106,7 @@ pub(crate) struct Mailbox {
     /// The number of adopted spools that were handed to the sender and are still open.
     adopted_slots: AtomicUsize,
     parking: Mutex<Parking>,
-    /// The timestamp of the oldest record that waits in the sender, in milliseconds since the Unix
+    /// The arrival of the oldest record that waits in the sender, in milliseconds since the Unix
     /// epoch, or 0 if there is none. Topics that have been undeliverable for a while are ignored,
     /// unless the whole destination is unreachable.
     oldest_flowing_ms: AtomicU64,
@@ -165,7 +165,7 @@ impl Mailbox {
         self.parking.lock()
     }
 
-    /// Returns the timestamp of the oldest record that waits in the sender, in milliseconds since
+    /// Returns the arrival of the oldest record that waits in the sender, in milliseconds since
     /// the Unix epoch, or 0 if there is none. Topics that have been undeliverable for a while are
     /// ignored, unless the whole destination is unreachable.
     pub(crate) fn oldest_flowing_ms(&self) -> u64 {

@@ -292,6 +292,8 @@ pub enum Event {
     Ready,
     /// The server has answered a heartbeat.
     Alive,
+    /// The server is a relay that has the unanswered batches, and waits for its next hop.
+    Held,
     /// The sender should drain this connection and open another, for example because its SASL
     /// session expires or the HTTP server is closing it.
     Expiring,

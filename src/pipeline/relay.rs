@@ -33,7 +33,7 @@ pub(crate) use crate::sender::RejectionMode;
 use crate::sender::Sender;
 use crate::slots::SlotDirs;
 use crate::spool::{CommitError, DropReason};
-use crate::stats::Counters;
+use crate::stats::{Counters, Snapshot};
 use crate::{pipeline, spool};
 
 /// A complete, encoded batch that the relay has received from a producer.
@@ -137,6 +137,33 @@ impl Discarded {
     pub(crate) fn is_resolved(&self, number: u64, index: u32) -> bool {
         self.flush_tracker.is_resolved(number)
             || self.resolved_in_part.contains(&(number + u64::from(index)))
+    }
+}
+
+/// A handle for reading a relay's statistics from any thread.
+#[derive(Clone)]
+pub(crate) struct RelayObserver {
+    counters: Arc<Counters>,
+    disk: Arc<spool::DiskStatus>,
+    spool_bytes_max: u64,
+}
+
+impl RelayObserver {
+    /// Returns the statistics of the spool and the sender.
+    pub(crate) fn stats(&self) -> Snapshot {
+        Snapshot {
+            accepted: self.counters.batch.committed.value(),
+            spool_errors: self.counters.batch.spool_errors.value(),
+            spool_bytes_max: self.spool_bytes_max,
+            spool_memory_mode: self.disk.is_memory_mode(),
+            sender: self.counters.sender().clone(),
+            ..Snapshot::default()
+        }
+    }
+
+    #[cfg(feature = "cli")]
+    pub(crate) fn health(&self, now: Moment) -> crate::stats::Health {
+        self.counters.assess(self.stats(), now)
     }
 }
 
@@ -249,6 +276,11 @@ impl Relay {
     /// Returns the counters, which other threads may read.
     pub(crate) fn counters(&self) -> Arc<Counters> {
         self.shared.counters.clone()
+    }
+
+    pub(crate) fn observer(&self) -> RelayObserver {
+        let (disk, spool_bytes_max) = (self.writer.disk_status(), self.writer.quota_bytes());
+        RelayObserver { counters: self.counters(), disk, spool_bytes_max }
     }
 
     /// Waits up to `deadline` for all accepted batches to be delivered or dropped, and stops the

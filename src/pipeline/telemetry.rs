@@ -17,7 +17,7 @@ use crate::record::volume::{SiteCount, SiteCounts};
 use crate::ring::{Arena, Refusal, Registry};
 use crate::slots::{SlotDirs, StatsFileWriter};
 use crate::spool;
-use crate::stats::json::problems_to_json;
+use crate::stats::json::{conditions_to_json, problems_to_json};
 use crate::stats::monitor::Check;
 use crate::stats::{Health, Snapshot};
 use crate::sys::{file, process};
@@ -248,6 +248,7 @@ impl StatsPublisher {
         {
             // With hundreds of servers the text is too long, so their statistics are omitted.
             health.stats.sender.receivers.clear();
+            health.delivery.servers.clear();
             // Delivery does not depend on this file, and the next write retries in a second.
             let _older_stays = self.writer.write(&self.text(&health, unread));
         }
@@ -257,6 +258,8 @@ impl StatsPublisher {
         let now_ms = self.telemetry.shared.clock.wall_nanos() / 1_000_000;
         let (owner, stats) = (&self.owner, health.stats.to_json());
         let problems = problems_to_json(&health.problems);
+        let servers = conditions_to_json(&health.delivery.servers);
+        let waiting_since_ms = health.delivery.waiting_since_ms(now_ms);
         let control = match (&self.follower, self.controlled()) {
             (None, _) => "false".to_owned(),
             (Some(_), None) => "{}".to_owned(),
@@ -267,7 +270,8 @@ impl StatsPublisher {
         format!(
             "{{\"owner\":\"{owner}\",\"written_ms\":{now_ms},\"figures\":{stats},\
              \"problems\":{problems},\"unread\":{unread},\"control\":{control},\
-             \"sites\":{sites},\"suppressed\":{suppressed}}}"
+             \"sites\":{sites},\"suppressed\":{suppressed},\"servers\":{servers},\
+             \"waiting_since_ms\":{waiting_since_ms}}}"
         )
     }
 }

@@ -42,6 +42,9 @@ pub enum WarningKind {
     Configuration,
     /// A topic that an [`Outage`](Self::Outage) warning named is no longer blocked.
     Resumed,
+    /// Records flow, but a margin is gone: some servers fail, the standby is in use, discovery or a
+    /// credential file is broken, or the lag keeps growing.
+    Degraded,
 }
 
 impl WarningKind {
@@ -55,6 +58,7 @@ impl WarningKind {
             Self::CrashSafety => "crash_safety",
             Self::Configuration => "configuration",
             Self::Resumed => "resumed",
+            Self::Degraded => "degraded",
         }
     }
 }

@@ -20,6 +20,9 @@ use crate::transport::Socket;
 /// The minimum rate at which an incomplete request must arrive, averaged from its first byte.
 const RATE_BYTES_PER_SECOND_MIN: u64 = 1 << 10;
 
+/// How often a relay tells a waiting producer that it is still forwarding its batches.
+const NOTICE_INTERVAL: Duration = Duration::from_millis(400);
+
 const FRAME_PREFIX_BYTES: usize = 4;
 
 /// The result of one read.
@@ -47,12 +50,14 @@ pub(crate) struct Connection {
     pub replies: Replies,
     /// Whether the connection is in the event loop's ready queue.
     pub queued: bool,
-    input: ReceiveBuffer,
+    pub input: ReceiveBuffer,
     /// Whether the connection is established, including the TLS handshake if there is one.
     is_established: bool,
     accepted: Moment,
     /// When bytes last moved in either direction.
     last_moved: Moment,
+    /// When a response was last sent, or none was owed.
+    last_responded: Moment,
     /// Whether a request has been handled and the client is authenticated, if that is required.
     served: bool,
     /// Whether reading has stopped, because the client closed its side or the receiver is stopping.
@@ -81,6 +86,7 @@ impl Connection {
             input: ReceiveBuffer::new(bytes_max),
             accepted: now,
             last_moved: now,
+            last_responded: now,
             served: false,
             ended: false,
             is_peer_closed: false,
@@ -137,6 +143,9 @@ impl Connection {
 
     /// Writes ready responses until the socket would block.
     pub(crate) fn flush(&mut self, now: Moment) -> io::Result<()> {
+        if !self.replies.is_holding() || !self.replies.sendable().is_empty() {
+            self.last_responded = now;
+        }
         while !self.replies.sendable().is_empty() {
             match self.socket.send(&[IoSlice::new(self.replies.sendable())])? {
                 Some(count) => {
@@ -147,6 +156,19 @@ impl Connection {
             }
         }
         if self.is_established { self.socket.flush() } else { Ok(()) }
+    }
+
+    /// Whether the client has waited for a relay's next hop for so long that it needs a notice.
+    pub(crate) fn needs_notice(&self, now: Moment) -> bool {
+        self.broker.accepts_notices()
+            && self.replies.is_holding()
+            && self.replies.sendable().is_empty()
+            && now.since(self.last_responded) >= NOTICE_INTERVAL
+    }
+
+    /// Returns the memory that the connection's buffers take.
+    pub(crate) fn buffered_bytes(&self) -> usize {
+        self.input.capacity() + self.replies.buffered_bytes()
     }
 
     /// Discards all further input after failed authentication. The connection closes once its
@@ -180,10 +202,9 @@ impl Connection {
     }
 
     /// Returns the reason to close the connection if a timeout has expired.
-    pub(crate) fn overdue(&mut self, options: &Options, now: Moment) -> Option<Refusal> {
+    pub(crate) fn overdue(&self, options: &Options, now: Moment) -> Option<Refusal> {
         let quiet = now.since(self.last_moved);
         if self.replies.is_holding() {
-            self.input.shrink();
             return None;
         }
         if !self.replies.sendable().is_empty() {
@@ -197,7 +218,6 @@ impl Connection {
             let slow = open >= options.progress_timeout && arrived < bytes_due(open);
             return (slow || quiet >= options.progress_timeout).then_some(Refusal::TooSlow);
         }
-        self.input.shrink();
         (quiet >= options.idle_timeout).then_some(Refusal::Idle)
     }
 
@@ -217,34 +237,4 @@ impl Connection {
 
 fn bytes_due(open: Duration) -> u64 {
     open.as_secs().saturating_mul(RATE_BYTES_PER_SECOND_MIN)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::outputs::kafka::broker::Handled;
-    use crate::receiver::replies::ProduceReply;
-    use crate::receiver::tests::produce_request;
-
-    /// A relay may hold a response for days.
-    #[test]
-    fn empty_receive_buffer_is_freed_while_a_response_is_held() {
-        let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-        let address = listener.local_addr().unwrap();
-        let stream = mio::net::TcpStream::connect(address).unwrap();
-        let mut broker = Broker::new("127.0.0.1".to_owned(), 1, |_| true);
-        let request = produce_request(1, "t", &[]);
-        let Ok(Handled::Append(append)) = broker.handle(&request[4..], || 0, &mut Vec::new())
-        else {
-            panic!("a request to append")
-        };
-        let reply = ProduceReply { reply_to: append.reply_to, topics: Vec::new() };
-        let socket = Socket::accepted(stream);
-        let mut connection = Connection::new((socket, address.ip()), broker, 1 << 20, Moment(0));
-        connection.replies.push(reply, true).unwrap();
-        assert!(!connection.input.room().is_empty());
-        let options = Options::new(address, "unused");
-        assert_eq!(connection.overdue(&options, Moment(0)), None);
-        assert_eq!(connection.input.capacity(), 0);
-    }
 }

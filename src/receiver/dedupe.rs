@@ -6,11 +6,17 @@
 //! sequences of a rejected batch. A duplicate older than the window is stored again and dropped by
 //! readers.
 //!
-//! The window holds at most `producers_max` producers of `batches_max` batches, at 24 bytes each.
+//! The window holds at most `producers_max` producers of `batches_max` batches, at 24 bytes each,
+//! and at most [`BATCHES_TOTAL_MAX`] batches in all.
 
 use std::collections::{HashMap, VecDeque};
 
 use crate::batch::Header;
+
+/// The most batches that are remembered for all producers together, which take 48 MiB.
+const BATCHES_TOTAL_MAX: usize = 1 << 21;
+/// At the limit on producers, one in this many is forgotten, so that the search for them is rare.
+const EVICTED_SHARE: usize = 16;
 
 /// Identifies a batch from an idempotent producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -70,6 +76,8 @@ pub(crate) struct DedupeWindow {
     producers: HashMap<(usize, i64), Producer>,
     producers_max: usize,
     batches_max: usize,
+    /// The number of batches of all producers.
+    batches: usize,
     uses: u64,
 }
 
@@ -77,7 +85,7 @@ impl DedupeWindow {
     /// Returns an empty window. It tracks up to `producers_max` combinations of producer ID and
     /// partition, and remembers the last `batches_max` batches of each.
     pub(crate) fn new(producers_max: usize, batches_max: usize) -> Self {
-        Self { producers: HashMap::new(), producers_max, batches_max, uses: 0 }
+        Self { producers: HashMap::new(), producers_max, batches_max, batches: 0, uses: 0 }
     }
 
     /// The offset under which `batch` was stored in `partition`, if it is in the window.
@@ -99,7 +107,7 @@ impl DedupeWindow {
         self.uses += 1;
         let key = (partition, batch.producer_id);
         if !self.producers.contains_key(&key) && self.producers.len() >= self.producers_max {
-            self.evict_oldest_producer();
+            self.evict_oldest_producers();
         }
         let producer = self.producers.entry(key).or_default();
         producer.last_used = self.uses;
@@ -110,6 +118,8 @@ impl DedupeWindow {
         producer.highest_base_sequence = producer.highest_base_sequence.max(batch.base_sequence);
         if producer.batches.len() == self.batches_max {
             producer.batches.pop_front();
+        } else {
+            self.batches += 1;
         }
         producer.batches.push_back(Stored {
             base_offset,
@@ -118,6 +128,9 @@ impl DedupeWindow {
             crc: batch.crc,
             epoch: batch.epoch,
         });
+        if self.batches > BATCHES_TOTAL_MAX {
+            self.shorten_longest_histories();
+        }
     }
 
     /// Forgets the batches of `partition` at or above `base_offset`, so that a retry is stored
@@ -128,13 +141,32 @@ impl DedupeWindow {
                 producer.batches.retain(|stored| stored.base_offset < base_offset);
             }
         }
+        self.batches = self.batches_within(usize::MAX);
     }
 
-    fn evict_oldest_producer(&mut self) {
-        let oldest = self.producers.iter().min_by_key(|(_, producer)| producer.last_used);
-        if let Some(key) = oldest.map(|(key, _)| *key) {
-            self.producers.remove(&key);
+    fn evict_oldest_producers(&mut self) {
+        let mut uses = Vec::from_iter(self.producers.values().map(|producer| producer.last_used));
+        let newest_evicted = *uses.select_nth_unstable(self.producers.len() / EVICTED_SHARE).1;
+        self.producers.retain(|_, producer| producer.last_used > newest_evicted);
+        self.batches = self.batches_within(usize::MAX);
+    }
+
+    /// Frees at least a quarter of [`BATCHES_TOTAL_MAX`].
+    fn shorten_longest_histories(&mut self) {
+        let mut length_max = self.batches_max;
+        while self.batches > BATCHES_TOTAL_MAX / 4 * 3 {
+            length_max /= 2;
+            self.batches = self.batches_within(length_max);
         }
+        for Producer { batches, .. } in self.producers.values_mut() {
+            batches.drain(..batches.len().saturating_sub(length_max));
+            batches.shrink_to(length_max);
+        }
+    }
+
+    /// Returns the number of batches that are among the last `length_max` of their producers.
+    fn batches_within(&self, length_max: usize) -> usize {
+        self.producers.values().map(|producer| producer.batches.len().min(length_max)).sum()
     }
 }
 
@@ -220,5 +252,25 @@ mod tests {
         assert_eq!(window.find(0, &batch(1, 0, 0)), Some(0));
         assert_eq!(window.find(0, &batch(1, 0, 10)), None);
         assert_eq!(window.find(1, &batch(1, 0, 10)), Some(10));
+    }
+
+    #[test]
+    fn a_large_fleet_shares_a_bounded_window_and_quiet_producers_keep_theirs() {
+        let mut window = DedupeWindow::new(1 << 16, 1024);
+        let batch = |producer_id, base_sequence| ProducerBatch {
+            producer_id,
+            epoch: 0,
+            base_sequence,
+            last_sequence: base_sequence,
+            crc: 0,
+        };
+        window.insert(0, &batch(0, 0), 7);
+        for sequence in 0..220 {
+            (1..=10_000).for_each(|producer| window.insert(0, &batch(producer, sequence), 8));
+        }
+        assert_eq!(window.batches, window.batches_within(usize::MAX));
+        assert!(window.batches <= BATCHES_TOTAL_MAX);
+        let found = [batch(0, 0), batch(1, 0), batch(1, 100)].map(|it| window.find(0, &it));
+        assert_eq!(found, [Some(7), None, Some(8)]);
     }
 }

@@ -10,7 +10,7 @@
 //! * A connection is in `holding` exactly while one of its responses waits for a sync or for the
 //!   next hop.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BinaryHeap, HashMap, VecDeque};
 use std::io;
 use std::net::IpAddr;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -53,6 +53,9 @@ const SLOW_TICK: Duration = Duration::from_secs(1);
 
 /// The pause after a caught panic, so that a recurring panic does not spin.
 const PAUSE_AFTER_PANIC: Duration = Duration::from_millis(100);
+
+/// The limit on the buffers of all connections together. Beyond it, the largest are closed.
+const BUFFERED_BYTES_MAX: u64 = 4 << 30;
 
 /// The rate-limiting key for warnings that a relay cannot forward its batches.
 const NEXT_HOP: &str = "next_hop";
@@ -98,6 +101,10 @@ pub(crate) struct EventLoop {
     poll: Poll,
     listener: Option<TcpListener>,
     connections: Slab<Connection>,
+    /// The number of connections from each address that has any.
+    open_by_address: HashMap<IpAddr, usize>,
+    /// The memory that a connection reads into while it is served.
+    spare_buffers: Vec<Vec<u8>>,
     ready: VecDeque<usize>,
     /// Connections with responses that wait for a sync or for the next hop.
     holding: Vec<usize>,
@@ -129,6 +136,8 @@ impl EventLoop {
             poll,
             listener: Some(listener),
             connections: Slab::new(),
+            open_by_address: HashMap::new(),
+            spare_buffers: Vec::new(),
             ready: VecDeque::new(),
             holding: Vec::new(),
             waiting: BTreeMap::new(),
@@ -172,6 +181,7 @@ impl EventLoop {
 
     fn reset_after_panic(&mut self) -> Result<(), StoreError> {
         self.connections = Slab::new();
+        self.open_by_address.clear();
         self.ready.clear();
         self.holding.clear();
         self.waiting.clear();
@@ -200,11 +210,13 @@ impl EventLoop {
     }
 
     fn turn(&mut self, events: &mut Events) -> io::Result<()> {
+        self.counters.set_busy_since(None);
         match self.poll.poll(events, self.timeout()) {
             Err(error) if error.kind() != io::ErrorKind::Interrupted => return Err(error),
             Ok(()) | Err(_) => {}
         }
         let now = self.clock.moment();
+        self.counters.set_busy_since(Some(now));
         if self.control.take_reload_request() {
             let reloaded = self.auth.reload(now);
             self.report_reload(now, reloaded);
@@ -230,6 +242,7 @@ impl EventLoop {
         self.sync_if_due(now);
         self.release_forwarded(now);
         self.wake_consumers(now);
+        self.service.check_readiness(now);
         if self.next_tick.is_some_and(|tick| tick <= now) {
             self.tick(now);
         }
@@ -242,7 +255,7 @@ impl EventLoop {
             return Some(Duration::ZERO);
         }
         let next = self.next_tick.into_iter().chain(self.next_sync).chain(self.control.stop_by());
-        let next = next.chain(self.waiting.values().copied());
+        let next = next.chain(self.waiting.values().copied()).chain(self.service.poll_timeout());
         let next = next.chain(self.counters.warnings.poll_timeout()).min();
         let next = next.map(|moment| moment.since(self.clock.moment()));
         // A relay's spool may have to be synced without an event.
@@ -300,6 +313,7 @@ impl EventLoop {
         let broker = self.auth.require_sasl(Broker::new(host, port, names::is_topic));
         let bytes_max = self.options.connection_bytes_max;
         self.connections.insert(Connection::new((socket, address), broker, bytes_max, now));
+        *self.open_by_address.entry(address).or_default() += 1;
         self.count_open();
         let soon = now.after(FAST_TICK);
         self.next_tick = Some(self.next_tick.map_or(soon, |tick| tick.min(soon)));
@@ -320,7 +334,10 @@ impl EventLoop {
     fn serve(&mut self, index: usize, now: Moment) {
         let Some(connection) = self.connections.get_mut(index) else { return };
         connection.queued = false;
-        match self.serve_within_budget(index, now) {
+        connection.input.borrow(&mut self.spare_buffers);
+        let served = self.serve_within_budget(index, now);
+        self.connections[index].input.give_back(&mut self.spare_buffers);
+        match served {
             Ok(true) => self.enqueue(index),
             Ok(false) => {}
             Err(end) => self.end(index, now, end),
@@ -428,7 +445,8 @@ impl EventLoop {
     }
 
     /// For a relay: sends the responses whose batches the downstream server has acknowledged or
-    /// rejected. Also maintains the spool, and warns if forwarding is stalled.
+    /// rejected, and notices for the others. Also maintains the spool, and warns if forwarding is
+    /// stalled.
     fn release_forwarded(&mut self, now: Moment) {
         let Some(forwarder) = self.service.forwarder() else { return };
         forwarder.maintain(now);
@@ -441,8 +459,12 @@ impl EventLoop {
         let mut released = Vec::new();
         self.holding.retain(|index| {
             let Some(connection) = self.connections.get_mut(*index) else { return false };
-            let replies = &mut connection.replies;
-            match replies.release_answered(|placed| forwarder.answer_for(placed)) {
+            let answer_for = |placed: &_| forwarder.answer_for(placed);
+            let has_released = match connection.needs_notice(now) {
+                true => connection.replies.push_notice(answer_for).map(|()| true),
+                false => connection.replies.release_answered(answer_for),
+            };
+            match has_released {
                 Ok(false) => {}
                 Ok(true) => released.push((*index, true)),
                 Err(_encode) => released.push((*index, false)),
@@ -471,9 +493,11 @@ impl EventLoop {
         if self.accept_again {
             self.accept(now);
         }
+        self.spare_buffers.truncate(1);
+        self.limit_buffers(now);
         let mut watched = self.accept_again;
         for index in self.connections.iter().map(|(index, _)| index).collect::<Vec<_>>() {
-            let connection = &mut self.connections[index];
+            let connection = &self.connections[index];
             match connection.overdue(&self.options, now) {
                 Some(refusal) => self.close(index, Some(refusal)),
                 None => watched |= connection.is_watched(),
@@ -484,16 +508,39 @@ impl EventLoop {
         self.next_tick = (!idle).then(|| now.after(tick));
     }
 
+    /// Closes the connections with the largest buffers until the others fit the limit.
+    fn limit_buffers(&mut self, now: Moment) {
+        let sizes = self.connections.iter().map(|(index, it)| (it.buffered_bytes() as u64, index));
+        let mut total: u64 = sizes.clone().map(|(bytes, _)| bytes).sum();
+        if total <= BUFFERED_BYTES_MAX {
+            return;
+        }
+        let refusal = Refusal::TooManyConnections;
+        let text = || "closed connections whose buffers exceed 4 GiB; add receivers".to_owned();
+        self.counters.warnings.record_cause(now, refusal.name(), "buffers", text);
+        let mut largest = BinaryHeap::from_iter(sizes);
+        while total > BUFFERED_BYTES_MAX
+            && let Some((bytes, index)) = largest.pop()
+        {
+            total -= bytes;
+            self.close(index, Some(refusal));
+        }
+    }
+
     fn close(&mut self, index: usize, refusal: Option<Refusal>) {
         if let Some(refusal) = refusal {
             self.counters.refuse(refusal);
         }
-        if let Some(connection) = self.connections.get_mut(index) {
+        if let Some(mut connection) = self.connections.try_remove(index) {
             connection.socket.close();
+            if let Some(open) = self.open_by_address.remove(&connection.address)
+                && open > 1
+            {
+                self.open_by_address.insert(connection.address, open - 1);
+            }
         }
         self.holding.retain(|holding| *holding != index);
         self.waiting.remove(&index);
-        self.connections.try_remove(index);
         self.count_open();
     }
 
@@ -538,10 +585,10 @@ impl EventLoop {
         }
     }
 
-    /// Returns whether `address` is at its connection limit, and if so counts a rejection.
-    fn reject_if_over_limit(&self, address: IpAddr, now: Moment) -> bool {
-        let connections = self.connections.iter().map(|(_, connection)| connection);
-        let open = connections.filter(|connection| connection.address == address).count();
+    /// Enforces the limit on the connections of `address` before a new one is added. Returns true
+    /// if that one must be rejected, because none of the others is idle.
+    fn reject_if_over_limit(&mut self, address: IpAddr, now: Moment) -> bool {
+        let open = self.open_by_address.get(&address).copied().unwrap_or(0);
         if open < self.options.connections_per_address_max {
             return false;
         }
@@ -549,11 +596,16 @@ impl EventLoop {
         self.counters.refuse(refusal);
         self.counters.warnings.record(now, refusal.name(), || {
             format!(
-                "refused a connection: {address} already has {open} open; raise \
+                "closed a connection: {address} already has {open} open; raise \
                  --connections-per-address-max"
             )
         });
-        true
+        // The address may be a load balancer's, whose clients must take turns.
+        let idle =
+            self.connections.iter().filter(|(_, it)| it.address == address && !it.is_watched());
+        let Some((index, _)) = idle.min_by_key(|(_, it)| it.eviction_rank()) else { return true };
+        self.close(index, None);
+        false
     }
 
     /// Closes one connection to make room for another, preferring those that are unused or idle.

@@ -2,8 +2,12 @@
 //!
 //! A duplicate gets the same response as the original batch. If the original was dropped, the
 //! duplicate is forwarded as a new batch.
+//!
+//! A producer must wait for the outcome of each batch that the relay has accepted, or the batch
+//! would be duplicated. While the next hop takes nothing, the relay therefore *defers* new batches:
+//! it refuses them with a retriable error, so that they can go to another relay.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,15 +15,28 @@ use std::time::Duration;
 use crate::batch::HEADER_BYTES;
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::pipeline::relay;
-use crate::pipeline::relay::{DropCause, IngestError, Relay};
+use crate::pipeline::relay::{DropCause, IngestError, Progress, Relay};
 use crate::primitives::ids::Moment;
 use crate::receiver::dedupe::DedupeWindow;
 use crate::receiver::options::{Acknowledge, Options};
 use crate::receiver::store::{AppendError, Appended, Incoming};
 use crate::stats::Counters;
+use crate::stats::blocked::BlockedQueue;
 
 /// How long a relay's pending records may make no progress before it warns.
 const STALL_WARNING_AFTER: Duration = Duration::from_secs(1);
+/// How long a topic may make no progress before its new batches are deferred. It is shorter than
+/// the time after which a producer with default options replaces a waiting connection.
+const DEFER_AFTER: Duration = Duration::from_secs(4);
+/// How long a relay is not ready after its spool has refused a batch.
+const SPOOL_RETRY_AFTER: Duration = Duration::from_secs(5);
+/// A stalled topic takes one batch as a probe after this time, which then doubles up to the
+/// maximum. The pending batches may be the cause of the stall, and only another batch can show
+/// that.
+const PROBE_INTERVAL_MIN: Duration = Duration::from_secs(8);
+const PROBE_INTERVAL_MAX: Duration = Duration::from_secs(600);
+/// The interval at which a topic's batches are sampled to observe its progress.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Deduplicates incoming batches and passes them to the relay's spool.
 pub(crate) struct Forwarder {
@@ -31,6 +48,8 @@ pub(crate) struct Forwarder {
     counters: Arc<Counters>,
     /// When progress was last observed, and the number of resolved records at that time.
     last_progress: (Moment, u64),
+    /// Why the spool refused a batch and when, until it takes one or has had time to make room.
+    spool_failure: Option<(String, Moment)>,
 }
 
 struct Topic {
@@ -40,6 +59,42 @@ struct Topic {
     /// The number that `Relay::ingest` gave to this topic's latest batch, or `None` before the
     /// first.
     last_batch: Option<u64>,
+    /// The numbers and arrival times of some pending batches, none of which a later one has passed.
+    samples: VecDeque<(u64, Moment)>,
+    /// The number of batches that were accepted as probes since the topic stalled.
+    probes: u32,
+}
+
+impl Topic {
+    /// Whether a sample has been pending for [`DEFER_AFTER`], and all later ones are pending too.
+    fn is_stalled(&mut self, progress: Progress<'_>, now: Moment) -> bool {
+        let resolved = self.samples.iter().rposition(|(number, _)| progress.of(*number).is_some());
+        if let Some(index) = resolved {
+            self.samples.drain(..=index);
+            self.probes = 0;
+        }
+        self.samples.front().is_some_and(|(_, at)| now.since(*at) >= DEFER_AFTER)
+    }
+
+    /// Counts a probe and returns true if one is due.
+    fn take_probe(&mut self, now: Moment) -> bool {
+        let interval = PROBE_INTERVAL_MIN.saturating_mul(2u32.saturating_pow(self.probes));
+        let interval = interval.min(PROBE_INTERVAL_MAX);
+        let is_due = self.samples.back().is_some_and(|(_, at)| now.since(*at) >= interval);
+        self.probes += u32::from(is_due);
+        is_due
+    }
+
+    fn record(&mut self, number: u64, now: Moment) {
+        self.last_batch = Some(number);
+        if self.samples.back().is_none_or(|(_, at)| now.since(*at) >= SAMPLE_INTERVAL) {
+            // The second sample proves a stall as well as the first.
+            if self.samples.get(1).is_some_and(|(_, at)| now.since(*at) >= DEFER_AFTER) {
+                self.samples.pop_front();
+            }
+            self.samples.push_back((number, now));
+        }
+    }
 }
 
 impl Forwarder {
@@ -47,6 +102,7 @@ impl Forwarder {
         Self {
             counters: relay.counters(),
             last_progress: (Moment(0), 0),
+            spool_failure: None,
             relay,
             acknowledge,
             window: DedupeWindow::new(options.dedupe_producers_max, options.dedupe_batches_max),
@@ -61,11 +117,14 @@ impl Forwarder {
         self.acknowledge == Acknowledge::Delivered
     }
 
-    /// Spools a batch unless it is a duplicate. `topic` must already be validated.
+    /// Spools a batch unless it is a duplicate. `topic` must already be validated. `may_defer`
+    /// says that its producer is a logdrive client, which retries for as long as it takes.
     pub(crate) fn append(
         &mut self,
         topic: &str,
         batch: &Incoming<'_>,
+        may_defer: bool,
+        now: Moment,
     ) -> Result<Appended, AppendError> {
         let index = self.index_of(topic)?;
         if let Some(producer) = &batch.producer
@@ -74,20 +133,53 @@ impl Forwarder {
         {
             return Ok(Appended { partition: index, base_offset, is_duplicate: true });
         }
+        if may_defer && self.holds() && self.defers(topic, now) {
+            return Err(AppendError::NextHop);
+        }
         let body = &batch.bytes[HEADER_BYTES..];
         let number =
             self.relay.ingest(&relay::Incoming { topic, key: None, header: &batch.header, body });
         let base_offset = number.map_err(|error| match error {
             IngestError::TooLarge => AppendError::TooLarge,
-            IngestError::Unavailable(error) => AppendError::Storage(io::Error::other(error)),
+            IngestError::Unavailable(error) => {
+                self.spool_failure = Some((error.to_string(), now));
+                AppendError::Storage(io::Error::other(error))
+            }
         })?;
+        self.spool_failure = None;
         if let Some(known) = self.topics.get_mut(topic) {
-            known.last_batch = Some(base_offset);
+            known.record(base_offset, now);
         }
         if let Some(producer) = &batch.producer {
             self.window.insert(index, producer, base_offset);
         }
         Ok(Appended { partition: index, base_offset, is_duplicate: false })
+    }
+
+    /// Whether new batches of `topic` would only wait here.
+    fn defers(&mut self, topic: &str, now: Moment) -> bool {
+        if self.counters.is_offline() {
+            return true;
+        }
+        let Some(known) = self.topics.get_mut(topic) else { return false };
+        if !known.is_stalled(self.relay.progress(), now) {
+            return false;
+        }
+        // The other partitions of the topic would take them.
+        let is_of_partition = |it: &BlockedQueue| it.topic == topic && it.partition.is_some();
+        !self.counters.blocked(now).iter().any(is_of_partition) && !known.take_probe(now)
+    }
+
+    /// Returns why the relay cannot take batches now, if it cannot.
+    pub(crate) fn unready_cause(&mut self, now: Moment) -> Option<String> {
+        // Only a batch can show that the spool works again, and none comes while the relay is not
+        // ready.
+        self.spool_failure.take_if(|(_, at)| now.since(*at) >= SPOOL_RETRY_AFTER);
+        if let Some((cause, _)) = &self.spool_failure {
+            return Some(format!("cannot spool records: {cause}"));
+        }
+        let is_cut_off = self.holds() && self.counters.is_offline();
+        is_cut_off.then(|| "cannot reach the next hop".to_owned())
     }
 
     /// Preallocates and syncs spool segments, so that `append` rarely has to wait for the disk.
@@ -152,7 +244,10 @@ impl Forwarder {
             count if count < self.topics_max => count,
             _ => self.forget_idle_topic().ok_or(AppendError::TooManyTopics(self.topics_max))?,
         };
-        self.topics.insert(topic.to_owned(), Topic { index, last_batch: None });
+        self.topics.insert(
+            topic.to_owned(),
+            Topic { index, last_batch: None, samples: VecDeque::new(), probes: 0 },
+        );
         Ok(index)
     }
 

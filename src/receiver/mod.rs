@@ -16,8 +16,8 @@
 //! * A batch is acknowledged only when it is as durable as [`Sync`] requires.
 //! * A duplicate within the deduplication window is acknowledged but not stored again.
 //! * An invalid batch is never written, and every rejection is counted by reason.
-//! * Memory is bounded by `connections_max` times `connection_bytes_max`. The receive buffer of an
-//!   idle connection is freed.
+//! * A connection's receive buffer is bounded by `connection_bytes_max`, and all buffers together
+//!   by 4 GiB. An idle connection has none.
 
 mod auth;
 mod compression;
@@ -40,6 +40,9 @@ mod retention;
 mod service;
 mod sink;
 mod stats;
+#[cfg(feature = "cli")]
+mod status;
+mod storage_check;
 mod store;
 mod time_index;
 mod validate;
@@ -55,7 +58,7 @@ use std::time::Duration;
 
 use mio::{Poll, Waker};
 
-use crate::pipeline::relay::{RejectionMode, Relay};
+use crate::pipeline::relay::{RejectionMode, Relay, RelayObserver};
 use crate::primitives::clock::Clock;
 use crate::receiver::auth::Authenticator;
 use crate::receiver::compression::CompressionThread;
@@ -68,7 +71,6 @@ use crate::receiver::sink::Sink;
 use crate::receiver::stats::Counters;
 use crate::receiver::store::Store;
 use crate::receiver::warnings::Warnings;
-use crate::stats::Counters as SendCounters;
 use crate::transport::host::authority;
 
 pub use crate::transport::tls::Files as TlsFiles;
@@ -76,6 +78,8 @@ pub use auth::GuardError;
 pub use error::{ReceiverError, StoreError};
 pub use options::{Acknowledge, Forward, Options, Sync};
 pub use stats::{Forwarded, Refusal, Stats};
+#[cfg(feature = "cli")]
+pub(crate) use status::Status;
 
 /// How long a dropped receiver may take to answer pending requests.
 const DROP_DEADLINE: Duration = Duration::from_secs(1);
@@ -96,7 +100,7 @@ pub struct Receiver {
 #[derive(Clone)]
 pub struct Observer {
     counters: Arc<Counters>,
-    forwarding: Option<Arc<SendCounters>>,
+    forwarding: Option<RelayObserver>,
     clock: Clock,
 }
 
@@ -104,21 +108,14 @@ impl Observer {
     /// Returns the statistics since startup. Does not block.
     pub fn stats(&self) -> Stats {
         let forwarding = self.forwarding.as_ref();
-        let forwarded = forwarding.map(|counters| Forwarded::of(&counters.sender()));
+        let forwarded = forwarding.map(|relay| Forwarded::of(&relay.stats().sender));
         Stats { forwarded, ..self.counters.snapshot() }
     }
 
-    /// Returns the current problems, including those of a relay's next hop.
+    /// Returns the statistics and health for the metrics and the status page.
     #[cfg(feature = "cli")]
-    pub(crate) fn problems(&self) -> Vec<crate::stats::problem::Problem> {
-        let now = self.clock.moment();
-        let mut problems = self.counters.problems(now);
-        if let Some(counters) = &self.forwarding {
-            let sender = counters.sender().clone();
-            let stats = crate::stats::Snapshot { sender, ..Default::default() };
-            problems.extend(counters.assess(stats, now).problems);
-        }
-        problems
+    pub(crate) fn status(&self) -> Status {
+        Status::of(self.stats(), &self.counters, self.forwarding.as_ref(), self.clock.moment())
     }
 }
 
@@ -166,9 +163,9 @@ impl Receiver {
         let (sink, forwarding) = match &options.forward {
             Some(forward) => {
                 let relay = start_relay(forward, &options, (clock, local_addr), &control)?;
-                let counters = relay.counters();
+                let observer = relay.observer();
                 let forwarder = Forwarder::new(relay, forward.acknowledge, &options);
-                (Sink::Forward(Box::new(forwarder)), Some(counters))
+                (Sink::Forward(Box::new(forwarder)), Some(observer))
             }
             None => {
                 let store = Store::open(&options, clock.moment())?;

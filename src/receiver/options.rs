@@ -9,11 +9,13 @@ use crate::batch;
 use crate::batch::{HEADER_BYTES, Validation};
 use crate::config::Config;
 pub use crate::sys::file::Sync;
+use crate::transport::tls::Files;
 
 /// The minimum number of segments into which a retention limit is divided. Retention deletes whole
 /// segments, so each must cover only a small part of the age or size limit.
 const SEGMENTS_PER_RETENTION: u32 = 8;
-use crate::transport::tls::Files;
+/// The highest value of both connection limits.
+const CONNECTIONS_LIMIT: usize = 1 << 20;
 
 /// Options of a receiver. Start from [`Options::new`]; every other field has a default.
 #[derive(Clone, Debug)]
@@ -46,10 +48,10 @@ pub struct Options {
     pub reserve_bytes: u64,
     /// Lets Kafka consumers read. Every client that can write can then read. Default `false`.
     pub consumers: bool,
-    /// Maximum number of connections. At the limit the longest idle one is closed. Default 1024.
+    /// Maximum number of connections. At the limit the longest idle one is closed. Default 65,536.
     pub connections_max: usize,
-    /// Maximum number of connections per IP address. Default 1024, because clients behind a load
-    /// balancer share one address.
+    /// Maximum number of connections per IP address. By default there is no such limit, because
+    /// clients behind a load balancer share one address.
     pub connections_per_address_max: usize,
     /// TLS certificate and key, and optionally a client CA for mutual TLS. Default: no TLS.
     pub tls: Option<Files>,
@@ -78,10 +80,11 @@ pub struct Options {
     /// Maximum number of open segment files. Default 256.
     pub open_files_max: usize,
     /// Maximum number of combinations of producer ID and partition that are tracked to detect
-    /// duplicate batches. Default 2048.
+    /// duplicate batches. Default 65,536.
     pub dedupe_producers_max: usize,
     /// Number of recent batches remembered per producer ID and partition to detect duplicates. Each
-    /// takes 24 bytes. Default 1024.
+    /// takes 24 bytes. If all producers together have more than 2,097,152, the longest histories
+    /// are shortened. Default 1024.
     pub dedupe_batches_max: usize,
     /// Channel for warnings. Each kind is sent immediately, then at most once a minute with a
     /// count. Sending never blocks. Default none.
@@ -124,8 +127,8 @@ impl Options {
             keep_bytes: None,
             reserve_bytes: 0,
             consumers: false,
-            connections_max: 1024,
-            connections_per_address_max: 1024,
+            connections_max: 1 << 16,
+            connections_per_address_max: CONNECTIONS_LIMIT,
             tls: None,
             sasl_users: None,
             connection_bytes_max: 4 << 20,
@@ -137,7 +140,7 @@ impl Options {
             idle_timeout: Duration::from_secs(600),
             topics_max: 1024,
             open_files_max: 256,
-            dedupe_producers_max: 2048,
+            dedupe_producers_max: 1 << 16,
             dedupe_batches_max: 1024,
             reports: None,
         }
@@ -171,9 +174,9 @@ impl Options {
         check("sync", interval.as_millis(), 1, 5_000)?;
         check("segment_bytes", self.segment_bytes.into(), 1 << 20, (1 << 31) - 1)?;
         check("segment_age (s)", self.segment_age.as_secs().into(), 1, u128::MAX)?;
-        check("connections_max", self.connections_max as u128, 1, 1 << 20)?;
+        check("connections_max", self.connections_max as u128, 1, CONNECTIONS_LIMIT as u128)?;
         let per_address = self.connections_per_address_max as u128;
-        check("connections_per_address_max", per_address, 1, 1 << 20)?;
+        check("connections_per_address_max", per_address, 1, CONNECTIONS_LIMIT as u128)?;
         check("connection_bytes_max", self.connection_bytes_max as u128, 64 << 10, 128 << 20)?;
         let frame_max = self.connection_bytes_max as u128 - 4;
         check("frame_bytes_max", self.frame_bytes_max as u128, 1 << 10, frame_max)?;

@@ -2,6 +2,8 @@
 //!
 //! It grows only when received bytes fill it, never because of a frame's declared size, and never
 //! beyond its limit. A frame is contiguous, so a batch is written to its segment without a copy.
+//!
+//! Between requests a connection has no memory of its own. It reads into spares that all share.
 
 /// The size of the first allocation.
 const START_BYTES: usize = 64 << 10;
@@ -9,6 +11,9 @@ const START_BYTES: usize = 64 << 10;
 /// Up to this size the buffer doubles whenever it fills, so that fast clients need few reads. Above
 /// it, the buffer grows only for a request that does not fit. 1 MiB fits in a core's cache.
 const FAST_BYTES: usize = 1 << 20;
+
+/// The most unused buffers that are kept for the next reads.
+const SPARES_MAX: usize = 8;
 
 pub(crate) struct ReceiveBuffer {
     bytes: Vec<u8>,
@@ -61,15 +66,33 @@ impl ReceiveBuffer {
         assert!(self.start <= self.end, "only what was filled is consumed");
     }
 
-    /// Frees the memory if the buffer is empty.
-    pub(crate) fn shrink(&mut self) {
-        if self.start == self.end {
-            *self = Self::new(self.bytes_max);
+    /// Moves the buffer's contents into one of the `spares`, unless it has kept a long request.
+    pub(crate) fn borrow(&mut self, spares: &mut Vec<Vec<u8>>) {
+        let filled = self.filled();
+        if filled.len() <= START_BYTES
+            && let Some(mut spare) = spares.pop()
+        {
+            spare[..filled.len()].copy_from_slice(filled);
+            (self.start, self.end) = (0, filled.len());
+            self.bytes = spare;
+        }
+    }
+
+    /// Adds the memory to the `spares`, and keeps a copy of the start of an incomplete request. If
+    /// that start is too long to copy, the buffer stays as it is.
+    pub(crate) fn give_back(&mut self, spares: &mut Vec<Vec<u8>>) {
+        if self.filled().len() > START_BYTES {
+            return;
+        }
+        let rest = self.filled().to_vec();
+        (self.start, self.end) = (0, rest.len());
+        let memory = std::mem::replace(&mut self.bytes, rest);
+        if memory.len() >= START_BYTES && spares.len() < SPARES_MAX {
+            spares.push(memory);
         }
     }
 
     /// Bytes of memory held.
-    #[cfg(test)]
     pub(crate) fn capacity(&self) -> usize {
         self.bytes.capacity()
     }
@@ -112,11 +135,18 @@ mod tests {
         assert!(buffer.capacity() <= 64 << 10, "2 GiB announced, 4 bytes arrived");
         push(&mut buffer, &vec![0; 3 << 20]);
         assert!(buffer.capacity() <= 4 << 20);
-        buffer.shrink();
-        assert!(buffer.capacity() > 0, "bytes in it are kept");
-        buffer.consume(4 + (3 << 20));
-        buffer.shrink();
-        assert_eq!(buffer.capacity(), 0);
+        let mut spare = Vec::new();
+        buffer.give_back(&mut spare);
+        assert!(spare.is_empty(), "a long request is not copied");
+        buffer.consume(3 << 20);
+        buffer.give_back(&mut spare);
+        assert_eq!((buffer.filled(), buffer.capacity(), spare[0].len()), (&[0; 4][..], 4, 4 << 20));
+        buffer.borrow(&mut spare);
+        push(&mut buffer, &[1]);
+        assert_eq!(buffer.filled(), [0, 0, 0, 0, 1]);
+        buffer.consume(5);
+        buffer.give_back(&mut spare);
+        assert_eq!((buffer.capacity(), spare[0].len()), (0, 4 << 20));
     }
 
     #[test]

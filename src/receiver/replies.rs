@@ -1,15 +1,15 @@
 //! A connection's queue of responses, in request order.
 //!
 //! A Produce response may be held until a sync or the next hop's answer. Kafka responds in order,
-//! so later responses are held behind it. A held Produce response is encoded only on release, when
-//! the outcome of each of its batches is known.
+//! so later responses are held behind it, unless a relay has sent the client a [`notice`]. A held
+//! Produce response is encoded only on release, when the outcome of each of its batches is known.
 
 use std::collections::VecDeque;
 
 use crate::outputs::kafka::broker;
 use crate::outputs::kafka::broker::{PartitionReply, ReplyTo};
 use crate::outputs::kafka::errors::ErrorCode;
-use crate::outputs::kafka::wire::EncodeError;
+use crate::outputs::kafka::wire::{EncodeError, notice};
 use crate::receiver::store::{Appended, InDoubt};
 
 /// No further request is read from a connection while more than this many response bytes are ready
@@ -21,6 +21,9 @@ const HELD_BYTES_MAX: usize = 1 << 20;
 /// The approximate memory, in bytes, that each partition adds to a Produce response that is not yet
 /// encoded.
 const HELD_PARTITION_BYTES: usize = 128;
+
+/// The memory that a connection keeps for responses while it has none to send.
+const IDLE_BYTES_MAX: usize = 1 << 10;
 
 /// The outcomes of the batches in one Produce request.
 #[derive(Debug)]
@@ -129,6 +132,27 @@ impl Replies {
         Ok(self.held.len() < before)
     }
 
+    /// For a relay: queues a notice, and then every response that waits only behind another one.
+    /// `answer_for` is as in [`Replies::release_answered`].
+    pub(crate) fn push_notice(
+        &mut self,
+        answer_for: impl Fn(&Appended) -> Option<Result<(), ErrorCode>>,
+    ) -> Result<(), EncodeError> {
+        self.ready.extend_from_slice(&notice::FRAME);
+        let mut pending = VecDeque::new();
+        while !self.held.is_empty() {
+            self.release_answered(&answer_for)?;
+            pending.extend(self.held.pop_front());
+        }
+        self.held = pending;
+        Ok(())
+    }
+
+    /// Returns the memory that the responses take.
+    pub(crate) fn buffered_bytes(&self) -> usize {
+        self.ready.capacity() + self.held_bytes
+    }
+
     /// Bytes that may be sent now.
     pub(crate) fn sendable(&self) -> &[u8] {
         &self.ready[self.sent..]
@@ -140,7 +164,7 @@ impl Replies {
         if self.sent == self.ready.len() {
             self.sent = 0;
             self.ready.clear();
-            self.ready.shrink_to(READY_BYTES_MAX);
+            self.ready.shrink_to(IDLE_BYTES_MAX);
         }
     }
 
@@ -298,6 +322,20 @@ mod tests {
         replies.release_answered(answer_for(&[(20, Ok(()))])).unwrap();
         assert_eq!(answers(&replies), [(1, 0), (2, 87), (3, 0)]);
         assert!(!replies.is_holding() && replies.held_bytes == 0);
+    }
+
+    #[test]
+    fn responses_overtake_a_pending_one_after_a_notice() {
+        let mut replies = Replies::default();
+        for correlation_id in 0..3 {
+            replies.push(reply(correlation_id, correlation_id as u64), true).unwrap();
+        }
+        replies.push_notice(|placed| (placed.base_offset == 1).then_some(Ok(()))).unwrap();
+        assert!(replies.sendable().starts_with(&notice::FRAME));
+        replies.sent(notice::FRAME.len());
+        replies.release_answered(|_| Some(Ok(()))).unwrap();
+        assert_eq!(answers(&replies), [(1, 0), (0, 0), (2, 0)]);
+        assert_eq!(replies.held_bytes, 0);
     }
 
     #[test]

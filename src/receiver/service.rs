@@ -24,7 +24,8 @@ use crate::receiver::forward::Forwarder;
 use crate::receiver::options::{Options, Sync};
 use crate::receiver::replies::{ProduceReply, Replies, TopicReply};
 use crate::receiver::sink::Sink;
-use crate::receiver::stats::{Counters, Refusal};
+use crate::receiver::stats::{Counters, Newest, Refusal};
+use crate::receiver::storage_check::StorageCheck;
 use crate::receiver::store::{AppendError, Appended, InDoubt};
 use crate::receiver::validate::Validator;
 use crate::receiver::{producer_ids, stats};
@@ -63,6 +64,22 @@ const NO_GROUPS: &str = "refused a consumer that tried to join a group: consumer
 /// text.
 const TOPIC_LIMIT: &str = "the receiver has reached its topic limit; raise its --topics-max";
 
+/// The text of the storage error with which a relay defers a batch.
+const NEXT_HOP: &str = "the relay's next hop takes no records; see the relay's log";
+
+/// Why a batch was not stored.
+enum Unplaced {
+    Refused(Refusal),
+    /// A relay leaves the batch with its producer for now.
+    Deferred,
+}
+
+impl From<Refusal> for Unplaced {
+    fn from(refusal: Refusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
 /// In tests, a batch for this topic makes validation panic. `PANICS_IN_STORE` does the same for
 /// storing.
 #[cfg(test)]
@@ -76,6 +93,9 @@ pub(crate) struct Service {
     sink: Sink,
     validator: Validator,
     consumers: Consumers,
+    storage_check: StorageCheck,
+    /// Whether the client of the current request accepts a relay's notices.
+    may_defer: bool,
     counters: Arc<Counters>,
     /// Whether Produce responses wait until their batches are synced to disk or, in a relay,
     /// acknowledged by the downstream server.
@@ -97,6 +117,8 @@ impl Service {
             sink,
             validator: Validator::new(options),
             consumers,
+            storage_check: StorageCheck::new(options),
+            may_defer: false,
             counters,
             hold,
             has_new_records: false,
@@ -159,6 +181,7 @@ impl Service {
                 replies.push_encoded(&self.answer);
             }
             Handled::Append(request) => {
+                self.may_defer = broker.accepts_notices();
                 let reply = self.append(&request, now);
                 if request.answered {
                     replies.push(reply, self.hold)?;
@@ -192,6 +215,7 @@ impl Service {
         };
         let started = store.start_new_segment(dir);
         if let Err(error) = &started {
+            self.storage_check.record_failure(Some(dir), 0);
             let (dir, why) = (dir.display(), with_remedy(error));
             self.report_storage(now, &format!("cannot create a segment in {dir}: {why}"));
         }
@@ -205,9 +229,30 @@ impl Service {
         self.has_new_records = true;
         stats::add(&self.counters.storage_errors, in_doubt.len() as u64);
         if let Some(error) = store.take_sync_error() {
+            self.storage_check.record_failure(None, 0);
             self.report_storage(now, &format!("cannot sync: {}", with_remedy(&error)));
         }
         in_doubt
+    }
+
+    /// Updates the published cause for which the receiver takes no batches.
+    pub(crate) fn check_readiness(&mut self, now: Moment) {
+        let cause = match &mut self.sink {
+            Sink::Forward(forwarder) => forwarder.unready_cause(now),
+            Sink::Store(_) => {
+                let Some(checked) = self.storage_check.poll(now) else { return };
+                checked.err().map(|error| format!("cannot store records: {}", with_remedy(&error)))
+            }
+        };
+        self.counters.set_unready_cause(cause);
+    }
+
+    /// Returns when a store needs the next call of [`Service::check_readiness`].
+    pub(crate) fn poll_timeout(&self) -> Option<Moment> {
+        match &self.sink {
+            Sink::Store(_) => self.storage_check.poll_timeout(),
+            Sink::Forward(_) => None,
+        }
     }
 
     /// Returns whether records were appended or synced since the last call.
@@ -258,7 +303,12 @@ impl Service {
             let index = partition.index;
             let placed = if acks_valid {
                 let records = partition.records.unwrap_or_default();
-                self.place(topic.name, index, records, now).map_err(|refusal| {
+                self.place(topic.name, index, records, now).map_err(|unplaced| {
+                    let Unplaced::Refused(refusal) = unplaced else {
+                        self.counters.deferred.add(1);
+                        reply.message = Some(NEXT_HOP);
+                        return ErrorCode::KafkaStorageError;
+                    };
                     self.counters.refuse(refusal);
                     if refusal == Refusal::TooManyTopics {
                         reply.message = Some(TOPIC_LIMIT);
@@ -281,12 +331,12 @@ impl Service {
         partition: i32,
         records: &[u8],
         now: Moment,
-    ) -> Result<Appended, Refusal> {
+    ) -> Result<Appended, Unplaced> {
         if !names::is_topic(topic) {
-            return Err(Refusal::InvalidTopic);
+            return Err(Refusal::InvalidTopic.into());
         }
         if partition != 0 {
-            return Err(Refusal::UnknownPartition);
+            return Err(Refusal::UnknownPartition.into());
         }
         // Unwind safety: the validator keeps only a buffer that the next batch overwrites.
         let validated = catch_unwind(AssertUnwindSafe(|| {
@@ -298,14 +348,14 @@ impl Service {
             // Reject the batch as invalid, so that the producer bisects it and isolates the bad
             // record instead of retrying forever.
             stats::add(&self.counters.panics, 1);
-            return Err(Refusal::InvalidRecord);
+            return Err(Refusal::InvalidRecord.into());
         };
         let batch = validated?;
         #[cfg(test)]
         assert_ne!(topic, PANICS_IN_STORE, "a defect, for the test of what follows");
         let appended = match &mut self.sink {
             Sink::Store(store) => store.append(topic, &batch, now),
-            Sink::Forward(forwarder) => forwarder.append(topic, &batch),
+            Sink::Forward(forwarder) => forwarder.append(topic, &batch, self.may_defer, now),
         };
         if let Sink::Store(store) = &mut self.sink
             && let Some(forgotten) = store.take_forgotten()
@@ -314,21 +364,8 @@ impl Service {
             self.consumers = Consumers::new(self.consumers.is_allowed());
             self.counters.forget_topic(&forgotten);
         }
-        let placed = match appended {
-            Ok(placed) => placed,
-            Err(AppendError::TooLarge) => return Err(Refusal::TooLarge),
-            Err(error @ AppendError::TooManyTopics(_)) => {
-                let text = || format!("cannot store topic {topic}: {error}; producers will retry");
-                self.counters.warnings.record(now, Refusal::TooManyTopics.name(), text);
-                return Err(Refusal::TooManyTopics);
-            }
-            Err(AppendError::Storage(error)) => {
-                stats::add(&self.counters.storage_errors, 1);
-                let why = with_remedy(&error);
-                self.report_storage(now, &format!("cannot store topic {topic}: {why}"));
-                return Err(Refusal::Storage);
-            }
-        };
+        let placed =
+            appended.map_err(|error| self.report_unplaced(topic, records.len(), error, now))?;
         if placed.is_duplicate {
             stats::add(&self.counters.duplicates, 1);
         } else {
@@ -336,9 +373,39 @@ impl Service {
             stats::add(&self.counters.batches, 1);
             stats::add(&self.counters.records, batch.record_count.into());
             stats::add(&self.counters.bytes, records.len() as u64);
-            self.counters.record_newest(topic, batch.header.max_timestamp, self.topics_max);
+            let newest = Newest { time_ms: batch.header.max_timestamp, arrived_at: now };
+            self.counters.record_newest(topic, newest, self.topics_max);
         }
         Ok(placed)
+    }
+
+    /// Counts and reports the failure to append a batch of `bytes`.
+    fn report_unplaced(
+        &mut self,
+        topic: &str,
+        bytes: usize,
+        error: AppendError,
+        now: Moment,
+    ) -> Unplaced {
+        match error {
+            AppendError::TooLarge => Refusal::TooLarge.into(),
+            AppendError::NextHop => Unplaced::Deferred,
+            AppendError::TooManyTopics(_) => {
+                let text = || format!("cannot store topic {topic}: {error}; producers will retry");
+                self.counters.warnings.record(now, Refusal::TooManyTopics.name(), text);
+                Refusal::TooManyTopics.into()
+            }
+            AppendError::Storage(error) => {
+                stats::add(&self.counters.storage_errors, 1);
+                if let Sink::Store(store) = &self.sink {
+                    let partition = store.files_of(topic).map(|(dir, _)| dir);
+                    self.storage_check.record_failure(partition, bytes);
+                }
+                let why = with_remedy(&error);
+                self.report_storage(now, &format!("cannot store topic {topic}: {why}"));
+                Refusal::Storage.into()
+            }
+        }
     }
 
     fn report_consumer(&self, now: Moment) {

@@ -4,12 +4,14 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
+#[cfg(feature = "cli")]
+use std::time::Duration;
 
 use crate::primitives::ids::Moment;
 use crate::receiver::warnings::Warnings;
-use crate::stats::SenderStats;
 use crate::stats::health::RecentCounts;
 use crate::stats::problem::{Problem, ProblemKind};
+use crate::stats::{Counter, SenderStats};
 use crate::sys::mutex::Mutex;
 
 macro_rules! refusals {
@@ -73,6 +75,25 @@ refusals! {
     Storage = "storage";
 }
 
+/// An event loop whose iteration takes this long is blocked on the disk.
+#[cfg(feature = "cli")]
+const BUSY_MAX: Duration = Duration::from_secs(5);
+
+/// The latest activity of a topic.
+#[derive(Clone, Copy)]
+pub(crate) struct Newest {
+    /// The highest timestamp of its records, in Unix milliseconds.
+    pub time_ms: i64,
+    pub arrived_at: Moment,
+}
+
+/// What the event loop publishes about its ability to take batches.
+#[derive(Default)]
+struct Readiness {
+    cause: Option<String>,
+    busy_since: Option<Moment>,
+}
+
 /// The live counters and the warning channel.
 #[derive(Default)]
 pub(crate) struct Counters {
@@ -85,7 +106,10 @@ pub(crate) struct Counters {
     pub duplicates: AtomicU64,
     pub storage_errors: AtomicU64,
     pub deleted_bytes: AtomicU64,
-    newest: Mutex<BTreeMap<String, i64>>,
+    newest: Mutex<BTreeMap<String, Newest>>,
+    /// Batches that a relay has left with their producers because its next hop took no records.
+    pub deferred: Counter,
+    readiness: Mutex<Readiness>,
     pub panics: AtomicU64,
     pub credentials_failures: AtomicU64,
     refused: [AtomicU64; Refusal::ALL.len()],
@@ -102,21 +126,47 @@ impl Counters {
         add(&self.refused[reason as usize], 1);
     }
 
-    /// Records the newest timestamp of a topic. Beyond `topics_max` topics, the one with the oldest
-    /// timestamp is evicted.
-    pub(crate) fn record_newest(&self, topic: &str, time_ms: i64, topics_max: usize) {
+    /// Records the arrival of a topic's latest batch. Beyond `topics_max` topics, the one that has
+    /// been silent for longest is evicted.
+    pub(crate) fn record_newest(&self, topic: &str, batch: Newest, topics_max: usize) {
         let mut newest = self.newest.lock();
         if let Some(known) = newest.get_mut(topic) {
-            *known = time_ms.max(*known);
+            *known = Newest { time_ms: batch.time_ms.max(known.time_ms), ..batch };
             return;
         }
         if newest.len() >= topics_max
-            && let Some((oldest, _)) = newest.iter().min_by_key(|(_, time_ms)| **time_ms)
+            && let Some((oldest, _)) = newest.iter().min_by_key(|(_, known)| known.arrived_at)
         {
             let oldest = oldest.clone();
             newest.remove(&oldest);
         }
-        newest.insert(topic.to_owned(), time_ms);
+        newest.insert(topic.to_owned(), batch);
+    }
+
+    /// Returns the time since each topic's latest batch arrived.
+    #[cfg(feature = "cli")]
+    pub(crate) fn silences(&self, now: Moment) -> Vec<(String, Duration)> {
+        let newest = self.newest.lock();
+        newest.iter().map(|(topic, it)| (topic.clone(), now.since(it.arrived_at))).collect()
+    }
+
+    pub(crate) fn set_unready_cause(&self, cause: Option<String>) {
+        self.readiness.lock().cause = cause;
+    }
+
+    /// Records when the event loop began its current iteration, or that it waits for events.
+    pub(crate) fn set_busy_since(&self, since: Option<Moment>) {
+        self.readiness.lock().busy_since = since;
+    }
+
+    /// Returns why the receiver cannot take batches, if it cannot.
+    #[cfg(feature = "cli")]
+    pub(crate) fn unready_cause(&self, now: Moment) -> Option<String> {
+        let readiness = self.readiness.lock();
+        if readiness.busy_since.is_some_and(|since| now.since(since) >= BUSY_MAX) {
+            return Some("cannot store records: the disk does not respond".to_owned());
+        }
+        readiness.cause.clone()
     }
 
     pub(crate) fn forget_topic(&self, topic: &str) {
@@ -128,8 +178,9 @@ impl Counters {
         self.connections_open.store(count, Ordering::Relaxed);
     }
 
-    /// Returns one health problem for each reason for which batches were recently refused. Refused
-    /// connections are left out, because port scans and health probes cause them too.
+    /// Returns one health problem for each reason for which batches were recently refused, and for
+    /// each connection limit that was reached. Other refused connections are left out, because port
+    /// scans and health probes cause them too.
     pub(crate) fn problems(&self, now: Moment) -> Vec<Problem> {
         use Refusal::{
             Corrupt, InvalidRecord, InvalidTopic, OldFormat, Storage, TooLarge, TooManyTopics,
@@ -143,7 +194,18 @@ impl Counters {
             let message = format!("batches refused ({name}): {total}; see the receiver's log");
             recent.has_risen(name, total, now).then(|| Problem::new(ProblemKind::Errors, message))
         });
-        problems.collect()
+        let mut problems = Vec::from_iter(problems);
+        for (reason, flag) in [
+            (Refusal::TooManyConnections, "--connections-max and the limit on open files"),
+            (Refusal::TooManyFromAddress, "--connections-per-address-max"),
+        ] {
+            let total = stats.refused_for(reason);
+            if recent.has_risen(reason.name(), total, now) {
+                let message = format!("connections closed at the limit: {total}; raise {flag}");
+                problems.push(Problem::new(ProblemKind::Degraded, message));
+            }
+        }
+        problems
     }
 
     /// Returns the current values.
@@ -159,7 +221,12 @@ impl Counters {
             duplicates: load(&self.duplicates),
             storage_errors: load(&self.storage_errors),
             deleted_bytes: load(&self.deleted_bytes),
-            newest_ms: self.newest.lock().clone().into_iter().collect(),
+            newest_ms: self
+                .newest
+                .lock()
+                .iter()
+                .map(|(topic, it)| (topic.clone(), it.time_ms))
+                .collect(),
             panics: load(&self.panics),
             forwarded: None,
             credentials_failures: load(&self.credentials_failures),

@@ -20,8 +20,7 @@ use crate::receiver::dedupe::{DedupeWindow, ProducerBatch};
 use crate::receiver::error::StoreError;
 use crate::receiver::options::{Options, Sync};
 use crate::receiver::partition::{Partition, RollPolicy, SegmentFailed};
-use crate::receiver::{partition, recovery};
-use crate::sys::file::FileSystem;
+use crate::receiver::{partition, recovery, storage_check};
 
 /// The minimum interval between checks of free disk space.
 const ROOM_INTERVAL: Duration = Duration::from_millis(100);
@@ -59,6 +58,8 @@ pub(crate) enum AppendError {
     TooManyTopics(usize),
     #[error("the batch is too large to be stored")]
     TooLarge,
+    #[error("the relay's next hop takes no records")]
+    NextHop,
     #[error("cannot write the batch: {0}")]
     Storage(#[from] io::Error),
 }
@@ -156,12 +157,7 @@ impl Store {
         now: Moment,
     ) -> Result<Appended, AppendError> {
         if !self.has_room(now) {
-            let (dir, reserve) = (self.root.display(), self.reserve_bytes);
-            let text = format!(
-                "{dir} has less free space than the reserve of {reserve} bytes; delete data or \
-                 lower --reserve"
-            );
-            return Err(io::Error::other(text).into());
+            return Err(storage_check::below_reserve(&self.root, self.reserve_bytes).into());
         }
         let index = self.index_of(topic, now)?;
         if let Some(producer) = &batch.producer
@@ -241,8 +237,8 @@ impl Store {
     /// Returns whether free disk space exceeds `reserve_bytes`. Returns true if it is unknown.
     fn has_room(&mut self, now: Moment) -> bool {
         if self.reserve_bytes > 0 && now >= self.room.1 {
-            let free = FileSystem::of(&self.root).map_or(u64::MAX, |system| system.free_bytes);
-            self.room = (free > self.reserve_bytes, now.after(ROOM_INTERVAL));
+            let checked = storage_check::check_reserve(&self.root, self.reserve_bytes);
+            self.room = (checked.is_ok(), now.after(ROOM_INTERVAL));
         }
         self.room.0
     }

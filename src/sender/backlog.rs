@@ -18,6 +18,7 @@ use crate::outputs::session::Routing;
 use crate::primitives::ids::{InstanceId, Moment};
 use crate::primitives::loss::{Cause, Loss};
 use crate::primitives::sort::{CollectTree, Sort};
+use crate::sender::arrivals::Arrivals;
 use crate::sender::selection::{OWN, Position, Selection, SpoolId};
 use crate::spool::send_log::{EntryId, SavedBatch};
 use crate::spool::{
@@ -95,12 +96,18 @@ struct Spool {
     used_at: Option<Moment>,
     /// When the scan that finds the batches in the spool's files last made progress.
     indexed_at: Moment,
+    /// When this process first opened the spool.
+    opened_at: Moment,
+    /// When the spool's process created it, in Unix milliseconds, if that is known.
+    created_ms: Option<i64>,
 }
 
 impl Spool {
     fn new(source: SpoolHandle, now: Moment) -> Self {
         Self {
             instance: source.slot.instance(),
+            opened_at: now,
+            created_ms: source.reader.created_ms(),
             state: State::Open(Box::new(source)),
             claims: BTreeMap::new(),
             cursors: BTreeMap::new(),
@@ -131,6 +138,14 @@ impl Spool {
             State::Open(source) => source.reader.queue(key),
             State::Parked { queues, .. } => queues.get(key).copied(),
         }
+    }
+
+    /// Estimates how long `entry` has been in this adopted spool. Its arrival was not recorded, but
+    /// lies between the spool's creation and its adoption.
+    fn adopted_age(&self, entry: &Entry, now: Moment, wall_ms: i64) -> Duration {
+        let arrived_ms = self.created_ms.map_or(wall_ms, |created| created.max(entry.first_ms));
+        let age_ms = wall_ms.saturating_sub(arrived_ms).try_into().unwrap_or(0);
+        Duration::from_millis(age_ms).max(now.since(self.opened_at))
     }
 
     fn cursor(&self, key: &QueueKey) -> Cursor {
@@ -193,6 +208,7 @@ pub(super) struct Backlog {
     queueing: Queueing,
     slots_max: usize,
     fresh_first: Option<FreshFirst>,
+    arrivals: Arrivals,
     now: Moment,
     /// Whether a spool could not be read or opened in this iteration of the sender's event loop. If
     /// so, the loop sets a timer to try again.
@@ -231,6 +247,7 @@ impl Backlog {
             queueing,
             slots_max: settings.spool.adoption_slots_max as usize,
             fresh_first: (settings.spool.order == SpoolOrder::FreshFirst).then_some(fresh_first),
+            arrivals: Arrivals::default(),
             now,
             is_unavailable: false,
             restored: Vec::new(),
@@ -271,8 +288,12 @@ impl Backlog {
                 saved.into_iter().for_each(|saved| self.restore(id, saved));
             }
         }
-        let records = self.fresh_first.is_some().then(|| self.own().reader.totals().records);
-        if let Some((order, records)) = self.fresh_first.as_mut().zip(records)
+        let reader = &self.own().reader;
+        let records = reader.totals().records;
+        let oldest = reader.queues().map(|(_, queue)| queue.oldest.first_record).min();
+        self.arrivals.observe(records, now);
+        self.arrivals.forget_before(oldest);
+        if let Some(order) = &mut self.fresh_first
             && now.since(order.interval_started_at) >= FRESH_INTERVAL
         {
             (order.record_counts, order.interval_started_at) =
@@ -288,7 +309,8 @@ impl Backlog {
             let spool = Spool::new(source, self.now);
             // Another process may have sent some records meanwhile, and left saved batches.
             let cursors = std::mem::take(&mut parked.cursors);
-            *parked = Spool { cursors, used_at: Some(self.now), ..spool };
+            let opened_at = parked.opened_at;
+            *parked = Spool { cursors, used_at: Some(self.now), opened_at, ..spool };
             return;
         }
         let created_ms = source.reader.created_ms().unwrap_or_else(|| {
@@ -458,6 +480,23 @@ impl Backlog {
     /// some of them.
     pub(super) fn queues(&self) -> impl Iterator<Item = (&QueueKey, QueueInfo)> {
         self.spools.values().flat_map(Spool::queues)
+    }
+
+    /// Returns how long the oldest record of the queues that `counts` selects has been in its
+    /// spool, or `None` if they are empty.
+    pub(super) fn lag(&self, wall_ms: i64, counts: impl Fn(&QueueKey) -> bool) -> Option<Duration> {
+        let mut longest = None;
+        for (id, spool) in &self.spools {
+            for (_, queue) in spool.queues().into_iter().filter(|(key, _)| counts(key)) {
+                let age = if *id == OWN {
+                    self.now.since(self.arrivals.of(queue.oldest.first_record).unwrap_or(self.now))
+                } else {
+                    spool.adopted_age(&queue.oldest, self.now, wall_ms)
+                };
+                longest = longest.max(Some(age));
+            }
+        }
+        longest
     }
 
     /// Returns the size in bytes of a queue's pending batches in all spools, or `None` if the queue

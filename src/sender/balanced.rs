@@ -112,8 +112,11 @@ struct ReadSummary {
     batches: usize,
     is_overloaded: bool,
     /// Whether the responses suggest that the whole server is failing, not just one topic. If so,
-    /// the connection is closed, either at once or after its remaining responses.
+    /// the connection backs off, or is closed after its remaining responses.
     is_failing: bool,
+    /// Whether a receiver has refused a batch while other connections to its address are usable.
+    /// Only this connection then backs off.
+    is_refused: bool,
 }
 
 /// Why a batch could not be sent now, which determines whether other batches are worth trying.
@@ -620,9 +623,19 @@ impl BalancedRouter {
         let is_success = matches!(answer, Answer::Delivered(_) | Answer::Written);
         let (reason, is_regroup) =
             (answer.reason().map(str::to_owned), matches!(answer, Answer::Regroup(_)));
+        let is_numbered = cx.settings.target.scheme.is_numbered;
+        // Behind a load balancer, other connections may lead to receivers that have no problem.
+        let blames_lane = is_numbered
+            && scope == Scope::Server
+            && !self.breakers.is_paused(&key, server)
+            && cx.pool.balancer.has_usable_sibling(lane);
+        read_summary.is_refused |= blames_lane;
         let evaluation = self.evaluate(cx, &mut flight, read_summary.batches, is_success);
-        let outcome = if cx.settings.target.scheme.is_numbered {
-            let outcome = evaluation.of_numbered(&answer);
+        let outcome = if is_numbered {
+            let outcome = match blames_lane {
+                true => AttemptOutcome::default(),
+                false => evaluation.of_numbered(&answer),
+            };
             let verdict = cx.decide_retry(lane, &mut flight.pending.batch, answer, false);
             self.apply_verdict(cx, (lane, token), flight.pending, verdict, outcome.pause);
             outcome
@@ -652,18 +665,22 @@ impl BalancedRouter {
         self.read_summary = Some(read_summary);
     }
 
-    /// Closes, drains or throttles a connection as needed, once its responses have been handled.
+    /// Pauses, drains or throttles a connection as needed, once its responses have been handled.
     pub(super) fn finish_read(&mut self, cx: &mut Context, lane: LaneId) {
-        let Some(ReadSummary { is_overloaded, is_failing, .. }) = self.read_summary.take() else {
-            return;
-        };
+        let Some(summary) = self.read_summary.take() else { return };
+        let ReadSummary { is_overloaded, is_failing, is_refused, .. } = summary;
         if is_failing && let Some(server) = cx.pool.connection(lane).map(|it| it.target) {
-            if cx.pool.has_alternative(server) && !self.breakers.is_in_use(cx.now, server) {
-                cx.pool.close(cx.now, lane, false);
+            let refuses_all = !self.breakers.is_in_use(cx.now, server);
+            if refuses_all && cx.pool.has_alternative(server) {
+                cx.pool.balancer.abandon(cx.now, lane);
+            } else if refuses_all && cx.settings.target.scheme.is_numbered {
+                cx.pool.balancer.handle_refused(cx.now, lane);
             } else {
                 // Behind a load balancer, a new connection may reach another server.
                 cx.pool.balancer.drain(cx.now, lane);
             }
+        } else if is_refused {
+            cx.pool.balancer.handle_refused(cx.now, lane);
         }
         if is_overloaded || is_failing {
             cx.pool.balancer.throttle(cx.now);

@@ -69,6 +69,11 @@ impl Hosts {
         std::mem::replace(&mut self.promoted, promoted) != promoted
     }
 
+    /// Whether a standby host is in use.
+    pub(super) fn is_on_standby(&self) -> bool {
+        self.promoted > 0
+    }
+
     pub(super) fn standby(&self, id: EndpointId) -> Option<&load_balancer::Endpoint> {
         self.standby.iter().find(|host| host.id == id)
     }

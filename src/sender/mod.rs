@@ -45,6 +45,7 @@
 //! After a crash, another process adopts the spool and resends the saved batches under their
 //! original numbers.
 
+mod arrivals;
 mod backlog;
 mod backoff;
 mod balanced;
@@ -93,6 +94,7 @@ use crate::ring::Arena;
 use crate::slots::SlotDirs;
 use crate::spool::{DropReason, Resolution, ResolvedWatermark};
 use crate::stats::blocked::SenderSnapshot;
+use crate::stats::delivery::Delivery;
 use crate::stats::refusal_reports::Fate;
 use crate::stats::{Counters, SenderStats};
 use crate::sys::file;
@@ -455,8 +457,9 @@ impl Sender {
             !is_outage
                 && blocked.iter().any(|it| it.topic == topic && it.blocked_for >= BLOCKED_AFTER)
         };
-        let flowing = self.cx.backlog.queues().filter(|(key, _)| !is_blocked(&key.topic));
-        let oldest_ms = flowing.map(|(_, queue)| queue.oldest.first_ms).min();
+        let wall_ms = self.cx.pool.wall_ms();
+        let flowing_lag = self.cx.backlog.lag(wall_ms, |key| !is_blocked(&key.topic));
+        let oldest_ms = flowing_lag.map(|lag| wall_ms.saturating_sub(lag.as_millis() as i64));
         self.mailbox.set_oldest_flowing_ms(oldest_ms.map_or(0, |it| it.try_into().unwrap_or(0)));
         let queues = self.cx.backlog.queues().map(|(key, queue)| (&key.topic, queue.bytes));
         let is_failing = |topic: &str| blocked.iter().any(|it| it.topic == topic);
@@ -464,7 +467,12 @@ impl Sender {
         self.events.emit_receiver_changes(&stats.receivers);
         let delivered = stats.delivered + stats.unconfirmed + stats.adopted_delivered;
         self.flush_tracker.set_progress(delivered, self.router.output_state(&stats.receivers));
-        self.counters.publish(SenderSnapshot { stats, blocked, taken_at: self.cx.now });
+        let delivery = Delivery {
+            servers: self.cx.pool.conditions(),
+            is_on_standby: self.cx.pool.hosts.is_on_standby(),
+            lag: self.cx.backlog.lag(wall_ms, |_| true),
+        };
+        self.counters.publish(SenderSnapshot { stats, blocked, delivery, taken_at: self.cx.now });
         let own = &mut self.cx.backlog.own().reader;
         let (resolved, indexed) = own.batch_watermarks();
         self.flush_tracker.resolve(resolved, indexed, own.take_batch_changes().into_iter());

@@ -21,11 +21,13 @@ use crate::sender::encoders::Encoders;
 use crate::sender::hosts::{Hosts, is_host};
 use crate::sender::load_balancer;
 use crate::sender::load_balancer::{
-    Action, CloseReason, Endpoint, LaneState, LoadBalancer, SERVERS_MAX, Target,
+    Action, CloseReason, Endpoint, LaneState, LoadBalancer, SERVERS_MAX, ServerState, ServerView,
+    Target,
 };
 use crate::sender::options::balancer_options;
 use crate::sender::payload::Payload;
 use crate::sender::runtime::Runtime;
+use crate::stats::delivery::Condition;
 use crate::stats::{ANSWER_SECONDS, ReceiverStats, SenderStats};
 use crate::transport::host::authority;
 use crate::transport::{Resolved, Resolver, SocketOptions, Waker};
@@ -47,6 +49,9 @@ const NO_HANDSHAKE: &str =
 /// off and the server disconnects before it has acknowledged any batch.
 const SASL_HINT: &str =
     " before acknowledging anything; it may require authentication (sasl.mechanism)";
+
+/// The error for a connection whose batches a relay has but cannot forward.
+const HELD: &str = "the relay is waiting for its next hop";
 
 /// The connections of one sender, indexed by lane.
 pub(crate) struct ConnectionPool {
@@ -354,6 +359,13 @@ impl ConnectionPool {
     /// Records that the server is alive.
     pub(crate) fn handle_progress(&mut self, now: Moment, lane: LaneId) {
         self.balancer.handle_progress(now, lane);
+    }
+
+    /// Handles a relay's notice that it is still forwarding the lane's batches.
+    pub(super) fn handle_held(&mut self, now: Moment, lane: LaneId) {
+        if self.balancer.handle_held(now, lane) {
+            self.record_failure(lane, HELD.to_owned());
+        }
     }
 
     /// Handles a socket event, which may complete the connection attempt. Returns whether the lane
@@ -680,6 +692,47 @@ impl ConnectionPool {
             }
         });
         known.chain(self.unresolved_endpoints()).collect()
+    }
+
+    /// Returns the condition of each server in the statistics, by address.
+    pub(super) fn conditions(&self) -> BTreeMap<String, Condition> {
+        let servers = Vec::from_iter(self.balancer.servers());
+        let mut conditions = BTreeMap::new();
+        for server in &servers {
+            let condition = self.condition(server, &servers);
+            // An address that was removed and listed again has two entries.
+            let known = conditions.entry(self.label(server.target)).or_insert(condition);
+            *known = condition.min(*known);
+        }
+        conditions.extend(self.unresolved_endpoints().map(|it| (it.address, Condition::Down)));
+        conditions
+    }
+
+    fn condition(&self, server: &ServerView, servers: &[ServerView]) -> Condition {
+        let Target { endpoint, address } = server.target;
+        // A host such as `localhost` often listens on only one of its address families.
+        let is_unused_family = || {
+            server.acknowledged.batches == 0
+                && servers.iter().any(|other| {
+                    other.target.endpoint == endpoint
+                        && other.target.address.is_ipv4() != address.is_ipv4()
+                        && other.state != ServerState::Removed
+                        && !other.has_failing_lane
+                })
+        };
+        if server.state == ServerState::Removed {
+            Condition::Removed
+        } else if !server.has_failing_lane {
+            let is_connected =
+                self.connections().any(|it| it.is_open && it.target == server.target);
+            if is_connected { Condition::Up } else { Condition::Idle }
+        } else if self.balancer.has_working_lane(server.target) {
+            Condition::Degraded
+        } else if is_unused_family() {
+            Condition::Removed
+        } else {
+            Condition::Down
+        }
     }
 
     /// Returns the statistics of endpoints whose names did not resolve.

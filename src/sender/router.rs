@@ -84,6 +84,7 @@ impl Router {
         match (event, self) {
             (_, Self::Local(_)) => {}
             (Event::Alive, _) => cx.pool.handle_progress(cx.now, lane),
+            (Event::Held, _) => cx.pool.handle_held(cx.now, lane),
             (Event::Expiring, _) => cx.pool.renew(cx.now, lane),
             (Event::Ready, Self::Balanced(_)) => cx.pool.open(cx.now, lane),
             // If the session refuses, the lane is closed at its deadline.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::primitives::ids::Moment;
 use crate::primitives::sort::Sort;
 use crate::stats::SenderStats;
+use crate::stats::delivery::Delivery;
 
 /// The number of blocked queues that are reported. Those blocked longest are kept.
 pub(crate) const BLOCKED_QUEUES_MAX: usize = 16;
@@ -40,7 +41,9 @@ pub(crate) struct SenderSnapshot {
     /// All blocked queues, in any order. Only the [`BLOCKED_QUEUES_MAX`] that have been blocked
     /// longest are reported.
     pub blocked: Vec<BlockedQueue>,
-    /// When the snapshot was taken. Each queue's `blocked_for` is measured up to this time.
+    pub delivery: Delivery,
+    /// When the snapshot was taken. The lag and each queue's `blocked_for` are measured up to this
+    /// time.
     pub taken_at: Moment,
 }
 

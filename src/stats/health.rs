@@ -10,12 +10,14 @@ use crate::primitives::ids::Moment;
 use crate::primitives::sort::Sort;
 use crate::primitives::warning::{CLOSED_PIPE, WarningKind};
 use crate::stats::blocked::BlockedQueue;
+use crate::stats::degradation::Degradation;
+use crate::stats::delivery::Delivery;
 use crate::stats::problem::{Problem, ProblemKind};
 use crate::stats::{OBSTACLES_MAX, ReceiverStats, SenderStats, Snapshot};
 
 /// How long delivery must be interrupted before that counts as a problem. Shorter interruptions are
 /// routine: reconnects, leader elections, metadata requests.
-const GRACE: Duration = Duration::from_secs(2);
+pub(super) const GRACE: Duration = Duration::from_secs(2);
 /// A backlog that does not move for this long is a problem, even without an error.
 const STALL: Duration = Duration::from_secs(15);
 /// How long a loss remains a problem.
@@ -28,6 +30,7 @@ const FULL_PERCENT: u128 = 90;
 pub(crate) struct Observation<'a> {
     pub stats: &'a Snapshot,
     pub blocked: &'a [BlockedQueue],
+    pub delivery: &'a Delivery,
     /// A sidecar's sources that cannot work, each with its cause.
     pub failed_sources: &'a [String],
 }
@@ -49,15 +52,16 @@ pub(crate) struct HealthCheck {
     full: Onset,
     oldest: Oldest,
     losses: RecentCounts,
+    degradation: Degradation,
 }
 
 /// The time since which a condition has been true, or `None` while it is false.
 #[derive(Debug, Default)]
-struct Onset(Option<Moment>);
+pub(super) struct Onset(Option<Moment>);
 
 impl Onset {
     /// Returns for how long the condition has held, if it does.
-    fn update(&mut self, holds: bool, now: Moment) -> Option<Duration> {
+    pub(super) fn update(&mut self, holds: bool, now: Moment) -> Option<Duration> {
         self.0 = holds.then(|| self.0.unwrap_or(now));
         self.0.map(|since| now.since(since))
     }
@@ -93,6 +97,11 @@ impl HealthCheck {
     pub(crate) fn assess(&mut self, observed: &Observation<'_>, now: Moment) -> Vec<Problem> {
         let stats = observed.stats;
         let mut problems = self.delivery(&stats.sender, observed.blocked, now);
+        let degraded =
+            self.degradation.assess(&stats.sender, observed.delivery, problems.is_empty(), now);
+        if problems.iter().all(|problem| problem.kind != ProblemKind::Offline) {
+            problems.extend(degraded.into_iter().map(|it| Problem::new(ProblemKind::Degraded, it)));
+        }
         problems.extend(self.spool_usage(stats, now));
         for loss in losses(stats) {
             if self.losses.has_risen(loss.reason, loss.total, now) {
@@ -191,7 +200,7 @@ fn error_responses(sender: &SenderStats) -> Option<String> {
     join(servers.filter(|server| server.last_failure.starts_with("topic ")).map(failure))
 }
 
-fn failure(server: &ReceiverStats) -> String {
+pub(super) fn failure(server: &ReceiverStats) -> String {
     format!("{}: {}", server.address, server.last_failure)
 }
 
@@ -320,17 +329,30 @@ pub(crate) fn records(count: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::stats::delivery::Condition;
+
+    fn states(mut change: impl FnMut(u64, &mut Snapshot)) -> Vec<(u64, &'static str)> {
+        states_with(|second, stats, _| change(second, stats))
+    }
 
     /// Runs a check in each of 400 seconds. Returns when the most serious problem changed, and to
     /// what.
-    fn states(mut change: impl FnMut(u64, &mut Snapshot)) -> Vec<(u64, &'static str)> {
+    fn states_with(
+        mut change: impl FnMut(u64, &mut Snapshot, &mut Delivery),
+    ) -> Vec<(u64, &'static str)> {
         let (mut check, mut stats) = (HealthCheck::default(), Snapshot::default());
+        let mut delivery = Delivery::default();
         let server = ReceiverStats { is_connected: true, ..ReceiverStats::default() };
         stats.sender.receivers.push(server);
         let mut states = vec![(0, "ok")];
         for second in 0..400 {
-            change(second, &mut stats);
-            let observed = Observation { stats: &stats, blocked: &[], failed_sources: &[] };
+            change(second, &mut stats, &mut delivery);
+            let observed = Observation {
+                stats: &stats,
+                blocked: &[],
+                delivery: &delivery,
+                failed_sources: &[],
+            };
             let problems = check.assess(&observed, Moment(0).after(Duration::from_secs(second)));
             let state = problems.first().map_or("ok", |problem| problem.kind.name());
             if states.last().unwrap().1 != state {
@@ -383,6 +405,42 @@ mod tests {
             (sender.delivered, sender.retries) = (second, second);
         });
         assert_eq!(states, [(15, "stalled")]);
+    }
+
+    #[test]
+    fn a_failing_server_degrades_after_the_grace_period_and_an_unused_one_does_not() {
+        let states = states_with(|second, _, delivery| {
+            let other = match second {
+                10 | 20..30 => Condition::Down,
+                40..50 => Condition::Degraded,
+                50..60 => Condition::Removed,
+                _ => Condition::Idle,
+            };
+            delivery.servers = [("a".to_owned(), Condition::Up), ("b".to_owned(), other)].into();
+            delivery.is_on_standby = (70..80).contains(&second);
+        });
+        let expected = [20, 40, 70].map(|start| [(start + 2, "degraded"), (start + 10, "ok")]);
+        assert_eq!(states, expected.concat());
+    }
+
+    #[test]
+    fn a_lag_degrades_only_while_it_grows() {
+        let states = states_with(|second, Snapshot { sender, .. }, delivery| {
+            (sender.stored, sender.delivered) = (1, second + 1);
+            // A fifth of the input gets through for 100 s, then all of it, then more.
+            let lag_ms = 800 * second.min(100) - 400 * second.saturating_sub(200);
+            delivery.lag = Some(Duration::from_millis(lag_ms));
+        });
+        assert_eq!(states, [(13, "degraded"), (105, "ok")]);
+    }
+
+    #[test]
+    fn broken_discovery_and_credentials_degrade_until_they_are_repaired() {
+        let states = states(|second, Snapshot { sender, .. }| {
+            let error = |from| "gone".repeat((from..from + 10).contains(&second).into());
+            (sender.discovery_failure, sender.credentials_failure) = (error(10), error(30));
+        });
+        assert_eq!(states, [(10, "degraded"), (20, "ok"), (30, "degraded"), (40, "ok")]);
     }
 
     #[test]

@@ -1,7 +1,10 @@
 //! Serializes statistics and problems as JSON.
 
+use std::collections::BTreeMap;
+
 use crate::record::json::write_string;
 use crate::stats::Figure;
+use crate::stats::delivery::Condition;
 use crate::stats::problem::Problem;
 
 /// Returns named statistics as a JSON object.
@@ -28,6 +31,14 @@ pub(crate) fn problems_to_json(problems: &[Problem]) -> String {
         write(&mut out, &members);
     }
     out.push(b']');
+    String::from_utf8_lossy(&out).into_owned()
+}
+
+/// Returns the condition of each server as a JSON object.
+pub(crate) fn conditions_to_json(servers: &BTreeMap<String, Condition>) -> String {
+    let members = servers.iter().map(|(address, condition)| (address.as_str(), condition.name()));
+    let mut out = Vec::new();
+    write_members(&mut out, members, |out, name| write_string(out, name.as_bytes()));
     String::from_utf8_lossy(&out).into_owned()
 }
 

@@ -11,12 +11,15 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use crate::primitives::ids::Moment;
 use crate::primitives::warning::WEB_PAGE_WARNING;
 use crate::stats::blocked::{BlockedQueue, BlockedQueues, SenderSnapshot};
+use crate::stats::delivery::Delivery;
 use crate::stats::health::{HealthCheck, Observation};
 use crate::stats::problem::Problem;
 use crate::stats::refusal_reports::{Fate, RefusalReports};
 use crate::sys::mutex::Mutex;
 
 pub(crate) mod blocked;
+mod degradation;
+pub(crate) mod delivery;
 pub(crate) mod health;
 #[cfg(feature = "cli")]
 mod inputs;
@@ -260,6 +263,8 @@ pub struct Counters {
     pub events: EventCounters,
     sender: Mutex<SenderStats>,
     blocked: Mutex<BlockedQueues>,
+    /// The sender's latest view of its servers and its lag, and when it was taken.
+    delivery: Mutex<(Delivery, Moment)>,
     health_check: Mutex<HealthCheck>,
     cluster_change: Mutex<Option<String>>,
     pub(crate) refusal_reports: Mutex<RefusalReports>,
@@ -277,9 +282,26 @@ impl Counters {
     }
 
     /// Replaces the sender's statistics and blocked queues.
-    pub(crate) fn publish(&self, SenderSnapshot { stats, blocked, taken_at }: SenderSnapshot) {
+    pub(crate) fn publish(&self, snapshot: SenderSnapshot) {
+        let SenderSnapshot { stats, blocked, delivery, taken_at } = snapshot;
+        *self.delivery.lock() = (delivery, taken_at);
         *self.blocked.lock() = BlockedQueues::new(blocked, taken_at);
         *self.sender() = stats;
+    }
+
+    /// Returns the queues that the sender cannot send from.
+    pub(crate) fn blocked(&self, now: Moment) -> Vec<BlockedQueue> {
+        self.blocked.lock().at(now)
+    }
+
+    /// Whether the sender has no connection, and all of its servers are failing.
+    #[cfg(feature = "receiver")]
+    pub(crate) fn is_offline(&self) -> bool {
+        use delivery::Condition::{Down, Removed};
+        let is_connected = self.sender().receivers.iter().any(|server| server.is_connected);
+        let (Delivery { servers, .. }, _) = &*self.delivery.lock();
+        let mut conditions = servers.values().filter(|it| **it != Removed).peekable();
+        !is_connected && conditions.peek().is_some() && conditions.all(|it| *it == Down)
     }
 
     pub(crate) fn record_cluster_change(&self, description: String) {
@@ -302,10 +324,16 @@ impl Counters {
 
     /// Runs the client's health check on `stats`.
     pub(crate) fn assess(&self, stats: Snapshot, now: Moment) -> Health {
-        let (blocked, failed_sources) =
-            (self.blocked.lock().at(now), self.failed_sources.lock().clone());
-        let observed =
-            Observation { stats: &stats, blocked: &blocked, failed_sources: &failed_sources };
+        let blocked = self.blocked(now);
+        let failed_sources = self.failed_sources.lock().clone();
+        let (mut delivery, taken_at) = self.delivery.lock().clone();
+        delivery.lag = delivery.lag.map(|lag| lag.saturating_add(now.since(taken_at)));
+        let observed = Observation {
+            stats: &stats,
+            blocked: &blocked,
+            delivery: &delivery,
+            failed_sources: &failed_sources,
+        };
         let problems = self.health_check.lock().assess(&observed, now);
         let cluster_change = self.cluster_change.lock().clone();
         let adopted_unreported = self.batch.adopted_unreported.value();
@@ -313,6 +341,7 @@ impl Counters {
         Health {
             stats,
             blocked,
+            delivery,
             problems,
             cluster_change,
             adopted_unreported,
@@ -329,6 +358,7 @@ pub(crate) struct Health {
     /// The queues that cannot be delivered, including those that have not been blocked for long
     /// enough to count as a problem.
     pub blocked: Vec<BlockedQueue>,
+    pub delivery: Delivery,
     /// A message with the old and new cluster ID, if the URL's hosts have switched to another Kafka
     /// cluster. It describes the latest switch.
     pub cluster_change: Option<String>,

@@ -9,7 +9,7 @@ use crate::primitives::ids::Moment;
 use crate::primitives::warning::{Warning, WarningKind};
 use crate::stats::Health;
 use crate::stats::blocked::{BLOCKED_QUEUES_MAX, BlockedQueue};
-use crate::stats::health::{self, records};
+use crate::stats::health::{self, Onset, records};
 use crate::stats::problem::{Problem, ProblemKind};
 
 /// The minimum time between two warnings with the same cause.
@@ -43,6 +43,7 @@ pub(crate) struct Monitor {
     /// The message of the last warning that the URL leads to another Kafka cluster, kept so that it
     /// is not repeated.
     cluster_change: Option<String>,
+    degraded: Onset,
 }
 
 struct WarnedTopic {
@@ -121,7 +122,8 @@ impl Monitor {
         warnings
     }
 
-    /// Returns the due warnings about delayed delivery, and about topics that have resumed.
+    /// Returns the due warnings about delayed or degraded delivery, and about topics that have
+    /// resumed.
     pub(crate) fn check_delivery(&mut self, health: &Health, now: Moment) -> Vec<Warning> {
         let stored = health.stats.sender.stored;
         let is_lasting = |problem: &&Problem| {
@@ -145,7 +147,20 @@ impl Monitor {
             count: stored,
             message: format!("{message}; retrying, with {} in the spool", records(stored)),
         }));
+        warnings.extend(self.check_degraded(health, now));
         warnings
+    }
+
+    fn check_degraded(&mut self, health: &Health, now: Moment) -> Option<Warning> {
+        let degraded = health.problems.iter().filter(|it| it.kind == ProblemKind::Degraded);
+        let causes = Vec::from_iter(degraded.map(|problem| problem.message.as_str()));
+        let lasted = self.degraded.update(!causes.is_empty(), now)?;
+        if lasted < DELAY_MIN || !self.is_due("degraded", now) {
+            return None;
+        }
+        self.reported.insert("degraded", (now, 0));
+        let message = format!("delivery is degraded: {}", causes.join("; "));
+        Some(Warning { kind: WarningKind::Degraded, count: 0, message })
     }
 
     /// Returns the warning messages that are due for the blocked `queues`. There is at most one per
@@ -225,7 +240,12 @@ mod tests {
         fn warnings(&mut self, second: u64, check: Check) -> Vec<Warning> {
             let now = Moment(0).after(Duration::from_secs(second));
             let (stats, blocked) = (self.stats.sender.clone(), self.blocked.clone());
-            self.counters.publish(SenderSnapshot { stats, blocked, taken_at: now });
+            self.counters.publish(SenderSnapshot {
+                stats,
+                blocked,
+                delivery: Default::default(),
+                taken_at: now,
+            });
             self.monitor.check(&self.counters.assess(self.stats.clone(), now), now, check)
         }
 
@@ -257,6 +277,16 @@ mod tests {
         let mut client = Client::default();
         client.counters.batch.recovery_failures.add(1);
         assert_eq!(client.kinds(0, Check::Final { has_backlog: false }), [("undelivered", 0)]);
+    }
+
+    #[test]
+    fn lasting_degradation_is_reported_once_a_minute() {
+        let mut client = Client::default();
+        (client.stats.sender.receivers)
+            .push(crate::stats::ReceiverStats { is_connected: true, ..Default::default() });
+        client.stats.sender.discovery_failure = "no such file".to_owned();
+        let warned = (0..100).filter(|it| client.kinds(*it, Check::Periodic) == [("degraded", 0)]);
+        assert_eq!(Vec::from_iter(warned), [10, 70]);
     }
 
     #[test]

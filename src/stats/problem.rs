@@ -27,12 +27,14 @@ pub(crate) enum ProblemKind {
     Losing,
     /// A sidecar's source cannot work.
     Source,
+    /// Records flow, but a margin is gone.
+    Degraded,
     /// A crash or restart would lose records.
     Unsafe,
 }
 
 impl ProblemKind {
-    pub(crate) const ALL: [Self; 11] = [
+    pub(crate) const ALL: [Self; 12] = [
         Self::Exited,
         Self::Silent,
         Self::Offline,
@@ -43,6 +45,7 @@ impl ProblemKind {
         Self::Stalled,
         Self::Losing,
         Self::Source,
+        Self::Degraded,
         Self::Unsafe,
     ];
 
@@ -59,6 +62,7 @@ impl ProblemKind {
             Self::Stalled => "stalled",
             Self::Losing => "losing",
             Self::Source => "source",
+            Self::Degraded => "degraded",
             Self::Unsafe => "unsafe",
         }
     }
@@ -96,6 +100,7 @@ impl Problem {
         let Self { kind, message, delay, .. } = self;
         match (kind, delay) {
             (ProblemKind::Offline, _) => format!("destination unreachable: {message}"),
+            (ProblemKind::Degraded, _) => format!("degraded: {message}"),
             (ProblemKind::Blocked, _) => format!("cannot deliver to {message}"),
             (ProblemKind::Errors | ProblemKind::Stalled, Some(_)) => {
                 format!("cannot deliver: {message}")

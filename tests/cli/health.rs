@@ -18,22 +18,22 @@ use crate::support::{
 
 const REASON: &str = "tenant is over its quota";
 
-fn start(arguments: &[&str]) -> Running {
+pub fn start(arguments: &[&str]) -> Running {
     Running::start(Command::new(env!("CARGO_BIN_EXE_logdrive")).args(arguments))
 }
 
-fn stdout(arguments: &[&str]) -> String {
+pub fn stdout(arguments: &[&str]) -> String {
     String::from_utf8(logdrive(arguments).stdout).unwrap()
 }
 
-fn banners(address: SocketAddr) -> Vec<String> {
+pub fn banners(address: SocketAddr) -> Vec<String> {
     let page = http_get(address, "/", "*/*").unwrap_or_default();
-    let banners = page.split("<p role=\"alert\">").skip(1);
-    banners.map(|rest| rest.split("</p>").next().unwrap().to_owned()).collect()
+    let banners = page.split("<p role=\"alert\"").skip(1);
+    banners.map(|rest| rest.split(['>', '<']).nth(1).unwrap().to_owned()).collect()
 }
 
 /// The kinds for which the `problem` metric is 1.
-fn kinds(address: SocketAddr) -> Vec<String> {
+pub fn kinds(address: SocketAddr) -> Vec<String> {
     let text = http_get(address, "/metrics", "*/*").unwrap();
     let lines = text.lines().filter(|line| line.starts_with("logdrive_problem{"));
     let kinds = lines.filter_map(|line| line.strip_suffix("\"} 1")?.rsplit('"').next());

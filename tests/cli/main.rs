@@ -11,6 +11,7 @@ mod control;
 mod doctor;
 mod documentation;
 mod endpoints;
+mod fleet;
 mod health;
 mod live_readers;
 mod local_outputs;

@@ -1,4 +1,4 @@
-//! A receiver's disk fills completely, and only its own retention can free space.
+//! A receiver's disk fills completely, and later has space again.
 
 use std::fs;
 use std::io::Write;
@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use crate::mount::{Kind, Mount};
 use crate::support::test_env::{TestEnv, verify};
-use crate::support::{ReceiverProcess, wait};
+use crate::support::{BatchSpec, Client, ReceiverProcess, is_ready, reserved_address, wait};
 
 /// Uses up every free block and inode of the file system of `dir`.
 fn exhaust(dir: &Path) {
@@ -53,4 +53,20 @@ fn retention_needs_no_free_block_or_inode() {
     receiver.terminate();
     assert_eq!(segments(&partition), [partition.join("00000000000000000100.log")]);
     verify(&[dir]);
+}
+
+/// A load balancer sends nothing to a receiver that is not ready, so no batch follows the failure.
+#[test]
+fn a_receiver_is_not_ready_while_its_disk_is_full() {
+    let (mount, metrics) = (Mount::new(Kind::Tmpfs), reserved_address());
+    mount.remount("size=1m,nr_inodes=32");
+    let flags = ["--metrics", &metrics.to_string()];
+    let receiver = ReceiverProcess::start(&mount.dir().join("logs"), &flags);
+    assert_eq!(is_ready(metrics), Some(true));
+    exhaust(&mount.dir());
+    let mut producer = Client::connect(receiver.address);
+    assert_eq!(producer.produce("full", &BatchSpec::of(0, 1).batch()).unwrap().0, 56);
+    wait::until("it is not ready", || is_ready(metrics) == Some(false));
+    fs::remove_file(mount.dir().join("filler")).unwrap();
+    wait::until("it is ready again", || is_ready(metrics) == Some(true));
 }

@@ -185,22 +185,34 @@ fn rebinding_behind_haproxy_gives_equal_shares_after_each_change() {
     }
 }
 
-#[test]
-fn the_example_behind_haproxy_runs() {
+/// Runs the HAProxy example, checks that nothing is missing, and returns what it printed.
+fn run_example(arguments: &[&str]) -> String {
     let (env, namespace) = (TestEnv::new(), Namespace::new());
     peer_dir("haproxy");
     let example = concat!(env!("CARGO_MANIFEST_DIR"), "/examples/haproxy/run.py");
     let plot = env.file("plot.svg");
     let output = namespace
         .command("python3")
-        .args([example, "--rebind", "on", "--seconds", "9", "--rate", "500"])
-        .args(["--logdrive", env!("CARGO_BIN_EXE_logdrive")])
+        .args([example, "--rate", "500", "--logdrive", env!("CARGO_BIN_EXE_logdrive")])
+        .args(arguments)
         .arg("--plot")
         .arg(&plot)
         .output()
         .unwrap();
-    let text = String::from_utf8_lossy(&output.stdout);
+    let text = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(output.status.success(), "{output:?}");
     assert!(text.contains("complete: nothing missing"), "{text}");
     assert!(fs::read_to_string(plot).unwrap().contains("</svg>"));
+    text
+}
+
+#[test]
+fn the_example_behind_haproxy_runs() {
+    run_example(&["--rebind", "on", "--seconds", "9"]);
+}
+
+#[test]
+fn a_full_disk_behind_haproxy_degrades_the_producers_and_loses_nothing() {
+    let text = run_example(&["--full-disk", "--seconds", "36"]);
+    assert!(text.contains("degraded from"), "{text}");
 }

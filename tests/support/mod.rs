@@ -148,13 +148,23 @@ pub fn logdrive(arguments: &[&str]) -> Output {
 
 /// Returns the body of a successful GET, or `None` if the connection fails.
 pub fn http_get(address: SocketAddr, path: &str, accept: &str) -> Option<String> {
+    let answer = http_response(address, path, accept)?;
+    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    Some(answer.split_once("\r\n\r\n")?.1.to_owned())
+}
+
+/// Returns whether `/ready` succeeds, or `None` if the connection fails.
+pub fn is_ready(address: SocketAddr) -> Option<bool> {
+    Some(http_response(address, "/ready", "*/*")?.starts_with("HTTP/1.1 200"))
+}
+
+fn http_response(address: SocketAddr, path: &str, accept: &str) -> Option<String> {
     let mut socket = TcpStream::connect(address).ok()?;
     let head = format!("Host: x\r\nAccept: {accept}\r\nConnection: close");
     write!(socket, "GET {path} HTTP/1.1\r\n{head}\r\n\r\n").ok()?;
     let mut answer = String::new();
     socket.read_to_string(&mut answer).ok()?;
-    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
-    Some(answer.split_once("\r\n\r\n")?.1.to_owned())
+    Some(answer)
 }
 
 /// Returns the output of `logdrive spool` for a directory.

@@ -56,7 +56,8 @@ pub type FreeUserData = Option<unsafe extern "C" fn(user_data: *mut c_void)>;
 pub struct Warning {
     /// The library's sizeof(logdrive_warning).
     pub struct_size: u64,
-    /// "outage", "resumed", "dropped", "refused", "undelivered", "crash_safety" or "configuration".
+    /// "outage", "resumed", "degraded", "dropped", "refused", "undelivered", "crash_safety" or
+    /// "configuration".
     pub kind: *const c_char,
     /// A NUL-terminated description of the problem and its cause.
     pub message: *const c_char,

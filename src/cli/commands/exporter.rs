@@ -229,12 +229,13 @@ impl Exporter {
         let (running, dead): (Vec<&Process>, Vec<&Process>) =
             processes.iter().partition(|one| one.state == State::Running);
         let owed = processes.iter().filter(|one| one.state != State::Adopted);
-        let oldest = owed.map(|one| one.waiting.oldest_ms).filter(|at| *at > 0).min();
+        let oldest = owed.map(|one| one.waiting.since_ms).filter(|at| *at > 0).min();
         Series {
             label: ("name", name),
+            servers: running.iter().flat_map(|one| one.servers.clone()).collect(),
             running: running.into_iter().map(|one| &one.snapshot).collect(),
             ended: dead.into_iter().map(|one| &one.snapshot).chain(ended).collect(),
-            oldest_ms: oldest.unwrap_or_default(),
+            waiting_since_ms: oldest.unwrap_or_default(),
             problems: processes.iter().flat_map(|one| &one.problems).collect(),
         }
     }

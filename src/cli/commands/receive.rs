@@ -29,6 +29,8 @@ const STOP_DEADLINE: Duration = Duration::from_secs(5);
 const REPORTS_MAX: usize = 64;
 /// How often the log checks for deletions by retention.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
+/// The descriptors that are set aside for retention, consumers, metrics and a relay's sender.
+const OTHER_FILES_MAX: usize = 128;
 
 /// Store or relay records from logdrive clients and Kafka producers.
 ///
@@ -112,15 +114,18 @@ pub(crate) struct Arguments {
     /// read.
     #[arg(long, conflicts_with = "forward")]
     consumers: bool,
-    /// Serve Prometheus metrics at /metrics on this address, such as 127.0.0.1:9598.
+    /// Serve Prometheus metrics at /metrics on this address, such as 127.0.0.1:9598. /ready there
+    /// fails while the receiver cannot store.
     #[arg(long, value_name = "ADDRESS")]
     metrics: Option<SocketAddr>,
-    /// Maximum number of connections.
-    #[arg(long, value_name = "N", default_value_t = 1024)]
-    connections_max: usize,
-    /// Maximum number of connections per IP address.
-    #[arg(long, value_name = "N", default_value_t = 1024)]
-    connections_per_address_max: usize,
+    /// Maximum number of connections. At the limit, an idle one is closed [default: 65536, or what
+    /// the limit on open files allows].
+    #[arg(long, value_name = "N")]
+    connections_max: Option<usize>,
+    /// Maximum number of connections per IP address. All clients behind a load balancer have one
+    /// address [default: no limit].
+    #[arg(long, value_name = "N")]
+    connections_per_address_max: Option<usize>,
     /// Maximum number of topics. At the limit, a new topic replaces one that has no records left;
     /// if there is none, its producers get a retriable error.
     #[arg(long, value_name = "N", default_value_t = 1024)]
@@ -148,6 +153,8 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, Box<dyn Error>> {
     };
     let identity = arguments.tls_certificate.zip(arguments.tls_key);
     let authorities = arguments.tls_client_ca;
+    let defaults = Options::new(arguments.listen, &arguments.dir);
+    let connections_max = raise_file_limit(&defaults);
     let options = Options {
         forward: forward.map(|config| Forward { config, acknowledge }),
         tls: identity.map(|identity| TlsFiles { authorities, identity: Some(identity) }),
@@ -156,8 +163,10 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, Box<dyn Error>> {
         keep: arguments.keep,
         keep_bytes: arguments.keep_bytes,
         reserve_bytes: arguments.reserve,
-        connections_max: arguments.connections_max,
-        connections_per_address_max: arguments.connections_per_address_max,
+        connections_max: arguments.connections_max.unwrap_or(connections_max),
+        connections_per_address_max: arguments
+            .connections_per_address_max
+            .unwrap_or(defaults.connections_per_address_max),
         topics_max: arguments.topics_max,
         advertise: arguments.advertise,
         sync: arguments.sync,
@@ -168,11 +177,8 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, Box<dyn Error>> {
             Validate::Records => Validation::Records,
         },
         reports: Some(reports.clone()),
-        ..Options::new(arguments.listen, &arguments.dir)
+        ..defaults
     };
-    // Connections and segments need more descriptors than the usual limit of 1,024. If it cannot be
-    // raised, the receiver closes idle connections instead.
-    let _best_effort = rlimit::increase_nofile_limit(rlimit::INFINITY);
     // Register the handlers first, so that a signal during startup also stops the receiver cleanly.
     let signals = Signals::new([SIGTERM, SIGINT, SIGHUP])?;
     let retention = RetentionLog::start(&options);
@@ -181,7 +187,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, Box<dyn Error>> {
     handle_signals(signals, receiver.stopper())?;
     if let Some(address) = arguments.metrics {
         let (observer, dir) = (receiver.observer(), arguments.dir);
-        let read = move || prometheus::of_receiver(&observer.stats(), &observer.problems(), &dir);
+        let read = move || prometheus::of_receiver(&observer.status(), &dir);
         metrics::serve_beside(address, read)?;
     }
     let observer = receiver.observer();
@@ -195,6 +201,15 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, Box<dyn Error>> {
     let _printed = reports.send(String::new()).map(|()| printer.join());
     stdio::remark(format_args!("{}", summary(&stats)));
     Ok(Outcome::Good)
+}
+
+/// Raises the limit on open files as far as possible. Returns the default limit on connections,
+/// lowered so that they leave enough descriptors for the segments.
+fn raise_file_limit(defaults: &Options) -> usize {
+    let files = rlimit::increase_nofile_limit(rlimit::INFINITY).unwrap_or(u64::MAX);
+    let files = usize::try_from(files).unwrap_or(usize::MAX);
+    let reserved = (defaults.open_files_max + OTHER_FILES_MAX).min(files / 2);
+    defaults.connections_max.min(files - reserved)
 }
 
 /// Logs each message from `warnings`, and the bytes that retention has deleted. An empty message is

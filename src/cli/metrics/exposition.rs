@@ -1,8 +1,9 @@
 //! A set of metrics, and its rendering in the Prometheus and OpenMetrics text formats.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
+use crate::stats::delivery::Condition;
 use crate::stats::problem::ProblemKind;
 
 /// The prefix of every metric name.
@@ -32,8 +33,11 @@ pub(crate) enum Format {
 #[derive(Default)]
 pub(crate) struct Page {
     families: Vec<Family>,
-    /// Sources that cannot work, with the cause. Any entry fails `/ready`.
-    pub failed_sources: Vec<String>,
+    /// Why the process cannot take records, such as a source that cannot work. Any entry fails
+    /// `/ready`.
+    pub unready_causes: Vec<String>,
+    /// The worst condition that any client sees for each server, for the status page.
+    pub servers: BTreeMap<String, Condition>,
     /// The problems that the status page shows as banners, most serious first. They do not affect
     /// `/ready`.
     pub problems: BTreeSet<(ProblemKind, String)>,

@@ -54,7 +54,7 @@ struct Site<R> {
 /// Starts a thread that serves the result of `read` at `/metrics` and as a status page at `/`,
 /// until the process exits. Fails if `address` cannot be bound.
 ///
-/// `/ready` fails while a source cannot work. An outage affects neither it nor `/live`.
+/// `/ready` fails while the process cannot take records. `/live` never fails.
 pub(crate) fn serve(
     address: SocketAddr,
     read: impl Fn() -> Page + Send + Sync + 'static,
@@ -164,7 +164,7 @@ impl<R: Fn() -> Page> Site<R> {
                     false => (StatusCode::OK, TEXT, page.text(Format::Text)),
                 }
             }
-            "/ready" => match (self.read)().failed_sources.as_slice() {
+            "/ready" => match (self.read)().unready_causes.as_slice() {
                 [] => (StatusCode::OK, TEXT, "ok\n".to_owned()),
                 failed => (StatusCode::SERVICE_UNAVAILABLE, TEXT, failed.join("\n") + "\n"),
             },

@@ -7,6 +7,8 @@ use chrono::DateTime;
 use crate::cli::metrics::Page;
 use crate::cli::metrics::plot::{self, Line, escaped};
 use crate::primitives::ids::Moment;
+use crate::stats::delivery::Condition;
+use crate::stats::problem::ProblemKind;
 use crate::transport::host;
 
 use crate::cli::metrics::exposition::StoredSample;
@@ -134,30 +136,45 @@ pub(crate) fn render(history: &History, page: &Page, wall_nanos: u64) -> String 
 
 /// A banner for each problem, and the state of each receiver and source.
 fn status(page: &Page) -> String {
-    let problems = page.problems.iter().take(BANNERS_MAX).map(|(_, text)| escaped(text));
-    let omitted = page.problems.len().saturating_sub(BANNERS_MAX);
-    let banners = problems.chain((omitted > 0).then(|| format!("and {omitted} more problems")));
-    let mut html: String = banners.map(|text| format!("<p role=\"alert\">{text}</p>")).collect();
-    // A server that refuses every request is connected too, and must not look healthy.
-    let up_class = if page.problems.is_empty() { "up" } else { "neutral" };
-    for family in page.families() {
-        let (title, up, down) = match family.name.as_str() {
-            "receiver_up" => ("Receivers", "connected", "not connected"),
-            "source_up" => ("Sources", "working", "failed"),
-            _ => continue,
-        };
-        let mut states = BTreeMap::<&str, bool>::new();
-        for stored in &family.values {
-            let name = stored.labels.last().map_or("", |(_, value)| value);
-            *states.entry(name).or_default() |= stored.value > 0.0;
+    let mut html = String::new();
+    for (kind, text) in page.problems.iter().take(BANNERS_MAX) {
+        let class = if *kind == ProblemKind::Degraded { " class=\"degraded\"" } else { "" };
+        html += &format!("<p role=\"alert\"{class}>{}</p>", escaped(text));
+    }
+    if let omitted @ 1.. = page.problems.len().saturating_sub(BANNERS_MAX) {
+        html += &format!("<p role=\"alert\">and {omitted} more problems</p>");
+    }
+    // A server that refuses one topic is connected too, and must not look healthy.
+    let is_flowing = page.problems.iter().all(|(kind, _)| *kind == ProblemKind::Degraded);
+    let up_class = if is_flowing { "up" } else { "neutral" };
+    let servers = page.servers.iter().map(|(address, condition)| match condition {
+        Condition::Up => badge(up_class, address, "connected"),
+        Condition::Idle | Condition::Removed => badge("neutral", address, condition.name()),
+        Condition::Degraded => badge("degraded", address, condition.name()),
+        Condition::Down => badge("down", address, condition.name()),
+    });
+    let mut sources = BTreeMap::<&str, bool>::new();
+    let families = page.families().iter().filter(|family| family.name == "source_up");
+    for stored in families.flat_map(|family| &family.values) {
+        let name = stored.labels.last().map_or("", |(_, value)| value);
+        *sources.entry(name).or_default() |= stored.value > 0.0;
+    }
+    let sources = sources.into_iter().map(|(name, is_up)| match is_up {
+        true => badge(up_class, name, "working"),
+        false => badge("down", name, "failed"),
+    });
+    for (title, badges) in
+        [("Receivers", String::from_iter(servers)), ("Sources", sources.collect())]
+    {
+        if !badges.is_empty() {
+            html += &format!("<p><b>{title}</b>{badges}</p>");
         }
-        let badges = states.into_iter().map(|(name, is_up)| {
-            let (class, state) = if is_up { (up_class, up) } else { ("down", down) };
-            format!(" <span class=\"{class}\">{}: {state}</span>", escaped(name))
-        });
-        html += &format!("<p><b>{title}</b>{}</p>", badges.collect::<String>());
     }
     html
+}
+
+fn badge(class: &str, name: &str, state: &str) -> String {
+    format!(" <span class=\"{class}\">{}: {state}</span>", escaped(name))
 }
 
 /// The lines of a chart that have the largest values, by name.
@@ -238,7 +255,6 @@ fn rises(values: &VecDeque<f64>) -> Vec<f64> {
 mod tests {
     use super::*;
     use crate::cli::metrics::{Kind, Sample};
-    use crate::stats::problem::ProblemKind;
 
     #[test]
     fn rates_handle_counter_resets_and_missing_samples() {
@@ -283,8 +299,7 @@ mod tests {
         }
         let mut page = Page::default();
         page.problems.insert((ProblemKind::Errors, name.to_owned()));
-        let server = Sample { labels: vec![("address", "a")], value: 1.0 };
-        page.add("receiver_up", Kind::Gauge, "", [server]);
+        page.servers.insert("a".to_owned(), Condition::Up);
         let html = render(&history, &page, 0);
         assert!(html.contains("<span class=\"neutral\">a: connected"), "{html}");
         assert!(!html.contains("<script"), "{html}");

@@ -17,10 +17,10 @@ pub mod log;
 mod scratch;
 #[cfg(feature = "slog")]
 pub mod slog;
-#[cfg(feature = "tracing")]
-pub mod tracing;
 #[cfg(feature = "opentelemetry")]
 mod trace_context;
+#[cfg(feature = "tracing")]
+pub mod tracing;
 mod writer;
 
 pub use guard::Guard;

@@ -35,7 +35,7 @@ pub(crate) const KAFKA: Scheme = Scheme {
     is_serial: false,
     makes_documents: false,
     dated: None,
-    connect: |options| connect(options, BROKER_REQUESTS),
+    connect: |options| connect(options, Routing::Partitions),
 };
 
 /// The `receivers://` scheme. The URL's hosts are independent receivers, and a batch can go to any
@@ -45,7 +45,7 @@ pub(crate) const RECEIVERS: Scheme = Scheme {
     name: "receivers",
     routing: Routing::AnyServer,
     acknowledgement_deadline: Duration::from_secs(10),
-    connect: |options| connect(options, RECEIVER_REQUESTS),
+    connect: |options| connect(options, Routing::AnyServer),
     ..KAFKA
 };
 
@@ -100,10 +100,10 @@ struct Sent {
     is_numbered: bool,
 }
 
-fn connect(options: Options, small_requests_max: usize) -> Connect {
+fn connect(options: Options, routing: Routing) -> Connect {
     let quirks = Arc::<Quirks>::default();
     Box::new(move |info| {
-        let link = KafkaSession::open(&options, small_requests_max, info, quirks.clone())?;
+        let link = KafkaSession::open(&options, routing, info, quirks.clone())?;
         Ok(Box::new(link))
     })
 }
@@ -111,7 +111,7 @@ fn connect(options: Options, small_requests_max: usize) -> Connect {
 impl KafkaSession {
     fn open(
         options: &Options,
-        small_requests_max: usize,
+        routing: Routing,
         info: ConnectionInfo<'_>,
         quirks: Arc<Quirks>,
     ) -> Result<Self, Broken> {
@@ -128,7 +128,11 @@ impl KafkaSession {
             request_timeout: options.request_timeout,
             frame_bytes_max: RESPONSE_BYTES_MAX,
             request_bytes_max: options.request_bytes_max,
-            small_requests_max,
+            small_requests_max: match routing {
+                Routing::Partitions => BROKER_REQUESTS,
+                Routing::AnyServer => RECEIVER_REQUESTS,
+            },
+            accepts_notices: routing == Routing::AnyServer,
             // Relaxed: all sessions of a client run on one thread.
             uses_api_versions_v0: quirks.failed_handshakes.load(Ordering::Relaxed)
                 >= FAILED_HANDSHAKES_MAX,
@@ -229,6 +233,7 @@ impl Session for KafkaSession {
                     Event::Ready
                 }
                 client::Event::HeartbeatAnswered => Event::Alive,
+                client::Event::Held => Event::Held,
                 client::Event::Expiring => Event::Expiring,
                 client::Event::Produced(produced) => self.answered(produced),
                 client::Event::Metadata(view) => Event::Metadata(cluster(view)),

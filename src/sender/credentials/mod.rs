@@ -136,7 +136,8 @@ struct ReloadState {
     /// The source of the credentials. `None` while a reload thread is using it.
     source: Option<CredentialSource>,
     found: Option<Keyring>,
-    failure: Option<CredentialsError>,
+    /// The outcome of the latest reload, until it is polled.
+    outcome: Option<Result<(), CredentialsError>>,
 }
 
 /// Holds the current credentials, and starts a reload at each interval.
@@ -199,19 +200,23 @@ impl CredentialReloader {
     /// Applies the result of a finished reload, and starts the next one if it is due. Returns true
     /// if the credentials have changed, so that open connections are outdated.
     pub(crate) fn poll(&mut self, now: Moment) -> bool {
-        let (found, failure) = {
+        let (found, outcome) = {
             let mut shared = self.shared.lock();
-            (shared.found.take(), shared.failure.take())
+            (shared.found.take(), shared.outcome.take())
         };
-        if let Some(failure) = failure {
-            self.failures += 1;
-            self.last_failure = failure.to_string();
+        match outcome {
+            Some(Err(failure)) => {
+                self.failures += 1;
+                self.last_failure = failure.to_string();
+            }
+            // Also if the files are back with the same contents.
+            Some(Ok(())) => self.last_failure.clear(),
+            None => {}
         }
         let has_changed = found.is_some();
         if let Some(found) = found {
             self.keyring = Some(found);
             self.generation += 1;
-            self.last_failure.clear();
         }
         if self.has_credentials && *self.reload_at.get_or_insert(now.after(self.interval)) <= now {
             self.reload_at = Some(now.after(self.interval));
@@ -238,8 +243,11 @@ impl CredentialReloader {
             let outcome = catch_unwind(AssertUnwindSafe(|| source.reload()));
             let mut shared = shared.lock();
             match outcome.unwrap_or(Err(CredentialsError::Panicked)) {
-                Ok(found) => shared.found = found.or(shared.found.take()),
-                Err(failure) => shared.failure = Some(failure),
+                Ok(found) => {
+                    shared.found = found.or(shared.found.take());
+                    shared.outcome = Some(Ok(()));
+                }
+                Err(failure) => shared.outcome = Some(Err(failure)),
             }
             shared.source = Some(source);
             drop(shared);

@@ -59,6 +59,8 @@ pub enum CloseReason {
     HeartbeatMissed,
     /// The lane reconnects, possibly to another server.
     Rebind,
+    /// The server refuses batches, and has answered all that were in flight.
+    Refused,
     /// `LoadBalancer::shutdown` was called.
     Shutdown,
 }
@@ -74,6 +76,7 @@ impl CloseReason {
             Self::EndpointRemoved => "the address was removed from DNS or discovery",
             Self::HeartbeatMissed => "no response to a heartbeat",
             Self::Rebind => "reconnecting to rebalance load",
+            Self::Refused => "the server refuses batches",
             Self::Shutdown => "the client was closed",
         }
     }
@@ -82,7 +85,7 @@ impl CloseReason {
     /// unknown outcome.
     pub fn is_clean(self) -> bool {
         match self {
-            Self::EndpointRemoved | Self::Rebind | Self::Shutdown => true,
+            Self::EndpointRemoved | Self::Rebind | Self::Refused | Self::Shutdown => true,
             Self::AcknowledgementDeadline | Self::ConnectDeadline | Self::HeartbeatMissed => false,
         }
     }

@@ -79,6 +79,14 @@ pub(super) struct InFlight {
     pub(super) since: Moment,
 }
 
+/// A failure of a lane, for the health of its server.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Failure {
+    pub(super) target: Target,
+    /// Whether batches have failed, so that a new connection does not show a recovery.
+    pub(super) needs_acknowledgement: bool,
+}
+
 #[derive(Clone, Debug)]
 pub(super) struct Lane {
     pub(super) phase: Phase,
@@ -91,7 +99,20 @@ pub(super) struct Lane {
     /// Counts the lane's consecutive failures on any server. Behind a TCP load balancer, one
     /// address can lead to both healthy and failed servers.
     pub(super) backoff: Backoff,
+    /// The end of the backoff. Until then the lane does not connect or, if it is connected, takes
+    /// no batch.
     pub(super) not_before: Moment,
+    /// When this connection last had a batch acknowledged.
+    pub(super) acknowledged_at: Option<Moment>,
+    /// Whether the server has refused a batch on this connection, and has acknowledged none since.
+    pub(super) is_refusing: bool,
+    /// The lane's latest failure, until the lane has shown that the server works again.
+    pub(super) failure: Option<Failure>,
+    /// When a relay last said that it still waits for its next hop to take this lane's batches.
+    pub(super) excused_at: Moment,
+    /// Whether the lane only waits for such batches. They no longer count towards the server's
+    /// load.
+    pub(super) is_held: bool,
     pub(super) connect_started_at: Moment,
     pub(super) last_activity: Moment,
     last_batch_at: Option<Moment>,
@@ -127,6 +148,11 @@ impl Lane {
             in_flight_bytes: 0,
             backoff: Backoff::default(),
             not_before: now,
+            acknowledged_at: None,
+            is_refusing: false,
+            failure: None,
+            excused_at: now,
+            is_held: false,
             connect_started_at: now,
             last_activity: now,
             last_batch_at: None,
@@ -178,12 +204,31 @@ impl Lane {
         matches!(self.phase, Phase::Backoff | Phase::Resolving { .. } | Phase::Closing { .. })
     }
 
-    /// Whether the lane's limits on batches and bytes in flight allow another batch of `bytes`.
+    /// Whether the lane is ready, and its server is not known to refuse batches on it.
+    pub(super) fn is_usable(&self) -> bool {
+        self.phase == Phase::Ready && !self.is_refusing
+    }
+
+    /// Returns since when the lane has waited for a handshake, an acknowledgement or a heartbeat.
+    pub(super) fn waiting_since(&self) -> Moment {
+        let oldest = self.in_flight.front().map(|oldest| oldest.since);
+        oldest.or(self.heartbeat_at).unwrap_or(self.connect_started_at)
+    }
+
+    /// Returns when the oldest batch in flight times out.
+    pub(super) fn acknowledgement_deadline(&self, options: &Options) -> Option<Moment> {
+        let since = self.in_flight.front()?.since.max(self.excused_at);
+        Some(since.after(options.acknowledgement_deadline + self.extra_deadline))
+    }
+
+    /// Whether the lane's limits on batches and bytes in flight allow another batch of `bytes`. A
+    /// lane that was refused tests its server with one batch at a time.
     pub(super) fn has_room(&self, options: &Options, bytes: u32) -> bool {
         let growth = self.latency.lowest.unwrap_or_default().as_millis() / BASE_ROUND_TRIP_MS;
         let growth = (growth as u64).min(options.in_flight_growth_max).max(1);
         self.in_flight.is_empty()
-            || (self.in_flight.len() < options.in_flight_batches_max
+            || (!self.is_refusing
+                && self.in_flight.len() < options.in_flight_batches_max
                 && self.in_flight_bytes + u64::from(bytes) <= options.in_flight_bytes_max * growth)
     }
 
@@ -224,6 +269,8 @@ impl Lane {
         self.throttled_until = now;
         self.latency = Latency::default();
         self.proven_rate = 0.0;
+        self.acknowledged_at = None;
+        self.is_refusing = false;
     }
 
     /// Records that the server has sent data.
@@ -234,21 +281,23 @@ impl Lane {
 
     /// Returns the lane's pending timers, such as the end of its backoff, its deadlines and its
     /// next heartbeat. Unused entries are `None`.
-    pub(super) fn timer(&self, options: &Options) -> [Option<Moment>; 3] {
-        let acknowledgement = self.in_flight.front().map(|oldest| {
-            oldest.since.after(options.acknowledgement_deadline + self.extra_deadline)
-        });
+    pub(super) fn timer(&self, options: &Options) -> [Option<Moment>; 4] {
+        let acknowledgement = self.acknowledgement_deadline(options);
+        let only = |timer| [timer, None, None, None];
         match self.phase {
-            Phase::Idle | Phase::Closing { .. } => [None; 3],
-            Phase::Backoff => [Some(self.not_before), None, None],
-            Phase::Resolving { until } => [Some(until), None, None],
+            Phase::Idle | Phase::Closing { .. } => only(None),
+            Phase::Backoff => only(Some(self.not_before)),
+            Phase::Resolving { until } => only(Some(until)),
             Phase::Connecting { deadline } | Phase::Handshaking { deadline } => {
-                [Some(deadline), None, None]
+                only(Some(deadline))
             }
-            Phase::Ready => {
-                [acknowledgement, self.rebind_limit.until(), self.heartbeat_timer(options)]
-            }
-            Phase::Draining { .. } => [acknowledgement, None, None],
+            Phase::Ready => [
+                acknowledgement,
+                self.rebind_limit.until(),
+                self.heartbeat_timer(options),
+                Some(self.not_before),
+            ],
+            Phase::Draining { .. } => only(acknowledgement),
         }
     }
 

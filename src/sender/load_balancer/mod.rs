@@ -13,6 +13,9 @@
 //!               -> Draining -> Closing -> Backoff or Idle
 //! ```
 //!
+//! Behind a TCP load balancer, one server stands for several backends. A failure therefore costs
+//! only its own lane while another lane to the same server works.
+//!
 //! # Calling order
 //!
 //! The methods of [`LoadBalancer`] fall into four groups, as in quinn-proto:
@@ -58,11 +61,10 @@ use crate::primitives::ids::{EndpointId, LaneId, Moment};
 use crate::primitives::sort::{CollectTree, Sort};
 use crate::sender::backoff::Limits;
 use crate::sender::load_balancer::endpoint::EndpointState;
-use crate::sender::load_balancer::lane::{InFlight, Lane, Phase};
+use crate::sender::load_balancer::lane::{Failure, InFlight, Lane, Phase};
 use crate::sender::load_balancer::meter::AckHistogram;
 use crate::sender::load_balancer::rebind_limit::RebindLimit;
-use crate::sender::load_balancer::server::{Server, ServerState};
-use crate::sender::load_balancer::view::ServerView;
+use crate::sender::load_balancer::server::Server;
 
 mod action;
 mod endpoint;
@@ -83,8 +85,8 @@ pub(crate) use endpoint::EndpointsError;
 pub use lane::BatchReservation;
 pub(crate) use lane::LaneState;
 pub use options::Options;
-pub(crate) use server::Target;
-pub(crate) use view::LaneView;
+pub(crate) use server::{ServerState, Target};
+pub(crate) use view::{LaneView, ServerView};
 
 /// The maximum number of servers over all endpoints; further addresses are ignored. This includes
 /// up to 64 removed servers, whose totals and backoff are remembered.
@@ -107,6 +109,14 @@ const LATENCY_FLOOR: Duration = Duration::from_millis(5);
 /// A lane may always have this many bytes in flight, even if its share of
 /// `Options::in_flight_bytes_total` is smaller. It is the size of one full request.
 const SHARE_BYTES_MIN: u64 = 1 << 20;
+/// The most lanes that are added to look for a working backend while all others are refused.
+const SPARE_LANES_MAX: usize = 4;
+/// The number of lanes that may wait for a relay's next hop without being missed, as a multiple of
+/// the number of lanes wanted. Further ones stay in use instead.
+const HELD_LANES_FACTOR: usize = 2;
+/// A server that has not been tried for this long, on top of the longest backoff and the
+/// acknowledgement deadline, no longer counts as failing. It is just not in use.
+const FAILURE_MEMORY: Duration = Duration::from_secs(10);
 
 /// Decides which server each connection (lane) goes to, when it reconnects, and which lane gets the
 /// next batch. It does no I/O: the connection pool reports events and carries out its actions.
@@ -130,6 +140,8 @@ pub struct LoadBalancer {
     /// The earliest time at which lanes may be added under high load. It is postponed when a server
     /// is overloaded.
     scales_out_at: Moment,
+    /// The number of lanes that were added because all others are refused.
+    spare_lanes: usize,
 }
 
 impl LoadBalancer {
@@ -148,6 +160,7 @@ impl LoadBalancer {
             answers: AckHistogram::default(),
             extra_lanes: (0, now),
             scales_out_at: now,
+            spare_lanes: 0,
         }
     }
 
@@ -183,6 +196,9 @@ impl LoadBalancer {
             self.lanes[index].progress(self.now);
             self.level_recent_load(index);
             self.set_phase(index, Phase::Ready);
+            if self.lanes[index].failure.is_some_and(|it| !it.needs_acknowledgement) {
+                self.clear_failure(index);
+            }
         }
         self.advance();
     }
@@ -193,7 +209,7 @@ impl LoadBalancer {
         if let Some(index) = self.lane_index(lane)
             && self.lanes[index].is_connecting()
         {
-            self.record_failure(index, true);
+            self.record_failure(index, Blame::UnlessWorkingSince(Moment(0)));
             self.detach(index);
         }
         self.advance();
@@ -213,13 +229,16 @@ impl LoadBalancer {
                 Phase::Idle | Phase::Backoff | Phase::Resolving { .. } => {}
                 Phase::Closing { .. } => tokens = self.detach(index),
                 Phase::Connecting { .. } | Phase::Handshaking { .. } => {
-                    self.record_failure(index, true);
+                    self.record_failure(index, Blame::UnlessWorkingSince(Moment(0)));
                     tokens = self.detach(index);
                 }
                 Phase::Ready | Phase::Draining { .. } => {
                     // A healthy server may close an idle connection.
-                    let is_failure = !clean || !self.lanes[index].in_flight.is_empty();
-                    self.record_failure(index, is_failure);
+                    if clean && self.lanes[index].in_flight.is_empty() {
+                        self.back_off(index);
+                    } else {
+                        self.record_failure(index, Blame::UnlessWorkingSince(Moment(0)));
+                    }
                     tokens = self.detach(index);
                 }
             }
@@ -242,6 +261,15 @@ impl LoadBalancer {
             lane.proven_rate.max(f64::from(batch.bytes) / now.since(since).as_secs_f64());
         lane.totals.add(batch.records, batch.bytes);
         lane.progress(now);
+        lane.acknowledged_at = Some(now);
+        lane.is_refusing = false;
+        lane.not_before = lane.not_before.min(now);
+        if !lane.is_held || lane.in_flight.is_empty() {
+            self.clear_failure(index);
+        }
+        if std::mem::take(&mut self.spare_lanes) > 0 {
+            self.adjust_lane_count();
+        }
         self.answers.add(now.since(since));
         let deadline = self.options.acknowledgement_deadline;
         if let Some(server) = self.server_of(index) {
@@ -318,7 +346,8 @@ impl LoadBalancer {
 
     fn close(&mut self, index: usize, reason: CloseReason) {
         if !reason.is_clean() {
-            self.record_failure(index, true);
+            let since = self.lanes[index].waiting_since();
+            self.record_failure(index, Blame::UnlessWorkingSince(since));
         }
         if reason == CloseReason::Rebind {
             self.lanes[index].rebinds += 1;
@@ -373,9 +402,7 @@ impl LoadBalancer {
 
     fn check_deadlines(&mut self, index: usize) {
         let lane = &self.lanes[index];
-        let is_late = lane.oldest_age(self.now)
-            >= self.options.acknowledgement_deadline + lane.extra_deadline
-            && !lane.in_flight.is_empty();
+        let is_late = lane.acknowledgement_deadline(&self.options).is_some_and(|at| self.now >= at);
         match lane.phase {
             Phase::Idle | Phase::Backoff | Phase::Resolving { .. } | Phase::Closing { .. } => {}
             Phase::Connecting { deadline } | Phase::Handshaking { deadline } => {
@@ -404,21 +431,6 @@ impl LoadBalancer {
         }
     }
 
-    /// Records a lane's failure and starts its backoff. If `eject` is set, its server also gets no
-    /// new connections until the server's own backoff has passed.
-    fn record_failure(&mut self, index: usize, eject: bool) {
-        let limits = self.retry_limits(self.lanes[index].target);
-        let lane = &mut self.lanes[index];
-        lane.failures += 1;
-        lane.is_rebinding = false;
-        lane.not_before = self.now.after(lane.backoff.next_delay(limits, &mut self.random));
-        let target = lane.target.filter(|_| eject);
-        let connect_started_at = lane.connect_started_at;
-        if let Some(server) = target.and_then(|target| self.servers.get_mut(&target)) {
-            server.eject(self.now, connect_started_at, limits, &mut self.random);
-        }
-    }
-
     /// Detaches the lane from its server after its connection has ended. Returns the
     /// `BatchReservation::token` of each batch that was in flight.
     fn detach(&mut self, index: usize) -> Vec<u64> {
@@ -427,24 +439,197 @@ impl LoadBalancer {
         self.actions.retain(|action| action.lane() != Some(lane));
         let phase = if self.lanes[index].is_retiring { Phase::Idle } else { Phase::Backoff };
         self.set_phase(index, phase);
-        let entries = std::mem::take(&mut self.lanes[index].in_flight);
-        if let Some(server) = self.server_of(index) {
-            entries.iter().for_each(|entry| server.remove_in_flight(entry.batch.bytes));
-        }
+        self.unload_server(index);
         let lane = &mut self.lanes[index];
+        let entries = std::mem::take(&mut lane.in_flight);
+        lane.is_held = false;
         lane.in_flight_bytes = 0;
         lane.is_retiring = false;
         lane.target = None;
         entries.iter().map(|entry| entry.batch.token).collect()
     }
 
+    /// Subtracts the lane's batches from its server's load, unless that has been done.
+    fn unload_server(&mut self, index: usize) {
+        let lane = &self.lanes[index];
+        let server = lane.target.and_then(|target| self.servers.get_mut(&target));
+        let Some(server) = server.filter(|_| !lane.is_held) else { return };
+        for entry in &lane.in_flight {
+            server.remove_in_flight(entry.batch.bytes);
+        }
+    }
+
     fn remove_in_flight(&mut self, lane: LaneId, token: u64) -> Option<(usize, InFlight)> {
         let index = self.lane_index(lane)?;
         let entry = self.lanes[index].remove_in_flight(token)?;
-        if let Some(server) = self.server_of(index) {
+        if !self.lanes[index].is_held
+            && let Some(server) = self.server_of(index)
+        {
             server.remove_in_flight(entry.batch.bytes);
         }
         Some((index, entry))
+    }
+}
+
+/// Whether a lane's failure ejects its server.
+#[derive(Clone, Copy)]
+enum Blame {
+    Lane,
+    Server,
+    /// The server, unless another of its lanes is usable and has had a batch acknowledged since
+    /// this time.
+    UnlessWorkingSince(Moment),
+}
+
+/// Methods that handle failures, refusals and waiting relays.
+impl LoadBalancer {
+    /// Whether another lane to the same server is worth trying after this one was refused.
+    pub(crate) fn has_usable_sibling(&self, lane: LaneId) -> bool {
+        self.lane_index(lane).is_some_and(|index| self.usable_siblings(index).next().is_some())
+    }
+
+    /// Reports that the server has refused the lane's batches, for example because its disk is
+    /// full. The lane backs off, and then tests the server with one batch.
+    ///
+    /// The connection stays open. A TCP load balancer that prefers the backend with the fewest
+    /// connections would otherwise send every new one there. For the same reason, a spare lane is
+    /// added before any is closed if no other lane is usable.
+    pub(crate) fn handle_refused(&mut self, now: Moment, lane: LaneId) {
+        self.observe(now);
+        if let Some(index) = self.lane_index(lane)
+            && self.lanes[index].phase == Phase::Ready
+            && self.lanes[index].not_before <= self.now
+        {
+            self.lanes[index].is_refusing = true;
+            self.record_failure(index, Blame::Lane);
+            if !self.lanes.iter().any(Lane::is_usable) {
+                self.look_for_other_backend(index);
+            }
+        }
+        self.advance();
+    }
+
+    /// Ejects the lane's server because it refuses all batches. The lane closes only when those in
+    /// flight are answered, since the server may accept some of them.
+    pub(crate) fn abandon(&mut self, now: Moment, lane: LaneId) {
+        self.observe(now);
+        if let Some(index) = self.lane_index(lane)
+            && matches!(self.lanes[index].phase, Phase::Ready | Phase::Draining { .. })
+            && self.lanes[index].phase != (Phase::Draining { reason: CloseReason::Refused })
+        {
+            self.lanes[index].is_refusing = true;
+            self.record_failure(index, Blame::Server);
+            self.set_phase(index, Phase::Draining { reason: CloseReason::Refused });
+        }
+        self.advance();
+    }
+
+    /// Reports that a relay has the lane's batches and waits for its next hop. Sending them
+    /// elsewhere would duplicate them, so their deadline starts again.
+    ///
+    /// A stalled lane then takes no more batches, and another lane replaces it. Returns whether the
+    /// lane is stalled.
+    pub(crate) fn handle_held(&mut self, now: Moment, lane: LaneId) -> bool {
+        self.observe(now);
+        let Some(index) = self.lane_index(lane) else { return false };
+        let lane = &mut self.lanes[index];
+        lane.excused_at = self.now;
+        let is_stalled = lane.oldest_age(self.now) > self.options.acknowledgement_deadline / 2;
+        let is_open = matches!(lane.phase, Phase::Ready | Phase::Draining { .. });
+        if is_stalled && is_open {
+            self.mark_failing(index);
+            self.hold(index);
+        }
+        self.advance();
+        is_stalled
+    }
+
+    /// Replaces a lane that waits for a relay's next hop, unless too many do.
+    fn hold(&mut self, index: usize) {
+        let held = self.lanes.iter().filter(|lane| lane.is_held).count();
+        if self.lanes[index].is_held || held >= HELD_LANES_FACTOR * self.shared_lanes_wanted() {
+            return;
+        }
+        self.unload_server(index);
+        let lane = &mut self.lanes[index];
+        lane.is_held = true;
+        lane.is_rebinding = false;
+        lane.is_retiring = true;
+        self.set_phase(index, Phase::Draining { reason: CloseReason::Rebind });
+        self.adjust_lane_count();
+    }
+
+    fn look_for_other_backend(&mut self, refused: usize) {
+        if self.spare_lanes < SPARE_LANES_MAX {
+            self.spare_lanes += 1;
+            self.adjust_lane_count();
+        } else {
+            self.set_phase(refused, Phase::Draining { reason: CloseReason::Refused });
+        }
+    }
+
+    fn usable_siblings(&self, index: usize) -> impl Iterator<Item = &Lane> {
+        let target = self.lanes[index].target;
+        let stalled_after = self.options.acknowledgement_deadline / 2;
+        let others = self.lanes.iter().enumerate().filter(move |(other, _)| *other != index);
+        others.map(|(_, lane)| lane).filter(move |lane| {
+            lane.target == target && lane.is_usable() && lane.oldest_age(self.now) <= stalled_after
+        })
+    }
+
+    /// Records a lane's failure and starts its backoff. An ejected server also gets no new
+    /// connections until its own backoff has passed.
+    fn record_failure(&mut self, index: usize, blame: Blame) {
+        let ejects = match blame {
+            Blame::Lane => false,
+            Blame::Server => true,
+            Blame::UnlessWorkingSince(since) => {
+                !self.usable_siblings(index).any(|lane| lane.acknowledged_at >= Some(since))
+            }
+        };
+        let limits = self.back_off(index);
+        self.mark_failing(index);
+        let lane = &self.lanes[index];
+        let Some(server) = lane.target.and_then(|it| self.servers.get_mut(&it)) else { return };
+        // A refusal alone leaves the connection intact.
+        server.failures += u64::from(!matches!(blame, Blame::Lane));
+        if ejects {
+            server.eject(self.now, lane.connect_started_at, limits, &mut self.random);
+        }
+    }
+
+    /// Starts the lane's backoff, and returns the limits that apply to it.
+    fn back_off(&mut self, index: usize) -> Limits {
+        let limits = self.retry_limits(self.lanes[index].target);
+        let lane = &mut self.lanes[index];
+        lane.failures += 1;
+        lane.is_rebinding = false;
+        lane.not_before = self.now.after(lane.backoff.next_delay(limits, &mut self.random));
+        limits
+    }
+
+    fn mark_failing(&mut self, index: usize) {
+        let now = self.now;
+        let lane = &mut self.lanes[index];
+        let needs_acknowledgement = lane.is_refusing || !lane.in_flight.is_empty();
+        lane.failure = lane.target.map(|target| Failure { target, needs_acknowledgement });
+        if let Some(server) = self.server_of(index) {
+            server.failed_at = Some(now);
+        }
+    }
+
+    /// Notes that the lane works. Its server has recovered if no other lane still fails on it.
+    fn clear_failure(&mut self, index: usize) {
+        self.lanes[index].failure = None;
+        let target = self.lanes[index].target;
+        let fails_there = |lane: &Lane| {
+            lane.phase != Phase::Idle && lane.failure.map(|failure| failure.target) == target
+        };
+        if !self.lanes.iter().any(fails_there)
+            && let Some(server) = self.server_of(index)
+        {
+            server.failed_at = None;
+        }
     }
 }
 
@@ -466,7 +651,10 @@ impl LoadBalancer {
 
     /// Returns all servers in order of endpoint and address, including recently removed ones.
     pub fn servers(&self) -> impl Iterator<Item = ServerView> {
-        self.servers.iter().map(|(target, server)| ServerView {
+        let Options { backoff_max, acknowledgement_deadline, .. } = self.options;
+        let memory = backoff_max + acknowledgement_deadline + FAILURE_MEMORY;
+        self.servers.iter().map(move |(target, server)| ServerView {
+            has_failing_lane: server.failed_at.is_some_and(|at| self.now.since(at) < memory),
             target: *target,
             state: server.state(self.now),
             lanes: server.lanes,
@@ -476,6 +664,12 @@ impl LoadBalancer {
             acknowledged: server.totals,
             failures: server.failures,
         })
+    }
+
+    /// Whether a lane that has not failed is delivering to the server `target`.
+    pub(crate) fn has_working_lane(&self, target: Target) -> bool {
+        let mut lanes = self.lanes.iter().filter(|lane| lane.target == Some(target));
+        lanes.any(|it| it.is_usable() && it.acknowledged_at.is_some() && it.failure.is_none())
     }
 
     /// Returns the histogram of acknowledgement latencies.
@@ -677,11 +871,12 @@ impl LoadBalancer {
         if self.is_shutting_down || self.endpoints_by_id.is_empty() {
             return 0;
         }
-        match self.options.lanes {
+        let lanes = match self.options.lanes {
             0 => (self.addresses().max(AUTOMATIC_LANES_MIN) + self.extra_lanes.0)
                 .min(self.options.lanes_max.max(1)),
             fixed => fixed,
-        }
+        };
+        lanes + self.spare_lanes
     }
 
     /// Adds lanes when the backlog does not fit in the current requests. It doubles the number of
@@ -735,13 +930,14 @@ impl LoadBalancer {
             self.activate_lane(None);
         }
         for _ in wanted..current {
-            // Disconnected lanes are retired first, then those whose server was removed.
+            // Disconnected lanes are retired first, then those whose server was removed or refuses.
             let surplus = (0..self.lanes.len())
                 .filter(|index| self.lanes[*index].is_wanted())
                 .max_by_key(|index| {
                     let lane = &self.lanes[*index];
                     let is_removed = self.is_on_removed_target(lane);
-                    (!lane.is_attached(), is_removed, self.lanes_on(lane.target), *index)
+                    let crowding = self.lanes_on(lane.target);
+                    (!lane.is_attached(), is_removed, lane.is_refusing, crowding, *index)
                 });
             if let Some(index) = surplus {
                 self.retire(index);
@@ -771,7 +967,7 @@ impl LoadBalancer {
 
     fn activate_lane(&mut self, pinned: Option<EndpointId>) {
         let idle = self.lanes.iter().position(|lane| lane.phase == Phase::Idle);
-        let retiring = || self.lanes.iter().position(|lane| lane.is_retiring);
+        let retiring = || self.lanes.iter().position(|lane| lane.is_retiring && !lane.is_held);
         let index = idle.or_else(retiring).unwrap_or_else(|| {
             self.lanes.push(Lane::new(self.now));
             self.lanes.len() - 1
@@ -937,8 +1133,8 @@ impl LoadBalancer {
 /// than its own.
 ///
 /// At most `max(1, lanes / 4)` lanes rebind at a time, counted from the start of the drain until
-/// they are ready again. If there are several lanes but only one is ready, it rebinds only if its
-/// server was removed.
+/// they are ready again. If there are several lanes but only one is usable, it rebinds only if its
+/// server was removed. So does a lane that is refused: see [`LoadBalancer::handle_refused`].
 impl LoadBalancer {
     /// Rebinds a lane as soon as the limit on concurrent rebinds allows, for example because its
     /// credentials were replaced or will expire.
@@ -1016,6 +1212,7 @@ impl LoadBalancer {
         if let Some((index, _)) = ready().find(|(_, lane)| self.is_on_removed_target(lane)) {
             return Some(index);
         }
+        let ready = || ready().filter(|(_, lane)| !lane.is_refusing);
         let is_alone = self.lanes.iter().filter(|lane| lane.is_wanted()).count() == 1;
         if ready().count() < 2 && !is_alone {
             return None;
@@ -1068,9 +1265,9 @@ impl LoadBalancer {
 /// Ties go to the server with the fewest recently assigned bytes, then to the lane with the fewest,
 /// and are then broken randomly. Equal servers therefore get equal shares after a few batches.
 ///
-/// A lane is skipped if it is not ready, or if it or its server is at its in-flight limit. A
-/// *stalled* lane, whose oldest batch is older than half the acknowledgement deadline, is skipped
-/// unless all lanes are stalled. Batches are never queued here.
+/// A lane is skipped if it is not ready or backs off, or if it or its server is at its in-flight
+/// limit. A *stalled* lane, whose oldest batch is older than half the acknowledgement deadline, is
+/// skipped unless all lanes are stalled. Batches are never queued here.
 impl LoadBalancer {
     /// Reserves the best lane for a batch, which then counts as in flight. Returns `None` if no
     /// lane can take it; try again after the next event.
@@ -1115,7 +1312,8 @@ impl LoadBalancer {
             let busy = self.lanes.iter().filter(|lane| lane.target.is_some()).count();
             self.options.in_flight_bytes_total / busy.max(1) as u64
         };
-        lane.has_room(&self.options, bytes)
+        lane.not_before <= self.now
+            && lane.has_room(&self.options, bytes)
             && (lane.in_flight_bytes < SHARE_BYTES_MIN || lane.in_flight_bytes < share())
     }
 
@@ -1182,7 +1380,10 @@ impl LoadBalancer {
             .filter_map(|(_, lane, _)| lane.latency.aged(now))
             .min()
             .unwrap_or_default();
-        let mut best: Option<(usize, [f64; 3])> = None;
+        // Until a lane is known to work, those that have not been refused are the better bet.
+        let avoids_refusing =
+            !ready().any(|(_, lane, _)| lane.is_usable() && lane.acknowledged_at.is_some());
+        let mut best: Option<(usize, [f64; 4])> = None;
         let mut equals = 0;
         for (index, lane, server) in ready() {
             let has_room = self.has_room(lane, bytes) && server.has_room();
@@ -1190,6 +1391,7 @@ impl LoadBalancer {
                 continue;
             }
             let key = [
+                f64::from(avoids_refusing && lane.is_refusing),
                 cost(now, bytes, lane, server, best_latency),
                 server.recent.bytes(now),
                 lane.recent.bytes(now),

@@ -57,6 +57,8 @@ pub(super) struct Server {
     pub(super) latency: Latency,
     pub(super) totals: Totals,
     pub(super) failures: u64,
+    /// When a lane last failed on this server. `None` once all such lanes have recovered.
+    pub(super) failed_at: Option<Moment>,
     pub(super) removed_at: Option<Moment>,
 }
 
@@ -75,6 +77,7 @@ impl Server {
             latency: Latency::default(),
             totals: Totals::default(),
             failures: 0,
+            failed_at: None,
             removed_at: None,
         }
     }
@@ -104,8 +107,7 @@ impl Server {
         self.window.has_room(self.in_flight_batches, self.in_flight_bytes)
     }
 
-    /// Records a connection failure, and excludes the server from new connections for its backoff
-    /// delay.
+    /// Excludes the server from new connections for its backoff delay.
     ///
     /// `connect_started_at` is when the failed connection was started. If that was before the
     /// server was last excluded, it counts as the same outage and does not extend the backoff.
@@ -116,7 +118,6 @@ impl Server {
         limits: Limits,
         random: &mut Rng,
     ) {
-        self.failures += 1;
         self.is_healthy = false;
         self.window = Window::AFTER_FAILURE;
         // A lane that connected before the last ejection is part of the same failure.

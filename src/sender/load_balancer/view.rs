@@ -52,4 +52,6 @@ pub struct ServerView {
     pub acknowledged: Totals,
     /// How often a connection or connection attempt to the server has failed.
     pub failures: u64,
+    /// Whether a lane has recently failed on the server, and has not recovered since.
+    pub has_failing_lane: bool,
 }

@@ -34,6 +34,7 @@ impl Harness {
             connections: Vec::new(),
             live: Vec::new(),
             receivers: (0..receivers).map(|_| Receiver::new()).collect(),
+            balancer: None,
             next_producer: 0,
             script: Default::default(),
         })));

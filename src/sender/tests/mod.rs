@@ -25,6 +25,7 @@ use crate::slots::SlotDirs;
 use crate::transport::{Poller, SocketOptions, tls};
 use crate::{batch, spool};
 
+mod balancer;
 mod capacity;
 mod errors;
 mod harness;
@@ -101,6 +102,10 @@ struct ProducerState {
 struct Receiver {
     down_until: Option<Moment>,
     hangs_until: Moment,
+    /// Whether it refuses every batch for lack of disk space.
+    is_full: bool,
+    /// The time that each response takes, on top of the network's.
+    delay: Duration,
     lines: Vec<String>,
     producers: BTreeMap<(String, i32, i64, i16), ProducerState>,
 }
@@ -108,7 +113,14 @@ struct Receiver {
 impl Receiver {
     fn new() -> Self {
         let (lines, producers) = (Vec::new(), BTreeMap::new());
-        Self { down_until: None, hangs_until: Moment(0), lines, producers }
+        Self {
+            down_until: None,
+            hangs_until: Moment(0),
+            is_full: false,
+            delay: Duration::ZERO,
+            lines,
+            producers,
+        }
     }
 }
 
@@ -128,6 +140,8 @@ struct Network {
     /// The indices in `connections` of those that are open or still have bytes in transit.
     live: Vec<usize>,
     receivers: Vec<Receiver>,
+    /// If set, every address leads to this load balancer instead of a receiver.
+    balancer: Option<balancer::LeastConnections>,
     next_producer: i64,
     script: servers::Script,
 }
@@ -280,7 +294,8 @@ impl Network {
     }
 
     fn respond(&mut self, index: usize, out: Vec<u8>) {
-        let at = self.now.after(self.one_way());
+        let delay = self.receivers[self.connections[index].receiver].delay;
+        let at = self.now.after(self.one_way() + delay);
         let connection = &mut self.connections[index];
         if connection.lane.is_some() {
             let at = connection.to_sender.back().map_or(at, |(last, _)| at.max(*last));
@@ -328,6 +343,9 @@ impl Network {
     ) -> Result<u64, ErrorCode> {
         if self.script.is_blocked && topic == servers::BLOCKED {
             return Err(ErrorCode::TopicAuthorizationFailed);
+        }
+        if self.receivers[receiver].is_full {
+            return Err(ErrorCode::KafkaStorageError);
         }
         let checks_order = self.scheme == "kafka";
         let receiver = &mut self.receivers[receiver];
@@ -415,7 +433,7 @@ impl Runtime for SharedNetwork {
         _options: &SocketOptions,
     ) -> io::Result<Box<dyn Stream>> {
         let mut network = self.lock();
-        let receiver = usize::from(address.port()) - 1;
+        let receiver = network.balance().unwrap_or(usize::from(address.port()) - 1);
         let established_at = network.now.after(network.one_way() * 2);
         let is_broken = network.receivers[receiver].down_until.is_some();
         let broker = Broker::new(Ipv4Addr::LOCALHOST.to_string(), address.port(), |_| true);

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 class DeliveryWarning(RuntimeWarning):
     """An outage, a loss or another problem that needs attention.
 
-    `kind` is outage, resumed, dropped, refused, undelivered, crash_safety, configuration or arguments.
+    `kind` is outage, resumed, degraded, dropped, refused, undelivered, crash_safety, configuration or arguments.
     `count` is the number of records affected, or 0 if not applicable.
     """
 

@@ -1,14 +1,10 @@
 //! Pipeline events as lines of the sidecar's log.
 
-use std::path::Path;
-
-use crate::primitives::ids::InstanceId;
 use crate::primitives::service::{error, info, warn};
-use crate::stats::OTHER_DESTINATION;
-use crate::{Event, Snapshot, inspect, slots};
+use crate::{Event, Snapshot};
 
 /// Logs `event`. `stats` supplies the cause of a connection failure.
-pub(super) fn log(event: &Event, stats: Option<&Snapshot>, spool_dir: Option<&Path>) {
+pub(super) fn log(event: &Event, stats: Option<&Snapshot>) {
     match event {
         Event::ReceiverUp { address } => info(&format!("connected to {address}")),
         Event::ReceiverDown { address } => {
@@ -32,26 +28,8 @@ pub(super) fn log(event: &Event, stats: Option<&Snapshot>, spool_dir: Option<&Pa
         Event::SlotAdopted { stored, .. } => {
             info(&format!("recovered {stored} undelivered records from an earlier run"))
         }
-        Event::SlotLeft { instance, reason: OTHER_DESTINATION }
-            if let Some(text) = spool_dir.and_then(|dir| describe_stranded(dir, *instance)) =>
-        {
-            warn(&text)
-        }
         Event::SlotLeft { instance, reason } => warn(&format!(
             "cannot recover the spool of run {instance} ({reason}); see `logdrive spool`"
         )),
     }
-}
-
-/// Describes an orphaned spool for a different destination, and how to deliver it.
-fn describe_stranded(dir: &Path, instance: InstanceId) -> Option<String> {
-    let slots = slots::find(dir).ok()?;
-    let slot = slots.into_iter().find(|slot| slot.instance == instance)?;
-    let count = inspect::spool::read(&slot.spool_dir, slot.instance).ok()?.records;
-    Some(format!(
-        "{count} records of run {instance} are still spooled for the previous destination {}; \
-         deliver them with `logdrive drain {} --to URL`",
-        slot.destination?,
-        dir.display()
-    ))
 }

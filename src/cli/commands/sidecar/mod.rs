@@ -6,6 +6,7 @@ mod main_loop;
 mod orphans;
 mod pipeline;
 mod plan;
+mod stranded;
 mod view;
 
 use std::error::Error;

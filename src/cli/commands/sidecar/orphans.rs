@@ -128,7 +128,7 @@ impl OrphanRecovery {
             if key.1 != rings {
                 config.set("spool.dir", &key.1.to_string_lossy())?;
             }
-            config.on_event(|event| events::log(event, None, None));
+            config.on_event(|event| events::log(event, None));
             self.clients.insert(key, Client::start(&config)?);
         }
         Ok(())

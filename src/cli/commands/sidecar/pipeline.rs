@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::events;
 use super::plan::{ClientPlan, Destination};
+use super::stranded::{StrandedSpool, StrandedSpools};
 use super::view::PipelineView;
 use crate::cli::summary::Summary;
 use crate::config::{SpoolFull, SpoolSync};
@@ -19,6 +20,7 @@ use crate::sidecar::admission::{Queue, RecordLimits, Source};
 use crate::sidecar::files::{Control, Files};
 use crate::sidecar::journal::JournalSource;
 use crate::sidecar::listen::Listeners;
+use crate::stats::OTHER_DESTINATION;
 use crate::stats::monitor::Monitor;
 use crate::stats::problem::ProblemKind;
 use crate::{Client, Event, WarningKind};
@@ -47,6 +49,7 @@ pub(super) struct Pipeline {
     listeners: Listeners,
     journal: Option<JournalSource>,
     monitor: Monitor,
+    stranded: Arc<StrandedSpools>,
 }
 
 impl Pipeline {
@@ -65,7 +68,7 @@ impl Pipeline {
                 shared.set_spool_full(pauses && *event == Event::SpoolFull);
             }
             if sender.try_send(event.clone()).is_err() {
-                events::log(event, None, None);
+                events::log(event, None);
             }
         });
         let client = Client::start_with(&config, vec![queue_source, Box::new(source)])?;
@@ -86,6 +89,7 @@ impl Pipeline {
             queue,
             journal: None,
             monitor: Monitor::default(),
+            stranded: Arc::default(),
         };
         pipeline.configure(destination)?;
         Ok(pipeline)
@@ -113,6 +117,7 @@ impl Pipeline {
             client: self.client.clone(),
             files: self.files.clone(),
             has_files: self.has_files,
+            stranded: self.stranded.clone(),
             sources: self
                 .listeners
                 .sources()
@@ -123,14 +128,26 @@ impl Pipeline {
 
     /// Logs and counts what has happened since the last call.
     pub(crate) fn poll(&mut self) {
-        self.events.try_iter().for_each(|event| {
-            events::log(&event, Some(&self.client.stats()), self.spool_dir.as_deref())
-        });
+        for event in self.events.try_iter() {
+            self.handle_event(&event);
+        }
         self.files.take_starts().iter().for_each(|text| service::info(text));
         self.files.take_warnings().iter().for_each(|text| service::warn(text));
         // The number of lines in a lost file is unknown, so each file counts as one record.
         self.queue.count_dropped(DropReason::Unreadable, self.files.take_losses());
         self.check_health();
+    }
+
+    fn handle_event(&self, event: &Event) {
+        if let Event::SlotLeft { instance, reason: OTHER_DESTINATION } = event
+            && let Some(root) = &self.spool_dir
+            && let Some(spool) = StrandedSpool::read(root, *instance)
+        {
+            service::warn(&spool.problem.message);
+            self.stranded.add(spool);
+        } else {
+            events::log(event, Some(&self.client.stats()));
+        }
     }
 
     /// Publishes the state of the sources, and logs delays that no event reports.

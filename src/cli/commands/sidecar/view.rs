@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+use super::stranded::StrandedSpools;
 use crate::Client;
 use crate::cli::metrics::{Kind, Page, Sample};
 use crate::cli::prometheus::{self, Series};
@@ -17,6 +18,7 @@ pub(super) struct PipelineView {
     pub files: Arc<Control>,
     pub has_files: bool,
     pub sources: Vec<Arc<Source>>,
+    pub stranded: Arc<StrandedSpools>,
 }
 
 impl PipelineView {
@@ -56,14 +58,19 @@ impl PipelineView {
 pub(super) fn page(views: &[PipelineView]) -> Page {
     let stats: Vec<Value> = views.iter().map(PipelineView::stats).collect();
     let health: Vec<_> = views.iter().map(|one| one.client.main_health()).collect();
-    let series = views.iter().zip(&stats).zip(&health).map(|((one, stats), health)| Series {
-        label: one.label(),
-        running: vec![stats],
-        ended: Vec::new(),
-        oldest_ms: stats["oldest_ms"].as_u64().unwrap_or_default(),
-        problems: health.problems.iter().collect(),
+    let stranded: Vec<_> = views.iter().map(|one| one.stranded.current()).collect();
+    let mut series = Vec::new();
+    for (index, one) in views.iter().enumerate() {
+        let mut of_client = Series::of_client(one.label(), &stats[index], &health[index]);
+        of_client.problems.extend(stranded[index].iter().map(|spool| &spool.problem));
+        series.push(of_client);
+    }
+    let mut page = prometheus::of_clients(&series);
+    let left = views.iter().zip(&stranded).map(|(one, spools)| Sample {
+        labels: vec![one.label()],
+        value: spools.iter().map(|spool| spool.records).sum::<u64>() as f64,
     });
-    let mut page = prometheus::of_clients(&series.collect::<Vec<_>>());
+    page.add("left_records", Kind::Gauge, "Undelivered records in orphaned spools.", left);
     let unread = views.iter().map(|one| (one.label(), one.files.unread()));
     prometheus::add_unread(&mut page, &unread.collect::<Vec<_>>());
     add_file_metrics(&mut page, views);
@@ -75,7 +82,7 @@ pub(super) fn page(views: &[PipelineView]) -> Page {
             up.push(Sample { labels: labels.clone(), value: problem.is_none().into() });
             filtered.push(Sample { labels, value: count as f64 });
         }
-        page.failed_sources.extend(one.failed_sources());
+        page.unready_causes.extend(one.failed_sources());
     }
     page.add("source_up", Kind::Gauge, "Whether the source is working.", up);
     page.add(

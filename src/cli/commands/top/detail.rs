@@ -1,7 +1,10 @@
 //! Renders the detail view of one process.
 
+use std::collections::BTreeMap;
+
 use crate::record::line;
 use crate::stats::ANSWER_SECONDS;
+use crate::stats::delivery::Condition;
 use serde_json::Value;
 
 use crate::cli::commands::top::row::Row;
@@ -48,7 +51,10 @@ pub(crate) fn lines(row: &Row) -> Vec<String> {
         lines.extend((!text.is_empty()).then(|| text.to_owned()));
     }
     lines.extend(files(&process.unread));
-    lines.extend(receivers(snapshot["receivers"].as_array().map_or(&[], Vec::as_slice)));
+    lines.extend(receivers(
+        snapshot["receivers"].as_array().map_or(&[], Vec::as_slice),
+        &process.servers,
+    ));
     let mut lines = Vec::from_iter(lines.iter().map(|line| line::plain(line.as_bytes())));
     if !process.sites.is_empty() {
         lines.push(String::new());
@@ -91,7 +97,7 @@ fn files(unread: &Value) -> Vec<String> {
     lines
 }
 
-fn receivers(receivers: &[Value]) -> Vec<String> {
+fn receivers(receivers: &[Value], conditions: &BTreeMap<String, Condition>) -> Vec<String> {
     if receivers.is_empty() {
         return Vec::new();
     }
@@ -99,17 +105,17 @@ fn receivers(receivers: &[Value]) -> Vec<String> {
     let mut lines = vec![
         String::new(),
         format!(
-            "{:25} {:4} {:>7} {:>6} {:>8}  {}",
-            "RECEIVER", "UP", "RECORDS", "SHARE", "FAILURES", "LAST FAILURE"
+            "{:25} {:8} {:>7} {:>6} {:>8}  {}",
+            "RECEIVER", "STATE", "RECORDS", "SHARE", "FAILURES", "LAST FAILURE"
         ),
     ];
     lines.extend(receivers.iter().map(|one| {
-        let is_up = one["is_connected"].as_bool().unwrap_or_default();
+        let address = one["address"].as_str().unwrap_or_default();
         let share = number(one, "bytes") as f64 * 100.0 / bytes.max(1) as f64;
         format!(
-            "{:25} {:4} {:>7} {:>6} {:>8}  {}",
-            one["address"].as_str().unwrap_or_default(),
-            if is_up { "yes" } else { "no" },
+            "{:25} {:8} {:>7} {:>6} {:>8}  {}",
+            address,
+            conditions.get(address).map_or("", |condition| condition.name()),
             units::count(number(one, "records") as f64),
             format!("{share:.0} %"),
             units::count(number(one, "failures") as f64),

@@ -5,6 +5,7 @@ mod row;
 mod screen;
 mod table;
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::io::IsTerminal;
 use std::path::PathBuf;
@@ -88,6 +89,7 @@ fn as_json(rows: &[&Row]) -> String {
         let offline = process.problems.iter().find(|problem| problem.kind == ProblemKind::Offline);
         let problems: Value =
             serde_json::from_str(&problems_to_json(&process.problems)).unwrap_or_default();
+        let servers = process.servers.iter().map(|(address, it)| (address, it.name()));
         json!({
             "name": process.name,
             "instance": process.instance.to_string(),
@@ -101,6 +103,8 @@ fn as_json(rows: &[&Row]) -> String {
             "waiting_records": process.waiting.records,
             "waiting_bytes": process.waiting.bytes,
             "oldest_ms": process.waiting.oldest_ms,
+            "waiting_since_ms": process.waiting.since_ms,
+            "servers": BTreeMap::from_iter(servers),
             "unread": process.unread,
             "figures": process.snapshot,
             "sites": process.sites,

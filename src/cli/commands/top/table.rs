@@ -165,8 +165,8 @@ fn whole(value: u64) -> (String, f64) {
 }
 
 fn behind(row: &Row, now_ms: u64) -> (String, f64) {
-    let oldest_ms = row.process.waiting.oldest_ms;
-    let waits_for = if oldest_ms == 0 { 0 } else { now_ms.saturating_sub(oldest_ms) };
+    let since_ms = row.process.waiting.since_ms;
+    let waits_for = if since_ms == 0 { 0 } else { now_ms.saturating_sub(since_ms) };
     let seconds = waits_for as f64 / 1e3;
     (units::seconds(seconds), seconds)
 }

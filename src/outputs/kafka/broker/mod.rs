@@ -13,7 +13,7 @@ use crate::outputs::kafka::server::{Request, RequestError};
 use crate::outputs::kafka::wire::fetch::{PartitionFound, PartitionWanted};
 use crate::outputs::kafka::wire::{
     ApiKey, EncodeError, RequestHeader, Writer, fetch, find_coordinator, header, init_producer_id,
-    join_group, list_offsets, metadata, produce, sasl_authenticate, sasl_handshake,
+    join_group, list_offsets, metadata, notice, produce, sasl_authenticate, sasl_handshake,
 };
 use crate::outputs::sasl;
 use crate::outputs::sasl::Users;
@@ -118,6 +118,7 @@ pub struct Broker {
     port: u16,
     check_topic: fn(&str) -> bool,
     auth: AuthState,
+    accepts_notices: bool,
 }
 
 /// The authentication state of a client. `Open` means that none is required.
@@ -134,7 +135,7 @@ impl Broker {
     /// Creates a broker that advertises `host` and `port`, and validates topic names with
     /// `check_topic`.
     pub fn new(host: String, port: u16, check_topic: fn(&str) -> bool) -> Self {
-        Self { host, port, check_topic, auth: AuthState::Open }
+        Self { host, port, check_topic, auth: AuthState::Open, accepts_notices: false }
     }
 
     /// Requires clients to authenticate as one of `users`, with SASL PLAIN.
@@ -145,6 +146,11 @@ impl Broker {
     /// Whether the client has authenticated, or does not need to.
     pub fn is_authenticated(&self) -> bool {
         matches!(self.auth, AuthState::Open | AuthState::Authenticated(_))
+    }
+
+    /// Whether the client has asked for a relay's notices; see `wire::notice`.
+    pub fn accepts_notices(&self) -> bool {
+        self.accepts_notices
     }
 
     /// Handles one request frame, without its size prefix, and appends any immediate response to
@@ -160,6 +166,8 @@ impl Broker {
         out: &mut Vec<u8>,
     ) -> Result<Handled<'a>, BrokerError> {
         let (header, request) = Request::decode(frame)?;
+        self.accepts_notices |= header.api_key == ApiKey::ApiVersions.number()
+            && header.correlation_id == notice::FIRST_CORRELATION_ID;
         let version = header.api_version;
         let reply_to = ReplyTo::of(&header);
         let answer = |api, out: &mut Vec<u8>, body: &mut dyn FnMut(&mut Writer<'_>)| {

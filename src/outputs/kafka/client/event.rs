@@ -13,6 +13,8 @@ pub(crate) enum Event {
     /// The SASL session will expire soon. The caller should drain this connection and open another.
     Expiring,
     HeartbeatAnswered,
+    /// A relay has the unanswered batches, and waits for its next hop.
+    Held,
     Metadata(ClusterView),
     Produced(Produced),
     /// The broker has issued a producer ID.

@@ -17,6 +17,7 @@ pub mod init_producer_id;
 pub(crate) mod join_group;
 pub mod list_offsets;
 pub mod metadata;
+pub(crate) mod notice;
 pub mod produce;
 mod reader;
 pub mod sasl_authenticate;

@@ -7,10 +7,13 @@ use proptest::prelude::*;
 
 use super::simulation::address;
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
-use crate::sender::load_balancer::{Action, BatchReservation, Endpoint, LoadBalancer, Options};
+use crate::sender::load_balancer::{
+    Action, BatchReservation, Endpoint, HELD_LANES_FACTOR, LoadBalancer, Options, SPARE_LANES_MAX,
+};
 
 #[derive(Clone, Debug)]
 enum Step {
+    Abandon { lane: u32 },
     Acknowledge { lane: u32, token: u64 },
     AcknowledgeOldest { lane: u32 },
     Assign { bytes: u32, endpoint: Option<u32> },
@@ -18,9 +21,11 @@ enum Step {
     Connected { lane: u32 },
     Endpoints { count: u32, port: u16 },
     Failed { lane: u32 },
+    Held { lane: u32 },
     Obey,
     Progress { lane: u32 },
     Ready { lane: u32 },
+    Refused { lane: u32 },
     Resolved { endpoint: u32, port: u16, first: usize, count: usize },
     ReturnOldest { lane: u32 },
     Shutdown,
@@ -43,6 +48,9 @@ fn step() -> impl Strategy<Value = Step> {
         1 => lane.clone().prop_map(|lane| Step::Connected { lane }),
         1 => (0..6u32, 1..3u16).prop_map(|(count, port)| Step::Endpoints { count, port }),
         1 => lane.clone().prop_map(|lane| Step::Failed { lane }),
+        1 => lane.clone().prop_map(|lane| Step::Abandon { lane }),
+        3 => lane.clone().prop_map(|lane| Step::Held { lane }),
+        2 => lane.clone().prop_map(|lane| Step::Refused { lane }),
         12 => Just(Step::Obey),
         1 => lane.clone().prop_map(|lane| Step::Progress { lane }),
         3 => lane.clone().prop_map(|lane| Step::Ready { lane }),
@@ -114,6 +122,12 @@ impl Model {
                 self.balancer.set_endpoints(now, &endpoints).unwrap();
             }
             Step::Failed { lane } => self.balancer.handle_connecting_failed(now, LaneId(lane)),
+            // Only receivers and relays cause these.
+            Step::Abandon { .. } | Step::Held { .. } | Step::Refused { .. }
+                if self.options.one_lane_per_endpoint => {}
+            Step::Abandon { lane } => self.balancer.abandon(now, LaneId(lane)),
+            Step::Held { lane } => _ = self.balancer.handle_held(now, LaneId(lane)),
+            Step::Refused { lane } => self.balancer.handle_refused(now, LaneId(lane)),
             Step::Obey => self.obey(),
             Step::Progress { lane } => self.balancer.handle_progress(now, LaneId(lane)),
             Step::Ready { lane } => self.balancer.handle_ready(now, LaneId(lane)),
@@ -194,10 +208,11 @@ impl Model {
             assert!(here.len() <= self.options.in_flight_batches_max);
             assert!(bytes <= self.options.in_flight_bytes_max || here.len() == 1);
         }
-        assert!(lanes <= 6, "{lanes} slots");
+        assert!(lanes <= (6 + SPARE_LANES_MAX) * (1 + HELD_LANES_FACTOR), "{lanes} slots");
         let by_candidate: usize =
             self.balancer.servers().map(|server| server.in_flight_batches).sum();
-        assert_eq!(by_candidate, self.lanes.values().map(Vec::len).sum::<usize>());
+        let counted = self.balancer.lanes.iter().filter(|lane| !lane.is_held);
+        assert_eq!(by_candidate, counted.map(|lane| lane.in_flight.len()).sum::<usize>());
         let settled = self.balancer.lanes.iter().filter(|lane| lane.is_attached()).count();
         assert_eq!(self.balancer.servers().map(|server| server.lanes).sum::<usize>(), settled);
         let connecting = self.balancer.lanes.iter().filter(|lane| lane.is_connecting()).count();

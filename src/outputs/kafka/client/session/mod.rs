@@ -1,8 +1,9 @@
 //! The state machine of a producer's connection: correlation IDs, deadlines, throttling and the
 //! order of requests.
 //!
-//! Sequence numbers and retries are the sender's job. Responses must arrive in request order, any
-//! error ends the session, and no request starts while the broker is throttling.
+//! Sequence numbers and retries are the sender's job. Responses must arrive in request order,
+//! except from a relay that has sent a [`notice`]. Any error ends the session, and no request
+//! starts while the broker is throttling.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -20,7 +21,7 @@ use crate::outputs::kafka::wire::api_versions::ApiRange;
 use crate::outputs::kafka::wire::frame::FrameBuffer;
 use crate::outputs::kafka::wire::{
     ApiKey, EncodeError, Reader, RequestHeader, WireError, Writer, api_versions, header,
-    init_producer_id, metadata, produce, sasl_authenticate, sasl_handshake,
+    init_producer_id, metadata, notice, produce, sasl_authenticate, sasl_handshake,
 };
 use crate::outputs::sasl::{Exchange, Step};
 use crate::outputs::transmit::Transmit;
@@ -64,6 +65,8 @@ pub(crate) struct SessionOptions {
     /// Whether to send ApiVersions as version 0. Some services disconnect at an unknown version
     /// instead of returning an error.
     pub uses_api_versions_v0: bool,
+    /// Whether to ask for a relay's [`notice`]s.
+    pub accepts_notices: bool,
     /// The SASL parameters, or `None` if the connection does not authenticate.
     pub authentication: Option<Authentication>,
 }
@@ -122,6 +125,8 @@ pub(crate) struct Session {
     phase: Phase,
     frames: FrameBuffer,
     next_correlation_id: i32,
+    /// Whether the server has sent a notice, and so may respond out of order.
+    has_notice: bool,
     /// Requests that await a response, in order of correlation ID and deadline.
     unanswered: VecDeque<Request>,
     /// Produce requests with acks=0 that are not yet completely written to the socket, oldest
@@ -178,9 +183,13 @@ impl Session {
     pub(crate) fn new(options: SessionOptions, now: Moment) -> Result<Self, EncodeError> {
         let mut session = Self {
             frames: FrameBuffer::new(options.frame_bytes_max),
+            next_correlation_id: match options.accepts_notices {
+                true => notice::FIRST_CORRELATION_ID,
+                false => 0,
+            },
+            has_notice: false,
             options,
             phase: Phase::Negotiating,
-            next_correlation_id: 0,
             unanswered: VecDeque::new(),
             unwritten: VecDeque::new(),
             outbox: VecDeque::new(),
@@ -494,6 +503,12 @@ impl Session {
 impl Session {
     fn handle_frames(&mut self, now: Moment, frames: &mut FrameBuffer) -> Result<(), SessionError> {
         while let Some(frame) = frames.next_frame()? {
+            if frame.is_empty() && self.options.accepts_notices && self.versions().is_some() {
+                self.has_notice = true;
+                self.postpone_deadlines(now);
+                self.events.push_back(Event::Held);
+                continue;
+            }
             let mut reader = Reader::new(frame);
             let request = self.match_request(&mut reader)?;
             if let Err(error) = self.handle_answer(now, &request, &mut reader) {
@@ -507,14 +522,14 @@ impl Session {
     }
 
     /// Reads a response's correlation ID, and removes and returns the matching request. That must
-    /// be the oldest unanswered request, and fully sent.
+    /// be fully sent, and the oldest unanswered request unless the server has sent a notice.
     fn match_request(&mut self, reader: &mut Reader<'_>) -> Result<Request, SessionError> {
         let received =
             header::decode_correlation_id(reader).map_err(|_| SessionError::NoCorrelationId)?;
-        let outbox = &self.outbox;
-        let due = self.unanswered.pop_front_if(|request| {
-            request.correlation_id == received && outbox.iter().all(|(id, _)| *id != received)
-        });
+        let is_sent = self.outbox.iter().all(|(id, _)| *id != received);
+        let position = self.unanswered.iter().position(|it| it.correlation_id == received);
+        let position = position.filter(|position| is_sent && (*position == 0 || self.has_notice));
+        let due = position.and_then(|position| self.unanswered.remove(position));
         due.ok_or_else(|| SessionError::UnexpectedResponse {
             received,
             expected: self.unanswered.front().map(|request| request.correlation_id),
@@ -612,11 +627,16 @@ impl Session {
         let until = now.after(throttle.min(THROTTLE_MAX));
         let until = self.throttled_until.map_or(until, |earlier| earlier.max(until));
         self.throttled_until = Some(until);
-        let deadline = until.after(self.options.request_timeout);
+        self.postpone_deadlines(until);
+        throttle
+    }
+
+    /// Gives each pending request at least a full timeout from `start`.
+    fn postpone_deadlines(&mut self, start: Moment) {
+        let deadline = start.after(self.options.request_timeout);
         for request in self.unanswered.iter_mut().chain(&mut self.unwritten) {
             request.deadline = request.deadline.max(deadline);
         }
-        throttle
     }
 
     fn unmute(&mut self, now: Moment) {

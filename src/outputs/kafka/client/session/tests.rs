@@ -14,6 +14,7 @@ const START: Moment = Moment(1_000_000_000);
 
 fn options(acks: Acks) -> SessionOptions {
     SessionOptions {
+        accepts_notices: false,
         client_id: "sdk".to_owned(),
         acks,
         request_timeout: TIMEOUT,

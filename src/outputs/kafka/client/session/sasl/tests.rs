@@ -19,6 +19,7 @@ fn session(password: &str) -> Session {
         Some(Authentication { credentials, nonce: [1; NONCE_BYTES], renew_percent: 90 });
     let options = SessionOptions {
         client_id: "sdk".to_owned(),
+        accepts_notices: false,
         acks: Acks::All,
         request_timeout: Duration::from_secs(30),
         frame_bytes_max: 4096,

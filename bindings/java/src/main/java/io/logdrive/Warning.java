@@ -12,7 +12,10 @@ public final class Warning {
     this.message = message;
   }
 
-  /** Returns outage, resumed, dropped, refused, undelivered, crash_safety or configuration. */
+  /**
+   * Returns outage, resumed, degraded, dropped, refused, undelivered, crash_safety or
+   * configuration.
+   */
   public String kind() {
     return kind;
   }

@@ -1,0 +1,58 @@
+//! The sender's view of its servers and its lag.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The health of one server, best first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Condition {
+    /// The server is connected, and nothing fails.
+    Up,
+    /// The client has no need for a connection to the server, and knows of no failure.
+    Idle,
+    /// Some connections fail while others deliver, as behind a load balancer with a bad backend.
+    Degraded,
+    /// The server cannot be reached, or refuses all records.
+    Down,
+    /// The server is not one of the destination's: discovery has removed it, it is a standby that
+    /// is no longer needed, or its host serves only the other address family.
+    Removed,
+}
+
+impl Condition {
+    /// The stable name in statistics files and JSON output.
+    pub(crate) const fn name(self) -> &'static str {
+        match self {
+            Self::Up => "up",
+            Self::Idle => "idle",
+            Self::Degraded => "degraded",
+            Self::Down => "down",
+            Self::Removed => "removed",
+        }
+    }
+
+    /// The opposite of [`Condition::name`].
+    #[cfg(feature = "cli")]
+    pub(crate) fn parse(name: &str) -> Option<Self> {
+        let all = [Self::Up, Self::Idle, Self::Degraded, Self::Down, Self::Removed];
+        all.into_iter().find(|condition| condition.name() == name)
+    }
+}
+
+/// What the sender publishes beside [`SenderStats`](crate::stats::SenderStats), to which no field
+/// can be added.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Delivery {
+    /// The condition of each server, by its address in the statistics.
+    pub servers: BTreeMap<String, Condition>,
+    pub is_on_standby: bool,
+    /// How long the oldest pending record has been in the spool. `None` without a backlog.
+    pub lag: Option<Duration>,
+}
+
+impl Delivery {
+    /// Returns when the oldest pending record entered the spool in Unix milliseconds, or 0.
+    pub(crate) fn waiting_since_ms(&self, now_ms: u64) -> u64 {
+        self.lag.map_or(0, |lag| now_ms.saturating_sub(lag.as_millis() as u64))
+    }
+}
