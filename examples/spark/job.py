@@ -24,8 +24,6 @@ from py4j.protocol import Py4JJavaError
 from pyspark.sql import Column, DataFrame, SparkSession
 from pyspark.sql import functions as f
 
-CONNECT_TIMEOUT_MS = "20000"
-
 
 def header(name: str) -> Column:
     """The value of a record header; null where there is none."""
@@ -43,8 +41,6 @@ def is_broker(spark: SparkSession, server: str) -> bool:
     jvm = spark.sparkContext._jvm
     options = jvm.java.util.Properties()
     options.put("bootstrap.servers", server)
-    options.put("request.timeout.ms", CONNECT_TIMEOUT_MS)
-    options.put("default.api.timeout.ms", CONNECT_TIMEOUT_MS)
     admin = jvm.org.apache.kafka.clients.admin.AdminClient.create(options)
     try:
         return admin.describeCluster().clusterId().get() is not None
