@@ -1,8 +1,5 @@
-//! Counts and durations as people read and write them.
+//! Counts and durations as people read them.
 
-use std::time::Duration;
-
-const DAY: Duration = Duration::from_secs(24 * 3600);
 const STEPS: [(f64, &str); 4] = [(1e12, "T"), (1e9, "G"), (1e6, "M"), (1e3, "k")];
 
 /// Formats a count with about three significant digits: 9999, 12.3k, 4.56M.
@@ -27,12 +24,6 @@ pub(crate) fn seconds(value: f64) -> String {
         ..172_800.0 => format!("{:.0} h", value / 3_600.0),
         _longer => format!("{:.0} d", value / 86_400.0),
     }
-}
-
-/// Parses a number of days, such as `30d`. The client's options have no such unit.
-pub(crate) fn parse_days(text: &str) -> Option<Duration> {
-    let days: u32 = text.strip_suffix('d')?.trim().parse().ok()?;
-    Some(DAY * days)
 }
 
 #[cfg(test)]

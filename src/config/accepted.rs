@@ -119,6 +119,19 @@ pub(super) fn attributes(text: &str) -> impl Iterator<Item = (&str, &str)> + Clo
     pairs.map(|(name, value)| (name.trim(), value.trim()))
 }
 
+pub(super) const LAYOUT: Kind =
+    Kind::Text("a pattern of at most 1024 bytes", |it| it.len() <= 1024);
+
+pub(super) const TIME_ZONE: Kind = Kind::Text("utc, local or a zone's name", |it| it.len() <= 255);
+
+pub(super) const MODE: Kind =
+    Kind::Text("an octal mode from 600 to 777, such as 640", |text| mode(text).is_some());
+
+/// Parses a file mode that lets the owner read and write.
+pub(super) fn mode(text: &str) -> Option<u32> {
+    u32::from_str_radix(text.trim(), 8).ok().filter(|mode| (0o600..=0o777).contains(mode))
+}
+
 pub(super) const SEVERITY: Kind =
     Kind::Choice(&["trace", "debug", "info", "warn", "error", "fatal"]);
 

@@ -38,12 +38,26 @@ pub(super) fn check(settings: &Settings) -> Result<(), ConfigError> {
 fn check_local(settings: &Settings) -> Result<(), ConfigError> {
     const NO_SERVERS: &str = "a local output has no servers; remove the option";
     let (rotation, transport) = (settings.local.rotation(), &settings.transport);
-    let rotates = rotation != Rotation::default();
+    let rotates = rotation != Rotation { zone: rotation.zone.clone(), ..Rotation::default() };
+    let has_layout = settings.local.layout.is_some();
     let (option, advice) = match &settings.local.place {
         None | Some(LocalTarget::Stdout | LocalTarget::Stderr) if rotates => {
             ("rotate.*", "these options require a file:// URL")
         }
+        None | Some(LocalTarget::Stdout | LocalTarget::Stderr) if settings.local.mode.is_some() => {
+            ("file.mode", "it requires a file:// URL")
+        }
+        // `memory://` stands in for any destination.
+        None if has_layout && !settings.client.is_in_memory => {
+            ("layout", "it requires a file://, stdout:// or stderr:// URL")
+        }
         None => return Ok(()),
+        _ if has_layout && settings.batch.format != Format::Text => {
+            ("layout", "a JSON format has no layout; set format=text")
+        }
+        _ if rotation.names_periods && rotation.interval.is_none() => {
+            ("rotate.name", "a period needs rotate.interval")
+        }
         _ if rotates && rotation.bytes.is_none() && rotation.interval.is_none() => {
             ("rotate.*", "nothing would be rotated; set rotate.bytes or rotate.interval")
         }

@@ -59,6 +59,14 @@ macro_rules! choices {
 }
 
 choices! {
+    /// What a rotated log file is named after.
+    RotatedName {
+        /// The UTC time of its last line.
+        Time = "time",
+        /// Its interval.
+        Period = "period",
+    }
+
     /// When a process follows `logdrive level` (`control`).
     Control {
         /// From its first record, which starts the background threads.

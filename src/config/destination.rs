@@ -6,9 +6,10 @@
 
 use std::fmt;
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::config::choices::Discovery;
+use crate::config::percent;
 use crate::config::route::route;
 use crate::config::settings::Settings;
 use crate::config::target::is_place;
@@ -135,6 +136,12 @@ impl Destination {
         Some(self.places.first()?.rsplit_once(ROUTE)?.1)
     }
 
+    /// Returns the path of a `file://` destination.
+    fn file(&self) -> Option<String> {
+        let place = self.places.first().filter(|_| self.scheme == "file")?;
+        percent::decode(place.strip_prefix("file=")?).ok()
+    }
+
     fn is_encrypted(&self) -> bool {
         self.scheme.ends_with(TLS_SUFFIX)
     }
@@ -187,7 +194,18 @@ impl Adopter {
         let own = &self.own.stream;
         let is_own = self.shares_url(left)
             && (own.is_empty() || StandardStream::may_adopt(own, &left.stream));
-        is_own || is_one_of(&self.former) && !self.is_downgrade(left)
+        is_own
+            || is_one_of(&self.former) && !self.is_downgrade(left)
+            || self.former_file(left).is_some()
+    }
+
+    /// Returns the log file of `left` if it is that of an earlier run, whose path differs from this
+    /// client's only in its numbers, such as a date or a process ID. Its records belong there.
+    pub(crate) fn former_file(&self, left: &Destination) -> Option<PathBuf> {
+        let (own, other) = (self.own.file()?, left.file()?);
+        let is_redirected = left.places.iter().any(|place| self.former.contains(place));
+        let is_former = own != other && without_numbers(&own) == without_numbers(&other);
+        (is_former && !is_redirected).then(|| other.into())
     }
 
     /// Returns whether `left`, the destination of an orphaned spool, has this client's scheme and
@@ -202,6 +220,14 @@ impl Adopter {
     pub fn is_downgrade(&self, left: &Destination) -> bool {
         left.is_encrypted() && !self.own.is_encrypted() && !self.may_give_up_encryption
     }
+}
+
+/// Replaces each run of digits with a single `0`.
+fn without_numbers(text: &str) -> Vec<u8> {
+    let zeroed = text.bytes().map(|byte| if byte.is_ascii_digit() { b'0' } else { byte });
+    let mut bytes = Vec::from_iter(zeroed);
+    bytes.dedup_by(|next, previous| *next == b'0' && *previous == b'0');
+    bytes
 }
 
 fn place((host, port): &(String, u16)) -> String {

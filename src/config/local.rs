@@ -82,6 +82,13 @@ mod tests {
             ("stdout://?rotate.bytes=1MiB", "require a file:// URL"),
             ("kafka://b/t?rotate.interval=1h", "require a file:// URL"),
             ("file:///a?rotate.keep=3", "set rotate.bytes or rotate.interval"),
+            ("file:///a?rotate.bytes=1MiB&rotate.name=period", "needs rotate.interval"),
+            ("kafka://b/t?layout={message}", "requires a file://"),
+            ("stdout://?layout={message}&format=ecs", "set format=text"),
+            ("stdout://?layout={time:%H:%M} {mesage}", "`{mesage}`"),
+            ("stdout://?file.mode=640", "requires a file:// URL"),
+            ("file:///a?file.mode=999", "an octal mode"),
+            ("file:///a?time_zone=Mars/Olympus", "time zone database"),
             ("file:///a?standby=b", "has no servers"),
             ("file:///a?spool.order=fresh_first", "oldest"),
         ] {

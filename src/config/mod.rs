@@ -46,8 +46,8 @@ use std::sync::Arc;
 pub use crate::batch::Codec;
 pub use crate::config::builder::Builder;
 pub use crate::config::choices::{
-    Compression, Console, Control, Discovery, Format, RingFull, SaslMechanism, SpoolFull,
-    SpoolOrder, SpoolStore, Template, Timestamps,
+    Compression, Console, Control, Discovery, Format, RingFull, RotatedName, SaslMechanism,
+    SpoolFull, SpoolOrder, SpoolStore, Template, Timestamps,
 };
 pub use crate::config::destination::{Adopter, Destination};
 pub use crate::config::error::ConfigError;
@@ -68,6 +68,7 @@ pub use crate::config::value::parse_bytes;
 #[doc(hidden)]
 pub use crate::config::value::parse_duration;
 pub use crate::config::value::{Accepts, Kind, OptionValue};
+use crate::outputs::local::Layout;
 use crate::primitives::ids::DESTINATIONS_MAX;
 use crate::record::Severity;
 
@@ -359,9 +360,14 @@ impl Config {
             config.groups.stream.topic.get_or_insert_with(|| topic.to_owned());
         }
         let mut settings = Settings::new(config.groups, target).ok_or(ConfigError::NoTopic)?;
+        settings.local.compile()?;
         check::check(&settings)?;
         settings.local.identify_stream();
+        if settings.local.compiled_layout.as_ref().is_some_and(Layout::shows_microseconds) {
+            settings.batch.timestamps = Timestamps::Nanoseconds;
+        }
         self.add_destinations(&mut settings)?;
+        settings.ring.record_thread |= settings.has_layout(Layout::shows_thread);
         Ok(settings)
     }
 
@@ -551,6 +557,7 @@ impl Config {
         (*client, *ring) = (main.groups.client.clone(), main.groups.ring.clone());
         (*batch, *spool) = (main.groups.batch.clone(), main.groups.spool.clone());
         local.is_stream_private = main.groups.local.is_stream_private;
+        local.time_zone = local.time_zone.take().or_else(|| main.groups.local.time_zone.clone());
         client.ignored_variables.clear();
         (client.is_in_memory, batch.console) = (false, Console::None);
         // These describe the main destination's servers.

@@ -27,6 +27,23 @@ pub(super) fn decode(text: &str) -> Result<String, ConfigError> {
     }
 }
 
+/// Escapes the `%` signs inside each `{time:FORMAT}` of a layout, which are those of `strftime`.
+/// Only `%20` and `%25` remain escapes there.
+pub(super) fn escape_time_formats(text: &str) -> String {
+    let mut escaped = String::new();
+    let mut is_in_format = false;
+    for (at, character) in text.char_indices() {
+        let rest = &text[at..];
+        is_in_format = rest.starts_with("{time:") || is_in_format && character != '}';
+        escaped.push(character);
+        if is_in_format && character == '%' && !rest.starts_with("%20") && !rest.starts_with("%25")
+        {
+            escaped.push_str("25");
+        }
+    }
+    escaped
+}
+
 fn hex(byte: Option<&u8>) -> Option<u8> {
     let digit = char::from(*byte?).to_digit(16)?;
     u8::try_from(digit).ok()

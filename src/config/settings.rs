@@ -13,6 +13,7 @@ use crate::config::table::{
     TransportSettings,
 };
 use crate::config::target::Target;
+use crate::outputs::local::Layout;
 use crate::outputs::session;
 use crate::outputs::session::Connect;
 use crate::primitives::event::EventCallback;
@@ -182,6 +183,17 @@ impl Settings {
     /// Returns whether any destination is a file or a standard stream.
     pub(crate) fn has_local_output(&self) -> bool {
         self.local.place.is_some() || self.destinations.iter().any(|it| it.has_local_output())
+    }
+
+    /// Returns whether any destination has a layout for which `is_match` holds.
+    pub(crate) fn has_layout(&self, is_match: fn(&Layout) -> bool) -> bool {
+        self.local.compiled_layout.as_ref().is_some_and(is_match)
+            || self.destinations.iter().any(|destination| destination.has_layout(is_match))
+    }
+
+    /// Returns whether any destination wants the source location of every statement.
+    pub(crate) fn sends_location(&self) -> bool {
+        self.sends_types() || self.has_layout(Layout::shows_location)
     }
 
     /// Returns whether any destination sends attributes with their types, rather than as strings.

@@ -9,25 +9,28 @@ use std::time::Duration;
 use crate::batch::Codec;
 use crate::config::accepted::{
     self, ATTRIBUTES, CLIENT_ID, COMMAND, DIRECTIVES, HOSTS, HTTP_HEADERS, HTTP_PATH, HTTP_QUERY,
-    NAME, PLACES, PROXY, RATE, RECORDED, REDACT, SASL_EXTENSIONS, SERVER_NAME, SEVERITY, TOPIC,
-    USERNAME, VARIABLE, ZOOKEEPER_PATH, bytes, choice, count, duration, micros, range,
+    LAYOUT, MODE, NAME, PLACES, PROXY, RATE, RECORDED, REDACT, SASL_EXTENSIONS, SERVER_NAME,
+    SEVERITY, TIME_ZONE, TOPIC, USERNAME, VARIABLE, ZOOKEEPER_PATH, bytes, choice, count, duration,
+    micros, range,
 };
 use crate::config::choices::{
-    Compression, Console, Control, Discovery, Format, RingFull, SYNCS, SaslMechanism, SpoolFull,
-    SpoolOrder, SpoolStore, Template, Timestamps,
+    Compression, Console, Control, Discovery, Format, RingFull, RotatedName, SYNCS, SaslMechanism,
+    SpoolFull, SpoolOrder, SpoolStore, Template, Timestamps,
 };
 use crate::config::endpoint::{Api, escape_query};
-use crate::config::error::ConfigError;
+use crate::config::error::{ConfigError, excerpt};
 use crate::config::headers::{self, HeaderTemplate, SecretSource, is_credential};
 use crate::config::option::{OptionSpec, options};
 use crate::config::percent::decode;
 use crate::config::target::{Target, parse_proxy};
 use crate::config::value::{Accepts, ByName, Confidential, GIB, KIB, Kind, MIB, Value};
 use crate::outputs::kafka::client::Acks;
+use crate::outputs::local::Layout;
 use crate::outputs::request::HttpOptions;
 use crate::outputs::sasl::Secret;
 use crate::primitives::event::EventCallback;
 use crate::primitives::warning::WarningSink;
+use crate::primitives::zone::Zone;
 use crate::record::Severity;
 use crate::record::directives::Directives;
 use crate::record::json::{Schema, Style};
@@ -400,19 +403,43 @@ options! {
     }
 
     /// The `file`, `stdout` and `stderr` outputs.
-    "File rotation" local: struct LocalSettings {
-        /// Rotates a `file://` output before it exceeds this size. Only a single longer line can.
+    "Files and standard streams" local: struct LocalSettings {
+        /// The pattern of a text line, such as `{time} {level:<5} {logger}: {message} {fields}`.
+        /// See docs/local-outputs.md for the placeholders.
+        layout: Option<String> = ("layout", "", Accepts::or_unset(LAYOUT, "the default line"));
+        /// The time zone of text lines and of `rotate.interval`: `utc`, `local`, or a name such as
+        /// `Europe/Berlin`. Additional destinations inherit it.
+        time_zone: Option<String> = ("time_zone", "", Accepts::or_unset(TIME_ZONE, "UTC"));
+        /// The permissions of a new log file, in octal. The umask does not apply to them.
+        mode: Option<String> = ("file.mode", "", Accepts::or_unset(
+            MODE,
+            "those of its predecessor, or 666 less the umask",
+        ));
+        /// Rotates a `file://` output before it exceeds this size. Only a single longer record can.
         rotate_bytes: Option<u64> =
             ("rotate.bytes", "0", Accepts::or_unset(Kind::Bytes(KIB, 1024 * GIB), "off"));
-        /// Rotates at the first write after each multiple of this interval in UTC: `24h` starts a
-        /// new file after midnight.
+        /// Rotates at the first write after each multiple of this interval in `time_zone`: `1d`
+        /// starts a new file after midnight.
         rotate_interval: Option<Duration> = ("rotate.interval", "0", Accepts::or_unset(
             range(1_000_000, 366 * 86_400_000_000),
             "off",
         ));
+        /// Names a rotated file after the UTC time of its last line (`time`), or after its interval
+        /// in `time_zone` (`period`), as in `app.log.2026-12-18`.
+        rotate_name: RotatedName = ("rotate.name", "time", choice(RotatedName::NAMES));
         /// Number of rotated files to keep. Older ones are deleted.
         rotate_keep: Option<u32> =
             ("rotate.keep", "0", Accepts::or_unset(Kind::Count(1, 100_000), "all"));
+        /// Deletes a rotated file once its last line is this old.
+        rotate_age: Option<Duration> = ("rotate.age", "0", Accepts::or_unset(
+            range(1_000_000, 36_600 * 86_400_000_000),
+            "no limit",
+        ));
+        /// Deletes the oldest rotated files once all together exceed this size. The newest stays.
+        rotate_total_bytes: Option<u64> = ("rotate.total_bytes", "0", Accepts::or_unset(
+            Kind::Bytes(KIB, 1024 * 1024 * GIB),
+            "no limit",
+        ));
         /// Compresses rotated files with gzip, except the newest, which a follower may be reading.
         rotate_compress: bool = ("rotate.compress", "false", Accepts::of(Kind::Flag));
     }
@@ -423,6 +450,10 @@ options! {
         stream: Option<StandardStream> = None;
         /// Whether a standard stream recovers only the records that were meant for it.
         is_stream_private: bool = false;
+        /// The parsed `layout`.
+        compiled_layout: Option<Layout> = None;
+        /// The loaded `time_zone`.
+        zone: Zone = Zone::default();
     }
 
     /// The HTTP CONNECT proxy.
@@ -549,12 +580,36 @@ impl LocalSettings {
         self.stream = number.map(|number| StandardStream::identify(number, self.is_stream_private));
     }
 
+    /// Parses the layout and loads the time zone.
+    pub(super) fn compile(&mut self) -> Result<(), ConfigError> {
+        let invalid = |option: &'static str, value: &str| {
+            let value = excerpt(value);
+            move |allowed| ConfigError::InvalidValue { option, value, allowed }
+        };
+        if let Some(pattern) = &self.layout {
+            self.compiled_layout =
+                Some(Layout::parse(pattern).map_err(invalid("layout", pattern))?);
+        }
+        if let Some(name) = &self.time_zone {
+            self.zone = Zone::load(name.trim()).map_err(invalid("time_zone", name))?;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn mode(&self) -> Option<u32> {
+        accepted::mode(self.mode.as_deref()?)
+    }
+
     pub(crate) fn rotation(&self) -> Rotation {
         Rotation {
             bytes: self.rotate_bytes,
             interval: self.rotate_interval,
+            names_periods: self.rotate_name == RotatedName::Period,
             keep: self.rotate_keep,
+            age: self.rotate_age,
+            total_bytes: self.rotate_total_bytes,
             compresses: self.rotate_compress,
+            zone: self.zone.clone(),
         }
     }
 }

@@ -7,7 +7,7 @@ use crate::config::endpoint::{self, Api};
 use crate::config::error::{ConfigError, excerpt, nearest};
 use crate::config::local;
 use crate::config::option::DESTINATION_PREFIX;
-use crate::config::percent::decode;
+use crate::config::percent::{decode, escape_time_formats};
 use crate::config::table::OPTIONS;
 use crate::config::target::{Target, parse_hosts};
 use crate::outputs::SCHEMES;
@@ -177,7 +177,7 @@ fn parse_query(query: &str) -> Result<Vec<(String, String)>, ConfigError> {
             return problem(format!("the parameter `{}` is given twice", excerpt(&name)));
         }
         // The value may be a credential, so the error omits it.
-        let Ok(value) = decode(value) else {
+        let Ok(value) = decode(&escape_time_formats(value)) else {
             return problem(format!("the value of `{}` has an invalid % escape", excerpt(&name)));
         };
         parameters.push((name, value));

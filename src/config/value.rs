@@ -91,7 +91,7 @@ impl fmt::Display for Accepts {
             }
             Kind::Duration(min, max) => {
                 let (min, max) = (display_duration(min), display_duration(max));
-                write!(f, "a duration with a unit (us, ms, s, m, h) from {min} to {max}")
+                write!(f, "a duration with a unit (us, ms, s, m, h, d, w) from {min} to {max}")
             }
             Kind::Count(min, max) => write!(f, "an integer from {min} to {max}"),
             Kind::Choice(words) => write!(f, "one of {}", words.join(", ")),
@@ -273,12 +273,25 @@ pub fn parse_bytes(text: &str) -> Option<u64> {
     scaled(text, &BYTE_UNITS)
 }
 
-/// Parses a duration such as `250us`, `5 ms`, `1.5s`, `1m` or `1h`. Only `0` may omit the unit.
+/// Parses a duration such as `250us`, `5 ms`, `1.5s`, `1h30m`, `1d` or `2w`. Only `0` may omit the
+/// unit.
 pub fn parse_duration(text: &str) -> Option<Duration> {
     if parse_number(text) == Some(0) {
         return Some(Duration::ZERO);
     }
-    scaled(text, &TIME_UNITS).map(Duration::from_micros)
+    let mut micros = 0_u64;
+    let mut rest = text.trim();
+    loop {
+        let unit = rest.find(|character: char| character.is_ascii_alphabetic())?;
+        let next = rest[unit..].find(|character: char| character.is_ascii_digit());
+        let (term, after) = rest.split_at(next.map_or(rest.len(), |next| unit + next));
+        let value = scaled(term, &TIME_UNITS).or_else(|| scaled(term, &CALENDAR_UNITS))?;
+        micros = micros.checked_add(value)?;
+        if after.is_empty() {
+            return Some(Duration::from_micros(micros));
+        }
+        rest = after;
+    }
 }
 
 /// A whole number without sign, unit or separators.
@@ -354,6 +367,9 @@ const BYTE_UNITS: [(&str, u64); 14] = [
 const TIME_UNITS: [(&str, u64); 5] =
     [("us", 1), ("ms", 1_000), ("s", 1_000_000), ("m", 60_000_000), ("h", 3_600_000_000)];
 
+/// Days and weeks in microseconds. They are parsed, but durations are displayed in hours.
+const CALENDAR_UNITS: [(&str, u64); 2] = [("d", 86_400_000_000), ("w", 7 * 86_400_000_000)];
+
 const PAGE_BYTES: u64 = 4 * KIB;
 
 /// `PATH_MAX` of Linux.
@@ -399,7 +415,7 @@ mod tests {
         for text in sizes.into_iter().chain(["99999999999999999999", "99999999999TiB", "１"]) {
             assert_eq!(parse_bytes(text), None, "{text}");
         }
-        for text in ["5", "ms", "1.5us", "1d", "-1s", "18446744073709551615h"] {
+        for text in ["5", "ms", "1.5us", "1y", "1h30", "-1s", "18446744073709551615h"] {
             assert_eq!(parse_duration(text), None, "{text}");
         }
     }
@@ -411,7 +427,9 @@ mod tests {
         {
             assert_eq!(parse_duration(text), Some(Duration::from_micros(micros)), "{text}");
         }
-        assert_eq!(parse_duration("1h"), Some(Duration::from_secs(3600)));
+        for (text, hours) in [("1h", 1), ("1d", 24), ("2w", 336), ("1h60m", 2), ("1d 12h", 36)] {
+            assert_eq!(parse_duration(text), Some(Duration::from_hours(hours)), "{text}");
+        }
     }
 
     #[test]

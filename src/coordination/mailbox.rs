@@ -19,6 +19,9 @@ use crate::slots::{Slot, SlotDirs};
 use crate::spool;
 use crate::sys::mutex::Mutex;
 
+/// The maximum number of warnings that wait for the next health check.
+const WARNINGS_MAX: usize = 16;
+
 /// An open spool to be delivered, with the slot that contains it.
 pub(crate) struct SpoolHandle {
     pub reader: spool::Reader,
@@ -100,6 +103,8 @@ pub(crate) struct Mailbox {
     /// The thread that adopts orphans.
     adopter: OnceLock<Thread>,
     is_spool_blocking: AtomicBool,
+    /// The sender's warnings for the application, at most [`WARNINGS_MAX`].
+    warnings: Mutex<Vec<String>>,
     /// The number of bytes that the sender should evict from adopted spools to stay within the
     /// quota.
     overdraft_bytes: AtomicU64,
@@ -152,6 +157,7 @@ impl Mailbox {
             scans_finished: AtomicU64::new(0),
             adopter: OnceLock::new(),
             is_spool_blocking: AtomicBool::new(false),
+            warnings: Mutex::default(),
             overdraft_bytes: AtomicU64::new(0),
             adopted_slots: AtomicUsize::new(0),
             parking: Mutex::default(),
@@ -228,6 +234,18 @@ impl Mailbox {
         // will see the caller's earlier stores.
         fence(Ordering::SeqCst);
         self.wake_adopter();
+    }
+
+    /// Queues a warning for the application.
+    pub(crate) fn add_warning(&self, message: String) {
+        let mut warnings = self.warnings.lock();
+        if warnings.len() < WARNINGS_MAX {
+            warnings.push(message);
+        }
+    }
+
+    pub(crate) fn take_warnings(&self) -> Vec<String> {
+        std::mem::take(&mut self.warnings.lock())
     }
 
     /// Notes whether the spool is so full that only delivery can make room in it.

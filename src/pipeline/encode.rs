@@ -426,7 +426,8 @@ impl Encoder {
         }
         let mut reader = self.reader.take().unwrap_or_else(|| {
             let reader = Reader::new(self.settings.batch.redact.as_deref());
-            Box::new(reader.with_sites(self.stored_sites.clone(), self.settings.sends_types()))
+            let reader = reader.with_sites(self.stored_sites.clone(), self.settings.sends_types());
+            Box::new(reader.with_locations(self.settings.sends_location()))
         });
         // Keyed records are sorted by partition, so that the sender copies them in runs.
         let counts =

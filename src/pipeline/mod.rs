@@ -93,6 +93,9 @@ pub enum StartError {
     /// The configured compression level is out of range for the codec.
     #[error(transparent)]
     Level(#[from] LevelError),
+    /// The log file can never be written.
+    #[error(transparent)]
+    Output(io::Error),
     /// A thread, file descriptor or mapping could not be created.
     #[error("cannot {action}: {source}")]
     Io {
@@ -117,11 +120,15 @@ pub(crate) struct Pipeline {
     branches: Vec<Branch>,
 }
 
-/// Rejects configured directories that can never be used.
+/// Rejects configured directories and log files that can never be used.
 pub(crate) fn check_dirs(settings: &Settings) -> Result<(), StartError> {
     let chosen = [("ring.dir", &settings.ring.dir), ("spool.dir", &settings.spool.dir)];
     let chosen = chosen.map(|(option, dir)| (option, dir.as_deref()));
     slots::check_chosen(chosen, &settings.client.name)?;
+    // Commands check their output themselves.
+    if let Some(place) = settings.local.place.as_ref().filter(|_| !settings.client.is_command) {
+        place.check().map_err(StartError::Output)?;
+    }
     settings.destinations.iter().try_for_each(|destination| check_dirs(destination))
 }
 

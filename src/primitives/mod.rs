@@ -23,3 +23,4 @@ pub(crate) mod sort;
 pub(crate) mod stdio;
 pub(crate) mod sync;
 pub(crate) mod warning;
+pub(crate) mod zone;

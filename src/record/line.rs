@@ -1,7 +1,7 @@
 //! A record as a readable line: `2026-12-18T15:54:15.373Z WARN slow request path=/cart ms=731`.
 //!
-//! The local outputs, `console` and `logdrive cat` share this format. A record is always one line,
-//! and nothing in it can control a terminal.
+//! The local outputs, `console` and `logdrive cat` share this format. In it, a record is one line.
+//! Nothing that is written here can control a terminal.
 
 use std::fmt::Write as _;
 
@@ -29,10 +29,30 @@ pub(crate) fn append<'a>(
 pub(crate) fn append_part(out: &mut String, part: &[u8]) {
     if !part.is_empty() {
         out.push(' ');
-        match str::from_utf8(part) {
-            Ok(text) if is_printable_ascii(part) => out.push_str(text),
-            Ok(_) | Err(_) => escape(out, part, controls_terminal),
+        append_plain(out, part);
+    }
+}
+
+/// Appends `text`, escaped so that it can neither start a line nor control a terminal.
+pub(crate) fn append_plain(out: &mut String, text: &[u8]) {
+    match str::from_utf8(text) {
+        Ok(plain) if is_printable_ascii(text) => out.push_str(plain),
+        Ok(_) | Err(_) => escape(out, text, controls_terminal),
+    }
+}
+
+/// Like [`append_plain`], but keeps tabs and line breaks. Each further line begins with a tab.
+pub(crate) fn append_indented(out: &mut String, text: &[u8]) {
+    let text = without_line_ending(text);
+    if is_printable_ascii(text) {
+        return append_plain(out, text);
+    }
+    for (index, line) in text.split(|byte| *byte == b'\n').enumerate() {
+        if index > 0 {
+            out.push_str("\n\t");
         }
+        let line = line.strip_suffix(b"\r").unwrap_or(line);
+        escape(out, line, |character| character != '\t' && controls_terminal(character));
     }
 }
 

@@ -515,6 +515,13 @@ impl Reader {
         Self { sites: site::Table::new(stored, sends_types), ..self }
     }
 
+    /// Sets whether every statement gets its source location. By default, some get it only for an
+    /// output with typed attributes.
+    pub(crate) fn with_locations(mut self, sends_location: bool) -> Self {
+        self.sites.sends_location = sends_location;
+        self
+    }
+
     /// Returns the table that decodes and caches the call-site descriptors of this reader's
     /// statements.
     pub(crate) fn sites(&mut self) -> &mut site::Table {

@@ -444,6 +444,10 @@ impl Backlog {
         open.map(|(id, _)| *id).collect()
     }
 
+    pub(super) fn mailbox(&self) -> &Mailbox {
+        &self.mailbox
+    }
+
     pub(super) fn source(&mut self, spool: SpoolId) -> Option<&mut SpoolHandle> {
         self.spools.get_mut(&spool)?.source()
     }

@@ -54,6 +54,10 @@ impl Slot {
         self.instance
     }
 
+    pub(crate) fn destination(&self) -> Option<&Destination> {
+        self.destination.as_ref()
+    }
+
     /// Returns whether the spools of this slot and `other` are under the same `<spool root>/<name>`
     /// directory.
     pub(crate) fn lies_beside(&self, other: &Slot) -> bool {

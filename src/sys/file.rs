@@ -87,14 +87,37 @@ pub(crate) fn check_creatable(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
+/// Checks that the file `path` can be appended to, or else created with its directories. It creates
+/// and opens nothing.
+///
+/// # Errors
+///
+/// Only permanent obstacles, as for [`check_creatable`].
+pub(crate) fn check_appendable(path: &Path) -> io::Result<()> {
+    for existing in path.ancestors() {
+        match std::fs::metadata(existing) {
+            Ok(_) if existing == path => return check_access(path, libc::R_OK | libc::W_OK),
+            Ok(there) if !there.is_dir() => return Err(io::ErrorKind::NotADirectory.into()),
+            Ok(_) => return check_writable(existing),
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => return Err(error),
+            Err(error) if error.kind() == io::ErrorKind::InvalidFilename => return Err(error),
+            Err(_not_there) => {}
+        }
+    }
+    Ok(())
+}
+
 /// Fails if we lack permission to create files in `dir`. A read-only file system may become
 /// writable, so it passes.
 fn check_writable(dir: &Path) -> io::Result<()> {
-    let name = CString::new(dir.as_os_str().as_bytes())?;
+    check_access(dir, libc::W_OK | libc::X_OK)
+}
+
+fn check_access(path: &Path, access: libc::c_int) -> io::Result<()> {
+    let name = CString::new(path.as_os_str().as_bytes())?;
     // SAFETY: the name is NUL-terminated and outlives the call.
-    let result = unsafe {
-        libc::faccessat(libc::AT_FDCWD, name.as_ptr(), libc::W_OK | libc::X_OK, libc::AT_EACCESS)
-    };
+    let result =
+        unsafe { libc::faccessat(libc::AT_FDCWD, name.as_ptr(), access, libc::AT_EACCESS) };
     let error = io::Error::last_os_error();
     let is_denied = result != 0 && error.kind() == io::ErrorKind::PermissionDenied;
     if is_denied { Err(error) } else { Ok(()) }

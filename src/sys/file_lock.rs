@@ -2,14 +2,14 @@
 //!
 //! It is a POSIX record lock, because a forked child would keep an `flock` alive after its parent
 //! has died. Record locks do not exclude threads, and closing any descriptor of the file releases
-//! them, so a process-wide list admits one thread at a time to each file.
+//! them, so a process-wide list admits one thread at a time to open, lock or close each file.
 
 use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::sys::descriptor::Descriptor;
@@ -27,35 +27,83 @@ type Key = (FileId, OsString);
 
 static ADMITTED: PerProcess<(Mutex<Vec<Key>>, Condvar)> = PerProcess::new();
 
-/// An exclusive lock on a file, which excludes other threads as well as other processes. Dropping
-/// it releases the lock.
-pub(crate) struct FileLock {
-    /// The locked file. Fields are dropped in order, so it is closed before `_admission` lets the
-    /// next thread open it. Closing it later would release that thread's lock.
+/// An open file whose lock excludes other threads as well as other processes.
+///
+/// It stays open between uses, so that it still works after the process has lost the permission or
+/// the descriptors to open it.
+pub(crate) struct LockFile {
+    path: PathBuf,
+    key: Key,
+    /// The file. Fields are dropped in order, so it is closed before `admission` lets the next
+    /// thread lock it. Closing it later would release that thread's lock.
     file: Descriptor<File>,
-    _admission: Admission,
+    /// Set while this thread holds the lock.
+    admission: Option<Admission>,
 }
 
-impl FileLock {
-    /// Opens or creates the file at the absolute `path`, and waits for its lock.
-    pub(crate) fn acquire(path: &Path) -> io::Result<Self> {
+impl LockFile {
+    /// Opens or creates the file at the absolute `path`.
+    pub(crate) fn open(path: &Path) -> io::Result<Self> {
         let dir = FileId::of(&fs::metadata(path.parent().unwrap_or(path))?);
-        let admission = Admission::wait((dir, path.file_name().unwrap_or_default().to_owned()));
+        let key = (dir, path.file_name().unwrap_or_default().to_owned());
+        let _admission = Admission::wait(&key);
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).mode(0o660).custom_flags(libc::O_NOFOLLOW);
+        let file = Descriptor::new(options.open(path)?);
+        Ok(Self { path: path.to_owned(), key, file, admission: None })
+    }
+
+    /// Waits for the lock. If the path leads to another file by now, this locks that one instead,
+    /// provided that it can be opened.
+    pub(crate) fn lock(&mut self) -> io::Result<()> {
         loop {
-            let file = Descriptor::new(options.open(path)?);
-            wait_for_lock(file.get()?)?;
-            // If the file was deleted meanwhile, its lock excludes no other process.
-            if FileId::at(path) == file.id() {
-                return Ok(Self { file, _admission: admission });
+            let locked = self.lock_open_file();
+            // The lock of a deleted file excludes no process that has opened the path since.
+            if locked.is_ok() && FileId::at(&self.path) == self.file.id() {
+                return Ok(());
+            }
+            self.unlock();
+            match Self::open(&self.path) {
+                Ok(reopened) if locked.is_ok() || self.file.is_lost() => *self = reopened,
+                Ok(_same_failure) => return locked,
+                Err(_cannot_reopen) => return self.lock_open_file(),
             }
         }
     }
 
-    /// Returns the locked file for immediate use.
+    /// Releases the lock, if it is held.
+    pub(crate) fn unlock(&mut self) {
+        let Some(_admission) = self.admission.take() else { return };
+        if let Ok(file) = self.file.get() {
+            let request = libc::flock { l_type: libc::F_UNLCK as libc::c_short, ..whole_file() };
+            // SAFETY: the descriptor is open, and `request` is a valid structure that is only read.
+            unsafe { libc::fcntl(file.as_raw_fd(), libc::F_SETLK, &raw const request) };
+        }
+    }
+
+    /// Returns the file for immediate use.
     pub(crate) fn file(&self) -> io::Result<&File> {
         self.file.get()
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    fn lock_open_file(&mut self) -> io::Result<()> {
+        self.unlock();
+        let admission = Admission::wait(&self.key);
+        wait_for_lock(self.file.get()?)?;
+        self.admission = Some(admission);
+        Ok(())
+    }
+}
+
+impl Drop for LockFile {
+    fn drop(&mut self) {
+        if self.admission.is_none() {
+            self.admission = Some(Admission::wait(&self.key));
+        }
     }
 }
 
@@ -75,10 +123,10 @@ fn wait_for_lock(file: &File) -> io::Result<()> {
 struct Admission(Key);
 
 impl Admission {
-    fn wait(key: Key) -> Self {
+    fn wait(key: &Key) -> Self {
         let (keys, released) = ADMITTED.get_or_init(Default::default);
-        released.wait_while(keys.lock(), |keys| keys.contains(&key)).push(key.clone());
-        Self(key)
+        released.wait_while(keys.lock(), |keys| keys.contains(key)).push(key.clone());
+        Self(key.clone())
     }
 }
 

@@ -57,6 +57,68 @@ fn a_file_gets_one_line_per_record_in_each_format() {
 }
 
 #[test]
+fn a_layout_gets_the_location_thread_and_precision_that_it_shows() {
+    let env = TestEnv::new();
+    let path = env.file("app.log");
+    let layout =
+        "{time:%Y %9f} {level:<5} {pid} [{thread}] {file}:{line} {logger}: {message} {fields}";
+    let log = Client::open(&file_url(&env, &path, &format!("layout={layout}"))).unwrap();
+    let write = || {
+        for _ in 0..20 {
+            logdrive::warn!(log.named("db"), ms = 731, "slow\nrequest {}", 7);
+        }
+        line!() - 2
+    };
+    let line = std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().name("worker".to_owned());
+        thread.spawn_scoped(scope, write).unwrap().join().unwrap()
+    });
+    assert_eq!(log.close(TIMEOUT).unwrap().sender.delivered, 20);
+    let text = read(&path);
+    let pid = std::process::id();
+    let expected =
+        format!(" WARN  {pid} [worker] local_outputs.rs:{line} db: slow\n\trequest 7 ms=731\n");
+    let times = Vec::from_iter(text.split_terminator(&expected));
+    assert!(times.len() == 20 && times.iter().all(|time| time.len() == 14), "{text}");
+    assert!(times.iter().any(|time| !time.ends_with("000000")), "{text}");
+}
+
+#[test]
+fn the_lines_of_an_earlier_run_reach_the_file_with_its_own_date() {
+    let env = TestEnv::new();
+    let options = "name=job&warnings=false";
+    let (first, second) = (env.file("2026-12-09/job-99.log"), env.file("2026-12-10/job-100.log"));
+    let log = Client::open(&file_url(&env, &first, options)).unwrap();
+    fs::write(first.parent().unwrap(), "in the way").unwrap();
+    log.info("run one");
+    log.close(Duration::ZERO).unwrap_err();
+    fs::remove_file(first.parent().unwrap()).unwrap();
+    let other = Client::open(&file_url(&env, &env.file("2026-12-09/audit-99.log"), options));
+    assert_eq!(other.unwrap().close(TIMEOUT).unwrap().sender.adopted_delivered, 0);
+    let log = Client::open(&file_url(&env, &second, options)).unwrap();
+    log.info("run two");
+    log.close(TIMEOUT).unwrap();
+    assert_eq!(untimed(&read(&first)), ["INFO run one"]);
+    assert_eq!(untimed(&read(&second)), ["INFO run two"]);
+}
+
+#[test]
+fn a_failed_rotation_is_a_warning() {
+    let env = TestEnv::new();
+    // The name leaves no room for a time.
+    let path = env.file(&"x".repeat(240));
+    let (warnings, received) = std::sync::mpsc::channel();
+    let mut config =
+        logdrive::Config::from_url(&file_url(&env, &path, "rotate.bytes=1KiB")).unwrap();
+    config.on_warning(move |warning| warnings.send(warning.message.clone()).unwrap());
+    let log = Client::start(&config).unwrap();
+    (0..100).for_each(|number| log.info(format!("order {number} is paid")));
+    log.close(TIMEOUT).unwrap();
+    assert_eq!(read(&path).lines().count(), 100);
+    assert!(received.recv_timeout(TIMEOUT).unwrap().starts_with("cannot rotate "));
+}
+
+#[test]
 fn clients_of_one_process_share_a_rotating_file() {
     let env = TestEnv::new();
     let url = file_url(&env, &env.file("logs/app.log"), "rotate.bytes=1KiB&batch.records_max=7");
@@ -65,7 +127,7 @@ fn clients_of_one_process_share_a_rotating_file() {
     clients.into_iter().for_each(|client| drop(client.close(TIMEOUT).unwrap()));
     let mut text = String::new();
     for entry in fs::read_dir(env.file("logs")).unwrap().map(Result::unwrap) {
-        if entry.file_name() != ".app.log.logdrive" {
+        if entry.file_name() != ".redo-app%2Elog" {
             assert!(entry.metadata().unwrap().len() <= 1024);
             text += &read(&entry.path());
         }
@@ -78,10 +140,12 @@ fn clients_of_one_process_share_a_rotating_file() {
 #[test]
 fn an_unwritable_file_keeps_records_in_the_spool_until_drain_can_write_them() {
     let env = TestEnv::new();
-    fs::write(env.file("logs"), "in the way").unwrap();
     let path = env.file("logs/app.log");
     let url = file_url(&env, &path, "name=shop&warnings=false");
     let log = Client::open(&url).unwrap();
+    fs::write(env.file("logs"), "in the way").unwrap();
+    let error = Client::open(&url).unwrap_err().to_string();
+    assert!(error.ends_with("logs/app.log: not a directory"), "{error}");
     log.info("kept");
     wait::until("the failure is reported", || {
         log.stats().sender.obstacles().contains("cannot create the directory")

@@ -36,7 +36,7 @@ pub fn check(dir: &Path, accepted: &[Accepted]) -> OutcomeCounts {
         let mut bytes = fs::read(&path).unwrap();
         if path.extension().unwrap() == "gz" {
             let compressed = std::mem::take(&mut bytes);
-            flate2::read::GzDecoder::new(&compressed[..]).read_to_end(&mut bytes).unwrap();
+            flate2::read::MultiGzDecoder::new(&compressed[..]).read_to_end(&mut bytes).unwrap();
         }
         let text = String::from_utf8(bytes).unwrap();
         assert!(text.is_empty() || text.ends_with('\n'), "{path:?} ends within a line");

@@ -555,6 +555,16 @@ impl Logger {
     }
 
     #[getter]
+    fn _shows_location(&self) -> bool {
+        self.native.shows_location()
+    }
+
+    #[getter]
+    fn _shows_thread(&self) -> bool {
+        self.native.shows_thread()
+    }
+
+    #[getter]
     fn _redacts(&self) -> bool {
         self.native.redacted_names().is_some()
     }

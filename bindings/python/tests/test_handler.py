@@ -174,6 +174,14 @@ def test_only_a_member_of_the_document_replaces_an_attribute(tmp_path, log, pass
     assert [value for name, value in members if name.startswith("request_id")] == [expected]
 
 
+def test_a_layout_gets_the_thread_and_location_that_it_shows(tmp_path, log):
+    handler = logdrive.Handler(f"file://{tmp_path}/app.log", layout="{level} {thread} {logger} {file}: {message}")
+    log.addHandler(handler)
+    log.warning("slow")
+    handler.close()
+    assert (tmp_path / "app.log").read_text() == "WARN MainThread app.module test_handler.py: slow\n"
+
+
 def test_levels_and_filters_of_the_handler(client, receiver, log, handler):
     handler.setLevel(logging.WARNING)
     log.info("below")

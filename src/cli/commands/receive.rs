@@ -20,7 +20,7 @@ use signal_hook::consts::{SIGHUP, SIGINT, SIGTERM};
 use signal_hook::iterator::Signals;
 
 use crate::cli::retention::{self, RetentionLog};
-use crate::cli::{Outcome, metrics, prometheus, units};
+use crate::cli::{Outcome, metrics, prometheus};
 use crate::primitives::{service, stdio};
 
 /// How long shutdown may take to answer pending requests.
@@ -331,7 +331,7 @@ fn parse_keep(text: &str) -> Result<Duration, String> {
 }
 
 fn parse_age(text: &str) -> Result<Duration, String> {
-    let age = units::parse_days(text).or_else(|| parse_time(text, Duration::from_secs));
+    let age = parse_time(text, Duration::from_secs);
     age.ok_or_else(|| "expected a duration such as 90m, 24h or 30d".to_owned())
 }
 

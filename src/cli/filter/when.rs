@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use chrono::{DateTime, Days, NaiveDate, NaiveDateTime, NaiveTime, TimeZone};
 
-use crate::cli::units;
 use crate::config;
 
 /// The accepted formats of a date with a time.
@@ -42,7 +41,7 @@ impl When {
         if let Ok(at) = DateTime::parse_from_rfc3339(text) {
             return Ok(Self::At(at.timestamp_millis()));
         }
-        let found = config::parse_duration(text).or_else(|| units::parse_days(text)).map(Self::Ago);
+        let found = config::parse_duration(text).map(Self::Ago);
         let found = found.or_else(|| day_time().map(Self::Day)).or_else(|| time().map(Self::Clock));
         found.ok_or_else(|| {
             format!(

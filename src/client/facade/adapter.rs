@@ -96,7 +96,7 @@ impl Adapter {
         Self {
             client: client.clone(),
             logger: Logger::clone(client),
-            sends_location: false,
+            sends_location: client.shows_location(),
             sends_thread: false,
             has_warned_of_close: Arc::default(),
         }

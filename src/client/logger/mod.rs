@@ -35,6 +35,7 @@ use crate::client::logger::values::typed;
 use crate::client::logger::writer::RecordWriter;
 use crate::client::site::Site;
 use crate::config::Config;
+use crate::outputs::local::Layout;
 use crate::pipeline::control::Overrides;
 use crate::primitives::error::Code;
 use crate::primitives::ids::StreamId;
@@ -777,6 +778,16 @@ impl Logger {
     /// For bindings: whether the output keeps the types of attributes.
     pub fn sends_types(&self) -> bool {
         self.writer.core.sends_types
+    }
+
+    /// For adapters: whether a `layout` shows the source location, so that records need it.
+    pub fn shows_location(&self) -> bool {
+        self.writer.core.fork_chain().settings().has_layout(Layout::shows_location)
+    }
+
+    /// For adapters: whether a `layout` shows the thread, so that records need its name.
+    pub fn shows_thread(&self) -> bool {
+        self.writer.core.fork_chain().settings().has_layout(Layout::shows_thread)
     }
 
     /// For bindings: the names in the `redact` option.

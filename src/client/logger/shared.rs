@@ -68,6 +68,8 @@ pub(crate) struct LoggerCore {
     pub(super) sends_templates: bool,
     /// Whether the output keeps the types of attributes.
     pub(super) sends_types: bool,
+    /// Whether an output wants the source location of every statement.
+    pub(super) sends_location: bool,
     fork_chain: ForkChain,
     application_when_full: WhenFull,
     adapter_when_full: WhenFull,
@@ -110,6 +112,7 @@ impl LoggerCore {
             sends_thread,
             sends_templates,
             sends_types,
+            sends_location: fork_chain.settings().sends_location(),
             fork_chain,
             application_when_full,
             adapter_when_full,

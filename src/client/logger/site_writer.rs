@@ -189,7 +189,7 @@ impl SiteWriter<'_> {
         let Ok(message) = descriptor.write_message(values, decimal_point, &mut text) else {
             return self.writer.refuse(Refusal::Invalid);
         };
-        descriptor.write_location(self.writer.core.sends_types, &mut fields);
+        descriptor.write_location(self.writer.core.sends_location, &mut fields);
         for (at, name) in descriptor.attributes(self.writer.core.sends_types) {
             values[at].write_field(
                 name,

@@ -7,7 +7,7 @@ use crate::primitives::own_thread;
 use crate::sys::set_once::SetOnce;
 
 /// A function that calls its argument once. The calling thread holds none of logdrive's locks.
-pub type WaitHook = fn(wait: &mut (dyn FnMut() + Send));
+type WaitHook = fn(wait: &mut (dyn FnMut() + Send));
 
 static HOOK: SetOnce<WaitHook> = SetOnce::new();
 

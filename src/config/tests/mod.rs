@@ -167,7 +167,7 @@ fn a_refused_value_names_option_value_and_range_and_changes_nothing() {
     assert_eq!(
         error.to_string(),
         "linger: `11s` is invalid; expected \
-         a duration with a unit (us, ms, s, m, h) from 0 to 10s"
+         a duration with a unit (us, ms, s, m, h, d, w) from 0 to 10s"
     );
     config.set(URL, "receivers://other/t?codec=zstd&linger=soon").unwrap_err();
     config.load_file(file("codec = 'zstd'\nlinger = 5").path()).unwrap_err();

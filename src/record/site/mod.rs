@@ -263,10 +263,10 @@ impl<'a> Descriptor<'a> {
     }
 
     /// Appends the source location to `out` as attributes. A descriptor can restrict its location
-    /// to outputs with typed attributes, by its `TYPED_LOCATION` flag. `sends_types` says whether
-    /// the output is one of those.
-    pub(crate) fn write_location(&self, sends_types: bool, out: &mut FieldsBuf) {
-        if sends_types || self.flags & TYPED_LOCATION == 0 {
+    /// to outputs with typed attributes or a layout that shows it, by its `TYPED_LOCATION` flag.
+    /// `is_wanted` says whether the output is one of those.
+    pub(crate) fn write_location(&self, is_wanted: bool, out: &mut FieldsBuf) {
+        if is_wanted || self.flags & TYPED_LOCATION == 0 {
             for (name, value) in self.location.pairs(&mut itoa::Buffer::new()) {
                 out.push(name, Value::String(value));
             }

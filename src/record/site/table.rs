@@ -20,6 +20,7 @@ pub(crate) struct Table {
     /// it is `None`, descriptors are looked up in this process's own table.
     stored: Option<Arc<[u8]>>,
     sends_types: bool,
+    pub(crate) sends_location: bool,
     /// The descriptors that were decoded so far, by their 16-bit index.
     decoded: Vec<Option<Box<Decoded>>>,
     fields: FieldsBuf,
@@ -40,7 +41,7 @@ struct Decoded {
 
 impl Table {
     pub(crate) fn new(stored: Option<Arc<[u8]>>, sends_types: bool) -> Self {
-        Self { stored, sends_types, ..Self::default() }
+        Self { stored, sends_types, sends_location: sends_types, ..Self::default() }
     }
 
     /// Returns whether the encoded `statement` refers to a registered call-site descriptor.
@@ -136,7 +137,7 @@ impl Table {
             let samples = kinds[..descriptor.arguments].iter().map(|kind| sample(*kind));
             let samples = samples.collect::<Option<Vec<_>>>()?;
             self.fields.clear();
-            descriptor.write_location(self.sends_types, &mut self.fields);
+            descriptor.write_location(self.sends_location, &mut self.fields);
             let attributes = descriptor.attributes(self.sends_types);
             Some(Decoded {
                 message: Message::parse(&samples, |out| descriptor.parse_format(out))?,

@@ -10,6 +10,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::config::Adopter;
 use crate::coordination::flush_tracker::OutputState;
 use crate::primitives::ids::Moment;
 use crate::primitives::warning::CLOSED_PIPE;
@@ -74,6 +75,7 @@ impl LocalRouter {
     /// therefore be stored in the spool before the next write starts.
     pub(super) fn dispatch(&mut self, cx: &mut Context) {
         self.collect(cx);
+        self.report_warnings(cx);
         if self.is_pipe_closed {
             return discard_all(cx);
         }
@@ -99,6 +101,7 @@ impl LocalRouter {
     pub(super) fn shut(&mut self, cx: &mut Context) {
         self.writer.iter_mut().for_each(Writer::stop);
         self.collect(cx);
+        self.report_warnings(cx);
     }
 
     fn submit(&mut self, cx: &mut Context) {
@@ -121,6 +124,9 @@ impl LocalRouter {
             }
         }
         let Some(writer) = &self.writer else { return };
+        let source = cx.backlog.source(selection.spool).filter(|_| selection.spool != OWN);
+        let left = source.and_then(|source| source.slot.destination());
+        let former_file = left.and_then(|left| Adopter::new(&cx.settings).former_file(left));
         writer.submit(Job {
             instance,
             skipped: (records.start - frame.first_record()) as usize,
@@ -128,10 +134,21 @@ impl LocalRouter {
             header: frame.header(),
             body: frame.body().to_vec(),
             is_own: selection.spool == OWN && !self.is_relay,
+            former_file,
         });
         cx.retries += u64::from(self.backoff.has_failed());
         cx.backlog.claim(&selection);
         self.in_flight = Some(InFlight { selection, progressed_at: cx.now });
+    }
+
+    /// Passes on the faults that do not stop the output, such as a failed rotation.
+    fn report_warnings(&mut self, cx: &mut Context) {
+        for reason in self.writer.iter().flat_map(Writer::take_warnings) {
+            self.stats.last_failure.clone_from(&reason);
+            cx.backlog.mailbox().add_warning(reason.clone());
+            let error = ServerError { address: self.stats.address.clone(), reason };
+            cx.errors.insert(cx.settings.topic.clone(), error);
+        }
     }
 
     fn collect(&mut self, cx: &mut Context) {
@@ -153,11 +170,6 @@ impl LocalRouter {
         }
         if self.stats.is_connected && cx.now.since(flight.progressed_at) >= STALLED_AFTER {
             self.record_outage("a write is blocked by a slow reader, disk or other writer".into());
-        }
-        if let Some(reason) = progress.archive_error {
-            self.stats.last_failure.clone_from(&reason);
-            let error = ServerError { address: self.stats.address.clone(), reason };
-            cx.errors.insert(cx.settings.topic.clone(), error);
         }
         let Some(outcome) = progress.outcome else { return };
         let Some(InFlight { selection, .. }) = self.in_flight.take() else { return };

@@ -3,13 +3,14 @@
 use std::io::{self, IsTerminal};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use crate::batch::{self, HEADER_BYTES, Header, RECORDS_BYTES_MAX_HARD, RecordIter};
 use crate::config::Settings;
-use crate::outputs::local::Renderer;
+use crate::outputs::local::{Renderer, TextStyle};
 use crate::primitives::ids::InstanceId;
 use crate::primitives::own_thread;
 use crate::spool::Sync;
@@ -18,7 +19,7 @@ use crate::sys::signals;
 use crate::sys::standard_stream::PinnedStream;
 use crate::sys::thread::Thread;
 use crate::transport::Waker;
-use crate::transport::local::{LocalTarget, Sink, count_lines};
+use crate::transport::local::{FileOptions, LocalTarget, Sink, count_records};
 
 /// The number of bytes of rendered lines that are collected for one write.
 const CHUNK_BYTES: usize = 512 << 10;
@@ -39,6 +40,8 @@ pub(super) struct Job {
     /// Whether this client encoded the records, so that they are in the currently configured
     /// format. False for records from an adopted spool, or those that a relay has received.
     pub(super) is_own: bool,
+    /// The file that an earlier run has logged the records for, if its name differs from ours.
+    pub(super) former_file: Option<PathBuf>,
 }
 
 /// How the writer thread's attempt to write one spool frame has ended. After a failure, the records
@@ -56,7 +59,6 @@ pub(super) struct Progress {
     pub(super) records: u64,
     pub(super) bytes: u64,
     pub(super) outcome: Option<Outcome>,
-    pub(super) archive_error: Option<String>,
 }
 
 #[derive(Default)]
@@ -67,9 +69,17 @@ struct WriterState {
     is_cancelled: AtomicBool,
 }
 
+impl WriterState {
+    fn is_cancelled(&self) -> bool {
+        // Relaxed: the flag guards no data.
+        self.is_cancelled.load(Ordering::Relaxed)
+    }
+}
+
 pub(super) struct Writer {
     shared: Arc<WriterState>,
     thread: Option<Thread<()>>,
+    take_warnings: Box<dyn Fn() -> Vec<String> + Send>,
 }
 
 impl Writer {
@@ -88,24 +98,43 @@ impl Writer {
         let has_colour =
             is_terminal && variable("NO_COLOR").is_empty() && variable("TERM") != "dumb";
         let shared = Arc::<WriterState>::default();
+        let local = &settings.local;
+        let options = FileOptions {
+            rotation: local.rotation(),
+            mode: local.mode(),
+            syncs: settings.spool.sync != Sync::None,
+        };
+        let sink = Sink::new(place, options.clone()).through(pinned);
+        let take_warnings = Box::new(sink.warnings());
+        let style = TextStyle {
+            layout: local.compiled_layout.clone(),
+            zone: local.zone.clone(),
+            is_terminal,
+            has_colour,
+        };
         let worker = Worker {
             shared: Arc::clone(&shared),
             raw: Vec::new(),
             lines: Vec::new(),
-            renderer: Renderer::new(settings.batch.json_style(), has_colour),
-            sink: Sink::new(place, settings.local.rotation(), settings.spool.sync != Sync::None)
-                .through(pinned),
+            renderer: Renderer::new(settings.batch.json_style(), style),
+            sink,
+            former_options: FileOptions { rotation: Default::default(), ..options },
         };
         // The thread inherits the mask, so SIGPIPE and SIGXFSZ become errors.
         let _blocked = signals::block_all();
         let thread = own_thread::start("logdrive-write", move || worker.run(&sender))?;
-        Ok(Self { shared, thread: Some(thread) })
+        Ok(Self { shared, thread: Some(thread), take_warnings })
     }
 
     /// Passes a job to the writer thread. The previous job must have finished.
     pub(super) fn submit(&self, job: Job) {
         *self.shared.job.lock() = Some(job);
         self.shared.changed.notify_all();
+    }
+
+    /// Takes the warnings of faults that do not stop the output.
+    pub(super) fn take_warnings(&self) -> Vec<String> {
+        (self.take_warnings)()
     }
 
     pub(super) fn take_progress(&self) -> Progress {
@@ -137,6 +166,8 @@ struct Worker {
     lines: Vec<u8>,
     renderer: Renderer,
     sink: Sink,
+    /// The options for the file of an earlier run, which this one does not rotate.
+    former_options: FileOptions,
 }
 
 impl Worker {
@@ -146,7 +177,7 @@ impl Worker {
             let outcome = catch_unwind(AssertUnwindSafe(|| self.write(&job)))
                 .unwrap_or_else(|_| Err(io::Error::other("the writer has panicked")))
                 .unwrap_or_else(Outcome::Failed);
-            if self.is_cancelled() {
+            if self.shared.is_cancelled() {
                 return;
             }
             for buffer in [&mut self.raw, &mut self.lines] {
@@ -155,23 +186,21 @@ impl Worker {
             }
             let mut progress = self.shared.progress.lock();
             progress.outcome = Some(outcome);
-            progress.archive_error = self.sink.take_archive_error();
             drop(progress);
             sender.wake();
         }
     }
 
     fn next_job(&self) -> Option<Job> {
-        let is_idle = |job: &mut Option<Job>| job.is_none() && !self.is_cancelled();
+        let is_idle = |job: &mut Option<Job>| job.is_none() && !self.shared.is_cancelled();
         self.shared.changed.wait_while(self.shared.job.lock(), is_idle).take()
     }
 
-    fn is_cancelled(&self) -> bool {
-        // Relaxed: the flag guards no data.
-        self.shared.is_cancelled.load(Ordering::Relaxed)
-    }
-
     fn write(&mut self, job: &Job) -> io::Result<Outcome> {
+        // If the earlier run's file cannot be written, ours is better than none.
+        let former = job.former_file.clone().map(LocalTarget::File).filter(|it| it.check().is_ok());
+        let mut former = former.map(|place| Sink::new(place, self.former_options.clone()));
+        let sink = former.as_mut().unwrap_or(&mut self.sink);
         let Ok(header) = Header::decode(&job.header) else { return Ok(Outcome::Unreadable) };
         if batch::decompress(header.codec, &job.body, RECORDS_BYTES_MAX_HARD, &mut self.raw)
             .is_err()
@@ -194,19 +223,18 @@ impl Worker {
             }
             let mut rest = &self.lines[..];
             while !rest.is_empty() {
-                if self.is_cancelled() {
+                if self.shared.is_cancelled() {
                     return Err(io::ErrorKind::Interrupted.into());
                 }
-                let bytes =
-                    self.sink.write((job.instance, next), rest, &self.shared.is_cancelled)?;
-                let written = count_lines(&rest[..bytes]);
+                let bytes = sink.write((job.instance, next), rest, &self.shared.is_cancelled)?;
+                let written = count_records(&rest[..bytes]);
                 (next, rest) = (next + written, &rest[bytes..]);
                 let mut progress = self.shared.progress.lock();
                 progress.records += written;
                 progress.bytes += bytes as u64;
             }
         }
-        self.sink.finish_batch((job.instance, next));
+        sink.finish_batch((job.instance, next));
         Ok(Outcome::Written)
     }
 }

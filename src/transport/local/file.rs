@@ -1,35 +1,39 @@
 //! Appends lines to a log file exactly once. A lock serializes the writes of all processes.
 //!
-//! The file is opened by name for each write, so a rotation by any program takes effect at once. It
-//! is never truncated, which would make programs that tail it start over. A partly written line is
-//! completed instead.
+//! Each write checks that the name still leads to the open file, so a rotation by any program takes
+//! effect at once. The file is never truncated, which would make programs that tail it start over.
+//! A partly written line is completed instead.
+//!
+//! Invariant: a file that can be appended to gets its lines. If rotation, reopening or the redo log
+//! is not possible, the write goes ahead without it, and a warning says so.
 
-use std::fs::{self, File, OpenOptions};
-use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{FileExt, MetadataExt};
+use std::fs;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::primitives::clock::Clock;
-use crate::sys::descriptor::Descriptor;
-use crate::sys::file::{FileSystem, sync_parents};
+use crate::sys::file::{check_appendable, sync_parents};
 use crate::sys::file_id::FileId;
-use crate::sys::os;
-use crate::transport::local::archive::{Archive, Rotation};
-use crate::transport::local::redo_log::{self, Intent, RedoLog};
+use crate::transport::local::archive::Archive;
+use crate::transport::local::open_log::OpenLog;
+use crate::transport::local::redo_log::{Intent, RedoLog};
+use crate::transport::local::warnings::{Fault, FileWarnings};
 use crate::transport::local::{
-    RecordId, companion, copy_access, count_lines, failed, first_lines, lines_within, links,
+    Companion, FileOptions, RecordId, count_records, create_directory_of, failed, first_records,
+    links, records_within,
 };
 
-/// If the file system has less free space than this, blocks are reserved before each write, so that
-/// a full disk does not leave a partial line.
-const SCARCE_BYTES: u64 = 64 << 20;
-
 pub(super) struct LogFile {
-    rotation: Rotation,
-    syncs: bool,
+    options: FileOptions,
     archive: Archive,
+    warnings: FileWarnings,
     clock: Clock,
+    /// The path with its symbolic links resolved, as of the latest write.
+    path: PathBuf,
+    /// The log file and the redo log between writes.
+    log: Option<OpenLog>,
+    redo_log: Option<RedoLog>,
     /// Identifies the last completely written batch by the ID that follows its last record. The
     /// redo log no longer needs that batch's entry to prevent duplicates, so the next write may
     /// reuse the entry.
@@ -37,25 +41,29 @@ pub(super) struct LogFile {
 }
 
 impl LogFile {
-    pub(super) fn new(rotation: Rotation, syncs: bool) -> Self {
-        let (archive, clock) = (Archive::new(rotation), Clock::start());
-        Self { rotation, syncs, archive, clock, obsolete: None }
+    pub(super) fn new(options: FileOptions, warnings: FileWarnings) -> Self {
+        Self {
+            archive: Archive::new(options.rotation.clone(), warnings.clone()),
+            options,
+            warnings,
+            clock: Clock::start(),
+            path: PathBuf::new(),
+            log: None,
+            redo_log: None,
+            obsolete: None,
+        }
     }
 
     pub(super) fn finish_batch(&mut self, end: RecordId) {
         self.obsolete = Some(end);
     }
 
-    pub(super) fn take_archive_error(&mut self) -> Option<String> {
-        self.archive.take_error()
-    }
-
-    /// Appends as many of `lines` to the log file as fit before the next rotation, but at least
-    /// one. The lines are consecutive records, and `first` is the ID of the first one. Returns the
-    /// number of bytes consumed from `lines`, or 0 if the call is cancelled.
+    /// Appends as many of the records in `lines` to the log file as fit before the next rotation,
+    /// but at least one. The records are consecutive, and `first` is the ID of the first one.
+    /// Returns the number of bytes consumed from `lines`, or 0 if the call is cancelled.
     ///
-    /// If the redo log shows that an earlier attempt already wrote the first lines, this writes
-    /// nothing new and returns the length of those lines.
+    /// If the redo log shows that an earlier attempt already wrote the first records, this writes
+    /// nothing new and returns their length.
     pub(super) fn write(
         &mut self,
         path: &Path,
@@ -63,177 +71,210 @@ impl LogFile {
         lines: &[u8],
         is_cancelled: &AtomicBool,
     ) -> io::Result<usize> {
-        let (path, obsolete) = (&follow_links(path), self.obsolete.take());
-        let mut redo_log = lock(path)?;
+        let path = follow_links(path);
+        if path != self.path {
+            self.path = path;
+            self.redo_log = None;
+        }
+        let mut redo_log = self.lock_redo_log()?;
         // Another process may own the spool by now. Relaxed: the flag guards no data.
-        if is_cancelled.load(Ordering::Relaxed) {
-            return Ok(0);
+        let written = match &mut redo_log {
+            _ if is_cancelled.load(Ordering::Relaxed) => Ok(0),
+            Some(redo_log) => self.write_exactly_once(redo_log, first, lines),
+            None => self.write_at_least_once(lines),
+        };
+        if let Some(redo_log) = &mut redo_log {
+            redo_log.unlock();
         }
-        self.archive.start(path);
-        self.recover(path, &mut redo_log)?;
-        let (index, mut receipt) = redo_log.receipt(first, obsolete);
-        if receipt.records.end > first.1 {
-            return Ok(first_lines(lines, (receipt.records.end - first.1) as usize));
+        self.redo_log = redo_log;
+        written
+    }
+
+    /// Returns the locked redo log, or `None` if this process cannot have one.
+    fn lock_redo_log(&mut self) -> io::Result<Option<RedoLog>> {
+        if let Some(mut redo_log) = self.redo_log.take()
+            && redo_log.lock().is_ok()
+        {
+            return Ok(Some(redo_log));
         }
-        receipt.time_ms = self.clock.wall_nanos() / 1_000_000;
-        let mut log = Opened::create(path)?;
-        let model = log.file.get()?.metadata()?;
-        redo_log.copy_access(&companion(path, redo_log::SUFFIX), &model)?;
-        if self.is_due(&log, &redo_log, first_lines(lines, 1), receipt.time_ms) {
-            self.archive.rotate(path, receipt.time_ms)?;
-            log = Opened::create(path)?;
-            copy_access(log.file.get()?, path, &model, 0o777);
+        create_directory_of(&self.path)?;
+        let path = Companion::RedoLog.path(&self.path);
+        let opened = RedoLog::open(&path).and_then(|mut it| it.lock().map(|()| it));
+        opened.map(Some).or_else(|error| {
+            let error = failed("open the redo log", &path, &error);
+            let lasting = [
+                ErrorKind::PermissionDenied,
+                ErrorKind::ReadOnlyFilesystem,
+                ErrorKind::InvalidFilename,
+            ];
+            if !lasting.contains(&error.kind()) {
+                return Err(error);
+            }
+            self.current_log()?;
+            self.warnings.add(Fault::NoRedoLog, &error);
+            Ok(None)
+        })
+    }
+
+    /// Without the lock, another writer could rotate at the same time, so this does not.
+    fn write_at_least_once(&mut self, lines: &[u8]) -> io::Result<usize> {
+        let path = self.path.clone();
+        let syncs = self.options.syncs;
+        let log = self.current_log()?;
+        log.reserve(&path, lines.len())?;
+        log.end_line()?;
+        log.append(lines)?;
+        if syncs {
+            log.file()?.sync_data().map_err(|error| failed("sync", &path, &error))?;
         }
-        let room = self.rotation.bytes.map_or(u64::MAX, |bytes| bytes.saturating_sub(log.size));
-        let room = usize::try_from(room).unwrap_or(usize::MAX);
-        let lines = &lines[..lines_within(lines, room).max(first_lines(lines, 1))];
-        receipt.records.end += count_lines(lines);
-        log.reserve(path, lines.len())?;
-        let intent = redo_log.stage(lines, index, receipt)?;
-        self.begin(path, &mut redo_log, intent, log, lines)?;
         Ok(lines.len())
     }
 
-    fn is_due(&self, log: &Opened, redo_log: &RedoLog, line_bytes: usize, now_ms: u64) -> bool {
+    fn write_exactly_once(
+        &mut self,
+        redo_log: &mut RedoLog,
+        first: RecordId,
+        lines: &[u8],
+    ) -> io::Result<usize> {
+        let path = self.path.clone();
+        let now_ms = self.clock.wall_nanos() / 1_000_000;
+        self.archive.maintain_if_due(&path, now_ms);
+        self.recover(redo_log)?;
+        let (index, mut receipt) = redo_log.receipt(first, self.obsolete.take());
+        if receipt.records.end > first.1 {
+            return Ok(first_records(lines, (receipt.records.end - first.1) as usize));
+        }
+        receipt.time_ms = now_ms;
+        let first_bytes = first_records(lines, 1);
+        let room = self.rotate_if_due(redo_log, first_bytes as u64, now_ms)?;
+        let lines = &lines[..records_within(lines, room).max(first_bytes)];
+        receipt.records.end += count_records(lines);
+        let writer = self.writer();
+        let log = self.log.as_mut().expect("the log was opened for the rotation");
+        log.reserve(&path, lines.len())?;
+        let intent = redo_log.stage(lines, index, receipt)?;
+        writer.begin(redo_log, intent, log, lines)?;
+        Ok(lines.len())
+    }
+
+    /// Opens the log file, and rotates it if it is old or has no room for `bytes` more. Returns the
+    /// number of bytes that may be written before the next rotation.
+    fn rotate_if_due(&mut self, redo_log: &RedoLog, bytes: u64, now_ms: u64) -> io::Result<usize> {
+        let rotation = self.options.rotation.clone();
+        let log = self.current_log()?;
+        redo_log.copy_access(&log.metadata)?;
         // The redo log has the time that decided the last write's interval. The modification time
         // may already lie in the next one.
         let last = redo_log.intent().filter(|intent| intent.file == log.id);
-        let written_ms = last.map_or(log.modified_ms, |intent| intent.receipt.time_ms);
-        let interval_ms = self.rotation.interval.map(|interval| interval.as_millis() as u64);
-        let is_old = interval_ms.is_some_and(|ms| written_ms / ms < now_ms / ms);
-        let is_full = self.rotation.bytes.is_some_and(|max| log.size + line_bytes as u64 > max);
-        log.size > 0 && (is_old || is_full)
+        let written_ms = last.map_or(log.modified_ms(), |intent| intent.receipt.time_ms);
+        let is_old = rotation.period_of(written_ms) < rotation.period_of(now_ms);
+        let is_full = rotation.bytes.is_some_and(|max| log.size + bytes > max);
+        let (mut size, id) = (log.size, log.id);
+        if size > 0 && (is_old || is_full) {
+            if !self.archive.rotate(&self.path, id, written_ms, now_ms) {
+                return Ok(usize::MAX);
+            }
+            size = self.current_log()?.size;
+        }
+        let room = rotation.bytes.map_or(u64::MAX, |max| max.saturating_sub(size));
+        Ok(usize::try_from(room).unwrap_or(usize::MAX))
+    }
+
+    /// Returns the file that the path leads to now, or else the one that it led to before.
+    fn current_log(&mut self) -> io::Result<&mut OpenLog> {
+        let mut kept = self.log.take();
+        kept.take_if(|log| log.refresh().is_err());
+        if let Some(log) = kept.take_if(|log| FileId::at(&self.path) == Some(log.id)) {
+            return Ok(self.log.insert(log));
+        }
+        let predecessor = kept.as_ref().map(|log| &log.metadata);
+        let log = match (OpenLog::create(&self.path, self.options.mode, predecessor), kept) {
+            (Ok(log), _) => log,
+            (Err(error), Some(log)) if !log.is_deleted() => {
+                self.warnings.add(Fault::NotReopened, &error);
+                log
+            }
+            // Nobody could read a deleted file, so its records must stay in the spool.
+            (Err(error), _) => return Err(error),
+        };
+        Ok(self.log.insert(log))
     }
 
     /// Completes the write that a crash or an error has interrupted, if there is one.
-    fn recover(&self, path: &Path, redo_log: &mut RedoLog) -> io::Result<()> {
+    fn recover(&mut self, redo_log: &mut RedoLog) -> io::Result<()> {
         let Some(mut intent) = redo_log.intent().filter(|it| it.is_pending) else { return Ok(()) };
         let Some(lines) = redo_log.lines(&intent)? else {
             return redo_log.save(&Intent { is_pending: false, ..intent });
         };
-        let (log, rest) = (Opened::find(path, intent.file)?, &lines[intent.skipped as usize..]);
+        let writer = self.writer();
+        let rest = &lines[intent.skipped as usize..];
+        let mut renamed = None;
+        if self.current_log()?.id != intent.file {
+            renamed = OpenLog::find(&writer.path, intent.file).transpose()?;
+        }
+        // Without the original, the current file is used, since it may be a copy of that.
+        let log = match &mut renamed {
+            Some(log) => log,
+            None => self.current_log()?,
+        };
         let present = log.common_prefix(intent.offset, rest)?;
         if present == rest.len() || log.size.checked_sub(intent.offset) == Some(present as u64) {
-            return self.finish(path, redo_log, intent, log, &rest[present..]);
+            return writer.finish(redo_log, intent, log, &rest[present..]);
         }
         // Another program has appended to the file, truncated it or removed it.
-        intent.skipped += lines_within(rest, present) as u64;
+        intent.skipped += records_within(rest, present) as u64;
         let rest = &lines[intent.skipped as usize..];
-        self.begin(path, redo_log, intent, Opened::create(path)?, rest)
+        writer.begin(redo_log, intent, self.current_log()?, rest)
     }
 
+    fn writer(&self) -> Appender {
+        Appender { path: self.path.clone(), syncs: self.options.syncs }
+    }
+}
+
+/// The steps of one write, in the order that lets the next writer complete it.
+struct Appender {
+    path: PathBuf,
+    syncs: bool,
+}
+
+impl Appender {
     /// Appends `lines` to `log`, after adding a newline if the file ends in a partial line.
     /// `intent` describes this write. It is first saved in the redo log with the file's ID and the
     /// write offset, so that the write can be completed after a crash.
     fn begin(
         &self,
-        path: &Path,
         redo_log: &mut RedoLog,
         intent: Intent,
-        mut log: Opened,
+        log: &mut OpenLog,
         lines: &[u8],
     ) -> io::Result<()> {
-        if log.size > 0 && log.common_prefix(log.size - 1, b"\n")? == 0 {
-            log.append(b"\n")?;
-        }
+        log.end_line()?;
         let intent = Intent { file: log.id, offset: log.size, ..intent };
         redo_log.save(&intent)?;
-        self.finish(path, redo_log, intent, log, lines)
+        self.finish(redo_log, intent, log, lines)
     }
 
     fn finish(
         &self,
-        path: &Path,
         redo_log: &mut RedoLog,
         intent: Intent,
-        mut log: Opened,
+        log: &mut OpenLog,
         rest: &[u8],
     ) -> io::Result<()> {
         log.append(rest)?;
         if self.syncs {
-            if let Err(error) = log.file.get()?.sync_data() {
+            if let Err(error) = log.file()?.sync_data() {
                 // The kernel may have marked the pages clean, so they must be written again.
                 redo_log.save(&Intent { offset: u64::MAX, ..intent })?;
-                return Err(failed("sync", path, &error));
+                return Err(failed("sync", &self.path, &error));
             }
             if intent.offset == 0 {
-                sync_parents(path)?;
+                sync_parents(&self.path)?;
             }
         }
         redo_log.commit(intent)
     }
-}
-
-/// The open log file and its metadata, for the duration of one write.
-struct Opened {
-    file: Descriptor<File>,
-    id: FileId,
-    size: u64,
-    modified_ms: u64,
-}
-
-impl Opened {
-    fn open(path: &Path, creates: bool) -> io::Result<Self> {
-        let file = OpenOptions::new().read(true).append(true).create(creates).open(path);
-        let file = Descriptor::new(file.map_err(|error| failed("open", path, &error))?);
-        let metadata = file.get()?.metadata()?;
-        let modified_ms = u64::try_from(metadata.mtime()).unwrap_or(0).saturating_mul(1000);
-        Ok(Self { file, id: FileId::of(&metadata), size: metadata.len(), modified_ms })
-    }
-
-    fn create(path: &Path) -> io::Result<Self> {
-        Self::open(path, true)
-    }
-
-    /// Searches the directory of `path` for the file with the identity `id`, which may have been
-    /// renamed, and opens it. If there is no such file, opens or creates `path` instead, since the
-    /// original may have been replaced by a copy.
-    fn find(path: &Path, id: FileId) -> io::Result<Self> {
-        let siblings = fs::read_dir(directory(path)).into_iter().flatten().flatten();
-        let found = siblings.map(|it| it.path()).find(|path| FileId::at(path) == Some(id));
-        found.map_or_else(|| Self::create(path), |found| Self::open(&found, false))
-    }
-
-    /// Returns the length of the common prefix of `expected` and the file's contents at `offset`.
-    fn common_prefix(&self, offset: u64, expected: &[u8]) -> io::Result<usize> {
-        let length = self.size.saturating_sub(offset).min(expected.len() as u64);
-        let mut found = vec![0; length as usize];
-        self.file.get()?.read_exact_at(&mut found, offset)?;
-        Ok(found.iter().zip(expected).take_while(|(found, expected)| found == expected).count())
-    }
-
-    /// Reserves disk space for `bytes` more bytes if free space is scarce. Fails only if the disk
-    /// is known to have no room for them.
-    fn reserve(&self, path: &Path, bytes: usize) -> io::Result<()> {
-        if FileSystem::of(directory(path)).is_ok_and(|it| it.free_bytes >= SCARCE_BYTES) {
-            return Ok(());
-        }
-        let reserved =
-            os::reserve(self.file.get()?, self.size as libc::off_t, bytes as libc::off_t);
-        reserved.or_else(|error| match error.kind() {
-            ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Err(error),
-            _ => Ok(()),
-        })
-    }
-
-    fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
-        self.size += bytes.len() as u64;
-        self.file.get()?.write_all(bytes)
-    }
-}
-
-/// Opens and locks the redo log that belongs to the log file at `path`. Creates the log file's
-/// directory if it is missing.
-fn lock(path: &Path) -> io::Result<RedoLog> {
-    let (dir, redo_log) = (directory(path), companion(path, redo_log::SUFFIX));
-    if !dir.is_dir() {
-        fs::create_dir_all(dir).map_err(|error| failed("create the directory", dir, &error))?;
-    }
-    RedoLog::lock(&redo_log).map_err(|error| failed("open the redo log", &redo_log, &error))
-}
-
-fn directory(path: &Path) -> &Path {
-    path.parent().unwrap_or(path)
 }
 
 /// Returns the path that `path` leads to through symbolic links, which need not exist. Resolving
@@ -242,18 +283,28 @@ fn follow_links(path: &Path) -> PathBuf {
     links(path).last().unwrap_or_else(|| path.to_owned())
 }
 
-/// Checks that the log file at `path` can be written. Opens that file and its redo log if they
-/// exist, and tries to create a temporary file in the nearest existing ancestor directory.
+/// Fails if the log file at `path` can never be written. It creates and opens nothing.
+pub(super) fn check(path: &Path) -> io::Result<()> {
+    let path = follow_links(path);
+    if fs::metadata(&path).is_ok_and(|metadata| metadata.is_dir()) {
+        return Err(failed("write to", &path, &ErrorKind::IsADirectory.into()));
+    }
+    check_appendable(&path).map_err(|error| failed("write to", &path, &error))
+}
+
+/// Checks that the log file at `path` can be written now. If it does not exist, this tries to
+/// create a temporary file in the nearest existing ancestor directory.
 #[cfg(feature = "cli")]
 pub(super) fn probe(path: &Path) -> io::Result<()> {
+    use std::io::Write;
+
     let path = follow_links(path);
-    let files = [companion(&path, redo_log::SUFFIX), path.clone()];
-    for file in files.iter().filter(|file| file.exists()) {
-        Opened::open(file, false)?;
+    if path.exists() {
+        return OpenLog::open(&path).map(drop);
     }
-    let dir = directory(&path).ancestors().find(|dir| dir.exists()).unwrap_or(&path);
+    let dir = path.ancestors().find(|dir| dir.exists()).unwrap_or(&path);
     let trial = dir.join(format!(".logdrive-doctor-{}", std::process::id()));
-    let written = File::create_new(&trial).and_then(|mut file| {
+    let written = fs::File::create_new(&trial).and_then(|mut file| {
         fs::remove_file(&trial)?;
         file.write_all(b"\n")
     });

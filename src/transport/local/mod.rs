@@ -1,13 +1,19 @@
 //! Destinations on this host, which take newline-terminated lines: files and standard streams.
 //!
+//! A record is one line, and any lines after it that begin with a tab.
+//!
 //! These calls block, so they belong on a thread of their own that has all signals blocked.
 
 mod archive;
 mod file;
+mod gzip;
+mod open_log;
 mod redo_log;
+mod rotation;
 mod stream;
 #[cfg(test)]
 mod tests;
+mod warnings;
 
 use std::os::fd::RawFd;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
@@ -16,9 +22,10 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::{fmt, fs, io};
 
-pub(crate) use archive::Rotation;
 use file::LogFile;
+pub(crate) use rotation::Rotation;
 use stream::Stream;
+use warnings::FileWarnings;
 
 use crate::primitives::ids::InstanceId;
 use crate::sys::file_id::FileId;
@@ -53,19 +60,60 @@ impl fmt::Display for LocalTarget {
 /// A record's instance and number.
 pub(crate) type RecordId = (InstanceId, u64);
 
+/// The options of a log file.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct FileOptions {
+    pub(crate) rotation: Rotation,
+    /// The permissions of a new file.
+    pub(crate) mode: Option<u32>,
+    /// Whether lines count as written only once they are synced to disk.
+    pub(crate) syncs: bool,
+}
+
+/// A hidden file beside a log file.
+#[derive(Clone, Copy)]
+enum Companion {
+    RedoLog,
+    GzipLock,
+    /// The compressed file while it is being written.
+    Partial,
+}
+
+impl Companion {
+    /// Returns the path of this companion of the log at `log`. The name has no dot but the first,
+    /// so that a collector's pattern such as `*.log*` does not match it.
+    ///
+    /// A log that has a redo log of release 0.1 keeps that release's names. Its writers may still
+    /// be running, or have left a write to complete.
+    fn path(self, log: &Path) -> PathBuf {
+        let name = log.file_name().unwrap_or_default().to_string_lossy();
+        let (prefix, former_suffix) = match self {
+            Self::RedoLog => ("redo", ""),
+            Self::GzipLock => ("gzip", "-gzip"),
+            Self::Partial => ("partial", "-partial"),
+        };
+        if log.with_file_name(format!(".{name}.logdrive")).exists() {
+            return log.with_file_name(format!(".{name}.logdrive{former_suffix}"));
+        }
+        log.with_file_name(format!(".{prefix}-{}", name.replace('%', "%25").replace('.', "%2E")))
+    }
+}
+
 /// Writes lines to a [`LocalTarget`].
 pub(crate) struct Sink {
     place: LocalTarget,
     pinned: Option<Arc<PinnedStream>>,
     file: LogFile,
     stream: Stream,
+    warnings: FileWarnings,
 }
 
 impl Sink {
-    /// Creates a sink without opening anything. If `syncs` is set, lines in a file count as written
-    /// only once they are synced to disk.
-    pub(crate) fn new(place: LocalTarget, rotation: Rotation, syncs: bool) -> Self {
-        Self { place, pinned: None, file: LogFile::new(rotation, syncs), stream: Stream::default() }
+    /// Creates a sink without opening anything.
+    pub(crate) fn new(place: LocalTarget, options: FileOptions) -> Self {
+        let warnings = FileWarnings::default();
+        let file = LogFile::new(options, warnings.clone());
+        Self { place, pinned: None, file, stream: Stream::default(), warnings }
     }
 
     /// Sets the handle through which the sink writes to standard output or standard error.
@@ -73,8 +121,8 @@ impl Sink {
         Self { pinned, ..self }
     }
 
-    /// Writes one or more whole lines from the start of `lines`. Each line is a record. The records
-    /// are numbered consecutively, and `first` is the ID of the first one.
+    /// Writes one or more whole records from the start of `lines`. The records are numbered
+    /// consecutively, and `first` is the ID of the first one.
     ///
     /// Returns the number of bytes of `lines` that are now written, or 0 if the call is cancelled.
     pub(crate) fn write(
@@ -103,9 +151,11 @@ impl Sink {
         self.file.finish_batch(end);
     }
 
-    /// Takes the latest failure to delete or compress a rotated file.
-    pub(crate) fn take_archive_error(&mut self) -> Option<String> {
-        self.file.take_archive_error()
+    /// Returns a function that takes the pending warnings of faults that do not stop the output.
+    /// Any thread may call it.
+    pub(crate) fn warnings(&self) -> impl Fn() -> Vec<String> + Send + use<> {
+        let warnings = self.warnings.clone();
+        move || warnings.take()
     }
 }
 
@@ -143,7 +193,15 @@ impl LocalTarget {
         stream.unwrap_or(self)
     }
 
-    /// Checks that the target can be written, without leaving any file behind.
+    /// Fails if the target can never be written.
+    pub(crate) fn check(&self) -> io::Result<()> {
+        match self {
+            Self::File(path) if !is_special(path) => file::check(path),
+            Self::File(_) | Self::Stdout | Self::Stderr => Ok(()),
+        }
+    }
+
+    /// Checks that the target can be written now, without leaving any file behind.
     #[cfg(feature = "cli")]
     pub(crate) fn probe(&self) -> io::Result<()> {
         match self {
@@ -190,30 +248,44 @@ fn is_special(path: &Path) -> bool {
     fs::metadata(path).is_ok_and(|it| !it.is_file() && !it.is_dir())
 }
 
-/// Returns the length in bytes of the leading whole lines that fit into `bytes_max`.
-fn lines_within(lines: &[u8], bytes_max: usize) -> usize {
-    lines[..lines.len().min(bytes_max)].iter().rposition(is_newline).map_or(0, |at| at + 1)
+/// Returns whether a record ends at the byte `at` of `lines`.
+fn ends_record(lines: &[u8], at: usize) -> bool {
+    lines[at] == b'\n' && lines.get(at + 1) != Some(&b'\t')
 }
 
-/// Returns the length in bytes of the first `count` lines, or of all lines if there are fewer.
-fn first_lines(lines: &[u8], count: usize) -> usize {
-    lines.split_inclusive(is_newline).take(count).map(<[u8]>::len).sum()
+/// Returns the length in bytes of the leading whole records that fit into `bytes_max`.
+fn records_within(lines: &[u8], bytes_max: usize) -> usize {
+    (0..lines.len().min(bytes_max)).rfind(|at| ends_record(lines, *at)).map_or(0, |at| at + 1)
 }
 
-pub(crate) fn count_lines(lines: &[u8]) -> u64 {
+/// Returns the length in bytes of the first `count` records, or of all if there are fewer.
+fn first_records(lines: &[u8], count: usize) -> usize {
+    let Some(last) = count.checked_sub(1) else { return 0 };
+    let mut ends = (0..lines.len()).filter(|at| ends_record(lines, *at));
+    ends.nth(last).map_or(lines.len(), |at| at + 1)
+}
+
+/// Returns the number of records in `lines`, which must end with a whole one.
+pub(crate) fn count_records(lines: &[u8]) -> u64 {
+    let Some(following) = lines.get(1..) else { return 0 };
     // Sums of bytes vectorize well.
-    let count = |part: &[u8]| part.iter().map(|byte| u8::from(is_newline(byte))).sum::<u8>();
-    lines.chunks(128).map(|part| u64::from(count(part))).sum()
+    let count = |(bytes, next): (&[u8], &[u8])| {
+        let ends = bytes.iter().zip(next).map(|(byte, next)| (*byte == b'\n') & (*next != b'\t'));
+        u64::from(ends.map(u8::from).sum::<u8>())
+    };
+    1 + lines.chunks(128).zip(following.chunks(128)).map(count).sum::<u64>()
 }
 
-fn is_newline(byte: &u8) -> bool {
-    *byte == b'\n'
+fn directory(path: &Path) -> &Path {
+    path.parent().unwrap_or(path)
 }
 
-/// Returns the path of the hidden file `.NAME.SUFFIX` next to `path`. Glob patterns for log files
-/// do not match it.
-fn companion(path: &Path, suffix: &str) -> PathBuf {
-    path.with_file_name(format!(".{}.{suffix}", path.file_name().unwrap_or_default().display()))
+fn create_directory_of(path: &Path) -> io::Result<()> {
+    let dir = directory(path);
+    if dir.is_dir() {
+        return Ok(());
+    }
+    fs::create_dir_all(dir).map_err(|error| failed("create the directory", dir, &error))
 }
 
 /// Returns `error` with the failed `operation` and its `path` added to the message.

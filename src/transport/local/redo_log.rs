@@ -14,10 +14,9 @@ use std::path::Path;
 use crate::primitives::checksum::crc32c;
 use crate::primitives::ids::InstanceId;
 use crate::sys::file_id::FileId;
-use crate::sys::file_lock::FileLock;
+use crate::sys::file_lock::LockFile;
 use crate::transport::local::{LOCK_MODE_MAX, RecordId, copy_access};
 
-pub(super) const SUFFIX: &str = "logdrive";
 /// The magic bytes at the start of a redo log file. The last byte is the format version.
 const MAGIC: [u8; 4] = *b"LDJ1";
 const HEADER_BYTES: usize = 128;
@@ -99,32 +98,50 @@ impl Intent {
     }
 }
 
-/// The locked redo log of a log file. This hidden file holds a copy of the latest write and the
+/// The redo log of a log file. This hidden file holds a copy of the latest write and the
 /// ranges of records already written, so that a crash neither loses nor duplicates lines.
 pub(super) struct RedoLog {
-    lock: FileLock,
+    lock: LockFile,
     /// An in-memory copy of the start of the redo log file: the latest `Intent`, followed by the
     /// table of `Receipt` entries (ranges of written records).
     head: Vec<u8>,
 }
 
 impl RedoLog {
-    /// Waits for the lock, and creates the redo log if it is missing.
-    pub(super) fn lock(path: &Path) -> io::Result<Self> {
-        let lock = FileLock::acquire(path)?;
-        let (file, mut head) = (lock.file()?, vec![0; LINES_OFFSET]);
-        let length = file.metadata()?.len().min(LINES_OFFSET as u64) as usize;
-        file.read_exact_at(&mut head[..length], 0)?;
-        if head[..3] == MAGIC[..3] && head[3] != MAGIC[3] {
-            return Err(io::Error::other("a newer version of logdrive has written it"));
-        }
-        Ok(Self { lock, head })
+    /// Opens the redo log, and creates it if it is missing. All other methods need its lock.
+    pub(super) fn open(path: &Path) -> io::Result<Self> {
+        Ok(Self { lock: LockFile::open(path)?, head: vec![0; LINES_OFFSET] })
     }
 
-    /// Gives this redo log, which is at `path`, the owner and permissions of the output file,
-    /// because it holds a copy of that file's lines. `log` is the output file's metadata.
-    pub(super) fn copy_access(&self, path: &Path, log: &Metadata) -> io::Result<()> {
-        copy_access(self.lock.file()?, path, log, LOCK_MODE_MAX);
+    /// Waits for the lock, and reads what other writers have changed.
+    pub(super) fn lock(&mut self) -> io::Result<()> {
+        self.lock.lock()?;
+        let file = self.lock.file()?;
+        // Every write changes the header before it changes a receipt.
+        let mut header = [0; HEADER_BYTES];
+        let is_unchanged = file.read_exact_at(&mut header, 0).is_ok()
+            && header == self.head[..HEADER_BYTES]
+            && self.intent().is_some_and(|intent| !intent.is_pending);
+        if is_unchanged {
+            return Ok(());
+        }
+        self.head.fill(0);
+        let length = file.metadata()?.len().min(LINES_OFFSET as u64) as usize;
+        file.read_exact_at(&mut self.head[..length], 0)?;
+        if self.head[..3] == MAGIC[..3] && self.head[3] != MAGIC[3] {
+            return Err(io::Error::other("a newer version of logdrive has written it"));
+        }
+        Ok(())
+    }
+
+    pub(super) fn unlock(&mut self) {
+        self.lock.unlock();
+    }
+
+    /// Gives this redo log the owner and permissions of the output file, because it holds a copy of
+    /// that file's lines. `log` is the output file's metadata.
+    pub(super) fn copy_access(&self, log: &Metadata) -> io::Result<()> {
+        copy_access(self.lock.file()?, self.lock.path(), log, LOCK_MODE_MAX);
         Ok(())
     }
 

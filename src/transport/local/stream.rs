@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use crate::sys::descriptor::Descriptor;
 use crate::sys::standard_stream::PinnedStream;
 use crate::sys::stream;
-use crate::transport::local::{first_lines, lines_within};
+use crate::transport::local::{first_records, records_within};
 
 /// How often to check for cancellation while waiting for a stream to become writable, in
 /// milliseconds.
@@ -65,7 +65,7 @@ impl Stream {
         lines: &[u8],
         is_cancelled: &AtomicBool,
     ) -> io::Result<usize> {
-        let length = lines_within(lines, libc::PIPE_BUF).max(first_lines(lines, 1));
+        let length = records_within(lines, libc::PIPE_BUF).max(first_records(lines, 1));
         let is_written = (!self.is_torn || self.write_all(stream, b"\n", is_cancelled)?)
             && self.write_all(stream, &lines[..length], is_cancelled)?;
         Ok(if is_written { length } else { 0 })

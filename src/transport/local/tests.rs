@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use tempfile::TempDir;
 
+use super::gzip::Compressor;
 use super::redo_log::{Intent, RedoLog};
 use super::*;
 use crate::sys::file_id::FileId;
@@ -25,15 +26,45 @@ impl Site {
         Self { path: dir.path().join("app.log"), dir }
     }
 
+    fn sink(&self, options: FileOptions) -> Sink {
+        Sink::new(LocalTarget::File(self.path.clone()), options)
+    }
+
+    /// Creates the rotated file `app.log.STAMP`, last written `days` ago.
+    fn add_rotated(&self, stamp: &str, text: &str, days: u64) {
+        let path = self.dir.path().join(format!("app.log.{stamp}"));
+        fs::write(&path, text).unwrap();
+        let modified = self.dir.path().metadata().unwrap().modified().unwrap();
+        let file = fs::File::options().append(true).open(path).unwrap();
+        file.set_modified(modified - Duration::from_hours(24 * days)).unwrap();
+    }
+
+    /// Writes `text` to the log, as if at `seconds` since 1970.
+    fn write_at(&self, text: &str, seconds: u64) {
+        self.append(text);
+        let file = fs::File::options().append(true).open(&self.path).unwrap();
+        file.set_modified(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds)).unwrap();
+    }
+
+    fn names(&self) -> Vec<String> {
+        let entries = self.dir.path().read_dir().unwrap();
+        let mut names =
+            Vec::from_iter(entries.map(|it| it.unwrap().file_name().display().to_string()));
+        names.sort();
+        names
+    }
+
     /// Simulates a process that writes `lines` and exits.
     fn write(&self, rotation: Rotation, (instance, mut number): RecordId, mut lines: &str) {
-        let mut sink = Sink::new(LocalTarget::File(self.path.clone()), rotation, false);
+        let mut sink = self.sink(FileOptions { rotation, ..FileOptions::default() });
         while !lines.is_empty() {
             let done = sink.write((instance, number), lines.as_bytes(), &false.into()).unwrap();
-            number += count_lines(&lines.as_bytes()[..done]);
+            number += count_records(&lines.as_bytes()[..done]);
             lines = &lines[done..];
         }
-        assert_eq!(sink.take_archive_error(), None);
+        let take_warnings = sink.warnings();
+        drop(sink);
+        assert_eq!(take_warnings(), [""; 0]);
     }
 
     fn append(&self, text: &str) {
@@ -44,7 +75,8 @@ impl Site {
     /// Leaves the files as if a process was killed after writing `bytes` of [`LINES`].
     fn kill_after(&self, bytes: usize) {
         self.append("old\n");
-        let mut redo_log = RedoLog::lock(&companion(&self.path, redo_log::SUFFIX)).unwrap();
+        let mut redo_log = RedoLog::open(&Companion::RedoLog.path(&self.path)).unwrap();
+        redo_log.lock().unwrap();
         let (index, mut receipt) = redo_log.receipt((DEAD, 0), None);
         (receipt.records.end, receipt.time_ms) = (3, 1);
         let intent = redo_log.stage(LINES.as_bytes(), index, receipt).unwrap();
@@ -70,7 +102,7 @@ impl Site {
                 return fs::read_to_string(path).unwrap();
             }
             let (file, mut text) = (fs::File::open(path).unwrap(), "gz:".to_owned());
-            flate2::read::GzDecoder::new(file).read_to_string(&mut text).unwrap();
+            flate2::read::MultiGzDecoder::new(file).read_to_string(&mut text).unwrap();
             text
         };
         paths.iter().map(read).collect()
@@ -115,7 +147,7 @@ fn an_interrupted_write_loses_no_line_when_another_program_changes_the_file() {
 fn a_receipt_survives_the_loss_of_its_file_and_many_writes_by_another_process() {
     let site = Site::new();
     site.write(Rotation::default(), (DEAD, 0), LINES);
-    let mut sink = Sink::new(LocalTarget::File(site.path.clone()), Rotation::default(), false);
+    let mut sink = site.sink(FileOptions::default());
     for number in (0..2200).step_by(2) {
         sink.write((OTHER, number), b"other\n", &false.into()).unwrap();
         sink.finish_batch((OTHER, number + 1));
@@ -128,11 +160,11 @@ fn a_receipt_survives_the_loss_of_its_file_and_many_writes_by_another_process() 
 #[test]
 fn a_corrupt_redo_log_is_replaced_and_a_newer_one_is_refused() {
     let site = Site::new();
-    let redo_log = companion(&site.path, redo_log::SUFFIX);
+    let redo_log = Companion::RedoLog.path(&site.path);
     fs::write(&redo_log, [0xff; 70_000]).unwrap();
     site.write(Rotation::default(), (DEAD, 0), LINES);
     fs::write(&redo_log, "LDJ2").unwrap();
-    let mut sink = Sink::new(LocalTarget::File(site.path.clone()), Rotation::default(), false);
+    let mut sink = site.sink(FileOptions::default());
     let error = sink.write((OTHER, 0), b"x\n", &false.into()).unwrap_err();
     assert!(error.to_string().contains("newer version"), "{error}");
     assert_eq!(site.contents(), [LINES]);
@@ -145,11 +177,11 @@ fn files_rotate_between_lines_and_only_ours_are_pruned_and_compressed() {
         fs::write(site.dir.path().join(name), "foreign").unwrap();
     }
     let rotation = Rotation { bytes: Some(8), keep: Some(3), ..Rotation::default() };
-    site.write(rotation, (DEAD, 0), "pruned\none\ntwo\nlonger than a file\nsix\nseven\n");
+    site.write(rotation.clone(), (DEAD, 0), "pruned\none\ntwo\nlonger than a file\nsix\nseven\n");
     let plain = ["seven\n", "foreign", "foreign", "one\ntwo\n", "longer than a file\n", "six\n"];
     assert_eq!(site.contents(), plain);
 
-    fs::write(companion(&site.path, "logdrive-partial"), "left by a crash").unwrap();
+    fs::write(Companion::Partial.path(&site.path), "left by a crash").unwrap();
     site.write(Rotation { compresses: true, ..rotation }, (OTHER, 0), "8\n");
     assert_eq!(site.contents()[3..], ["gz:one\ntwo\n", "gz:longer than a file\n", "six\n"]);
 }
@@ -164,8 +196,137 @@ fn a_file_of_an_earlier_interval_is_rotated_at_the_next_write() {
     // The second interval lasts from 2020 to 2070.
     let interval = Some(Duration::from_secs(50 * 365 * 86_400));
     let rotation = Rotation { interval, ..Rotation::default() };
-    site.write(rotation, (DEAD, 0), "one\n");
+    site.write(rotation.clone(), (DEAD, 0), "one\n");
     site.write(rotation, (OTHER, 0), "two\n");
     assert_eq!(site.contents(), ["one\ntwo\n", "old\n"]);
     assert_eq!(fs::metadata(&site.path).unwrap().permissions().mode() & 0o777, 0o600);
+}
+
+#[test]
+fn a_record_with_further_lines_is_counted_once_and_never_divided() {
+    let site = Site::new();
+    let rotation = Rotation { bytes: Some(12), ..Rotation::default() };
+    site.write(rotation, (DEAD, 0), "one\n\t1\ntwo\n\t2\n\t22\n");
+    // The receipt covers two records, so only the third is new.
+    site.write(Rotation::default(), (DEAD, 1), "two\n\t2\n\t22\nthree\n");
+    assert_eq!(site.contents(), ["two\n\t2\n\t22\nthree\n", "one\n\t1\n"]);
+}
+
+#[test]
+fn hidden_files_match_no_pattern_for_logs_unless_an_earlier_release_has_named_them() {
+    let site = Site::new();
+    site.write(Rotation::default(), (DEAD, 0), LINES);
+    assert_eq!(site.names(), [".redo-app%2Elog", "app.log"]);
+    let former = site.dir.path().join(".app.log.logdrive");
+    fs::rename(Companion::RedoLog.path(&site.path), former).unwrap();
+    site.write(Rotation::default(), (DEAD, 0), LINES);
+    assert_eq!(site.names(), [".app.log.logdrive", "app.log"]);
+    assert_eq!(site.contents(), [LINES]);
+}
+
+#[test]
+fn a_new_file_has_the_configured_mode_or_that_of_its_predecessor() {
+    for (mode, expected) in [(None, 0o600), (Some(0o662), 0o662)] {
+        let site = Site::new();
+        let mut sink = site.sink(FileOptions { mode, ..FileOptions::default() });
+        sink.write((DEAD, 0), b"before\n", &false.into()).unwrap();
+        fs::set_permissions(&site.path, fs::Permissions::from_mode(0o600)).unwrap();
+        fs::rename(&site.path, site.path.with_extension("log.1")).unwrap();
+        sink.write((DEAD, 1), b"after\n", &false.into()).unwrap();
+        assert_eq!(fs::metadata(&site.path).unwrap().permissions().mode() & 0o777, expected);
+    }
+}
+
+#[test]
+fn the_open_file_is_used_if_its_successor_cannot_be_opened_unless_it_is_deleted() {
+    let site = Site::new();
+    let mut sink = site.sink(FileOptions::default());
+    sink.write((DEAD, 0), b"before\n", &false.into()).unwrap();
+    let renamed = site.path.with_extension("log.1");
+    fs::rename(&site.path, &renamed).unwrap();
+    fs::create_dir(&site.path).unwrap();
+    sink.write((DEAD, 1), b"after\n", &false.into()).unwrap();
+    assert_eq!(fs::read_to_string(&renamed).unwrap(), "before\nafter\n");
+    assert!(sink.warnings()()[0].ends_with("writing to the file that had this name before"));
+    fs::remove_file(renamed).unwrap();
+    sink.write((DEAD, 2), b"unread\n", &false.into()).unwrap_err();
+}
+
+/// The longest name leaves no room for the additions of a redo log or a rotation.
+#[test]
+fn a_file_is_written_although_it_can_have_no_redo_log_or_cannot_be_rotated() {
+    for (name_bytes, expected) in [(255, "a crash can repeat"), (240, "trying again later")] {
+        let mut site = Site::new();
+        site.path.set_file_name("x".repeat(name_bytes));
+        let rotation = Rotation { bytes: Some(4), ..Rotation::default() };
+        let mut sink = site.sink(FileOptions { rotation, ..FileOptions::default() });
+        assert_eq!(sink.write((DEAD, 0), b"one\n", &false.into()).unwrap(), 4);
+        assert_eq!(sink.write((DEAD, 1), b"two\nthree\n", &false.into()).unwrap(), 10);
+        assert_eq!(fs::read_to_string(&site.path).unwrap(), LINES);
+        let warnings = sink.warnings()();
+        assert!(warnings.len() == 1 && warnings[0].contains(expected), "{warnings:?}");
+    }
+}
+
+#[test]
+fn a_daily_file_is_named_after_its_own_day_whatever_a_wrong_clock_has_left() {
+    let site = Site::new();
+    site.add_rotated("2099-01-01T00-00-00.000Z", "future", 0);
+    site.write_at("old\n", 3 * 86_400 - 1);
+    let interval = Some(Duration::from_hours(24));
+    site.write(Rotation { interval, keep: Some(1), ..Rotation::default() }, (DEAD, 0), "new\n");
+    assert_eq!(site.names()[1..], ["app.log", "app.log.1970-01-03T23-59-59.000Z"]);
+}
+
+/// Only the command's build is certain to have a time zone database.
+#[cfg(feature = "cli")]
+#[test]
+fn periods_follow_the_time_zone_and_are_numbered_if_they_repeat() {
+    // 2020-03-09T05:00Z is Sunday 22:00 in Los Angeles.
+    const WRITTEN: u64 = 1_583_730_000;
+    let zone = crate::primitives::zone::Zone::load("America/Los_Angeles").unwrap();
+    for (hours, period) in [(1, "2020-03-08T22"), (24, "2020-03-08"), (168, "2020-03-02")] {
+        let site = Site::new();
+        let interval = Some(Duration::from_hours(hours));
+        let rotation =
+            Rotation { interval, names_periods: true, zone: zone.clone(), ..Rotation::default() };
+        for instance in [DEAD, OTHER] {
+            let _first_run = fs::remove_file(Companion::RedoLog.path(&site.path));
+            site.write_at("old\n", WRITTEN);
+            site.write(rotation.clone(), (instance, 0), "new\n");
+        }
+        assert_eq!(site.names()[2..], [format!("app.log.{period}"), format!("app.log.{period}.1")]);
+    }
+}
+
+#[test]
+fn rotated_files_are_deleted_by_age_and_by_total_size() {
+    let by_age = Rotation { age: Some(Duration::from_hours(60)), ..Rotation::default() };
+    let by_size = Rotation { total_bytes: Some(11), ..Rotation::default() };
+    for rotation in [by_age, by_size] {
+        let site = Site::new();
+        for (day, days) in [(1, 3), (2, 2), (3, 1)] {
+            site.add_rotated(&format!("2020-01-0{day}T00-00-00.000Z"), &format!("day {day}"), days);
+        }
+        site.write(rotation, (DEAD, 0), "new\n");
+        assert_eq!(site.contents(), ["new\n", "day 2", "day 3"]);
+    }
+}
+
+#[test]
+fn an_interrupted_compression_is_continued_and_keeps_the_modification_time() {
+    let site = Site::new();
+    let text = String::from_iter((0..50_000).map(|number| format!("line {number}\n")));
+    site.add_rotated("2020-01-01T00-00-00.000Z", &text, 9);
+    let file = Rotation::default().list(&site.path, u64::MAX >> 2).unwrap().remove(0);
+    let modified = file.plain.metadata().unwrap().modified().unwrap();
+    // Each run is cancelled after two reads, so it completes only if it continues the last one.
+    let runs = (0..20).position(|_| {
+        let checks = std::cell::Cell::new(0);
+        let compressor = Compressor::lock(&site.path, None).unwrap();
+        compressor.compress(&file, &|| checks.replace(checks.get() + 1) >= 2).is_ok()
+    });
+    assert!(runs > Some(1), "{runs:?}");
+    assert_eq!(site.contents(), [format!("gz:{text}")]);
+    assert_eq!(file.compressed().metadata().unwrap().modified().unwrap(), modified);
 }

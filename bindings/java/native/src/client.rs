@@ -98,7 +98,10 @@ pub extern "system" fn Java_io_logdrive_Native_flags(
 ) -> jint {
     guard::value(0, || {
         let Ok(OpenClient { client, .. }) = handles::client(client) else { return 0 };
-        jint::from(client.sends_templates()) | jint::from(client.sends_types()) << 1
+        jint::from(client.sends_templates())
+            | jint::from(client.sends_types()) << 1
+            | jint::from(client.shows_location()) << 2
+            | jint::from(client.shows_thread()) << 3
     })
 }
 

@@ -50,7 +50,7 @@ class Logger:
 
     _client: Client
     _topic: str
-    _sends_types = _is_eager = False
+    _sends_types = _shows_location = _shows_thread = _is_eager = False
     _bound: Mapping[str, str] = MappingProxyType({})
 
     def log(self, level: int | str, message: object, /, *arguments: object, **attributes: Any) -> bool:

@@ -58,6 +58,8 @@ class Handler(_native.RecordHandler, logging.Handler):
         logging.Handler.__init__(self, level)
         self.target = target
         self.flush_timeout = flush_timeout
+        location = location or target._shows_location
+        thread_name = thread_name or target._shows_thread
         self._location = location
         self._reports = Reports()
         self._extras = extras

@@ -48,6 +48,8 @@ public final class Client implements AutoCloseable {
   private final AtomicBoolean isClosed = new AtomicBoolean();
   private final List<LoggedRecord> captured = new ArrayList<>();
   private final boolean sendsTemplates;
+  private final boolean showsLocation;
+  private final boolean showsThread;
   private final long handle;
   private final String failure;
   private final Logger logger;
@@ -65,6 +67,8 @@ public final class Client implements AutoCloseable {
     int flags = Native.flags(handle);
     sendsTemplates = (flags & Native.SENDS_TEMPLATES) != 0;
     sendsTypes = (flags & Native.SENDS_TYPES) != 0;
+    showsLocation = (flags & Native.SHOWS_LOCATION) != 0;
+    showsThread = (flags & Native.SHOWS_THREAD) != 0;
     nestedBytesMax = Native.nestedBytesMax(handle);
     logger = new Logger(this, opened(Native.stream(handle, null), ""), null);
     fallback = null;
@@ -78,6 +82,8 @@ public final class Client implements AutoCloseable {
     handle = 0;
     sendsTemplates = false;
     sendsTypes = false;
+    showsLocation = false;
+    showsThread = false;
     nestedBytesMax = 0;
     warnings = null;
     whenDisabled = failure == null ? Code.OK : Code.UNAVAILABLE;
@@ -97,6 +103,16 @@ public final class Client implements AutoCloseable {
   /** Returns whether the output format preserves the types of attribute values. */
   public boolean sendsTypes() {
     return sendsTypes;
+  }
+
+  /** Returns whether a {@code layout} shows the source location, so appenders should add it. */
+  public boolean showsLocation() {
+    return showsLocation;
+  }
+
+  /** Returns whether a {@code layout} shows the thread, so appenders should add its name. */
+  public boolean showsThread() {
+    return showsThread;
   }
 
   /** Returns why the native library failed to load. If present, records go to standard error. */

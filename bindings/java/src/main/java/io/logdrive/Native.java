@@ -11,6 +11,8 @@ import java.nio.charset.StandardCharsets;
 final class Native {
   static final int SENDS_TEMPLATES = 1;
   static final int SENDS_TYPES = 2;
+  static final int SHOWS_LOCATION = 4;
+  static final int SHOWS_THREAD = 8;
 
   /** A bit in the severity of {@link #log}: the record comes from a logging framework. */
   static final int FROM_ADAPTER = 1 << 20;

@@ -268,16 +268,18 @@ public final class LogdriveHandler extends Handler {
       throws ReflectiveOperationException {
     attributes.put("logger", record.getLoggerName());
     attributes.put("thread.id", record.getThreadID());
-    if (threadName && jboss != null) {
+    boolean sendsThread = threadName || outlet.client().showsThread();
+    if (sendsThread && jboss != null) {
       attributes.put("thread", jboss.threadName(record));
-    } else if (threadName && record.getThreadID() == Thread.currentThread().getId()) {
+    } else if (sendsThread && record.getThreadID() == Thread.currentThread().getId()) {
       // The record has only the ID, and a queue may have passed it to another thread.
       attributes.put("thread", Thread.currentThread().getName());
     }
     Outlet.time(attributes, time);
-    if (location && jboss != null) {
+    boolean sendsLocation = location || outlet.client().showsLocation();
+    if (sendsLocation && jboss != null) {
       jboss.putLocation(record, attributes);
-    } else if (location) {
+    } else if (sendsLocation) {
       Outlet.location(attributes, record.getSourceClassName(), record.getSourceMethodName(), null, 0);
     }
     if (record.getLevel().getClass() != Level.class) {

@@ -72,7 +72,7 @@ public final class LogdriveAppender extends AbstractAppender {
 
   @Override
   public boolean requiresLocation() {
-    return location || super.requiresLocation();
+    return location || client().showsLocation() || super.requiresLocation();
   }
 
   @Override
@@ -153,7 +153,7 @@ public final class LogdriveAppender extends AbstractAppender {
     if (!level.name().equals(level.getStandardLevel().name())) {
       outlet.levelName(attributes, level.name());
     }
-    if (location) {
+    if (location || outlet.client().showsLocation()) {
       Outlet.location(attributes, event.getSource());
     }
     // Before the context, which can exceed the attribute limit.

@@ -112,7 +112,8 @@ public class LogdriveAppender extends LogdriveAppenderBase<ILoggingEvent> {
       Outlet.template(attributes, event.getMessage(), event.getArgumentArray().length);
     }
     Outlet.time(attributes, time);
-    StackTraceElement[] callers = location ? event.getCallerData() : null;
+    boolean sendsLocation = location || outlet.client().showsLocation();
+    StackTraceElement[] callers = sendsLocation ? event.getCallerData() : null;
     if (callers != null && callers.length > 0) {
       Outlet.location(attributes, callers[0]);
     }

@@ -196,6 +196,16 @@ class LogdriveHandlerTest {
     handler.close();
   }
 
+  @Test
+  void aLayoutThatShowsTheThreadNameAndLocationGetsThem() {
+    LogdriveHandler handler = new LogdriveHandler("memory://", Map.of("layout", "{thread} {function}"), null);
+    logger.addHandler(handler);
+    logger.info("text");
+    Set<String> names = handler.client().takeRecords().get(0).attributes().keySet();
+    assertTrue(names.containsAll(Set.of("thread", "code.function.name")), names.toString());
+    handler.close();
+  }
+
   /** The JVM's hook closes handlers while others log: whatever arrives, nothing fails. */
   @Test
   void theEndOfTheJvmIsQuiet() throws Exception {

@@ -33,6 +33,7 @@ import java.util.concurrent.atomic.AtomicLong;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 import org.slf4j.MarkerFactory;
 
 class LogdriveAppenderTest {
@@ -68,6 +69,15 @@ class LogdriveAppenderTest {
     return context.getStatusManager().getCopyOfStatusList().stream()
         .filter(status -> status.getLevel() == level)
         .toList();
+  }
+
+  @Test
+  void aLayoutThatShowsTheLocationGetsIt(@TempDir Path directory) throws Exception {
+    Path file = directory.resolve("app.log");
+    configure("file://" + file + "?layout={level} {logger} {file}: {message}", "");
+    logger.warn("slow");
+    context.stop();
+    assertEquals("WARN shop.Cart LogdriveAppenderTest.java: slow\n", Files.readString(file));
   }
 
   @Test

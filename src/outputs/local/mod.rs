@@ -1,16 +1,24 @@
 //! The local outputs (file, stdout and stderr): their schemes, and the formatting of a stored
 //! record as a line of text or JSON.
 //!
-//! Invariant: a record is exactly one line, and nothing in it can control a terminal.
+//! Invariant: only the first line of a record does not begin with a tab, and nothing in it can
+//! control a terminal. Without a layout, a record in a file or pipe is exactly one line.
+
+mod formatter;
+mod layout;
 
 use std::fmt::Write as _;
 use std::io::Write as _;
 use std::time::Duration;
 
+pub(crate) use layout::Layout;
+
 use crate::batch::RecordView;
+use crate::outputs::local::formatter::Formatter;
 use crate::outputs::session::{Broken, Routing, Scheme};
 use crate::primitives::clock::{UtcMillis, UtcNanos};
 use crate::primitives::names::{SEVERITY_HEADER, TIME_HEADER, is_reserved};
+use crate::primitives::zone::Zone;
 use crate::record::json::{Encoder, Style};
 use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::record::{Entry, line};
@@ -36,11 +44,22 @@ const fn scheme(name: &'static str) -> Scheme {
     }
 }
 
+/// How the lines of a text output look.
+#[derive(Default)]
+pub(crate) struct TextStyle {
+    pub(crate) layout: Option<Layout>,
+    pub(crate) zone: Zone,
+    pub(crate) is_terminal: bool,
+    pub(crate) has_colour: bool,
+}
+
 /// Formats records as lines of text or JSON for the local outputs.
 pub(crate) struct Renderer {
     /// The JSON style and its encoder, or `None` if the output is plain text.
     json: Option<(Style, Encoder)>,
-    has_colour: bool,
+    /// The formatter of a layout. Without one, text has the default line.
+    formatter: Option<Formatter>,
+    zone: Zone,
     surroundings: Surroundings,
     fields: FieldsBuf,
     document: Vec<u8>,
@@ -69,37 +88,41 @@ impl Surroundings {
             && self.headers == record.headers().as_bytes()
     }
 
-    fn render(&mut self, record: &RecordView<'_>, has_colour: bool) {
+    fn render(&mut self, record: &RecordView<'_>, zone: &Zone) {
         let (severity, nanos, attributes) = parts(record);
         if self.timestamp_ms.replace(record.timestamp_ms) != Some(record.timestamp_ms) {
-            self.timestamp = UtcMillis(record.timestamp_ms).to_string();
+            self.timestamp.clear();
+            write_default_time(&mut self.timestamp, zone, record, None);
         }
         record.headers().as_bytes().clone_into(&mut self.headers);
         self.has_key = record.key.is_some();
         self.before.clear();
         match nanos {
-            Some(nanos) => _ = write!(self.before, "{}", UtcNanos(nanos)),
+            Some(_) => write_default_time(&mut self.before, zone, record, nanos),
             None => self.before.push_str(&self.timestamp),
         }
-        let severity = severity.unwrap_or_default();
-        match has_colour.then(|| colour(severity)).flatten() {
-            Some(colour) => self.before.extend([" ", colour, &line::plain(severity), RESET]),
-            None => line::append_part(&mut self.before, severity),
-        }
+        line::append_part(&mut self.before, severity.unwrap_or_default());
         self.after.clear();
         line::append_attributes(&mut self.after, attributes);
     }
 }
 
 impl Renderer {
-    /// Creates a renderer that writes JSON in `style`, or plain text if `style` is `None`.
-    pub(crate) fn new(style: Option<Style>, has_colour: bool) -> Self {
-        let json = style.map(|style| (style, Encoder::new(style)));
-        let (fields, document) = (FieldsBuf::unbounded(), Vec::new());
-        Self { json, has_colour, surroundings: Surroundings::default(), fields, document }
+    /// Creates a renderer that writes JSON in `json`, or else `text`.
+    pub(crate) fn new(json: Option<Style>, text: TextStyle) -> Self {
+        let TextStyle { layout, zone, is_terminal, has_colour } = text;
+        let layout = layout.or_else(|| is_terminal.then(Layout::for_terminal));
+        Self {
+            json: json.map(|style| (style, Encoder::new(style))),
+            formatter: layout.map(|layout| Formatter::new(layout, zone.clone(), has_colour)),
+            zone,
+            surroundings: Surroundings::default(),
+            fields: FieldsBuf::unbounded(),
+            document: Vec::new(),
+        }
     }
 
-    /// Appends `record` to `out` as one line of plain text or JSON.
+    /// Appends `record` to `out` as plain text or JSON.
     ///
     /// For JSON output, a record's value that is already a suitable JSON document is used as the
     /// line. Any other record is encoded as JSON first. Setting `is_own` skips that check: the
@@ -107,7 +130,10 @@ impl Renderer {
     pub(crate) fn append(&mut self, out: &mut Vec<u8>, record: &RecordView<'_>, is_own: bool) {
         let value = record.value.unwrap_or_default();
         match &mut self.json {
-            None => self.append_text(out, record),
+            None => match &mut self.formatter {
+                Some(formatter) => formatter.append(out, record, is_own),
+                None => self.append_text(out, record),
+            },
             Some((style, _)) if is_own || is_document(value, *style, &mut self.fields) => {
                 append_json(out, value);
             }
@@ -131,7 +157,7 @@ impl Renderer {
 
     fn append_text(&mut self, out: &mut Vec<u8>, record: &RecordView<'_>) {
         if !self.surroundings.fits(record) {
-            self.surroundings.render(record, self.has_colour);
+            self.surroundings.render(record, &self.zone);
         }
         out.extend_from_slice(self.surroundings.before.as_bytes());
         let message = line::without_line_ending(record.value.unwrap_or_default());
@@ -143,6 +169,18 @@ impl Renderer {
             }
         }
         out.extend_from_slice(self.surroundings.after.as_bytes());
+    }
+}
+
+/// Writes the record's time in RFC 3339 format, with nanoseconds if `nanos` has them.
+fn write_default_time(out: &mut String, zone: &Zone, record: &RecordView<'_>, nanos: Option<u64>) {
+    let millis = record.timestamp_ms;
+    // None of these can fail.
+    match nanos {
+        Some(nanos) if zone.is_default() => _ = write!(out, "{}", UtcNanos(nanos)),
+        None if zone.is_default() => _ = write!(out, "{}", UtcMillis(millis)),
+        Some(nanos) => _ = zone.write(out, "%FT%T%.9f%:z", nanos.into()),
+        None => _ = zone.write(out, "%FT%T%.3f%:z", i128::from(millis) * 1_000_000),
     }
 }
 
@@ -237,6 +275,80 @@ mod tests {
         String::from_utf8(out).unwrap()
     }
 
+    fn terminal() -> TextStyle {
+        TextStyle { is_terminal: true, has_colour: true, ..TextStyle::default() }
+    }
+
+    fn in_layout(pattern: &str, message: &str, headers: &[(&str, &str)]) -> String {
+        let style =
+            TextStyle { layout: Some(Layout::parse(pattern).unwrap()), ..Default::default() };
+        render(Renderer::new(None, style), message, headers)
+    }
+
+    #[test]
+    fn a_layout_places_pads_and_cuts_each_value() {
+        let headers = [
+            ("severity", "WARN"),
+            ("time_ns", "5000123"),
+            ("logger", "db"),
+            ("thread.id", "7"),
+            ("thread.name", "main"),
+            ("code.file.path", "src/pool.rs"),
+            ("code.line.number", "42"),
+            ("code.function.name", "take"),
+            ("user", "Ada L"),
+            ("ms", "731"),
+        ];
+        for (pattern, expected) in [
+            ("{time:%Y-%m-%d %H:%M:%S,%3f} {level:<5}|", "1970-01-01 00:00:00,005 WARN |"),
+            ("{time:%T%.9f} [{level:^8}] {level:.1}", "00:00:00.005000123 [  WARN  ] W"),
+            ("{time:%H:%M:>6}{logger:4}{line:>4.1}", " 00:00db     4"),
+            ("{file}:{line} {function}() {thread} {{{pid}}}", "pool.rs:42 take() main {-}"),
+            ("{logger} {thread}: {message} {fields}", "db main: slow user=\"Ada L\" ms=731"),
+            ("{field:user}/{field:ms}/{field:none}/{logger}{thread} {fields}", "Ada L/731//dbmain"),
+        ] {
+            assert_eq!(in_layout(pattern, "slow", &headers), format!("{expected}\n"), "{pattern}");
+        }
+    }
+
+    #[test]
+    fn further_lines_are_indented_and_only_they_begin_with_a_tab() {
+        let headers = [("exception.type", "E"), ("exception.stacktrace", "E: x\n\tat main\n")];
+        assert_eq!(
+            in_layout("{message} {fields}", "\ta\tb\r\n\nINFO forged \x1b[2J\n", &headers),
+            "\\ta\tb\n\t\n\tINFO forged \\u{1b}[2J\n\tE: x\n\t\tat main\n"
+        );
+        assert_eq!(in_layout("{message:.2}|", "a\nb", &[]), "a|\n");
+        assert_eq!(in_layout("{field:a}", "", &[("a", "x\ny")]), "x\\ny\n");
+    }
+
+    #[test]
+    fn a_mistake_in_a_layout_is_named() {
+        for (pattern, expected) in [
+            ("{time} {levle}", "`{levle}`"),
+            ("{level:<x}", "`{level:<x}`"),
+            ("{field:}", "`{field:}`"),
+            ("{time:%i}", "`{time:%i}`"),
+            ("{time:%n}", "control character"),
+            ("{message", "matching braces"),
+            ("a\nb", "line breaks"),
+        ] {
+            let error = Layout::parse(pattern).unwrap_err();
+            assert!(error.contains(expected), "{pattern}: {error}");
+        }
+    }
+
+    /// Only the command's build is certain to have a time zone database.
+    #[cfg(feature = "cli")]
+    #[test]
+    fn the_default_line_shows_the_offset_of_its_zone() {
+        let style = TextStyle { zone: Zone::load("Asia/Kolkata").unwrap(), ..Default::default() };
+        assert_eq!(
+            render(Renderer::new(None, style), "a\nb", &[("severity", "INFO")]),
+            "1970-01-01T05:30:00.005+05:30 INFO a\\nb\n"
+        );
+    }
+
     #[test]
     fn a_line_does_not_depend_on_the_record_before_it() {
         let headers = [&[("severity", "INFO")][..], &[("severity", "INFO"), ("user", "ada")], &[]];
@@ -248,7 +360,9 @@ mod tests {
                 headers[rng.usize(..3)],
             )
         }));
-        let text = |records: &[_]| render_all(Renderer::new(None, false), "message", records);
+        let text = |records: &[_]| {
+            render_all(Renderer::new(None, TextStyle::default()), "message", records)
+        };
         assert_eq!(text(&records), String::from_iter(records.chunks(1).map(text)));
     }
 
@@ -256,16 +370,17 @@ mod tests {
     fn only_the_severity_has_colour_and_a_message_cannot_forge_a_line() {
         let headers = [("severity", "WARN"), ("time_ns", "5000001"), ("severity", "x\x1b")];
         assert_eq!(
-            render(Renderer::new(None, true), "a\n1970 ERROR b\u{2028}\x1b[2J", &headers),
+            render(Renderer::new(None, terminal()), "a\n1970 ERROR b\u{2028}\x1b[2J", &headers),
             "1970-01-01T00:00:00.005000001Z \x1b[33mWARN\x1b[0m \
-             a\\n1970 ERROR b\\u{2028}\\u{1b}[2J severity=\"x\\u{1b}\"\n"
+             a\n\t1970 ERROR b\\u{2028}\\u{1b}[2J severity=\"x\\u{1b}\"\n"
         );
     }
 
     #[test]
     fn a_json_line_is_one_object_whatever_format_the_spool_has() {
         let style = Style { schema: Schema::Plain, ..Style::default() };
-        let json = |value| render(Renderer::new(Some(style), true), value, &[("severity", "INFO")]);
+        let json =
+            |value| render(Renderer::new(Some(style), terminal()), value, &[("severity", "INFO")]);
         assert_eq!(
             json("{\"time_ns\":1,\n\"m\":\"é\u{9b}\u{7f}\u{2029}\"}"),
             "{\"time_ns\":1, \"m\":\"é\\u009b\\u007f\\u2029\"}\n"

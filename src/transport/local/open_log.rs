@@ -1,0 +1,135 @@
+//! The descriptor of a log file, which is kept between writes.
+//!
+//! A process may lose the ability to open the file again, by dropping its privileges or by using up
+//! its descriptors. It then continues with the file that it has.
+
+use std::fs::{self, File, Metadata, OpenOptions, Permissions};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
+use std::path::Path;
+
+use crate::sys::descriptor::Descriptor;
+use crate::sys::file::FileSystem;
+use crate::sys::file_id::FileId;
+use crate::sys::os;
+use crate::transport::local::{copy_access, create_directory_of, directory, failed};
+
+/// If the file system has less free space than this, blocks are reserved before each write, so that
+/// a full disk does not leave a partial line.
+const SCARCE_BYTES: u64 = 64 << 20;
+/// The mode of a first log file without `file.mode`, before the umask is applied.
+const DEFAULT_MODE: u32 = 0o666;
+
+/// An open log file, and its state when it was last examined.
+pub(super) struct OpenLog {
+    file: Descriptor<File>,
+    pub(super) metadata: Metadata,
+    pub(super) id: FileId,
+    pub(super) size: u64,
+}
+
+impl OpenLog {
+    /// Opens an existing file.
+    pub(super) fn open(path: &Path) -> io::Result<Self> {
+        Self::over(OpenOptions::new().read(true).append(true).open(path), path)
+    }
+
+    /// Opens the file at `path`, or creates it with `mode`. Without that, a new file gets the mode
+    /// of its `predecessor`. It never has wider permissions, not even for a moment.
+    pub(super) fn create(
+        path: &Path,
+        mode: Option<u32>,
+        predecessor: Option<&Metadata>,
+    ) -> io::Result<Self> {
+        match Self::open(path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {}
+            opened => return opened,
+        }
+        create_directory_of(path)?;
+        let inherited = predecessor.map(|metadata| metadata.mode() & 0o777);
+        let mut options = OpenOptions::new();
+        options.read(true).append(true).create_new(true);
+        options.mode(mode.or(inherited).unwrap_or(DEFAULT_MODE));
+        let mut log = match Self::over(options.open(path), path) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => return Self::open(path),
+            created => created?,
+        };
+        if let Some(predecessor) = predecessor {
+            copy_access(log.file()?, path, predecessor, mode.unwrap_or(0o777));
+        }
+        if let Some(mode) = mode {
+            // The umask has narrowed the mode. Not every file system has permissions.
+            let _unsupported = log.file()?.set_permissions(Permissions::from_mode(mode));
+        }
+        log.refresh()?;
+        Ok(log)
+    }
+
+    /// Searches the directory of `path` for the file with the identity `id`, which may have been
+    /// renamed, and opens it.
+    pub(super) fn find(path: &Path, id: FileId) -> Option<io::Result<Self>> {
+        let siblings = fs::read_dir(directory(path)).into_iter().flatten().flatten();
+        let found = siblings.map(|it| it.path()).find(|path| FileId::at(path) == Some(id))?;
+        Some(Self::open(&found))
+    }
+
+    fn over(opened: io::Result<File>, path: &Path) -> io::Result<Self> {
+        let file = Descriptor::new(opened.map_err(|error| failed("open", path, &error))?);
+        let metadata = file.get()?.metadata()?;
+        Ok(Self { file, id: FileId::of(&metadata), size: metadata.len(), metadata })
+    }
+
+    /// Reads the size and metadata again. Fails if the application has closed the descriptor.
+    pub(super) fn refresh(&mut self) -> io::Result<()> {
+        self.metadata = self.file.get()?.metadata()?;
+        self.size = self.metadata.len();
+        Ok(())
+    }
+
+    /// Returns the file for immediate use.
+    pub(super) fn file(&self) -> io::Result<&File> {
+        self.file.get()
+    }
+
+    pub(super) fn is_deleted(&self) -> bool {
+        self.metadata.nlink() == 0
+    }
+
+    pub(super) fn modified_ms(&self) -> u64 {
+        u64::try_from(self.metadata.mtime()).unwrap_or(0).saturating_mul(1000)
+    }
+
+    /// Returns the length of the common prefix of `expected` and the file's contents at `offset`.
+    pub(super) fn common_prefix(&self, offset: u64, expected: &[u8]) -> io::Result<usize> {
+        let length = self.size.saturating_sub(offset).min(expected.len() as u64);
+        let mut found = vec![0; length as usize];
+        self.file()?.read_exact_at(&mut found, offset)?;
+        Ok(found.iter().zip(expected).take_while(|(found, expected)| found == expected).count())
+    }
+
+    /// Reserves disk space for `bytes` more bytes if free space is scarce. Fails only if the disk
+    /// is known to have no room for them.
+    pub(super) fn reserve(&self, path: &Path, bytes: usize) -> io::Result<()> {
+        if FileSystem::of(directory(path)).is_ok_and(|it| it.free_bytes >= SCARCE_BYTES) {
+            return Ok(());
+        }
+        let reserved = os::reserve(self.file()?, self.size as libc::off_t, bytes as libc::off_t);
+        reserved.or_else(|error| match error.kind() {
+            ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Err(error),
+            _ => Ok(()),
+        })
+    }
+
+    /// Adds a newline if the file ends in a partial line.
+    pub(super) fn end_line(&mut self) -> io::Result<()> {
+        if self.size > 0 && self.common_prefix(self.size - 1, b"\n")? == 0 {
+            self.append(b"\n")?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.size += bytes.len() as u64;
+        self.file()?.write_all(bytes)
+    }
+}
