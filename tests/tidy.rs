@@ -73,6 +73,7 @@ const UNSAFE_IN: &[&str] = &[
     "tests/faults/fork.rs",
     "tests/faults/lifetimes.rs",
     "tests/twin/programs/program.rs",
+    "tests/twin/programs/program.rs",
 ];
 
 /// Where rustls's certificate verification may be replaced.

@@ -5,7 +5,7 @@ from collections.abc import Callable
 from plan import DESTINATIONS, FRAMEWORKS, Plan, generate
 
 CI_SEEDS = [*range(75), 81, 87, 101, 106, 133, 137, 140, 143, 146, 163, 165, 192, 201, 209, 246]
-CI_SEEDS += [630, 681, 960, 2226, 3153]
+CI_SEEDS += [630, 681, 960, 2226, 3153, 562504505]
 
 # The combinations that released versions got wrong.
 _KNOWN_FAULTS: dict[str, Callable[[Plan], bool]] = {

@@ -23,7 +23,7 @@ use std::time::Duration;
 use crate::client::lifecycle::lease;
 use crate::client::logger::shared::LoggerCore;
 use crate::pipeline::flush::{ExitOutcome, FlushRequest, Occasion};
-use crate::primitives::own_thread;
+use crate::primitives::{clock, own_thread};
 use crate::sys::mutex::Mutex;
 use crate::sys::per_process::PerProcess;
 use crate::sys::{cancel, exit, fatal_signals, signals, stderr, thread};
@@ -31,6 +31,9 @@ use crate::sys::{cancel, exit, fatal_signals, signals, stderr, thread};
 /// The number of late records that wait for the local outputs. More would slow down a framework
 /// that empties its queue at exit, whose records are flushed together when its thread ends.
 const LATE_WAITS_MAX: u32 = 1_000;
+/// The total time after which a thread other than the exiting one stops waiting for its late
+/// records. The exit may be waiting for that thread, and on a busy machine each wait is long.
+const LATE_THREAD_WAIT_MAX: Duration = Duration::from_secs(1);
 /// The time that a flushed pipeline gets to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 const LATE_RECORDS_WARNING: &str = "logdrive: records that were logged during exit may remain in \
@@ -56,6 +59,15 @@ struct State {
     late_threads: AtomicU32,
 }
 
+impl State {
+    /// Returns whether another late record may wait, and counts it.
+    fn take_late_wait(&self) -> bool {
+        let count = |waits| (waits < LATE_WAITS_MAX).then_some(waits + 1);
+        // Relaxed: see `State`.
+        self.late_waits.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count).is_ok()
+    }
+}
+
 /// The calling thread's part in the exit.
 #[derive(Clone, Copy)]
 enum Role {
@@ -67,7 +79,9 @@ enum Role {
 }
 
 /// Exists while a thread that has logged late is running.
-struct LateThread;
+struct LateThread {
+    waited: Cell<Duration>,
+}
 
 thread_local! {
     static ROLE: Cell<Role> = const { Cell::new(Role::Other) };
@@ -78,7 +92,7 @@ impl LateThread {
     fn new() -> Self {
         // Relaxed: see `State`.
         state().late_threads.fetch_add(1, Ordering::Relaxed);
-        Self
+        Self { waited: Cell::default() }
     }
 }
 
@@ -128,28 +142,40 @@ fn clients() -> Vec<Arc<LoggerCore>> {
     state().clients.lock().iter().filter_map(Weak::upgrade).collect()
 }
 
-/// Arranges the flush of a record that was just logged, if the process is exiting. Returns whether
-/// the call must wait for the local outputs.
-pub(crate) fn on_record() -> bool {
+/// Arranges the flush of a record that was just logged, if the process is exiting. Calls `wait` if
+/// the log call must wait for the local outputs, and returns whether it has.
+pub(crate) fn on_record(wait: impl FnOnce()) -> bool {
     if !has_begun() || own_thread::is_ours() {
         return false;
     }
     let state = state();
     // Relaxed, here and below: see `State`.
     state.has_late_records.store(true, Ordering::Relaxed);
+    let mut waited = None;
     match ROLE.get() {
         Role::Exiting => {
             ROLE.set(Role::Registered);
             exit::register(at_exit);
         }
         Role::Registered => {}
-        Role::Other => _ = LATE_THREAD.try_with(|_created| ()),
+        Role::Other => waited = LATE_THREAD.try_with(|thread| thread.waited.get()).ok(),
     }
     // During a flush there is no limit, so that no thread builds up a backlog behind it.
     // Relaxed: as above.
-    state.flushes.load(Ordering::Relaxed) > 0
-        || state.late_waits.load(Ordering::Relaxed) < LATE_WAITS_MAX
-            && state.late_waits.fetch_add(1, Ordering::Relaxed) < LATE_WAITS_MAX
+    if state.flushes.load(Ordering::Relaxed) > 0 {
+        wait();
+        return true;
+    }
+    if waited.is_some_and(|waited| waited >= LATE_THREAD_WAIT_MAX) || !state.take_late_wait() {
+        return false;
+    }
+    let start = clock::monotonic_nanos();
+    wait();
+    if let Some(waited) = waited {
+        let elapsed = Duration::from_nanos(clock::monotonic_nanos() - start);
+        LATE_THREAD.with(|thread| thread.waited.set(waited + elapsed));
+    }
+    true
 }
 
 /// Flushes all clients for an exit, and issues their final warnings. `go_on` is called during long

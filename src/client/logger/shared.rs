@@ -149,13 +149,16 @@ impl LoggerCore {
     #[cold]
     fn flush_record(&self, severity: Severity) {
         let _held = cancel::hold_off();
-        let is_late = exit::on_record();
+        let wait = || {
+            if let Some(flusher) = self.fork_chain.running().and_then(ProcessState::flusher) {
+                // After a failure, the record stays stored and a warning gives the cause.
+                wait_hook::run(|| _ = flusher.flush_local(Occasion::Record));
+            }
+        };
+        let has_waited = exit::on_record(wait);
         let flush_on = self.fork_chain.settings().client.flush_on;
-        if (is_late || flush_on.is_some_and(|lowest| severity >= lowest))
-            && let Some(flusher) = self.fork_chain.running().and_then(ProcessState::flusher)
-        {
-            // After a failure, the record stays stored and a warning gives the cause.
-            wait_hook::run(|| _ = flusher.flush_local(Occasion::Record));
+        if !has_waited && flush_on.is_some_and(|lowest| severity >= lowest) {
+            wait();
         }
     }
 
