@@ -612,3 +612,25 @@ fn children_have_all_destinations_and_a_flight_recorder_of_their_own() {
     }
     assert_eq!(slots_below(&rings), [] as [std::path::PathBuf; 0]);
 }
+
+#[test]
+fn a_childs_exit_leaves_a_failing_destination_to_its_parent() {
+    let dir = tempfile::tempdir().unwrap();
+    let address = support::reserved_address();
+    let url = format!("receivers://{address}/forked?ring.dir={}/ring", dir.path().display());
+    let client = Client::start(&Config::from_url(&url).unwrap()).unwrap();
+    wait_for(fork(|| {
+        client.info("from the child");
+        support::wait::until("the error is known", || {
+            client.stats().sender.receivers.iter().any(|server| server.failures > 0)
+        });
+        let clock = logdrive::clock::Clock::start();
+        let start = clock.moment();
+        Client::flush_all_at_exit(|| true);
+        clock.moment().since(start) < Duration::from_secs(2)
+    }));
+    let store = tempfile::tempdir().unwrap();
+    let _receiver = ReceiverProcess::start_at(address, store.path(), &[]);
+    client.close(DEADLINE).unwrap();
+    assert_eq!(support::cat(&[store.path().to_str().unwrap()]), ["from the child"]);
+}

@@ -69,6 +69,30 @@ fn records_logged_before_and_after_setuid_survive_a_kill() {
 }
 
 #[test]
+fn a_forked_worker_writes_to_roots_file_after_setuid() {
+    use std::os::unix::fs::PermissionsExt;
+
+    const USER: u32 = 65_534;
+    let (logs, rings) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    std::fs::set_permissions(logs.path(), std::fs::Permissions::from_mode(0o755)).unwrap();
+    std::os::unix::fs::chown(rings.path(), Some(USER), Some(USER)).expect("this test needs root");
+    let file = logs.path().join("app.log");
+    let url = format!("file://{}?ring.dir={}/ring", file.display(), rings.path().display());
+    wait_for(fork(|| {
+        let client = Client::start(&Config::from_url(&url).unwrap()).unwrap();
+        wait_for(fork(|| {
+            // SAFETY: changes this child's user, nothing else.
+            assert_eq!(unsafe { libc::setuid(USER) }, 0);
+            client.info("from the worker");
+            client.flush(support::wait::TIMEOUT).is_ok()
+        }));
+        true
+    }));
+    let text = std::fs::read_to_string(file).unwrap();
+    assert!(text.ends_with(" INFO from the worker\n"), "{text}");
+}
+
+#[test]
 fn parent_directories_created_by_root_inherit_the_owner() {
     let root = tempfile::tempdir().unwrap();
     std::os::unix::fs::chown(root.path(), Some(12345), Some(12345)).expect("this test needs root");

@@ -46,6 +46,7 @@ use crate::ring::Consumer;
 use crate::stats::health::records;
 use crate::stats::monitor::Check;
 use crate::stats::{Health, Snapshot};
+use crate::sys::exit::is_finalizing;
 
 /// The stream of the URL's topic.
 const FIRST_STREAM: StreamId = StreamId(0);
@@ -331,6 +332,15 @@ impl Client {
     #[doc(hidden)]
     pub fn flush_unless_stalled(&self, mut go_on: impl FnMut() -> bool) -> bool {
         self.request_flush().is_none_or(|request| request.wait(Occasion::Framework, &mut go_on))
+    }
+
+    /// For a framework that may flush after each record: waits for the local outputs while they
+    /// make progress, and never for the network. Returns whether they have all accepted records.
+    #[doc(hidden)]
+    pub fn flush_local(&self) -> bool {
+        let flusher = self.fork_chain().running().and_then(ProcessState::flusher);
+        // While libraries are finalized, the exit decides what may wait.
+        flusher.is_none_or(|flusher| !is_finalizing() && flusher.flush_local(Occasion::Record))
     }
 
     /// For a framework that may abort after a FATAL record: waits up to `timeout` for the network

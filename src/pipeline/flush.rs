@@ -47,8 +47,9 @@ pub(crate) enum Occasion {
     Close,
     /// A garbage collector closes the client, possibly in the middle of a request.
     Collection,
-    /// The process exits.
-    Exit,
+    /// The process exits. With `has_heir`, it is a forked child whose parent is running, and will
+    /// deliver the rest.
+    Exit { has_heir: bool },
 }
 
 /// When a wait for one destination gives up. `None` stands for no limit.
@@ -222,16 +223,18 @@ impl Destination {
         match occasion {
             Occasion::Timeout(timeout) => total(timeout),
             _ if is_abandoned => total(Duration::ZERO),
-            Occasion::Close | Occasion::Exit if settings.is_close_deadline_set => {
+            Occasion::Close | Occasion::Exit { .. } if settings.is_close_deadline_set => {
                 total(settings.close_deadline.saturating_sub(exit_delay))
             }
-            Occasion::Close | Occasion::Exit if self.may_lead_to_pager() => {
+            Occasion::Close | Occasion::Exit { .. } if self.may_lead_to_pager() => {
                 Limits { total: None, stall: None, heeds_errors: true }
             }
             _ if self.is_local() => {
                 Limits { total: None, stall: Some(LOCAL_STALL), heeds_errors: true }
             }
-            Occasion::Exit => total(NETWORK_EXIT.saturating_sub(exit_delay)),
+            Occasion::Exit { has_heir } => {
+                Limits { heeds_errors: has_heir, ..total(NETWORK_EXIT.saturating_sub(exit_delay)) }
+            }
             Occasion::Close => total(settings.close_deadline),
             Occasion::Collection => Limits { heeds_errors: true, ..total(settings.close_deadline) },
             Occasion::Framework | Occasion::Record => Limits {
@@ -298,10 +301,16 @@ impl Destination {
 
     /// Waits at exit for the flush `request`, and issues the final warnings. Returns whether the
     /// flush has completed.
-    fn wait_at_exit(&self, request: u64, start: Moment, go_on: &mut dyn FnMut() -> bool) -> bool {
+    fn wait_at_exit(
+        &self,
+        request: u64,
+        start: Moment,
+        has_heir: bool,
+        go_on: &mut dyn FnMut() -> bool,
+    ) -> bool {
         let telemetry = &self.branch.telemetry;
         let clock = telemetry.shared.clock;
-        let limits = self.limits(Occasion::Exit);
+        let limits = self.limits(Occasion::Exit { has_heir });
         let waiting_from = clock.moment();
         let mut has_backlog = true;
         let is_flushed = self.wait(request, start, &limits, go_on);
@@ -342,8 +351,12 @@ impl FlushRequest {
     }
 
     /// Waits for the flush at exit and for the delivery of orphaned spools, and then warns of what
-    /// remains.
-    pub(crate) fn wait_at_exit(&self, go_on: &mut dyn FnMut() -> bool) -> ExitOutcome {
+    /// remains. See [`Occasion::Exit`] for `has_heir`.
+    pub(crate) fn wait_at_exit(
+        &self,
+        has_heir: bool,
+        go_on: &mut dyn FnMut() -> bool,
+    ) -> ExitOutcome {
         let mut outcome = ExitOutcome { is_flushed: true, are_local_outputs_flushed: true };
         for (destination, request) in self.flusher.destinations.iter().zip(self.requests) {
             let Some(request) = request else {
@@ -351,7 +364,7 @@ impl FlushRequest {
                 destination.branch.telemetry.warn(check);
                 continue;
             };
-            if !destination.wait_at_exit(request, self.start, go_on) {
+            if !destination.wait_at_exit(request, self.start, has_heir, go_on) {
                 outcome.is_flushed = false;
                 outcome.are_local_outputs_flushed &= !destination.is_local();
             }

@@ -20,9 +20,9 @@ use crate::pipeline::telemetry::StatsPublisher;
 use crate::primitives::clock::Clock;
 use crate::sender::Sender;
 use crate::stats::Counters;
-use crate::sys::fork;
 use crate::sys::mutex::Mutex;
 use crate::sys::thread::Thread;
+use crate::sys::{fork, signals};
 
 /// The delay before thread creation is retried after a failure.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -129,6 +129,8 @@ impl Threads {
         if self.clock.moment().0 < self.retry_at.load(Ordering::Relaxed) {
             return Err(io::ErrorKind::WouldBlock.into());
         }
+        // A signal handler that calls `exit` would wait for the start that it has interrupted.
+        let _blocked = signals::block_all();
         // Acquire: pairs with the Release store of `state` below. Relaxed on failure: the loser
         // reads no other state.
         let won =

@@ -24,7 +24,7 @@ impl Zone {
             return Ok(Self::default());
         } else if name.eq_ignore_ascii_case("local") {
             // As in the C library, a system without a usable zone has UTC.
-            TimeZone::try_system().unwrap_or(TimeZone::UTC)
+            named_by_tz().or_else(|| TimeZone::try_system().ok()).unwrap_or(TimeZone::UTC)
         } else {
             TimeZone::get(name).map_err(|_| {
                 "utc, local, or a zone of the system's time zone database (tzdata), such as \
@@ -62,6 +62,13 @@ impl Zone {
     fn rules(&self) -> Option<&TimeZone> {
         self.0.as_deref().map(|rules| &rules.0)
     }
+}
+
+/// Returns the zone whose name is in `TZ`. jiff caches the system's zone for minutes, but
+/// frameworks such as Django set this variable while they start.
+fn named_by_tz() -> Option<TimeZone> {
+    let value = std::env::var("TZ").ok()?;
+    TimeZone::get(value.trim_start_matches(':').trim_start_matches("posix/")).ok()
 }
 
 /// Parses what a clock shows, in a `strftime` format that has at least a date, into milliseconds

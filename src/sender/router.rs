@@ -23,11 +23,7 @@ pub(super) enum Router {
 impl Router {
     pub(super) fn new(settings: &Settings, seed: u64, is_relay: bool) -> Self {
         if let Some(place) = &settings.local.place {
-            return Self::Local(Box::new(LocalRouter::new(
-                place.clone(),
-                settings.local.stream,
-                is_relay,
-            )));
+            return Self::Local(Box::new(LocalRouter::new(place.clone(), settings, is_relay)));
         }
         match settings.target.scheme.routing {
             Routing::AnyServer => Self::Balanced(Box::new(BalancedRouter::new(settings, !seed))),

@@ -118,6 +118,25 @@ pub(crate) fn wait_readable<const COUNT: usize>(
     }
 }
 
+/// Duplicates a descriptor that this process already has for reading and appending to the file
+/// `id`, such as one that it has inherited.
+pub(crate) fn duplicate_appending(id: FileId) -> Option<File> {
+    const MODE: libc::c_int = libc::O_RDWR | libc::O_APPEND;
+    (0..NUMBER_RANGE as RawFd).find_map(|number| {
+        // SAFETY: touches no memory, and is harmless on a closed or foreign number.
+        let flags = unsafe { libc::fcntl(number, libc::F_GETFL) };
+        if flags < 0 || flags & MODE != MODE {
+            return None;
+        }
+        // SAFETY: `stat` is harmless even if the number is closed meanwhile. Closing a duplicate of
+        // another file would release the application's locks on that file.
+        let original = unsafe { BorrowedFd::borrow_raw(number) };
+        identify(original).ok().filter(|found| *found == id)?;
+        let copy = original.try_clone_to_owned().ok()?;
+        (identify(copy.as_fd()).ok()? == id).then(|| copy.into())
+    })
+}
+
 pub(super) fn duplicate_high(original: BorrowedFd<'_>) -> Option<OwnedFd> {
     let mut limit = libc::rlimit { rlim_cur: NUMBER_RANGE, rlim_max: 0 };
     // SAFETY: `limit` has room for the result, and keeps its value after a failure.

@@ -1,4 +1,4 @@
-//! Runs a hook on the signals that usually end a process, and then passes them on.
+//! Runs hooks around the handling of the signals that usually end a process.
 //!
 //! Our handler takes over the mask and flags of the application's, so that one runs as it would
 //! without ours.
@@ -13,17 +13,22 @@ use crate::sys::{errno, signal_stack, signals};
 
 const SIGNALS: [c_int; 4] = [libc::SIGSEGV, libc::SIGABRT, libc::SIGTERM, libc::SIGINT];
 
-static HOOK: SetOnce<fn()> = SetOnce::new();
+/// The functions that run before and after the application's handler, with the asynchronous signals
+/// blocked. They must not panic.
+pub(crate) struct Hooks {
+    pub(crate) before: fn(),
+    pub(crate) after: fn(),
+}
+
+static HOOKS: SetOnce<Hooks> = SetOnce::new();
 /// The action that each of [`SIGNALS`] had before our handler was installed.
 static PREVIOUS: [SetOnce<libc::sigaction>; SIGNALS.len()] = [const { SetOnce::new() }; _];
 
-/// Makes SIGABRT, SIGTERM and SIGINT call `hook`, and also SIGSEGV if `includes_sigsegv` is set.
+/// Makes SIGABRT, SIGTERM and SIGINT call `hooks`, and also SIGSEGV if `includes_sigsegv` is set.
 /// Ignored signals stay ignored. Each handler is installed at most once.
-///
-/// `hook` runs with the asynchronous signals blocked, and must not panic.
-pub(crate) fn install(hook: fn(), includes_sigsegv: bool) {
+pub(crate) fn install(hooks: Hooks, includes_sigsegv: bool) {
     super::module::pin();
-    let _installed_before = HOOK.set(Box::new(hook));
+    let _installed_before = HOOKS.set(Box::new(hooks));
     for (signal, saved) in SIGNALS.into_iter().zip(&PREVIOUS) {
         if signal != libc::SIGSEGV || includes_sigsegv {
             install_for(signal, saved);
@@ -56,14 +61,19 @@ fn install_for(signal: c_int, saved: &SetOnce<libc::sigaction>) {
 }
 
 extern "C" fn handle(signal: c_int, info: *mut siginfo_t, context: *mut c_void) {
-    if let Some(hook) = HOOK.get() {
-        let _errno = errno::save();
-        let _blocked = signals::block_all();
-        signal_stack::with_room(hook);
-    }
+    run(|hooks| hooks.before);
     let index = SIGNALS.iter().position(|known| *known == signal);
     if let Some(previous) = index.and_then(|index| PREVIOUS[index].get()) {
         // SAFETY: the arguments are this handler's own, and `previous` came from the kernel.
         unsafe { signals::forward(previous, signal, info, context) };
+    }
+    run(|hooks| hooks.after);
+}
+
+fn run(select: fn(&Hooks) -> fn()) {
+    if let Some(hooks) = HOOKS.get() {
+        let _errno = errno::save();
+        let _blocked = signals::block_all();
+        signal_stack::with_room(select(hooks));
     }
 }

@@ -66,6 +66,14 @@ fn child_process() {
             // SAFETY: sends a signal to this thread.
             unsafe { libc::raise(number) };
         }
+        "crash-handler" => {
+            let handler: extern "C" fn(libc::c_int) = log_and_exit;
+            // SAFETY: the handler runs inside `raise` below, and so interrupts no log call.
+            unsafe { libc::signal(number, handler as usize) };
+            log().info("last");
+            // SAFETY: sends a signal to this thread.
+            unsafe { libc::raise(number) };
+        }
         unknown => panic!("{unknown} is not a scenario"),
     }
 }
@@ -80,6 +88,11 @@ extern "C" fn log_last_in_a_thread() {
 
 extern "C" fn exit_at_once(_: libc::c_int) {
     signal_hook::low_level::exit(APPLICATION_HANDLER_STATUS);
+}
+
+extern "C" fn log_and_exit(signal: libc::c_int) {
+    log().info("stack trace");
+    exit_at_once(signal);
 }
 
 fn start_idle_threads(count: i32) {
@@ -220,6 +233,14 @@ fn close_deadline_extends_the_exit_for_the_network() {
     let start = clock.moment();
     run(&env, "late 0", &env.url(&[reserved_address()], "close.deadline=3s"));
     assert!(clock.moment().since(start) >= Duration::from_secs(3));
+}
+
+#[test]
+fn flush_on_signal_covers_the_records_of_the_applications_handler() {
+    let env = TestEnv::new();
+    let url = file_url(&env, "flush_on_signal=true");
+    run(&env, &format!("crash-handler {}", libc::SIGSEGV), &url);
+    assert_eq!(file_lines(&env), ["INFO last", "INFO stack trace"]);
 }
 
 #[test]

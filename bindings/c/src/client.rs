@@ -205,6 +205,20 @@ pub extern "C" fn logdrive_flush_before_abort(client: *mut ClientHandle, deadlin
     })
 }
 
+/// Waits until the files and standard streams have all accepted records, as long as they make
+/// progress. It never waits for the network, so a framework may call it after each record.
+///
+/// Returns LOGDRIVE_DEADLINE_EXCEEDED if an output has stalled.
+#[unsafe(no_mangle)]
+pub extern "C" fn logdrive_flush_local(client: *mut ClientHandle) -> i32 {
+    guard::blocking(|| {
+        signal_stack::with_room(|| {
+            let is_flushed = handles::client(client)?.flush_local();
+            if is_flushed { Ok(()) } else { Err(Code::DeadlineExceeded) }
+        })
+    })
+}
+
 /// Like logdrive_flush, and also reports losses.
 ///
 /// On LOGDRIVE_OK, `*lost` is the number of records dropped or refused since the previous

@@ -176,6 +176,15 @@ fn quill_sink_matches_the_log_file_and_sends_named_arguments() {
 }
 
 #[test]
+fn a_flush_of_spdlog_waits_for_the_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let program = compile("spdlog_flush", &support::package_flags("spdlog"), dir.path());
+    support::succeed(Command::new(program).arg(file_url(dir.path()) + "&linger=10s"));
+    let text = fs::read_to_string(dir.path().join("out.log")).unwrap();
+    assert!(text.contains("ERROR the reason"), "{text}");
+}
+
+#[test]
 fn the_spdlog_sink_sends_only_the_output_of_a_custom_formatter() {
     let dir = tempfile::tempdir().unwrap();
     for option in ["-frtti", "-fno-rtti"] {

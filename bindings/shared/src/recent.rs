@@ -18,7 +18,13 @@ impl Drop for Cache {
     fn drop(&mut self) {
         // The last logger of a closed client closes its file descriptors.
         let _held = cancel::hold_off();
-        drop(self.0.take());
+        // A signal handler that calls `exit` may have interrupted a log call, which never
+        // continues.
+        let is_in_use = self.0.try_borrow_mut().is_err();
+        let loggers = std::mem::take(self.0.get_mut());
+        if is_in_use {
+            std::mem::forget(loggers);
+        }
     }
 }
 

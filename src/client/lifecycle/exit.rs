@@ -24,16 +24,18 @@ use crate::client::lifecycle::lease;
 use crate::client::logger::shared::LoggerCore;
 use crate::pipeline::flush::{ExitOutcome, FlushRequest, Occasion};
 use crate::primitives::{clock, own_thread};
+use crate::sys::fatal_signals::Hooks;
 use crate::sys::mutex::Mutex;
 use crate::sys::per_process::PerProcess;
 use crate::sys::{cancel, exit, fatal_signals, signals, stderr, thread};
 
-/// The number of late records that wait for the local outputs. More would slow down a framework
-/// that empties its queue at exit, whose records are flushed together when its thread ends.
+/// The number of late records for which threads other than the exiting one wait. More would slow
+/// down a framework that empties its queue at exit, whose records are flushed together when its
+/// thread ends.
 const LATE_WAITS_MAX: u32 = 1_000;
-/// The total time after which a thread other than the exiting one stops waiting for its late
-/// records. The exit may be waiting for that thread, and on a busy machine each wait is long.
-const LATE_THREAD_WAIT_MAX: Duration = Duration::from_secs(1);
+/// The total time after which a thread stops waiting for its late records. The exit may be waiting
+/// for that thread, and on a busy machine each wait is long.
+const LATE_WAIT_TIME_MAX: Duration = Duration::from_secs(1);
 /// The time that a flushed pipeline gets to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 const LATE_RECORDS_WARNING: &str = "logdrive: records that were logged during exit may remain in \
@@ -54,7 +56,11 @@ struct State {
     flushes: AtomicU32,
     /// Whether a record was logged since the latest exit flush began.
     has_late_records: AtomicBool,
+    /// Whether such a record has not waited for the local outputs.
+    has_unawaited_records: AtomicBool,
     late_waits: AtomicU32,
+    /// The number of threads that are handling a fatal signal.
+    signal_handlers: AtomicU32,
     /// The number of threads, besides the exiting one, that have logged late and are still running.
     late_threads: AtomicU32,
 }
@@ -79,12 +85,12 @@ enum Role {
 }
 
 /// Exists while a thread that has logged late is running.
-struct LateThread {
-    waited: Cell<Duration>,
-}
+struct LateThread;
 
 thread_local! {
     static ROLE: Cell<Role> = const { Cell::new(Role::Other) };
+    /// The time for which this thread has waited for its late records.
+    static WAITED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
     static LATE_THREAD: LateThread = LateThread::new();
 }
 
@@ -92,7 +98,7 @@ impl LateThread {
     fn new() -> Self {
         // Relaxed: see `State`.
         state().late_threads.fetch_add(1, Ordering::Relaxed);
-        Self { waited: Cell::default() }
+        Self
     }
 }
 
@@ -130,7 +136,8 @@ pub(crate) fn register(client: &Weak<LoggerCore>) {
     let Some(client) = client.upgrade() else { return };
     let settings = &client.fork_chain().settings().client;
     if settings.flush_on_signal {
-        fatal_signals::install(flush_on_signal, !settings.is_sigsegv_routine);
+        let hooks = Hooks { before: begin_signal, after: end_signal };
+        fatal_signals::install(hooks, !settings.is_sigsegv_routine);
     }
     if has_begun() {
         client.begin_exit();
@@ -151,14 +158,14 @@ pub(crate) fn on_record(wait: impl FnOnce()) -> bool {
     let state = state();
     // Relaxed, here and below: see `State`.
     state.has_late_records.store(true, Ordering::Relaxed);
-    let mut waited = None;
-    match ROLE.get() {
+    let role = ROLE.get();
+    match role {
         Role::Exiting => {
             ROLE.set(Role::Registered);
             exit::register(at_exit);
         }
         Role::Registered => {}
-        Role::Other => waited = LATE_THREAD.try_with(|thread| thread.waited.get()).ok(),
+        Role::Other => _ = LATE_THREAD.try_with(|_created| ()),
     }
     // During a flush there is no limit, so that no thread builds up a backlog behind it.
     // Relaxed: as above.
@@ -166,15 +173,15 @@ pub(crate) fn on_record(wait: impl FnOnce()) -> bool {
         wait();
         return true;
     }
-    if waited.is_some_and(|waited| waited >= LATE_THREAD_WAIT_MAX) || !state.take_late_wait() {
+    if WAITED.get() >= LATE_WAIT_TIME_MAX || matches!(role, Role::Other) && !state.take_late_wait()
+    {
+        // Relaxed: as above.
+        state.has_unawaited_records.store(true, Ordering::Relaxed);
         return false;
     }
     let start = clock::monotonic_nanos();
     wait();
-    if let Some(waited) = waited {
-        let elapsed = Duration::from_nanos(clock::monotonic_nanos() - start);
-        LATE_THREAD.with(|thread| thread.waited.set(waited + elapsed));
-    }
+    WAITED.set(WAITED.get() + Duration::from_nanos(clock::monotonic_nanos() - start));
     true
 }
 
@@ -194,10 +201,12 @@ fn flush(clients: &[Arc<LoggerCore>], go_on: &mut dyn FnMut() -> bool) -> Vec<Op
     // Relaxed, here and below: see `State`.
     state.flushes.fetch_add(1, Ordering::Relaxed);
     state.has_late_records.store(false, Ordering::Relaxed);
+    state.has_unawaited_records.store(false, Ordering::Relaxed);
     let requests = Vec::from_iter(clients.iter().map(|client| request_flush(client)));
     let mut outcomes = Vec::new();
-    for request in requests {
-        outcomes.push(request.map(|request| request.wait_at_exit(go_on)));
+    for (client, request) in clients.iter().zip(requests) {
+        let has_heir = client.fork_chain().is_opener_parent();
+        outcomes.push(request.map(|request| request.wait_at_exit(has_heir, go_on)));
     }
     // Relaxed: as above.
     state.flushes.fetch_sub(1, Ordering::Relaxed);
@@ -265,33 +274,67 @@ fn flush_and_end() {
     }
 }
 
-/// Warns, without waiting, if late records may not have reached a network destination.
+/// Warns, without waiting, if late records may not have reached a destination.
 fn warn_of_late_records(clients: &[Arc<LoggerCore>]) {
     // Relaxed: see `State`.
     if !state().has_late_records.swap(false, Ordering::Relaxed) {
         return;
     }
+    // Relaxed: as above.
+    let have_all_waited = !state().has_unawaited_records.load(Ordering::Relaxed);
     let may_have_backlog = |client: &Arc<LoggerCore>| {
         let flusher = client.fork_chain().running().and_then(|process| process.flusher());
         client.fork_chain().settings().client.warnings
-            && flusher.is_some_and(|it| it.has_network_destination() && !it.is_stopped())
+            && flusher.is_some_and(|it| {
+                !it.is_stopped() && (it.has_network_destination() || !have_all_waited)
+            })
     };
     if clients.iter().any(may_have_backlog) {
         let _no_other_channel = stderr::write_within(LATE_RECORDS_WARNING, Duration::ZERO);
     }
 }
 
-/// Waits for the local outputs of the clients with `flush_on_signal`. It runs in a signal handler,
-/// and so allocates nothing.
-fn flush_on_signal() {
-    // A fault in a background thread leaves nobody to do the writing.
-    let Some(state) = STATE.get().filter(|_| !own_thread::is_ours()) else { return };
+/// Returns whether the application's handler of a fatal signal is running.
+pub(crate) fn is_handling_signal() -> bool {
+    // Relaxed: see `State`.
+    STATE.get().is_some_and(|state| state.signal_handlers.load(Ordering::Relaxed) > 0)
+}
+
+/// Waits for the local outputs of the clients with `flush_on_signal`, and makes the records of the
+/// application's handler wait too. It runs in a signal handler, and so allocates nothing.
+fn begin_signal() {
+    let Some(state) = state_for_signal() else { return };
+    // Relaxed: see `State`.
+    state.signal_handlers.fetch_add(1, Ordering::Relaxed);
     for client in state.clients.lock().iter().filter_map(Weak::upgrade) {
         let chain = client.fork_chain();
-        if chain.settings().client.flush_on_signal
-            && let Some(flusher) = chain.running().and_then(|process| process.flusher())
-        {
+        if !chain.settings().client.flush_on_signal {
+            continue;
+        }
+        client.begin_exit();
+        if let Some(flusher) = chain.running().and_then(|process| process.flusher()) {
             flusher.flush_local(Occasion::Record);
         }
     }
+}
+
+/// Returns the clients to their fast path, because the application's handler has returned.
+fn end_signal() {
+    let Some(state) = state_for_signal() else { return };
+    let leave = |handlers: u32| handlers.checked_sub(1);
+    // Relaxed: see `State`. The count is 0 if the handler has forked or opened the first client.
+    if state.signal_handlers.fetch_update(Ordering::Relaxed, Ordering::Relaxed, leave) != Ok(1) {
+        return;
+    }
+    for client in state.clients.lock().iter().filter_map(Weak::upgrade) {
+        client.cancel_exit();
+        if has_begun() || is_handling_signal() {
+            client.begin_exit();
+        }
+    }
+}
+
+fn state_for_signal() -> Option<&'static State> {
+    // A fault in a background thread leaves nobody to do the writing.
+    STATE.get().filter(|_| !own_thread::is_ours())
 }

@@ -30,12 +30,12 @@ use crate::primitives::ids::StreamId;
 use crate::ring::{Arena, Refusal};
 use crate::slots::SlotDirs;
 use crate::sys::set_once::SetOnce;
-use crate::sys::{cancel, fork, stderr};
+use crate::sys::{cancel, fork, signals, stderr};
 
 /// The delay before a record retries after a pipeline has failed to start.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// How long other threads wait while one thread starts a pipeline. The wait must be bounded,
-/// because the caller may be a signal handler that has interrupted that thread.
+/// because the caller may be the handler of a fault in that thread.
 const START_TIMEOUT: Duration = Duration::from_secs(2);
 const START_POLL_INTERVAL: Duration = Duration::from_micros(200);
 /// The least time that a close gets after the local outputs have used up `close.deadline`.
@@ -84,6 +84,7 @@ pub(crate) struct ForkChain {
     has_stopped: AtomicBool,
     /// The fork generation of the process that opened the client.
     opener: u64,
+    opener_pid: u32,
     topics: Topics,
     /// The client that this chain belongs to.
     core: Weak<LoggerCore>,
@@ -118,6 +119,7 @@ impl ForkChain {
             is_closed: AtomicBool::new(false),
             has_stopped: AtomicBool::new(false),
             opener: fork::generation(),
+            opener_pid: std::process::id(),
             core: Weak::new(),
         }
     }
@@ -176,6 +178,11 @@ impl ForkChain {
     pub(crate) fn is_closed(&self) -> bool {
         // SeqCst: see `stop`.
         self.is_closed.load(Ordering::SeqCst)
+    }
+
+    /// Returns whether the process that opened the client is this one's parent, and still runs.
+    pub(super) fn is_opener_parent(&self) -> bool {
+        self.opener != fork::generation() && std::os::unix::process::parent_id() == self.opener_pid
     }
 
     pub(crate) fn has_stopped(&self) -> bool {
@@ -377,6 +384,8 @@ impl ForkChain {
 
     /// Appends a node with a new pipeline at `end`, or waits for the thread that is doing so.
     fn start_at<'a>(&self, end: &'a Link) -> Result<&'a ProcessState, Error> {
+        // A signal handler that logs or exits would wait for the start that it has interrupted.
+        let _blocked = signals::block_all();
         let generation = fork::generation();
         // Relaxed: only this process's threads compete, and the exchange decides.
         let holder = end.started_by.load(Ordering::Relaxed);

@@ -266,6 +266,14 @@ impl Levels {
         }
     }
 
+    /// Undoes [`Levels::flush_from`] for calls below `severity`, or for all if it is `None`.
+    pub(super) fn flush_only_from(&self, severity: Option<Severity>) {
+        let threshold = severity.map_or(Threshold::OFF, Threshold::from);
+        // SeqCst: see `publish`.
+        self.flushed_from.store(threshold.number(), Ordering::SeqCst);
+        self.publish();
+    }
+
     /// Returns the application's own directives, without the `logdrive level` override.
     pub(super) fn directives(&self) -> Directives {
         // Acquire: see `enables`.

@@ -136,6 +136,13 @@ impl LoggerCore {
         self.levels.flush_from(Severity::Trace);
     }
 
+    /// Undoes [`LoggerCore::begin_exit`], because the process has survived a fatal signal.
+    pub(crate) fn cancel_exit(&self) {
+        let settings = self.fork_chain.settings();
+        let flush_on = settings.client.flush_on.filter(|_| settings.has_local_output());
+        self.levels.flush_only_from(flush_on);
+    }
+
     /// Completes a call that has written its record on the slow path.
     #[inline(always)]
     pub(super) fn finish_call(&self, route: Route) {
@@ -144,8 +151,8 @@ impl LoggerCore {
         }
     }
 
-    /// Waits until the local outputs have the thread's latest record, if `flush_on` or the exit
-    /// requires that.
+    /// Waits until the local outputs have the thread's latest record, if `flush_on`, a fatal signal
+    /// or the exit requires that.
     #[cold]
     fn flush_record(&self, severity: Severity) {
         let _held = cancel::hold_off();
@@ -156,8 +163,10 @@ impl LoggerCore {
             }
         };
         let has_waited = exit::on_record(wait);
-        let flush_on = self.fork_chain.settings().client.flush_on;
-        if !has_waited && flush_on.is_some_and(|lowest| severity >= lowest) {
+        let settings = &self.fork_chain.settings().client;
+        let is_due = settings.flush_on.is_some_and(|lowest| severity >= lowest)
+            || settings.flush_on_signal && exit::is_handling_signal();
+        if is_due && !has_waited {
             wait();
         }
     }

@@ -142,7 +142,12 @@ impl Layout {
 
 /// Parses the text between the braces of a placeholder.
 fn parse_placeholder(inside: &str) -> Result<Part, String> {
-    let shaped = inside.rsplit_once(':').and_then(|(head, tail)| Some((head, parse_shape(tail)?)));
+    // A time format may end in digits, as in `%H:%M:00`, so a width after it needs an alignment.
+    let is_time_format = |(head, tail): &(&str, &str)| {
+        head.starts_with("time:") && !tail.starts_with(['<', '^', '>'])
+    };
+    let split = inside.rsplit_once(':').filter(|split| !is_time_format(split));
+    let shaped = split.and_then(|(head, tail)| Some((head, parse_shape(tail)?)));
     let (head, shape) = shaped.unwrap_or((inside, Shape::default()));
     let attribute = |names: &[&str]| Source::Attribute(names.iter().map(|&it| it.into()).collect());
     let source = match head.split_once(':') {

@@ -302,6 +302,7 @@ mod tests {
         for (pattern, expected) in [
             ("{time:%Y-%m-%d %H:%M:%S,%3f} {level:<5}|", "1970-01-01 00:00:00,005 WARN |"),
             ("{time:%T%.9f} [{level:^8}] {level:.1}", "00:00:00.005000123 [  WARN  ] W"),
+            ("{time:%H:%M:00}", "00:00:00"),
             ("{time:%H:%M:>6}{logger:4}{line:>4.1}", " 00:00db     4"),
             ("{file}:{line} {function}() {thread} {{{pid}}}", "pool.rs:42 take() main {-}"),
             ("{logger} {thread}: {message} {fields}", "db main: slow user=\"Ada L\" ms=731"),

@@ -10,7 +10,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::Adopter;
+use crate::config::{Adopter, Settings};
 use crate::coordination::flush_tracker::OutputState;
 use crate::primitives::ids::Moment;
 use crate::primitives::warning::CLOSED_PIPE;
@@ -20,8 +20,8 @@ use crate::sender::events::ServerError;
 use crate::sender::selection::{OWN, Selection};
 use crate::spool::{DropReason, Resolution};
 use crate::stats::ReceiverStats;
-use crate::sys::standard_stream::{PinnedStream, StandardStream};
-use crate::transport::local::LocalTarget;
+use crate::sys::standard_stream::PinnedStream;
+use crate::transport::local::{LocalTarget, OpenLog};
 use writer::{Job, Outcome, Writer};
 
 /// How often the progress of writing a spool frame is stored. After a crash, the records that were
@@ -40,6 +40,8 @@ struct InFlight {
 pub(super) struct LocalRouter {
     place: LocalTarget,
     pinned: Option<Arc<PinnedStream>>,
+    /// The log file, until the writer takes it over.
+    log: Option<OpenLog>,
     /// The writer thread, which is started when there is a first frame to write.
     writer: Option<Writer>,
     in_flight: Option<InFlight>,
@@ -52,11 +54,14 @@ pub(super) struct LocalRouter {
 }
 
 impl LocalRouter {
-    pub(super) fn new(place: LocalTarget, stream: Option<StandardStream>, is_relay: bool) -> Self {
+    pub(super) fn new(place: LocalTarget, settings: &Settings, is_relay: bool) -> Self {
         let address = place.to_string();
+        let is_application = !settings.client.is_command;
+        let log = if is_application { place.open_at_start(settings.local.mode()) } else { None };
         Self {
             place,
-            pinned: stream.map(|stream| Arc::new(PinnedStream::new(stream))),
+            pinned: settings.local.stream.map(|stream| Arc::new(PinnedStream::new(stream))),
+            log,
             writer: None,
             in_flight: None,
             backoff: Backoff::default(),
@@ -118,7 +123,7 @@ impl LocalRouter {
         };
         if self.writer.is_none() {
             let (place, pinned) = (self.place.clone(), self.pinned.clone());
-            match Writer::start(place, pinned, &cx.settings, cx.pool.waker()) {
+            match Writer::start(place, pinned, self.log.take(), &cx.settings, cx.pool.waker()) {
                 Ok(writer) => self.writer = Some(writer),
                 Err(error) => return self.fail(cx, format!("cannot start a thread: {error}")),
             }

@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -19,10 +19,12 @@ use crate::sys::signals;
 use crate::sys::standard_stream::PinnedStream;
 use crate::sys::thread::Thread;
 use crate::transport::Waker;
-use crate::transport::local::{FileOptions, LocalTarget, Sink, count_records};
+use crate::transport::local::{FileOptions, LocalTarget, OpenLog, Sink, count_records};
 
 /// The number of bytes of rendered lines that are collected for one write.
 const CHUNK_BYTES: usize = 512 << 10;
+/// The mode of an earlier run's file that does not exist yet. That run's `file.mode` is unknown.
+const FORMER_FILE_MODE: u32 = 0o600;
 /// The capacity in bytes that each buffer retains between jobs. Reusing the memory avoids page
 /// faults.
 const RETAINED_BYTES_MAX: usize = 3 << 20;
@@ -84,11 +86,12 @@ pub(super) struct Writer {
 
 impl Writer {
     /// Starts a thread that writes records to `place`, a file or standard stream. For a standard
-    /// stream, `pinned` is the handle that was taken when the client was opened. The thread wakes
-    /// `sender` each time it has finished a spool frame.
+    /// stream, `pinned` is the handle that was taken when the client was opened, and for a file
+    /// `log` is. The thread wakes `sender` each time it has finished a spool frame.
     pub(super) fn start(
         place: LocalTarget,
         pinned: Option<Arc<PinnedStream>>,
+        log: Option<OpenLog>,
         settings: &Settings,
         sender: Waker,
     ) -> io::Result<Self> {
@@ -104,7 +107,7 @@ impl Writer {
             mode: local.mode(),
             syncs: settings.spool.sync != Sync::None,
         };
-        let sink = Sink::new(place, options.clone()).through(pinned);
+        let sink = Sink::new(place, options.clone()).through(pinned).keeping(log);
         let take_warnings = Box::new(sink.warnings());
         let style = TextStyle {
             layout: local.compiled_layout.clone(),
@@ -118,7 +121,11 @@ impl Writer {
             lines: Vec::new(),
             renderer: Renderer::new(settings.batch.json_style(), style),
             sink,
-            former_options: FileOptions { rotation: Default::default(), ..options },
+            former_options: FileOptions {
+                rotation: Default::default(),
+                mode: options.mode.or(Some(FORMER_FILE_MODE)),
+                ..options
+            },
         };
         // The thread inherits the mask, so SIGPIPE and SIGXFSZ become errors.
         let _blocked = signals::block_all();
@@ -198,7 +205,8 @@ impl Worker {
 
     fn write(&mut self, job: &Job) -> io::Result<Outcome> {
         // If the earlier run's file cannot be written, ours is better than none.
-        let former = job.former_file.clone().map(LocalTarget::File).filter(|it| it.check().is_ok());
+        let former = job.former_file.clone().filter(|path| path.parent().is_some_and(Path::exists));
+        let former = former.map(LocalTarget::File).filter(|it| it.check().is_ok());
         let mut former = former.map(|place| Sink::new(place, self.former_options.clone()));
         let sink = former.as_mut().unwrap_or(&mut self.sink);
         let Ok(header) = Header::decode(&job.header) else { return Ok(Outcome::Unreadable) };

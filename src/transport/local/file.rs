@@ -54,6 +54,11 @@ impl LogFile {
         }
     }
 
+    /// Sets the file to continue with if the path cannot be opened.
+    pub(super) fn keep(&mut self, log: Option<OpenLog>) {
+        self.log = log;
+    }
+
     pub(super) fn finish_batch(&mut self, end: RecordId) {
         self.obsolete = Some(end);
     }

@@ -23,6 +23,7 @@ use std::sync::atomic::AtomicBool;
 use std::{fmt, fs, io};
 
 use file::LogFile;
+pub(crate) use open_log::OpenLog;
 pub(crate) use rotation::Rotation;
 use stream::Stream;
 use warnings::FileWarnings;
@@ -121,6 +122,12 @@ impl Sink {
         Self { pinned, ..self }
     }
 
+    /// Sets the log file that [`LocalTarget::open_at_start`] has returned.
+    pub(crate) fn keeping(mut self, log: Option<OpenLog>) -> Self {
+        self.file.keep(log);
+        self
+    }
+
     /// Writes one or more whole records from the start of `lines`. The records are numbered
     /// consecutively, and `first` is the ID of the first one.
     ///
@@ -191,6 +198,14 @@ impl LocalTarget {
             }
         });
         stream.unwrap_or(self)
+    }
+
+    /// Opens a log file while the process has the privileges with which it has started.
+    pub(crate) fn open_at_start(&self, mode: Option<u32>) -> Option<OpenLog> {
+        match self {
+            Self::File(path) if !is_special(path) => OpenLog::at_start(path, mode),
+            Self::File(_) | Self::Stdout | Self::Stderr => None,
+        }
     }
 
     /// Fails if the target can never be written.

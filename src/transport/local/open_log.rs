@@ -8,8 +8,8 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
-use crate::sys::descriptor::Descriptor;
-use crate::sys::file::FileSystem;
+use crate::sys::descriptor::{self, Descriptor};
+use crate::sys::file::{FileSystem, effective_user};
 use crate::sys::file_id::FileId;
 use crate::sys::os;
 use crate::transport::local::{copy_access, create_directory_of, directory, failed};
@@ -21,7 +21,7 @@ const SCARCE_BYTES: u64 = 64 << 20;
 const DEFAULT_MODE: u32 = 0o666;
 
 /// An open log file, and its state when it was last examined.
-pub(super) struct OpenLog {
+pub(crate) struct OpenLog {
     file: Descriptor<File>,
     pub(super) metadata: Metadata,
     pub(super) id: FileId,
@@ -32,6 +32,24 @@ impl OpenLog {
     /// Opens an existing file.
     pub(super) fn open(path: &Path) -> io::Result<Self> {
         Self::over(OpenOptions::new().read(true).append(true).open(path), path)
+    }
+
+    /// Opens the file at the start of a pipeline, before the process can drop its privileges. A
+    /// forked child that has dropped them uses its parent's descriptor.
+    ///
+    /// A missing file is left to the first record, unless only root can create it.
+    pub(super) fn at_start(path: &Path, mode: Option<u32>) -> Option<Self> {
+        match Self::open(path) {
+            Ok(log) => Some(log),
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+                let inherited = descriptor::duplicate_appending(FileId::at(path)?)?;
+                Self::over(Ok(inherited), path).ok()
+            }
+            Err(_) if effective_user() == 0 && can_only_root_create(path) => {
+                Self::create(path, mode, None).ok()
+            }
+            Err(_) => None,
+        }
     }
 
     /// Opens the file at `path`, or creates it with `mode`. Without that, a new file gets the mode
@@ -132,4 +150,9 @@ impl OpenLog {
         self.size += bytes.len() as u64;
         self.file()?.write_all(bytes)
     }
+}
+
+fn can_only_root_create(path: &Path) -> bool {
+    let nearest = path.ancestors().skip(1).find_map(|dir| fs::metadata(dir).ok());
+    nearest.is_some_and(|dir| dir.uid() == 0 && dir.mode() & 0o022 == 0)
 }

@@ -1,7 +1,7 @@
 //! The `rotate.*` options: when a log file is rotated, and what the rotated files are called.
 
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
 use crate::primitives::clock::{UtcMillis, parse_rfc3339};
@@ -39,6 +39,11 @@ pub(super) struct Rotated {
 impl Rotated {
     pub(super) fn compressed(&self) -> PathBuf {
         with_suffix(&self.plain, GZIP)
+    }
+
+    fn modified(&self) -> Option<SystemTime> {
+        let metadata = fs::metadata(&self.plain).or_else(|_| fs::metadata(self.compressed()));
+        metadata.ok()?.modified().ok()
     }
 }
 
@@ -78,7 +83,16 @@ impl Rotation {
         files.dedup();
         let plausible = files.partition_point(|file| !is_in_future(file, now_ms));
         files.rotate_left(plausible);
+        if self.can_names_step_back() {
+            files.sort_by_cached_key(Rotated::modified);
+        }
         Ok(files)
+    }
+
+    /// Returns whether a later file can have an earlier name, at the end of daylight saving time.
+    fn can_names_step_back(&self) -> bool {
+        let is_short = self.interval.is_some_and(|interval| interval < Duration::from_hours(1));
+        self.names_periods && is_short && !self.zone.is_default()
     }
 
     /// Returns an unused name for the log at `path`, whose last line was written at `written_ms`.
@@ -147,4 +161,28 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
     name.push(suffix);
     name.into()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_of_the_repeated_hour_are_listed_in_the_order_of_writing() {
+        let dir = tempfile::tempdir().unwrap();
+        let names = ["app.log.2026-10-25T02-50", "app.log.2026-10-25T02-00.1"];
+        for (minutes, name) in (0..).zip(names) {
+            let modified = SystemTime::UNIX_EPOCH + Duration::from_mins(minutes);
+            fs::File::create(dir.path().join(name)).unwrap().set_modified(modified).unwrap();
+        }
+        let rotation = Rotation {
+            interval: Some(Duration::from_mins(10)),
+            names_periods: true,
+            zone: Zone::load("Europe/Berlin").unwrap(),
+            ..Rotation::default()
+        };
+        let files = rotation.list(&dir.path().join("app.log"), 1_800_000_000_000).unwrap();
+        let found = Vec::from_iter(files.into_iter().map(|file| file.plain));
+        assert_eq!(found, names.map(|name| dir.path().join(name)));
+    }
 }

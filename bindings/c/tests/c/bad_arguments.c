@@ -296,13 +296,13 @@ static void closed(void) {
 
 static void shared_clients(void) {
   logdrive_client *first, *second;
-  char error[256];
   CHECK_CODE(logdrive_open_shared("memory://", NULL, NULL, 0), LOGDRIVE_INVALID_ARGUMENT);
   CHECK_CODE(logdrive_open_shared("nonsense", &first, error, sizeof error), LOGDRIVE_CONFIGURATION);
   CHECK(first == NULL && strstr(error, "malformed URL") != NULL);
   CHECK_CODE(logdrive_open_shared("memory://", &first, NULL, 0), LOGDRIVE_OK);
   CHECK_CODE(logdrive_get_health(first, NULL, NULL), LOGDRIVE_INVALID_ARGUMENT);
   CHECK_CODE(logdrive_flush_before_abort(NULL, 0), LOGDRIVE_INVALID_ARGUMENT);
+  CHECK_CODE(logdrive_flush_local(NULL), LOGDRIVE_INVALID_ARGUMENT);
   CHECK_CODE(logdrive_close(first, 0), LOGDRIVE_OK);
   CHECK_CODE(logdrive_flush_before_abort(first, 0), LOGDRIVE_CLOSED);
   CHECK_CODE(logdrive_open_shared("memory://", &second, NULL, 0), LOGDRIVE_OK);
