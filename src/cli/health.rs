@@ -17,6 +17,9 @@ use crate::stats::{ReceiverStats, SenderStats, Snapshot};
 /// A running process whose statistics are older than this is stopped or hung.
 const SILENCE_MAX_MS: u64 = 30_000;
 
+/// A spool whose oldest record has waited this long is not being delivered.
+const WAIT_MAX: Duration = Duration::from_secs(10);
+
 /// Parses the `problems` of a statistics file.
 pub(crate) fn parse(problems: &[Value]) -> Vec<Problem> {
     let parse = |problem: &Value| {
@@ -121,6 +124,19 @@ pub(crate) fn silent(age_ms: u64) -> Option<Problem> {
              is full"
         );
         Problem::new(ProblemKind::Silent, message)
+    })
+}
+
+/// Returns a problem if the oldest of `count` pending records has `waited` too long. It judges a
+/// process that publishes no statistics, such as a relay, by its spool.
+pub(crate) fn stalled(count: u64, waited: Duration) -> Option<Problem> {
+    (count > 0 && waited >= WAIT_MAX).then(|| {
+        let message = format!(
+            "{} pending, the oldest for {} s; see the process's log for the cause",
+            records(count),
+            waited.as_secs()
+        );
+        Problem { delay: Some(waited), ..Problem::new(ProblemKind::Offline, message) }
     })
 }
 

@@ -39,8 +39,13 @@ struct Style {
 }
 
 struct Tail {
-    records: VecDeque<Vec<u8>>,
+    records: VecDeque<Held>,
     records_max: usize,
+}
+
+struct Held {
+    time_ms: i64,
+    text: Vec<u8>,
 }
 
 impl<W: Write> Printer<W> {
@@ -54,9 +59,10 @@ impl<W: Write> Printer<W> {
         self.tail = Some(Tail { records: VecDeque::new(), records_max: count });
     }
 
-    /// Returns the number of records that are held back.
-    pub(crate) fn held(&self) -> usize {
-        self.tail.as_ref().map_or(0, |tail| tail.records.len())
+    /// Returns the number of records that are held back and dated no later than `time_ms`.
+    pub(crate) fn held_until(&self, time_ms: i64) -> usize {
+        let held = self.tail.iter().flat_map(|tail| &tail.records);
+        held.filter(|record| record.time_ms <= time_ms).count()
     }
 
     pub(crate) fn print(
@@ -75,7 +81,7 @@ impl<W: Write> Printer<W> {
         };
         let mut text = Vec::new();
         self.style.write(&mut text, record, origin)?;
-        tail.records.push_back(text);
+        tail.records.push_back(Held { time_ms: record.view.timestamp_ms, text });
         if tail.records.len() > tail.records_max {
             tail.records.pop_front();
         }
@@ -84,7 +90,7 @@ impl<W: Write> Printer<W> {
 
     /// Writes out all that was printed or held back.
     pub(crate) fn flush(&mut self) -> io::Result<()> {
-        for text in self.tail.take().into_iter().flat_map(|tail| tail.records) {
+        for Held { text, .. } in self.tail.take().into_iter().flat_map(|tail| tail.records) {
             self.out.write_all(&text)?;
         }
         self.out.flush()

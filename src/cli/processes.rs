@@ -233,6 +233,12 @@ impl Processes {
             },
         };
         let problems = match state {
+            // A relay publishes no statistics, and a client none before its first record.
+            State::Running if published.snapshot.is_null() => {
+                let now = Duration::from_nanos(self.clock.wall_nanos());
+                let waited = now.saturating_sub(Duration::from_millis(waiting.since_ms));
+                health::stalled(waiting.records, waited).into_iter().collect()
+            }
             State::Running => self.problems_of(*instance, &published),
             State::Orphaned => vec![health::exited(waiting.records)],
             State::Adopted => Vec::new(),
@@ -258,10 +264,6 @@ impl Processes {
     }
 
     fn problems_of(&mut self, instance: InstanceId, published: &Published) -> Vec<Problem> {
-        // A client starts its threads, and publishes, at its first record.
-        if published.snapshot.is_null() {
-            return Vec::new();
-        }
         let problems = published.problems.clone().unwrap_or_else(|| {
             let stats = health::snapshot(&published.snapshot);
             let observed = Observation {

@@ -19,7 +19,7 @@ use crate::inspect::snapshot::{self, ListedFile, PartitionNumbers};
 use crate::inspect::source::{SourceError, SourceFile};
 use crate::inspect::survey::Owner;
 use crate::inspect::{source, survey};
-use crate::log_files::{Deleted, Found, StoredBatch, layout};
+use crate::log_files::{Deleted, DeletedRecords, Found, StoredBatch, layout};
 use crate::primitives::ids::InstanceId;
 use crate::primitives::loss::Cause;
 use crate::primitives::refused::{self, Refused};
@@ -41,8 +41,7 @@ pub struct InstanceAccount {
     pub lost: u64,
     /// The lost records by reported cause.
     pub causes: Vec<(Cause, u64)>,
-    /// The number of absent records in the range that retention has deleted. Some of them may never
-    /// have arrived.
+    /// The number of absent records that retention has deleted, or whose loss report it deleted.
     pub deleted: u64,
     /// The number of absent records that neither a loss report nor retention explains.
     pub missing: u64,
@@ -162,7 +161,7 @@ impl Account {
         loop {
             // Read the list of deletions after the files, because retention updates it before it
             // deletes a file.
-            let instances = builder.instance_accounts(&deleted_ends(dirs)?);
+            let instances = builder.instance_accounts(&deleted_records(dirs)?);
             let is_whole = instances.iter().all(|instance| instance.missing == 0);
             if is_whole || has_grown.is_some_and(|has_grown| !wait(has_grown)) {
                 let refused = |((instance, reason), total)| Refused { instance, reason, total };
@@ -202,17 +201,36 @@ fn end_of(found: &Found<'_>) -> Option<u64> {
     }
 }
 
-/// Returns, for each instance, the record number below which retention has deleted records.
-fn deleted_ends(dirs: &[PathBuf]) -> Result<BTreeMap<[u8; 16], u64>, SourceError> {
-    let mut ends = BTreeMap::<_, u64>::new();
+/// Returns the records that retention has deleted from any of `dirs`.
+fn deleted_records(dirs: &[PathBuf]) -> Result<BTreeMap<[u8; 16], DeletedRecords>, SourceError> {
+    let mut all = BTreeMap::<_, DeletedRecords>::new();
     for dir in dirs {
         let deleted = Deleted::read(dir).map_err(source::error_at(dir))?;
-        for (instance, end) in deleted.instances() {
-            let known = ends.entry(instance.0).or_default();
-            *known = (*known).max(*end);
+        for (instance, records) in deleted.instances() {
+            all.entry(instance.0).or_default().merge(records);
         }
     }
-    Ok(ends)
+    Ok(all)
+}
+
+/// Returns the numbers below `end` that are neither `explained` nor `deleted`. Deleted records of
+/// which only the count is known are taken to be the oldest absent ones.
+fn unexplained(explained: &[Range<u64>], deleted: &DeletedRecords, end: u64) -> Vec<Range<u64>> {
+    let mut known = Ranges::default();
+    for range in explained.iter().chain(&deleted.ranges) {
+        known.add(range.start, range.end - range.start);
+    }
+    known.add(end, u64::MAX);
+    let mut gaps = known.coverage().gaps();
+    // Those from `end` on explain no gap.
+    let mut counted = deleted.counted.saturating_sub(deleted.counted_end.saturating_sub(end));
+    for gap in &mut gaps {
+        let taken = gap.end.min(deleted.counted_end).saturating_sub(gap.start).min(counted);
+        gap.start += taken;
+        counted -= taken;
+    }
+    gaps.retain(|gap| !gap.is_empty());
+    gaps
 }
 
 fn set_aside(file: &SourceFile) -> Result<Option<Damage>, SourceError> {
@@ -416,10 +434,13 @@ impl Builder {
         }
     }
 
-    fn instance_accounts(&self, deleted_ends: &BTreeMap<[u8; 16], u64>) -> Vec<InstanceAccount> {
-        let account = |(id, of): (&[u8; 16], &Received)| {
-            of.account(*id, deleted_ends.get(id).copied().unwrap_or_default())
-        };
+    fn instance_accounts(
+        &self,
+        deleted: &BTreeMap<[u8; 16], DeletedRecords>,
+    ) -> Vec<InstanceAccount> {
+        let none = DeletedRecords::default();
+        let account =
+            |(id, of): (&[u8; 16], &Received)| of.account(*id, deleted.get(id).unwrap_or(&none));
         self.instances.iter().map(account).collect()
     }
 }
@@ -443,7 +464,7 @@ impl Received {
         self.end = ends.chain(self.expected_end()).max().unwrap_or(0);
     }
 
-    fn account(&self, instance: [u8; 16], deleted_end: u64) -> InstanceAccount {
+    fn account(&self, instance: [u8; 16], deleted: &DeletedRecords) -> InstanceAccount {
         let received = self.received.coverage();
         let mut explained = received.clone();
         let mut causes = Vec::new();
@@ -456,16 +477,11 @@ impl Received {
             causes.push((cause, explained.unique - before));
         }
         causes.retain(|(_, records)| *records > 0);
-        let mut gaps = explained.gaps();
         let end = explained.covered.last().map_or(0, |range| range.end);
         let expected_end = self.expected_end();
-        if let Some(expected) = expected_end.filter(|expected| *expected > end) {
-            gaps.push(end..expected);
-        }
-        let count = |gaps: &[Range<u64>]| gaps.iter().map(|gap| gap.end - gap.start).sum::<u64>();
-        let unreceived = count(&gaps);
-        gaps.iter_mut().for_each(|gap| gap.start = gap.start.max(deleted_end).min(gap.end));
-        gaps.retain(|gap| !gap.is_empty());
+        let checked_end = end.max(expected_end.unwrap_or(0));
+        let gaps = unexplained(&explained.covered, deleted, checked_end);
+        let missing: u64 = gaps.iter().map(|gap| gap.end - gap.start).sum();
         InstanceAccount {
             instance: InstanceId(instance),
             batches: self.batches,
@@ -473,11 +489,27 @@ impl Received {
             duplicates: received.repeated,
             lost: explained.unique - received.unique,
             causes,
-            deleted: unreceived - count(&gaps),
-            missing: count(&gaps),
+            deleted: checked_end - explained.unique - missing,
+            missing,
             gaps,
             expected: self.expected,
             beyond: expected_end.map_or(0, |expected| end.saturating_sub(expected)),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_count_of_deleted_records_explains_no_more_than_that_many() {
+        let missing = |counted, counted_end| {
+            let deleted = DeletedRecords { ranges: vec![0..5, 60..70], counted, counted_end };
+            Vec::from_iter(unexplained(&[10..20, 30..60], &deleted, 72).into_iter().flatten())
+        };
+        assert_eq!(missing(13, 30), [28, 29, 70, 71]);
+        assert_eq!(missing(99, 30), [70, 71]);
+        assert_eq!(missing(24, 80), [71]);
     }
 }

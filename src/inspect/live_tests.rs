@@ -111,7 +111,8 @@ impl Partition {
         let (path, numbers) = self.segments.pop_front().unwrap();
         let root = self.dir.parent().unwrap();
         let mut deleted = Deleted::read(root).unwrap();
-        deleted.add(INSTANCE, numbers.iter().max().unwrap() + 1);
+        deleted
+            .add([(INSTANCE, numbers.iter().map(|number| *number..number + 1).collect())].into());
         deleted.write(root).unwrap();
         fs::remove_file(path).unwrap();
         numbers

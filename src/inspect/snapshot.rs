@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::fs::Metadata;
 use std::io;
 use std::os::unix::fs::MetadataExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use crate::inspect::source::{self, SourceError, SourceFile};
@@ -36,6 +36,23 @@ struct FileId {
 /// and offset. If `topic` is given, other topics are skipped.
 pub(crate) fn take(dirs: &[PathBuf], topic: Option<&str>) -> Result<Vec<ListedFile>, SourceError> {
     measure(source::files(dirs, topic)?)
+}
+
+/// Like [`take`] for one directory, but goes on after a partition that cannot be listed, and passes
+/// its error to `skip`.
+pub(crate) fn take_readable(dir: &Path, mut skip: impl FnMut(SourceError)) -> Vec<ListedFile> {
+    let partitions = layout::partitions(dir).unwrap_or_else(|error| {
+        skip(source::error_at(dir)(error));
+        Vec::new()
+    });
+    let mut files = Vec::new();
+    for partition in partitions {
+        match source::partition_files(dir, &partition).and_then(measure) {
+            Ok(listed) => files.extend(listed),
+            Err(error) => skip(error),
+        }
+    }
+    files
 }
 
 /// Records the current length of each file, and omits those that were deleted.

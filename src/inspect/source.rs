@@ -41,16 +41,24 @@ pub fn files(dirs: &[PathBuf], topic: Option<&str>) -> Result<Vec<SourceFile>, S
             if topic.is_some_and(|topic| topic != partition.topic) {
                 continue;
             }
-            let partition_dir = dir.join(partition.directory_name());
-            let segments =
-                layout::live_segments(&partition_dir).map_err(error_at(&partition_dir))?;
-            let last = segments.len();
-            for (number, segment) in (1..).zip(segments) {
-                let partition = partition.clone();
-                let is_last = number == last;
-                found.push(SourceFile { path: segment.path, partition, is_last });
-            }
+            found.extend(partition_files(dir, &partition)?);
         }
+    }
+    Ok(found)
+}
+
+/// Lists the segment files of one partition in `dir`, ordered by offset.
+pub(super) fn partition_files(
+    dir: &Path,
+    partition: &TopicPartition,
+) -> Result<Vec<SourceFile>, SourceError> {
+    let partition_dir = dir.join(partition.directory_name());
+    let segments = layout::live_segments(&partition_dir).map_err(error_at(&partition_dir))?;
+    let last = segments.len();
+    let mut found = Vec::new();
+    for (number, segment) in (1..).zip(segments) {
+        let is_last = number == last;
+        found.push(SourceFile { path: segment.path, partition: partition.clone(), is_last });
     }
     Ok(found)
 }

@@ -13,7 +13,7 @@ mod plain_reader;
 mod reader;
 mod segment;
 
-pub(crate) use deleted::Deleted;
+pub(crate) use deleted::{Deleted, DeletedRecords, RecordRanges};
 pub(crate) use found::Piece;
 pub use found::{BATCH_BYTES_MAX, Found, StoredBatch};
 pub(crate) use reader::End;

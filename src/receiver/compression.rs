@@ -1,4 +1,4 @@
-//! Compresses closed segments in the background.
+//! Compresses closed segments in the background, and has those of idle topics closed.
 //!
 //! It has its own thread, so it never delays retention. It gives a segment up, and frees the space
 //! that it has used, as soon as retention deletes that segment or the disk is nearly full.
@@ -9,11 +9,12 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender, TryRecvError};
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
-use crate::inspect::snapshot;
+use crate::inspect::snapshot::{self, ListedFile};
 use crate::log_files::compress::{Outcome, compress};
 use crate::primitives::clock::Clock;
+use crate::receiver::control::Control;
 use crate::receiver::options::Options;
 use crate::receiver::stats::Counters;
 use crate::sys::file::FileSystem;
@@ -34,13 +35,19 @@ pub(crate) struct CompressionThread {
 }
 
 impl CompressionThread {
-    pub(crate) fn start(options: &Options, counters: Arc<Counters>) -> io::Result<Self> {
+    pub(crate) fn start(
+        options: &Options,
+        control: Arc<Control>,
+        counters: Arc<Counters>,
+    ) -> io::Result<Self> {
         let (stop, stops) = mpsc::channel();
         let compression = Compression {
             dir: options.dir.clone(),
             free_bytes_min: options.reserve_bytes.saturating_add(HEADROOM_BYTES),
             finished: HashSet::new(),
+            segment_age: options.effective_segment_age(),
             stops,
+            control,
             counters,
             clock: Clock::start(),
         };
@@ -63,7 +70,9 @@ struct Compression {
     free_bytes_min: u64,
     /// The path and size of each listed segment that is known to be compressed or damaged.
     finished: HashSet<(PathBuf, u64)>,
+    segment_age: Duration,
     stops: Receiver<()>,
+    control: Arc<Control>,
     counters: Arc<Counters>,
     clock: Clock,
 }
@@ -84,8 +93,9 @@ impl Compression {
 
     /// Tries each closed segment once, and returns the last problem that may be temporary.
     fn compress_all(&mut self) -> Result<(), String> {
-        let files = snapshot::take(std::slice::from_ref(&self.dir), None);
-        let files = files.map_err(|error| format!("cannot list the segments: {error}"))?;
+        let skip = |error| self.warn(format!("cannot compress the segments in {error}"));
+        let files = snapshot::take_readable(&self.dir, skip);
+        self.close_idle(&files);
         let known = std::mem::take(&mut self.finished);
         let mut result = Ok(());
         for file in files.into_iter().filter(|file| !file.source.is_last) {
@@ -106,6 +116,16 @@ impl Compression {
             }
         }
         result
+    }
+
+    /// Has the active segments closed that are too old to take another batch.
+    fn close_idle(&self, files: &[ListedFile]) {
+        let now = SystemTime::UNIX_EPOCH + Duration::from_nanos(self.clock.wall_nanos());
+        let is_old = |at| now.duration_since(at).is_ok_and(|age| age >= self.segment_age);
+        let active = files.iter().filter(|file| file.source.is_last && file.bytes > 0);
+        let idle = active.filter(|file| file.modified.is_some_and(is_old));
+        // Waking cannot fail while `control` keeps the descriptor open.
+        let _woken = self.control.request_rolls(idle.map(|it| it.source.path.clone()).collect());
     }
 
     /// Compresses the segment at `path`. Returns whether it needs no further attempt.

@@ -1,5 +1,6 @@
 //! Requests from other threads to the event loop.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
 use std::sync::OnceLock;
@@ -15,9 +16,9 @@ pub(crate) struct Control {
     stop_by: OnceLock<Moment>,
     reload_requested: AtomicBool,
     /// The active segments that the loop must replace with new ones.
-    rolls: Mutex<Vec<PathBuf>>,
-    /// Those that it has closed, but could not replace because the disk is full.
-    closed: Mutex<Vec<PathBuf>>,
+    rolls: Mutex<BTreeSet<PathBuf>>,
+    /// Those that it has closed, but could not replace, for example on a full disk.
+    closed: Mutex<BTreeSet<PathBuf>>,
     waker: Waker,
 }
 
@@ -56,22 +57,22 @@ impl Control {
         if segments.is_empty() {
             return Ok(());
         }
-        *self.rolls.lock() = segments;
+        self.rolls.lock().extend(segments);
         self.waker.wake()
     }
 
     /// Returns the segments for which a successor was requested since the last call.
-    pub(crate) fn take_roll_requests(&self) -> Vec<PathBuf> {
+    pub(crate) fn take_roll_requests(&self) -> BTreeSet<PathBuf> {
         std::mem::take(&mut self.rolls.lock())
     }
 
     /// Tells retention that `segment` gets no more batches, although it has no successor.
     pub(crate) fn report_closed(&self, segment: PathBuf) {
-        self.closed.lock().push(segment);
+        self.closed.lock().insert(segment);
     }
 
     /// Returns the segments that were reported as closed since the last call.
-    pub(crate) fn take_closed_segments(&self) -> Vec<PathBuf> {
+    pub(crate) fn take_closed_segments(&self) -> BTreeSet<PathBuf> {
         std::mem::take(&mut self.closed.lock())
     }
 

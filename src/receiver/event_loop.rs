@@ -34,7 +34,6 @@ use crate::receiver::options::{Options, Sync};
 use crate::receiver::service::{ServeError, Served, Service};
 use crate::receiver::stats;
 use crate::receiver::stats::{Counters, Refusal};
-use crate::sys::file;
 use crate::transport;
 use crate::transport::Socket;
 
@@ -222,8 +221,7 @@ impl EventLoop {
             self.report_reload(now, reloaded);
         }
         for segment in self.control.take_roll_requests() {
-            let rolled = self.service.start_segment_after(&segment, now);
-            if rolled.is_err_and(|error| file::is_disk_full(&error)) {
+            if self.service.start_segment_after(&segment, now).is_err() {
                 self.control.report_closed(segment);
             }
         }

@@ -200,7 +200,8 @@ impl Forwarder {
         }
         (now.since(since) >= STALL_WARNING_AFTER).then(|| {
             let (stored, obstacles) = (stats.stored, stats.obstacles());
-            format!("cannot forward to the next hop, {stored} records pending: {obstacles}")
+            let cause = if obstacles.is_empty() { "no acknowledgement yet" } else { &obstacles };
+            format!("cannot forward to the next hop, {stored} records pending: {cause}")
         })
     }
 

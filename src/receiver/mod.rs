@@ -202,7 +202,8 @@ impl Receiver {
         }
         let mut receiver = Self::start(options.clone())?;
         let counters = Arc::clone(&receiver.observer.counters);
-        receiver._compression = Some(CompressionThread::start(&options, counters)?);
+        let control = Arc::clone(&receiver.stopper.control);
+        receiver._compression = Some(CompressionThread::start(&options, control, counters)?);
         Ok(receiver)
     }
 

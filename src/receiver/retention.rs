@@ -6,8 +6,10 @@
 //!
 //! Deleting needs no free block or inode. On a full disk, the two steps that create a file, the new
 //! segment and the list of deleted records, follow the deletion instead of preceding it.
+//!
+//! A file or directory that cannot be read or deleted is reported, and holds up no other.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 use std::sync::mpsc::{RecvTimeoutError, Sender};
 use std::sync::{Arc, mpsc};
@@ -16,11 +18,11 @@ use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
 use crate::inspect::snapshot::{self, ListedFile};
+use crate::inspect::source::{self, SourceError};
 use crate::inspect::survey;
 use crate::inspect::survey::Owner;
-use crate::log_files::{Deleted, Found, SegmentReader, layout};
+use crate::log_files::{Deleted, Found, RecordRanges, SegmentReader, layout};
 use crate::primitives::clock::Clock;
-use crate::primitives::ids::InstanceId;
 use crate::receiver::control::Control;
 use crate::receiver::options::Options;
 use crate::receiver::stats;
@@ -37,6 +39,8 @@ const WARNING_KIND: &str = "keeping";
 struct Limits {
     age: Option<Duration>,
     bytes: Option<u64>,
+    /// An active segment that was not written for this long gets no more batches.
+    segment_age: Duration,
 }
 
 /// A segment that retention considers.
@@ -47,6 +51,14 @@ struct SegmentInfo {
     written_at: SystemTime,
     /// Whether this is the partition's active segment.
     is_last: bool,
+}
+
+impl SegmentInfo {
+    fn of(file: ListedFile, now: SystemTime) -> Self {
+        let ListedFile { source, bytes, modified, .. } = file;
+        let written_at = modified.unwrap_or(now);
+        Self { path: source.path, bytes, written_at, is_last: source.is_last }
+    }
 }
 
 /// The segments that one retention check has decided to delete or to close.
@@ -70,21 +82,33 @@ impl RetentionThread {
         control: Arc<Control>,
         counters: Arc<Counters>,
     ) -> io::Result<Self> {
-        let limits = Limits { age: options.keep, bytes: options.keep_bytes };
+        let limits = Limits {
+            age: options.keep,
+            bytes: options.keep_bytes,
+            segment_age: options.effective_segment_age(),
+        };
         if limits.age.is_none() && limits.bytes.is_none() {
             return Ok(Self { stop: None, thread: None });
         }
         let dir = options.dir.clone();
-        let mut retention = Retention { dir, limits, control, counters, unsaved: None };
+        let mut retention = Retention {
+            dir,
+            limits,
+            control,
+            counters,
+            unsaved: None,
+            undeletable: HashMap::new(),
+        };
         let clock = Clock::start();
         let (stop, stops) = mpsc::channel();
         let body = move || {
             while let Err(RecvTimeoutError::Timeout) = stops.recv_timeout(INTERVAL) {
                 let now = SystemTime::UNIX_EPOCH + Duration::from_nanos(clock.wall_nanos());
-                if let Err(error) = retention.apply(now) {
-                    let text = || format!("cannot apply retention: {error}");
-                    retention.counters.warnings.record(clock.moment(), WARNING_KIND, text);
+                let failure = describe(&retention.apply(now));
+                if let Some(text) = failure.clone() {
+                    retention.counters.warnings.record(clock.moment(), WARNING_KIND, || text);
                 }
+                retention.counters.set_retention_failure(failure);
             }
         };
         let thread = std::thread::Builder::new().name("logdrive-keep".to_owned()).spawn(body)?;
@@ -109,81 +133,89 @@ struct Retention {
     /// The list of deleted records, while the disk has no room for it. If the receiver ends before
     /// it is saved, `verify` reports those records as missing.
     unsaved: Option<Deleted>,
+    /// The records of the segments that the last check could not remove, so that a retry need not
+    /// read them again.
+    undeletable: HashMap<PathBuf, RecordRanges>,
 }
 
 impl Retention {
-    /// Runs one retention check.
-    fn apply(&mut self, now: SystemTime) -> io::Result<()> {
+    /// Runs one retention check, and returns what it had to skip.
+    fn apply(&mut self, now: SystemTime) -> Vec<SourceError> {
         let closed = self.control.take_closed_segments();
-        let mut files = list(&self.dir)?;
+        let mut failures = Vec::new();
+        let listed = snapshot::take_readable(&self.dir, |error| failures.push(error));
+        let mut files: Vec<_> = listed.into_iter().map(|it| SegmentInfo::of(it, now)).collect();
         for file in &mut files {
             file.is_last &= !closed.contains(&file.path);
         }
         let mut plan = due(files, self.limits, now);
-        let deleted = self.delete(&plan.deleted);
+        let mut known = std::mem::take(&mut self.undeletable);
+        for path in &plan.deleted {
+            failures.extend(self.delete(path, known.remove(path)).err());
+        }
+        failures.extend(self.save().err());
         // Their successors can be created now, and preserve the partitions' offsets.
         plan.rolled.extend(closed);
         // Waking cannot fail while `control` keeps the descriptor open.
         let _woken = self.control.request_rolls(plan.rolled);
-        deleted
+        failures
     }
 
-    fn delete(&mut self, paths: &[PathBuf]) -> io::Result<()> {
-        for path in paths {
-            self.record_deletion(path)?;
-            match self.save() {
-                Err(error) if !file::is_disk_full(&error) => return Err(error),
-                Ok(()) | Err(_) => {}
-            }
-            let bytes = fs::metadata(path)?.len();
-            fs::remove_file(path)?;
-            for beside in [layout::torn_path, layout::doubt_path, layout::ahead_path] {
-                file::remove_if_exists(&beside(path))?;
-            }
-            stats::add(&self.counters.deleted_bytes, bytes);
+    /// Deletes the segment at `path`. `known` are its records, if an earlier attempt has read them.
+    fn delete(&mut self, path: &Path, known: Option<RecordRanges>) -> Result<(), SourceError> {
+        let bytes = fs::metadata(path).map_err(source::error_at(path))?.len();
+        let records = known.map_or_else(|| records_in(path), Ok).map_err(source::error_at(path))?;
+        let before = self.unsaved.take().map_or_else(|| Deleted::read(&self.dir), Ok);
+        let before = before.map_err(source::error_at(&Deleted::path(&self.dir)))?;
+        let mut after = before.clone();
+        after.add(records.clone());
+        self.unsaved = Some(after);
+        let removed = match self.save() {
+            Err(failure) if !file::is_disk_full(&failure.error) => Err(failure),
+            Ok(()) | Err(_) => fs::remove_file(path).map_err(source::error_at(path)),
+        };
+        if removed.is_err() {
+            self.unsaved = Some(before);
+            self.undeletable.insert(path.to_owned(), records);
+            return removed;
         }
-        self.save()
-    }
-
-    /// Adds the records of the segment at `path` to the list of deleted records.
-    fn record_deletion(&mut self, path: &Path) -> io::Result<()> {
-        let ends = ends_in(path)?;
-        let mut deleted = self.unsaved.take().map_or_else(|| Deleted::read(&self.dir), Ok)?;
-        for (instance, end) in ends {
-            deleted.add(InstanceId(instance), end);
+        stats::add(&self.counters.deleted_bytes, bytes);
+        for beside in [layout::torn_path(path), layout::doubt_path(path), layout::ahead_path(path)]
+        {
+            file::remove_if_exists(&beside).map_err(source::error_at(&beside))?;
         }
-        self.unsaved = Some(deleted);
         Ok(())
     }
 
-    fn save(&mut self) -> io::Result<()> {
+    fn save(&mut self) -> Result<(), SourceError> {
         if let Some(deleted) = &self.unsaved {
-            deleted.write(&self.dir)?;
+            deleted.write(&self.dir).map_err(source::error_at(&Deleted::path(&self.dir)))?;
         }
         self.unsaved = None;
         Ok(())
     }
 }
 
-fn list(dir: &Path) -> io::Result<Vec<SegmentInfo>> {
-    let files = snapshot::take(&[dir.to_owned()], None).map_err(io::Error::other)?;
-    let kept = |ListedFile { source, bytes, modified, .. }| {
-        let written_at = modified.ok_or_else(|| io::Error::other("no modification times"))?;
-        Ok(SegmentInfo { path: source.path, bytes, written_at, is_last: source.is_last })
-    };
-    files.into_iter().map(kept).collect()
+fn describe(failures: &[SourceError]) -> Option<String> {
+    let (first, others) = failures.split_first()?;
+    Some(match others.len() {
+        0 => format!("cannot apply retention to {first}"),
+        more => format!("cannot apply retention to {first}, and to {more} more"),
+    })
 }
 
 /// Selects the segments to remove: those older than the age limit, and the oldest others until the
 /// total is within the size limit. An active segment is closed instead, so that a later check can
 /// delete it.
 fn due(mut files: Vec<SegmentInfo>, limits: Limits, now: SystemTime) -> Plan {
-    // Active segments go last, so that a quiet topic loses its newest data only if it must.
-    files.sort_by_key(|file| (file.is_last, file.written_at));
+    let age_of = |file: &SegmentInfo| now.duration_since(file.written_at).unwrap_or_default();
+    // Segments that still take batches go last, so that a quiet topic loses its newest data only if
+    // it must.
+    files.sort_by_key(|file| (file.is_last && age_of(file) < limits.segment_age, file.written_at));
     let mut bytes: u64 = files.iter().map(|file| file.bytes).sum();
     let mut due = Plan::default();
     for file in files {
-        let age = now.duration_since(file.written_at).unwrap_or_default();
+        let age = age_of(&file);
         let is_old = limits.age.is_some_and(|age_max| age > age_max);
         let is_too_much = limits.bytes.is_some_and(|bytes_max| bytes > bytes_max);
         match file.is_last {
@@ -201,10 +233,17 @@ fn due(mut files: Vec<SegmentInfo>, limits: Limits, now: SystemTime) -> Plan {
     due
 }
 
-/// Returns, for each instance with records in the segment at `path`, its highest record number plus
-/// one.
-fn ends_in(path: &Path) -> io::Result<BTreeMap<[u8; 16], u64>> {
-    let (mut ends, mut scratch) = (BTreeMap::new(), Vec::new());
+/// Returns the records that the segment at `path` holds or reports as lost.
+fn records_in(path: &Path) -> io::Result<RecordRanges> {
+    let (mut records, mut scratch) = (RecordRanges::new(), Vec::new());
+    let mut add = |instance, first: u64, count: u64| {
+        let ranges = records.entry(instance).or_default();
+        let end = first.saturating_add(count);
+        match ranges.last_mut() {
+            Some(last) if last.end == first => last.end = end,
+            Some(_) | None => ranges.push(first..end),
+        }
+    };
     let mut reader = SegmentReader::open(path)?;
     while let Some(found) = reader.next_found()? {
         let Found::Batch(batch) = found else { continue };
@@ -212,12 +251,14 @@ fn ends_in(path: &Path) -> io::Result<BTreeMap<[u8; 16], u64>> {
         let Ok(survey) = survey::survey(&batch.header, batch.body, &mut scratch) else { continue };
         for run in survey.runs {
             if let Owner::Ours { instance, first_record } = run.owner {
-                let end = ends.entry(instance.0).or_default();
-                *end = first_record.saturating_add(run.count.into()).max(*end);
+                add(instance, first_record, run.count.into());
             }
         }
+        for loss in survey.losses {
+            add(loss.instance, loss.first_record, loss.count);
+        }
     }
-    Ok(ends)
+    Ok(records)
 }
 
 #[cfg(test)]
@@ -241,7 +282,8 @@ mod tests {
             file("renewed-0/2", 500, 0, true),
         ];
         let due_of = |age: Option<u64>, bytes| {
-            let due = due(files.clone(), Limits { age: age.map(Duration::from_secs), bytes }, now);
+            let age = age.map(Duration::from_secs);
+            let due = due(files.clone(), Limits { age, bytes, segment_age: Duration::MAX }, now);
             let names = |paths: &[PathBuf]| -> Vec<String> {
                 paths.iter().map(|path| path.display().to_string()).collect()
             };
@@ -253,5 +295,10 @@ mod tests {
         assert_eq!(due_of(None, Some(40)), (vec![], vec![]));
         let both = vec!["a-0/1".to_owned(), "a-0/2".to_owned()];
         assert_eq!(due_of(None, Some(15)), (both, quiet));
+        let limits = Limits { age: None, bytes: Some(30), segment_age: Duration::from_secs(350) };
+        assert_eq!(
+            due(files, limits, now),
+            Plan { deleted: vec![], rolled: vec!["quiet-0/1".into()] }
+        );
     }
 }

@@ -29,6 +29,7 @@ use crate::receiver::storage_check::StorageCheck;
 use crate::receiver::store::{AppendError, Appended, InDoubt};
 use crate::receiver::validate::Validator;
 use crate::receiver::{producer_ids, stats};
+use crate::sys::file;
 
 /// Why a connection must be closed after a request.
 #[derive(Debug, thiserror::Error)]
@@ -215,9 +216,15 @@ impl Service {
         };
         let started = store.start_new_segment(dir);
         if let Err(error) = &started {
-            self.storage_check.record_failure(Some(dir), 0);
-            let (dir, why) = (dir.display(), with_remedy(error));
-            self.report_storage(now, &format!("cannot create a segment in {dir}: {why}"));
+            let text =
+                format!("cannot create a segment in {}: {}", dir.display(), with_remedy(error));
+            if file::is_disk_full(error) {
+                self.storage_check.record_failure(Some(dir), 0);
+                self.report_storage(now, &text);
+            } else {
+                // No batch waits for this segment, and the other topics may work.
+                self.counters.warnings.record(now, "rolling", || text);
+            }
         }
         started
     }
@@ -250,7 +257,7 @@ impl Service {
     /// Returns when a store needs the next call of [`Service::check_readiness`].
     pub(crate) fn poll_timeout(&self) -> Option<Moment> {
         match &self.sink {
-            Sink::Store(_) => self.storage_check.poll_timeout(),
+            Sink::Store(_) => Some(self.storage_check.poll_timeout()),
             Sink::Forward(_) => None,
         }
     }

@@ -110,6 +110,8 @@ pub(crate) struct Counters {
     /// Batches that a relay has left with their producers because its next hop took no records.
     pub deferred: Counter,
     readiness: Mutex<Readiness>,
+    /// What the latest retention check had to skip.
+    retention_failure: Mutex<Option<String>>,
     pub panics: AtomicU64,
     pub credentials_failures: AtomicU64,
     refused: [AtomicU64; Refusal::ALL.len()],
@@ -150,6 +152,10 @@ impl Counters {
         newest.iter().map(|(topic, it)| (topic.clone(), now.since(it.arrived_at))).collect()
     }
 
+    pub(crate) fn set_retention_failure(&self, failure: Option<String>) {
+        *self.retention_failure.lock() = failure;
+    }
+
     pub(crate) fn set_unready_cause(&self, cause: Option<String>) {
         self.readiness.lock().cause = cause;
     }
@@ -178,9 +184,9 @@ impl Counters {
         self.connections_open.store(count, Ordering::Relaxed);
     }
 
-    /// Returns one health problem for each reason for which batches were recently refused, and for
-    /// each connection limit that was reached. Other refused connections are left out, because port
-    /// scans and health probes cause them too.
+    /// Returns one health problem for each reason for which batches were recently refused, for
+    /// each connection limit that was reached, and for failing retention. Other refused connections
+    /// are left out, because port scans and health probes cause them too.
     pub(crate) fn problems(&self, now: Moment) -> Vec<Problem> {
         use Refusal::{
             Corrupt, InvalidRecord, InvalidTopic, OldFormat, Storage, TooLarge, TooManyTopics,
@@ -205,6 +211,8 @@ impl Counters {
                 problems.push(Problem::new(ProblemKind::Degraded, message));
             }
         }
+        let retention = self.retention_failure.lock().clone();
+        problems.extend(retention.map(|failure| Problem::new(ProblemKind::Degraded, failure)));
         problems
     }
 

@@ -1,7 +1,7 @@
 //! Finds out whether a receiver can store, also while it gets no batches.
 //!
 //! A load balancer sends nothing to a receiver that is not ready, so no batch would show that it
-//! has recovered. A test write does.
+//! has recovered. A test write does. It is made only after a failure or while the disk looks full.
 
 use std::fs::OpenOptions;
 use std::io::Read;
@@ -31,12 +31,9 @@ pub(crate) struct StorageCheck {
 
 impl StorageCheck {
     pub(crate) fn new(options: &Options) -> Self {
-        let root = options.dir.clone();
-        let disk = FileSystem::of(&root);
-        let is_full = disk.is_ok_and(|it| it.total_bytes > 0 && it.free_bytes < TEST_BYTES_MIN);
         Self {
-            failed: is_full.then(|| (root.clone(), 0)),
-            root,
+            failed: None,
+            root: options.dir.clone(),
             reserve_bytes: options.reserve_bytes,
             syncs: options.sync != Sync::None,
             not_before: Moment(0),
@@ -50,20 +47,26 @@ impl StorageCheck {
         self.failed = Some((dir.to_owned(), bytes as u64));
     }
 
-    /// Returns when the next check is due. A healthy receiver without a reserve needs none.
-    pub(crate) fn poll_timeout(&self) -> Option<Moment> {
-        (self.failed.is_some() || self.reserve_bytes > 0).then_some(self.not_before)
+    /// Returns when the next check is due.
+    pub(crate) fn poll_timeout(&self) -> Moment {
+        self.not_before
     }
 
     /// Returns the result of a check if one is due.
     pub(crate) fn poll(&mut self, now: Moment) -> Option<io::Result<()>> {
-        self.poll_timeout().filter(|due| *due <= now)?;
+        if now < self.not_before {
+            return None;
+        }
         self.not_before = now.after(INTERVAL);
         Some(self.check())
     }
 
     fn check(&mut self) -> io::Result<()> {
         check_reserve(&self.root, self.reserve_bytes)?;
+        let is_full = |disk: FileSystem| disk.total_bytes > 0 && disk.free_bytes < TEST_BYTES_MIN;
+        if self.failed.is_none() && FileSystem::of(&self.root).is_ok_and(is_full) {
+            self.record_failure(None, 0);
+        }
         if let Some((dir, bytes)) = &self.failed {
             // The partition may have been removed since.
             let dir = if dir.is_dir() { dir } else { &self.root };

@@ -143,7 +143,12 @@ impl Store {
             root,
         };
         for name in layout::partitions(&store.root).map_err(StoreError::io(&store.root))? {
-            store.recover(&name, now)?;
+            match store.recover(&name, now) {
+                // Only partition 0 is written to. This may be anyone's directory, as `backup-2026`.
+                Err(StoreError::Io { error, .. })
+                    if name.partition != 0 && error.kind() == io::ErrorKind::PermissionDenied => {}
+                recovered => recovered?,
+            }
         }
         Ok(store)
     }

@@ -242,3 +242,23 @@ fn records_left_for_a_previous_destination_are_a_problem_until_they_are_drained(
     let drained = logdrive(&["drain", &spool, "--to", &env.url(&[receiver.address], "")]);
     wait::until(&format!("the problem is gone after {drained:?}"), || kinds(metrics).is_empty());
 }
+
+#[test]
+fn top_and_the_log_show_a_relay_whose_next_hop_is_frozen() {
+    let env = TestEnv::new();
+    let next_hop = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+    signal(next_hop.id(), "STOP");
+    let url = env.url(&[next_hop.address], "name=relay");
+    let (relay, _) = observed(env.file("relay"), &["--forward", &url, "--forward-ack", "stored"]);
+    let mut builder = Builder::with_capacity(0);
+    let headers = std::iter::empty();
+    builder.push(&Record { timestamp_ms: 1, key: None, value: Some(b"a record"), headers });
+    let batch = BatchSpec::of(0, 1).seal(builder);
+    assert_eq!(Producer::connect(relay.address).produce("lines", &batch).unwrap().0, 0);
+    let top = || stdout(&["top", "--dir", env.ring_dir().to_str().unwrap()]);
+    wait::until("top shows it", || top().ends_with(" offline\n"));
+    signal(next_hop.id(), "CONT");
+    wait::until("it has recovered", || top().ends_with(" ok\n"));
+    let (_, log) = relay.terminate();
+    assert!(log.contains("1 records pending: no acknowledgement yet"), "{log}");
+}

@@ -21,7 +21,7 @@ const WRITE_INTERVAL: Duration = Duration::from_millis(2);
 /// The number after the last record that retention has deleted.
 fn deleted_end(dirs: &[PathBuf]) -> u64 {
     let lists = dirs.iter().filter_map(|dir| fs::read_to_string(dir.join("deleted")).ok());
-    lists.filter_map(|list| list.trim().rsplit(' ').next()?.parse().ok()).max().unwrap_or(0)
+    lists.filter_map(|list| list.trim().rsplit([' ', '-']).next()?.parse().ok()).max().unwrap_or(0)
 }
 
 /// The record numbers of the complete lines.

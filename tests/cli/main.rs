@@ -19,6 +19,7 @@ mod messages;
 mod monitoring;
 mod receiver;
 mod relay;
+mod retention;
 mod search;
 mod server_errors;
 mod spool_drain;

@@ -81,11 +81,28 @@ fn filters_select_the_same_records_in_every_format() {
         let user = std::collections::BTreeMap::from([("id", 7)]);
         logdrive::error!(log, trace_id = "abc", service = "shop", user = user, ms = 2.0, "first");
         logdrive::info!(log, error = "a \"b\"", r#"say "hi" to C:\dir"#);
-        log.log_with(Severity::Warn, "third", &[("exception.type", b"Oops")]).unwrap();
+        let attributes = [
+            ("exception.type", "Oops"),
+            ("job", "build"),
+            ("job.id", "9"),
+            ("scope", "lib"),
+            ("took", "2.0"),
+            ("host", "collected"),
+        ];
+        let attributes = attributes.map(|(name, value)| (name, value.as_bytes()));
+        log.log_with(Severity::Warn, "third", &attributes).unwrap();
         log.info(r#"{"order":{"id":4711},"note":"\u0071uite \"new\""}"#);
         log.close(DEADLINE).unwrap();
     }
-    let queries: [(&[&str], &[u64]); 19] = [
+    let queries: [(&[&str], &[u64]); 27] = [
+        (&["--where", "log.level=WARN"], &[2]),
+        (&["--where", "severity=error"], &[0]),
+        (&["--where", "message=third"], &[2]),
+        (&["--where", "body=third"], &[2]),
+        (&["--where", "job.id=9"], &[2]),
+        (&["--where", "logger=lib", "--where", "scope=lib"], &[2]),
+        (&["--where", "took=2"], &[2]),
+        (&["--host", "collected"], &[2]),
         (&["--where", "trace_id=abc"], &[0]),
         (&["--where", "trace.id=abc", "--where", "service=shop"], &[0]),
         (&["--where", "service.name=shop", "--level", "error"], &[0]),
@@ -181,4 +198,24 @@ fn lines_prints_the_last_matching_records_however_old() {
     assert_eq!(lines(&dir, &["-n", "9", "--since", "1d"]), ["x3", "y4"]);
     assert_eq!(lines(&dir, &["-n", "1", "--until", "1d"]), ["y2"]);
     assert_eq!(lines(&dir, &["-n", "2", "--order", "process"]), ["x3", "y4"]);
+}
+
+#[test]
+fn lines_is_not_misled_by_older_records_from_the_future() {
+    // After two hours, their time has come.
+    for hours_ago in [0, 2] {
+        let env = TestEnv::new();
+        let dir = env.receiver_dir(0);
+        let receiver = ReceiverProcess::start(&dir, &[]);
+        let mut client = Client::connect(receiver.address);
+        let stored = now_ms() - hours_ago * HOUR_MS;
+        let (ahead, recent) = (stored + 2 * HOUR_MS, stored - HOUR_MS / 12);
+        send(&mut client, 1, 0, &[(ahead, "ahead"), (ahead, "ahead")]);
+        send(&mut client, 1, 2, &[(recent, "a1")]);
+        send(&mut client, 1, 3, &[(recent, "a2")]);
+        let segment = File::open(dir.join("t-0/00000000000000000000.log")).unwrap();
+        let stored = SystemTime::UNIX_EPOCH + Duration::from_millis(stored.cast_unsigned());
+        segment.set_modified(stored).unwrap();
+        assert_eq!(lines(&dir, &["-n", "2"]), ["a1", "a2"]);
+    }
 }

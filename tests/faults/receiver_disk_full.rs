@@ -64,9 +64,9 @@ fn a_receiver_is_not_ready_while_its_disk_is_full() {
     let receiver = ReceiverProcess::start(&mount.dir().join("logs"), &flags);
     assert_eq!(is_ready(metrics), Some(true));
     exhaust(&mount.dir());
+    wait::until("it is not ready", || is_ready(metrics) == Some(false));
     let mut producer = Client::connect(receiver.address);
     assert_eq!(producer.produce("full", &BatchSpec::of(0, 1).batch()).unwrap().0, 56);
-    wait::until("it is not ready", || is_ready(metrics) == Some(false));
     fs::remove_file(mount.dir().join("filler")).unwrap();
     wait::until("it is ready again", || is_ready(metrics) == Some(true));
 }

@@ -7,7 +7,7 @@ use std::io::{BufWriter, IsTerminal, Write};
 use std::ops::RangeInclusive;
 use std::os::fd::AsFd as _;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use clap::ValueEnum;
 
@@ -28,6 +28,8 @@ const MINUTE_MS: i64 = 60_000;
 /// How far back `--lines` looks in turn, before it reads everything.
 const RECENT_MS: [i64; 4] =
     [MINUTE_MS, 30 * MINUTE_MS, 12 * 60 * MINUTE_MS, 7 * 24 * 60 * MINUTE_MS];
+/// How far ahead of the latest write a record may be before `--lines` doubts its position.
+const AHEAD_MS_MAX: i64 = 5_000;
 /// The interval between checks for new data with `--follow`.
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -180,7 +182,9 @@ fn print_last(
     for start in starts.into_iter().filter(|start| start > times.start()) {
         printer.hold_last(count);
         let mut timeline = print_stored(arguments, &(start..=*times.end()), printer)?;
-        if printer.held() == count {
+        // A record from the future belongs before those that its process logged next, and they may
+        // be older than `start`.
+        if printer.held_until(last_write_ms(arguments)?.saturating_add(AHEAD_MS_MAX)) == count {
             // Older records may still arrive.
             timeline.restrict_to(times.clone());
             return Ok(timeline);
@@ -188,6 +192,14 @@ fn print_last(
     }
     printer.hold_last(count);
     print_stored(arguments, times, printer)
+}
+
+/// Returns when a record was last stored, in Unix milliseconds.
+fn last_write_ms(arguments: &Arguments) -> Result<i64, Box<dyn Error>> {
+    let files = snapshot::take(&arguments.dirs, arguments.topic.as_deref())?;
+    let latest = files.iter().filter(|file| file.bytes > 0).filter_map(|file| file.modified).max();
+    let latest = latest.and_then(|at| at.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
+    Ok(latest.as_millis().try_into().unwrap_or(i64::MAX))
 }
 
 /// Prints the stored records within `times`, and returns a timeline that continues after them.

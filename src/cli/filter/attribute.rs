@@ -1,10 +1,15 @@
 //! The condition of one `--where NAME=VALUE`.
 
+use crate::Severity;
 use crate::batch::origin::Origin;
 use crate::record::alias::{self, Role};
 use crate::record::json::Schema;
 use crate::record::text::Text;
 use crate::record::value::{Fields, FieldsBuf, Value};
+
+const SCHEMAS: [Schema; 3] = [Schema::Plain, Schema::Otel, Schema::Ecs];
+/// The name under which the sidecar stores an OTLP record's logger in `text` and `json`.
+const SCOPE_NAME: &str = "scope";
 
 /// An attribute value that a record must have.
 pub(super) struct Attribute {
@@ -12,6 +17,10 @@ pub(super) struct Attribute {
     names: Vec<String>,
     /// Whether it is the host name, which a record without it takes from its origin.
     is_host: bool,
+    /// Whether it has the name of the message in some format.
+    is_message: bool,
+    /// The value, if the attribute has the name of the severity in some format.
+    severity: Option<Severity>,
     value: String,
     /// The value as the only field, if it is valid JSON.
     json: FieldsBuf,
@@ -19,17 +28,28 @@ pub(super) struct Attribute {
 
 impl Attribute {
     pub(super) fn new(name: &str, value: &str) -> Self {
-        let known = alias::resolve(name.as_bytes(), true);
+        let usual = if name == SCOPE_NAME { "logger" } else { name };
+        let known = alias::resolve(usual.as_bytes(), true);
         let aliases = known.into_iter().flat_map(alias::Known::names);
         let exceptions = Schema::exception_names().filter(|names| names.contains(&name)).flatten();
         let mut names: Vec<String> = aliases.chain(exceptions).map(str::to_owned).collect();
         names.push(name.to_owned());
         // A document renames an attribute that is named like one of its own fields.
         names.push(format!("_{name}"));
+        // It also renames `user.id` to `user_id` beside a scalar `user`.
+        for (at, _) in name.match_indices('.') {
+            names.push(name[..at].to_owned() + &name[at..].replace('.', "_"));
+        }
+        if known.is_some_and(|known| known.role == Role::Scope) {
+            names.push(SCOPE_NAME.to_owned());
+        }
+        let is_message = SCHEMAS.iter().any(|schema| schema.names().text == name);
+        let is_severity = SCHEMAS.iter().any(|schema| schema.names().severity == name);
+        let severity = value.parse().ok().filter(|_| is_severity);
         let mut json = FieldsBuf::unbounded();
         let _is_json = json.push_json("", value.as_bytes());
         let is_host = known.is_some_and(|known| known.role == Role::Host);
-        Self { names, is_host, value: value.to_owned(), json }
+        Self { names, is_host, is_message, severity, value: value.to_owned(), json }
     }
 
     /// Returns text that every matching record contains, perhaps with JSON's escapes.
@@ -37,8 +57,15 @@ impl Attribute {
         match self.json() {
             // These have several spellings.
             Some(Value::Double(_) | Value::Array(_) | Value::Map(_)) => "",
+            _ if self.severity.is_some() => "",
             _ => &self.value,
         }
+    }
+
+    /// Returns whether the attribute names the message or the severity, and has the given one.
+    pub(super) fn is_built_in(&self, message: &[u8], severity: Option<Severity>) -> bool {
+        (self.is_message && message == self.value.as_bytes())
+            || (self.severity.is_some() && self.severity == severity)
     }
 
     /// Returns whether a record with these `fields` from `origin` has the attribute.
@@ -65,6 +92,10 @@ impl Attribute {
             (Value::String(text), Some(wanted @ (Value::Array(_) | Value::Map(_)))) => {
                 let mut parsed = FieldsBuf::unbounded();
                 parsed.push_json("", text) && parsed.fields().any(|(_, it)| is_equal(it, wanted))
+            }
+            // They store the double 2 as `2.0`.
+            (Value::String(text), Some(Value::Signed(_) | Value::Unsigned(_))) => {
+                text.strip_suffix(b".0") == Some(self.value.as_bytes())
             }
             (Value::String(_), _) | (_, None) => false,
             (_, Some(wanted)) => is_equal(found, wanted),

@@ -36,7 +36,7 @@ pub(crate) struct Filter {
     /// Minimum severity: trace, debug, info, warn, error or fatal.
     #[arg(long, value_parser = str::parse::<Severity>)]
     level: Option<Severity>,
-    /// Only print records of clients that ran on this host.
+    /// Only print records of clients that ran on this host, or that name it as their own.
     #[arg(long)]
     host: Option<String>,
     /// Only print records of clients with this "name" option.
@@ -72,6 +72,7 @@ impl Filter {
         let conditions = Conditions {
             level: self.level,
             host: self.host.clone(),
+            own_host: self.host.as_ref().map(|host| Attribute::new("host", host)),
             name: self.name.clone(),
             text: self.grep.as_ref().map(|text| Finder::new(text).into_owned()),
             attributes,
@@ -84,6 +85,8 @@ impl Filter {
 struct Conditions {
     level: Option<Severity>,
     host: Option<String>,
+    /// `host` as an attribute, for records that another host has collected.
+    own_host: Option<Attribute>,
     name: Option<String>,
     text: Option<Finder<'static>>,
     attributes: Vec<Attribute>,
@@ -101,24 +104,25 @@ impl Matcher {
     /// Returns whether `record`, which came from `origin`, passes the filters.
     #[inline]
     pub(crate) fn matches(&mut self, record: &RecordView<'_>, origin: Option<Origin<'_>>) -> bool {
-        let Conditions { level, host, name, .. } = &*self.conditions;
-        let is = |wanted: &Option<String>, found: Option<&[u8]>| {
-            wanted.as_ref().is_none_or(|wanted| found == Some(wanted.as_bytes()))
-        };
+        let Conditions { level, name, .. } = &*self.conditions;
         level.is_none_or(|least| severity(record).is_some_and(|severity| severity >= least))
-            && (host.is_none() || is(host, origin.map(Origin::host)))
-            && (name.is_none() || is(name, origin.map(Origin::name)))
+            && name
+                .as_ref()
+                .is_none_or(|name| origin.is_some_and(|it| it.name() == name.as_bytes()))
             && self.matches_contents(record, origin)
     }
 
     fn matches_contents(&mut self, record: &RecordView<'_>, origin: Option<Origin<'_>>) -> bool {
-        let Conditions { text, attributes, needles, .. } = &*self.conditions;
+        let Conditions { host, own_host, text, attributes, needles, .. } = &*self.conditions;
         let value = record.value.unwrap_or_default();
         let parts = [value, record.headers().as_bytes(), origin.map_or(&[], |origin| origin.0)];
         if !needles.iter().all(|needle| parts.iter().any(|part| needle.may_be_in(part))) {
             return false;
         }
-        if text.is_none() && attributes.is_empty() {
+        let is_from_host = origin.map(Origin::host) == host.as_deref().map(str::as_bytes);
+        let own_host = own_host.as_ref().filter(|_| !is_from_host);
+        let needs_fields = own_host.is_some() || !attributes.is_empty();
+        if text.is_none() && !needs_fields {
             return true;
         }
         // With a JSON format, the message is a member of the value.
@@ -127,7 +131,7 @@ impl Matcher {
         if text.as_ref().is_some_and(|text| !contains(message, text)) {
             return false;
         }
-        if attributes.is_empty() {
+        if !needs_fields {
             return true;
         }
         let mut fields = members(value);
@@ -137,7 +141,10 @@ impl Matcher {
         for (name, value) in record.headers() {
             fields.push(name, Value::String(value.unwrap_or_default()));
         }
-        attributes.iter().all(|attribute| attribute.is_in(fields.fields(), origin))
+        let severity = severity(record);
+        attributes.iter().chain(own_host).all(|attribute| {
+            attribute.is_built_in(message, severity) || attribute.is_in(fields.fields(), origin)
+        })
     }
 }
 
