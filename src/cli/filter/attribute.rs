@@ -2,6 +2,7 @@
 
 use crate::Severity;
 use crate::batch::origin::Origin;
+use crate::cli::filter::python_literal;
 use crate::record::alias::{self, Role};
 use crate::record::json::Schema;
 use crate::record::text::Text;
@@ -56,7 +57,9 @@ impl Attribute {
     pub(super) fn known_text(&self) -> &str {
         match self.json() {
             // These have several spellings.
-            Some(Value::Double(_) | Value::Array(_) | Value::Map(_)) => "",
+            Some(
+                Value::Bool(_) | Value::Null | Value::Double(_) | Value::Array(_) | Value::Map(_),
+            ) => "",
             _ if self.severity.is_some() => "",
             _ => &self.value,
         }
@@ -90,8 +93,7 @@ impl Attribute {
             (Value::String(text), _) if text == self.value.as_bytes() => true,
             // `text` and `json` store an array or a map as a string.
             (Value::String(text), Some(wanted @ (Value::Array(_) | Value::Map(_)))) => {
-                let mut parsed = FieldsBuf::unbounded();
-                parsed.push_json("", text) && parsed.fields().any(|(_, it)| is_equal(it, wanted))
+                parse_collection(text).fields().any(|(_, it)| is_equal(it, wanted))
             }
             // They store the double 2 as `2.0`.
             (Value::String(text), Some(Value::Signed(_) | Value::Unsigned(_))) => {
@@ -101,6 +103,17 @@ impl Attribute {
             (_, Some(wanted)) => is_equal(found, wanted),
         }
     }
+}
+
+/// Parses an array or map that is stored as JSON or as Python's `repr`. The result has it as its
+/// only field, and is empty for other text.
+fn parse_collection(text: &[u8]) -> FieldsBuf {
+    let parse = |json: &[u8]| {
+        let mut parsed = FieldsBuf::unbounded();
+        parsed.push_json("", json).then_some(parsed)
+    };
+    let parsed = parse(text).or_else(|| parse(&python_literal::to_json(text)));
+    parsed.unwrap_or_else(FieldsBuf::unbounded)
 }
 
 /// Compares JSON values. Members may be in any order, and `2.0` equals `2`.
@@ -132,9 +145,10 @@ fn any_at(mut fields: Fields<'_>, path: &[u8], test: &dyn Fn(Value<'_>) -> bool)
     fields.any(|(name, value)| match (path.strip_prefix(name), value) {
         (Some([]), _) => test(value),
         (Some([b'.', rest @ ..]), Value::Map(members)) => any_at(members, rest, test),
-        (Some([b'.', rest @ ..]), Value::String(json)) => {
-            let mut members = FieldsBuf::unbounded();
-            members.push_json_members(json) && any_at(members.fields(), rest, test)
+        (Some([b'.', rest @ ..]), Value::String(text)) => {
+            let parsed = parse_collection(text);
+            let value = parsed.fields().next();
+            matches!(value, Some((_, Value::Map(members))) if any_at(members, rest, test))
         }
         _ => false,
     })

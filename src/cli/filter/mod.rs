@@ -4,6 +4,7 @@
 
 mod attribute;
 mod needle;
+mod python_literal;
 mod when;
 
 use std::ops::RangeInclusive;
