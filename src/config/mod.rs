@@ -433,8 +433,8 @@ impl Config {
         let wins = self.try_claim(spec.name, source);
         self.record_override(spec, value, wins)?;
         // These two have another meaning at their default.
-        self.groups.client.is_close_deadline_set |= spec.name == "close.deadline";
-        self.groups.ring.is_full_set |= spec.name == "ring.full";
+        self.groups.client.is_close_deadline_set.0 |= spec.name == "close.deadline";
+        self.groups.ring.is_full_set.0 |= spec.name == "ring.full";
         if wins { self.groups.set(spec, value) } else { Groups::default().set(spec, value) }
     }
 

@@ -5,6 +5,19 @@
 use crate::config::error::{ConfigError, excerpt};
 use crate::config::value::{Accepts, Confidential, Value, advice};
 
+/// Whether an option was set explicitly. It does not take part in comparisons, because settings
+/// that spell out a default equal those that omit it.
+#[derive(Clone, Copy, Debug)]
+pub struct IsSet(pub(crate) bool);
+
+impl PartialEq for IsSet {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+impl Eq for IsSet {}
+
 /// The prefix of logdrive's environment variables.
 pub(super) const VARIABLE_PREFIX: &str = "LOGDRIVE_";
 /// The prefix of every option of an additional destination.

@@ -121,11 +121,22 @@ impl Settings {
     /// Returns whether one client can serve both this configuration and `other`. Bindings that poll
     /// for warnings may differ in how they are notified.
     pub(crate) fn is_interchangeable_with(&self, other: &Self) -> bool {
+        if !self.sets_same_defaults_as(other) {
+            return false;
+        }
         let is_polled = |it: &Self| matches!(it.client.warning_sink, WarningSink::Polled(_));
         if is_polled(self) && is_polled(other) {
             return self.without_warning_sink() == other.without_warning_sink();
         }
         self == other
+    }
+
+    /// Compares the options that have another meaning at their default if they are set explicitly.
+    fn sets_same_defaults_as(&self, other: &Self) -> bool {
+        let mut destinations = self.destinations.iter().zip(&other.destinations);
+        self.client.is_close_deadline_set.0 == other.client.is_close_deadline_set.0
+            && self.ring.is_full_set.0 == other.ring.is_full_set.0
+            && destinations.all(|(own, other)| own.sets_same_defaults_as(other))
     }
 
     fn without_warning_sink(&self) -> Self {

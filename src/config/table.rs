@@ -20,7 +20,7 @@ use crate::config::choices::{
 use crate::config::endpoint::{Api, escape_query};
 use crate::config::error::{ConfigError, excerpt};
 use crate::config::headers::{self, HeaderTemplate, SecretSource, is_credential};
-use crate::config::option::{OptionSpec, options};
+use crate::config::option::{IsSet, OptionSpec, options};
 use crate::config::percent::decode;
 use crate::config::target::{Target, parse_proxy};
 use crate::config::value::{Accepts, ByName, Confidential, GIB, KIB, Kind, MIB, Value};
@@ -86,7 +86,7 @@ options! {
         /// Whether the URL is `memory://`.
         is_in_memory: bool = false;
         /// Whether `close.deadline` is set, rather than left at its default.
-        is_close_deadline_set: bool = false;
+        is_close_deadline_set: IsSet = IsSet(false);
         /// Whether the client belongs to a `logdrive` subcommand.
         is_command: bool = false;
         /// Whether the language runtime raises and handles SIGSEGV in normal operation.
@@ -139,7 +139,7 @@ options! {
     }
     and {
         /// Whether `ring.full` is set, rather than left at its default.
-        is_full_set: bool = false;
+        is_full_set: IsSet = IsSet(false);
     }
 
     /// How records are drained from the rings, encoded and compressed.

@@ -223,7 +223,7 @@ impl Destination {
         match occasion {
             Occasion::Timeout(timeout) => total(timeout),
             _ if is_abandoned => total(Duration::ZERO),
-            Occasion::Close | Occasion::Exit { .. } if settings.is_close_deadline_set => {
+            Occasion::Close | Occasion::Exit { .. } if settings.is_close_deadline_set.0 => {
                 total(settings.close_deadline.saturating_sub(exit_delay))
             }
             Occasion::Close | Occasion::Exit { .. } if self.may_lead_to_pager() => {

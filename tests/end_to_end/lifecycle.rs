@@ -80,6 +80,7 @@ fn equal_configurations_share_a_client_until_the_last_lease_ends() {
     let client = first.client().clone();
     assert!(client.is_same(second.client()));
     assert!(!client.is_same(lease("level=warn").client()));
+    assert!(!client.is_same(lease("ring.full=refuse").client()));
     first.logger().info("one");
     assert!(first.release(|| true) && !client.is_closed());
     second.logger().info("two");

@@ -94,7 +94,7 @@ impl LoggerCore {
             RingFull::Refuse => WhenFull::Refuse,
         };
         let adapter_when_full =
-            if ring.is_full_set { application_when_full } else { WhenFull::FollowBatcher };
+            if ring.is_full_set.0 { application_when_full } else { WhenFull::FollowBatcher };
         let sends_templates = settings.batch.template != Template::None;
         let (sends_types, sends_thread) = (settings.sends_types(), ring.record_thread);
         let redacted = settings.batch.redact.as_deref().map(Names::new);
