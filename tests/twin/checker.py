@@ -26,6 +26,7 @@ CRASH_MARGIN = 10
 EXIT_ATTEMPTS = 4
 EXIT_SLACK_SECONDS = 1.5
 NETWORK_EXIT_SECONDS = 2
+LATE_WAIT_SECONDS = 1
 
 
 @dataclasses.dataclass(frozen=True)
@@ -148,6 +149,9 @@ def due_at_end(plan: Plan, twin: Twin, result: Result) -> set[Identity]:
 
 def exit_seconds_max(plan: Plan, twin: Twin) -> float:
     seconds = twin.result.exit_seconds + EXIT_SLACK_SECONDS
+    if plan.framework == "quill" and plan.threads:
+        # The exit joins Quill's backend, which waits for the late records of those threads.
+        seconds += LATE_WAIT_SECONDS
     if "slow_pipe" in plan.outputs:
         seconds += SLOW_SECONDS
     if {"stalled", "down"} & set(plan.outputs) and not ALL_LINES_NEED_RECOVERY.applies(plan):
