@@ -77,6 +77,7 @@ fn a_forked_worker_writes_to_roots_file_after_setuid() {
     std::fs::set_permissions(logs.path(), std::fs::Permissions::from_mode(0o755)).unwrap();
     std::os::unix::fs::chown(rings.path(), Some(USER), Some(USER)).expect("this test needs root");
     let file = logs.path().join("app.log");
+    std::fs::write(&file, "").unwrap();
     let url = format!("file://{}?ring.dir={}/ring", file.display(), rings.path().display());
     wait_for(fork(|| {
         let client = Client::start(&Config::from_url(&url).unwrap()).unwrap();

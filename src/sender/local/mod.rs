@@ -57,7 +57,7 @@ impl LocalRouter {
     pub(super) fn new(place: LocalTarget, settings: &Settings, is_relay: bool) -> Self {
         let address = place.to_string();
         let is_application = !settings.client.is_command;
-        let log = if is_application { place.open_at_start(settings.local.mode()) } else { None };
+        let log = if is_application { place.open_at_start() } else { None };
         Self {
             place,
             pinned: settings.local.stream.map(|stream| Arc::new(PinnedStream::new(stream))),

@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal};
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -205,8 +205,7 @@ impl Worker {
 
     fn write(&mut self, job: &Job) -> io::Result<Outcome> {
         // If the earlier run's file cannot be written, ours is better than none.
-        let former = job.former_file.clone().filter(|path| path.parent().is_some_and(Path::exists));
-        let former = former.map(LocalTarget::File).filter(|it| it.check().is_ok());
+        let former = job.former_file.clone().map(LocalTarget::File).filter(|it| it.check().is_ok());
         let mut former = former.map(|place| Sink::new(place, self.former_options.clone()));
         let sink = former.as_mut().unwrap_or(&mut self.sink);
         let Ok(header) = Header::decode(&job.header) else { return Ok(Outcome::Unreadable) };

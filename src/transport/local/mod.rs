@@ -201,9 +201,9 @@ impl LocalTarget {
     }
 
     /// Opens a log file while the process has the privileges with which it has started.
-    pub(crate) fn open_at_start(&self, mode: Option<u32>) -> Option<OpenLog> {
+    pub(crate) fn open_at_start(&self) -> Option<OpenLog> {
         match self {
-            Self::File(path) if !is_special(path) => OpenLog::at_start(path, mode),
+            Self::File(path) if !is_special(path) => OpenLog::at_start(path),
             Self::File(_) | Self::Stdout | Self::Stderr => None,
         }
     }

@@ -9,7 +9,7 @@ use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 use crate::sys::descriptor::{self, Descriptor};
-use crate::sys::file::{FileSystem, effective_user};
+use crate::sys::file::FileSystem;
 use crate::sys::file_id::FileId;
 use crate::sys::os;
 use crate::transport::local::{copy_access, create_directory_of, directory, failed};
@@ -37,16 +37,13 @@ impl OpenLog {
     /// Opens the file at the start of a pipeline, before the process can drop its privileges. A
     /// forked child that has dropped them uses its parent's descriptor.
     ///
-    /// A missing file is left to the first record, unless only root can create it.
-    pub(super) fn at_start(path: &Path, mode: Option<u32>) -> Option<Self> {
+    /// A missing file is left to the first record.
+    pub(super) fn at_start(path: &Path) -> Option<Self> {
         match Self::open(path) {
             Ok(log) => Some(log),
             Err(error) if error.kind() == ErrorKind::PermissionDenied => {
                 let inherited = descriptor::duplicate_appending(FileId::at(path)?)?;
                 Self::over(Ok(inherited), path).ok()
-            }
-            Err(_) if effective_user() == 0 && can_only_root_create(path) => {
-                Self::create(path, mode, None).ok()
             }
             Err(_) => None,
         }
@@ -150,9 +147,4 @@ impl OpenLog {
         self.size += bytes.len() as u64;
         self.file()?.write_all(bytes)
     }
-}
-
-fn can_only_root_create(path: &Path) -> bool {
-    let nearest = path.ancestors().skip(1).find_map(|dir| fs::metadata(dir).ok());
-    nearest.is_some_and(|dir| dir.uid() == 0 && dir.mode() & 0o022 == 0)
 }
