@@ -284,7 +284,11 @@ fn ship_exits_on_closed_stdout_and_next_run_does_not_adopt_its_records() {
     let second = shell(&env, r#"echo own | "$0" ship --to "$1""#, &url);
     assert_eq!(untimed(str::from_utf8(&second.stdout).unwrap()), ["INFO own"]);
     let drain = logdrive(&["drain", env.spool_dir().to_str().unwrap(), "--to", &url]);
-    assert!(drain.stdout.ends_with(b"INFO 20000\n"));
+    // `ship` stops reading when the pipe closes, so the rest may end before the last line.
+    let rest = untimed(str::from_utf8(&drain.stdout).unwrap());
+    let first: usize = rest[0].strip_prefix("INFO ").unwrap().parse().unwrap();
+    let expected = (first..first + rest.len()).map(|number| format!("INFO {number}"));
+    assert_eq!(rest, Vec::from_iter(expected));
 }
 
 #[test]
