@@ -72,6 +72,15 @@ fn closing_a_lazy_client_delivers_what_other_processes_left() {
 }
 
 #[test]
+fn the_record_that_starts_a_lazy_client_creates_its_file() {
+    let env = TestEnv::new();
+    let client = Client::start_as(&file_config(&env, "linger=10s"), Start::Lazy).unwrap();
+    assert!(!env.file("app.log").exists());
+    client.info("starting");
+    assert!(env.file("app.log").exists());
+}
+
+#[test]
 fn equal_configurations_share_a_client_until_the_last_lease_ends() {
     let env = TestEnv::new();
     let lease = |options| Client::lease(&file_config(&env, options), Start::Now, None).unwrap();

@@ -200,6 +200,15 @@ impl LocalTarget {
         stream.unwrap_or(self)
     }
 
+    /// Creates a log file, unless it exists.
+    pub(crate) fn create(&self, mode: Option<u32>) {
+        if let Self::File(path) = self
+            && fs::symlink_metadata(path).is_err()
+        {
+            let _reported_by_the_first_write = OpenLog::create(path, mode, None);
+        }
+    }
+
     /// Opens a log file while the process has the privileges with which it has started.
     pub(crate) fn open_at_start(&self) -> Option<OpenLog> {
         match self {
