@@ -203,10 +203,9 @@ fn defects_that_other_libraries_tolerate_are_rejected_with_a_fix() {
 }
 
 #[test]
-fn only_p256_and_p384_curve_keys_are_accepted() {
+fn p384_and_ed25519_keys_are_accepted() {
     pair(&material_of(&PKCS_ECDSA_P384_SHA384), "localhost").unwrap();
-    let error = Acceptor::new(&material_of(&PKCS_ED25519)).unwrap_err();
-    assert!(error.to_string().contains("unsupported key type"), "{error}");
+    pair(&material_of(&PKCS_ED25519), "localhost").unwrap();
 }
 
 #[test]
