@@ -3,7 +3,6 @@
 //! Such a client uses no files, threads or sockets. Records stay in private memory until the test
 //! reads them.
 
-use crate::primitives::sort::Sort;
 use crate::record::value::FieldsBuf;
 use crate::record::{Reader, RecordView, Severity};
 use crate::ring::Consumer;
@@ -44,7 +43,7 @@ impl Capture {
             }
         }
         consumer.reclaim_closed();
-        records.order_by_key(|(time, _)| *time);
+        records.sort_by_key(|(time, _)| *time);
         records.into_iter().map(|(_, record)| record).collect()
     }
 }

@@ -6,7 +6,6 @@ use crate::config::target::{is_place, parse_hosts, parse_proxy};
 use crate::config::value::{Accepts, Kind};
 use crate::config::{endpoint, headers};
 use crate::primitives::names;
-use crate::primitives::sort::Sort;
 use crate::record::directives::Directives;
 use crate::record::redact;
 use crate::record::volume::parse_rate;
@@ -108,7 +107,7 @@ pub(super) fn are_attributes<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>
     let mut names: Vec<_> = pairs.map(|(name, _)| name).collect();
     let are_legal =
         names.iter().all(|name| !name.is_empty() && !name.starts_with(names::RESERVED_PREFIX));
-    names.order();
+    names.sort();
     let is_each_once = names.windows(2).all(|pair| pair[0] != pair[1]);
     are_legal && is_each_once && text.len() <= 512 && names.len() <= 32 && !text.contains(is_unfit)
 }

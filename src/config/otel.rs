@@ -17,7 +17,6 @@ use crate::config::url::{self, Url};
 use crate::config::value::Confidential;
 use crate::config::{Config, ConfigSource, accepted};
 use crate::primitives::names::{SERVICE_NAME, is_topic};
-use crate::primitives::sort::Sort;
 
 pub(super) const PREFIX: &str = "OTEL_";
 /// The endpoint that the specification assumes if none is set.
@@ -174,7 +173,7 @@ impl Otel {
         resource.extend(service.map(|name| (SERVICE_NAME.to_owned(), name.to_owned())));
         // The last value of a name wins. The service comes first, in case not all fit.
         let mut resource = Vec::from_iter(BTreeMap::from_iter(resource));
-        resource.order_by_key(|(name, _)| !name.starts_with("service."));
+        resource.sort_by_key(|(name, _)| !name.starts_with("service."));
         for (name, value) in resource {
             let topic = &mut config.groups.stream.topic;
             if is_otlp && name == SERVICE_NAME && (topic.is_some() || is_topic(&value)) {

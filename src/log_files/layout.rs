@@ -19,7 +19,6 @@
 use std::path::{Path, PathBuf};
 
 use crate::primitives::names;
-use crate::primitives::sort::Sort;
 
 /// Name of the file that a receiver locks in its directory.
 pub const LOCK_FILE: &str = "lock";
@@ -114,7 +113,7 @@ pub fn partitions(dir: &Path) -> std::io::Result<Vec<TopicPartition>> {
             found.push(partition);
         }
     }
-    found.order();
+    found.sort();
     Ok(found)
 }
 
@@ -142,7 +141,7 @@ pub fn segments(partition_dir: &Path) -> std::io::Result<Vec<SegmentFile>> {
             found.push(SegmentFile { base_offset, path: entry.path() });
         }
     }
-    found.order_by_key(|segment| segment.base_offset);
+    found.sort_by_key(|segment| segment.base_offset);
     Ok(found)
 }
 
@@ -161,7 +160,7 @@ pub(crate) fn live_segments(partition_dir: &Path) -> std::io::Result<Vec<Segment
     found.retain(|segment| segment.base_offset <= last);
     if found != first {
         found.extend(first.into_iter().filter(|segment| segment.path.exists()));
-        found.order_by_key(|segment| segment.base_offset);
+        found.sort_by_key(|segment| segment.base_offset);
         found.dedup();
     }
     Ok(found)
@@ -187,7 +186,7 @@ pub(crate) fn renamed_segments(dir: &Path) -> std::io::Result<Vec<PathBuf>> {
             found.extend(entry.file_name().to_str().is_some_and(is_renamed).then(|| entry.path()));
         }
     }
-    found.order();
+    found.sort();
     Ok(found)
 }
 

@@ -17,7 +17,6 @@ use crate::pipeline::orphan::{AdoptError, OpenOrphan, Options};
 use crate::pipeline::prepare;
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::InstanceId;
-use crate::primitives::sort::Sort;
 use crate::slots::{LOSSES_FULL, SlotDirs};
 use crate::sys::file::FileSystem;
 use crate::sys::guard;
@@ -172,7 +171,7 @@ impl Reclaimer<'_> {
         if counted.len() < 2 {
             return;
         }
-        counted.order_by_key(|(count, _)| Reverse(*count));
+        counted.sort_by_key(|(count, _)| Reverse(*count));
         let mut sources = counted.into_iter().take(ATTEMPTS_MAX).filter_map(|(_, instance)| {
             self.with_orphan(self.slot_dirs, instance, |adopting| {
                 let is_drained = |source: &mut SpoolHandle| {

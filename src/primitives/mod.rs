@@ -18,7 +18,6 @@ pub(crate) mod plural;
 pub(crate) mod refused;
 #[cfg(feature = "cli")]
 pub(crate) mod service;
-pub(crate) mod sort;
 #[cfg(feature = "cli")]
 pub(crate) mod stdio;
 pub(crate) mod sync;

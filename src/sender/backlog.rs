@@ -17,7 +17,6 @@ use crate::coordination::mailbox::{Mailbox, SpoolHandle};
 use crate::outputs::session::Routing;
 use crate::primitives::ids::{InstanceId, Moment};
 use crate::primitives::loss::{Cause, Loss};
-use crate::primitives::sort::{CollectTree, Sort};
 use crate::sender::arrivals::Arrivals;
 use crate::sender::selection::{OWN, Position, Selection, SpoolId};
 use crate::spool::send_log::{EntryId, SavedBatch};
@@ -374,7 +373,7 @@ impl Backlog {
         };
         if let State::Open(source) = &mut spool.state {
             compact(&mut source.reader);
-            let queues = source.reader.queues().map(|(key, it)| (key.clone(), it)).collect_tree();
+            let queues = source.reader.queues().map(|(key, it)| (key.clone(), it)).collect();
             let totals = Box::new(source.reader.totals());
             self.mailbox.parking().parked.insert(spool.instance);
             spool.state = State::Parked { queues, totals, is_recalled: false };
@@ -512,7 +511,7 @@ impl Backlog {
 
     /// Returns the keys of the queues that have pending records in any spool.
     pub(super) fn keys(&self) -> BTreeSet<QueueKey> {
-        self.queues().map(|(key, _)| key.clone()).collect_tree()
+        self.queues().map(|(key, _)| key.clone()).collect()
     }
 }
 
@@ -776,7 +775,7 @@ impl Backlog {
             self.losses.extend(found);
             self.counters.batch.spool_errors.add(source.reader.take_error().is_some().into());
         }
-        self.losses.order_by_key(|loss| (loss.instance, loss.records.start));
+        self.losses.sort_by_key(|loss| (loss.instance, loss.records.start));
         self.losses.dedup_by(|next, previous| previous.merge(next));
         std::mem::take(&mut self.losses)
     }

@@ -14,7 +14,6 @@ use crate::outputs::session::{
     BatchInfo, ClusterSession, Connect, Event, Outgoing, Room, Routing, Session,
 };
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
-use crate::primitives::sort::CollectTree;
 use crate::sender::connection::{Connection, ConnectionError};
 use crate::sender::credentials::CredentialReloader;
 use crate::sender::encoders::Encoders;
@@ -737,8 +736,7 @@ impl ConnectionPool {
 
     /// Returns the statistics of endpoints whose names did not resolve.
     fn unresolved_endpoints(&self) -> impl Iterator<Item = ReceiverStats> {
-        let found: BTreeSet<_> =
-            self.balancer.servers().map(|it| it.target.endpoint).collect_tree();
+        let found: BTreeSet<_> = self.balancer.servers().map(|it| it.target.endpoint).collect();
         let names = self.endpoints.iter().filter(move |endpoint| !found.contains(&endpoint.id));
         names.filter_map(|endpoint| {
             let address = authority(&endpoint.host, endpoint.port);

@@ -6,7 +6,6 @@ use std::{fs, io};
 
 use crate::config::Destination;
 use crate::primitives::ids::InstanceId;
-use crate::primitives::sort::Sort;
 use crate::slots::SlotDirs;
 use crate::slots::files::{
     ARENA_FILE, SLOT_FILE, SLOTS_DIR, SPOOL_DIR_FILE, UNREADABLE_ARENA_FILE, application_dir,
@@ -66,7 +65,7 @@ pub(crate) fn find(root: &Path) -> io::Result<Vec<FoundSlot>> {
             );
         }
     }
-    found.order_by(|a, b| (&a.name, a.instance).cmp(&(&b.name, b.instance)));
+    found.sort_by(|a, b| (&a.name, a.instance).cmp(&(&b.name, b.instance)));
     Ok(found)
 }
 

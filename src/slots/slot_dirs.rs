@@ -11,7 +11,6 @@ use std::{fs, io};
 
 use crate::config::{Adopter, Destination, Settings};
 use crate::primitives::ids::InstanceId;
-use crate::primitives::sort::Sort;
 use crate::slots::cleanup::{remove_emptied, remove_unused};
 use crate::slots::control::CONTROL_FILE;
 use crate::slots::files::{
@@ -354,7 +353,7 @@ impl SlotDirs {
             is_wanted(&dir) && !is_ring_directory_only(&dir)
         });
         instances.extend(self.lost_rings());
-        instances.order();
+        instances.sort();
         instances
     }
 

@@ -4,7 +4,6 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::primitives::ids::Moment;
-use crate::primitives::sort::Sort;
 use crate::stats::SenderStats;
 use crate::stats::delivery::Delivery;
 
@@ -56,7 +55,7 @@ pub(super) struct BlockedQueues {
 
 impl BlockedQueues {
     pub(super) fn new(mut queues: Vec<BlockedQueue>, taken_at: Moment) -> Self {
-        queues.order_by_key(|queue| std::cmp::Reverse(queue.blocked_for));
+        queues.sort_by_key(|queue| std::cmp::Reverse(queue.blocked_for));
         queues.truncate(BLOCKED_QUEUES_MAX);
         for BlockedQueue { cause, .. } in &mut queues {
             cause.truncate(cause.floor_char_boundary(CAUSE_BYTES_MAX));

@@ -7,7 +7,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::primitives::ids::Moment;
-use crate::primitives::sort::Sort;
 use crate::primitives::warning::{CLOSED_PIPE, WarningKind};
 use crate::stats::blocked::BlockedQueue;
 use crate::stats::degradation::Degradation;
@@ -114,7 +113,7 @@ impl HealthCheck {
         problems.extend(web_page.map(|message| Problem::new(ProblemKind::Errors, message)));
         let sources = observed.failed_sources.iter();
         problems.extend(sources.map(|message| Problem::new(ProblemKind::Source, message)));
-        problems.order_by_key(|problem| problem.kind);
+        problems.sort_by_key(|problem| problem.kind);
         problems
     }
 

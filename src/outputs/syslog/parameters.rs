@@ -4,7 +4,6 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::header::{Header, is_name_byte};
-use crate::primitives::sort::Sort;
 
 /// The ID of the structured data element that holds a record's attributes. 32473 is the private
 /// enterprise number that RFC 5612 reserves for documentation.
@@ -48,7 +47,7 @@ pub(super) fn collect<'a>(
 /// Sorts syslog structured data parameters so that those of one element (`[ID name="value" ...]`)
 /// are adjacent, because an element's ID may occur only once in a message.
 pub(super) fn group(parameters: &mut [Parameter<'_>]) {
-    parameters.order_by_key(|one| (one.element == ATTRIBUTES_ID, one.element));
+    parameters.sort_by_key(|one| (one.element == ATTRIBUTES_ID, one.element));
 }
 
 /// The parameter names that a message already uses, each with the last number that was appended to

@@ -58,7 +58,6 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
-use crate::primitives::sort::{CollectTree, Sort};
 use crate::sender::backoff::Limits;
 use crate::sender::load_balancer::endpoint::EndpointState;
 use crate::sender::load_balancer::lane::{Failure, InFlight, Lane, Phase};
@@ -727,8 +726,7 @@ impl LoadBalancer {
     ) -> Result<(), EndpointsError> {
         endpoint::check(endpoints)?;
         self.observe(now);
-        let kept: BTreeSet<EndpointId> =
-            endpoints.iter().map(|endpoint| endpoint.id).collect_tree();
+        let kept: BTreeSet<EndpointId> = endpoints.iter().map(|endpoint| endpoint.id).collect();
         let gone: Vec<EndpointId> =
             self.endpoints_by_id.keys().copied().filter(|id| !kept.contains(id)).collect();
         for id in gone {
@@ -767,7 +765,7 @@ impl LoadBalancer {
             let endpoint = asked.id;
             name.succeeded(self.now);
             let addresses: BTreeSet<SocketAddr> =
-                addresses.iter().copied().take(SERVERS_MAX).collect_tree();
+                addresses.iter().copied().take(SERVERS_MAX).collect();
             self.keep_addresses(endpoint, &addresses);
             self.add_addresses(endpoint, &addresses);
             self.adjust_lane_count();
@@ -845,7 +843,7 @@ impl LoadBalancer {
             .filter(|(target, _)| !is_used(**target))
             .filter_map(|(target, server)| Some((server.removed_at?, *target)))
             .collect();
-        removed.order();
+        removed.sort();
         for (_, target) in removed.iter().rev().skip(REMOVED_KEPT_MAX) {
             self.servers.remove(target);
         }

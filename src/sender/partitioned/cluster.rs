@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use crate::outputs::session::{self, Broker};
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
-use crate::primitives::sort::Sort;
 use crate::sender::backoff::{Backoff, RETRY};
 use crate::sender::connection::{Connection, ConnectionError};
 use crate::sender::context::Context;
@@ -117,7 +116,7 @@ impl Cluster {
         (self.received_at, self.bootstrap_at) = (Some(cx.now), None);
         if !new.brokers.is_empty() {
             self.brokers = new.brokers.iter().map(endpoint).collect();
-            self.brokers.order_by_key(|broker| broker.id);
+            self.brokers.sort_by_key(|broker| broker.id);
             // Keep the latest spare, which may be the only broker that responds.
             self.first_spare = self.first_spare.wrapping_add(self.spares.saturating_sub(1));
             self.spares = 1;

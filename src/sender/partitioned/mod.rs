@@ -19,7 +19,6 @@ use crate::outputs::session::{
     self, Answer, BatchInfo, Retriable, RetryHint, SequenceError, TopicState,
 };
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
-use crate::primitives::sort::{CollectTree, Sort};
 use crate::sender::backoff::RETRY;
 use crate::sender::batch::{Encoding, PendingBatch};
 use crate::sender::context::{Context, Rejection};
@@ -142,7 +141,7 @@ impl PartitionedRouter {
     /// Requests metadata and a producer ID if they are needed.
     pub(super) fn maintain(&mut self, cx: &mut Context) {
         let names: BTreeSet<Arc<str>> =
-            cx.backlog.keys().into_iter().map(|key| key.topic).collect_tree();
+            cx.backlog.keys().into_iter().map(|key| key.topic).collect();
         self.topics.values_mut().for_each(|topic| topic.has_records = false);
         for name in names {
             let topic = self.topic(&name);
@@ -168,7 +167,7 @@ impl PartitionedRouter {
             // Prefer responsive brokers.
             let mut lanes: Vec<LaneId> = cx.pool.in_turn().collect();
             lanes.retain(|lane| cx.pool.connection(*lane).is_some_and(|it| it.is_open));
-            lanes.order_by_key(|lane| cx.pool.balancer.oldest_age(cx.now, *lane) >= SILENCE_MAX);
+            lanes.sort_by_key(|lane| cx.pool.balancer.oldest_age(cx.now, *lane) >= SILENCE_MAX);
             lanes.into_iter().any(|lane| self.request_metadata(cx, lane));
         }
     }
@@ -235,7 +234,7 @@ impl PartitionedRouter {
     fn connect(&self, cx: &mut Context) {
         let wanted = self.topics.values().filter(|topic| is_wanted(topic, cx.now));
         let leaders = wanted.flat_map(|topic| topic.partitions.values()).filter_map(|it| it.leader);
-        self.cluster.connect(cx, &leaders.collect_tree());
+        self.cluster.connect(cx, &leaders.collect());
     }
 
     /// Returns the topics and partitions that have records and cannot be written.

@@ -4,8 +4,6 @@
 //! failure and widens after each success. A record that fails when sent alone becomes a *suspect*,
 //! and waits until the others are resolved.
 
-use crate::primitives::sort::Sort;
-
 /// The factor by which the number of records per attempt grows after a success.
 const GROWTH: usize = 4;
 
@@ -91,7 +89,7 @@ impl Bisection {
         };
         let equal = open.filter(|it| !self.is_divisible || Some(rank(&self.records[*it])) == first);
         self.selected = equal.take(width).map(|index| index as u32).collect();
-        self.selected.order();
+        self.selected.sort();
         if is_sample && self.is_divisible {
             self.selected = Vec::from_iter(self.selected.pop());
         }

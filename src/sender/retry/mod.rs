@@ -16,7 +16,6 @@ use crate::batch::{Codec, Times};
 use crate::outputs::session::{
     Answer, Fault, Rejected, Retriable, RetryHint, Scope, SequenceError,
 };
-use crate::primitives::sort::CollectTree;
 use crate::sender::backoff::{Limits, RETRY};
 use crate::sender::batch::{Encoding, PendingBatch};
 use crate::spool::DropReason;
@@ -145,8 +144,7 @@ fn after_rejection(batch: &mut PendingBatch, rejected: Rejected, inputs: &RetryI
     }
     let records: Vec<u64> = batch.selection.records().collect();
     let numbered = |(index, reason): (u32, String)| Some((*records.get(index as usize)?, reason));
-    let named: BTreeMap<u64, String> =
-        rejected.records.into_iter().filter_map(numbered).collect_tree();
+    let named: BTreeMap<u64, String> = rejected.records.into_iter().filter_map(numbered).collect();
     match named.keys().next().filter(|_| inputs.is_divisible) {
         // Resend the records before the first invalid one. The response shows whether an earlier
         // attempt appended the whole batch.
@@ -165,7 +163,7 @@ fn bisect(batch: &PendingBatch, is_divisible: bool, reason: DropReason, message:
         || {
             Verdict::Reject(
                 reason,
-                batch.selection.records().map(|it| (it, message.into())).collect_tree(),
+                batch.selection.records().map(|it| (it, message.into())).collect(),
             )
         },
         Verdict::Split,

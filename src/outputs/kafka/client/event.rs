@@ -5,7 +5,6 @@ use std::time::Duration;
 use crate::outputs::kafka::client::error::SessionError;
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::{ApiKey, metadata, produce};
-use crate::primitives::sort::Sort;
 
 /// An event that a Kafka session reports to the code that performs its I/O.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -201,7 +200,7 @@ fn topic_view(topic: &metadata::Topic<'_>) -> Result<TopicView, SessionError> {
             error: partition.error,
         });
     }
-    partitions.order_by_key(|partition| partition.index);
+    partitions.sort_by_key(|partition| partition.index);
     if partitions.windows(2).any(|pair| pair[0].index == pair[1].index) {
         return Err(impossible("duplicate partition"));
     }
