@@ -3,7 +3,7 @@
 //!
 //! `handle` wraps the core's client, and `logger` and `client` are the Python
 //! classes. `attributes`, `values` and `text` convert Python objects, `records` converts
-//! `logging.LogRecord`s, and `notices` reports warnings.
+//! `logging.LogRecord`s, `accelerator` and `bypass` skip them, and `notices` reports warnings.
 //!
 //! Invariants: logdrive's threads never touch the interpreter, every blocking call detaches from
 //! it, and a log call raises no `Exception`.
@@ -14,8 +14,10 @@
 
 use pyo3::prelude::*;
 
+mod accelerator;
 mod attributes;
 mod bound;
+mod bypass;
 mod client;
 mod errors;
 mod handle;
@@ -23,6 +25,7 @@ mod logger;
 mod notices;
 mod origin;
 mod originals;
+mod percent;
 mod records;
 mod shapes;
 mod statics;
@@ -40,6 +43,8 @@ mod _native {
 
     use crate::{handle, statics};
 
+    #[pymodule_export]
+    use crate::accelerator::Accelerator;
     #[pymodule_export]
     use crate::client::Client;
     #[pymodule_export]

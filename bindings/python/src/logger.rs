@@ -39,6 +39,9 @@ pub(crate) struct Logger {
     /// Whether the logger serves a logging framework, as that of `logdrive.Handler` does. It then
     /// truncates oversized records, and by default waits for room in the ring.
     is_adapter: bool,
+    /// An adapter's function that returns the logger name, file and line of the current call, as
+    /// the `fields` of [`Logger::write`].
+    find_origin: Option<Py<PyAny>>,
     bound: BoundFields,
     native: logdrive_core::Logger,
 }
@@ -48,7 +51,15 @@ impl Logger {
     pub(crate) fn new(client: Arc<Handle>) -> Self {
         let native = (*client.core).clone();
         let bound = BoundFields::default();
-        Self { client, stream: None, owner: None, is_adapter: false, bound, native }
+        Self {
+            client,
+            stream: None,
+            owner: None,
+            is_adapter: false,
+            find_origin: None,
+            bound,
+            native,
+        }
     }
 
     pub(crate) fn client(&self) -> &Arc<Handle> {
@@ -108,6 +119,21 @@ impl Logger {
         })
     }
 
+    /// Returns the origin of the current call, if an adapter can find it and the core needs it.
+    #[inline]
+    fn origin<'py>(
+        &self,
+        py: Python<'py>,
+        severity: Severity,
+    ) -> PyResult<Option<Bound<'py, PyDict>>> {
+        match &self.find_origin {
+            Some(find) if self.native.needs_origin(severity) => {
+                Ok(Some(find.bind(py).call0()?.cast_into()?))
+            }
+            _ => Ok(None),
+        }
+    }
+
     /// Returns an equivalent logger without an owner.
     fn duplicate(&self) -> Self {
         Self {
@@ -115,6 +141,7 @@ impl Logger {
             stream: self.stream.clone(),
             owner: None,
             is_adapter: self.is_adapter,
+            find_origin: None,
             bound: self.bound.clone(),
             native: self.native.clone(),
         }
@@ -166,9 +193,12 @@ impl Logger {
         let sends_types = self.native.sends_types();
         let span = if sends_types { trace::current(py) } else { Ok(None) };
         let span = span.or_else(|error| defects.keep(py, error).map(|()| None))?;
+        let origin = self.origin(py, severity);
+        let origin = origin.or_else(|error| defects.keep(py, error).map(|()| None))?;
+        let origin = origin.as_ref();
         let record = Structured { fields: Fields::default(), time: None, text: text.bytes() };
         let written = if keywords.is_none() && span.is_none() {
-            self.write(severity, key, (record, None))
+            self.write(severity, key, (record, origin))
         } else if let (Some(keywords), None, None) = (keywords, key, &span)
             && let Some(written) = self.write_registered(severity, record.text, keywords)
         {
@@ -182,7 +212,11 @@ impl Logger {
             if let Some(span) = &span {
                 attributes.put_span(span);
             }
-            self.write(severity, key, (Structured { fields: attributes.fields(), ..record }, None))
+            self.write(
+                severity,
+                key,
+                (Structured { fields: attributes.fields(), ..record }, origin),
+            )
         };
         if let Some(error) = defects.value {
             self.client.tolerate(py, *error)?;
@@ -509,10 +543,12 @@ impl Logger {
     }
 
     /// Returns a logger for the same stream that serves a logging framework.
-    pub(crate) fn _for_adapter(&self) -> Self {
+    #[pyo3(signature = (find_origin = None))]
+    pub(crate) fn _for_adapter(&self, find_origin: Option<Py<PyAny>>) -> Self {
         forced_unwind::park_instead();
         let mut logger = self.duplicate();
         logger.is_adapter = true;
+        logger.find_origin = find_origin;
         logger
     }
 
@@ -529,6 +565,7 @@ impl Logger {
     }
 
     fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
+        visit.call(&self.find_origin)?;
         visit.call(&self.owner)
     }
 

@@ -10,8 +10,8 @@ use pyo3::types::{PyDict, PyString};
 /// Applies the per-logger levels and the rate limit to a record. Returns `None` if they filter it
 /// out, and otherwise the `Route` to pass to `Logger::log_routed`.
 ///
-/// The logger name, file and line come from `fields`, the `__dict__` of a `logging.LogRecord`.
-/// Without one, the attribute `logger` supplies the name.
+/// The file and line come from `fields`, which are named as in a `logging.LogRecord`. So does the
+/// logger name, unless the record has the attribute `logger`.
 #[inline(never)]
 pub(crate) fn route(
     logger: &Logger,
@@ -22,10 +22,10 @@ pub(crate) fn route(
     let field = |name: &str| fields?.get_item(name).ok()?;
     let [name, file] = ["name", "pathname"].map(|it| field(it)?.cast_into::<PyString>().ok());
     let [name, file] = [&name, &file].map(|it| it.as_ref()?.to_str().ok().map(str::as_bytes));
-    let name = name.or_else(|| match attributes.get("logger") {
+    let name = match attributes.get("logger") {
         Some(Value::String(name)) => Some(name),
-        _ => None,
-    });
+        _ => name,
+    };
     let line = field("lineno").and_then(|line| line.extract().ok()).unwrap_or(0);
     let [name, file] = [name, file].map(Option::unwrap_or_default);
     logger.route_from(severity, Origin { logger: name, module: b"", file }, (line, b""))

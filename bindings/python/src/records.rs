@@ -7,6 +7,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{OnceLock, PoisonError, RwLock};
 
+use logdrive_core::Severity;
 use logdrive_core::internals::record::Structured;
 use logdrive_core::internals::record::value::FieldsBuf;
 use logdrive_core::internals::sys::set_once::SetOnce;
@@ -61,8 +62,8 @@ impl RecordHandler {
     /// Sets the logger that receives the records.
     fn _bind(&self, logger: &Bound<'_, Logger>, sends_location: bool) -> PyResult<()> {
         forced_unwind::park_instead();
-        let logger = Py::new(logger.py(), logger.get()._for_adapter())?;
-        // Relaxed: see `write`.
+        let logger = Py::new(logger.py(), logger.get()._for_adapter(None))?;
+        // Relaxed: see `Output::send`.
         self.followed_in.store(0, Ordering::Relaxed);
         let mut target = self.target.write().unwrap_or_else(PoisonError::into_inner);
         let before = target.replace(Target { logger, sends_location });
@@ -86,7 +87,7 @@ impl RecordHandler {
     ) -> PyResult<Bound<'py, PyAny>> {
         forced_unwind::park_instead();
         let py = slf.py();
-        let Some(originals) = Self::fast_path(slf)? else {
+        let Some(originals) = Self::fast_path(slf, record)? else {
             return slf.call_method1(intern!(py, "_handle_formatted"), (record,));
         };
         match write(slf, record, Message::OfRecord(originals), true) {
@@ -110,19 +111,61 @@ impl RecordHandler {
         forced_unwind::park_instead();
         write(slf, record, Message::Formatted(text), sends_extras)
     }
+
+    /// Sends an event that has no `LogRecord`. `fields` are named as in one. Returns the arguments
+    /// for `_report` if there was a problem.
+    fn _write_event<'py>(
+        slf: &Bound<'py, Self>,
+        fields: &Bound<'py, PyDict>,
+        text: Bound<'py, PyAny>,
+        extra: &Bound<'py, PyDict>,
+    ) -> PyResult<Option<(&'static str, Bound<'py, PyAny>)>> {
+        forced_unwind::park_instead();
+        let output = Output::reopened(slf)?;
+        let level = level_number(fields)?;
+        let problem = output.send(level, created(fields), Some(fields), |core, attributes| {
+            output.put_origin(fields, level, attributes)?;
+            attributes.extend(extra)?;
+            if core.sends_types()
+                && let Some(span) = trace::current(slf.py())?
+            {
+                attributes.put_span(&span);
+            }
+            Ok(Content::Object(text))
+        })?;
+        Ok(problem.map(|Problem { kind, error }| (kind, error)))
+    }
 }
 
 impl RecordHandler {
-    /// Returns the methods that the fast path skips, or `None` if the next record cannot take it.
+    /// Returns the methods that the fast path skips, or `None` if `record` cannot take it.
     #[inline]
-    fn fast_path<'a>(slf: &'a Bound<'_, Self>) -> PyResult<Option<&'a Originals>> {
+    fn fast_path<'a>(
+        slf: &'a Bound<'_, Self>,
+        record: &Bound<'_, PyAny>,
+    ) -> PyResult<Option<&'a Originals>> {
         let py = slf.py();
         let Some(originals) = slf.get().originals.get() else { return Ok(None) };
-        let filters = slf.getattr(intern!(py, "filters"))?;
-        let applies = filters.cast_exact::<PyList>().is_ok_and(|filters| filters.is_empty())
+        // `emit` unpacks the event dictionaries of structlog.
+        let is_dictionary = |message: Bound<'_, PyAny>| message.is_instance_of::<PyDict>();
+        let applies = has_no_filters(slf)
             && slf.getattr(intern!(py, "formatter"))?.is_none()
-            && originals.are_in_place(slf)?;
+            && originals.are_in_place(slf)
+            && !record.getattr(intern!(py, "msg")).is_ok_and(is_dictionary);
         Ok(applies.then_some(originals))
+    }
+
+    /// Returns whether the handler would send a record without a traceback as its message and
+    /// extras, without showing it to the application's code.
+    #[inline]
+    pub(crate) fn sends_message_unchanged(slf: &Bound<'_, Self>) -> bool {
+        let Some(originals) = slf.get().originals.get() else { return false };
+        let is_plain = |formatter: Bound<'_, PyAny>| {
+            formatter.is_none() || originals.is_plain(&formatter) == Some(true)
+        };
+        has_no_filters(slf)
+            && slf.getattr(intern!(slf.py(), "formatter")).is_ok_and(is_plain)
+            && originals.keep_messages(slf)
     }
 
     /// Returns the logger, and whether to add source locations.
@@ -133,6 +176,129 @@ impl RecordHandler {
             Some(target) => Ok((target.logger.bind(py).clone(), target.sends_location)),
             None => Err(PyTypeError::new_err("the handler was not initialised")),
         }
+    }
+}
+
+#[inline]
+fn has_no_filters(handler: &Bound<'_, RecordHandler>) -> bool {
+    let filters = handler.getattr(intern!(handler.py(), "filters"));
+    filters.is_ok_and(|filters| filters.cast_exact::<PyList>().is_ok_and(|list| list.is_empty()))
+}
+
+/// Why a record was refused or altered, for the handler's `_report`.
+pub(crate) struct Problem<'py> {
+    pub(crate) kind: &'static str,
+    /// An exception or a message.
+    pub(crate) error: Bound<'py, PyAny>,
+}
+
+/// A record's message.
+pub(crate) enum Content<'py> {
+    Object(Bound<'py, PyAny>),
+    Utf8(Vec<u8>),
+}
+
+/// A handler and its current logger, for one record.
+pub(crate) struct Output<'a, 'py> {
+    handler: &'a Bound<'py, RecordHandler>,
+    logger: Bound<'py, Logger>,
+    sends_location: bool,
+}
+
+impl<'a, 'py> Output<'a, 'py> {
+    #[inline]
+    pub(crate) fn of(handler: &'a Bound<'py, RecordHandler>) -> PyResult<Self> {
+        let (logger, sends_location) = handler.get().target(handler.py())?;
+        Ok(Self { handler, logger, sends_location })
+    }
+
+    /// Like [`Output::of`], but first reopens a closed handler.
+    #[inline]
+    fn reopened(handler: &'a Bound<'py, RecordHandler>) -> PyResult<Self> {
+        let output = Self::of(handler)?;
+        if !output.logger.get().client().is_closed() {
+            return Ok(output);
+        }
+        handler.call_method0(intern!(handler.py(), "_open_again"))?;
+        Self::of(handler)
+    }
+
+    /// Returns whether the client is open, and needs no source location for this severity.
+    #[inline]
+    pub(crate) fn can_omit_record(&self, severity: Severity) -> bool {
+        let client = self.logger.get().client();
+        let needs_origin = client.core.is_enabled(severity) && client.core.needs_origin(severity);
+        !(self.sends_location || needs_origin || client.is_closed())
+    }
+
+    /// Logs a record if its `level` is enabled. `describe` adds its attributes and returns its
+    /// message. `time` is in Unix nanoseconds, and `fields` are as for `Logger::write`.
+    #[inline]
+    pub(crate) fn send(
+        &self,
+        level: i64,
+        time: Option<u64>,
+        fields: Option<&Bound<'py, PyDict>>,
+        describe: impl FnOnce(&logdrive_core::Logger, &mut Attributes<'_>) -> PyResult<Content<'py>>,
+    ) -> PyResult<Option<Problem<'py>>> {
+        let py = self.handler.py();
+        let (logger, severity) = (self.logger.get(), severity_from_number(level));
+        let client = logger.client();
+        if !client.core.is_enabled(severity) {
+            return Ok(None);
+        }
+        let mut buffer = FieldsBuf::with_budget(client.nested_bytes_max);
+        let mut defects = Defects::default();
+        let mut attributes = Attributes::new(&mut buffer, &mut defects, client.core.sends_types());
+        let message = describe(&client.core, &mut attributes)?;
+        let text = match &message {
+            Content::Object(object) => Text::of(object)?,
+            Content::Utf8(bytes) => Text::Borrowed(bytes),
+        };
+        let structured = Structured { fields: attributes.fields(), time, text: text.bytes() };
+        let written = logger.write(severity, None, (structured, fields));
+        let (followed_in, process) = (&self.handler.get().followed_in, fork::generation());
+        // Relaxed: a repeated call is harmless.
+        if client.follows_control
+            && written != Ok(false)
+            && followed_in.load(Ordering::Relaxed) != process
+        {
+            // Relaxed: as above.
+            followed_in.store(process, Ordering::Relaxed);
+            self.handler.call_method0(intern!(py, "_follow_levels"))?;
+        }
+        client.poll_warnings(py)?;
+        let (kind, error) = match (written, defects.value, defects.name) {
+            (Err(code), ..) => (code.name(), code.text().into_bound_py_any(py)?),
+            (Ok(_), Some(error), _) => ("text", (*error).into_bound_py_any(py)?),
+            (Ok(_), None, Some(error)) => ("name", (*error).into_bound_py_any(py)?),
+            (Ok(_), None, None) => return Ok(None),
+        };
+        Ok(Some(Problem { kind, error }))
+    }
+
+    /// Adds the logger name and, if they are wanted, the source location and the level name.
+    fn put_origin(
+        &self,
+        fields: &Bound<'_, PyDict>,
+        level: i64,
+        attributes: &mut Attributes<'_>,
+    ) -> PyResult<()> {
+        let py = fields.py();
+        let mut put = |name: &[u8], field| match fields.get_item(field)? {
+            Some(value) if !value.is_none() => attributes.put(name, &value),
+            _ => Ok(()),
+        };
+        put(b"logger", intern!(py, "name"))?;
+        if self.sends_location {
+            put(b"code.file.path", intern!(py, "pathname"))?;
+            put(b"code.line.number", intern!(py, "lineno"))?;
+            put(b"code.function.name", intern!(py, "funcName"))?;
+        }
+        if !is_standard_level(level) && self.logger.get().client().core.sends_types() {
+            put(b"level_name", intern!(py, "levelname"))?;
+        }
+        Ok(())
     }
 }
 
@@ -154,100 +320,56 @@ fn write<'py>(
     sends_extras: bool,
 ) -> PyResult<()> {
     let py = record.py();
-    let (mut target, sends_location) = handler.get().target(py)?;
-    if target.get().client().is_closed() {
-        handler.call_method0(intern!(py, "_open_again"))?;
-        (target, _) = handler.get().target(py)?;
-    }
-    let logger = target.get();
+    let output = Output::reopened(handler)?;
     let fields = record.getattr(intern!(py, "__dict__"))?.cast_into::<PyDict>()?;
-    let level = fields.get_item(intern!(py, "levelno"))?;
-    let level = level.map_or(Ok(0), |level| level.extract::<i64>())?;
-    let client = logger.client();
-    if !client.core.is_enabled(severity_from_number(level)) {
-        return Ok(());
-    }
-    let mut buffer = FieldsBuf::with_budget(client.nested_bytes_max);
-    let mut defects = Defects::default();
-    let mut attributes = Attributes::new(&mut buffer, &mut defects, client.core.sends_types());
-    let is_custom_level = !matches!(level, 10 | 20 | 30 | 40 | 50);
-    put_origin(
-        &fields,
-        sends_location,
-        is_custom_level && client.core.sends_types(),
-        &mut attributes,
-    )?;
-    if sends_extras {
-        put_exception(record, &fields, message, &mut attributes)?;
-        put_extras(&fields, &mut attributes)?;
-        if client.core.sends_templates()
-            && let Some(template) = template(&fields)?
-        {
-            attributes.put(b"template", &template)?;
+    let level = level_number(&fields)?;
+    let problem = output.send(level, created(&fields), Some(&fields), |core, attributes| {
+        output.put_origin(&fields, level, attributes)?;
+        if sends_extras {
+            put_exception(record, &fields, message, attributes)?;
+            put_extras(&fields, attributes)?;
+            if core.sends_templates()
+                && let Some(template) = template(&fields)?
+            {
+                attributes.put(b"template", &template)?;
+            }
         }
-    }
-    if client.core.sends_types()
-        && let Some(span) = trace::of_record(&fields)?
-    {
-        attributes.put_span(&span);
-    }
-    let message = match message {
-        Message::Formatted(text) => text.clone().into_any(),
-        Message::OfRecord(originals) => get_message(record, &fields, originals)?,
-    };
-    let (text, time) = (Text::of(&message)?, created_nanos(&fields));
-    let structured = Structured { fields: attributes.fields(), time, text: text.bytes() };
-    let written = logger.write(severity_from_number(level), None, (structured, Some(&fields)));
-    let process = fork::generation();
-    // Relaxed: a repeated call is harmless.
-    if client.follows_control
-        && written != Ok(false)
-        && handler.get().followed_in.load(Ordering::Relaxed) != process
-    {
-        // Relaxed: as above.
-        handler.get().followed_in.store(process, Ordering::Relaxed);
-        handler.call_method0(intern!(py, "_follow_levels"))?;
-    }
-    client.poll_warnings(py)?;
-    let (kind, error) = match (written, defects.value, defects.name) {
-        (Err(code), ..) => (code.name(), code.text().into_bound_py_any(py)?),
-        (Ok(_), Some(error), _) => ("text", (*error).into_bound_py_any(py)?),
-        (Ok(_), None, Some(error)) => ("name", (*error).into_bound_py_any(py)?),
-        (Ok(_), None, None) => return Ok(()),
-    };
-    handler.call_method1(intern!(py, "_report"), (record, kind, error)).map(drop)
-}
-
-/// Returns the creation time of a `LogRecord` in nanoseconds since the Unix epoch. It is rounded to
-/// microseconds, because Python stores it as a float of seconds, which is no more precise.
-fn created_nanos(fields: &Bound<'_, PyDict>) -> Option<u64> {
-    let seconds: f64 = fields.get_item(intern!(fields.py(), "created")).ok()??.extract().ok()?;
-    let nanos = ((seconds * 1e6).round() as i64).checked_mul(1000)?;
-    u64::try_from(nanos).ok().filter(|nanos| *nanos > 0)
-}
-
-/// Adds the logger name and, on request, the source location and the level name.
-fn put_origin(
-    fields: &Bound<'_, PyDict>,
-    sends_location: bool,
-    sends_level_name: bool,
-    attributes: &mut Attributes<'_>,
-) -> PyResult<()> {
-    let py = fields.py();
-    let mut put = |name: &[u8], field| match fields.get_item(field)? {
-        Some(value) if !value.is_none() => attributes.put(name, &value),
-        _ => Ok(()),
-    };
-    put(b"logger", intern!(py, "name"))?;
-    if sends_location {
-        put(b"code.file.path", intern!(py, "pathname"))?;
-        put(b"code.line.number", intern!(py, "lineno"))?;
-        put(b"code.function.name", intern!(py, "funcName"))?;
-    }
-    if sends_level_name {
-        put(b"level_name", intern!(py, "levelname"))?;
+        if core.sends_types()
+            && let Some(span) = trace::of_record(&fields)?
+        {
+            attributes.put_span(&span);
+        }
+        Ok(Content::Object(match message {
+            Message::Formatted(text) => text.clone().into_any(),
+            Message::OfRecord(originals) => get_message(record, &fields, originals)?,
+        }))
+    })?;
+    if let Some(Problem { kind, error }) = problem {
+        handler.call_method1(intern!(py, "_report"), (record, kind, error))?;
     }
     Ok(())
+}
+
+/// Returns whether a severity expresses this level of `logging` exactly.
+#[inline]
+pub(crate) fn is_standard_level(level: i64) -> bool {
+    matches!(level, 10 | 20 | 30 | 40 | 50)
+}
+
+fn level_number(fields: &Bound<'_, PyDict>) -> PyResult<i64> {
+    fields.get_item(intern!(fields.py(), "levelno"))?.map_or(Ok(0), |level| level.extract())
+}
+
+/// Returns the creation time of a `LogRecord` in nanoseconds since the Unix epoch.
+fn created(fields: &Bound<'_, PyDict>) -> Option<u64> {
+    nanos(fields.get_item(intern!(fields.py(), "created")).ok()??.extract().ok()?)
+}
+
+/// Converts a Unix time. It is rounded to microseconds, because a float is no more precise.
+#[inline]
+pub(crate) fn nanos(seconds: f64) -> Option<u64> {
+    let nanos = ((seconds * 1e6).round() as i64).checked_mul(1000)?;
+    u64::try_from(nanos).ok().filter(|nanos| *nanos > 0)
 }
 
 /// Like `LogRecord.getMessage`, but skips the call if it would return `msg` unchanged.
@@ -307,26 +429,42 @@ fn put_exception<'py>(
 /// record's `__dict__`, so they are found as the entries that a blank `LogRecord` lacks.
 fn put_extras(fields: &Bound<'_, PyDict>, attributes: &mut Attributes<'_>) -> PyResult<()> {
     let py = fields.py();
-    let (count, standard) = statics::get_or_create(&STANDARD, || standard_fields(py))?;
+    let (count, standard) = statics::get_or_create(&STANDARD, || find_standard_fields(py))?;
     if fields.len() <= *count {
         return Ok(());
     }
     let standard = standard.bind(py);
     // Another thread may be formatting the same record, which adds fields.
     for (name, value) in fields.copy()? {
-        if standard.contains(&name)? {
-            continue;
-        }
-        // loguru nests its extras in a dictionary named `extra`.
-        match value.cast::<PyDict>() {
-            Ok(nested) if name.eq(intern!(py, "extra"))? => attributes.extend(nested)?,
-            _ => attributes.put_entry(&name, &value)?,
+        if !standard.contains(&name)? {
+            put_extra(&name, &value, attributes)?;
         }
     }
     Ok(())
 }
 
-fn standard_fields(py: Python<'_>) -> PyResult<(usize, Py<PyFrozenSet>)> {
+/// Adds one entry of `extra=`.
+#[inline]
+pub(crate) fn put_extra(
+    name: &Bound<'_, PyAny>,
+    value: &Bound<'_, PyAny>,
+    attributes: &mut Attributes<'_>,
+) -> PyResult<()> {
+    // loguru nests its extras in a dictionary named `extra`.
+    match value.cast::<PyDict>() {
+        Ok(nested) if name.eq(intern!(name.py(), "extra"))? => attributes.extend(nested),
+        _ => attributes.put_entry(name, value),
+    }
+}
+
+/// Returns the names of the fields of a `LogRecord` that are not extras.
+#[inline]
+pub(crate) fn standard_fields(py: Python<'_>) -> PyResult<&Bound<'_, PyFrozenSet>> {
+    let (_, names) = statics::get_or_create(&STANDARD, || find_standard_fields(py))?;
+    Ok(names.bind(py))
+}
+
+fn find_standard_fields(py: Python<'_>) -> PyResult<(usize, Py<PyFrozenSet>)> {
     let blank = statics::import(py, "logging")?
         .getattr("LogRecord")?
         .call1(("", 0, "", 0, "", (), py.None()))?

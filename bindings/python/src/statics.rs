@@ -9,8 +9,9 @@ use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
 
 /// The modules that log calls need. Imports fail once finalization has emptied `sys.modules`.
-const HELPERS: [&str; 7] = [
+const HELPERS: [&str; 8] = [
     "logging",
+    "logdrive._accelerate",
     "logdrive._errors",
     "logdrive._exceptions",
     "logdrive._formatting",

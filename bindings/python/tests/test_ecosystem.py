@@ -1,10 +1,13 @@
 """structlog and loguru, as the README shows them."""
 
+import asyncio
+import collections
 import copy
 import logging.config
 import pathlib
 import pickle
 import re
+from unittest import mock
 
 import pytest
 
@@ -38,8 +41,8 @@ def test_structlog_keeps_keys_as_attributes(client, receiver, configured):
     assert client.flush(30)
     first, second, third, fourth = receiver.records()
     assert first["value"] == "request served" and first["severity"] == "INFO"
-    assert first["attributes"] == {"user": "ada", "path": "/cart", "status": "200"}
-    assert second["severity"] == "WARN" and second["attributes"] == {"user": "ada"}
+    assert first["attributes"] == {"logger": "named", "user": "ada", "path": "/cart", "status": "200"}
+    assert second["severity"] == "WARN" and second["attributes"] == {"logger": "named", "user": "ada"}
     assert third["severity"] == "FATAL" and third["attributes"]["odd key"] == "None"
     assert fourth["severity"] == "ERROR" and fourth["attributes"]["exception.type"] == "builtins.ValueError"
 
@@ -56,6 +59,90 @@ def test_structlog_with_a_renderer(client, receiver, configured):
     assert [(r["severity"], r["value"]) for r in receiver.records("json")] == [
         ("ERROR", '{"code": 7, "event": "boom", "level": "error"}'), ("DEBUG", "bytes"),
     ]
+
+
+@pytest.mark.parametrize("last", [to_attributes, lambda _logger, _method, event: event["event"]])
+def test_level_rules_select_structlog_loggers(last, configured):
+    client = logdrive.Client("memory://?level=info,db=debug")
+    structlog.configure(processors=[last], logger_factory=LoggerFactory(client))
+    structlog.get_logger("db").debug("query")
+    structlog.get_logger("web").debug("headers")
+    structlog.get_logger("web").info("request")
+    assert [record.text for record in client.take_records()] == ["query", "request"]
+
+
+def test_the_rate_limit_tells_structlog_call_sites_apart(configured):
+    client = logdrive.Client("memory://?site.rate_max=5/s")
+    structlog.configure(processors=[to_attributes], logger_factory=LoggerFactory(client))
+    log = structlog.get_logger()
+
+    async def work():
+        log.info("first")
+        for _ in range(200):
+            log.info("noisy")
+            await log.ainfo("noisy")
+        log.info("quiet")
+        await log.ainfo("quiet")
+
+    asyncio.run(work())
+    texts = collections.Counter(record.text for record in client.take_records())
+    assert texts["noisy"] < 300 and texts["quiet"] == 2
+
+
+def through_logging(handler, *processors):
+    """The setup in which the handlers of `logging` render structlog's events."""
+    log = logging.Logger("shop")
+    log.addHandler(handler)
+    chain = [structlog.stdlib.add_logger_name, *processors, structlog.stdlib.ProcessorFormatter.wrap_for_formatter]
+    return structlog.wrap_logger(log, chain, structlog.stdlib.BoundLogger)
+
+
+@pytest.mark.parametrize("is_rendered", [False, True])
+@pytest.mark.parametrize("method", ["error", "exception"])
+def test_structlog_through_logging_keeps_fields_and_tracebacks(method, is_rendered):
+    handler = logdrive.Handler("memory://")
+    log = through_logging(handler, *[structlog.processors.format_exc_info] * is_rendered)
+    try:
+        raise ValueError("declined")
+    except ValueError:
+        getattr(log, method)("100% failed", order=7, name="ada", exc_info=True)
+    [record] = handler.target.take_records()
+    trace = record.attributes.pop("exception.stacktrace")
+    assert trace.startswith("Traceback") and trace.endswith("ValueError: declined")
+    details = {} if is_rendered else {"exception.type": "builtins.ValueError", "exception.message": "declined"}
+    assert (record.text, record.attributes) == ("100% failed", {"logger": "shop", "order": "7", "name": "ada", **details})
+
+
+def test_a_processor_formatter_still_gets_the_event_and_hides_its_fields():
+    handler = logdrive.Handler("memory://")
+    handler.setFormatter(structlog.stdlib.ProcessorFormatter(processors=[lambda _logger, _method, event: event["event"]]))
+    through_logging(handler).info("login", password="sesame")
+    [record] = handler.target.take_records()
+    assert record.text == "login" and "password" not in record.attributes
+
+
+def test_the_loguru_sink_creates_no_log_record():
+    client = logdrive.Client("memory://?format=otel")
+    loguru.logger.remove()
+    sink = loguru.logger.add(Sink(client), format="{message}", catch=False)
+    with mock.patch.object(logging.LogRecord, "__init__", side_effect=AssertionError):
+        loguru.logger.success("hello {user}", user="ada")
+    loguru.logger.remove(sink)
+    [record] = client.take_records()
+    assert (record.text, record.attributes) == ("hello ada", {"logger": __name__, "level_name": "SUCCESS", "user": "ada"})
+
+
+def test_the_loguru_sink_reports_a_value_without_a_text(capsys):
+    class Unprintable:
+        def __str__(self):
+            raise RuntimeError("no text")
+
+    client = logdrive.Client("memory://")
+    loguru.logger.remove()
+    sink = loguru.logger.add(Sink(client), format="{message}", catch=False)
+    loguru.logger.bind(value=Unprintable()).info("hello")
+    loguru.logger.remove(sink)
+    assert len(client.take_records()) == 1 and "RuntimeError: no text" in capsys.readouterr().err
 
 
 def test_loggers_of_structlog_may_be_copied_and_pickled(client):

@@ -52,6 +52,7 @@ CALLS = {
     "warning": "warnings.showwarning = stall; client.info('%d', 'x')",
     "weakref": "reference = weakref.ref(kept.pop(), stall)",
     "handler": "log.error(Stalling())",
+    "accelerated": "logdrive.accelerate(); log.error('%s', Stalling())",
     "extra": "log.error('x', extra={'value': Stalling()})",
     "exception": "log.error('x', exc_info=Stalling())",
     "filter": "log.handlers[0].addFilter(stall); log.error('x')",

@@ -10,6 +10,8 @@ import signal
 import sys
 import threading
 import time
+import traceback
+from unittest import mock
 
 import pytest
 
@@ -172,6 +174,21 @@ def test_only_a_member_of_the_document_replaces_an_attribute(tmp_path, log, pass
     handler.close()
     members = json.loads((tmp_path / "app.log").read_text(), object_pairs_hook=list)
     assert [value for name, value in members if name.startswith("request_id")] == [expected]
+
+
+@pytest.mark.parametrize("has_formatter", [False, True])
+def test_a_traceback_is_formatted_once(log, has_formatter):
+    handler = logdrive.Handler("memory://")
+    if has_formatter:
+        handler.setFormatter(logging.Formatter("%(message)s"))
+    else:
+        log.addHandler(logging.StreamHandler(io.StringIO()))
+    log.addHandler(handler)
+    original = traceback.TracebackException.format
+    with mock.patch.object(traceback.TracebackException, "format", autospec=True, side_effect=original) as formats:
+        log.error("failed", exc_info=ValueError("the cause"))
+    [record] = handler.target.take_records()
+    assert formats.call_count == 1 and "ValueError: the cause" in str(record)
 
 
 def test_a_layout_gets_the_thread_and_location_that_it_shows(tmp_path, log):

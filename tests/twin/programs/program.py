@@ -28,6 +28,10 @@ def open_logging() -> tuple[Any, dict[str, Any]]:
 
     if URL:
         from logdrive import Handler as Base
+        from logdrive import accelerate
+
+        # Overrides and the lines with an exception still take the usual path.
+        accelerate()
     else:
         from logging import FileHandler as Base
 

@@ -10,6 +10,7 @@ Use `logdrive.Handler` with the `logging` module, `logdrive.structlog` with stru
 """
 
 from logdrive import _backend  # noqa: F401 (must precede every import of _native)
+from logdrive._accelerate import accelerate
 from logdrive._client import Client
 from logdrive._errors import (
     ConfigurationError,
@@ -37,4 +38,5 @@ __all__ = [
     "TooManyStreamsError",
     "UnavailableError",
     "__version__",
+    "accelerate",
 ]

@@ -14,12 +14,12 @@ from logdrive import _formatting
 ExceptionInfo = tuple[Optional[type[BaseException]], Optional[BaseException], Optional[TracebackType]]
 
 
-def of_info(info: ExceptionInfo) -> dict[str, str]:
-    """The attributes of an `exc_info` triple; none of an empty one."""
+def of_info(info: ExceptionInfo, text: str | None = None) -> dict[str, str]:
+    """The attributes of an `exc_info` triple; none of an empty one. `text` is its traceback, if known."""
     kind, error, trace = info
     if kind is None:
         return {}
-    return described(kind, error, "".join(traceback.format_exception(kind, error, trace)).rstrip("\n"))
+    return described(kind, error, text or "".join(traceback.format_exception(kind, error, trace)).rstrip("\n"))
 
 
 def described(kind: type[BaseException] | None, error: BaseException | None, trace: str) -> dict[str, str]:
@@ -33,13 +33,13 @@ def described(kind: type[BaseException] | None, error: BaseException | None, tra
     }
 
 
-def of_argument(argument: Union[bool, BaseException, ExceptionInfo, None]) -> dict[str, str]:
+def of_argument(argument: Union[bool, BaseException, ExceptionInfo, None], text: str | None = None) -> dict[str, str]:
     """The attributes of what callers pass as `exc_info`: whether, an exception, or a triple."""
     if isinstance(argument, BaseException):
-        return of_info((type(argument), argument, argument.__traceback__))
+        return of_info((type(argument), argument, argument.__traceback__), text)
     if isinstance(argument, tuple):
-        return of_info(argument)
-    return of_info(sys.exc_info()) if argument else {}
+        return of_info(argument, text)
+    return of_info(sys.exc_info(), text) if argument else {}
 
 
 def of_record(record: logging.LogRecord, text: str | None) -> dict[str, Any]:
@@ -47,7 +47,7 @@ def of_record(record: logging.LogRecord, text: str | None) -> dict[str, Any]:
     stack; none of what a formatter has put into `text`."""
     attributes: dict[str, Any] = {}
     if record.exc_info:
-        attributes.update(of_argument(record.exc_info))
+        attributes.update(of_argument(record.exc_info, record.exc_text))
     if record.exc_text:
         # As in logging.Formatter, the text wins: a filter may have masked a secret in it.
         attributes["exception.stacktrace"] = record.exc_text

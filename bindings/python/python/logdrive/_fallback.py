@@ -131,7 +131,7 @@ class Logger:
     def _level_override(self) -> str | None:
         return None
 
-    def _for_adapter(self) -> Logger:
+    def _for_adapter(self, find_origin: object = None) -> Logger:
         return self
 
     def _print(self, severity: int, text: str, attributes: dict[str, Any], key: str | None = None) -> None:
@@ -233,6 +233,16 @@ class RecordHandler:
                 attributes.update(item for item in vars(record).items() if item[0] not in _formatting.STANDARD_FIELDS)
                 attributes.update(_exceptions.of_record(record, text))
             self._logger._print(_severity(record.levelno), text, attributes)
+
+    def _write_event(self, fields: dict[str, Any], text: str, extra: dict[Any, Any]) -> None:
+        record = logging.makeLogRecord(fields)
+        vars(record).update((name, value) for name, value in extra.items() if name not in _formatting.STANDARD_FIELDS)
+        self._write(record, text)
+
+
+def Accelerator(original: Callable[..., None], bypass: object) -> Callable[..., None]:
+    """Leaves `logging` as it is."""
+    return original
 
 
 def _severity(level: int | str) -> int:

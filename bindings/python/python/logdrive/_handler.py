@@ -8,7 +8,7 @@ import sys
 from types import FrameType
 from typing import Any
 
-from logdrive import _exit, _formatting, _levels, _native, _originals, _trace
+from logdrive import _events, _exit, _formatting, _levels, _native, _originals, _trace
 from logdrive._client import Client, SharedClient
 from logdrive._errors import Error
 from logdrive._interpreter import IS_SUBINTERPRETER
@@ -67,7 +67,7 @@ class Handler(_native.RecordHandler, logging.Handler):
         self._thread_name = thread_name
         self._bind(target, location)
         needs_emit = extras is False or self._redacts or thread_name or IS_SUBINTERPRETER
-        if not needs_emit and not self._has_late_mixin() and (originals := _originals.of_fast_path(_EMIT)):
+        if not needs_emit and not self._has_late_mixin() and (originals := _originals.of_fast_path(_HANDLE, _EMIT)):
             self._enable_fast_path(originals)
         _levels.register(self)
         if target._sends_types:
@@ -83,9 +83,11 @@ class Handler(_native.RecordHandler, logging.Handler):
         try:
             if IS_SUBINTERPRETER:
                 _levels.poll()
+            is_custom = _originals.has_custom_format(self)
+            if not is_custom:
+                record = _events.unpacked(record)
             # The core needs the original values, to remove them from the message too.
             shown = _formatting.redact_record(record, self.target._is_redacted) if self._redacts else record
-            is_custom = _originals.has_custom_format(self)
             is_formatted = self.formatter or is_custom or not _originals.is_plain(_originals.default_formatter())
             text = self.format(shown) if is_formatted else shown.getMessage()
             sends_extras = not is_custom if self._extras is None else self._extras
@@ -177,6 +179,7 @@ class Handler(_native.RecordHandler, logging.Handler):
         return f"<{type(self).__name__} {self.target!r} ({logging.getLevelName(self.level)})>"
 
 
+_HANDLE = Handler.handle
 _EMIT = Handler.emit
 
 

@@ -16,6 +16,8 @@ _Factory = Callable[..., logging.LogRecord]
 
 # The record factory that was last seen to call ours: that one itself, or a wrapper of it.
 _capturing: _Factory | None = None
+# Our record factory, if it wraps `LogRecord` itself. Accelerated calls skip that one.
+plain_factory: _Factory | None = None
 
 
 def current() -> str | None:
@@ -38,7 +40,7 @@ def of_unmarked_record() -> str | None:
 
 def capture_at_creation() -> None:
     """Stores the span in new records, which may reach the handler later or on another thread."""
-    global _capturing
+    global _capturing, plain_factory
     previous = logging.getLogRecordFactory()
     if previous is _capturing or not _is_installed():
         return
@@ -51,6 +53,8 @@ def capture_at_creation() -> None:
             setattr(record, _FIELD, ids)
         return record
 
+    if previous is logging.LogRecord:
+        plain_factory = factory
     _capturing = factory
     logging.setLogRecordFactory(factory)
 

@@ -13,8 +13,9 @@ import sys
 from types import FrameType
 from typing import Any
 
-from logdrive import _exceptions
+from logdrive import _exceptions, _levels
 from logdrive._handler import Handler
+from logdrive._interpreter import IS_SUBINTERPRETER
 from logdrive._native import Logger
 
 # What loguru makes of `format="{message}"`, for a stream and for a function.
@@ -30,30 +31,40 @@ class Sink:
 
     def __init__(self, target: Logger | str | None = None, **options: Any) -> None:
         self._handler = Handler(target, **options)
+        # The loguru formatter that was last examined, and whether it is a custom one.
+        self._known_format: tuple[object, bool] = (None, False)
 
     def write(self, message: Any) -> None:
         """Sends a message, which is the formatted text with loguru's record as an attribute."""
-        event = message.record
+        event, handler = message.record, self._handler
         text, extra = self._content(str(message), event)
-        record = logging.makeLogRecord(
-            {
-                "name": event["name"],
-                "levelno": event["level"].no,
-                "levelname": event["level"].name,
-                "pathname": event["file"].path,
-                "lineno": event["line"],
-                "funcName": event["function"],
-                "created": event["time"].timestamp(),
-                "threadName": event["thread"].name,
-                "msg": text,
-                "extra": extra,
-            }
-        )
-        self._handler.handle(record)
+        if handler._extras is False:
+            extra = {}
+        if handler._thread_name:
+            extra = {"thread": event["thread"].name, **extra}
+        level = event["level"]
+        fields = {
+            "name": event["name"],
+            "levelno": level.no,
+            "levelname": level.name,
+            "pathname": event["file"].path,
+            "lineno": event["line"],
+            "funcName": event["function"],
+            "created": event["time"].timestamp(),
+        }
+        if IS_SUBINTERPRETER:
+            _levels.poll()
+        try:
+            problem = handler._write_event(fields, text, extra)
+        except Exception:
+            handler.handleError(logging.makeLogRecord({**fields, "msg": text}))
+            return
+        if problem is not None:
+            handler._report(logging.makeLogRecord({**fields, "msg": text}), *problem)
 
     def _content(self, formatted: str, event: dict[str, Any]) -> tuple[str, dict[str, Any]]:
         text, extra, exception = event["message"], event["extra"], event["exception"]
-        is_plain = not (extra or exception) or not _has_custom_format()
+        is_plain = not (extra or exception) or not self._has_custom_format()
         if is_plain and formatted in (text, text + "\n"):
             return text, extra
         if is_plain and exception and formatted.startswith(text + "\n"):
@@ -64,19 +75,22 @@ class Sink:
         is_redacted = self._handler.target._is_redacted
         return formatted.removesuffix("\n"), {name: value for name, value in extra.items() if is_redacted(str(name))}
 
+    def _has_custom_format(self) -> bool:
+        """Returns whether the loguru handler that is calling has a format other than `{message}`.
+
+        loguru does not tell a sink, and the output of a masking format can equal the message.
+        """
+        frame: FrameType | None = sys._getframe(2)
+        while frame is not None and frame.f_globals.get("__name__") != "loguru._handler":
+            frame = frame.f_back
+        formatter = getattr(frame.f_locals.get("self"), "_formatter", None) if frame else None
+        known, is_custom = self._known_format
+        if formatter is not known:
+            is_custom = formatter is not None and (callable(formatter) or formatter.strip() not in _PLAIN_FORMATS)
+            self._known_format = (formatter, is_custom)
+        return is_custom
+
     def stop(self) -> None:
         """Flushes, and closes the client if this sink opened it."""
         self._handler.flush()
         self._handler.close()
-
-
-def _has_custom_format() -> bool:
-    """Returns whether the loguru handler that is calling has a format other than `{message}`.
-
-    loguru does not tell a sink, and the output of a masking format can equal the message.
-    """
-    frame: FrameType | None = sys._getframe(1)
-    while frame is not None and frame.f_globals.get("__name__") != "loguru._handler":
-        frame = frame.f_back
-    formatter = getattr(frame.f_locals.get("self"), "_formatter", None) if frame else None
-    return formatter is not None and (callable(formatter) or formatter.strip() not in _PLAIN_FORMATS)

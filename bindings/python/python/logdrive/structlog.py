@@ -15,13 +15,17 @@ To send rendered output instead, replace `to_attributes` with a renderer such as
 
 from __future__ import annotations
 
+import functools
 import logging
+import sys
 from collections.abc import MutableMapping
 from typing import Any
 
 from logdrive._native import Logger
 
 _CACHED_LOGGERS_MAX = 1024
+# The name of a logger that was created without one.
+_UNNAMED = "root"
 
 
 class NamedLogger:
@@ -32,7 +36,7 @@ class NamedLogger:
     def __init__(self, target: Logger, name: str) -> None:
         self.name = name
         self._target = target
-        writer = target._for_adapter()
+        writer = target._for_adapter(functools.partial(_find_origin, name))
         self.msg = writer.info
         for method in ("trace", "debug", "info", "warn", "warning", "error", "exception", "fatal", "critical", "log"):
             setattr(self, method, getattr(writer, method))
@@ -60,7 +64,7 @@ class LoggerFactory:
         self._loggers: dict[str, NamedLogger] = {}
 
     def __call__(self, *names: Any) -> NamedLogger:
-        name = str(names[0]) if names else "root"
+        name = str(names[0]) if names else _UNNAMED
         logger = self._loggers.get(name) or NamedLogger(self._target, name)
         if len(self._loggers) < _CACHED_LOGGERS_MAX:
             self._loggers[name] = logger
@@ -70,6 +74,20 @@ class LoggerFactory:
 def to_attributes(
     logger: Any, method: str, event: MutableMapping[str, Any]
 ) -> tuple[tuple[Any, ...], dict[str, Any]]:
-    """Final processor that sends the event as the message and all other keys as attributes."""
+    """Final processor that sends the event as the message, and the logger name and all other keys as attributes."""
     message = event.pop("event", "")
-    return (message,), {str(name): value for name, value in event.items()}
+    attributes = {str(name): value for name, value in event.items()}
+    if isinstance(logger, NamedLogger) and logger.name != _UNNAMED:
+        attributes.setdefault("logger", logger.name)
+    return (message,), attributes
+
+
+def _find_origin(name: str) -> dict[str, object]:
+    """Returns the logger name and the caller, for level rules and the rate limit."""
+    origin: dict[str, object] = {"name": name}
+    # structlog's own search also finds the caller of `ainfo`, which logs on another thread.
+    find_frame = getattr(sys.modules.get("structlog._frames"), "_find_first_app_frame_and_name", None)
+    if find_frame is not None:
+        frame, _ = find_frame(["logdrive."])
+        origin.update(pathname=frame.f_code.co_filename, lineno=frame.f_lineno)
+    return origin
