@@ -7,11 +7,11 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{OnceLock, PoisonError, RwLock};
 
-use logdrive_core::Severity;
 use logdrive_core::internals::record::Structured;
 use logdrive_core::internals::record::value::FieldsBuf;
 use logdrive_core::internals::sys::set_once::SetOnce;
 use logdrive_core::internals::sys::{forced_unwind, fork};
+use logdrive_core::{Client, Severity};
 use pyo3::IntoPyObjectExt;
 use pyo3::exceptions::{PyException, PyTypeError};
 use pyo3::prelude::*;
@@ -239,7 +239,7 @@ impl<'a, 'py> Output<'a, 'py> {
         level: i64,
         time: Option<u64>,
         fields: Option<&Bound<'py, PyDict>>,
-        describe: impl FnOnce(&logdrive_core::Logger, &mut Attributes<'_>) -> PyResult<Content<'py>>,
+        describe: impl FnOnce(&Client, &mut Attributes<'_>) -> PyResult<Content<'py>>,
     ) -> PyResult<Option<Problem<'py>>> {
         let py = self.handler.py();
         let (logger, severity) = (self.logger.get(), severity_from_number(level));
