@@ -18,6 +18,8 @@ pub(crate) struct MergedBatch {
     pub sealed: Sealed,
     /// The compressed records.
     pub body: Vec<u8>,
+    /// The size of the records before compression.
+    pub raw_bytes: usize,
 }
 
 /// Reusable buffers and compression state for merging.
@@ -76,9 +78,10 @@ impl Merger {
         if self.compressor.as_ref().is_none_or(|compressor| compressor.codec() != codec) {
             self.compressor = Compressor::dense(codec).ok();
         }
+        let raw_bytes = self.builder.raw_bytes();
         let mut body = Vec::new();
         let sealed = self.builder.seal_as_is(self.compressor.as_mut()?, &mut body).ok()?;
-        Some(MergedBatch { sealed, body })
+        Some(MergedBatch { sealed, body, raw_bytes })
     }
 }
 
@@ -159,7 +162,7 @@ mod tests {
                 assert!(push(&mut merger, &header, &body));
                 expected.extend(read(&header, &body));
             }
-            let MergedBatch { sealed, body } = merger.seal(codec).unwrap();
+            let MergedBatch { sealed, body, .. } = merger.seal(codec).unwrap();
             assert_eq!(read(&Header::decode(&sealed.header).unwrap(), &body), expected);
             let latest = batches.iter().flatten().map(|(time, _)| *time).max();
             assert_eq!(Some(sealed.max_timestamp), latest);

@@ -376,7 +376,9 @@ options! {
         /// standbys before it are failing. The default port is that of the URL's first host. Raises
         /// `lanes` to at least two. Not for `kafka://`.
         standby: Option<String> = ("standby", "", Accepts::or_unset(HOSTS, "none"));
-        /// Timeout of a connection attempt, including the TLS handshake.
+        /// Timeout for connecting with any TLS handshake, and then for each response of the
+        /// protocol's handshake. It doubles after each timeout, up to 30 s, unless another server
+        /// can take the records.
         connect_timeout: Duration = ("connect.timeout", "3s", duration(10, 300_000));
         /// The `TCP_USER_TIMEOUT` socket option. At least `acknowledgement.deadline`.
         tcp_user_timeout: Duration = ("tcp.user_timeout", "45s", duration(1_000, 3_600_000));

@@ -308,9 +308,13 @@ pub enum Event {
     },
     /// The response to a metadata request.
     Metadata(Cluster),
-    /// The response to a request for a producer ID: the new ID, or the error message if the client
-    /// is not authorized to get one.
+    /// The response to a request for a producer ID: the new ID, or the error message if the server
+    /// denies this client one.
     Producer(Result<Producer, String>),
+    /// A request for a producer ID has failed with this error, which may be temporary.
+    ProducerFailed(String),
+    /// The server has refused the connection's credentials, which may have expired.
+    Unauthenticated,
 }
 
 /// A producer ID and its first epoch.
@@ -499,6 +503,19 @@ pub enum SequenceError {
     Forbidden,
     /// The topic uses an old Kafka message format, which has no sequence numbers.
     Topic,
+}
+
+impl SequenceError {
+    /// Returns the error message for statistics and warnings.
+    pub(crate) const fn text(self) -> &'static str {
+        match self {
+            Self::OutOfOrder => "OUT_OF_ORDER_SEQUENCE_NUMBER (45)",
+            Self::Forgotten => "UNKNOWN_PRODUCER_ID (59)",
+            Self::Producer => "the broker has revoked the producer id",
+            Self::Forbidden => "CLUSTER_AUTHORIZATION_FAILED (31) for a batch with a producer id",
+            Self::Topic => "UNSUPPORTED_FOR_MESSAGE_FORMAT (43) for a batch with a producer id",
+        }
+    }
 }
 
 /// The brokers and the requested topics from a metadata response.

@@ -787,7 +787,7 @@ impl BalancedRouter {
                         self.producer.replace(sequence.map(|it| it.producer_id))
                     }
                     SequenceError::Forbidden | SequenceError::Topic => {
-                        self.producer.handle_denied(cx.now);
+                        self.producer.handle_denied(cx.now, cause.text().to_owned());
                         // The codecs may have been refused only because the batch was numbered.
                         cx.payloads.refused_codecs.clear();
                         batch.encoding = Encoding::default();

@@ -43,6 +43,8 @@ impl Encoding {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Sent {
     pub(super) bytes: usize,
+    /// The uncompressed size of the records, unless they were sent as they are stored.
+    pub(super) raw_bytes: Option<usize>,
     pub(super) codec: Option<Codec>,
     /// The timestamp of the first record, in milliseconds since 1970.
     pub(super) first_ms: i64,

@@ -20,6 +20,7 @@ use crate::sender::retry::{self, RetryInputs, Verdict};
 use crate::sender::selection::{OWN, Selection};
 use crate::spool::send_log::EntryId;
 use crate::spool::{DropReason, Resolution};
+use crate::stats::Notice;
 
 /// The slowest link speed that the sender supports. A batch that keeps timing out gets a longer
 /// acknowledgement deadline. The extension is limited to the batch's size divided by this speed.
@@ -71,9 +72,8 @@ pub(super) struct Context {
     pub(super) settlements: Vec<Settlement>,
     /// The latest error of each topic, until the event loop emits it as an event.
     pub(super) errors: BTreeMap<String, ServerError>,
-    /// A message saying that the URL now leads to a different Kafka cluster. It waits here until
-    /// the event loop adds it to the statistics.
-    pub(super) cluster_change: Option<String>,
+    /// Messages for warnings, until the event loop adds them to the statistics.
+    pub(super) notices: BTreeMap<Notice, String>,
     /// When a server first rejected a batch as too large, which lowered a topic's size limit. All
     /// such limits are forgotten `metadata.age_max` later. `None` if no limit is lowered.
     pub(super) limited_at: Option<Moment>,
@@ -128,6 +128,20 @@ impl Context {
         self.limited_at.get_or_insert(self.now);
     }
 
+    /// Lowers a topic's size limit after it has rejected `batch` as too large.
+    ///
+    /// One record says nothing about batches of others. A broker that recompresses also checks the
+    /// result, so a batch that compresses unusually well, such as one with a long stack trace,
+    /// counts with the size that the usual records would have.
+    fn learn_from_rejected(&mut self, batch: &PendingBatch) {
+        if batch.selection.record_count() == 1 {
+            return;
+        }
+        let raw_bytes = self.payloads.raw_bytes(&mut self.backlog, &batch.selection);
+        let usual_bytes = self.payloads.ratio.compressed_bytes(raw_bytes);
+        self.learn_limit(&batch.selection.queue.topic, batch.sent.bytes.max(usual_bytes));
+    }
+
     pub(super) fn settle(
         &mut self,
         selection: Selection,
@@ -168,6 +182,7 @@ impl Context {
         batch::bind(&mut header, payload.body_crc(), body_bytes, producer_id, epoch, next);
         batch.sent = Header::decode(&header).map_or(Sent { bytes, ..Sent::default() }, |it| Sent {
             bytes,
+            raw_bytes: payload.raw_bytes(),
             codec: Some(it.codec),
             first_ms: it.base_timestamp,
             max_ms: it.max_timestamp,
@@ -213,7 +228,14 @@ impl Context {
             wall_ms: if is_failure { self.pool.wall_ms() } else { 0 },
         };
         if retry::is_too_large(&answer) {
-            self.learn_limit(&batch.selection.queue.topic, batch.sent.bytes);
+            self.learn_from_rejected(batch);
+        }
+        if !is_failure && let Some(raw_bytes) = batch.sent.raw_bytes {
+            self.payloads.ratio.observe(
+                batch.selection.record_count(),
+                raw_bytes,
+                batch.sent.bytes,
+            );
         }
         let verdict = retry::decide(batch, answer, &inputs);
         match &verdict {

@@ -65,6 +65,7 @@ mod payload;
 mod pool;
 pub(crate) mod producer;
 mod quota;
+mod ratio;
 mod retry;
 mod router;
 mod runtime;
@@ -215,7 +216,7 @@ impl Sender {
             rejection_mode,
             settlements: Vec::new(),
             errors: BTreeMap::new(),
-            cluster_change: None,
+            notices: BTreeMap::new(),
             limited_at: None,
             wake_at: None,
             last_token: 0,
@@ -425,8 +426,8 @@ impl Sender {
         for (topic, error) in std::mem::take(&mut self.cx.errors) {
             self.events.emit_error(self.cx.now, topic, error);
         }
-        if let Some(change) = self.cx.cluster_change.take() {
-            self.counters.record_cluster_change(change);
+        for (notice, message) in std::mem::take(&mut self.cx.notices) {
+            self.counters.record_notice(notice, message);
         }
         for loss in self.cx.backlog.take_losses() {
             if loss.instance == self.cx.backlog.own().slot.instance() {

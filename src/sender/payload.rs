@@ -9,6 +9,7 @@ use crate::batch::merge::{MergedBatch, Merger};
 use crate::batch::{Codec, DecompressedBatch, HEADER_BYTES, Header, Rewrite, Times};
 use crate::sender::backlog::Backlog;
 use crate::sender::batch::Encoding;
+use crate::sender::ratio::CompressionRatio;
 use crate::sender::selection::{Selection, SpoolId};
 use crate::spool::{Frame, MIXED_KEYS, Unavailable};
 
@@ -55,6 +56,14 @@ impl Payload {
         match self {
             Self::Stored(frame) => frame.record_count(),
             Self::Built(built) => built.sealed.record_count,
+        }
+    }
+
+    /// Returns the uncompressed size of the records, if that is known without decompressing them.
+    pub(super) fn raw_bytes(&self) -> Option<usize> {
+        match self {
+            Self::Stored(_) => None,
+            Self::Built(built) => Some(built.raw_bytes),
         }
     }
 
@@ -122,6 +131,7 @@ pub(super) struct PayloadBuilder {
     recent_bytes: usize,
     /// Codecs that the destination has refused.
     pub(super) refused_codecs: Vec<Codec>,
+    pub(super) ratio: CompressionRatio,
 }
 
 impl PayloadBuilder {
@@ -217,6 +227,17 @@ impl PayloadBuilder {
         (0..selection.ranges.len()).all(|index| {
             self.load(backlog, selection, index).is_ok_and(|it| it.unpacked.has_identity())
         })
+    }
+
+    /// Returns the uncompressed size of the records in `selection` that can be read.
+    pub(super) fn raw_bytes(&mut self, backlog: &mut Backlog, selection: &Selection) -> usize {
+        let mut bytes = 0;
+        for (index, records) in selection.ranges.iter().enumerate() {
+            if let Ok(frame) = self.load(backlog, selection, index) {
+                bytes += frame.unpacked.raw_bytes(&frame.indices(records));
+            }
+        }
+        bytes
     }
 
     fn merge(

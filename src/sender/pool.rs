@@ -52,6 +52,10 @@ const SASL_HINT: &str =
 /// The error for a connection whose batches a relay has but cannot forward.
 const HELD: &str = "the relay is waiting for its next hop";
 
+/// A pause for a broker's quota becomes the server's last error if it is at least this long.
+const NOTABLE_THROTTLE: Duration = Duration::from_secs(1);
+const THROTTLED: &str = "the broker throttles this client, which exceeds its quota";
+
 /// The connections of one sender, indexed by lane.
 pub(crate) struct ConnectionPool {
     pub(super) settings: Arc<Settings>,
@@ -432,6 +436,9 @@ impl ConnectionPool {
         }
         if let Some(until) = self.session(lane).and_then(|session| session.throttled_until()) {
             self.balancer.handle_throttled(now, lane, until);
+            if until.since(now) >= NOTABLE_THROTTLE {
+                self.record_failure(lane, THROTTLED.to_owned());
+            }
         }
     }
 
@@ -524,11 +531,14 @@ impl ConnectionPool {
     }
 
     /// Whether missing authentication could explain a disconnect: SASL is off, and the server has
-    /// never acknowledged a batch.
+    /// never acknowledged a batch. A Kafka broker that requires it does not even send metadata.
     fn may_need_sasl(&self, lane: LaneId) -> bool {
         let Some(connection) = self.connection(lane).filter(|it| it.is_ready()) else {
             return false;
         };
+        if connection.is_open && self.settings.target.scheme.routing == Routing::Partitions {
+            return false;
+        }
         let mut candidates = self.balancer.servers();
         let own = candidates.find(|it| it.target == connection.target);
         own.is_some_and(|it| it.acknowledged.batches == 0)

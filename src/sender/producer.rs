@@ -12,6 +12,7 @@ use crate::sender::pool::ConnectionPool;
 const PAUSE: Duration = Duration::from_secs(1);
 /// The pause after the server has denied a producer ID, before one is requested again.
 const DENIED_PAUSE: Duration = Duration::from_secs(300);
+const NOT_OFFERED: &str = "no producer id: the broker does not offer InitProducerId";
 
 /// A producer ID and epoch, and the sequence number of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -67,6 +68,8 @@ pub(super) struct ProducerIdManager {
     request_at: Option<Moment>,
     /// Whether the server has accepted a batch since it refused to issue or accept a producer ID.
     has_written: bool,
+    /// Why there is no producer ID, although the settings ask for one.
+    pub(super) obstacle: Option<String>,
 }
 
 impl ProducerIdManager {
@@ -75,7 +78,8 @@ impl ProducerIdManager {
             && settings.session.idempotence
             && settings.session.acks == Acks::All;
         let state = if is_enabled { Idempotence::Pending } else { Idempotence::Disabled };
-        Self { state, request_at: is_enabled.then_some(Moment(0)), has_written: false }
+        let request_at = is_enabled.then_some(Moment(0));
+        Self { state, request_at, has_written: false, obstacle: None }
     }
 
     /// Discards the current producer ID and schedules a request for a new one. Does nothing if
@@ -95,14 +99,23 @@ impl ProducerIdManager {
                 state: Idempotence::Enabled(producer),
                 request_at: None,
                 has_written: false,
+                obstacle: None,
             };
         }
     }
 
     /// Disables idempotence for up to `DENIED_PAUSE`, after the server has refused to issue a
     /// producer ID or to accept a batch with sequence numbers.
-    pub(super) fn handle_denied(&mut self, now: Moment) {
-        (self.state, self.request_at) = (Idempotence::Disabled, Some(now.after(DENIED_PAUSE)));
+    pub(super) fn handle_denied(&mut self, now: Moment, reason: String) {
+        self.state = Idempotence::Disabled;
+        self.request_at = Some(now.after(DENIED_PAUSE));
+        self.obstacle = Some(reason);
+    }
+
+    /// Notes a temporary failure of a request. Returns false for the first one, which is routine
+    /// while a broker fetches its first block of IDs from the controller.
+    pub(super) fn handle_failed(&mut self, reason: String) -> bool {
+        self.state == Idempotence::Pending && self.obstacle.replace(reason).is_some()
     }
 
     /// Notes that the server has accepted a batch, which shows that the client may write. If a
@@ -137,6 +150,7 @@ impl ProducerIdManager {
         });
         if !is_sent && pool.record_missing_producer_support() {
             self.state = Idempotence::Disabled;
+            self.obstacle = Some(NOT_OFFERED.to_owned());
         }
         self.request_at
     }

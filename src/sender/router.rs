@@ -8,6 +8,7 @@ use crate::sender::balanced::BalancedRouter;
 use crate::sender::context::Context;
 use crate::sender::local::LocalRouter;
 use crate::sender::partitioned::PartitionedRouter;
+use crate::sender::producer::ProducerIdManager;
 use crate::stats::ReceiverStats;
 use crate::stats::blocked::BlockedQueue;
 
@@ -82,6 +83,7 @@ impl Router {
             (Event::Alive, _) => cx.pool.handle_progress(cx.now, lane),
             (Event::Held, _) => cx.pool.handle_held(cx.now, lane),
             (Event::Expiring, _) => cx.pool.renew(cx.now, lane),
+            (Event::Unauthenticated, _) => cx.pool.credentials.reload_soon(),
             (Event::Ready, Self::Balanced(_)) => cx.pool.open(cx.now, lane),
             // If the session refuses, the lane is closed at its deadline.
             (Event::Ready, Self::Partitioned(router)) => _ = router.request_metadata(cx, lane),
@@ -98,19 +100,31 @@ impl Router {
                 }
             }
             (Event::Producer(answer), router) => {
-                let producer = match router {
-                    Self::Balanced(router) => &mut router.producer,
-                    Self::Partitioned(router) => &mut router.producer,
-                    Self::Local(_) => return,
-                };
+                let Some(producer) = router.producer() else { return };
                 match answer {
                     Ok(granted) => producer.handle_granted(granted),
-                    Err(reason) => {
-                        cx.pool.record_failure(lane, format!("no producer id: {reason}"));
-                        producer.handle_denied(cx.now);
+                    Err(error) => {
+                        let reason = format!("no producer id: {error}");
+                        cx.pool.record_failure(lane, reason.clone());
+                        producer.handle_denied(cx.now, reason);
                     }
                 }
             }
+            (Event::ProducerFailed(error), router) => {
+                let Some(producer) = router.producer() else { return };
+                let reason = format!("no producer id: {error}");
+                if producer.handle_failed(reason.clone()) {
+                    cx.pool.record_failure(lane, reason);
+                }
+            }
+        }
+    }
+
+    fn producer(&mut self) -> Option<&mut ProducerIdManager> {
+        match self {
+            Self::Balanced(router) => Some(&mut router.producer),
+            Self::Partitioned(router) => Some(&mut router.producer),
+            Self::Local(_) => None,
         }
     }
 

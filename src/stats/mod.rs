@@ -3,6 +3,7 @@
 //! Counts that must survive a crash are not kept here. They are derived from ring positions and
 //! the states of the batches in the spool, so they cannot disagree with the stored data.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 use std::sync::MutexGuard;
@@ -266,7 +267,7 @@ pub struct Counters {
     /// The sender's latest view of its servers and its lag, and when it was taken.
     delivery: Mutex<(Delivery, Moment)>,
     health_check: Mutex<HealthCheck>,
-    cluster_change: Mutex<Option<String>>,
+    notices: Mutex<BTreeMap<Notice, String>>,
     pub(crate) refusal_reports: Mutex<RefusalReports>,
     /// A sidecar's sources that cannot work, each with its cause.
     pub(crate) failed_sources: Mutex<Vec<String>>,
@@ -304,8 +305,8 @@ impl Counters {
         !is_connected && conditions.peek().is_some() && conditions.all(|it| *it == Down)
     }
 
-    pub(crate) fn record_cluster_change(&self, description: String) {
-        *self.cluster_change.lock() = Some(description);
+    pub(crate) fn record_notice(&self, notice: Notice, message: String) {
+        self.notices.lock().insert(notice, message);
     }
 
     /// Records that the records numbered `records` in the client's own spool ended with `fate`.
@@ -335,7 +336,7 @@ impl Counters {
             failed_sources: &failed_sources,
         };
         let problems = self.health_check.lock().assess(&observed, now);
-        let cluster_change = self.cluster_change.lock().clone();
+        let notices = self.notices.lock().clone();
         let adopted_unreported = self.batch.adopted_unreported.value();
         let recovery_failures = self.batch.recovery_failures.value();
         Health {
@@ -343,12 +344,21 @@ impl Counters {
             blocked,
             delivery,
             problems,
-            cluster_change,
+            notices,
             adopted_unreported,
             recovery_failures,
             unrecorded: 0,
         }
     }
+}
+
+/// A change of the destination that the sender has adapted to, and that causes one warning.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Notice {
+    /// The URL's hosts have switched to another Kafka cluster.
+    ClusterChange,
+    /// Records are sent without idempotence, although the settings ask for it.
+    NoIdempotence,
 }
 
 /// A client's statistics and the problems that they show.
@@ -359,9 +369,8 @@ pub(crate) struct Health {
     /// enough to count as a problem.
     pub blocked: Vec<BlockedQueue>,
     pub delivery: Delivery,
-    /// A message with the old and new cluster ID, if the URL's hosts have switched to another Kafka
-    /// cluster. It describes the latest switch.
-    pub cluster_change: Option<String>,
+    /// The latest message of each kind.
+    pub notices: BTreeMap<Notice, String>,
     /// Log calls that were refused in dead processes whose spools this client adopted, and that
     /// those processes had not yet reported.
     pub adopted_unreported: u64,

@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use crate::primitives::ids::Moment;
 use crate::primitives::warning::{Warning, WarningKind};
-use crate::stats::Health;
 use crate::stats::blocked::{BLOCKED_QUEUES_MAX, BlockedQueue};
 use crate::stats::health::{self, Onset, records};
 use crate::stats::problem::{Problem, ProblemKind};
+use crate::stats::{Health, Notice};
 
 /// The minimum time between two warnings with the same cause.
 const INTERVAL: Duration = Duration::from_secs(60);
@@ -40,9 +40,8 @@ pub(crate) struct Monitor {
     /// The topics for which a warning about blocked delivery was issued, at most
     /// [`BLOCKED_QUEUES_MAX`].
     topics: BTreeMap<String, WarnedTopic>,
-    /// The message of the last warning that the URL leads to another Kafka cluster, kept so that it
-    /// is not repeated.
-    cluster_change: Option<String>,
+    /// The message of the last warning about each notice, kept so that it is not repeated.
+    notices: BTreeMap<Notice, String>,
     degraded: Onset,
 }
 
@@ -65,10 +64,11 @@ impl Monitor {
         {
             warn(WarningKind::Configuration, 0, message);
         }
-        if let Some(change) = &health.cluster_change
-            && self.cluster_change.replace(change.clone()).as_ref() != Some(change)
-        {
-            warn(WarningKind::Configuration, 0, format!("{change}; records now go there"));
+        for (notice, message) in &health.notices {
+            if self.notices.get(notice) != Some(message) {
+                self.notices.insert(*notice, message.clone());
+                warn(WarningKind::Configuration, 0, message.clone());
+            }
         }
         for hazard in health::hazards(stats) {
             if self.take_unreported(hazard.message, hazard.total, now, check) > 0 {

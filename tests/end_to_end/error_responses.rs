@@ -455,6 +455,30 @@ fn denied_idempotence_is_retried_after_a_batch_is_accepted() {
     assert_eq!(receiver.stored().len() as u64, lines);
 }
 
+#[test]
+fn a_failing_producer_id_request_is_named_and_the_fallback_warns() {
+    let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[], 0));
+    receiver.answer_producer_ids_with(14);
+    let url = env.url_with_scheme("kafka", &[receiver.address], "linger=5ms");
+    let (sender, warnings) = std::sync::mpsc::channel();
+    let builder = Client::builder().url(&url).on_warning(move |it| drop(sender.send(it.clone())));
+    let client = builder.open().unwrap();
+    let lines = log_ten(&client, 0);
+    wait::until("the cause is shown", || {
+        client.stats().sender.obstacles().contains("no producer id: COORDINATOR_LOAD_IN_PROGRESS")
+    });
+    assert!(receiver.seen().is_empty(), "a temporary error does not end idempotence");
+
+    receiver.answer_producer_ids_with(31);
+    client.flush(wait::TIMEOUT).unwrap();
+    client.close(wait::TIMEOUT).unwrap();
+    assert_eq!(receiver.stored(), lines);
+    let warnings: Vec<String> = warnings.try_iter().map(|warning| warning.message).collect();
+    let expected = "sending without idempotence, so a retry can duplicate records: no producer id: \
+                    CLUSTER_AUTHORIZATION_FAILED (31)";
+    assert_eq!(warnings.iter().filter(|it| *it == expected).count(), 1, "{warnings:?}");
+}
+
 /// A lost connection does not use up any of the batch's attempts.
 #[test]
 fn lost_connections_do_not_count_as_refusals() {

@@ -75,6 +75,8 @@ struct State {
     delayed_prefix: Mutex<Option<Vec<u8>>>,
     rejected: Mutex<Option<(Vec<u8>, i16)>>,
     hides_producer_ids: AtomicBool,
+    /// The error code of InitProducerId responses.
+    producer_id_code: Mutex<i16>,
     rejects_timestamps: AtomicBool,
     closes_on_unknown_version: AtomicBool,
     cluster: Mutex<Option<String>>,
@@ -90,6 +92,12 @@ impl ScriptedReceiver {
     #[allow(dead_code, reason = "each test binary uses its part")]
     pub fn inject_faults(&self, faults: &[Fault]) {
         self.state.faults.lock().unwrap().extend(faults);
+    }
+
+    /// Answers InitProducerId with `code` from now on.
+    #[allow(dead_code, reason = "each test binary uses its part")]
+    pub fn answer_producer_ids_with(&self, code: i16) {
+        *self.state.producer_id_code.lock().unwrap() = code;
     }
 
     /// Stops offering InitProducerId, like some Kafka-compatible services.
@@ -256,6 +264,10 @@ impl State {
             }
             if self.hides_producer_ids.load(Ordering::Acquire) {
                 hide_producer_ids(&mut out);
+            }
+            if frame.starts_with(&[0, 22]) {
+                // The code follows the size, the correlation ID and the throttle time.
+                out[12..14].copy_from_slice(&self.producer_id_code.lock().unwrap().to_be_bytes());
             }
             if let Some(name) = &*self.cluster.lock().unwrap() {
                 set_response_cluster_id(&frame, &mut out, name);

@@ -170,6 +170,9 @@ impl HttpSession {
         } else {
             self.record_failure(&request);
         }
+        if matches!(response.status, 401 | 403) {
+            self.events.push_back(Event::Unauthenticated);
+        }
         for (answer, (token, _)) in answers.into_iter().zip(request.encoded) {
             self.answer(token, answer);
         }

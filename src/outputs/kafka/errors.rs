@@ -125,6 +125,18 @@ impl ErrorCode {
         };
         format!("{self}: {meaning}")
     }
+
+    /// Whether this response to InitProducerId means that the client may not use idempotence, or
+    /// that the service lacks it. Asking again soon would get the same response.
+    pub(crate) const fn denies_producer_id(self) -> bool {
+        matches!(
+            self,
+            Self::ClusterAuthorizationFailed
+                | Self::UnsupportedVersion
+                | Self::InvalidRequest
+                | Self::UnsupportedForMessageFormat
+        )
+    }
 }
 
 /// Whether the broker appended a batch to its log in the attempt that a response answers. An

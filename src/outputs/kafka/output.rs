@@ -11,7 +11,7 @@ use std::time::Duration;
 use crate::batch::{Codec, Header};
 use crate::outputs::kafka::client;
 use crate::outputs::kafka::client::{
-    Authentication, CommandError, Outcome, Produced, SessionOptions,
+    Authentication, CommandError, Outcome, Produced, SessionError, SessionOptions,
 };
 use crate::outputs::kafka::errors::{Action, ErrorCode, ErrorContext, Fate};
 use crate::outputs::kafka::wire::ApiKey;
@@ -62,6 +62,11 @@ const BROKER_REQUESTS: usize = 5;
 /// chosen so that two connections together stay below that number.
 const RECEIVER_REQUESTS: usize = 480;
 
+/// The limit on unanswered Metadata requests of a connection: one for all topics, and one that
+/// creates the missing ones. A slow broker serves requests in turn, so more would delay the
+/// batches.
+const METADATA_REQUESTS_MAX: usize = 2;
+
 /// Kafka's usual port.
 const PORT: u16 = 9092;
 /// The size limit of a response, which fits the metadata of many thousands of partitions.
@@ -80,6 +85,8 @@ struct KafkaSession {
     quirks: Arc<Quirks>,
     /// The batches in flight, keyed by the sender's ID for each attempt (`Outgoing::token`).
     sent: HashMap<u64, Sent>,
+    /// Whether the broker has refused the credentials, until that is reported as an event.
+    is_unauthenticated: bool,
 }
 
 /// The deviations from Kafka's behaviour that a Kafka-compatible service has shown. All connections
@@ -139,7 +146,7 @@ impl KafkaSession {
             authentication,
         };
         let session = client::Session::new(options, now).map_err(broken)?;
-        Ok(Self { session, quirks, sent: HashMap::new() })
+        Ok(Self { session, quirks, sent: HashMap::new(), is_unauthenticated: false })
     }
 
     fn record_handshake(&self) {
@@ -202,7 +209,12 @@ impl Session for KafkaSession {
     }
 
     fn handle_bytes(&mut self, now: Moment, bytes: &[u8]) -> Result<(), Broken> {
-        self.session.handle_bytes(now, bytes).map_err(broken)
+        let outcome = self.session.handle_bytes(now, bytes);
+        self.is_unauthenticated = matches!(
+            outcome,
+            Err(SessionError::AuthenticationFailed { .. } | SessionError::Sasl(_))
+        );
+        outcome.map_err(broken)
     }
 
     fn handle_written(&mut self, token: u64) {
@@ -226,27 +238,27 @@ impl Session for KafkaSession {
     }
 
     fn poll_event(&mut self) -> Option<Event> {
-        loop {
-            return Some(match self.session.poll_event()? {
-                client::Event::Ready => {
-                    self.record_handshake();
-                    Event::Ready
-                }
-                client::Event::HeartbeatAnswered => Event::Alive,
-                client::Event::Held => Event::Held,
-                client::Event::Expiring => Event::Expiring,
-                client::Event::Produced(produced) => self.answered(produced),
-                client::Event::Metadata(view) => Event::Metadata(cluster(view)),
-                client::Event::ProducerId { producer_id, producer_epoch } => {
-                    Event::Producer(Ok(Producer { id: producer_id, epoch: producer_epoch }))
-                }
-                client::Event::ProducerIdFailed(
-                    refused @ ErrorCode::ClusterAuthorizationFailed,
-                ) => Event::Producer(Err(refused.to_string())),
-                // The sender requests a producer ID again after a pause.
-                client::Event::ProducerIdFailed(_) => continue,
-            });
+        if std::mem::take(&mut self.is_unauthenticated) {
+            return Some(Event::Unauthenticated);
         }
+        Some(match self.session.poll_event()? {
+            client::Event::Ready => {
+                self.record_handshake();
+                Event::Ready
+            }
+            client::Event::HeartbeatAnswered => Event::Alive,
+            client::Event::Held => Event::Held,
+            client::Event::Expiring => Event::Expiring,
+            client::Event::Produced(produced) => self.answered(produced),
+            client::Event::Metadata(view) => Event::Metadata(cluster(view)),
+            client::Event::ProducerId { producer_id, producer_epoch } => {
+                Event::Producer(Ok(Producer { id: producer_id, epoch: producer_epoch }))
+            }
+            client::Event::ProducerIdFailed(error) if error.denies_producer_id() => {
+                Event::Producer(Err(error.to_string()))
+            }
+            client::Event::ProducerIdFailed(error) => Event::ProducerFailed(error.to_string()),
+        })
     }
 
     fn poll_timeout(&self) -> Option<Moment> {
@@ -272,11 +284,13 @@ impl Session for KafkaSession {
 
 impl ClusterSession for KafkaSession {
     fn request_metadata(&mut self, now: Moment, topics: &[&str], may_create: bool) -> bool {
-        self.session.request_metadata(now, topics, may_create).is_ok()
+        self.session.unanswered_requests(ApiKey::Metadata) < METADATA_REQUESTS_MAX
+            && self.session.request_metadata(now, topics, may_create).is_ok()
     }
 
     fn request_producer_id(&mut self, now: Moment) -> bool {
-        self.session.request_producer_id(now).is_ok()
+        self.session.unanswered_requests(ApiKey::InitProducerId) == 0
+            && self.session.request_producer_id(now).is_ok()
     }
 
     fn lacks_producers(&self) -> Option<String> {

@@ -1,5 +1,5 @@
 //! Loads the TLS roots and client credentials when a pipeline starts, and reloads them
-//! periodically.
+//! periodically. A failed reload, or a server that refuses them, brings the next reload forward.
 //!
 //! Files are compared by content. A changed set is used only if it is valid as a whole, because a
 //! certificate and its key may be replaced at different times. Otherwise the previous credentials
@@ -29,6 +29,7 @@ use crate::outputs::sasl::{Credentials, NONCE_BYTES, Secret};
 use crate::outputs::session::ConnectionInfo;
 use crate::primitives::ids::Moment;
 use crate::primitives::own_thread;
+use crate::sender::backoff::{Backoff, Limits};
 use crate::sender::connection::ConnectionError;
 use crate::sender::runtime::Stream;
 use crate::sys::mutex::Mutex;
@@ -41,6 +42,9 @@ use crate::transport::{Waker, command, private_file};
 
 /// The maximum size of a secret. It leaves room for OAuth tokens of several kilobytes.
 const SECRET_BYTES_MAX: usize = 16 << 10;
+/// The time between the starts of two reloads while the credentials are missing or refused.
+const EARLY_RELOAD: Limits =
+    Limits { shortest: Duration::from_secs(1), longest: Duration::from_secs(30) };
 
 /// Why credentials could not be loaded. The message never contains a secret.
 #[derive(Debug, Error)]
@@ -149,6 +153,12 @@ pub(crate) struct CredentialReloader {
     has_credentials: bool,
     /// When the next reload is due. The first poll schedules it.
     reload_at: Option<Moment>,
+    /// When a reload is due because of a failure, if that is wanted.
+    early_reload_at: Option<Moment>,
+    /// Counts the early reloads since the last periodic one.
+    early_backoff: Backoff,
+    /// When the latest reload was started.
+    reloaded_at: Moment,
     /// The current credentials. `None` until `sasl.token_command` has returned its first token.
     keyring: Option<Keyring>,
     /// A counter that is incremented whenever `keyring` changes.
@@ -184,6 +194,9 @@ impl CredentialReloader {
             has_credentials,
             // The token command must run at once. Everything else has just been read.
             reload_at: keyring.is_none().then_some(Moment(0)),
+            early_reload_at: None,
+            early_backoff: Backoff::default(),
+            reloaded_at: Moment(0),
             keyring,
             generation: 0,
             failures: 0,
@@ -208,6 +221,7 @@ impl CredentialReloader {
             Some(Err(failure)) => {
                 self.failures += 1;
                 self.last_failure = failure.to_string();
+                self.reload_soon();
             }
             // Also if the files are back with the same contents.
             Some(Ok(())) => self.last_failure.clear(),
@@ -220,17 +234,30 @@ impl CredentialReloader {
         }
         if self.has_credentials && *self.reload_at.get_or_insert(now.after(self.interval)) <= now {
             self.reload_at = Some(now.after(self.interval));
-            self.start_reload();
+            self.early_backoff.reset();
+            self.start_reload(now);
+        } else if self.early_reload_at.is_some_and(|at| at <= now) {
+            self.start_reload(now);
         }
         has_changed
     }
 
-    /// Returns when [`CredentialReloader::poll`] must be called to start the next reload.
-    pub(crate) fn poll_timeout(&self) -> Option<Moment> {
-        self.reload_at
+    /// Schedules a reload ahead of the interval, because the credentials are missing or refused.
+    pub(crate) fn reload_soon(&mut self) {
+        if self.has_credentials && self.early_reload_at.is_none() {
+            let pause = self.early_backoff.next_ceiling(EARLY_RELOAD);
+            self.early_reload_at = Some(self.reloaded_at.after(pause));
+        }
     }
 
-    fn start_reload(&mut self) {
+    /// Returns when [`CredentialReloader::poll`] must be called to start the next reload.
+    pub(crate) fn poll_timeout(&self) -> Option<Moment> {
+        self.reload_at.into_iter().chain(self.early_reload_at).min()
+    }
+
+    fn start_reload(&mut self, now: Moment) {
+        self.early_reload_at = None;
+        self.reloaded_at = now;
         if self.shared.lock().source.is_none() {
             // The previous reload is still running.
             return;
@@ -256,6 +283,7 @@ impl CredentialReloader {
         if let Err(error) = own_thread::start("logdrive-secrets", reload) {
             self.failures += 1;
             self.last_failure = format!("cannot start the credential reload thread: {error}");
+            self.reload_soon();
         }
     }
 }

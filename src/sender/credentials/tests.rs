@@ -71,6 +71,30 @@ fn a_token_command_runs_at_the_first_poll_and_a_token_file_is_read_at_startup() 
 }
 
 #[test]
+fn a_token_command_runs_again_after_it_fails_and_after_its_token_is_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("token");
+    let (mut poller, watch) = watch(&format!(
+        "sasl.mechanism=OAUTHBEARER&credentials.reload_interval=1h&sasl.token_command=cat {}",
+        path.display()
+    ));
+    let mut watch = watch.unwrap();
+    let second = |seconds: u64| Moment(seconds * 1_000_000_000);
+    for (start, next) in [(0, 1), (1, 3), (3, 7), (7, 15), (15, 31), (31, 61), (61, 91)] {
+        assert!(!reload(&mut poller, &mut watch, second(start)));
+        assert_eq!(watch.poll_timeout(), Some(second(next)));
+    }
+    fs::write(&path, "first").unwrap();
+    assert!(reload(&mut poller, &mut watch, second(91)));
+    assert_eq!(watch.poll_timeout(), Some(second(3_600)));
+
+    fs::write(&path, "second").unwrap();
+    watch.reload_soon();
+    assert!(reload(&mut poller, &mut watch, second(900)));
+    assert_eq!(secret_of(&watch), b"second");
+}
+
+#[test]
 fn an_invalid_secret_is_an_error_at_startup() {
     let dir = tempfile::tempdir().unwrap();
     for (text, expected) in [

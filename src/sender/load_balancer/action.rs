@@ -51,7 +51,7 @@ pub enum CloseReason {
     /// The oldest batch was not acknowledged in time. The outcome of the batches in flight is
     /// unknown.
     AcknowledgementDeadline,
-    /// The lane did not become ready within `connect_timeout`.
+    /// A step of connecting took longer than `connect_timeout`.
     ConnectDeadline,
     /// The endpoint or address was removed, or fewer lanes are needed.
     EndpointRemoved,

@@ -116,6 +116,9 @@ const HELD_LANES_FACTOR: usize = 2;
 /// A server that has not been tried for this long, on top of the longest backoff and the
 /// acknowledgement deadline, no longer counts as failing. It is just not in use.
 const FAILURE_MEMORY: Duration = Duration::from_secs(10);
+/// The limit to which `Options::connect_timeout` grows, as in Kafka's Java client
+/// (`socket.connection.setup.timeout.max.ms`).
+const CONNECT_TIMEOUT_MAX: Duration = Duration::from_secs(30);
 
 /// Decides which server each connection (lane) goes to, when it reconnects, and which lane gets the
 /// next batch. It does no I/O: the connection pool reports events and carries out its actions.
@@ -172,12 +175,13 @@ impl LoadBalancer {
         self.advance();
     }
 
-    /// Reports that the TCP connection is established. The TLS and protocol handshakes follow.
+    /// Reports that the connection is established, with any TLS. The protocol's handshake follows.
     pub fn handle_connected(&mut self, now: Moment, lane: LaneId) {
         self.observe(now);
         if let Some(index) = self.lane_index(lane)
-            && let Phase::Connecting { deadline } = self.lanes[index].phase
+            && let Phase::Connecting { .. } = self.lanes[index].phase
         {
+            let deadline = self.step_deadline(index);
             self.set_phase(index, Phase::Handshaking { deadline });
         }
         self.advance();
@@ -195,6 +199,9 @@ impl LoadBalancer {
             self.lanes[index].progress(self.now);
             self.level_recent_load(index);
             self.set_phase(index, Phase::Ready);
+            if let Some(server) = self.server_of(index) {
+                server.connect_timeouts = 0;
+            }
             if self.lanes[index].failure.is_some_and(|it| !it.needs_acknowledgement) {
                 self.clear_failure(index);
             }
@@ -289,11 +296,16 @@ impl LoadBalancer {
         true
     }
 
-    /// Reports that the server has sent data.
+    /// Reports that the server has sent data. In a handshake, that starts the next step. The
+    /// session bounds the number of steps, and the time for each whole response.
     pub fn handle_progress(&mut self, now: Moment, lane: LaneId) {
         self.observe(now);
         if let Some(index) = self.lane_index(lane) {
             self.lanes[index].progress(self.now);
+            if let Phase::Handshaking { .. } = self.lanes[index].phase {
+                let deadline = self.step_deadline(index);
+                self.set_phase(index, Phase::Handshaking { deadline });
+            }
         }
         self.advance();
     }
@@ -388,15 +400,19 @@ impl LoadBalancer {
     /// down, the full backoff protects them from a reconnect storm.
     fn retry_limits(&self, target: Option<Target>) -> Limits {
         let limits = self.backoff_limits();
-        let others_serve = self.servers.iter().any(|(other, server)| {
-            Some(*other) != target && server.state(self.now) == ServerState::Active
-        });
         match self.options.rebind_interval {
-            Some(period) if others_serve => {
+            Some(period) if self.others_serve(target) => {
                 Limits { longest: limits.longest.min(period), ..limits }
             }
             Some(_) | None => limits,
         }
+    }
+
+    /// Whether a server other than `target` is healthy.
+    fn others_serve(&self, target: Option<Target>) -> bool {
+        self.servers.iter().any(|(other, server)| {
+            Some(*other) != target && server.state(self.now) == ServerState::Active
+        })
     }
 
     fn check_deadlines(&mut self, index: usize) {
@@ -406,6 +422,9 @@ impl LoadBalancer {
             Phase::Idle | Phase::Backoff | Phase::Resolving { .. } | Phase::Closing { .. } => {}
             Phase::Connecting { deadline } | Phase::Handshaking { deadline } => {
                 if self.now >= deadline {
+                    if let Some(server) = self.server_of(index) {
+                        server.connect_timeouts = server.connect_timeouts.saturating_add(1);
+                    }
                     self.close(index, CloseReason::ConnectDeadline);
                 }
             }
@@ -1117,9 +1136,23 @@ impl LoadBalancer {
         let lane = &mut self.lanes[index];
         lane.target = Some(target);
         lane.begin(self.now);
-        let deadline = self.now.after(self.options.connect_timeout);
+        let deadline = self.step_deadline(index);
         self.set_phase(index, Phase::Connecting { deadline });
         self.actions.push_back(Action::Connect { lane: Self::lane_id(index), target });
+    }
+
+    /// Returns when a step of connecting that starts now times out.
+    ///
+    /// The time doubles with each attempt that has timed out, since the server may just be slow. It
+    /// does not while the lane could serve another server instead.
+    fn step_deadline(&self, index: usize) -> Moment {
+        let Lane { target, pinned, .. } = self.lanes[index];
+        let server = target.and_then(|target| self.servers.get(&target));
+        let is_needed = pinned.is_some() || !self.others_serve(target);
+        let timeouts = server.filter(|_| is_needed).map_or(0, |server| server.connect_timeouts);
+        let shortest = self.options.connect_timeout;
+        let limits = Limits { shortest, longest: shortest.max(CONNECT_TIMEOUT_MAX) };
+        self.now.after(limits.ceiling(timeouts))
     }
 }
 

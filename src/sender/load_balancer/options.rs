@@ -15,8 +15,8 @@ pub struct Options {
     /// Kafka mode: each endpoint has exactly one lane, which is pinned to it. `lanes`, `lanes_max`
     /// and `rebind_*` are unused, since a rebind would return to the same broker.
     pub one_lane_per_endpoint: bool,
-    /// The time allowed from `Action::Connect` to `handle_ready`, which includes the TLS and
-    /// protocol handshakes.
+    /// The time allowed from `Action::Connect` to `handle_connected`, and then for each step of the
+    /// protocol's handshake. It grows after timeouts.
     pub connect_timeout: Duration,
     /// How many lanes may be connecting or handshaking at the same time.
     pub concurrent_connects_max: usize,

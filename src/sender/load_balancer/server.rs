@@ -57,6 +57,8 @@ pub(super) struct Server {
     pub(super) latency: Latency,
     pub(super) totals: Totals,
     pub(super) failures: u64,
+    /// The connection attempts that have timed out since the last one succeeded.
+    pub(super) connect_timeouts: u32,
     /// When a lane last failed on this server. `None` once all such lanes have recovered.
     pub(super) failed_at: Option<Moment>,
     pub(super) removed_at: Option<Moment>,
@@ -77,6 +79,7 @@ impl Server {
             latency: Latency::default(),
             totals: Totals::default(),
             failures: 0,
+            connect_timeouts: 0,
             failed_at: None,
             removed_at: None,
         }

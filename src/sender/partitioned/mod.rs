@@ -29,9 +29,10 @@ use crate::sender::producer::{Idempotence, ProducerIdManager};
 use crate::sender::retry::{self, DENIED_PAUSE, NO_TIME, Verdict};
 use crate::sender::selection::Selection;
 use crate::spool::{DropReason, QueueClass, Resolution};
+use crate::stats::Notice;
 use crate::stats::blocked::{BLOCKED_QUEUES_MAX, BlockedQueue};
 use cluster::{Cluster, ClusterMatch};
-use partition::{NextBatch, Partition};
+use partition::{NextBatch, Partition, PartitionBatch};
 use topic::{TimeRule, Topic};
 
 /// How long a topic stays in metadata requests after its last record (Java's
@@ -69,8 +70,14 @@ const UNPROVEN_BYTES_MAX: usize = 64 << 10;
 /// Once a partition has this many bytes of keyed records queued, it sends them without waiting for
 /// a fuller batch. A batch of this size compresses about as well as a full one.
 const KEYED_BYTES: usize = 64 << 10;
+/// No service limits its requests to less than this, so a smaller batch is not split because
+/// connections close.
+const REQUEST_LIMIT_BYTES_MIN: usize = 16 << 10;
 const NO_LEADER: &str = "the partition has no leader";
 const LEADER_UNREACHABLE: &str = "the leader of the partition is unreachable";
+const NO_IDEMPOTENCE: &str = "sending without idempotence, so a retry can duplicate records";
+const NEVER_ANSWERED: &str = "the connection closes whenever this record is sent, and it exceeds \
+    batch.bytes_max";
 
 /// A connected broker, and whether it responds and has room for more batches. This is computed anew
 /// each time the router looks for batches to send.
@@ -202,7 +209,7 @@ impl PartitionedRouter {
                 let new_id = new.id.as_deref().unwrap_or_default();
                 let reason = format!("the URL now leads to cluster {new_id}, not {known_id}");
                 new.topics.iter().for_each(|it| cx.report_error(lane, &it.name, &reason, true));
-                cx.cluster_change = Some(reason);
+                cx.notices.insert(Notice::ClusterChange, format!("{reason}; records now go there"));
                 self.topics.values_mut().for_each(Topic::forget);
                 cx.payloads.refused_codecs.clear();
                 self.producer = ProducerIdManager::new(&cx.settings);
@@ -408,6 +415,11 @@ impl PartitionedRouter {
             _ if !is_led => {
                 set_failure(&mut topic.failure, cx.now, "no leader of the topic is reachable")
             }
+            _ if self.idempotence(topic) == Idempotence::Pending
+                && let Some(obstacle) = &self.producer.obstacle =>
+            {
+                set_failure(&mut topic.failure, cx.now, obstacle);
+            }
             _ if topic.probe_at.is_none() => topic.failure = None,
             _ => {}
         }
@@ -420,12 +432,13 @@ impl PartitionedRouter {
 
     /// Returns which batch `partition` can send now, together with the index of its leader in
     /// `self.leaders`. Returns `None` if the leader is not connected or has no room, or if the
-    /// partition must wait.
+    /// partition must wait. `class` is the kind of records that a new batch would have.
     fn next_batch_of(
         &self,
         cx: &Context,
         topic: &Topic,
         partition: &Partition,
+        class: QueueClass,
     ) -> Option<(usize, NextBatch)> {
         let is_open = |it: &Leader| Some(it.endpoint) == partition.leader && !it.is_full;
         let leader = self.leaders.iter().position(is_open)?;
@@ -437,6 +450,7 @@ impl PartitionedRouter {
             self.leaders[leader].lane,
             self.idempotence(topic),
             in_flight_max,
+            class,
         )?;
         (topic.probe_at.is_none_or(|at| at <= cx.now)).then_some((leader, turn))
     }
@@ -450,7 +464,10 @@ impl PartitionedRouter {
         let (mut has_sent, mut skipped) = (false, None);
         for index in Vec::from_iter(with_records) {
             let partition = &topic.partitions[&index];
-            let Some((leader, turn)) = self.next_batch_of(cx, topic, partition) else { continue };
+            let Some((leader, turn)) = self.next_batch_of(cx, topic, partition, QueueClass::Keyed)
+            else {
+                continue;
+            };
             let bytes = match turn {
                 NextBatch::New if partition.queued.is_empty() => continue,
                 NextBatch::New => partition.queued.iter().take(RANGES_MAX).map(|it| it.bytes).sum(),
@@ -481,7 +498,9 @@ impl PartitionedRouter {
         let Some(queued_bytes) = cx.backlog.queued_bytes(&queue) else { return false };
         let mut best: BTreeMap<usize, ((usize, u64), i32)> = BTreeMap::new();
         for partition in topic.partitions.values() {
-            if let Some((leader, NextBatch::New)) = self.next_batch_of(cx, topic, partition) {
+            if let Some((leader, NextBatch::New)) =
+                self.next_batch_of(cx, topic, partition, queue.class)
+            {
                 let candidate =
                     ((partition.unacknowledged_bytes(), partition.used_at), partition.index);
                 best.entry(leader).and_modify(|it| *it = candidate.min(*it)).or_insert(candidate);
@@ -684,9 +703,10 @@ fn form_keyed(
 /// Builds the payload of the partition's batch at `index`. `unpacked` holds the spool frames that
 /// are already decompressed, in the order of the batch's record ranges.
 ///
-/// A batch without sequence numbers is first split until it fits the topic's size limit or cannot
-/// be split further. Returns `None` if the records cannot be read, in which case they are either
-/// tried again later or dropped.
+/// A batch without sequence numbers is first split until it fits or cannot be split further. One
+/// with numbers is split once, and `None` is returned, because the parts may need new numbers. The
+/// result is also `None` if the records cannot be read, in which case they are either tried again
+/// later or dropped.
 fn build(
     cx: &mut Context,
     partition: &mut Partition,
@@ -695,24 +715,24 @@ fn build(
 ) -> Option<Payload> {
     loop {
         let pending = partition.batch(index);
-        let (has_numbers, batch) = (pending.sequence().is_some(), &mut pending.batch);
-        let selection = &batch.selection;
-        let built = cx.payloads.build(&mut cx.backlog, selection, batch.encoding, unpacked);
+        let has_numbers = pending.sequence().is_some();
+        let PendingBatch { selection, encoding, .. } = &pending.batch;
+        let built = cx.payloads.build(&mut cx.backlog, selection, *encoding, unpacked);
         let is_single = selection.ranges.len() == 1;
         let count = match built {
-            Ok(payload) => {
-                let fits = has_numbers || payload.bytes() <= cx.bytes_max(&selection.queue.topic);
-                let is_divisible = !fits && is_single && cx.is_divisible(selection);
-                match retry::halve(batch, is_divisible).filter(|_| !fits) {
-                    Some(count) => count,
-                    None => {
-                        // A retry must not depend on which codecs are refused by then.
-                        batch.encoding.codec =
-                            Header::decode(&payload.header()).ok().map(|it| it.codec);
-                        return Some(payload);
-                    }
+            Ok(payload) => match fit(cx, pending, payload.bytes()) {
+                Fit::Whole => {
+                    // A retry must not depend on which codecs are refused by then.
+                    let header = Header::decode(&payload.header());
+                    pending.batch.encoding.codec = header.ok().map(|it| it.codec);
+                    return Some(payload);
                 }
-            }
+                Fit::Split(count) => count,
+                Fit::Never => {
+                    reject_oversized(cx, partition, index);
+                    return None;
+                }
+            },
             Err(BuildError::Unavailable) => {
                 partition.retry_at = cx.now.after(RETRY.shortest);
                 return None;
@@ -732,9 +752,63 @@ fn build(
             }
         };
         partition.split(cx, index, count);
+        if has_numbers {
+            cx.wake_by(cx.now);
+            return None;
+        }
         unpacked =
             &unpacked[..unpacked.len().min(partition.batch(index).batch.selection.ranges.len())];
     }
+}
+
+/// Whether a batch can be sent in its current size.
+enum Fit {
+    Whole,
+    /// It must be split after this many records.
+    Split(u32),
+    /// It is one record, which the server will never take.
+    Never,
+}
+
+/// Decides whether `pending`, which is `bytes` long as it is now encoded, is sent as it is.
+///
+/// A batch with sequence numbers is exempt from the topic's learned limit, because the broker
+/// recognizes only an exact repeat, and reports if it is too large. A request that is too large
+/// only closes the connection. A batch can grow that far when its codec is refused.
+fn fit(cx: &mut Context, pending: &PartitionBatch, bytes: usize) -> Fit {
+    let selection = &pending.batch.selection;
+    let request_bytes_max = cx.settings.batch.bytes_max as usize;
+    let bytes_max = match pending.sequence() {
+        Some(_) => request_bytes_max,
+        None => cx.bytes_max(&selection.queue.topic),
+    };
+    let is_suspect = pending.is_never_answered() && bytes > REQUEST_LIMIT_BYTES_MIN;
+    if bytes <= bytes_max && !is_suspect {
+        return Fit::Whole;
+    }
+    if is_suspect && selection.record_count() == 1 && bytes > request_bytes_max {
+        return Fit::Never;
+    }
+    let is_divisible = selection.ranges.len() == 1 && cx.is_divisible(selection);
+    let Some(count) = retry::halve(&pending.batch, is_divisible) else { return Fit::Whole };
+    // The network may be at fault instead, which must not leave the topic with tiny batches.
+    if is_suspect && bytes / 2 >= UNPROVEN_BYTES_MAX {
+        cx.learn_limit(&selection.queue.topic, bytes);
+    }
+    Fit::Split(count)
+}
+
+/// Makes a dead letter of the partition's batch at `index`.
+fn reject_oversized(cx: &mut Context, partition: &mut Partition, index: usize) {
+    cx.wake_by(cx.now);
+    if partition.mark_delivered_if_appended(cx, index) {
+        return;
+    }
+    let index = partition.clear_sequence(cx, index);
+    let rejected = partition.extract(index, |_| true);
+    let reasons = vec![NEVER_ANSWERED.to_owned()];
+    let rejection = Rejection { partition: partition.index, reasons, is_proven: true };
+    cx.reject(rejected, DropReason::TooLarge, rejection);
 }
 
 /// Methods that handle responses and lost connections.
@@ -744,7 +818,7 @@ impl PartitionedRouter {
         for token in tokens {
             let Some((name, index)) = self.in_flight.remove(token) else { continue };
             let partition = self.topic(&name).partition(index);
-            if let Some(batch) = partition.finish_attempt(*token) {
+            if let Some(batch) = partition.finish_attempt(*token, false) {
                 partition.batch(batch).batch.losses += 1;
                 partition.handle_failure(batch, true, false);
             }
@@ -763,12 +837,13 @@ impl PartitionedRouter {
         let Some((name, index)) = self.in_flight.remove(&token) else { return };
         let Some(topic) = self.topics.get_mut(&name) else { return };
         let partition = topic.partition(index);
-        let Some(batch) = partition.finish_attempt(token) else { return };
+        let Some(batch) = partition.finish_attempt(token, true) else { return };
         self.responded_at.insert(lane, cx.now);
         self.yielding.remove(&lane);
         let pending = partition.batch(batch);
         cx.report_answer(lane, &pending.batch, &answer);
         let is_in_doubt = pending.is_in_doubt();
+        let is_numbered = pending.sequence().is_some();
         let verdict = cx.decide_retry(lane, &mut pending.batch, answer, is_in_doubt);
         let (offset, resolution) = match verdict {
             Verdict::Delivered(offset) => (offset, Resolution::Delivered),
@@ -782,6 +857,14 @@ impl PartitionedRouter {
         cx.pool.handle_acknowledged(cx.now, lane, token);
         self.regressions +=
             u64::from(partition.handle_acknowledged(cx, (batch, lane), offset, resolution));
+        // Only now is it clear that the client may write, and lacks nothing but idempotence.
+        let obstacle = match topic.is_unnumbered {
+            true => Some(SequenceError::Topic.text()),
+            false => self.producer.obstacle.as_deref(),
+        };
+        if !is_numbered && let Some(cause) = obstacle {
+            cx.notices.insert(Notice::NoIdempotence, format!("{NO_IDEMPOTENCE}: {cause}"));
+        }
         self.producer.handle_written(cx.now);
         (topic.probe_at, topic.failure) = (None, None);
     }
@@ -808,6 +891,9 @@ impl PartitionedRouter {
         // pipelined batch is therefore first retried alone, and gets the same response.
         if !partition.was_alone(batch) || partition.mark_delivered_if_appended(cx, batch) {
             return;
+        }
+        if let Verdict::Renumber(cause) = verdict {
+            set_failure(&mut partition.failure, cx.now, cause.text());
         }
         match verdict {
             Verdict::Rewrite(encoding) => {
@@ -842,7 +928,9 @@ impl PartitionedRouter {
                 match cause {
                     SequenceError::OutOfOrder | SequenceError::Forgotten => {}
                     SequenceError::Producer => self.producer.replace(producer_id),
-                    SequenceError::Forbidden => self.producer.handle_denied(cx.now),
+                    SequenceError::Forbidden => {
+                        self.producer.handle_denied(cx.now, cause.text().to_owned())
+                    }
                     SequenceError::Topic => {
                         // The codecs may have been refused only because the batch was numbered.
                         partition.rewrite(cx, batch, Encoding::default());

@@ -12,12 +12,15 @@
 //!    overtaken. Batches are therefore pipelined only on one connection, shortly after it has
 //!    acknowledged recent records. Otherwise, and for every retry, only one batch is in flight.
 //!    Pipelined batches are all from one spool, so a process that recovers one has the others too.
-//! 3. A batch that has sequence numbers is split, rewritten, renumbered or dropped only after it
-//!    has failed as the only batch in flight. It also loses its numbers if it can no longer be read
-//!    from the spool, or if its partition, topic or cluster is gone.
+//! 3. A batch that has sequence numbers is split, rewritten, renumbered or dropped only while no
+//!    other is in flight, and after it has failed or no longer fits in a request. It also loses its
+//!    numbers if it can no longer be read from the spool, or if its partition, topic or cluster is
+//!    gone.
 //! 4. A batch counts as delivered only if the broker acknowledges it or its responses prove that it
 //!    is appended; see [`Evidence`]. Otherwise its records are sent again under new numbers, which
 //!    duplicates them if the batch was appended after all.
+//! 5. Without sequence numbers nothing keeps a batch from overtaking a refused one, so only one
+//!    batch of keyed records is in flight. Retries are sent alone, as with numbers.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -43,6 +46,9 @@ const PIPELINING_TIME_MAX: Duration = Duration::from_secs(1);
 /// the last acknowledged record is older than this, the broker may have forgotten the ID, and only
 /// one batch may be in flight.
 const RECORD_AGE_MS_MAX: i64 = 10 * 60 * 1000;
+/// After this many attempts in a row without a response, the batch's size is suspected: a service
+/// closes the connection when a request exceeds its limit.
+const UNANSWERED_MAX: u32 = 3;
 
 /// Consecutive keyed records of one spool frame that belong to the same partition, and are not in a
 /// batch yet.
@@ -84,6 +90,8 @@ pub(super) struct PartitionBatch {
     is_out_of_order: bool,
     /// Whether the broker's last response to this batch was that it is not the leader.
     was_not_leader: bool,
+    /// The number of consecutive attempts whose connections closed without a response.
+    unanswered: u32,
 }
 
 impl PartitionBatch {
@@ -95,6 +103,7 @@ impl PartitionBatch {
             in_doubt_end: None,
             is_out_of_order: false,
             was_not_leader: false,
+            unanswered: 0,
         }
     }
 
@@ -104,6 +113,15 @@ impl PartitionBatch {
 
     pub(super) fn is_in_doubt(&self) -> bool {
         self.in_doubt_end.is_some()
+    }
+
+    /// Whether connections keep closing while this batch is in flight.
+    pub(super) fn is_never_answered(&self) -> bool {
+        self.unanswered >= UNANSWERED_MAX
+    }
+
+    fn is_keyed(&self) -> bool {
+        self.batch.selection.queue.class == QueueClass::Keyed
     }
 
     fn end_sequence(&self) -> Option<i32> {
@@ -245,13 +263,14 @@ impl Partition {
 
     /// Returns which batch the partition may send on `lane` now, or `None` if it must wait. `state`
     /// says whether new batches get sequence numbers, and `in_flight_max` is the limit on batches
-    /// in flight.
+    /// in flight. `class` is the kind of records that a new batch would have.
     pub(super) fn next_to_send(
         &self,
         now: Moment,
         lane: LaneId,
         state: Idempotence,
         in_flight_max: usize,
+        class: QueueClass,
     ) -> Option<NextBatch> {
         let index = self.batches.iter().position(|it| it.flight.is_none() && !it.is_out_of_order);
         let next_batch = index.map_or(NextBatch::New, NextBatch::Waiting);
@@ -263,7 +282,15 @@ impl Partition {
             _ if index.is_some_and(|index| self.follows_other_spool(index)) => false,
             _ if has_numbers || earlier >= in_flight_max || self.in_flight() != earlier => false,
             (Some(used), Idempotence::Disabled) => {
-                used == lane && self.batches.iter().all(|it| it.numbers.is_none())
+                let is_keyed =
+                    index.map_or(class == QueueClass::Keyed, |it| self.batches[it].is_keyed());
+                let follows_keyed = self.batches.range(..earlier).any(PartitionBatch::is_keyed);
+                // A retry is sent alone, or its error would never be acted on.
+                let follows_retry = self.batches.range(..earlier).any(|it| it.batch.attempts > 1);
+                used == lane
+                    && self.batches.iter().all(|it| it.numbers.is_none())
+                    && !follows_retry
+                    && !(is_keyed && follows_keyed)
             }
             (Some(used), Idempotence::Enabled(producer)) => {
                 let next = self.next.filter(|it| it.producer_id == producer.id && !self.has_gap);
@@ -390,9 +417,11 @@ impl Partition {
 /// Methods that handle the broker's responses.
 impl Partition {
     /// Marks the attempt with `token` as no longer in flight, and returns the index of its batch.
-    pub(super) fn finish_attempt(&mut self, token: u64) -> Option<usize> {
+    pub(super) fn finish_attempt(&mut self, token: u64, is_answered: bool) -> Option<usize> {
         let index = self.batches.iter().position(|it| it.flight.is_some_and(|it| it.1 == token))?;
-        self.batches[index].flight = None;
+        let batch = &mut self.batches[index];
+        batch.flight = None;
+        batch.unanswered = if is_answered { 0 } else { batch.unanswered.saturating_add(1) };
         Some(index)
     }
 
@@ -588,8 +617,11 @@ impl Partition {
             index = self.clear_sequence(cx, index);
         }
         let head = &mut self.batches[index];
+        // Each part gets one attempt before it is split again.
+        head.unanswered = head.unanswered.min(UNANSWERED_MAX - 1);
         let mut tail = PartitionBatch {
             in_doubt_end: head.in_doubt_end,
+            unanswered: head.unanswered,
             ..PartitionBatch::new(head.batch.split_off(count))
         };
         if let Some(numbers) = &mut head.numbers {
@@ -683,7 +715,8 @@ mod tests {
                 partition.push(PendingBatch::new(selection));
             }
             partition.set_in_flight(0, lane, 1);
-            let next_batch = partition.next_to_send(Moment(0), lane, Idempotence::Disabled, 5);
+            let next_batch =
+                partition.next_to_send(Moment(0), lane, Idempotence::Disabled, 5, queue.class);
             assert_eq!(next_batch == Some(NextBatch::Waiting(1)), expected);
         }
     }

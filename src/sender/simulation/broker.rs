@@ -10,6 +10,7 @@ use super::network::WALL_START_MS;
 use super::scenario::{Location, Setup, pick};
 use super::trace::Trace;
 use crate::batch;
+use crate::batch::Codec;
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::{
     ApiKey, Reader, RequestHeader, Writer, api_versions, header, init_producer_id, metadata,
@@ -78,19 +79,28 @@ impl Handler<'_> {
                     &mut writer,
                 );
             }
-            // `TransactionCoordinator` gives a producer without transactions a new ID every time.
-            ApiKey::InitProducerId => {
-                let producer_id = self.cluster.next_producer_id;
-                self.cluster.next_producer_id += 1;
-                self.note(|| format!("InitProducerId -> {producer_id}"));
-                init_producer_id::Response { throttle_ms, error, producer_id, producer_epoch: 0 }
-                    .encode(version, &mut writer);
-            }
+            ApiKey::InitProducerId => self.init_producer_id().encode(version, &mut writer),
             _ => api_versions::Response { error, apis: self.versions().into(), throttle_ms }
                 .encode(version, &mut writer),
         }
         writer.finish(0).unwrap();
         out
+    }
+
+    /// `TransactionCoordinator` gives a producer without transactions a new ID every time.
+    fn init_producer_id(&mut self) -> init_producer_id::Response {
+        let service = &self.setup.service;
+        let error = if service.denies_idempotence {
+            ErrorCode::ClusterAuthorizationFailed
+        } else if self.now < service.lacks_producer_ids_until {
+            ErrorCode::CoordinatorLoadInProgress
+        } else {
+            ErrorCode::None
+        };
+        let producer_id = self.cluster.next_producer_id;
+        self.cluster.next_producer_id += 1;
+        self.note(|| format!("InitProducerId -> {producer_id} {}", error.name()));
+        init_producer_id::Response { throttle_ms: 0, error, producer_id, producer_epoch: 0 }
     }
 
     fn versions(&self) -> [api_versions::ApiRange; 4] {
@@ -189,7 +199,7 @@ impl Handler<'_> {
             let (topic, mut partitions) = (self.topic_index(data.name), Vec::new());
             for &produce::PartitionData { index, records } in &data.partitions {
                 let location = Location { broker: self.broker, topic, partition: index as usize };
-                let outcome = self.produce_batch(location, &decode(records.unwrap()));
+                let outcome = self.produce_batch(location, records.unwrap());
                 let mut answer = produce::PartitionOutcome::failed(index, outcome.error.into());
                 answer.base_offset = outcome.base_offset;
                 answer.log_start_offset = outcome.log_start_offset;
@@ -238,9 +248,10 @@ impl Handler<'_> {
         WALL_START_MS + self.now as i64
     }
 
-    fn produce_batch(&mut self, location: Location, batch: &log::Batch) -> Outcome {
+    fn produce_batch(&mut self, location: Location, bytes: &[u8]) -> Outcome {
+        let (codec, batch) = &decode(bytes, self.setup.service.decompresses);
         self.cluster.received += batch.records.len();
-        let (outcome, remark) = match self.admit(location) {
+        let (outcome, remark) = match self.admit(location, *codec) {
             Ok(()) => self.append(location, batch),
             Err(error) => (Outcome::error(error.number()), ""),
         };
@@ -264,7 +275,7 @@ impl Handler<'_> {
 
     /// `KafkaApis.handleProduceRequest` checks permission, then existence. Then
     /// `Partition.appendRecordsToLeader` checks leadership and the number of in-sync replicas.
-    fn admit(&mut self, location: Location) -> Result<(), ErrorCode> {
+    fn admit(&mut self, location: Location, codec: Codec) -> Result<(), ErrorCode> {
         let topic = &self.cluster.topics[location.topic];
         if self.now < topic.denied_until {
             return Err(ErrorCode::TopicAuthorizationFailed);
@@ -273,6 +284,9 @@ impl Handler<'_> {
         let partition = partition.filter(|_| self.now >= topic.missing_until);
         if partition.ok_or(ErrorCode::UnknownTopicOrPartition)?.leader != Some(self.broker) {
             return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        if !self.setup.service.codecs.contains(&codec) {
+            return Err(ErrorCode::UnsupportedForMessageFormat);
         }
         self.injected_error(&ERRORS_BEFORE_APPEND).map_or(Ok(()), Err)
     }
@@ -317,8 +331,9 @@ impl Handler<'_> {
     }
 }
 
-/// Panics on a malformed batch, since the network corrupts nothing.
-fn decode(bytes: &[u8]) -> log::Batch {
+/// Panics on a malformed batch, since the network corrupts nothing. If the broker `decompresses`,
+/// the batch's size is the larger of those before and after.
+fn decode(bytes: &[u8], decompresses: bool) -> (Codec, log::Batch) {
     let (head, body) = bytes.split_first_chunk().unwrap();
     let (validation, mut plain) = (batch::Validation::Header, Vec::new());
     let header = batch::validate(head, body, validation, 0, &mut plain).unwrap();
@@ -332,11 +347,13 @@ fn decode(bytes: &[u8]) -> log::Batch {
             value: record.value.unwrap().to_vec(),
         }
     });
-    log::Batch {
+    let stored_bytes = if decompresses { head.len() + plain.len() } else { 0 };
+    let batch = log::Batch {
         producer_id: header.producer_id,
         epoch: header.producer_epoch,
         base_sequence: header.base_sequence,
-        bytes: bytes.len(),
+        bytes: bytes.len().max(stored_bytes),
         records: records.collect(),
-    }
+    };
+    (header.codec, batch)
 }

@@ -4,7 +4,7 @@
 //! * A key's records are in its partition, in the order in which they were logged.
 //! * `delivered` never exceeds the number of appended records.
 //! * No record is sent to another cluster.
-//! * A record that nothing blocks is delivered.
+//! * Once the cluster would accept records in some form, no minute passes without a delivery.
 //!
 //! [`Exception`] lists the documented limits of these guarantees.
 
@@ -77,6 +77,8 @@ pub(super) enum Exception {
     DuplicateAfterRecreation,
     /// A duplicate, if a full spool may have dropped other records of its batch in flight.
     DuplicateAfterEviction,
+    /// A duplicate, if the cluster has denied the client a producer ID.
+    DuplicateWithoutIdempotence,
     /// A record overtakes others of its key, if it was in flight to a broker that had forgotten the
     /// producer.
     OvertakenAfterExpiry,
@@ -96,6 +98,8 @@ pub(super) struct Checker {
     pub accepted: Vec<Record>,
     /// The records below this ID were accepted before the spool was last full.
     pub evictable: usize,
+    /// Whether the cluster denies idempotence.
+    pub lacks_idempotence: bool,
     /// How often each exception applied.
     pub exceptions: BTreeMap<Exception, usize>,
 }
@@ -207,7 +211,9 @@ impl Checker {
             };
             let Some(first) = previous.insert(id, (incarnation, index, entry)) else { continue };
             let is_other_producer = first.2.producer_id != entry.producer_id;
-            let exception = if first.0 < incarnation || incarnation > 0 && is_other_producer {
+            let exception = if self.lacks_idempotence {
+                Some(Exception::DuplicateWithoutIdempotence)
+            } else if first.0 < incarnation || incarnation > 0 && is_other_producer {
                 Some(Exception::DuplicateAfterRecreation)
             } else if first.2.forgotten_at_ms.is_some_and(|at| at <= entry.appended_at_ms) {
                 Some(Exception::DuplicateAfterExpiry)

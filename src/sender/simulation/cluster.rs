@@ -17,6 +17,8 @@ pub(super) struct Cluster {
     pub rejected_retries: BTreeSet<usize>,
     /// Records that were sent to this cluster, whatever became of them.
     pub received: usize,
+    /// How many connections were closed because a request was too large.
+    pub oversized_requests: usize,
     pub next_producer_id: i64,
     /// When producers were last checked for expiry.
     pub expired_at_ms: i64,
@@ -98,6 +100,7 @@ impl Cluster {
             appended: BTreeSet::new(),
             rejected_retries: BTreeSet::new(),
             received: 0,
+            oversized_requests: 0,
             next_producer_id: 0,
             expired_at_ms: 0,
             errors_until: 0,

@@ -14,6 +14,8 @@ mod log;
 mod network;
 mod run;
 mod scenario;
+mod service;
+mod service_tests;
 mod trace;
 
 use std::collections::BTreeMap;

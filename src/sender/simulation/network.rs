@@ -30,6 +30,8 @@ pub(super) struct Network {
     pub client_actions: VecDeque<(ClientAction, Location)>,
     /// Steps that are due, and run as soon as a broker appends a batch.
     pub awaiting_append: VecDeque<Step>,
+    /// When the last of the faults so far ends, apart from permanent ones.
+    pub faults_end_at: u64,
     setup: Setup,
     rng: Rng,
     /// The scheduled events, ordered by time and then by the order in which they were scheduled.
@@ -84,6 +86,7 @@ impl Network {
             trace,
             client_actions: VecDeque::new(),
             awaiting_append: VecDeque::new(),
+            faults_end_at: scenario.setup.service.lacks_producer_ids_until,
             setup: scenario.setup.clone(),
             rng: Rng::with_seed(!scenario.seed),
             events: BTreeMap::new(),
@@ -160,6 +163,7 @@ impl Network {
         let server = Some(Server { is_foreign: false, broker });
         for action in actions {
             let index = partition % self.cluster.topics[topic].partitions.len();
+            self.faults_end_at = self.faults_end_at.max(self.now + action.duration_ms());
             match *action {
                 Action::Client(action) => self.client_actions.push_back((action, location)),
                 Action::Network(fault) => {
@@ -219,7 +223,8 @@ impl Network {
         }
         if let Some(response) = connection.response.take() {
             if !connection.loses_responses {
-                self.schedule(now + self.setup.one_way_ms, Event::Response(id, response));
+                let arrival = now + self.setup.service.delay_ms + self.setup.one_way_ms;
+                self.schedule(arrival, Event::Response(id, response));
             }
             return self.serve(id);
         }
@@ -230,6 +235,12 @@ impl Network {
             }
             return;
         };
+        if request.len() > self.setup.service.request_bytes_max {
+            connection.server = None;
+            cluster.oversized_requests += 1;
+            self.ready.push(id);
+            return self.note(|| format!("c{id} closed at a request of {} B", request.len()));
+        }
         let (setup, rng, trace) = (&self.setup, &mut self.rng, &mut self.trace);
         let mut handler =
             Handler { now, broker, connection: id, cluster, setup, rng, trace, appended: None };

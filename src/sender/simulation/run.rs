@@ -14,9 +14,9 @@ use super::scenario::{Action, ClientAction, FAULT_MS_MAX, Location, Scenario};
 use super::trace::Trace;
 use crate::sys::mutex::Mutex;
 
-/// A client is stalled if nothing is appended, delivered or dropped for this long, beyond the
-/// longest fault. It covers an acknowledgement deadline and a new bootstrap.
-const STALL_TIMEOUT_MS: u64 = FAULT_MS_MAX + 90_000;
+/// A client is stalled if nothing is appended, delivered or dropped for this long after the last
+/// fault has ended. It covers an acknowledgement deadline and a new bootstrap.
+const STALL_TIMEOUT_MS: u64 = 60_000;
 /// More rounds than this in one virtual second are a busy loop.
 const ROUNDS_PER_SECOND_MAX: u32 = 20_000;
 
@@ -28,6 +28,8 @@ pub(super) struct Report {
     pub exceptions: BTreeMap<Exception, usize>,
     /// The history of the run. Empty unless tracing was enabled.
     pub trace: String,
+    /// How many connections were closed because a request was too large.
+    pub oversized_requests: usize,
     /// The number of event loop iterations, as a measure of the work that the run took.
     rounds: usize,
 }
@@ -38,7 +40,10 @@ pub(super) fn play(scenario: &Scenario, is_traced: bool) -> Report {
         scenario,
         network: network.clone(),
         client: None,
-        checker: Checker::default(),
+        checker: Checker {
+            lacks_idempotence: scenario.setup.service.denies_idempotence,
+            ..Checker::default()
+        },
         killed: Counts::default(),
         rounds: 0,
         rng: Rng::with_seed(scenario.seed.rotate_left(32)),
@@ -49,11 +54,16 @@ pub(super) fn play(scenario: &Scenario, is_traced: bool) -> Report {
         let message = message.or(panic.downcast_ref::<&str>().copied());
         violation(Kind::Panic, message.unwrap_or_default().to_owned())
     });
-    let trace = network.lock().trace.to_string();
+    let network = network.lock();
+    let trace = network.trace.to_string();
+    let oversized_requests = network.cluster.oversized_requests;
+    // The client's sockets lock the network when they are dropped.
+    drop(network);
     Report {
         result,
         exceptions: std::mem::take(&mut run.checker.exceptions),
         trace,
+        oversized_requests,
         rounds: run.rounds,
     }
 }
@@ -109,7 +119,10 @@ impl Run<'_> {
     ) -> Result<bool, Violation> {
         let progress = |run: &Self| (run.counts(), run.network.lock().cluster.appended.len());
         while !is_done(self) {
-            let (before, deadline) = (progress(self), self.network.lock().now + STALL_TIMEOUT_MS);
+            let before = progress(self);
+            let network = self.network.lock();
+            let deadline = network.now.max(network.faults_end_at) + STALL_TIMEOUT_MS;
+            drop(network);
             if !self.run_until(deadline, |run| is_done(run) || progress(run) != before)? {
                 return Ok(false);
             }
@@ -164,11 +177,12 @@ impl Run<'_> {
         };
         let ids = self.checker.accepted.len()..self.checker.accepted.len() + records;
         let (rng, topics) = (&mut self.rng, self.scenario.setup.topics.len());
+        let is_repetitive = self.scenario.setup.service.has_repetitive_records;
         let record = |id: usize| {
             let mut value = format!("{id} ").into_bytes();
             let start = value.len();
             value.resize(rng.usize(..=bytes_max).max(start), 0);
-            value[start..].fill_with(|| b'0' + rng.u8(..64));
+            value[start..].fill_with(|| b'0' + if is_repetitive { 0 } else { rng.u8(..64) });
             let topic = if spans_topics { rng.usize(..topics) } else { location.topic };
             let key = (rng.u8(..100) < keyed_percent).then(|| format!("k{}", rng.u32(..keys)));
             Record { topic, key: key.map(String::into_bytes), value }

@@ -6,6 +6,7 @@
 use fastrand::Rng;
 
 use super::log::Limits;
+use super::service::Service;
 
 /// Most bursts and faults start within this time.
 const DURATION_MS_MAX: u64 = 60_000;
@@ -28,6 +29,7 @@ pub(super) struct Scenario {
 pub(super) struct Setup {
     pub brokers: usize,
     pub topics: Vec<TopicSetup>,
+    pub service: Service,
     /// Kafka 2.7 has neither topic IDs nor leader hints.
     pub is_old_version: bool,
     /// `auto.create.topics.enable`
@@ -152,6 +154,27 @@ pub(super) enum ClusterFault {
     DeleteRecords,
 }
 
+impl Action {
+    /// Returns how long the action keeps the cluster from accepting records. A permanent fault
+    /// counts as 0, since it blocks only its own records.
+    pub(super) fn duration_ms(self) -> u64 {
+        let ms = match self {
+            Self::Network(NetworkFault::Outage { ms } | NetworkFault::Misroute { ms, .. })
+            | Self::Cluster(
+                ClusterFault::Hang { ms, .. }
+                | ClusterFault::Restart { ms, .. }
+                | ClusterFault::StaleMetadata { ms }
+                | ClusterFault::Errors { ms, .. }
+                | ClusterFault::Leaderless { ms }
+                | ClusterFault::Deny { ms }
+                | ClusterFault::Recreate { ms, .. },
+            ) => ms,
+            Self::Client(_) | Self::Network(_) | Self::Cluster(_) => 0,
+        };
+        if ms == PERMANENT { 0 } else { ms }
+    }
+}
+
 /// The number of choices in `Generator::fault`. Faults that leave the outcome of a batch unknown
 /// have three numbers each, which makes them more likely.
 const FAULT_KINDS: usize = 22;
@@ -159,7 +182,7 @@ const FAULT_KINDS: usize = 22;
 impl Scenario {
     pub(super) fn generate(seed: u64) -> Self {
         let rng = &mut Rng::with_seed(seed);
-        let setup = Setup::generate(rng);
+        let setup = Setup::generate(rng, Service::generate(seed));
         let duration_ms = rng.u64(5_000..DURATION_MS_MAX);
         let mut generator = Generator { rng, setup: &setup, duration_ms, steps: Vec::new() };
         generator.workload();
@@ -175,7 +198,7 @@ impl Scenario {
 }
 
 impl Setup {
-    fn generate(rng: &mut Rng) -> Self {
+    fn generate(rng: &mut Rng, service: Service) -> Self {
         let topic = |rng: &mut Rng| TopicSetup {
             partitions: pick(rng, &[1, 1, 1, 2, 3, 4, 12]),
             limits: Limits {
@@ -195,6 +218,7 @@ impl Setup {
         Self {
             brokers: pick(rng, &[1, 2, 3, 3]),
             topics: (0..pick(rng, &[1, 1, 2, 3])).map(|_| topic(rng)).collect(),
+            service,
             is_old_version: rng.u8(..5) == 0,
             creates_topics: rng.bool(),
             expiration_ms: pick(rng, &[2_000, 2_000, 20_000, DAY_MS, DAY_MS, DAY_MS]),
@@ -247,6 +271,7 @@ impl Generator<'_> {
         let spans_topics = self.rng.u8(..3) == 0;
         let bytes_max =
             if has_small_spool { 9_000 } else { pick(self.rng, &[20, 20, 20, 200, 1_500]) };
+        let bytes_max = self.setup.service.record_bytes_max().unwrap_or(bytes_max);
         for _ in 0..groups {
             let records = self.rng.usize(1..7);
             let log = ClientAction::Log { records, keys, keyed_percent, bytes_max, spans_topics };

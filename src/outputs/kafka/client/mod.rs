@@ -8,7 +8,7 @@ mod event;
 mod session;
 mod versions;
 
-pub(crate) use error::CommandError;
+pub(crate) use error::{CommandError, SessionError};
 pub(crate) use event::{
     Answer, BrokerView, ClusterView, Event, Leader, Outcome, Produced, TopicView,
 };

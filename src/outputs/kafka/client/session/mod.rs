@@ -385,6 +385,11 @@ impl Session {
         }
     }
 
+    /// Returns how many requests of `api` await their responses.
+    pub(crate) fn unanswered_requests(&self, api: ApiKey) -> usize {
+        self.unanswered.iter().filter(|request| request.kind.api() == api).count()
+    }
+
     /// Whether the session is waiting for the ApiVersions response.
     pub(crate) fn is_negotiating(&self) -> bool {
         matches!(self.phase, Phase::Negotiating)
