@@ -90,6 +90,7 @@ pub mod outputs {
 }
 
 pub mod record {
+    pub use crate::primitives::names::LINE_NAME;
     pub use crate::record::Structured;
     pub mod directives {
         pub use crate::record::directives::{Origin, Threshold};

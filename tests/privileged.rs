@@ -77,10 +77,11 @@ fn a_forked_worker_writes_to_roots_file_after_setuid() {
     std::fs::set_permissions(logs.path(), std::fs::Permissions::from_mode(0o755)).unwrap();
     std::os::unix::fs::chown(rings.path(), Some(USER), Some(USER)).expect("this test needs root");
     let file = logs.path().join("app.log");
-    std::fs::write(&file, "").unwrap();
-    let url = format!("file://{}?ring.dir={}/ring", file.display(), rings.path().display());
+    let url =
+        format!("file://{}?ring.dir={}/ring&linger=10s", file.display(), rings.path().display());
     wait_for(fork(|| {
         let client = Client::start(&Config::from_url(&url).unwrap()).unwrap();
+        client.info("from the parent");
         wait_for(fork(|| {
             // SAFETY: changes this child's user, nothing else.
             assert_eq!(unsafe { libc::setuid(USER) }, 0);
@@ -90,7 +91,7 @@ fn a_forked_worker_writes_to_roots_file_after_setuid() {
         true
     }));
     let text = std::fs::read_to_string(file).unwrap();
-    assert!(text.ends_with(" INFO from the worker\n"), "{text}");
+    assert!(text.contains(" INFO from the worker\n"), "{text}");
 }
 
 #[test]

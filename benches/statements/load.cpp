@@ -3,8 +3,9 @@
 //     load CASE TARGET LANGUAGE SITES RECORDS
 //
 // CASE is `loop` (no pauses, then a flush), `warm` or `cold`. TARGET is a URL, or with -DQUILL or
-// -DSPDLOG a file. LANGUAGE is `c`, `c++`, or `scoped` for C++ within a scope of three fields. The
-// first SITES call sites take turns.
+// -DSPDLOG a file. LANGUAGE is `c`, `c++`, or `scoped` for C++ within a scope of three fields. With
+// `named`, C++ uses a named logger, and Quill's line has its name and the location. The first SITES
+// call sites take turns.
 #include <ctime>
 #include <string>
 
@@ -32,11 +33,14 @@ static quill::Logger *logger;
 #define STATEMENT(printf_format, brace_format, ...) LOG_INFO(logger, brace_format, __VA_ARGS__)
 DEFINE_SITES(cpp_sites)
 
-static const call_site *start(const char *file, const std::string &) {
+static const call_site *start(const char *file, const std::string &language) {
+  const quill::PatternFormatterOptions brief{"%(time) %(log_level) %(message)"};
+  const quill::PatternFormatterOptions full{
+      "%(time) %(log_level:<5) %(logger) %(short_source_location) %(message)", "%Y-%m-%d %H:%M:%S.%Qus"};
   quill::Backend::start();
   logger = quill::Frontend::create_or_get_logger(
       "load", quill::Frontend::create_or_get_sink<quill::FileSink>(file),
-      quill::PatternFormatterOptions{"%(time) %(log_level) %(message)"});
+      language == "named" ? full : brief);
   return cpp_sites;
 }
 
@@ -84,6 +88,10 @@ static const call_site *start(const char *url, const std::string &language) {
     using logdrive::kv;
     static const logdrive::scope request(kv("user", "ada"), kv("order", 4711), kv("shard", 3));
   }
+  if (language == "named") {
+    static const logdrive::child_logger named = logger.named("load");
+    logger = named;
+  }
 #endif
   return language == "c" ? c_sites : cpp_sites;
 }
@@ -107,9 +115,10 @@ static void loop(int records, Call call) {
   const double begin = seconds(CLOCK_MONOTONIC), cpu = seconds(CLOCK_PROCESS_CPUTIME_ID);
   for (int number = 0; number < records; ++number) call(number);
   const totals total = flush();
+  const double elapsed = seconds(CLOCK_MONOTONIC) - begin;
   const double accepted = static_cast<double>(records - total.refused);
-  std::printf("{\"rate\":%f,\"cpu\":%f,\"bytes\":%f,\"refused\":%f}\n",
-              accepted / (seconds(CLOCK_MONOTONIC) - begin) / 1e6,
+  std::printf("{\"time\":%f,\"rate\":%f,\"cpu\":%f,\"bytes\":%f,\"refused\":%f}\n",
+              elapsed / accepted * 1e6, accepted / elapsed / 1e6,
               (seconds(CLOCK_PROCESS_CPUTIME_ID) - cpu) / accepted * 1e9,
               static_cast<double>(total.wire_bytes) / accepted, 100 - 100 * accepted / records);
 }

@@ -6,6 +6,8 @@ Contenders take turns, and each figure is the median of the rounds. The cases:
 
     sustained  a loop that waits for room, then a flush; Quill writes a file on tmpfs
     file       the same into a file on tmpfs, also beside spdlog's asynchronous logger
+    layout     the same with Quill's line: local time, level, logger, location and message
+    flushed    that line with flush_on=trace, so that each call waits until it is written
     burst      a loop of 1,000,000 statements with default options
     warm       100,000 calls per second, each timed
     features   the warm case with context, three destinations, the recorder or a rate limit
@@ -23,7 +25,9 @@ from pathlib import Path
 
 HERE = Path(__file__).resolve().parent
 BLOCK = "&ring.full=block&spool.full=block&ring.full_deadline=1m"
+LAYOUT = "&time_zone=local&layout={time:%F %T%.6f} {level:<5} {logger} {file}:{line} {message}"
 COLUMNS = {
+    "time": "Time per line, µs",
     "rate": "Million records/s",
     "cpu": "Client CPU, ns",
     "bytes": "Wire bytes",
@@ -48,6 +52,7 @@ class Case:
 
 FORMATS = (("c++", "text"), ("c++", "ecs"))
 LANGUAGES = (("c", "text"), ("c++", "text"))
+NAMED = (("named", "text"),)
 FEATURES = (
     ("c++", "text"),
     ("scoped", "text"),
@@ -58,6 +63,8 @@ FEATURES = (
 CASES = {
     "sustained": Case("loop", 3_000_000, ("rate", "cpu", "bytes"), FORMATS, BLOCK),
     "file": Case("loop", 3_000_000, ("rate", "cpu"), FORMATS[:1], BLOCK, ("Quill", "spdlog"), True),
+    "layout": Case("loop", 3_000_000, ("rate", "cpu"), NAMED, BLOCK + LAYOUT, writes_file=True),
+    "flushed": Case("loop", 20_000, ("time", "cpu"), NAMED, f"{LAYOUT}&flush_on=trace", (), True),
     # Quill's queue grows instead of refusing.
     "burst": Case("loop", 1_000_000, ("refused",), FORMATS, peers=()),
     "warm": Case("warm", 50_000, ("typical", "p99.9", "slow"), LANGUAGES),
@@ -96,7 +103,8 @@ class Contender:
 
     def measure(self, case: Case, arguments: argparse.Namespace) -> dict[str, float]:
         def run(target: str) -> dict[str, float]:
-            load = [case.mode, target, self.language, str(arguments.sites), str(case.records)]
+            language = "named" if case.variants == NAMED else self.language
+            load = [case.mode, target, language, str(arguments.sites), str(case.records)]
             # Standard error has expected notices: Quill's queue growth, and refusals in a burst.
             done = subprocess.run([self.program, *load], check=False, capture_output=True)
             if done.returncode:

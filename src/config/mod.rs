@@ -70,6 +70,7 @@ pub use crate::config::value::parse_duration;
 pub use crate::config::value::{Accepts, Kind, OptionValue};
 use crate::outputs::local::Layout;
 use crate::primitives::ids::DESTINATIONS_MAX;
+use crate::primitives::zone::RuntimeZone;
 use crate::record::Severity;
 
 pub(crate) use crate::config::additional::MAIN as MAIN_DESTINATION;
@@ -280,6 +281,14 @@ impl Config {
     #[doc(hidden)]
     pub fn expect_sigsegv(&mut self) {
         self.groups.client.is_sigsegv_routine = true;
+    }
+
+    /// Sets what `time_zone=local` means, for a runtime with a time zone of its own. If the system
+    /// has no zone of this `name`, the current offset from UTC applies.
+    #[doc(hidden)]
+    pub fn set_local_zone(&mut self, name: &str, offset_seconds: i32) {
+        self.groups.local.runtime_zone =
+            Some(RuntimeZone { name: name.to_owned(), offset_seconds });
     }
 
     /// Makes `record.truncate` apply to the records of adapters, which are otherwise always
@@ -557,6 +566,7 @@ impl Config {
         (*client, *ring) = (main.groups.client.clone(), main.groups.ring.clone());
         (*batch, *spool) = (main.groups.batch.clone(), main.groups.spool.clone());
         local.is_stream_private = main.groups.local.is_stream_private;
+        local.runtime_zone.clone_from(&main.groups.local.runtime_zone);
         local.time_zone = local.time_zone.take().or_else(|| main.groups.local.time_zone.clone());
         client.ignored_variables.clear();
         (client.is_in_memory, batch.console) = (false, Console::None);

@@ -202,6 +202,14 @@ impl Settings {
             || self.destinations.iter().any(|destination| destination.has_layout(is_match))
     }
 
+    /// Returns whether this destination writes the line of a framework's formatter as it is. With
+    /// a layout or a JSON format, that line is the message.
+    pub(crate) fn writes_adapter_lines(&self) -> bool {
+        self.local.place.is_some()
+            && self.batch.format == Format::Text
+            && self.local.layout.is_none()
+    }
+
     /// Returns whether any destination wants the source location of every statement.
     pub(crate) fn sends_location(&self) -> bool {
         self.sends_types() || self.has_layout(Layout::shows_location)

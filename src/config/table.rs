@@ -30,7 +30,7 @@ use crate::outputs::request::HttpOptions;
 use crate::outputs::sasl::Secret;
 use crate::primitives::event::EventCallback;
 use crate::primitives::warning::WarningSink;
-use crate::primitives::zone::Zone;
+use crate::primitives::zone::{RuntimeZone, Zone};
 use crate::record::Severity;
 use crate::record::directives::Directives;
 use crate::record::json::{Schema, Style};
@@ -454,6 +454,8 @@ options! {
         is_stream_private: bool = false;
         /// The parsed `layout`.
         compiled_layout: Option<Layout> = None;
+        /// What `local` means, until `time_zone` is loaded.
+        runtime_zone: Option<RuntimeZone> = None;
         /// The loaded `time_zone`.
         zone: Zone = Zone::default();
     }
@@ -592,8 +594,13 @@ impl LocalSettings {
             self.compiled_layout =
                 Some(Layout::parse(pattern).map_err(invalid("layout", pattern))?);
         }
+        // It is removed so that it cannot make the settings of two clients differ.
+        let runtime_zone = self.runtime_zone.take();
         if let Some(name) = &self.time_zone {
-            self.zone = Zone::load(name.trim()).map_err(invalid("time_zone", name))?;
+            self.zone = match runtime_zone {
+                Some(zone) if name.trim().eq_ignore_ascii_case("local") => zone.load(),
+                _ => Zone::load(name.trim()).map_err(invalid("time_zone", name))?,
+            };
         }
         Ok(())
     }

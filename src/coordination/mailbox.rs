@@ -18,6 +18,7 @@ use crate::primitives::loss::{Cause, Loss};
 use crate::slots::{Slot, SlotDirs};
 use crate::spool;
 use crate::sys::mutex::Mutex;
+use crate::transport::local::OpenLog;
 
 /// The maximum number of warnings that wait for the next health check.
 const WARNINGS_MAX: usize = 16;
@@ -87,6 +88,8 @@ pub(crate) struct SlotLocation {
 /// The messages that the background threads of one destination leave for each other.
 pub(crate) struct Mailbox {
     adopted: Mutex<Vec<SpoolHandle>>,
+    /// The log file that the application's thread has opened, until the writer takes it over.
+    log_file: Mutex<Option<OpenLog>>,
     losses: Mutex<Losses>,
     eviction_requested: AtomicBool,
     slot_repair_requested: AtomicBool,
@@ -146,6 +149,7 @@ impl Mailbox {
     pub(crate) fn new(own: InstanceId) -> Self {
         Self {
             adopted: Mutex::default(),
+            log_file: Mutex::default(),
             losses: Mutex::new(Losses::new(own)),
             eviction_requested: AtomicBool::new(false),
             slot_repair_requested: AtomicBool::new(false),
@@ -165,6 +169,14 @@ impl Mailbox {
             topic_loads: Mutex::default(),
             compaction_wanted: AtomicBool::new(false),
         }
+    }
+
+    pub(crate) fn put_log_file(&self, log: OpenLog) {
+        *self.log_file.lock() = Some(log);
+    }
+
+    pub(crate) fn take_log_file(&self) -> Option<OpenLog> {
+        self.log_file.lock().take()
     }
 
     pub(crate) fn parking(&self) -> MutexGuard<'_, Parking> {

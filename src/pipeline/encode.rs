@@ -255,7 +255,9 @@ impl Encoder {
                 origin.push(PROCESS_ID, Value::Unsigned(pid.into()));
             }
         }
-        let mapping = RecordMapper::new(&settings.batch, origin.fields(), settings.target.scheme);
+        let mut mapping =
+            RecordMapper::new(&settings.batch, origin.fields(), settings.target.scheme);
+        mapping.use_lines_of(&settings, pid);
         let ratio = if codec == Codec::None { 1.0 } else { RATIO_AT_START };
         let own_origin = prepare::origin(&settings);
         let mut encoder = Self {

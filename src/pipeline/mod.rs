@@ -29,6 +29,7 @@ use crate::config::Settings;
 use crate::pipeline::branch::{Branch, Prepared};
 use crate::pipeline::control::Controlled;
 use crate::pipeline::flush::Flusher;
+use crate::pipeline::log_files::LogFiles;
 use crate::pipeline::source::{RecordSource, Rings};
 use crate::pipeline::stop::{Stopping, StoppingDestination};
 use crate::pipeline::telemetry::Telemetry;
@@ -60,6 +61,7 @@ pub(crate) mod encode;
 pub(crate) mod flush;
 mod headroom;
 mod linger;
+mod log_files;
 mod mapping;
 pub(crate) mod orphan;
 pub(crate) mod prepare;
@@ -213,6 +215,8 @@ impl Pipeline {
             );
             warnings.add(WarningKind::Undelivered, message);
         }
+        let contexts = Vec::from_iter(prepared.iter().map(|it| it.shared.clone()));
+        let log_files = LogFiles::open(&settings, &contexts);
         let paths = prepared.iter().map(|it| (it.shared.clone(), it.stores.slot.arena_path()));
         let rings = Rings::open(arena.clone(), options, clock, paths.collect());
         let mut branches = Vec::new();
@@ -224,6 +228,7 @@ impl Pipeline {
             let threads = Vec::from_iter(branches.iter().map(|branch| branch.threads.clone()));
             let first = arena.clone();
             let starter = Box::new(move || {
+                log_files.on_record();
                 if threads.iter().all(|threads| threads.are_unstarted()) {
                     // The first record may come long after the arena's creation, when the error in
                     // the first tick rate has added up.

@@ -139,6 +139,7 @@ impl StoppingDestination {
         // This unlocks orphans that the sender has not taken, even if a logger keeps this state
         // alive.
         drop(shared.mailbox.take());
+        drop(shared.mailbox.take_log_file());
         let sender = sender?;
         if runs {
             publisher.write(None);

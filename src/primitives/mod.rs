@@ -21,5 +21,6 @@ pub(crate) mod service;
 #[cfg(feature = "cli")]
 pub(crate) mod stdio;
 pub(crate) mod sync;
+pub(crate) mod time_format;
 pub(crate) mod warning;
 pub(crate) mod zone;

@@ -11,6 +11,10 @@ pub(crate) const SEVERITY_HEADER: &[u8] = b"severity";
 pub(crate) const TIME_HEADER: &[u8] = b"time_ns";
 /// The attribute that holds a statement's format string; only with the `template` option.
 pub(crate) const TEMPLATE_NAME: &str = "template";
+/// The attribute with which an adapter passes the line that its framework's formatter has made. An
+/// empty value stands for the message. In a stored batch, a header with this name says that the
+/// record's value is a finished line.
+pub const LINE_NAME: &str = "logdrive.line";
 /// The attribute in which older versions listed, separated by commas, the names of the attributes
 /// whose values are JSON. It is still read from their rings and spools.
 pub(crate) const TYPED_NAME: &str = "logdrive.typed";
@@ -42,6 +46,12 @@ pub const TOPIC_BYTES_MAX: usize = 249;
 #[inline]
 pub(crate) fn is_reserved(name: &[u8]) -> bool {
     name.starts_with(RESERVED_PREFIX.as_bytes())
+}
+
+/// Returns whether an adapter may not pass an attribute with this name.
+#[inline]
+pub(crate) fn is_refused(name: &[u8]) -> bool {
+    is_reserved(name) && name != LINE_NAME.as_bytes()
 }
 
 /// Returns whether the attribute `own` replaces the client-wide attribute `common`.

@@ -4,8 +4,12 @@ use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
 use jiff::fmt::strtime::{self, BrokenDownTime, Config, PosixCustom};
-use jiff::tz::TimeZone;
+use jiff::tz::{Offset, TimeZone};
 use jiff::{Timestamp, ZonedDateTime};
+
+/// When daylight saving time begins and ends if `TZ` names it without a rule. The C library also
+/// uses the dates of the United States.
+const DEFAULT_RULE: &str = "M3.2.0,M11.1.0";
 
 /// A time zone, with the rules that it had when it was loaded. The default is UTC.
 #[derive(Clone, Debug, Default)]
@@ -23,15 +27,18 @@ impl Zone {
         let rules = if name.eq_ignore_ascii_case("utc") {
             return Ok(Self::default());
         } else if name.eq_ignore_ascii_case("local") {
-            // As in the C library, a system without a usable zone has UTC.
-            named_by_tz().or_else(|| TimeZone::try_system().ok()).unwrap_or(TimeZone::UTC)
+            local()
         } else {
             TimeZone::get(name).map_err(|_| {
                 "utc, local, or a zone of the system's time zone database (tzdata), such as \
                  Europe/Berlin"
             })?
         };
-        Ok(Self(Some(Arc::new(AssertUnwindSafe(rules)))))
+        Ok(Self::with_rules(rules))
+    }
+
+    fn with_rules(rules: TimeZone) -> Self {
+        Self(Some(Arc::new(AssertUnwindSafe(rules))))
     }
 
     /// Returns whether this is the default zone, whose times are written with `Z`.
@@ -64,11 +71,36 @@ impl Zone {
     }
 }
 
-/// Returns the zone whose name is in `TZ`. jiff caches the system's zone for minutes, but
-/// frameworks such as Django set this variable while they start.
-fn named_by_tz() -> Option<TimeZone> {
-    let value = std::env::var("TZ").ok()?;
-    TimeZone::get(value.trim_start_matches(':').trim_start_matches("posix/")).ok()
+/// The time zone of a language runtime, which can differ from that of the process.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct RuntimeZone {
+    pub(crate) name: String,
+    pub(crate) offset_seconds: i32,
+}
+
+impl RuntimeZone {
+    /// Loads the zone by its name, or else returns one with its current offset.
+    pub(crate) fn load(&self) -> Zone {
+        let offset = Offset::from_seconds(self.offset_seconds).unwrap_or(Offset::UTC);
+        Zone::with_rules(TimeZone::get(&self.name).unwrap_or_else(|_| TimeZone::fixed(offset)))
+    }
+}
+
+/// Returns the process's time zone. As in the C library, a system without a usable one has UTC.
+pub(crate) fn local() -> TimeZone {
+    // jiff caches the system's zone for minutes, but frameworks such as Django set `TZ` while they
+    // start.
+    let named = std::env::var("TZ").ok().and_then(|value| parse_tz(&value));
+    named.or_else(|| TimeZone::try_system().ok()).unwrap_or(TimeZone::UTC)
+}
+
+/// Parses a value of `TZ` that is a zone's name, or a POSIX definition such as `CET-1CEST`.
+fn parse_tz(value: &str) -> Option<TimeZone> {
+    let value = value.trim_start_matches(':');
+    TimeZone::get(value.trim_start_matches("posix/"))
+        .or_else(|_| TimeZone::posix(value))
+        .or_else(|_| TimeZone::posix(&format!("{value},{DEFAULT_RULE}")))
+        .ok()
 }
 
 /// Parses what a clock shows, in a `strftime` format that has at least a date, into milliseconds
@@ -76,4 +108,20 @@ fn named_by_tz() -> Option<TimeZone> {
 pub(crate) fn parse_local_ms(format: &str, text: &str) -> Option<i64> {
     let time = strtime::parse(format, text).ok()?.to_datetime().ok()?;
     Some(TimeZone::UTC.to_timestamp(time).ok()?.as_millisecond())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_posix_definition_needs_no_rule() {
+        let hours = |value: &str, time: &str| {
+            parse_tz(value).unwrap().to_offset(time.parse().unwrap()).seconds() / 3600
+        };
+        assert_eq!(hours("JST-9", "2026-07-01T00:00:00Z"), 9);
+        assert_eq!(hours("CET-1CEST", "2026-01-01T00:00:00Z"), 1);
+        assert_eq!(hours("CET-1CEST", "2026-03-15T00:00:00Z"), 2);
+        assert_eq!(hours("CET-1CEST,M3.5.0,M10.5.0/3", "2026-03-15T00:00:00Z"), 1);
+    }
 }

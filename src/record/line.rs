@@ -52,14 +52,56 @@ pub(crate) fn append_indented(out: &mut String, text: &[u8]) {
             out.push_str("\n\t");
         }
         let line = line.strip_suffix(b"\r").unwrap_or(line);
-        escape(out, line, |character| character != '\t' && controls_terminal(character));
+        escape(out, line, is_escaped_in_message);
     }
+}
+
+fn is_escaped_in_message(character: char) -> bool {
+    character != '\t' && controls_terminal(character)
+}
+
+/// Appends the finished `text` of a record, and escapes or indents whatever would make it look like
+/// two records or control a terminal. What [`append_indented`] has written stays the same, except
+/// for a tab at the start.
+#[inline]
+pub(crate) fn append_finished(out: &mut Vec<u8>, text: &[u8]) {
+    if is_printable_ascii(text) {
+        return out.extend_from_slice(text);
+    }
+    let mut escaped = String::with_capacity(text.len());
+    for (index, line) in text.split(|byte| *byte == b'\n').enumerate() {
+        let unindented = line.strip_prefix(b"\t");
+        if index > 0 {
+            escaped.push_str("\n\t");
+        } else if unindented.is_some() {
+            escaped.push_str("\\t");
+        }
+        escape(&mut escaped, unindented.unwrap_or(line), is_escaped_in_message);
+    }
+    out.extend_from_slice(escaped.as_bytes());
+}
+
+/// Returns whether `text` is valid UTF-8 in which nothing needs an escape.
+pub(crate) fn is_printable(text: &[u8]) -> bool {
+    is_printable_ascii(text) || str::from_utf8(text).is_ok_and(|it| !it.contains(controls_terminal))
 }
 
 #[inline]
 pub(crate) fn is_printable_ascii(bytes: &[u8]) -> bool {
+    all_bytes(bytes, |byte| matches!(byte, b' '..=b'~'))
+}
+
+/// Returns whether `word` is ASCII that needs no quotes as a name or a value.
+#[inline]
+pub(crate) fn is_bare_ascii(word: &[u8]) -> bool {
+    let is_bare = |byte| matches!(byte, b'!'..=b'~') & (byte != b'"') & (byte != b'=');
+    !word.is_empty() && all_bytes(word, is_bare)
+}
+
+#[inline(always)]
+fn all_bytes(bytes: &[u8], is_match: impl Fn(u8) -> bool) -> bool {
     // Without an early exit, the loop vectorizes. The last block overlaps the one before it.
-    let check = |part: &[u8]| part.iter().fold(true, |all, byte| all & matches!(byte, b' '..=b'~'));
+    let check = |part: &[u8]| part.iter().fold(true, |all, byte| all & is_match(*byte));
     match bytes.last_chunk::<16>() {
         Some(last) => check(last) && bytes.as_chunks::<16>().0.iter().all(|block| check(block)),
         None => check(bytes),
@@ -79,9 +121,9 @@ pub(crate) fn append_attributes<'a>(
 ) {
     for (name, value) in attributes.into_iter().filter(|(name, _)| !is_reserved(name)) {
         out.push(' ');
-        word(out, name);
+        append_word(out, name);
         out.push('=');
-        value.into_iter().for_each(|value| word(out, value));
+        value.into_iter().for_each(|value| append_word(out, value));
     }
 }
 
@@ -93,13 +135,14 @@ pub(crate) fn plain(text: &[u8]) -> String {
 }
 
 /// Appends a name or a value, in quotes if its end would otherwise be ambiguous.
-fn word(out: &mut String, word: &[u8]) {
+pub(crate) fn append_word(out: &mut String, word: &[u8]) {
     let needs_quotes = |c: char| match c {
         '"' | '=' => true,
         '!'..='~' => false,
         _ => c.is_whitespace() || controls_terminal(c),
     };
     match str::from_utf8(word) {
+        Ok(plain) if is_bare_ascii(word) => out.push_str(plain),
         Ok(plain) if !plain.is_empty() && !plain.contains(needs_quotes) => out.push_str(plain),
         Ok(_) | Err(_) => {
             out.push('"');

@@ -34,6 +34,7 @@ pub(crate) use entry::Entry;
 pub(crate) mod alias;
 mod argument;
 mod braces;
+pub(crate) mod column;
 pub(crate) mod context;
 pub(crate) mod directives;
 pub(crate) mod entry;

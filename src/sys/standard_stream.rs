@@ -76,6 +76,10 @@ impl StandardStream {
         Self { is_private: self.is_private || now.id != self.id, opener: self.opener, ..now }
     }
 
+    pub(crate) fn is_terminal(&self) -> bool {
+        self.kind == Kind::Terminal
+    }
+
     /// Returns the text that identifies this stream in a slot's files: `pipe`, `terminal` or
     /// `private`, then a hyphen and the file's ID in hexadecimal.
     pub(crate) fn label(&self) -> String {

@@ -1,12 +1,13 @@
 //! The local outputs, through the commands and the library.
 
 use std::fs;
-use std::io::Read;
+use std::io::{Read, Write};
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use logdrive::Client;
+use logdrive::internals::record::value::Value;
+use logdrive::{Client, Severity};
 
 use crate::support::logdrive;
 use crate::support::process::{Running, logdrive_on_terminal};
@@ -81,6 +82,53 @@ fn a_layout_gets_the_location_thread_and_precision_that_it_shows() {
     let times = Vec::from_iter(text.split_terminator(&expected));
     assert!(times.len() == 20 && times.iter().all(|time| time.len() == 14), "{text}");
     assert!(times.iter().any(|time| !time.ends_with("000000")), "{text}");
+}
+
+#[test]
+fn the_line_of_a_formatter_is_written_as_it_is_unless_there_is_a_layout_or_json() {
+    let env = TestEnv::new();
+    let paths = ["own.log", "layout.log", "json.log"].map(|name| env.file(name));
+    let options = format!(
+        "redact=card&destination.b=file://{}&destination.b.layout={{level}} {{message}} {{fields}}\
+         &destination.c=file://{}&destination.c.format=json",
+        paths[1].display(),
+        paths[2].display()
+    );
+    let log = Client::open(&file_url(&env, &paths[0], &options)).unwrap();
+    let mut writer = logdrive::facade::Writer::new(&log);
+    writer.write_all(b"[main] failed\n\tat pay\nFATAL \x1b\n").unwrap();
+    // A sink with a pattern passes the line beside the message.
+    let line = ("logdrive.line", Value::String(b"[shop] paid with 4111111111"));
+    let attributes = [("card", Value::String(b"4111111111")), line];
+    log.log_borrowed(Severity::Warn, None, None, b"paid", &attributes).unwrap();
+    log.close(TIMEOUT).unwrap();
+    let first = "[main] failed\n\t\tat pay\n\tFATAL \\u{1b}\n";
+    assert_eq!(read(&paths[0]), format!("{first}[shop] paid with [REDACTED]\n"));
+    assert_eq!(read(&paths[1]), format!("INFO {first}WARN paid card=[REDACTED]\n"));
+    let json = read(&paths[2]);
+    assert!(json.ends_with("\"message\":\"paid\",\"card\":\"[REDACTED]\"}\n"), "{json}");
+}
+
+#[test]
+fn lines_that_wait_in_the_spool_keep_the_layout_of_their_run() {
+    let env = TestEnv::new();
+    let path = env.file("logs/app.log");
+    let open =
+        |layout| Client::open(&file_url(&env, &path, &format!("warnings=false&layout={layout}")));
+    let log = open("first {pid} {message}").unwrap();
+    fs::write(env.file("logs"), "in the way").unwrap();
+    (0..3).for_each(|number| logdrive::info!(log, "order {number}"));
+    log.flush(Duration::ZERO).unwrap_err();
+    wait::until("the records are stored", || log.stats().sender.stored == 3);
+    log.close(Duration::ZERO).unwrap_err();
+    fs::remove_file(env.file("logs")).unwrap();
+    let log = open("second {message}").unwrap();
+    log.info("run");
+    log.close(TIMEOUT).unwrap();
+    let pid = std::process::id();
+    let expected = (0..3).map(|number| format!("first {pid} order {number}"));
+    let text = read(&path);
+    assert!(text.lines().filter(|line| *line != "second run").eq(expected), "{text}");
 }
 
 #[test]

@@ -72,12 +72,17 @@ fn closing_a_lazy_client_delivers_what_other_processes_left() {
 }
 
 #[test]
-fn the_record_that_starts_a_lazy_client_creates_its_file() {
-    let env = TestEnv::new();
-    let client = Client::start_as(&file_config(&env, "linger=10s"), Start::Lazy).unwrap();
-    assert!(!env.file("app.log").exists());
-    client.info("starting");
-    assert!(env.file("app.log").exists());
+fn the_first_log_call_creates_the_files_that_get_every_record() {
+    for start in [Start::Now, Start::Lazy] {
+        let env = TestEnv::new();
+        let errors = env.file("errors.log");
+        let mut config = file_config(&env, "linger=10s");
+        config.set("destination.e", &format!("file://{}?level=error", errors.display())).unwrap();
+        let client = Client::start_as(&config, start).unwrap();
+        assert!(!env.file("app.log").exists());
+        client.info("starting");
+        assert!(env.file("app.log").exists() && !errors.exists());
+    }
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Collects the attributes of one record.
 
+use logdrive_core::internals::record::LINE_NAME;
 use logdrive_core::internals::record::value::{Fields, FieldsBuf, Value};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
@@ -106,6 +107,11 @@ impl<'a> Attributes<'a> {
             return Ok(());
         }
         values::push_typed(self.fields, self.defects, name, value)
+    }
+
+    /// Marks the message as a finished line.
+    pub(crate) fn mark_as_line(&mut self) {
+        self.fields.push(LINE_NAME, Value::String(b""));
     }
 
     /// Adds `trace_id` and `span_id` from `ids`, a `TRACE-SPAN` string from [`crate::trace`]. Does

@@ -100,16 +100,18 @@ impl RecordHandler {
         Ok(record.clone())
     }
 
-    /// Sends a record, with `text` as its message. Raises what its message or values raise.
-    #[pyo3(signature = (record, text, sends_extras = true))]
+    /// Sends a record, with `text` as its message. `is_line` says that a formatter has made
+    /// it a whole line. Raises what its message or values raise.
+    #[pyo3(signature = (record, text, sends_extras = true, is_line = false))]
     fn _write(
         slf: &Bound<'_, Self>,
         record: &Bound<'_, PyAny>,
         text: &Bound<'_, PyString>,
         sends_extras: bool,
+        is_line: bool,
     ) -> PyResult<()> {
         forced_unwind::park_instead();
-        write(slf, record, Message::Formatted(text), sends_extras)
+        write(slf, record, Message::Formatted { text, is_line }, sends_extras)
     }
 
     /// Sends an event that has no `LogRecord`. `fields` are named as in one. Returns the arguments
@@ -119,6 +121,7 @@ impl RecordHandler {
         fields: &Bound<'py, PyDict>,
         text: Bound<'py, PyAny>,
         extra: &Bound<'py, PyDict>,
+        is_line: bool,
     ) -> PyResult<Option<(&'static str, Bound<'py, PyAny>)>> {
         forced_unwind::park_instead();
         let output = Output::reopened(slf)?;
@@ -130,6 +133,9 @@ impl RecordHandler {
                 && let Some(span) = trace::current(slf.py())?
             {
                 attributes.put_span(&span);
+            }
+            if is_line && core.writes_lines() {
+                attributes.mark_as_line();
             }
             Ok(Content::Object(text))
         })?;
@@ -306,7 +312,7 @@ impl<'a, 'py> Output<'a, 'py> {
 #[derive(Clone, Copy)]
 enum Message<'a, 'py> {
     /// The result of `Handler.emit`'s formatting.
-    Formatted(&'a Bound<'py, PyString>),
+    Formatted { text: &'a Bound<'py, PyString>, is_line: bool },
     /// The record itself, on the fast path.
     OfRecord(&'a Originals),
 }
@@ -339,8 +345,11 @@ fn write<'py>(
         {
             attributes.put_span(&span);
         }
+        if matches!(message, Message::Formatted { is_line: true, .. }) && core.writes_lines() {
+            attributes.mark_as_line();
+        }
         Ok(Content::Object(match message {
-            Message::Formatted(text) => text.clone().into_any(),
+            Message::Formatted { text, .. } => text.clone().into_any(),
             Message::OfRecord(originals) => get_message(record, &fields, originals)?,
         }))
     })?;
@@ -415,7 +424,7 @@ fn put_exception<'py>(
     }
     if is_there {
         let text = match message {
-            Message::Formatted(text) => Some(text),
+            Message::Formatted { text, .. } => Some(text),
             Message::OfRecord(_) => None,
         };
         let described = statics::import(py, "logdrive._exceptions")?

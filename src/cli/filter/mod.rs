@@ -10,7 +10,6 @@ mod when;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use chrono::Local;
 use memchr::memmem::Finder;
 
 use crate::Severity;
@@ -23,6 +22,7 @@ use crate::cli::record_json::SEVERITY_NAME;
 use crate::inspect::survey::WalkedRecord;
 use crate::inspect::timeline::Selector;
 use crate::outputs::decoder::Decoder;
+use crate::primitives::zone;
 use crate::record::value::{Fields, FieldsBuf, Value};
 
 #[derive(clap::Args)]
@@ -55,7 +55,7 @@ pub(crate) struct Filter {
 impl Filter {
     /// Returns the selected time range in Unix milliseconds, if the time is now `now_ms`.
     pub(crate) fn times(&self, now_ms: i64) -> RangeInclusive<i64> {
-        when::times(self.since, self.until, now_ms, &Local)
+        when::times(self.since, self.until, now_ms, &zone::local())
     }
 
     /// Returns the filters other than the time range, or `None` if there are none.

@@ -3,7 +3,9 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use chrono::{DateTime, Days, NaiveDate, NaiveDateTime, NaiveTime, TimeZone};
+use jiff::Timestamp;
+use jiff::civil::{Date, DateTime, Time};
+use jiff::tz::TimeZone;
 
 use crate::config;
 
@@ -12,16 +14,14 @@ const DAY_TIMES: [&str; 4] =
     ["%Y-%m-%d %H:%M", "%Y-%m-%d %H:%M:%S", "%Y-%m-%dT%H:%M", "%Y-%m-%dT%H:%M:%S"];
 const DAY: &str = "%Y-%m-%d";
 const TIMES: [&str; 2] = ["%H:%M", "%H:%M:%S"];
-/// The daylight saving shift. A local time that does not exist is moved forward by this much.
-const GAP: Duration = Duration::from_secs(3600);
 
 /// A value of `--since` or `--until`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum When {
     /// A local time of day without a date.
-    Clock(NaiveTime),
+    Clock(Time),
     /// A local date and time.
-    Day(NaiveDateTime),
+    Day(DateTime),
     /// An instant in Unix milliseconds.
     At(i64),
     /// A duration before now.
@@ -31,15 +31,12 @@ pub(super) enum When {
 impl When {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let day_time = || {
-            let found =
-                DAY_TIMES.iter().find_map(|form| NaiveDateTime::parse_from_str(text, form).ok());
-            found.or_else(|| {
-                Some(NaiveDate::parse_from_str(text, DAY).ok()?.and_time(NaiveTime::MIN))
-            })
+            let found = DAY_TIMES.iter().find_map(|form| DateTime::strptime(form, text).ok());
+            found.or_else(|| Date::strptime(DAY, text).ok().map(DateTime::from))
         };
-        let time = || TIMES.iter().find_map(|form| NaiveTime::parse_from_str(text, form).ok());
-        if let Ok(at) = DateTime::parse_from_rfc3339(text) {
-            return Ok(Self::At(at.timestamp_millis()));
+        let time = || TIMES.iter().find_map(|form| Time::strptime(form, text).ok());
+        if let Ok(at) = text.parse::<Timestamp>() {
+            return Ok(Self::At(at.as_millisecond()));
         }
         let found = config::parse_duration(text).map(Self::Ago);
         let found = found.or_else(|| day_time().map(Self::Day)).or_else(|| time().map(Self::Clock));
@@ -52,26 +49,24 @@ impl When {
 
     /// Converts to Unix milliseconds. A time without a date means its first occurrence from
     /// `from_ms` on or, without that, its last one before `now_ms`.
-    fn resolve(self, now_ms: i64, from_ms: Option<i64>, zone: &impl TimeZone) -> i64 {
-        let millis = |local: NaiveDateTime| {
-            let at = zone.from_local_datetime(&local);
-            let at = at.earliest().or_else(|| zone.from_local_datetime(&(local + GAP)).earliest());
-            at.map_or(now_ms, |at| at.timestamp_millis())
-        };
+    fn resolve(self, now_ms: i64, from_ms: Option<i64>, zone: &TimeZone) -> i64 {
+        let millis = |local| zone.to_timestamp(local).map_or(now_ms, |at| at.as_millisecond());
         match self {
             Self::At(at) => at,
             Self::Ago(ago) => now_ms - i64::try_from(ago.as_millis()).unwrap_or(now_ms),
             Self::Day(local) => millis(local),
             Self::Clock(time) => {
-                let anchor = zone.timestamp_millis_opt(from_ms.unwrap_or(now_ms)).earliest();
-                let Some(day) = anchor.map(|at| at.date_naive()) else { return now_ms };
-                let at = millis(day.and_time(time));
+                let Ok(anchor) = Timestamp::from_millisecond(from_ms.unwrap_or(now_ms)) else {
+                    return now_ms;
+                };
+                let day = zone.to_datetime(anchor).date();
+                let at = millis(day.to_datetime(time));
                 let moved = match from_ms {
-                    Some(from) if at < from => day.checked_add_days(Days::new(1)),
-                    None if at > now_ms => day.checked_sub_days(Days::new(1)),
+                    Some(from) if at < from => day.tomorrow().ok(),
+                    None if at > now_ms => day.yesterday().ok(),
                     _fits => None,
                 };
-                moved.map_or(at, |day| millis(day.and_time(time)))
+                moved.map_or(at, |day| millis(day.to_datetime(time)))
             }
         }
     }
@@ -82,7 +77,7 @@ pub(super) fn times(
     since: Option<When>,
     until: Option<When>,
     now_ms: i64,
-    zone: &impl TimeZone,
+    zone: &TimeZone,
 ) -> RangeInclusive<i64> {
     let since = since.map(|since| since.resolve(now_ms, None, zone));
     let until = until.map(|until| until.resolve(now_ms, since, zone));
@@ -92,12 +87,11 @@ pub(super) fn times(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use chrono::FixedOffset;
 
     #[test]
     fn since_and_until_resolve_to_the_expected_time_range() {
-        let zone = FixedOffset::east_opt(3600).unwrap();
-        let utc = |text: &str| DateTime::parse_from_rfc3339(text).unwrap().timestamp_millis();
+        let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
+        let utc = |text: &str| text.parse::<Timestamp>().unwrap().as_millisecond();
         // This is 02:30 in the test's time zone.
         let now = utc("2026-12-23T01:30:00Z");
         let resolved = |since: &str, until: &str| {
@@ -108,6 +102,14 @@ mod tests {
             ("02:00", "03:00", "2026-12-23T01:00:00Z", "2026-12-23T02:00:00Z"),
             ("23:00", "01:00", "2026-12-22T22:00:00Z", "2026-12-23T00:00:00Z"),
             ("2026-12-20", "2026-12-20 06:30", "2026-12-19T23:00:00Z", "2026-12-20T05:30:00Z"),
+            ("2026-12-20 6:30:01", "7:05", "2026-12-20T05:30:01Z", "2026-12-20T06:05:00Z"),
+            // A skipped time moves forward, and a repeated one means its first occurrence.
+            (
+                "2026-03-29T02:30",
+                "2026-10-25 02:30",
+                "2026-03-29T01:30:00Z",
+                "2026-10-25T00:30:00Z",
+            ),
             ("2d", "1d", "2026-12-21T01:30:00Z", "2026-12-22T01:30:00Z"),
             ("30m", "2026-12-23T01:15:00Z", "2026-12-23T01:00:00Z", "2026-12-23T01:15:00Z"),
         ] {

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use chrono::{DateTime, TimeDelta, Utc};
+use jiff::{SignedDuration, Timestamp};
 
 use crate::cli::units;
 use crate::primitives::ids::Moment;
@@ -35,7 +35,7 @@ pub(super) struct Line {
 pub(super) fn draw(
     title: &str,
     times: &VecDeque<Moment>,
-    now: DateTime<Utc>,
+    now: Timestamp,
     lines: &[Line],
 ) -> String {
     let Some((first, last)) = times.front().zip(times.back()).filter(|_| !lines.is_empty()) else {
@@ -58,8 +58,8 @@ pub(super) fn draw(
         .into_iter()
         .find(|tick| f64::from(*tick) * INTERVALS_MAX >= span)
         .unwrap_or(span as u32);
-    for age in (now.timestamp() % i64::from(tick)..=span as i64).step_by(tick as usize) {
-        let (x, label) = (x(age as f64), (now - TimeDelta::seconds(age)).format("%T"));
+    for age in (now.as_second() % i64::from(tick)..=span as i64).step_by(tick as usize) {
+        let (x, label) = (x(age as f64), (now - SignedDuration::from_secs(age)).strftime("%T"));
         svg += &format!(
             "<path d=\"M{x:.1} {TOP}V{BOTTOM}\"/>\
              <text x=\"{x:.1}\" y=\"{BOTTOM}\" dy=\"17\" text-anchor=\"middle\">{label}</text>"

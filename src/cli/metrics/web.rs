@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use chrono::DateTime;
+use jiff::Timestamp;
 
 use crate::cli::metrics::Page;
 use crate::cli::metrics::plot::{self, Line, escaped};
@@ -111,7 +111,7 @@ pub(crate) fn line_of(name: &str, stored: &StoredSample) -> Option<String> {
 
 /// Renders the page. `page` is the newest sample of `history`, taken at `wall_nanos`.
 pub(crate) fn render(history: &History, page: &Page, wall_nanos: u64) -> String {
-    let now = DateTime::from_timestamp_nanos(wall_nanos.cast_signed());
+    let now = Timestamp::from_nanosecond(wall_nanos.into()).unwrap_or_default();
     let title = format!("logdrive on {}", escaped(&host::own_name().unwrap_or_default()));
     let has_data =
         |chart: &&Chart| chart.metrics.iter().any(|(name, _)| history.lines(name).next().is_some());
@@ -123,7 +123,7 @@ pub(crate) fn render(history: &History, page: &Page, wall_nanos: u64) -> String 
     if charts.is_empty() {
         charts.push_str("<p>No logdrive processes found.</p>");
     }
-    let (time, status) = (now.format("%F %T UTC"), status(page));
+    let (time, status) = (now.strftime("%F %T UTC"), status(page));
     format!(
         "<!DOCTYPE html><html lang=\"en\"><head><meta charset=\"utf-8\">\
          <meta name=\"viewport\" content=\"width=device-width\">\

@@ -26,7 +26,7 @@ const THREAD: &str = "thread";
 pub(super) struct Adapter {
     /// Keeps the client open. A `Logger` alone would not.
     pub(super) client: Client,
-    logger: Logger,
+    pub(super) logger: Logger,
     pub(super) sends_location: bool,
     pub(super) sends_thread: bool,
     has_warned_of_close: Arc<AtomicBool>,

@@ -5,7 +5,9 @@ use std::io;
 use crate::client::Client;
 use crate::client::facade::adapter::{Adapter, Admission};
 use crate::primitives::error::Error;
+use crate::primitives::names::LINE_NAME;
 use crate::record::Severity;
+use crate::record::value::Value;
 
 /// Text that has no line end yet is logged when it reaches this size.
 const PENDING_BYTES_MAX: usize = 1 << 20;
@@ -14,7 +16,8 @@ const PENDING_BYTES_MAX: usize = 1 << 20;
 /// env_logger.
 ///
 /// A record ends with each write that ends in a newline, so a multi-line event stays one record.
-/// The newline is removed. Writes never fail, and `flush` does not wait for the network.
+/// The newline is removed. Writes never fail, and `flush` does not wait for the network. A
+/// file or stream without a `layout` gets the text as its line, without a second time and level.
 ///
 /// With the feature `tracing`, it is also a `MakeWriter` that keeps each event's level.
 #[derive(Debug)]
@@ -105,6 +108,11 @@ impl Line {
     fn log(&self, adapter: &Adapter, line: &[u8]) {
         let text = line.strip_suffix(b"\n").unwrap_or(line);
         let admission = self.decision.unwrap_or_else(|| adapter.admit(self.severity, None));
-        adapter.log(admission, |it| it.text.push_str(&String::from_utf8_lossy(text)));
+        adapter.log(admission, |scratch| {
+            scratch.text.push_str(&String::from_utf8_lossy(text));
+            if adapter.logger.writes_lines() {
+                scratch.attributes.push(LINE_NAME, Value::String(b""));
+            }
+        });
     }
 }

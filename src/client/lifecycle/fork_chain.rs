@@ -352,9 +352,6 @@ impl ForkChain {
         let _held = cancel::hold_off();
         // Relaxed: a hint.
         let is_due = self.clock.moment().0 >= end.retry_at.load(Ordering::Relaxed);
-        if is_due {
-            self.create_log_file();
-        }
         let started = if is_due { self.start_at(end).ok() } else { None };
         if started.is_none() && self.is_closed() {
             // Relaxed: a statistic.
@@ -371,19 +368,6 @@ impl ForkChain {
             }
         }
         started.ok_or(Code::Starting)
-    }
-
-    /// Creates the log file for the record that starts a lazy client, so that the pipeline opens it
-    /// at once. A server may fork its workers right after that record. With several destinations,
-    /// the record may be meant for another one.
-    fn create_log_file(&self) {
-        let is_first = self.first.node.get().is_none() && !self.is_closed();
-        if let Some(place) = &self.settings.local.place
-            && is_first
-            && self.settings.destinations.is_empty()
-        {
-            place.create(self.settings.local.mode());
-        }
     }
 
     /// Waits up to [`START_TIMEOUT`] while another thread of this process creates the node at

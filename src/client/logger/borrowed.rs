@@ -1,6 +1,6 @@
 //! A record body whose typed attributes are copied straight from the caller to the ring.
 
-use crate::primitives::names::is_reserved;
+use crate::primitives::names::is_refused;
 use crate::record::value::{FIELD_HEAD_BYTES, Value};
 use crate::record::{Body, FLAG_ATTRIBUTES, FLAG_EVENT_TIME};
 
@@ -24,7 +24,7 @@ impl<'a> Borrowed<'a> {
     ) -> Option<Self> {
         let mut attribute_bytes = 0_usize;
         for (name, value) in attributes {
-            if name.len() > u16::MAX.into() || is_reserved(name.as_bytes()) {
+            if name.len() > u16::MAX.into() || is_refused(name.as_bytes()) {
                 return None;
             }
             let bytes = FIELD_HEAD_BYTES + name.len() + value.with_encoded(<[u8]>::len);

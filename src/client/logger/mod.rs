@@ -39,7 +39,7 @@ use crate::outputs::local::Layout;
 use crate::pipeline::control::Overrides;
 use crate::primitives::error::Code;
 use crate::primitives::ids::StreamId;
-use crate::primitives::names::{RESERVED_PREFIX, is_reserved};
+use crate::primitives::names::{RESERVED_PREFIX, is_refused, is_reserved};
 use crate::record::directives::{Directives, Origin};
 use crate::record::redact::Names;
 use crate::record::site::label::{LOGGER_NAME, Label};
@@ -526,7 +526,7 @@ impl Logger {
         if !self.is_enabled(severity) {
             return Ok(());
         }
-        if body.fields.pairs().any(|(name, _)| is_reserved(name)) {
+        if body.fields.pairs().any(|(name, _)| is_refused(name)) {
             return self.refuse_as_invalid();
         }
         self.writer.push_at_once(severity, key, &[], body).unwrap_or_else(|| {
@@ -599,7 +599,7 @@ impl Logger {
         body: Structured<'_>,
         is_adapter: bool,
     ) -> Result<(), Code> {
-        if body.fields.pairs().any(|(name, _)| is_reserved(name)) {
+        if body.fields.pairs().any(|(name, _)| is_refused(name)) {
             return self.refuse_as_invalid();
         }
         self.writer.push_routed(route, key, &[], body, caller(is_adapter))
@@ -788,6 +788,12 @@ impl Logger {
     /// For adapters: whether a `layout` shows the thread, so that records need its name.
     pub fn shows_thread(&self) -> bool {
         self.writer.core.fork_chain().settings().has_layout(Layout::shows_thread)
+    }
+
+    /// For adapters: whether a destination writes the line of a framework's formatter as it is.
+    /// Such a record then needs the attribute `logdrive.line`.
+    pub fn writes_lines(&self) -> bool {
+        self.writer.core.writes_lines
     }
 
     /// For bindings: the names in the `redact` option.

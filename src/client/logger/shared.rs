@@ -66,6 +66,7 @@ pub(crate) struct LoggerCore {
     pub(super) sends_thread: bool,
     /// Whether a record carries the format string of its log call, as the attribute `template`.
     pub(super) sends_templates: bool,
+    pub(super) writes_lines: bool,
     /// Whether the output keeps the types of attributes.
     pub(super) sends_types: bool,
     /// Whether an output wants the source location of every statement.
@@ -95,6 +96,8 @@ impl LoggerCore {
         };
         let adapter_when_full =
             if ring.is_full_set.0 { application_when_full } else { WhenFull::FollowBatcher };
+        let writes_lines = settings.writes_adapter_lines()
+            || settings.destinations.iter().any(|it| it.writes_adapter_lines());
         let sends_templates = settings.batch.template != Template::None;
         let (sends_types, sends_thread) = (settings.sends_types(), ring.record_thread);
         let redacted = settings.batch.redact.as_deref().map(Names::new);
@@ -111,6 +114,7 @@ impl LoggerCore {
             levels,
             sends_thread,
             sends_templates,
+            writes_lines,
             sends_types,
             sends_location: fork_chain.settings().sends_location(),
             fork_chain,

@@ -1,152 +1,202 @@
-//! Writes a record as text in a [`Layout`].
+//! Writes a record as text in a [`Layout`], and compiles plans that write the same.
 //!
-//! A message or stack trace may take several lines. Each further line begins with a tab and the
-//! first one never does, so no text can pass for a record.
+//! A message or stack trace may take several lines. Each further line begins with a tab.
 
-use std::fmt::Write as _;
-
-use crate::batch::RecordView;
-use crate::outputs::local::layout::{Alignment, FILE, Layout, Part, Shape, Source};
-use crate::outputs::local::{RESET, colour, parts, write_default_time};
+use crate::outputs::local::layout::{Layout, Part, Source};
+use crate::outputs::local::{Attribute, RESET, colour};
+use crate::primitives::names::is_reserved;
+use crate::primitives::time_format::TimeFormat;
 use crate::primitives::zone::Zone;
-use crate::record::line;
+use crate::record::column::Column;
+use crate::record::plan::{Compiler, Outline};
+use crate::record::value::Fields;
+use crate::record::{Severity, line};
 
 const STACK_TRACE: &str = "exception.stacktrace";
 /// A stack trace contains these.
 const EXCEPTION: [&str; 3] = [STACK_TRACE, "exception.type", "exception.message"];
 /// The exact time of an event, which Java's adapters add.
-const EVENT_TIME: &str = "event.time_ns";
-const NANOS_PER_MILLI: i128 = 1_000_000;
+pub(super) const EVENT_TIME: &str = "event.time_ns";
 
-pub(super) struct Formatter {
+/// What a line can show of a record.
+pub(crate) struct Event<'a, A> {
+    /// The Unix time in seconds, and its fraction in nanoseconds.
+    pub(crate) second: i64,
+    pub(crate) nanos: u32,
+    /// Whether `{time}` shows nanoseconds rather than milliseconds.
+    pub(crate) shows_nanos: bool,
+    pub(crate) severity: &'a [u8],
+    pub(crate) pid: Option<u32>,
+    pub(crate) message: &'a [u8],
+    pub(crate) attributes: A,
+}
+
+/// What the records that one plan writes have in common.
+pub(crate) struct Pattern<'a> {
+    pub(crate) outline: &'a Outline,
+    /// The outline's attributes as text, followed by those of the client.
+    pub(crate) attributes: Fields<'a>,
+    pub(crate) shows_nanos: bool,
+    pub(crate) severity: Severity,
+    pub(crate) pid: Option<u32>,
+}
+
+#[derive(Debug)]
+pub(crate) struct Formatter {
     layout: Layout,
-    zone: Zone,
     has_colour: bool,
-    pid: String,
+    /// The formats of `{time}` with milliseconds and with nanoseconds, and then the layout's own.
+    times: Vec<TimeFormat>,
     line: String,
-    /// The latest time and its text, for each part of the layout. Consecutive records often have
-    /// the same one.
-    times: Vec<Option<(i128, String)>>,
 }
 
 impl Formatter {
-    pub(super) fn new(layout: Layout, zone: Zone, has_colour: bool) -> Self {
-        let times = vec![None; layout.parts.len()];
-        let pid = std::process::id().to_string();
-        Self { layout, zone, has_colour, pid, line: String::new(), times }
+    pub(crate) fn new(layout: Layout, zone: &Zone, has_colour: bool) -> Self {
+        let defaults = match zone.is_default() {
+            true => ["%FT%T%.3fZ", "%FT%T%.9fZ"],
+            false => ["%FT%T%.3f%:z", "%FT%T%.9f%:z"],
+        };
+        let formats = defaults.into_iter().chain(layout.time_formats.iter().map(String::as_str));
+        let times = formats.map(|format| TimeFormat::new(format, zone)).collect();
+        Self { layout, has_colour, times, line: String::new() }
     }
 
-    /// Appends `record` to `out`, without the final newline. `is_own` says whether this process has
-    /// logged it.
-    pub(super) fn append(&mut self, out: &mut Vec<u8>, record: &RecordView<'_>, is_own: bool) {
-        let (severity, nanos, _) = parts(record);
-        let line = &mut self.line;
-        line.clear();
-        for (part, latest_time) in self.layout.parts.iter().zip(&mut self.times) {
-            let (source, shape) = match part {
-                Part::Text(text) => {
-                    line.push_str(text);
-                    continue;
-                }
-                Part::Value(source, shape) => (source, shape),
-            };
-            let start = line.len();
+    /// Returns the time formats to which the plans of [`Formatter::compile`] refer.
+    pub(crate) fn times(&self) -> &[TimeFormat] {
+        &self.times
+    }
+
+    /// Returns the text of `event`, without a final newline.
+    pub(crate) fn format<'a, A>(&mut self, event: &Event<'a, A>) -> &[u8]
+    where
+        A: Iterator<Item = Attribute<'a>> + Clone,
+    {
+        let find = |name: &str| event.attributes.clone().find(|it| it.0 == name.as_bytes())?.1;
+        let trace = find(STACK_TRACE);
+        let out = &mut self.line;
+        out.clear();
+        for Part { text, source, column } in &self.layout.parts {
+            out.push_str(text);
+            let start = out.len();
             match source {
                 Source::Time(format) => {
-                    let time = time_of(record, nanos);
-                    if latest_time.as_ref().is_none_or(|(latest, _)| *latest != time) {
-                        let mut text = String::new();
-                        match format {
-                            // The format was checked when it was parsed.
-                            Some(format) => _ = self.zone.write(&mut text, format, time),
-                            None => write_default_time(&mut text, &self.zone, record, nanos),
-                        }
-                        *latest_time = Some((time, text));
+                    let time = &mut self.times[time_index(*format, event.shows_nanos)];
+                    column.append(out, time.text(event.second, event.nanos));
+                }
+                Source::Level => {
+                    column.append(out, event.severity);
+                    if let Some(colour) = colour(event.severity).filter(|_| self.has_colour) {
+                        out.insert_str(start, colour);
+                        out.push_str(RESET);
                     }
-                    line.extend(latest_time.as_ref().map(|(_, text)| text.as_str()));
                 }
-                Source::Level => line::append_plain(line, severity.unwrap_or_default()),
-                Source::Pid => line.push_str(if is_own { &self.pid } else { "-" }),
-                Source::File => {
-                    let path = attribute(record, FILE).unwrap_or_default();
-                    let name = path.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
-                    line::append_plain(line, name);
+                Source::Pid => append_pid(out, column, event.pid),
+                Source::Message => {
+                    line::append_indented(out, event.message);
+                    column.fit(out, start);
                 }
-                Source::Message => line::append_indented(line, record.value.unwrap_or_default()),
-                Source::Fields => append_fields(line, record, &self.layout.omitted),
+                Source::Fields => {
+                    let is_shown = |name| is_field(&self.layout, name, trace.is_some());
+                    line::append_attributes(
+                        out,
+                        event.attributes.clone().filter(|it| is_shown(it.0)),
+                    );
+                    if out.len() > start {
+                        out.remove(start);
+                    }
+                    column.fit(out, start);
+                    if out.len() == start && text.ends_with(' ') {
+                        out.pop();
+                    }
+                }
                 Source::Attribute(names) => {
-                    let value = names.iter().find_map(|name| attribute(record, name));
-                    line::append_plain(line, value.unwrap_or_default());
+                    let value = names.iter().find_map(|name| find(name));
+                    column.append(out, value.unwrap_or_default());
                 }
             }
-            apply_shape(line, start, shape);
-            if *source == Source::Fields && line.len() == start && line.ends_with(' ') {
-                line.pop();
+        }
+        out.push_str(&self.layout.end);
+        if let Some(trace) = trace {
+            out.push_str("\n\t");
+            line::append_indented(out, trace);
+        }
+        out.as_bytes()
+    }
+
+    /// Appends the line of the records in `pattern` to a plan. Returns `None` if they need
+    /// [`Formatter::format`].
+    pub(crate) fn compile(&self, out: &mut Compiler, pattern: &Pattern<'_>) -> Option<()> {
+        let attributes = Vec::from_iter(pattern.attributes.pairs());
+        let position = |name: &str| attributes.iter().position(|it| it.0 == name.as_bytes());
+        let messages = self.layout.parts.iter().filter(|part| part.source == Source::Message);
+        if position(STACK_TRACE).is_some() || messages.count() != 1 {
+            return None;
+        }
+        for Part { text, source, column } in &self.layout.parts {
+            out.constant.extend_from_slice(text.as_bytes());
+            let mut constant = String::new();
+            match source {
+                Source::Time(_) | Source::Message | Source::Fields if !column.is_plain() => {
+                    return None;
+                }
+                Source::Time(format) => out.time(time_index(*format, pattern.shows_nanos)),
+                Source::Level => column.append(&mut constant, pattern.severity.name().as_bytes()),
+                Source::Pid => append_pid(&mut constant, column, pattern.pid),
+                Source::Message => out.line_message(pattern.outline)?,
+                Source::Fields => {
+                    if self.compile_fields(out, pattern) == 0 && text.ends_with(' ') {
+                        out.constant.pop();
+                    }
+                }
+                Source::Attribute(names) => match names.iter().find_map(|name| position(name)) {
+                    None => column.append(&mut constant, b""),
+                    Some(index) => match pattern.outline.variable(index) {
+                        Some(variable) => out.column(variable, *column),
+                        None => column.append(&mut constant, attributes[index].1),
+                    },
+                },
             }
-            if *source == Source::Level
-                && self.has_colour
-                && let Some(colour) = severity.and_then(colour)
-            {
-                line.insert_str(start, colour);
-                line.push_str(RESET);
+            out.constant.extend_from_slice(constant.as_bytes());
+        }
+        out.constant.extend_from_slice(self.layout.end.as_bytes());
+        Some(())
+    }
+
+    /// Appends `{fields}` to a plan, and returns their number.
+    fn compile_fields(&self, out: &mut Compiler, pattern: &Pattern<'_>) -> usize {
+        let mut count = 0;
+        for (index, (name, value)) in pattern.attributes.pairs().enumerate() {
+            if !is_field(&self.layout, name, false) {
+                continue;
             }
+            let variable = pattern.outline.variable(index);
+            let mut field = String::new();
+            line::append_attributes(&mut field, [(name, variable.is_none().then_some(value))]);
+            let field = if count == 0 { &field[1..] } else { &field };
+            out.constant.extend_from_slice(field.as_bytes());
+            if let Some(variable) = variable {
+                out.word(variable);
+            }
+            count += 1;
         }
-        if let Some(trace) = attribute(record, STACK_TRACE) {
-            line.push_str("\n\t");
-            line::append_indented(line, trace);
-        }
-        if line.starts_with('\t') {
-            line.replace_range(..1, "\\t");
-        }
-        out.extend_from_slice(line.as_bytes());
+        count
     }
 }
 
-fn attribute<'a>(record: &RecordView<'a>, name: &str) -> Option<&'a [u8]> {
-    let (_, _, mut attributes) = parts(record);
-    attributes.find(|(known, _)| *known == name.as_bytes())?.1
+/// Returns the position in `Formatter::times` of the layout's format number `format`.
+fn time_index(format: Option<usize>, shows_nanos: bool) -> usize {
+    format.map_or(usize::from(shows_nanos), |number| 2 + number)
 }
 
-/// Returns the most exact Unix time that the record has, in nanoseconds.
-fn time_of(record: &RecordView<'_>, nanos: Option<u64>) -> i128 {
-    let of_event = || str::from_utf8(attribute(record, EVENT_TIME)?).ok()?.parse::<u64>().ok();
-    let millis = i128::from(record.timestamp_ms);
-    let exact = nanos.or_else(of_event).map(i128::from);
-    exact.filter(|nanos| nanos / NANOS_PER_MILLI == millis).unwrap_or(millis * NANOS_PER_MILLI)
+fn append_pid(out: &mut String, column: &Column, pid: Option<u32>) {
+    let mut digits = itoa::Buffer::new();
+    column.append(out, pid.map_or("-", |pid| digits.format(pid)).as_bytes());
 }
 
-/// Appends the attributes that the line shows nowhere else, as `name=value` with spaces between.
-fn append_fields(line: &mut String, record: &RecordView<'_>, omitted: &[String]) {
-    let has_trace = attribute(record, STACK_TRACE).is_some();
-    let is_shown = |name: &[u8]| {
-        name != EVENT_TIME.as_bytes()
-            && !omitted.iter().any(|other| other.as_bytes() == name)
-            && !(has_trace && EXCEPTION.iter().any(|other| other.as_bytes() == name))
-    };
-    let start = line.len();
-    let (_, _, attributes) = parts(record);
-    line::append_attributes(line, attributes.filter(|(name, _)| is_shown(name)));
-    if line.len() > start {
-        line.remove(start);
-    }
-}
-
-/// Cuts and pads the value that begins at `start` and extends to the end of `line`.
-fn apply_shape(line: &mut String, start: usize, shape: &Shape) {
-    if let Some((end, _)) = shape.width_max.and_then(|max| line[start..].char_indices().nth(max)) {
-        line.truncate(start + end);
-        // A line break must keep the tab that follows it.
-        line.truncate(line.trim_end_matches('\n').len().max(start));
-    }
-    if shape.width_min == 0 {
-        return;
-    }
-    let padding = shape.width_min.saturating_sub(line[start..].chars().count());
-    let before = match shape.alignment {
-        Alignment::Left => 0,
-        Alignment::Centre => padding / 2,
-        Alignment::Right => padding,
-    };
-    line.insert_str(start, &" ".repeat(before));
-    let _infallible = write!(line, "{:1$}", "", padding - before);
+/// Returns whether `{fields}` has the attribute `name`, because the line shows it nowhere else.
+fn is_field(layout: &Layout, name: &[u8], has_trace: bool) -> bool {
+    name != EVENT_TIME.as_bytes()
+        && !is_reserved(name)
+        && !layout.omitted.iter().any(|other| other.as_bytes() == name)
+        && !(has_trace && EXCEPTION.iter().any(|other| other.as_bytes() == name))
 }

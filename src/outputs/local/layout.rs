@@ -1,13 +1,14 @@
 //! The `layout` option: a pattern for the lines of a local output, and its parser.
 
 use crate::primitives::zone::Zone;
+use crate::record::column::{Alignment, Column};
 
 /// The maximum width to which a value is padded or cut.
-const WIDTH_MAX: usize = 1000;
+const WIDTH_MAX: u16 = 1000;
 const PLACEHOLDERS: &str = "{time}, {time:FORMAT}, {level}, {logger}, {thread}, {pid}, {file}, \
     {line}, {function}, {message}, {fields} and {field:NAME}";
 
-pub(super) const FILE: &str = "code.file.path";
+const FILE: &str = "code.file.path";
 const LINE: &str = "code.line.number";
 const FUNCTION: &str = "code.function.name";
 const LOCATION: [&str; 3] = [FILE, LINE, FUNCTION];
@@ -19,45 +20,33 @@ const LOGGER: [&str; 2] = ["logger", "target"];
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Layout {
     pub(super) parts: Vec<Part>,
+    /// The text after the last placeholder.
+    pub(super) end: String,
+    /// The `strftime` format of each `{time:FORMAT}`.
+    pub(super) time_formats: Vec<String>,
     /// The attributes that `{fields}` omits.
     pub(super) omitted: Vec<String>,
 }
 
+/// A placeholder, and the text before it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Part {
-    Text(String),
-    Value(Source, Shape),
+pub(super) struct Part {
+    pub(super) text: String,
+    pub(super) source: Source,
+    pub(super) column: Column,
 }
 
 /// What a placeholder stands for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Source {
-    /// The time, in a `strftime` format or else as in the default line.
-    Time(Option<String>),
+    /// The time, in the layout's format with this index, or else as in the default line.
+    Time(Option<usize>),
     Level,
     Pid,
-    /// The name of the source file, without its directory.
-    File,
     Message,
     Fields,
     /// The first of these attributes that the record has.
     Attribute(Vec<String>),
-}
-
-/// The width and alignment of a value, in characters.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Shape {
-    pub(super) alignment: Alignment,
-    pub(super) width_min: usize,
-    pub(super) width_max: Option<usize>,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Alignment {
-    #[default]
-    Left,
-    Centre,
-    Right,
 }
 
 impl Layout {
@@ -67,6 +56,7 @@ impl Layout {
             return Err("a pattern without line breaks or other control characters".to_owned());
         }
         let mut parts = Vec::new();
+        let mut time_formats = Vec::new();
         let mut text = String::new();
         let mut rest = pattern;
         while let Some(at) = rest.find(['{', '}']) {
@@ -81,12 +71,12 @@ impl Layout {
             else {
                 return Err("matching braces; write {{ or }} for a brace itself".to_owned());
             };
-            parts.push(Part::Text(std::mem::take(&mut text)));
-            parts.push(parse_placeholder(inside)?);
+            let (source, column) = parse_placeholder(inside, &mut time_formats)?;
+            parts.push(Part { text: std::mem::take(&mut text), source, column });
             rest = after;
         }
-        parts.push(Part::Text(text + rest));
-        let mut layout = Self { parts, omitted: Vec::from(LOCATION.map(str::to_owned)) };
+        let omitted = Vec::from(LOCATION.map(str::to_owned));
+        let mut layout = Self { parts, end: text + rest, time_formats, omitted };
         let shown = Vec::from_iter(layout.attributes().map(str::to_owned));
         layout.omitted.extend(shown);
         if layout.shows_thread() {
@@ -117,41 +107,38 @@ impl Layout {
             let mut text = String::new();
             Zone::default().write(&mut text, format, nanos).map(|()| text)
         };
-        self.sources().any(|source| match source {
-            Source::Time(Some(format)) => render(format, 0) != render(format, 999_999),
-            _ => false,
-        })
-    }
-
-    fn sources(&self) -> impl Iterator<Item = &Source> {
-        self.parts.iter().filter_map(|part| match part {
-            Part::Value(source, _) => Some(source),
-            Part::Text(_) => None,
-        })
+        self.time_formats.iter().any(|format| render(format, 0) != render(format, 999_999))
     }
 
     /// Returns the attributes that have a placeholder of their own.
     fn attributes(&self) -> impl Iterator<Item = &str> {
-        self.sources().flat_map(|source| match source {
-            Source::Attribute(names) => Vec::from_iter(names.iter().map(String::as_str)),
-            Source::File => vec![FILE],
-            _ => Vec::new(),
-        })
+        let names = self.parts.iter().flat_map(|part| match &part.source {
+            Source::Attribute(names) => names.as_slice(),
+            Source::Time(_) | Source::Level | Source::Pid | Source::Message | Source::Fields => &[],
+        });
+        names.map(String::as_str)
     }
 }
 
-/// Parses the text between the braces of a placeholder.
-fn parse_placeholder(inside: &str) -> Result<Part, String> {
+/// Parses the text between the braces of a placeholder. Adds its time format, if it has one.
+fn parse_placeholder(
+    inside: &str,
+    time_formats: &mut Vec<String>,
+) -> Result<(Source, Column), String> {
     // A time format may end in digits, as in `%H:%M:00`, so a width after it needs an alignment.
     let is_time_format = |(head, tail): &(&str, &str)| {
         head.starts_with("time:") && !tail.starts_with(['<', '^', '>'])
     };
     let split = inside.rsplit_once(':').filter(|split| !is_time_format(split));
-    let shaped = split.and_then(|(head, tail)| Some((head, parse_shape(tail)?)));
-    let (head, shape) = shaped.unwrap_or((inside, Shape::default()));
+    let sized = split.and_then(|(head, tail)| Some((head, parse_column(tail)?)));
+    let (head, mut column) = sized.unwrap_or((inside, Column::default()));
+    column.is_file_name = head == "file";
     let attribute = |names: &[&str]| Source::Attribute(names.iter().map(|&it| it.into()).collect());
     let source = match head.split_once(':') {
-        Some(("time", format)) => Source::Time(Some(check_time_format(format, inside)?)),
+        Some(("time", format)) => {
+            time_formats.push(check_time_format(format, inside)?);
+            Source::Time(Some(time_formats.len() - 1))
+        }
         Some(("field", name)) if !name.is_empty() => attribute(&[name]),
         _ => match head {
             "time" => Source::Time(None),
@@ -159,7 +146,7 @@ fn parse_placeholder(inside: &str) -> Result<Part, String> {
             "logger" => attribute(&LOGGER),
             "thread" => attribute(&THREAD),
             "pid" => Source::Pid,
-            "file" => Source::File,
+            "file" => attribute(&[FILE]),
             "line" => attribute(&[LINE]),
             "function" => attribute(&[FUNCTION]),
             "message" => Source::Message,
@@ -172,21 +159,21 @@ fn parse_placeholder(inside: &str) -> Result<Part, String> {
             }
         },
     };
-    Ok(Part::Value(source, shape))
+    Ok((source, column))
 }
 
 /// Parses `[<^>]WIDTH`, `.MAX` or both. Returns `None` for any other text.
-fn parse_shape(text: &str) -> Option<Shape> {
+fn parse_column(text: &str) -> Option<Column> {
     let width = |digits: &str| {
         let is_number = digits.bytes().all(|byte| byte.is_ascii_digit());
         digits.parse().ok().filter(|width| is_number && *width <= WIDTH_MAX)
     };
-    let mut shape = Shape::default();
+    let mut column = Column::default();
     let mut rest = text;
     if let Some((before, digits)) = text.split_once('.') {
-        shape.width_max = Some(width(digits)?);
+        column.width_max = Some(width(digits)?);
         if before.is_empty() {
-            return Some(shape);
+            return Some(column);
         }
         rest = before;
     }
@@ -194,10 +181,10 @@ fn parse_shape(text: &str) -> Option<Shape> {
         [('<', Alignment::Left), ('^', Alignment::Centre), ('>', Alignment::Right)]
     {
         if let Some(digits) = rest.strip_prefix(sign) {
-            return Some(Shape { alignment, width_min: width(digits)?, ..shape });
+            return Some(Column { alignment, width_min: width(digits)?, ..column });
         }
     }
-    Some(Shape { width_min: width(rest)?, ..shape })
+    Some(Column { width_min: width(rest)?, ..column })
 }
 
 fn check_time_format(format: &str, placeholder: &str) -> Result<String, String> {

@@ -2,7 +2,10 @@
 //! record as a line of text or JSON.
 //!
 //! Invariant: only the first line of a record does not begin with a tab, and nothing in it can
-//! control a terminal. Without a layout, a record in a file or pipe is exactly one line.
+//! control a terminal. The default line in a file or pipe is exactly one line.
+//!
+//! The batcher formats the lines of a layout or an adapter, and they are only copied here. The
+//! default line, and a layout on a terminal or in a relay, are made from the stored attributes.
 
 mod formatter;
 mod layout;
@@ -11,13 +14,15 @@ use std::fmt::Write as _;
 use std::io::Write as _;
 use std::time::Duration;
 
+pub(crate) use formatter::{Event, Formatter, Pattern};
 pub(crate) use layout::Layout;
 
 use crate::batch::RecordView;
-use crate::outputs::local::formatter::Formatter;
+use crate::outputs::local::formatter::EVENT_TIME;
 use crate::outputs::session::{Broken, Routing, Scheme};
 use crate::primitives::clock::{UtcMillis, UtcNanos};
-use crate::primitives::names::{SEVERITY_HEADER, TIME_HEADER, is_reserved};
+use crate::primitives::names::{LINE_NAME, SEVERITY_HEADER, TIME_HEADER, is_reserved};
+use crate::primitives::time_format::NANOS_PER_SECOND;
 use crate::primitives::zone::Zone;
 use crate::record::json::{Encoder, Style};
 use crate::record::value::{Fields, FieldsBuf, Value};
@@ -60,6 +65,7 @@ pub(crate) struct Renderer {
     /// The formatter of a layout. Without one, text has the default line.
     formatter: Option<Formatter>,
     zone: Zone,
+    pid: u32,
     surroundings: Surroundings,
     fields: FieldsBuf,
     document: Vec<u8>,
@@ -114,8 +120,9 @@ impl Renderer {
         let layout = layout.or_else(|| is_terminal.then(Layout::for_terminal));
         Self {
             json: json.map(|style| (style, Encoder::new(style))),
-            formatter: layout.map(|layout| Formatter::new(layout, zone.clone(), has_colour)),
+            formatter: layout.map(|layout| Formatter::new(layout, &zone, has_colour)),
             zone,
+            pid: std::process::id(),
             surroundings: Surroundings::default(),
             fields: FieldsBuf::unbounded(),
             document: Vec::new(),
@@ -130,8 +137,11 @@ impl Renderer {
     pub(crate) fn append(&mut self, out: &mut Vec<u8>, record: &RecordView<'_>, is_own: bool) {
         let value = record.value.unwrap_or_default();
         match &mut self.json {
+            None if is_finished(record) => line::append_finished(out, value),
             None => match &mut self.formatter {
-                Some(formatter) => formatter.append(out, record, is_own),
+                Some(formatter) => {
+                    append_in_layout(out, formatter, record, is_own.then_some(self.pid))
+                }
                 None => self.append_text(out, record),
             },
             Some((style, _)) if is_own || is_document(value, *style, &mut self.fields) => {
@@ -172,6 +182,50 @@ impl Renderer {
     }
 }
 
+/// Returns whether the record's value is a finished line.
+#[inline]
+fn is_finished(record: &RecordView<'_>) -> bool {
+    // A batch's first record begins with other reserved headers.
+    let mut leading = record.headers().map(|(name, _)| name).take_while(|name| is_reserved(name));
+    leading.any(|name| name == LINE_NAME.as_bytes())
+}
+
+fn append_in_layout(
+    out: &mut Vec<u8>,
+    formatter: &mut Formatter,
+    record: &RecordView<'_>,
+    pid: Option<u32>,
+) {
+    let (severity, header_nanos, attributes) = parts(record);
+    let event_time = attributes.clone().find(|(name, _)| *name == EVENT_TIME.as_bytes());
+    let event_nanos = event_time.and_then(|(_, digits)| exact_nanos(record, digits?));
+    let nanos = match header_nanos.or(event_nanos) {
+        Some(exact) => (exact % NANOS_PER_SECOND) as u32,
+        None => record.timestamp_ms.rem_euclid(1000) as u32 * 1_000_000,
+    };
+    let text = formatter.format(&Event {
+        second: record.timestamp_ms.div_euclid(1000),
+        nanos,
+        shows_nanos: header_nanos.is_some(),
+        severity: severity.unwrap_or_default(),
+        pid,
+        message: record.value.unwrap_or_default(),
+        attributes,
+    });
+    // Only the first line of a record may not begin with a tab.
+    if let Some(rest) = text.strip_prefix(b"\t") {
+        out.extend_from_slice(b"\\t");
+        return out.extend_from_slice(rest);
+    }
+    out.extend_from_slice(text);
+}
+
+/// Parses a Unix time in nanoseconds. Returns `None` unless it agrees with the record's timestamp.
+fn exact_nanos(record: &RecordView<'_>, digits: &[u8]) -> Option<u64> {
+    let nanos: u64 = str::from_utf8(digits).ok()?.parse().ok()?;
+    ((nanos / 1_000_000).cast_signed() == record.timestamp_ms).then_some(nanos)
+}
+
 /// Writes the record's time in RFC 3339 format, with nanoseconds if `nanos` has them.
 fn write_default_time(out: &mut String, zone: &Zone, record: &RecordView<'_>, nanos: Option<u64>) {
     let millis = record.timestamp_ms;
@@ -184,7 +238,7 @@ fn write_default_time(out: &mut String, zone: &Zone, record: &RecordView<'_>, na
     }
 }
 
-type Attribute<'a> = (&'a [u8], Option<&'a [u8]>);
+pub(crate) type Attribute<'a> = (&'a [u8], Option<&'a [u8]>);
 
 /// Splits a record into its severity, its Unix time in nanoseconds if it has a time header, and its
 /// attributes, which include its key.
@@ -193,13 +247,11 @@ type Attribute<'a> = (&'a [u8], Option<&'a [u8]>);
 /// an ordinary attribute.
 fn parts<'a>(
     record: &RecordView<'a>,
-) -> (Option<&'a [u8]>, Option<u64>, impl Iterator<Item = Attribute<'a>>) {
+) -> (Option<&'a [u8]>, Option<u64>, impl Iterator<Item = Attribute<'a>> + Clone) {
     let mut headers = record.headers().filter(|(name, _)| !is_reserved(name)).peekable();
     let severity = headers.next_if(|(name, _)| *name == SEVERITY_HEADER).and_then(|it| it.1);
     let nanos_of = |(name, digits): &Attribute<'_>| {
-        let nanos: u64 =
-            str::from_utf8(digits.filter(|_| *name == TIME_HEADER)?).ok()?.parse().ok()?;
-        ((nanos / 1_000_000).cast_signed() == record.timestamp_ms).then_some(nanos)
+        exact_nanos(record, digits.filter(|_| *name == TIME_HEADER)?)
     };
     let nanos = headers.peek().and_then(nanos_of);
     headers.next_if(|_| nanos.is_some());
@@ -321,6 +373,13 @@ mod tests {
         );
         assert_eq!(in_layout("{message:.2}|", "a\nb", &[]), "a|\n");
         assert_eq!(in_layout("{field:a}", "", &[("a", "x\ny")]), "x\\ny\n");
+    }
+
+    #[test]
+    fn a_finished_line_is_copied_but_cannot_pass_for_two_records() {
+        let finished = |line| in_layout("{level} {message}", line, &[(LINE_NAME, "")]);
+        assert_eq!(finished("é\ta\n\t\tb"), "é\ta\n\t\tb\n");
+        assert_eq!(finished("\ta\nb\x1b\n"), "\\ta\n\tb\\u{1b}\n\t\n");
     }
 
     #[test]

@@ -130,6 +130,7 @@ impl Batcher {
         durability: DurabilityWarnings,
     ) -> Self {
         let console = shared.settings.batch.console == ConsoleChoice::Stderr;
+        let auto_codec = AutoCodec::new(&shared.settings, writer.quota_bytes());
         Self {
             sources,
             streams: arena.directory().clone(),
@@ -138,7 +139,7 @@ impl Batcher {
             writer,
             backpressure,
             durability,
-            auto_codec: AutoCodec::new(shared.settings.batch.compression),
+            auto_codec,
             console: console.then(|| {
                 Console::new(
                     shared.counters.clone(),

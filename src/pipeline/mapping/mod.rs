@@ -4,12 +4,14 @@
 //!   For Kafka's protocol, the messages that logdrive adds are JSON objects: the application's may
 //!   all be JSON, and a consumer such as Kafka Connect stops at the first value that is not.
 //! * `format=json`, `otel`, `ecs`: the value is one JSON object.
+//! * A file or stream with a `layout`, and an adapter's own line: the value is the finished line.
 //! * Outputs that encode when they send: as `text`, with the types of `record::stored`.
 //!
 //! Recurring call sites and *shapes* (attribute names and types) are compiled into *plans*, which
 //! write the same bytes as the general encoders.
 
 mod headers;
+mod lines;
 #[cfg(test)]
 #[cfg(not(miri))]
 mod plan_tests;
@@ -18,16 +20,18 @@ mod resource;
 
 use crate::batch::builder::append_nullable;
 use crate::batch::{Builder, CommonHeaders, Record, RecordHeader, varint};
-use crate::config::{BatchSettings, Format, Template, Timestamps};
+use crate::config::{BatchSettings, Format, Settings, Template, Timestamps};
 use crate::outputs::Scheme;
 use crate::outputs::kafka::output::KAFKA;
+use crate::outputs::local::Formatter;
 use crate::pipeline::mapping::headers::Headers;
+use crate::pipeline::mapping::lines::{AdapterLines, Lines};
 use crate::pipeline::mapping::plans::{Plans, Variant};
 use crate::pipeline::mapping::resource::Resource;
 use crate::pipeline::template::{self, Digits};
 use crate::primitives::clock::Calibration;
 use crate::primitives::loss;
-use crate::primitives::names::{SEVERITY_HEADER, TEMPLATE_NAME, is_reserved};
+use crate::primitives::names::{LINE_NAME, SEVERITY_HEADER, TEMPLATE_NAME, is_reserved};
 use crate::record::json::{self, Encoder, Schema, Style};
 use crate::record::plan::{Compiler, Outline, Placeholder, Plan, Renderer};
 use crate::record::site::{Call, ExtendedCall, Table};
@@ -48,12 +52,16 @@ pub(crate) struct RecordMapper {
     /// Whether the message of a record that logdrive generates itself, such as a loss report, is
     /// wrapped in a JSON object.
     wraps_notices: bool,
+    /// Set if the destination writes the line of an adapter's formatter as it is.
+    adapter_lines: Option<Box<AdapterLines>>,
+    without_line: FieldsBuf,
 }
 
 #[derive(Debug)]
 enum Layout {
     Headers(Box<Headers>),
     Document(Box<Documents>),
+    Lines(Box<Lines>),
 }
 
 impl Layout {
@@ -79,9 +87,41 @@ impl RecordMapper {
         let layout = Layout::new(settings, origin, scheme);
         let wraps_notices = settings.format == Format::Text && scheme.protocol == KAFKA.protocol;
         let with_template = FieldsBuf::unbounded();
-        let (plans, renderer) = (Plans::default(), Renderer::new());
+        let (plans, renderer) = (Plans::default(), Renderer::new(&[]));
         let (template, extended) = (settings.template, ExtendedCall::default());
-        Self { template, with_template, layout, plans, renderer, extended, wraps_notices }
+        Self {
+            template,
+            with_template,
+            layout,
+            plans,
+            renderer,
+            extended,
+            wraps_notices,
+            adapter_lines: None,
+            without_line: FieldsBuf::unbounded(),
+        }
+    }
+
+    /// Makes a new mapping store finished lines, as far as the destination of `settings` has them.
+    /// `pid` is the logging process, if known.
+    #[inline(never)]
+    pub(crate) fn use_lines_of(&mut self, settings: &Settings, pid: Option<u32>) {
+        let local = &settings.local;
+        if settings.writes_adapter_lines() {
+            self.adapter_lines = Some(Box::new(AdapterLines::new()));
+        }
+        // The colours of a terminal depend on the process that writes to it.
+        let is_terminal = local.stream.is_some_and(|stream| stream.is_terminal());
+        let Some(layout) = &local.compiled_layout else { return };
+        if local.place.is_none() || is_terminal {
+            return;
+        }
+        let formatter = Formatter::new(layout.clone(), &local.zone, false);
+        let resource = Resource::new(&settings.batch, Fields::default());
+        let shows_nanos = settings.batch.timestamps == Timestamps::Nanoseconds;
+        let lines = Lines::new(formatter, resource, shows_nanos, pid);
+        self.renderer = Renderer::new(lines.times());
+        self.layout = Layout::Lines(Box::new(lines));
     }
 
     /// Returns the message body for a record that logdrive generates itself, such as a loss report.
@@ -177,7 +217,7 @@ impl RecordMapper {
             choice => add_template(&mut self.with_template, choice, record),
         };
         let is_repeated = self.layout.repeats(fields);
-        if !is_repeated {
+        if !is_repeated && (record.key.is_none() || self.layout.plans_keys()) {
             let variant = self.layout.variant(record.severity, record.time(), nanos);
             let compile = || self.layout.compile(&Outline::of_shape(fields)?, variant);
             if let Some(plan) = self.plans.of_shape(fields, variant, compile)
@@ -186,6 +226,18 @@ impl RecordMapper {
                 return builder.push_rendered(millis(nanos), record.key, &rendered);
             }
         }
+        let Some(Value::String(line)) = fields.get(LINE_NAME) else {
+            return self.layout.push(builder, record, fields, nanos, is_repeated);
+        };
+        if let Some(lines) = &mut self.adapter_lines {
+            return lines.push(builder, record, line, nanos);
+        }
+        self.without_line.clear();
+        for (name, value) in fields.filter(|(name, _)| *name != LINE_NAME.as_bytes()) {
+            self.without_line.push(name, value);
+        }
+        let fields = self.without_line.fields();
+        let is_repeated = self.layout.repeats(fields);
         self.layout.push(builder, record, fields, nanos, is_repeated);
     }
 
@@ -221,8 +273,14 @@ impl Layout {
     fn repeats(&mut self, fields: Fields<'_>) -> bool {
         match self {
             Layout::Headers(headers) => headers.repeats(fields),
-            Layout::Document(_) => false,
+            Layout::Document(_) | Layout::Lines(_) => false,
         }
+    }
+
+    /// Returns whether a record with a key can use a plan. A line shows the key among its fields.
+    #[inline(always)]
+    fn plans_keys(&self) -> bool {
+        !matches!(self, Layout::Lines(_))
     }
 
     #[cold]
@@ -235,6 +293,7 @@ impl Layout {
                 documents.encoder.compile(&mut out, outline, variant.severity, resource)?;
                 compile_headers(&mut out, variant.severity, &[]);
             }
+            Layout::Lines(lines) => lines.compile(&mut out, outline, variant.severity)?,
         }
         out.finish()
     }
@@ -251,6 +310,7 @@ impl Layout {
         match self {
             Layout::Headers(headers) => headers.push(builder, record, fields, nanos, is_repeated),
             Layout::Document(documents) => documents.push(builder, record, fields, nanos),
+            Layout::Lines(lines) => lines.push(builder, record, fields, nanos),
         }
     }
 }

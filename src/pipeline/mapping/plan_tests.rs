@@ -95,7 +95,29 @@ fn placeholder(rng: &mut Rng, dialect: Dialect, kind: Kind) -> &'static str {
     word(rng, choices)
 }
 
+fn with_layout(rng: &mut Rng) -> (RecordMapper, bool) {
+    const PARTS: &str = "{time} {time:%T%.6f} {time:%S%.f} {level:^7} {level:.1} {pid} {thread} \
+        {file}:{line} {function:>3} {field:a} {field:b:<9.12} {field:path:>30} {field:host} \
+        {fields} {fields} {fields} | é \t";
+    let mut parts = Vec::from_iter((0..rng.usize(..7)).map(|_| word(rng, PARTS)));
+    parts.insert(rng.usize(..=parts.len()), "{message}");
+    let mut config = crate::Config::from_url("file:///app.log").unwrap();
+    config.set("layout", &format!("<{}>", parts.join(pick(rng, &["", " ", " "])))).unwrap();
+    config.set("template", word(rng, "none none id text")).unwrap();
+    if rng.bool() {
+        config.set("attributes", "service:shop, host:web 1").unwrap();
+    }
+    let settings = config.settings().unwrap();
+    let mut mapping = RecordMapper::new(&settings.batch, Fields::default(), settings.target.scheme);
+    mapping.use_lines_of(&settings, Some(7));
+    // Another destination may need the types.
+    (mapping, rng.bool())
+}
+
 fn settings(rng: &mut Rng) -> (RecordMapper, bool) {
+    if rng.u8(..3) == 0 {
+        return with_layout(rng);
+    }
     let mut scheme = &KAFKA;
     let format = pick(rng, &[Format::Text, Format::Text, Format::Json, Format::Otel, Format::Ecs]);
     if format == Format::Text {

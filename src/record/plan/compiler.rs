@@ -2,9 +2,12 @@
 
 use twox_hash::XxHash32;
 
+use crate::record::column::Column;
 use crate::record::json::write_string;
+use crate::record::line;
 use crate::record::plan::{
-    Framing, Mark, OUTPUT_BYTES_MAX, Outline, PIECE_BYTES, Placeholder, Plan, STEPS_MAX, Step,
+    Form, Framing, Mark, OUTPUT_BYTES_MAX, Outline, PIECE_BYTES, Placeholder, Plan, STEPS_MAX,
+    Step, Variable,
 };
 use crate::record::shortcut::Shortcut;
 
@@ -88,6 +91,49 @@ impl Compiler {
         self.message[1] = self.mark();
         self.constant.push(b'"');
         Some(())
+    }
+
+    /// Appends the log message of `outline` to a line of text, without its line ending. Returns
+    /// `None` if its constant text needs an escape or takes several lines.
+    pub(crate) fn line_message(&mut self, outline: &Outline) -> Option<()> {
+        self.message[0] = self.mark();
+        let mut ending_bytes = 0;
+        let mut parts = outline.message().peekable();
+        while let Some((mut constant, placeholder)) = parts.next() {
+            if placeholder.is_none() && parts.peek().is_none() {
+                let text = line::without_line_ending(constant);
+                ending_bytes = constant.len() - text.len();
+                constant = text;
+            }
+            if !constant.split(|byte| *byte == b'\t').all(line::is_printable) {
+                return None;
+            }
+            self.constant.extend_from_slice(constant);
+            if let Some(placeholder) = placeholder {
+                self.framed(placeholder, Framing::Line);
+            }
+        }
+        self.message[1] = self.mark();
+        self.message[1].offset += ending_bytes;
+        Some(())
+    }
+
+    /// Appends the time to a line of text, in the renderer's format with this `index`.
+    pub(crate) fn time(&mut self, index: usize) {
+        self.placeholder(Placeholder::Time(index));
+    }
+
+    /// Appends an attribute's value to a line of text.
+    pub(crate) fn column(&mut self, variable: Variable, column: Column) {
+        match column.is_plain() {
+            true => self.framed(Placeholder::Value(variable, Form::Text), Framing::Line),
+            false => self.placeholder(Placeholder::Column(variable, column)),
+        }
+    }
+
+    /// Appends an attribute's value to a line of text, in quotes if it needs them.
+    pub(crate) fn word(&mut self, variable: Variable) {
+        self.framed(Placeholder::Value(variable, Form::Text), Framing::Word);
     }
 
     /// Marks the current position as the end of the Kafka record's value. The caller must then

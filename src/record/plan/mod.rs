@@ -77,6 +77,10 @@ pub(crate) enum Framing {
     /// The inserted bytes are the value of a Kafka header, so they get a length prefix. The plan
     /// reserves one byte for that prefix, at the end of the fixed text that precedes them.
     Header,
+    /// The value is part of a line of text. The plan declines one that needs an escape.
+    Line,
+    /// The value follows `name=` in a line of text, and is quoted if necessary.
+    Word,
 }
 
 /// A position within a record that a plan writes. A plan is a list of steps, which each write fixed

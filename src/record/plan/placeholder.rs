@@ -2,6 +2,7 @@
 
 use crate::record::alias;
 use crate::record::argument::{Argument, Kind};
+use crate::record::column::Column;
 use crate::record::json::{self, Keys};
 use crate::record::message::Conversion;
 use crate::record::shortcut::Shortcut;
@@ -18,6 +19,10 @@ pub(crate) enum Placeholder {
     /// and arguments.
     Message,
     Value(Variable, Form),
+    /// The time in the renderer's format with this index.
+    Time(usize),
+    /// An attribute as text in a column of a line.
+    Column(Variable, Column),
 }
 
 /// Identifies a format argument or attribute whose value differs between records, by its index
@@ -53,8 +58,11 @@ pub(crate) enum Form {
 impl Placeholder {
     pub(super) fn position(&self) -> u8 {
         match self {
-            Placeholder::Value(variable, _) => variable.at,
-            Placeholder::Nanos | Placeholder::Timestamp | Placeholder::Message => 0,
+            Placeholder::Value(variable, _) | Placeholder::Column(variable, _) => variable.at,
+            Placeholder::Nanos
+            | Placeholder::Timestamp
+            | Placeholder::Time(_)
+            | Placeholder::Message => 0,
         }
     }
 
@@ -63,6 +71,7 @@ impl Placeholder {
             Placeholder::Nanos => return Shortcut::Nanos,
             Placeholder::Timestamp => return Shortcut::Timestamp,
             Placeholder::Message => return Shortcut::Message,
+            Placeholder::Time(_) | Placeholder::Column(..) => return Shortcut::None,
             Placeholder::Value(variable, form) => (*variable, form),
         };
         match (form, kind) {

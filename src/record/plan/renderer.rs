@@ -3,10 +3,12 @@
 //! Positions are taken modulo the size of the output buffer, so fixed-size stores need no bounds
 //! check. A record that overflows the buffer is detected and declined after its last step.
 
+use crate::primitives::time_format::{NANOS_PER_SECOND, TimeFormat};
 use crate::record::json::{self, TimeText};
+use crate::record::line;
 use crate::record::plan::{
-    Framing, Mark, OUTPUT_BYTES_MAX, PIECE_BYTES, Placeholder, Plan, STEPS_MAX, Step, WINDOW_BYTES,
-    digits,
+    Form, Framing, Mark, OUTPUT_BYTES_MAX, PIECE_BYTES, Placeholder, Plan, STEPS_MAX, Step,
+    WINDOW_BYTES, digits,
 };
 use crate::record::shortcut::{Integer, Radix, Shortcut, WIDTH_MAX};
 use crate::record::site::Call;
@@ -16,7 +18,6 @@ use crate::record::value::{Fields, Kind};
 /// The number of 64-bit words in which the renderer holds a record's format arguments and attribute
 /// values, one word each. It is a power of two above the maximum number of such values.
 const WORDS: usize = 64;
-const NANOS_PER_SECOND: u64 = 1_000_000_000;
 
 /// The output of a plan: the value and the headers of a Kafka record.
 #[derive(Clone, Copy, Debug)]
@@ -67,9 +68,11 @@ impl<'a> Input<'a> {
 }
 
 impl Renderer {
+    /// Creates a renderer for plans whose time placeholders refer to `times`.
     #[inline(never)]
-    pub(crate) fn new() -> Box<Self> {
-        let (time, slow_path) = Default::default();
+    pub(crate) fn new(times: &[TimeFormat]) -> Box<Self> {
+        let time = TimeText::default();
+        let slow_path = SlowPath { times: times.to_vec(), ..SlowPath::default() };
         Box::new(Self { window: [0; _], words: [0; _], starts: [0; _], time, slow_path })
     }
 
@@ -183,6 +186,8 @@ struct SlowPath {
     text: Text,
     json: Vec<u8>,
     quoted: Vec<u8>,
+    line: String,
+    times: Vec<TimeFormat>,
     /// The number of bytes that JSON escaping has added to the log message of the record that is
     /// being written. It is subtracted to report the message's original length.
     escape_bytes: usize,
@@ -199,6 +204,7 @@ impl SlowPath {
     ) -> Option<&'a [u8]> {
         self.text.clear();
         self.json.clear();
+        self.line.clear();
         let bytes = match placeholder {
             Placeholder::Nanos | Placeholder::Timestamp => return None,
             Placeholder::Message => input.message,
@@ -206,9 +212,31 @@ impl SlowPath {
                 let argument = variable.kind.argument(word, || input.text(word))?;
                 form.write(argument, variable.is_c_text, &mut self.text, &mut self.json)?
             }
+            Placeholder::Time(index) => {
+                let second = (input.nanos / NANOS_PER_SECOND).cast_signed();
+                let nanos = (input.nanos % NANOS_PER_SECOND) as u32;
+                return Some(self.times.get_mut(*index)?.text(second, nanos));
+            }
+            Placeholder::Column(variable, column) => {
+                let argument = variable.kind.argument(word, || input.text(word))?;
+                let text = Form::Text.write(
+                    argument,
+                    variable.is_c_text,
+                    &mut self.text,
+                    &mut self.json,
+                )?;
+                column.append(&mut self.line, text);
+                return Some(self.line.as_bytes());
+            }
         };
-        if !is_escaped(framing) || is_plain(bytes) {
-            return Some(bytes);
+        match framing {
+            _ if is_verbatim(framing, bytes) => return Some(bytes),
+            Framing::Line => return line::is_printable(bytes).then_some(bytes),
+            Framing::Word => {
+                line::append_word(&mut self.line, bytes);
+                return Some(self.line.as_bytes());
+            }
+            Framing::None | Framing::Header | Framing::Escaped | Framing::EscapedMessage => {}
         }
         // Invalid UTF-8 could form a character with its neighbour.
         self.quoted.clear();
@@ -221,14 +249,17 @@ impl SlowPath {
     }
 }
 
+/// Returns whether a quick check shows that `text` can be copied as it is.
 #[inline(always)]
-fn is_escaped(framing: Framing) -> bool {
-    matches!(framing, Framing::Escaped | Framing::EscapedMessage)
-}
-
-#[inline(always)]
-fn is_plain(text: &[u8]) -> bool {
-    json::plain_prefix::<true>(text) == text.len()
+fn is_verbatim(framing: Framing, text: &[u8]) -> bool {
+    match framing {
+        Framing::None | Framing::Header => true,
+        Framing::Escaped | Framing::EscapedMessage => {
+            json::plain_prefix::<true>(text) == text.len()
+        }
+        Framing::Line => line::is_printable_ascii(text),
+        Framing::Word => line::is_bare_ascii(text),
+    }
 }
 
 #[inline(always)]
@@ -307,7 +338,7 @@ impl Output<'_> {
             Shortcut::Message | Shortcut::Text => {
                 let is_message = matches!(step.shortcut, Shortcut::Message);
                 let text = if is_message { input.message } else { input.text(word)? };
-                if is_escaped(step.framing) && !is_plain(text) {
+                if !is_verbatim(step.framing, text) {
                     return None;
                 }
                 self.copy(text)?;

@@ -11,7 +11,7 @@ mod tests;
 
 use std::borrow::Cow;
 
-use crate::primitives::names::{TEMPLATE_NAME, is_reserved};
+use crate::primitives::names::{LINE_NAME, TEMPLATE_NAME, is_reserved};
 use crate::record::RecordView;
 use crate::record::redact::arguments::SecretArguments;
 use crate::record::text::Text;
@@ -119,6 +119,12 @@ impl Redactor {
             let is_reserved = is_reserved(name);
             if is_reserved && value.kind().is_nested() {
                 self.copy(b"", name, value);
+            } else if let Value::String(line) = value
+                && name == LINE_NAME.as_bytes()
+            {
+                let line = self.without_echoes(fields::redact(&self.names, b"", line), attributes);
+                let line = self.without_echoes(line, context);
+                self.attributes.push(name, Value::String(&line));
             } else if !is_reserved && self.names.contains(name) {
                 self.attributes.push(name, Value::String(REDACTED.as_bytes()));
             } else if is_reserved || name == TEMPLATE_NAME.as_bytes() {

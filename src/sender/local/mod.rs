@@ -21,7 +21,7 @@ use crate::sender::selection::{OWN, Selection};
 use crate::spool::{DropReason, Resolution};
 use crate::stats::ReceiverStats;
 use crate::sys::standard_stream::PinnedStream;
-use crate::transport::local::{LocalTarget, OpenLog};
+use crate::transport::local::LocalTarget;
 use writer::{Job, Outcome, Writer};
 
 /// How often the progress of writing a spool frame is stored. After a crash, the records that were
@@ -40,11 +40,11 @@ struct InFlight {
 pub(super) struct LocalRouter {
     place: LocalTarget,
     pinned: Option<Arc<PinnedStream>>,
-    /// The log file, until the writer takes it over.
-    log: Option<OpenLog>,
     /// The writer thread, which is started when there is a first frame to write.
     writer: Option<Writer>,
     in_flight: Option<InFlight>,
+    /// The buffer of the previous job.
+    spare_body: Vec<u8>,
     backoff: Backoff,
     retry_at: Moment,
     /// Whether this process is a relay, whose spool holds the batches of other producers.
@@ -56,14 +56,12 @@ pub(super) struct LocalRouter {
 impl LocalRouter {
     pub(super) fn new(place: LocalTarget, settings: &Settings, is_relay: bool) -> Self {
         let address = place.to_string();
-        let is_application = !settings.client.is_command;
-        let log = if is_application { place.open_at_start() } else { None };
         Self {
             place,
             pinned: settings.local.stream.map(|stream| Arc::new(PinnedStream::new(stream))),
-            log,
             writer: None,
             in_flight: None,
+            spare_body: Vec::new(),
             backoff: Backoff::default(),
             retry_at: Moment(0),
             is_relay,
@@ -123,7 +121,7 @@ impl LocalRouter {
         };
         if self.writer.is_none() {
             let (place, pinned) = (self.place.clone(), self.pinned.clone());
-            match Writer::start(place, pinned, self.log.take(), &cx.settings, cx.pool.waker()) {
+            match Writer::start(place, pinned, &cx.settings, cx.pool.waker()) {
                 Ok(writer) => self.writer = Some(writer),
                 Err(error) => return self.fail(cx, format!("cannot start a thread: {error}")),
             }
@@ -132,14 +130,17 @@ impl LocalRouter {
         let source = cx.backlog.source(selection.spool).filter(|_| selection.spool != OWN);
         let left = source.and_then(|source| source.slot.destination());
         let former_file = left.and_then(|left| Adopter::new(&cx.settings).former_file(left));
+        let mut body = std::mem::take(&mut self.spare_body);
+        frame.body().clone_into(&mut body);
         writer.submit(Job {
             instance,
             skipped: (records.start - frame.first_record()) as usize,
             records,
             header: frame.header(),
-            body: frame.body().to_vec(),
+            body,
             is_own: selection.spool == OWN && !self.is_relay,
             former_file,
+            log: cx.backlog.mailbox().take_log_file(),
         });
         cx.retries += u64::from(self.backoff.has_failed());
         cx.backlog.claim(&selection);
@@ -177,6 +178,7 @@ impl LocalRouter {
             self.record_outage("a write is blocked by a slow reader, disk or other writer".into());
         }
         let Some(outcome) = progress.outcome else { return };
+        self.spare_body = progress.body;
         let Some(InFlight { selection, .. }) = self.in_flight.take() else { return };
         match outcome {
             Outcome::Written => self.stats.batches += 1,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::batch::{self, HEADER_BYTES, Header, RECORDS_BYTES_MAX_HARD, RecordIter};
+use crate::batch::{self, Codec, HEADER_BYTES, Header, RECORDS_BYTES_MAX_HARD, RecordIter};
 use crate::config::Settings;
 use crate::outputs::local::{Renderer, TextStyle};
 use crate::primitives::ids::InstanceId;
@@ -23,8 +23,6 @@ use crate::transport::local::{FileOptions, LocalTarget, OpenLog, Sink, count_rec
 
 /// The number of bytes of rendered lines that are collected for one write.
 const CHUNK_BYTES: usize = 512 << 10;
-/// The mode of an earlier run's file that does not exist yet. That run's `file.mode` is unknown.
-const FORMER_FILE_MODE: u32 = 0o600;
 /// The capacity in bytes that each buffer retains between jobs. Reusing the memory avoids page
 /// faults.
 const RETAINED_BYTES_MAX: usize = 3 << 20;
@@ -44,6 +42,8 @@ pub(super) struct Job {
     pub(super) is_own: bool,
     /// The file that an earlier run has logged the records for, if its name differs from ours.
     pub(super) former_file: Option<PathBuf>,
+    /// The log file, if the application's thread has opened it since the previous job.
+    pub(super) log: Option<OpenLog>,
 }
 
 /// How the writer thread's attempt to write one spool frame has ended. After a failure, the records
@@ -61,6 +61,8 @@ pub(super) struct Progress {
     pub(super) records: u64,
     pub(super) bytes: u64,
     pub(super) outcome: Option<Outcome>,
+    /// The finished job's buffer, for the next job. Reusing the memory avoids page faults.
+    pub(super) body: Vec<u8>,
 }
 
 #[derive(Default)]
@@ -86,12 +88,11 @@ pub(super) struct Writer {
 
 impl Writer {
     /// Starts a thread that writes records to `place`, a file or standard stream. For a standard
-    /// stream, `pinned` is the handle that was taken when the client was opened, and for a file
-    /// `log` is. The thread wakes `sender` each time it has finished a spool frame.
+    /// stream, `pinned` is the handle that was taken when the client was opened. The thread wakes
+    /// `sender` each time it has finished a spool frame.
     pub(super) fn start(
         place: LocalTarget,
         pinned: Option<Arc<PinnedStream>>,
-        log: Option<OpenLog>,
         settings: &Settings,
         sender: Waker,
     ) -> io::Result<Self> {
@@ -107,7 +108,7 @@ impl Writer {
             mode: local.mode(),
             syncs: settings.spool.sync != Sync::None,
         };
-        let sink = Sink::new(place, options.clone()).through(pinned).keeping(log);
+        let sink = Sink::new(place, options.clone()).through(pinned);
         let take_warnings = Box::new(sink.warnings());
         let style = TextStyle {
             layout: local.compiled_layout.clone(),
@@ -121,11 +122,7 @@ impl Writer {
             lines: Vec::new(),
             renderer: Renderer::new(settings.batch.json_style(), style),
             sink,
-            former_options: FileOptions {
-                rotation: Default::default(),
-                mode: options.mode.or(Some(FORMER_FILE_MODE)),
-                ..options
-            },
+            former_options: FileOptions { rotation: Default::default(), ..options },
         };
         // The thread inherits the mask, so SIGPIPE and SIGXFSZ become errors.
         let _blocked = signals::block_all();
@@ -179,7 +176,10 @@ struct Worker {
 
 impl Worker {
     fn run(mut self, sender: &Waker) {
-        while let Some(job) = self.next_job() {
+        while let Some(mut job) = self.next_job() {
+            if let Some(log) = job.log.take() {
+                self.sink.keep(log);
+            }
             // Unwind safety: the redo log makes a retry safe at any point.
             let outcome = catch_unwind(AssertUnwindSafe(|| self.write(&job)))
                 .unwrap_or_else(|_| Err(io::Error::other("the writer has panicked")))
@@ -193,6 +193,7 @@ impl Worker {
             }
             let mut progress = self.shared.progress.lock();
             progress.outcome = Some(outcome);
+            progress.body = job.body;
             drop(progress);
             sender.wake();
         }
@@ -209,21 +210,26 @@ impl Worker {
         let mut former = former.map(|place| Sink::new(place, self.former_options.clone()));
         let sink = former.as_mut().unwrap_or(&mut self.sink);
         let Ok(header) = Header::decode(&job.header) else { return Ok(Outcome::Unreadable) };
-        if batch::decompress(header.codec, &job.body, RECORDS_BYTES_MAX_HARD, &mut self.raw)
-            .is_err()
-        {
-            return Ok(Outcome::Unreadable);
+        let mut raw = &job.body;
+        if header.codec != Codec::None {
+            if batch::decompress(header.codec, raw, RECORDS_BYTES_MAX_HARD, &mut self.raw).is_err()
+            {
+                return Ok(Outcome::Unreadable);
+            }
+            raw = &self.raw;
         }
         let count = (job.records.end - job.records.start) as usize;
-        let records = RecordIter::new(&header, &self.raw);
+        let records = RecordIter::new(&header, raw);
         let mut records = records.map_while(Result::ok).skip(job.skipped).take(count);
         let mut next = job.records.start;
         while next < job.records.end {
             self.lines.clear();
+            let mut end = next;
             while self.lines.len() < CHUNK_BYTES
                 && let Some(record) = records.next()
             {
                 self.renderer.append(&mut self.lines, &record, job.is_own);
+                end += 1;
             }
             if self.lines.is_empty() {
                 return Ok(Outcome::Unreadable);
@@ -234,7 +240,8 @@ impl Worker {
                     return Err(io::ErrorKind::Interrupted.into());
                 }
                 let bytes = sink.write((job.instance, next), rest, &self.shared.is_cancelled)?;
-                let written = count_records(&rest[..bytes]);
+                let written =
+                    if bytes == rest.len() { end - next } else { count_records(&rest[..bytes]) };
                 (next, rest) = (next + written, &rest[bytes..]);
                 let mut progress = self.shared.progress.lock();
                 progress.records += written;

@@ -2,9 +2,11 @@
 
 use jiff::Timestamp;
 use jiff::civil::DateTime;
+use jiff::fmt::strtime;
 use jiff::tz::{AmbiguousOffset, Offset, TimeZone};
 
 use super::{ParsedTime, RawTimestamp, SECOND, SKEW_MAX, ZoneSuffix};
+use crate::primitives::zone;
 
 const DAY: u64 = 86_400 * SECOND;
 
@@ -17,12 +19,11 @@ impl Zone {
     /// `name` is `local`, an IANA name or an offset. The default is `local`.
     pub(crate) fn new(name: Option<&str>) -> Result<Self, String> {
         let Some(name) = name.filter(|name| !name.eq_ignore_ascii_case("local")) else {
-            // Fall back to UTC, like the C library that the writers use.
-            return Ok(Self(TimeZone::try_system().unwrap_or(TimeZone::UTC)));
+            return Ok(Self(zone::local()));
         };
         let offset = || {
-            let seconds = name.parse::<chrono::FixedOffset>().ok()?.local_minus_utc();
-            Offset::from_seconds(seconds).ok().map(TimeZone::fixed)
+            let parsed = strtime::parse("%:z", name).or_else(|_| strtime::parse("%z", name));
+            parsed.ok()?.offset().map(TimeZone::fixed)
         };
         offset().or_else(|| TimeZone::get(name).ok()).map(Self).ok_or_else(|| {
             format!(

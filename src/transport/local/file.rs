@@ -55,8 +55,8 @@ impl LogFile {
     }
 
     /// Sets the file to continue with if the path cannot be opened.
-    pub(super) fn keep(&mut self, log: Option<OpenLog>) {
-        self.log = log;
+    pub(super) fn keep(&mut self, log: OpenLog) {
+        self.log = Some(log);
     }
 
     pub(super) fn finish_batch(&mut self, end: RecordId) {
@@ -284,7 +284,7 @@ impl Appender {
 
 /// Returns the path that `path` leads to through symbolic links, which need not exist. Resolving
 /// the links makes all writers of a file share its redo log.
-fn follow_links(path: &Path) -> PathBuf {
+pub(super) fn follow_links(path: &Path) -> PathBuf {
     links(path).last().unwrap_or_else(|| path.to_owned())
 }
 

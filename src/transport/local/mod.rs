@@ -122,10 +122,9 @@ impl Sink {
         Self { pinned, ..self }
     }
 
-    /// Sets the log file that [`LocalTarget::open_at_start`] has returned.
-    pub(crate) fn keeping(mut self, log: Option<OpenLog>) -> Self {
+    /// Sets the log file to continue with if its path cannot be opened.
+    pub(crate) fn keep(&mut self, log: OpenLog) {
         self.file.keep(log);
-        self
     }
 
     /// Writes one or more whole records from the start of `lines`. The records are numbered
@@ -200,19 +199,20 @@ impl LocalTarget {
         stream.unwrap_or(self)
     }
 
-    /// Creates a log file, unless it exists.
-    pub(crate) fn create(&self, mode: Option<u32>) {
-        if let Self::File(path) = self
-            && fs::symlink_metadata(path).is_err()
-        {
-            let _reported_by_the_first_write = OpenLog::create(path, mode, None);
+    /// Opens the log file, if the target is a regular file that exists.
+    pub(crate) fn open_log(&self) -> Option<OpenLog> {
+        match self {
+            Self::File(path) if !is_special(path) => OpenLog::open_or_inherit(path),
+            Self::File(_) | Self::Stdout | Self::Stderr => None,
         }
     }
 
-    /// Opens a log file while the process has the privileges with which it has started.
-    pub(crate) fn open_at_start(&self) -> Option<OpenLog> {
+    /// Like [`LocalTarget::open_log`], but creates a missing file.
+    pub(crate) fn create_log(&self, mode: Option<u32>) -> Option<OpenLog> {
         match self {
-            Self::File(path) if !is_special(path) => OpenLog::at_start(path),
+            Self::File(path) if !is_special(path) => {
+                OpenLog::create(&file::follow_links(path), mode, None).ok()
+            }
             Self::File(_) | Self::Stdout | Self::Stderr => None,
         }
     }

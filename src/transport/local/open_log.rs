@@ -34,11 +34,9 @@ impl OpenLog {
         Self::over(OpenOptions::new().read(true).append(true).open(path), path)
     }
 
-    /// Opens the file at the start of a pipeline, before the process can drop its privileges. A
-    /// forked child that has dropped them uses its parent's descriptor.
-    ///
-    /// A missing file is left to the first record.
-    pub(super) fn at_start(path: &Path) -> Option<Self> {
+    /// Opens an existing file. A forked child that has dropped the privileges for that uses its
+    /// parent's descriptor.
+    pub(super) fn open_or_inherit(path: &Path) -> Option<Self> {
         match Self::open(path) {
             Ok(log) => Some(log),
             Err(error) if error.kind() == ErrorKind::PermissionDenied => {

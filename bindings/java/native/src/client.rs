@@ -26,7 +26,8 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_version(
 
 /// Opens a client. Returns its handle, or a negated error code with the reason in `error`.
 ///
-/// `options` holds NUL-terminated UTF-8 names and values. They override the environment.
+/// `options` holds NUL-terminated UTF-8 words: the name of the JVM's time zone, its offset in
+/// seconds, and then names and values, which override the environment.
 ///
 /// # Safety
 /// Called by the JVM.
@@ -60,6 +61,9 @@ pub(crate) fn config_of(options: &[u8]) -> Result<Config, Error> {
     let text = std::str::from_utf8(options).map_err(|_| malformed())?;
     let mut words = text.split_terminator('\0');
     let mut config = Config::new();
+    let zone = words.next().ok_or_else(malformed)?;
+    let offset_seconds = words.next().and_then(|it| it.parse().ok()).ok_or_else(malformed)?;
+    config.set_local_zone(zone, offset_seconds);
     while let Some(name) = words.next() {
         let value = words.next().ok_or_else(malformed)?;
         config.set(name, value)?;
@@ -102,6 +106,7 @@ pub extern "system" fn Java_io_logdrive_Native_flags(
             | jint::from(client.sends_types()) << 1
             | jint::from(client.shows_location()) << 2
             | jint::from(client.shows_thread()) << 3
+            | jint::from(client.writes_lines()) << 4
     })
 }
 

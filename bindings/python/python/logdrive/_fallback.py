@@ -222,7 +222,7 @@ class RecordHandler:
     def _enable_fast_path(self, originals: object) -> None:
         pass
 
-    def _write(self, record: logging.LogRecord, text: str, sends_extras: bool = True) -> None:
+    def _write(self, record: logging.LogRecord, text: str, sends_extras: bool = True, is_line: bool = False) -> None:
         if self._logger._client.closed:
             self._open_again()  # type: ignore[attr-defined]
         if self._logger.is_enabled(record.levelno) and not self._logger._client.closed:
@@ -234,7 +234,7 @@ class RecordHandler:
                 attributes.update(_exceptions.of_record(record, text))
             self._logger._print(_severity(record.levelno), text, attributes)
 
-    def _write_event(self, fields: dict[str, Any], text: str, extra: dict[Any, Any]) -> None:
+    def _write_event(self, fields: dict[str, Any], text: str, extra: dict[Any, Any], is_line: bool) -> None:
         record = logging.makeLogRecord(fields)
         vars(record).update((name, value) for name, value in extra.items() if name not in _formatting.STANDARD_FIELDS)
         self._write(record, text)

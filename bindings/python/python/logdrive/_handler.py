@@ -30,6 +30,9 @@ class Handler(_native.RecordHandler, logging.Handler):
     `format` may hide data, so extras and exception details are then omitted. Set `extras` to True
     or False to decide explicitly.
 
+    A file or stream without a `layout` gets exactly the formatter's line, unless its format is
+    `%(message)s`.
+
     Oversized records are truncated. Formatting errors and refused records go to `handleError`;
     refusals are reported once a minute per reason.
 
@@ -91,10 +94,11 @@ class Handler(_native.RecordHandler, logging.Handler):
             is_formatted = self.formatter or is_custom or not _originals.is_plain(_originals.default_formatter())
             text = self.format(shown) if is_formatted else shown.getMessage()
             sends_extras = not is_custom if self._extras is None else self._extras
+            is_line = is_custom or not _originals.is_plain(self.formatter or _originals.default_formatter())
             if self._thread_name:
-                self._write(_with_thread(record, sends_extras), text)
+                self._write(_with_thread(record, sends_extras), text, True, is_line)
             else:
-                self._write(record, text, sends_extras)
+                self._write(record, text, sends_extras, is_line)
         except Exception:
             self.handleError(record)
 

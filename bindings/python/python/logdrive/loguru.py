@@ -26,7 +26,7 @@ class Sink:
     """A loguru sink. It takes the arguments of `logdrive.Handler`.
 
     With `format="{message}"`, bound values and exception details become attributes. Any other format
-    may hide data, so only its output is sent.
+    may hide data, so only its output is sent, and a file gets exactly that line.
     """
 
     def __init__(self, target: Logger | str | None = None, **options: Any) -> None:
@@ -37,7 +37,7 @@ class Sink:
     def write(self, message: Any) -> None:
         """Sends a message, which is the formatted text with loguru's record as an attribute."""
         event, handler = message.record, self._handler
-        text, extra = self._content(str(message), event)
+        text, extra, is_line = self._content(str(message), event)
         if handler._extras is False:
             extra = {}
         if handler._thread_name:
@@ -55,25 +55,27 @@ class Sink:
         if IS_SUBINTERPRETER:
             _levels.poll()
         try:
-            problem = handler._write_event(fields, text, extra)
+            problem = handler._write_event(fields, text, extra, is_line)
         except Exception:
             handler.handleError(logging.makeLogRecord({**fields, "msg": text}))
             return
         if problem is not None:
             handler._report(logging.makeLogRecord({**fields, "msg": text}), *problem)
 
-    def _content(self, formatted: str, event: dict[str, Any]) -> tuple[str, dict[str, Any]]:
+    def _content(self, formatted: str, event: dict[str, Any]) -> tuple[str, dict[str, Any], bool]:
+        """Returns the text, the attributes, and whether the text is a whole line."""
         text, extra, exception = event["message"], event["extra"], event["exception"]
         is_plain = not (extra or exception) or not self._has_custom_format()
         if is_plain and formatted in (text, text + "\n"):
-            return text, extra
+            return text, extra, False
         if is_plain and exception and formatted.startswith(text + "\n"):
             # Only the formatted text has the frames: loguru's queue drops the traceback object.
             trace = formatted[len(text) :].strip("\n")
-            return text, {**_exceptions.described(exception.type, exception.value, trace), **extra}
+            return text, {**_exceptions.described(exception.type, exception.value, trace), **extra}, False
         # The core needs the values of redacted names, to remove them from the text.
         is_redacted = self._handler.target._is_redacted
-        return formatted.removesuffix("\n"), {name: value for name, value in extra.items() if is_redacted(str(name))}
+        secrets = {name: value for name, value in extra.items() if is_redacted(str(name))}
+        return formatted.removesuffix("\n"), secrets, True
 
     def _has_custom_format(self) -> bool:
         """Returns whether the loguru handler that is calling has a format other than `{message}`.

@@ -4,10 +4,13 @@
 //! one that does not, and everything from there on is the message text.
 
 use std::iter;
+use std::sync::LazyLock;
 
-use chrono::{DateTime, Local, SecondsFormat};
+use chrono::DateTime;
+use jiff::tz::TimeZone;
 
 use crate::primitives::names::SYSLOG_HEADER;
+use crate::primitives::zone;
 use crate::sidecar::admission::Attribute;
 use crate::sidecar::time::{PreviousTime, RawTimestamp, SECOND, Zone, skip_spaces};
 
@@ -135,15 +138,11 @@ impl<'a> Parsed<'a> {
         host: Option<&str>,
         nanos: u64,
     ) -> Option<Attribute<'static>> {
-        let local_time = || {
-            let time = DateTime::from_timestamp_nanos(nanos.cast_signed());
-            time.with_timezone(&Local).to_rfc3339_opts(SecondsFormat::Micros, true)
-        };
         let time = match self.timestamp {
             Some(Timestamp { text, form: Form::Instant(own) }) if own == Some(nanos) => {
                 String::from_utf8_lossy(text).into_owned()
             }
-            _ => local_time(),
+            _ => local_time(nanos),
         };
         let mut fields = self.fields;
         fields[0] = fields[0].or(host);
@@ -223,6 +222,16 @@ fn rfc3164(input: &[u8], is_local: bool) -> Option<Parsed<'_>> {
     }
     parsed.take_structured_data(false);
     Some(parsed)
+}
+
+/// Formats a Unix time for RFC 5424, in the zone that the sidecar has started with.
+fn local_time(nanos: u64) -> String {
+    static LOCAL: LazyLock<TimeZone> = LazyLock::new(zone::local);
+    let time = jiff::Timestamp::from_nanosecond(nanos.into()).unwrap_or_default();
+    match LOCAL.to_offset(time) {
+        offset if offset.is_zero() => format!("{time:.6}"),
+        offset => format!("{:.6}", time.display_with_offset(offset)),
+    }
 }
 
 fn is_hostname(word: &str) -> bool {

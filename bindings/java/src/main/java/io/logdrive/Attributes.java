@@ -116,6 +116,14 @@ public final class Attributes {
     return this;
   }
 
+  /** For adapters: marks the message as a finished line, if {@link Client#writesLines} holds. */
+  public Attributes markAsLine() {
+    if (admits()) {
+      fields.endString(fields.begin("logdrive.line"), "");
+    }
+    return this;
+  }
+
   /** Removes all attributes and the event time. */
   public Attributes clear() {
     if (cache == null) {

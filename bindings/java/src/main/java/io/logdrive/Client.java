@@ -50,6 +50,7 @@ public final class Client implements AutoCloseable {
   private final boolean sendsTemplates;
   private final boolean showsLocation;
   private final boolean showsThread;
+  private final boolean writesLines;
   private final long handle;
   private final String failure;
   private final Logger logger;
@@ -69,6 +70,7 @@ public final class Client implements AutoCloseable {
     sendsTypes = (flags & Native.SENDS_TYPES) != 0;
     showsLocation = (flags & Native.SHOWS_LOCATION) != 0;
     showsThread = (flags & Native.SHOWS_THREAD) != 0;
+    writesLines = (flags & Native.WRITES_LINES) != 0;
     nestedBytesMax = Native.nestedBytesMax(handle);
     logger = new Logger(this, opened(Native.stream(handle, null), ""), null);
     fallback = null;
@@ -84,6 +86,7 @@ public final class Client implements AutoCloseable {
     sendsTypes = false;
     showsLocation = false;
     showsThread = false;
+    writesLines = false;
     nestedBytesMax = 0;
     warnings = null;
     whenDisabled = failure == null ? Code.OK : Code.UNAVAILABLE;
@@ -113,6 +116,11 @@ public final class Client implements AutoCloseable {
   /** Returns whether a {@code layout} shows the thread, so appenders should add its name. */
   public boolean showsThread() {
     return showsThread;
+  }
+
+  /** Returns whether a destination writes an encoder's output as its line; see {@link Attributes#markAsLine}. */
+  public boolean writesLines() {
+    return writesLines;
   }
 
   /** Returns why the native library failed to load. If present, records go to standard error. */

@@ -1,9 +1,11 @@
 package io.logdrive;
 
 import java.nio.charset.StandardCharsets;
+import java.time.ZoneId;
 import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.TimeZone;
 import java.util.function.ToLongBiFunction;
 
 /** Opens clients: {@code Logdrive.open("receivers://localhost:9092/app-logs")}. */
@@ -65,8 +67,12 @@ public final class Logdrive {
     throw new LogdriveException(Code.of(-handle), new String(error, 0, length, StandardCharsets.UTF_8));
   }
 
+  /** The first two words are the JVM's time zone and its offset, for {@code time_zone=local}. */
   private static byte[] encode(Map<String, String> options) {
     StringBuilder words = new StringBuilder();
+    TimeZone zone = TimeZone.getDefault();
+    int offsetSeconds = zone.getOffset(System.currentTimeMillis()) / 1000;
+    append(words, ZoneId.SHORT_IDS.getOrDefault(zone.getID(), zone.getID()), Integer.toString(offsetSeconds));
     options.forEach((name, value) -> append(words, name, value));
     return words.toString().getBytes(StandardCharsets.UTF_8);
   }

@@ -13,6 +13,7 @@ final class Native {
   static final int SENDS_TYPES = 2;
   static final int SHOWS_LOCATION = 4;
   static final int SHOWS_THREAD = 8;
+  static final int WRITES_LINES = 16;
 
   /** A bit in the severity of {@link #log}: the record comes from a logging framework. */
   static final int FROM_ADAPTER = 1 << 20;

@@ -124,6 +124,9 @@ public final class Outlet {
     if (length > 0 && encoded[length - 1] == '\n') {
       length -= length > 1 && encoded[length - 2] == '\r' ? 2 : 1;
     }
+    if (client.writesLines()) {
+      attributes.markAsLine();
+    }
     return logger.logKeyed(severity, key, encoded, 0, length, attributes);
   }
 

@@ -13,6 +13,7 @@ import ch.qos.logback.core.joran.spi.JoranException;
 import ch.qos.logback.core.layout.EchoLayout;
 import ch.qos.logback.core.status.Status;
 import io.logdrive.Client;
+import io.logdrive.Logdrive;
 import io.logdrive.support.Endless;
 import io.logdrive.support.Program;
 import io.logdrive.support.Receiver;
@@ -25,6 +26,7 @@ import java.nio.file.attribute.FileTime;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.List;
+import java.util.TimeZone;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
@@ -78,6 +80,34 @@ class LogdriveAppenderTest {
     logger.warn("slow");
     context.stop();
     assertEquals("WARN shop.Cart LogdriveAppenderTest.java: slow\n", Files.readString(file));
+  }
+
+  @Test
+  void aFileGetsExactlyTheLineOfAnEncoder(@TempDir Path directory) throws Exception {
+    Path file = directory.resolve("app.log");
+    configure("file://" + file, "<encoder><pattern>%-5level %logger - %msg%n%ex{1}</pattern></encoder>");
+    logger.warn("slow", new IllegalStateException("outer"));
+    context.stop();
+    List<String> lines = Files.readAllLines(file);
+    assertEquals(List.of("WARN  shop.Cart - slow", "\tjava.lang.IllegalStateException: outer"), lines.subList(0, 2));
+    assertEquals(3, lines.size());
+  }
+
+  @Test
+  void theLocalTimeZoneIsThatOfTheJvm(@TempDir Path directory) throws Exception {
+    TimeZone original = TimeZone.getDefault();
+    Path file = directory.resolve("app.log");
+    try {
+      for (String zone : List.of("Asia/Kolkata", "GMT-03:30")) {
+        TimeZone.setDefault(TimeZone.getTimeZone(zone));
+        try (Client client = Logdrive.open("file://" + file + "?time_zone=local&layout={time:%z}")) {
+          client.logger().info("");
+        }
+      }
+    } finally {
+      TimeZone.setDefault(original);
+    }
+    assertEquals("+0530\n-0330\n", Files.readString(file));
   }
 
   @Test

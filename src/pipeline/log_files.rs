@@ -1,0 +1,64 @@
+//! Opens the log files of a pipeline on the application's thread, which may drop its privileges or
+//! fork at any time afterwards. The writer takes them over.
+//!
+//! A file that exists is opened at once. A missing one is created by the first log call, because a
+//! destination without records must not leave a file.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use crate::config::Settings;
+use crate::coordination::mailbox::Mailbox;
+use crate::pipeline::context::DestinationContext;
+use crate::record::Severity;
+use crate::transport::local::LocalTarget;
+
+pub(super) struct LogFiles {
+    missing: Vec<Missing>,
+    has_record: AtomicBool,
+}
+
+/// A file that does not exist, and whose destination gets every record.
+struct Missing {
+    place: LocalTarget,
+    mode: Option<u32>,
+    mailbox: Arc<Mailbox>,
+}
+
+impl LogFiles {
+    /// Opens the files that exist. Commands leave that to the writer.
+    pub(super) fn open(client: &Settings, destinations: &[DestinationContext]) -> Self {
+        let default = client.client.directives.default_level().unwrap_or(Severity::Trace);
+        let level = |it: &Settings| it.role.as_ref().and_then(|role| role.level).unwrap_or(default);
+        let lowest = destinations.iter().map(|it| level(&it.settings)).min();
+        let mut missing = Vec::new();
+        for DestinationContext { settings, mailbox, .. } in
+            destinations.iter().filter(|_| !client.client.is_command)
+        {
+            let Some(place) = &settings.local.place else { continue };
+            match place.open_log() {
+                Some(log) => mailbox.put_log_file(log),
+                None if Some(level(settings)) == lowest => {
+                    let mode = settings.local.mode();
+                    missing.push(Missing { place: place.clone(), mode, mailbox: mailbox.clone() });
+                }
+                None => {}
+            }
+        }
+        Self { missing, has_record: AtomicBool::new(false) }
+    }
+
+    /// Creates the missing files, on the first call.
+    pub(super) fn on_record(&self) {
+        // Relaxed: only elects one thread.
+        if self.has_record.swap(true, Ordering::Relaxed) {
+            return;
+        }
+        for Missing { place, mode, mailbox } in &self.missing {
+            // The first write reports a failure.
+            if let Some(log) = place.create_log(*mode) {
+                mailbox.put_log_file(log);
+            }
+        }
+    }
+}

@@ -1,0 +1,63 @@
+//! The width and alignment of a value in a line with a layout.
+
+use std::iter::repeat_n;
+
+use crate::record::line;
+
+/// The width and alignment of a value, in characters.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Column {
+    pub(crate) alignment: Alignment,
+    pub(crate) width_min: u16,
+    pub(crate) width_max: Option<u16>,
+    /// Whether the value is a path, of which only the file name is shown.
+    pub(crate) is_file_name: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Alignment {
+    #[default]
+    Left,
+    Centre,
+    Right,
+}
+
+impl Column {
+    /// Returns whether values are shown as they are.
+    pub(crate) fn is_plain(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// Appends `value`, escaped, cut and padded.
+    pub(crate) fn append(&self, out: &mut String, mut value: &[u8]) {
+        if self.is_file_name {
+            value = value.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
+        }
+        let start = out.len();
+        line::append_plain(out, value);
+        self.fit(out, start);
+    }
+
+    /// Cuts and pads the value that begins at `start` and extends to the end of `out`.
+    pub(crate) fn fit(&self, out: &mut String, start: usize) {
+        let excess = self.width_max.and_then(|max| out[start..].char_indices().nth(max.into()));
+        if let Some((end, _)) = excess {
+            out.truncate(start + end);
+            // A line break must keep the tab that follows it.
+            out.truncate(out.trim_end_matches('\n').len().max(start));
+        }
+        if self.width_min == 0 {
+            return;
+        }
+        let padding = usize::from(self.width_min).saturating_sub(out[start..].chars().count());
+        let before = match self.alignment {
+            Alignment::Left => 0,
+            Alignment::Centre => padding / 2,
+            Alignment::Right => padding,
+        };
+        if before > 0 {
+            out.insert_str(start, &" ".repeat(before));
+        }
+        out.extend(repeat_n(' ', padding - before));
+    }
+}
