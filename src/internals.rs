@@ -18,7 +18,10 @@ pub mod client {
         pub use crate::client::logger::route::Route;
     }
     pub mod site {
-        pub use crate::client::site::{Shortcut, Site};
+        pub use crate::client::logger::handle::Handle;
+        pub use crate::client::logger::site_writer::Envelope;
+        pub use crate::client::site::Site;
+        pub use crate::ring::cursor::{BINDINGS, Binding, Cursor, VERSION};
     }
 }
 

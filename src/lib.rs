@@ -152,7 +152,7 @@ pub use client::facade;
 pub use client::flush::FlushReport;
 pub use client::health::{DestinationHealth, Problem};
 pub use client::logger::Logger;
-pub use client::logger::context::{Context, Scope};
+pub use client::logger::context::{Context, Scope, Scoped};
 pub use client::to_value::{Bytes, ToValue, ValueWriter};
 pub use client::{Client, LoggedRecord, TestClient};
 pub use config::Config;

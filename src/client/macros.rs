@@ -16,6 +16,9 @@
 /// | `name = ?value`, `name:? = value` | its `Debug` text |
 /// | `name`, `%name`, `?name` | the variable or field of that name |
 ///
+/// `key: value,` before the attributes sets the record's key, a string or bytes. Records with the
+/// same key go to the same Kafka partition, in order.
+///
 /// A comma or semicolon precedes the message. Formatting is deferred if the arguments are numbers,
 /// booleans or strings, and the placeholders are `{}`, `{name}`, `{0}` or `{:.2}`. Otherwise, a
 /// message of more than 1,024 bytes allocates.
@@ -35,6 +38,16 @@
 /// ```
 #[macro_export]
 macro_rules! log {
+    ($log:expr, $severity:expr, key: $key:expr, $($statement:tt)+) => {
+        match (&$log, $severity) {
+            (__log, __severity) if __log.is_enabled(__severity) => match __log.keyed(&$key) {
+                __keyed => $crate::statement::normalize!(
+                    [$crate::log_attributes!] [__keyed __severity] $($statement)+
+                ),
+            },
+            _ => ::core::result::Result::Ok(()),
+        }
+    };
     ($log:expr, $severity:expr $(, $($statement:tt)*)?) => {
         match (&$log, $severity) {
             (__log, __severity) if __log.is_enabled(__severity) => $crate::statement::normalize!(
@@ -300,6 +313,41 @@ mod tests {
             {ms}",
             5
         );
+    }
+
+    #[test]
+    fn a_statement_can_have_a_key() {
+        for log in logs() {
+            let (user, key) = ("ada".to_owned(), 7);
+            for _ in 0..3 {
+                info!(log, key: user, "paid {}", 5);
+                info!(log, key: b"k", cents = 5, "paid {:?}", [5]);
+                info!(log, key: format!("{user}1"), "from {}", std::net::Ipv4Addr::LOCALHOST);
+                info!(log, key:% = user, key, "attributes");
+                info!(log, key:?, "attribute");
+                let found = log.logged().into_iter().map(|it| (it.key, it.text));
+                let expected = [
+                    (Some("ada"), "paid 5"),
+                    (Some("k"), "paid [5]"),
+                    (Some("ada1"), "from 127.0.0.1"),
+                    (None, "attributes"),
+                    (None, "attribute"),
+                ];
+                let expected = expected.map(|(key, text)| (key.map(Into::into), text.to_owned()));
+                assert_eq!(Vec::from_iter(found), expected);
+            }
+        }
+    }
+
+    #[test]
+    fn a_formatter_can_log() {
+        let log = Client::for_tests().unwrap();
+        let noisy = std::fmt::from_fn(|out| {
+            log.info("inner");
+            out.write_str("outer")
+        });
+        log.write(Severity::Info, format_args!("{noisy}")).unwrap();
+        assert_eq!(Vec::from_iter(log.logged().into_iter().map(|it| it.text)), ["inner", "outer"]);
     }
 
     #[test]

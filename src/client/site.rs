@@ -1,14 +1,8 @@
-//! The two handles of a log call's fast path: a call site with its cached descriptor ID, and the
-//! shortcut to the calling thread's ring.
+//! A call site of the logging macros, with its cached descriptor ID.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::primitives::error::Code;
-use crate::primitives::ids::StreamId;
-use crate::record::site::{Descriptor, Kind, SiteId, VALUES_MAX, Values};
-use crate::record::value::Fields;
-use crate::record::{Record, Severity};
-use crate::ring::registry;
+use crate::record::site::{Descriptor, Kind, SiteId, VALUES_MAX};
 
 const KINDS_PER_WORD: usize = 16;
 
@@ -72,78 +66,4 @@ impl Site {
 #[inline(always)]
 fn pack(kinds: &[Kind]) -> u64 {
     kinds.iter().fold(0, |word, kind| word << 4 | *kind as u64)
-}
-
-/// A handle for the fast path of a log call. It reaches the calling thread's ring with one
-/// thread-local lookup and needs no `Logger`.
-///
-/// A shortcut does not check levels. The caller must first ask the client's `Thresholds` whether
-/// the severity may take the fast path: `is_direct` for the ring, or `is_recorded` for the flight
-/// recorder.
-///
-/// The methods return `None` without logging if the call must go through a `Logger` instead, which
-/// is the slow path. That is so, for example, if the thread has not logged to the stream before,
-/// has an open context scope, or has no room in its ring.
-#[derive(Clone, Copy, Debug)]
-pub struct Shortcut {
-    /// A number that identifies the client. A thread has one ring for each client that it logs to,
-    /// and this number selects the ring. Numbers are never reused. The library assigns those below
-    /// 2^48, and a language binding may choose a higher one with `Logger::set_shortcut_key`.
-    pub client: u64,
-    /// The ID of the stream to log to.
-    pub stream: u16,
-}
-
-impl Shortcut {
-    /// Logs `text` as a record without a key or attributes. Returns `None` without logging if the
-    /// caller must use a `Logger` instead, for example because the ring is full.
-    #[inline(always)]
-    pub fn log(self, severity: Severity, text: &[u8]) -> Option<Result<(), Code>> {
-        let (stream, attributes) = (StreamId(self.stream), &[]);
-        let record = Record { severity, stream, ticks: 0, key: None, attributes, body: text };
-        registry::push_record(self.client, record).map(outcome_of)
-    }
-
-    /// Logs a statement as the ID of its registered call site and its unformatted argument
-    /// `values`. Returns `None` without logging if the call needs the slow path.
-    #[inline(always)]
-    pub fn log_registered(
-        self,
-        severity: Severity,
-        id: SiteId,
-        values: impl Values,
-    ) -> Option<Result<(), Code>> {
-        registry::push_site(self.client, StreamId(self.stream), severity, id, values)
-            .map(outcome_of)
-    }
-
-    /// Logs the unformatted argument `values` of the registered call site `id`, with the attributes
-    /// of the thread's open context scopes. Unlike [`Shortcut::log_registered`], it works while a
-    /// scope is open.
-    ///
-    /// Returns the result of the log call, or `None` without logging if the caller must use a
-    /// `Logger` instead.
-    #[inline(always)]
-    pub fn log_registered_in_scope(
-        self,
-        severity: Severity,
-        id: SiteId,
-        values: impl Values,
-    ) -> Option<Result<(), Code>> {
-        let head = (StreamId(self.stream), severity);
-        let is_open = registry::scope::with_context(
-            Fields::default(),
-            false,
-            #[inline(always)]
-            |context| registry::push_site_in_context(self.client, head, context, id, values),
-        );
-        is_open.map(outcome_of)
-    }
-}
-
-/// Returns the result of a log call that has written its record on the fast path: `Ok` if the
-/// client is still open, and `Closed` if it was closed during the call.
-#[inline(always)]
-pub(super) fn outcome_of(is_open: bool) -> Result<(), Code> {
-    if is_open { Ok(()) } else { Err(Code::Closed) }
 }

@@ -23,7 +23,7 @@ use crate::primitives::clock::Calibration;
 use crate::primitives::ids::{BatchIdentity, InstanceId, STREAMS_MAX, SourcePosition, StreamId};
 use crate::primitives::names::{HOST_NAME, PROCESS_ID};
 use crate::record::site::Call;
-use crate::record::value::{Fields, FieldsBuf, Value};
+use crate::record::value::{FieldsBuf, Value};
 use crate::record::volume::{SiteCounter, SiteCounts};
 use crate::record::{ParseError, Reader, RecordView, Severity};
 use crate::ring::Slice;
@@ -385,8 +385,7 @@ impl Encoder {
         slice: &Slice,
         ticket: Ticket,
     ) -> Result<SealedGroup, EncodeError> {
-        // Redaction needs the expanded record.
-        self.encode_with(slice, ticket, self.settings.batch.redact.is_none(), Reader::read)
+        self.encode_with(slice, ticket, true, Reader::read)
     }
 
     /// Encodes one placeholder ERROR record for each record of `slice`, after normal encoding has
@@ -436,16 +435,13 @@ impl Encoder {
             self.topic_metadata.partitions_by_key().then(|| self.topic_metadata.partition_counts());
         let mut keyed = Vec::new();
         for encoded in slice.encoded_records() {
-            if plans_calls && self.push_call(encoded, &mut reader, &mut group)? {
-                continue;
-            }
             if let Some(counts) = &counts
                 && let Some((stream, key)) = record::stream_and_key(encoded)
                 && let Some(Some(count)) = counts.get(usize::from(stream.0))
             {
                 self.keyed_partitions = self.keyed_partitions.max(count.get() as usize);
                 keyed.push((partition_of(key, *count), keyed.len() as u32, encoded));
-            } else {
+            } else if !(plans_calls && self.push_call(encoded, &mut reader, &mut group)?) {
                 self.push(read(&mut reader, encoded), encoded, &mut group)?;
             }
         }
@@ -453,7 +449,9 @@ impl Encoder {
             u64::from(*partition) << 32 | u64::from(*index)
         });
         for (_, _, encoded) in keyed {
-            self.push(read(&mut reader, encoded), encoded, &mut group)?;
+            if !(plans_calls && self.push_call(encoded, &mut reader, &mut group)?) {
+                self.push(read(&mut reader, encoded), encoded, &mut group)?;
+            }
         }
         self.reader = Some(reader);
         self.site_counter.end_slice();
@@ -476,49 +474,18 @@ impl Encoder {
         reader: &mut Reader,
         group: &mut SealedGroup,
     ) -> Result<bool, EncodeError> {
-        match Call::parse(encoded) {
-            Some(call) => self.push_planned(&call, None, encoded.len(), reader, group),
-            None if Call::has_context(encoded) => self.push_call_in_context(encoded, reader, group),
-            None => Ok(false),
-        }
-    }
-
-    #[inline(never)]
-    fn push_call_in_context(
-        &mut self,
-        encoded: &[u8],
-        reader: &mut Reader,
-        group: &mut SealedGroup,
-    ) -> Result<bool, EncodeError> {
-        let Some((call, context)) = Call::parse_in_context(encoded) else { return Ok(false) };
-        self.push_planned(&call, Some(context), encoded.len(), reader, group)
-    }
-
-    #[inline(always)]
-    fn push_planned(
-        &mut self,
-        call: &Call<'_>,
-        context: Option<Fields<'_>>,
-        encoded_bytes: usize,
-        reader: &mut Reader,
-        group: &mut SealedGroup,
-    ) -> Result<bool, EncodeError> {
-        let index = usize::from(call.stream.0);
-        if index >= STREAMS_MAX {
+        let Some(call) = Call::parse(encoded) else { return Ok(false) };
+        if usize::from(call.stream.0) >= STREAMS_MAX {
             return Ok(false);
         }
-        if self.open[index].is_full(encoded_bytes) {
+        let index = self.batch_index(call.stream, call.key);
+        if self.open[index].is_full(encoded.len()) {
             self.seal(index, group)?;
         }
-        let (open, calibration) = (&mut self.open[index], &group.ticket.calibration);
-        let (bytes_before, builder, sites) =
-            (open.builder.raw_bytes(), &mut open.builder, reader.sites());
-        let pushed = match context {
-            None => self.mapping.push_call(builder, call, sites, calibration),
-            Some(fields) => {
-                self.mapping.push_call_in_context(builder, (call, fields), sites, calibration)
-            }
-        };
+        let open = &mut self.open[index];
+        let bytes_before = open.builder.raw_bytes();
+        let calibration = &group.ticket.calibration;
+        let pushed = self.mapping.push_call(&mut open.builder, &call, reader.sites(), calibration);
         let Some(message_bytes) = pushed else { return Ok(false) };
         self.site_counter.count_call(call.index, open.builder.raw_bytes() - bytes_before);
         open.severity_max = open.severity_max.max(call.severity as u8);
@@ -567,8 +534,7 @@ impl Encoder {
         bytes: usize,
         group: &mut SealedGroup,
     ) -> Result<usize, EncodeError> {
-        let is_keyed = record.key.is_some() && self.topic_metadata.partitions_by_key();
-        let index = usize::from(record.stream.0) + usize::from(is_keyed) * STREAMS_MAX;
+        let index = self.batch_index(record.stream, record.key);
         if self.open[index].is_full(bytes) {
             self.seal(index, group)?;
         }
@@ -577,6 +543,13 @@ impl Encoder {
         let bytes_before = open.builder.raw_bytes();
         self.mapping.push(&mut open.builder, record, &group.ticket.calibration);
         Ok(open.builder.raw_bytes() - bytes_before)
+    }
+
+    /// Returns the index in `self.open` of the batch for a record of this stream and key.
+    #[inline(always)]
+    fn batch_index(&self, stream: StreamId, key: Option<&[u8]>) -> usize {
+        let is_keyed = key.is_some() && self.topic_metadata.partitions_by_key();
+        usize::from(stream.0) + usize::from(is_keyed) * STREAMS_MAX
     }
 
     fn seal(&mut self, index: usize, group: &mut SealedGroup) -> Result<(), EncodeError> {

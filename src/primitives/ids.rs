@@ -72,14 +72,6 @@ impl StreamId {
     pub(crate) fn is_recorded(self) -> bool {
         self.0 & Self::RECORDED != 0
     }
-
-    /// Returns the key under which a thread looks up the buffer for records with this stream ID.
-    /// That is `of_ring`, the key of its ordinary ring, or the bitwise complement of it for records
-    /// that go to the flight recorder's buffer.
-    #[inline(always)]
-    pub(crate) fn key(self, of_ring: u64) -> u64 {
-        if self.is_recorded() { !of_ring } else { of_ring }
-    }
 }
 
 /// The maximum number of destinations of one client, including the main one.

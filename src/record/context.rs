@@ -1,9 +1,11 @@
 //! A record's context: the attributes that it inherits from its logger, from its thread's current
 //! scope, and from its thread.
 //!
-//! A log call copies them, already encoded, into the record's context section. The reader resolves
+//! A thread writes them once per chunk, and the consumer copies them into the context section of
+//! each record that refers to them. The slow path writes the section itself. The reader resolves
 //! name collisions: the record's own attributes win, then the first context field of each name.
 
+use crate::record::site::SiteId;
 use crate::record::value::{FIELD_HEAD_BYTES, Fields, FieldsBuf, Kind};
 use crate::record::{Body, FLAG_CONTEXT, FLAG_KEY, HEAD_BYTES};
 
@@ -41,7 +43,7 @@ impl Section<'_> {
     pub(crate) const EMPTY: Self = Self([&[]; 3]);
 
     #[inline(always)]
-    fn field_bytes(&self) -> usize {
+    pub(crate) fn field_bytes(&self) -> usize {
         self.0[0].len() + self.0[1].len() + self.0[2].len()
     }
 
@@ -80,13 +82,13 @@ pub(super) fn split(bytes: &[u8]) -> Option<(Fields<'_>, &[u8])> {
     Some((Fields::parse(section)?, rest))
 }
 
-/// Appends a copy of an encoded record to `out`, with `fields` inserted before the attributes that
-/// it inherits from its logger and thread. `head` is the record's fixed header and `rest` the bytes
-/// after it. A malformed record is appended unchanged.
+/// Appends a copy of an encoded record to `out`, with the encoded `fields` inserted before the
+/// attributes that it inherits from its logger and thread. `head` is the record's fixed header and
+/// `rest` the bytes after it. A malformed record is appended unchanged.
 pub(crate) fn write_extended(
     mut head: [u8; HEAD_BYTES],
     rest: &[u8],
-    fields: Fields<'_>,
+    fields: [&[u8]; 2],
     out: &mut Vec<u8>,
 ) {
     let parts = || {
@@ -97,7 +99,7 @@ pub(crate) fn write_extended(
         let (key, rest) = rest.split_at_checked(key_bytes)?;
         let has_context = head[1] & FLAG_CONTEXT != 0;
         let (context, rest) = if has_context { split(rest)? } else { (Fields::default(), rest) };
-        Some((key, Section([fields.0, context.0, &[]]), rest))
+        Some((key, Section([fields[0], fields[1], context.0]), rest))
     };
     let (key, context, rest) = parts().unwrap_or((&[], Section::EMPTY, rest));
     head[1] |= if context.is_empty() { 0 } else { FLAG_CONTEXT };
@@ -131,6 +133,11 @@ impl<B: Body> Body for InContext<'_, B> {
     #[inline(always)]
     fn layout(&self) -> (u8, usize) {
         self.body.layout()
+    }
+
+    #[inline(always)]
+    fn site(&self) -> Option<SiteId> {
+        self.body.site()
     }
 
     #[inline(always)]
@@ -237,6 +244,17 @@ impl ContextBuf {
     /// ones. The allocation is reused.
     pub(crate) fn set(&mut self, outer: Fields<'_>, inner: Fields<'_>) {
         combine(outer, inner, &mut self.0);
+    }
+
+    /// Replaces the contents with a copy of `other`'s. The allocation is reused.
+    pub(crate) fn copy_from(&mut self, other: &Self) {
+        self.0.clone_from(&other.0);
+    }
+
+    /// Empties the buffer, and makes room so that no later [`ContextBuf::set`] allocates.
+    pub(crate) fn reserve(&mut self) {
+        self.0.clear();
+        self.0.reserve(BYTES_MAX);
     }
 
     #[inline(always)]

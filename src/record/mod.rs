@@ -174,6 +174,13 @@ pub trait Body: Copy {
         (0, 0)
     }
 
+    /// Returns the registered call site of a statement.
+    #[doc(hidden)]
+    #[inline(always)]
+    fn site(&self) -> Option<site::SiteId> {
+        None
+    }
+
     /// Returns the attributes that the record inherits from its logger and thread. `Record` encodes
     /// them separately, so `encode` and `encoded_bytes` exclude them.
     #[doc(hidden)]

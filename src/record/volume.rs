@@ -165,8 +165,8 @@ impl SiteCounter {
     /// and `bytes` its size in the output.
     #[inline(always)]
     pub(crate) fn count(&mut self, encoded: &[u8], record: &RecordView<'_>, bytes: usize) {
-        if let Some(index) = Call::index_of(encoded) {
-            self.count_call(index, bytes);
+        if let Some(call) = Call::parse(encoded) {
+            self.count_call(call.index, bytes);
         } else if !record.has_attributes() {
             self.unidentified.add(Volume { records: 1, bytes: bytes as u64 });
         } else {

@@ -18,7 +18,7 @@ use crate::ring::layout::{kind, state};
 use crate::ring::position::SingleWriterAtomic;
 use crate::ring::recorder::Dumps;
 pub use crate::ring::slice::Limits;
-use crate::ring::slice::{Damaged, Slice};
+use crate::ring::slice::{Damaged, Next, Slice};
 
 const PAYLOAD: u64 = layout::CHUNK_PAYLOAD_BYTES as u64;
 /// The number of bytes that are drained from one ring before the consumer moves on to the next.
@@ -99,6 +99,8 @@ pub struct Consumer {
     /// been replaced. The buffers of the new arena start at this position instead of 0, so that
     /// recovery does not mistake their records for ones that are already committed.
     recorder_start: u64,
+    /// A copy of the chunk whose records are being joined with their context.
+    chunk_copy: Vec<u8>,
 }
 
 impl Consumer {
@@ -114,6 +116,7 @@ impl Consumer {
             is_live: true,
             replaced: Vec::new(),
             recorder_start: 0,
+            chunk_copy: Vec::new(),
         }
     }
 
@@ -425,11 +428,20 @@ impl Consumer {
             let offset = (position % PAYLOAD) as usize;
             let run = (tail - position).min(PAYLOAD - offset as u64) as usize;
             let start = slice.bytes.len();
-            let at = self.arena.description().chunk_at(chunk) + layout::CHUNK_HEADER_BYTES + offset;
-            self.arena.memory().read(at, run, &mut slice.bytes);
-            let walked = slice.walk(start, limits)?;
+            let payload_at = self.arena.description().chunk_at(chunk) + layout::CHUNK_HEADER_BYTES;
+            self.arena.memory().read(payload_at + offset, run, &mut slice.bytes);
+            let mut walked = slice.walk(start, limits)?;
             self.reader.reads[ring.0 as usize].position += walked.consumed as u64;
-            if walked.starts_fragments {
+            if walked.next == Next::Context {
+                // The context may lie below the read position. Its chunk is not freed before the
+                // records that refer to it.
+                self.chunk_copy.clear();
+                self.arena.memory().read(payload_at, offset + run, &mut self.chunk_copy);
+                let from = offset + walked.consumed;
+                walked = slice.push_in_context(&self.chunk_copy, from, &[], limits)?;
+                self.reader.reads[ring.0 as usize].position += walked.consumed as u64;
+            }
+            if walked.next == Next::Fragments {
                 self.drain_fragments(ring, tail, slice)?;
             }
         }
@@ -582,7 +594,8 @@ impl Consumer {
             if frame > PAYLOAD - offset as u64 {
                 return Err(Damaged);
             }
-            match part {
+            let is_in_context = kind::context_offset(part).is_some();
+            match if is_in_context { kind::WHOLE } else { part } {
                 kind::WHOLE | kind::FIRST => {
                     let head = self.arena.memory().word(at + layout::FRAME_HEAD_BYTES);
                     let is_selected = |destination_info: &DestinationInfo| {
@@ -590,7 +603,7 @@ impl Consumer {
                     };
                     ahead.records += u64::from(bytes == 0 || self.filter().is_none_or(is_selected));
                 }
-                kind::MIDDLE | kind::LAST | kind::PAD => {}
+                kind::MIDDLE | kind::LAST | kind::PAD | kind::CONTEXT => {}
                 _damaged => return Err(Damaged),
             }
             ahead.next.position += frame;

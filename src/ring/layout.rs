@@ -15,9 +15,11 @@ use crate::sys::file_id::FileId;
 
 /// The first eight bytes of an arena, which identify its format. A release that does not recognize
 /// them leaves the file's content unchanged and does not recover it.
-pub(crate) const MAGIC: u64 = u64::from_le_bytes(*b"LDRING04");
-/// The magic number of the previous format, whose records have no context sections.
-pub(crate) const PREVIOUS_MAGIC: u64 = u64::from_le_bytes(*b"LDRING03");
+pub(crate) const MAGIC: u64 = u64::from_le_bytes(*b"LDRING05");
+/// The magic numbers of earlier formats with the same layout. Neither has context frames, and the
+/// records of the first have no context at all.
+pub(crate) const PREVIOUS_MAGICS: [u64; 2] =
+    [u64::from_le_bytes(*b"LDRING03"), u64::from_le_bytes(*b"LDRING04")];
 /// The magic numbers of the first two arena formats, which have neither call-site descriptors nor
 /// typed attributes. Recovery does not distinguish between the two.
 pub(crate) const OLDER_MAGICS: [u64; 2] =
@@ -237,6 +239,20 @@ pub(crate) mod kind {
     pub(crate) const LAST: u32 = 4;
     /// Padding that fills the rest of a chunk.
     pub(crate) const PAD: u32 = 5;
+    /// Encoded attributes, which later records of the same chunk inherit.
+    pub(crate) const CONTEXT: u32 = 6;
+
+    /// Returns the kind of a whole record that inherits the context frame whose payload is at
+    /// `offset` in the chunk's payload.
+    pub(crate) const fn in_context(offset: usize) -> u32 {
+        WHOLE | (offset as u32) << u16::BITS
+    }
+
+    /// Returns the offset that [`in_context`] was given, or `None` for another kind.
+    pub(crate) const fn context_offset(kind: u32) -> Option<usize> {
+        let offset = (kind >> u16::BITS) as usize;
+        if offset > 0 && kind as u16 == WHOLE as u16 { Some(offset) } else { None }
+    }
 }
 
 /// Rounds up to the frame alignment.

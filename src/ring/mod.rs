@@ -10,9 +10,9 @@
 //! ordinal `p / CHUNK_PAYLOAD_BYTES`.
 //!
 //! A *frame* here is one record with a header (in `spool`, the word means one stored batch).
-//! [`Producer`] publishes a frame with one release store of `tail`, and reads no shared state until
-//! its chunk is full. [`Consumer::drain`] copies frames out. After the spool commits them,
-//! [`Consumer::release`] stores `released` and frees whole chunks.
+//! A log call publishes a frame with one release store of `tail`, through the thread's `cursor` or,
+//! on the slow path, the ring's [`Producer`]. [`Consumer::drain`] copies frames out. After the
+//! spool commits them, [`Consumer::release`] stores `released` and frees whole chunks.
 //!
 //! Invariants:
 //!
@@ -22,6 +22,8 @@
 
 pub(crate) mod arena;
 pub(crate) mod consumer;
+pub(crate) mod cursor;
+pub(crate) mod epoch;
 pub(crate) mod layout;
 pub(crate) mod pool;
 pub(crate) mod position;

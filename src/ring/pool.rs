@@ -7,7 +7,6 @@
 
 use crate::primitives::sync::{AtomicU32, AtomicU64, Ordering};
 use crate::ring::layout;
-use crate::sys::prefetch;
 
 /// The number of bits for a chunk index or a number of chunks. Each stack of free chunks packs one
 /// of each into its 64-bit head, `Top`.
@@ -120,16 +119,6 @@ impl ChunkPool {
     #[inline(always)]
     pub(crate) fn take_warm(&self, floor: u32) -> Option<u32> {
         self.pop(&self.warm, floor.saturating_sub(self.usable_cold()))
-    }
-
-    /// Returns the index of the next free chunk that is backed by memory, without taking it. Also
-    /// prefetches the pool data that taking it will read.
-    #[inline(always)]
-    pub(crate) fn peek(&self) -> Option<u32> {
-        // Relaxed: a hint.
-        let chunk = Top(self.warm.load(Ordering::Relaxed)).chunk()?;
-        prefetch::for_read(self.below.as_ptr().wrapping_add(chunk as usize));
-        Some(chunk)
     }
 
     /// Takes a free chunk that needs memory, and calls `allocate` with its index to provide that

@@ -1,4 +1,4 @@
-//! Raw access to an arena's bytes. All of the rings' `unsafe` code is here.
+//! Raw access to an arena's bytes. The rings' `unsafe` code is here and in `cursor`.
 //!
 //! This module never creates a `&[u8]` over bytes that another thread or process may write, and it
 //! checks every offset against the mapping. Its callers must guarantee the rest: only a chunk's
@@ -56,12 +56,6 @@ impl Memory {
         self.mapping.deallocate(at..at + bytes);
     }
 
-    /// The address of the byte at `at`, for cache hints only.
-    #[inline(always)]
-    pub(super) fn address(&self, at: usize) -> *const u8 {
-        self.base.wrapping_add(at)
-    }
-
     /// The atomic word at `at`, a multiple of 8.
     #[inline(always)]
     pub(super) fn word(&self, at: usize) -> &AtomicU64 {
@@ -75,14 +69,14 @@ impl Memory {
     /// mapping once here, instead of in every log call.
     pub(super) fn words(&self, at: usize, bytes: usize) -> Words {
         assert!(at.is_multiple_of(8), "words are misaligned");
-        Words(ptr::slice_from_raw_parts(self.cursor(at, bytes).next.cast(), bytes / 8))
+        Words(ptr::slice_from_raw_parts(self.room(at, bytes).next.cast(), bytes / 8))
     }
 
     /// Copies `bytes` to offset `at`. The caller must have exclusive access to that range.
     pub(super) fn write(&self, at: usize, bytes: &[u8]) {
         assert!(at <= self.bytes && bytes.len() <= self.bytes - at, "write outside of the arena");
         // SAFETY: in bounds by the assertion; source and target cannot overlap, since the only
-        // slices over the mapping are those of `Cursor::spare`, which are never a source.
+        // slices over the mapping are those that a record is encoded into.
         unsafe { ptr::copy_nonoverlapping(bytes.as_ptr(), self.base.add(at), bytes.len()) }
     }
 
@@ -102,19 +96,19 @@ impl Memory {
         }
     }
 
-    /// A cursor over `bytes` bytes from `at`, which the caller owns until it publishes them.
+    /// Returns the `bytes` bytes from `at`, which the caller owns until it publishes them.
     #[inline(always)]
-    pub(super) fn cursor(&self, at: usize, bytes: usize) -> Cursor {
-        assert!(at <= self.bytes && bytes <= self.bytes - at, "cursor outside of the arena");
+    pub(super) fn room(&self, at: usize, bytes: usize) -> Room {
+        assert!(at <= self.bytes && bytes <= self.bytes - at, "room outside of the arena");
         // SAFETY: in bounds by the assertion.
         let next = unsafe { self.base.add(at) };
         // SAFETY: one past the last byte of a range that is in bounds by the assertion.
         let end = unsafe { next.add(bytes) };
-        Cursor { next, end }
+        Room { next, end }
     }
 }
 
-/// A pointer to a range of atomic `u64` values in the arena. It has no lifetime, like a [`Cursor`].
+/// A pointer to a range of atomic `u64` values in the arena. It has no lifetime, like a [`Room`].
 /// It stays valid because the `Producer` that stores it also owns an `Arc` of the arena, which
 /// keeps the memory mapped.
 pub(super) struct Words(*const [AtomicU64]);
@@ -133,18 +127,18 @@ impl Words {
 /// Write access to the unpublished rest of one chunk. The type is not `Copy`, because that access
 /// is exclusive to the chunk's ring.
 ///
-/// The ring's producer holds the arena, and so the mapping, as long as it holds a cursor.
-pub(super) struct Cursor {
+/// The ring's producer holds the arena, and so the mapping, as long as it holds this.
+pub(super) struct Room {
     next: *mut u8,
     end: *mut u8,
 }
 
 // SAFETY: it writes only through `&mut self`, to memory that is mapped for all threads. The shared
 // ring is behind a lock, which orders the writes of different threads.
-unsafe impl Send for Cursor {}
+unsafe impl Send for Room {}
 
-impl Cursor {
-    /// A cursor with no room, for a ring that has no chunk yet.
+impl Room {
+    /// No room, for a ring that has no chunk yet.
     pub(super) const fn empty() -> Self {
         Self { next: ptr::dangling_mut(), end: ptr::dangling_mut() }
     }
@@ -155,21 +149,13 @@ impl Cursor {
         self.end.addr() - self.next.addr()
     }
 
-    /// Splits off the next `bytes` bytes as a local cursor, which the compiler can keep in
+    /// Splits off the next `bytes` bytes as a local value, which the compiler can keep in
     /// registers.
     #[inline(always)]
-    pub(super) fn split(&mut self, bytes: usize) -> Cursor {
+    pub(super) fn split(&mut self, bytes: usize) -> Room {
         let next = self.next;
         self.skip(bytes);
-        Cursor { next, end: self.next }
-    }
-
-    /// Returns the unwritten rest of the chunk. After writing to it, advance with [`Cursor::skip`].
-    #[inline(always)]
-    pub(super) fn spare(&mut self) -> &mut [u8] {
-        // SAFETY: the range is mapped, or empty and not null. It belongs to this ring and is not
-        // published, so nothing else accesses it while the cursor is borrowed.
-        unsafe { std::slice::from_raw_parts_mut(self.next, self.remaining()) }
+        Room { next, end: self.next }
     }
 
     /// Writes `bytes` and advances.
@@ -193,30 +179,30 @@ impl Cursor {
         self.next = unsafe { self.next.add(bytes) };
     }
 
-    /// Returns the write position. The caller may write up to [`Cursor::remaining`] bytes there
+    /// Returns the write position. The caller may write up to [`Room::remaining`] bytes there
     /// before they are published.
     #[inline(always)]
     pub(super) fn as_ptr(&self) -> *mut u8 {
         self.next
     }
 
-    /// Returns the current write position, for a later [`Cursor::rewind`].
+    /// Returns the current write position, for a later [`Room::rewind`].
     #[inline(always)]
     pub(super) fn mark(&self) -> Mark {
         Mark(self.next)
     }
 
-    /// Moves back to `mark`, a write position that this cursor's `mark` method has returned in the
+    /// Moves back to `mark`, a write position that [`Room::mark`] has returned in the
     /// same chunk. What was written since then is discarded.
     #[inline(always)]
     pub(super) fn rewind(&mut self, mark: Mark) {
-        debug_assert!(mark.0.addr() <= self.next.addr(), "a mark lies behind the cursor");
+        debug_assert!(mark.0.addr() <= self.next.addr(), "a mark lies behind the position");
         self.next = mark.0;
     }
 }
 
-/// A place in a chunk that a [`Cursor`] has passed.
+/// A place in a chunk that a [`Room`] has passed.
 pub(super) struct Mark(*mut u8);
 
-// SAFETY: it is only an address, and only the cursor that created it writes through it.
+// SAFETY: it is only an address, and only the `Room` that created it writes through it.
 unsafe impl Send for Mark {}

@@ -34,8 +34,17 @@ pub struct Limits {
 pub(super) struct Walked {
     /// The number of ring bytes that were consumed, including padding.
     pub consumed: usize,
-    /// Whether the next ring frame is the first part of a record that spans chunks.
-    pub starts_fragments: bool,
+    pub next: Next,
+}
+
+/// What follows the frames that were consumed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Next {
+    Anything,
+    /// The first part of a record that spans chunks.
+    Fragments,
+    /// A context frame, or a record that refers to one.
+    Context,
 }
 
 /// A buffer of encoded records on their way to the batcher. It also holds the positions up to which
@@ -116,9 +125,8 @@ impl Slice {
 
     /// Validates and counts the ring frames that were just copied to `self.bytes[start..]`.
     ///
-    /// It stops at `limits`, at padding, or at a record that spans chunks, and removes the bytes
-    /// from there on. The result says how far the ring's read position advances, and whether a
-    /// record that spans chunks comes next.
+    /// It stops at `limits`, at padding, or at a frame that cannot be copied as it is, and removes
+    /// the bytes from there on. The result says how far the ring's read position advances.
     ///
     /// The bytes are untrusted. A frame that is cut off or has an unexpected kind is `Damaged`.
     pub(super) fn walk(&mut self, start: usize, limits: Limits) -> Result<Walked, Damaged> {
@@ -129,7 +137,7 @@ impl Slice {
                 || self.records >= limits.records
             {
                 self.bytes.truncate(at);
-                return Ok(Walked { consumed: at - start, starts_fragments: false });
+                return Ok(Walked { consumed: at - start, next: Next::Anything });
             }
             let rest = &self.bytes[at..];
             let Some(head) = rest.first_chunk::<{ layout::FRAME_HEAD_BYTES }>() else {
@@ -145,11 +153,15 @@ impl Slice {
                 }
                 kind::PAD if frame <= rest.len() => {
                     self.bytes.truncate(at);
-                    return Ok(Walked { consumed: at - start + frame, starts_fragments: false });
+                    return Ok(Walked { consumed: at - start + frame, next: Next::Anything });
                 }
                 kind::FIRST => {
                     self.bytes.truncate(at);
-                    return Ok(Walked { consumed: at - start, starts_fragments: true });
+                    return Ok(Walked { consumed: at - start, next: Next::Fragments });
+                }
+                _ if kind == kind::CONTEXT || kind::context_offset(kind).is_some() => {
+                    self.bytes.truncate(at);
+                    return Ok(Walked { consumed: at - start, next: Next::Context });
                 }
                 _damaged => {
                     self.bytes.truncate(at);
@@ -159,43 +171,70 @@ impl Slice {
         }
     }
 
-    /// Appends the records in `frames`, which were copied from the flight recorder buffer with the
-    /// index `buffer`. Each gets the attribute `flight_recorder` with the value `cause`, the reason
-    /// for its delivery, such as "error" or "crash".
+    /// Appends the records of `chunk[from..]`, each with the context that it refers to. `chunk` is
+    /// a copy of a chunk's payload from its start, and `marker` has encoded attributes for every
+    /// record.
     ///
-    /// Stops at `limits`, and returns how many bytes of `frames` were consumed.
+    /// Stops at `limits` or at a record that spans chunks. The bytes are untrusted.
+    pub(super) fn push_in_context(
+        &mut self,
+        chunk: &[u8],
+        from: usize,
+        marker: &[u8],
+        limits: Limits,
+    ) -> Result<Walked, Damaged> {
+        let mut at = from;
+        while at < chunk.len() && self.bytes.len() < limits.bytes && self.records < limits.records {
+            let (kind, payload) = frame_at(chunk, at).ok_or(Damaged)?;
+            match kind {
+                kind::FIRST => return Ok(Walked { consumed: at - from, next: Next::Fragments }),
+                kind::PAD | kind::CONTEXT => {}
+                kind::WHOLE => self.push_extended(payload, [marker, &[]])?,
+                _ => {
+                    let context = context_of(&chunk[..at], kind).ok_or(Damaged)?;
+                    self.push_extended(payload, [marker, context])?;
+                }
+            }
+            at += layout::FRAME_HEAD_BYTES + layout::aligned(payload.len());
+        }
+        Ok(Walked { consumed: at - from, next: Next::Anything })
+    }
+
+    /// Appends a frame with the encoded `record`, and adds the encoded `fields` to its context.
+    fn push_extended(&mut self, record: &[u8], fields: [&[u8]; 2]) -> Result<(), Damaged> {
+        let (head, body) = record.split_first_chunk().ok_or(Damaged)?;
+        let mut head: [u8; record::HEAD_BYTES] = *head;
+        head[3] &= !((StreamId::RECORDED >> 8) as u8);
+        let start = self.bytes.len();
+        let record_at = start + layout::FRAME_HEAD_BYTES;
+        self.bytes.resize(record_at, 0);
+        context::write_extended(head, body, fields, &mut self.bytes);
+        let bytes = self.bytes.len() - record_at;
+        let frame_head = layout::frame_head(kind::WHOLE, bytes).to_le_bytes();
+        self.bytes[start..record_at].copy_from_slice(&frame_head);
+        self.bytes.resize(record_at + layout::aligned(bytes), 0);
+        self.count_record(start);
+        Ok(())
+    }
+
+    /// Appends the records of `block[from..]`, where `block` was copied from the flight recorder
+    /// buffer with the index `buffer`. Each gets the attribute `flight_recorder` with the value
+    /// `cause`, the reason for its delivery, such as "error" or "crash".
+    ///
+    /// Stops at `limits`, and returns how many bytes were consumed.
     pub(super) fn push_recorded(
         &mut self,
         buffer: usize,
-        frames: &[u8],
+        block: &[u8],
+        from: usize,
         cause: &str,
         limits: Limits,
     ) -> Result<usize, Damaged> {
         let mut marker = FieldsBuf::default();
         marker.push(RECORDER_NAME, Value::String(cause.as_bytes()));
         self.begin_run(Some(RingId(u32::MAX - buffer as u32)));
-        let mut rest = frames;
-        while !rest.is_empty() && self.bytes.len() < limits.bytes && self.records < limits.records {
-            let (head, payload) = rest.split_first_chunk().ok_or(Damaged)?;
-            let (kind, bytes) = layout::frame_parts(u64::from_le_bytes(*head));
-            rest = payload.get(layout::aligned(bytes)..).ok_or(Damaged)?;
-            if kind == kind::PAD {
-                continue;
-            }
-            let record = payload[..bytes].split_first_chunk().filter(|_| kind == kind::WHOLE);
-            let (record_head, body) = record.ok_or(Damaged)?;
-            let mut record_head: [u8; record::HEAD_BYTES] = *record_head;
-            record_head[3] &= !((StreamId::RECORDED >> 8) as u8);
-            let start = self.bytes.len();
-            self.bytes.extend_from_slice(head);
-            context::write_extended(record_head, body, marker.fields(), &mut self.bytes);
-            let bytes = self.bytes.len() - start - head.len();
-            let head = layout::frame_head(kind::WHOLE, bytes).to_le_bytes();
-            self.bytes[start..start + head.len()].copy_from_slice(&head);
-            self.bytes.resize(start + head.len() + layout::aligned(bytes), 0);
-            self.count_record(start);
-        }
-        Ok(frames.len() - rest.len())
+        let walked = self.push_in_context(block, from, marker.fields().as_bytes(), limits)?;
+        if walked.next == Next::Fragments { Err(Damaged) } else { Ok(walked.consumed) }
     }
 
     /// Counts the record in the ring frame at offset `at`, and saves its timestamp if it is the
@@ -323,6 +362,21 @@ impl Slice {
         }
         rings
     }
+}
+
+/// Returns the kind and payload of the frame at offset `at`, or `None` if it is cut off.
+fn frame_at(chunk: &[u8], at: usize) -> Option<(u32, &[u8])> {
+    let (head, rest) = chunk.get(at..)?.split_first_chunk()?;
+    let (kind, bytes) = layout::frame_parts(u64::from_le_bytes(*head));
+    Some((kind, &rest.get(..layout::aligned(bytes))?[..bytes]))
+}
+
+/// Returns the encoded attributes that a frame of this `kind` refers to, among the `earlier` frames
+/// of its chunk.
+fn context_of(earlier: &[u8], kind: u32) -> Option<&[u8]> {
+    let at = kind::context_offset(kind)?.checked_sub(layout::FRAME_HEAD_BYTES)?;
+    let (found, fields) = frame_at(earlier, at)?;
+    (found == kind::CONTEXT).then_some(fields)
 }
 
 /// Iterates over the records in a sequence of whole frames.

@@ -83,7 +83,6 @@ fn a_claim_over_two_calls_is_one_record_and_shuts_out_others_meanwhile() {
     let room = producer.begin(&info(b""), 100).unwrap();
     assert_eq!(producer.push(&info(b"between")), Err(Refusal::Reentrant));
     assert_eq!(producer.begin(&info(b""), 10), Err(Refusal::Reentrant));
-    assert!(producer.claim_in_place(StreamId(0), Severity::Fatal, 10).is_err());
     assert_eq!(producer.finish(room.wrapping_add(1), Some(6)), Err(Refusal::Invalid));
     assert_eq!(producer.finish(room, Some(101)), Err(Refusal::Invalid));
     assert_eq!(drain_all(&mut consumer).0, [b"before"]);
@@ -131,7 +130,7 @@ fn a_new_arena_has_its_own_magic_and_older_ones_open_without_a_descriptor_table(
     let map = |bytes| Mapping::create(&path, bytes);
     let arena = Arena::create(InstanceId([7; 16]), &options, map).unwrap();
     let mut bytes = std::fs::read(&path).unwrap();
-    assert!(bytes.starts_with(b"LDRING04"));
+    assert!(bytes.starts_with(b"LDRING05"));
     bytes.truncate(arena.description().sites_at());
     drop(arena);
     for (version, table_bytes) in [(b'1', Some(0)), (b'2', Some(0)), (b'3', None), (b'4', None)] {
@@ -257,20 +256,14 @@ fn the_rings_of_exited_threads_are_freed() {
 }
 
 #[test]
-fn an_uncommitted_claim_logs_nothing_and_a_committed_one_its_bytes() {
+fn a_discarded_claim_logs_nothing_and_a_committed_one_its_bytes() {
     let arena = arena(1 << 20, 2, 0);
     let mut producer = Producer::claim(arena.clone()).unwrap();
-    let encoded = info(b"claimed").encoded();
     for _ in 0..2000 {
-        let mut claim = producer.claim_in_place(StreamId(0), Severity::Info, 500).unwrap();
-        claim.put(b"rubbish").unwrap();
-        drop(claim);
-        let mut claim =
-            producer.claim_in_place(StreamId(0), Severity::Info, encoded.len()).unwrap();
-        claim.put(&encoded[..5]).unwrap();
-        claim.put(&encoded[5..]).unwrap();
-        assert!(claim.put(b"!").is_err());
-        claim.commit();
+        let room = producer.begin(&info(b"rubbish"), 500).unwrap();
+        producer.finish(room, None).unwrap();
+        let room = producer.begin(&info(b"claimed"), 500).unwrap();
+        producer.finish(room, Some(0)).unwrap();
     }
     let (bodies, _) = drain_all(&mut Consumer::new(arena));
     assert_eq!(bodies, vec![b"claimed".to_vec(); 2000]);

@@ -20,6 +20,8 @@ use crate::sys::os::{self, Advice};
 struct Page {
     /// This process's result of `generation`, or 0 if none is assigned yet.
     word: AtomicU64,
+    /// The result of `wiped_word`.
+    wiped: AtomicU64,
     /// Whether the `pthread_atfork` handler must reset `word` in a child. It starts as true, so it
     /// is false only if the kernel has already zeroed the page.
     needs_handler: AtomicBool,
@@ -48,12 +50,9 @@ pub fn generation() -> u64 {
     }
 }
 
-/// Returns whether `generation`, an earlier result of [`generation`], was obtained in this process
-/// rather than inherited through a fork. It is inlined for the log call.
-#[inline(always)]
-pub(crate) fn is_current(generation: u64) -> bool {
-    // Relaxed: as in `generation`.
-    mapped_page().is_some_and(|page| page.word.load(Ordering::Relaxed) == generation)
+/// Returns a word that is 0 at first, and again in each forked child.
+pub(crate) fn wiped_word() -> &'static AtomicU64 {
+    &page().wiped
 }
 
 #[inline(always)]
@@ -90,7 +89,11 @@ fn page() -> &'static Page {
 }
 
 fn map_page() -> *mut Page {
-    let contents = Page { word: AtomicU64::new(0), needs_handler: AtomicBool::new(true) };
+    let contents = Page {
+        word: AtomicU64::new(0),
+        wiped: AtomicU64::new(0),
+        needs_handler: AtomicBool::new(true),
+    };
     let Ok(mut mapping) = MmapOptions::new().len(4096).map_anon() else {
         return Box::into_raw(Box::new(contents));
     };
@@ -113,6 +116,7 @@ extern "C" fn wipe() {
     // Relaxed: the child has one thread.
     if let Some(page) = mapped_page().filter(|page| page.needs_handler.load(Ordering::Relaxed)) {
         page.word.store(0, Ordering::Relaxed);
+        page.wiped.store(0, Ordering::Relaxed);
     }
 }
 

@@ -1,22 +1,7 @@
 //! Cache hints. A hint does not wait for memory and cannot fault, so any address is allowed.
 
-/// The size of a cache line on common processors.
-pub(crate) const LINE_BYTES: usize = 64;
-
-/// Starts to load the cache line at `address`, and its page table entry.
-#[inline(always)]
-pub(crate) fn for_read<T>(address: *const T) {
-    #[cfg(all(target_arch = "x86_64", not(miri)))]
-    // SAFETY: every x86-64 processor has SSE, and the instruction has no visible effect.
-    unsafe {
-        core::arch::x86_64::_mm_prefetch::<{ core::arch::x86_64::_MM_HINT_T0 }>(address.cast());
-    }
-    #[cfg(not(all(target_arch = "x86_64", not(miri))))]
-    let _unused = address;
-}
-
-/// Like [`for_read`], but requests the cache line in exclusive state, so that a later write need
-/// not wait for other cores to give up their copies.
+/// Starts to load the cache line at `address` in exclusive state, and its page table entry, so that
+/// a later write need not wait for other cores to give up their copies.
 #[inline(always)]
 pub(crate) fn for_write<T>(address: *const T) {
     #[cfg(all(target_arch = "x86_64", not(miri)))]

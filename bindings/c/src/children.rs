@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use arc_swap::ArcSwapOption;
+use logdrive_core::internals::client::site::Handle;
 use logdrive_core::{Code, Logger};
 
 use crate::handles::{STREAM_BITS, client_of};
@@ -88,6 +89,7 @@ pub(crate) fn add(root: usize, logger: Logger) -> Result<usize, Code> {
         let slot = slot(handle);
         // Acquire: pairs with `remove`, which has emptied the slot.
         if slot.handle.compare_exchange(0, handle, Ordering::Acquire, Ordering::Relaxed).is_ok() {
+            let logger = logger.with_handle(Handle(handle as u64));
             slot.child.store(Some(Arc::new(Child { handle, root, logger })));
             return Ok(handle);
         }

@@ -15,7 +15,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use arc_swap::ArcSwapOption;
 use logdrive_bindings::recent;
 use logdrive_core::internals::client::Lease;
-use logdrive_core::internals::client::site::Shortcut;
+use logdrive_core::internals::client::site::Handle;
 use logdrive_core::internals::sys::{cancel, sanitizers, signal_stack};
 use logdrive_core::{Client, Code, Config, Logger, Severity};
 
@@ -251,7 +251,6 @@ pub(crate) fn add_client(
         levels::release(handle);
         return Ok(std::ptr::without_provenance_mut(stored));
     }
-    core.set_shortcut_key((handle | LOGGER) as u64);
     core.watch_levels(Box::new(move |thresholds| {
         // Once the client is closed, its entry in the level tables may belong to another client.
         if Table::now().find(handle).is_ok() {
@@ -295,7 +294,7 @@ pub(crate) fn add_logger(
     Table::change(|table| {
         // The client may have been closed since its logger was made.
         table.find(owner)?;
-        table.0.insert(handle, Entry::Logger(logger.clone()));
+        table.0.insert(handle, Entry::Logger(logger.clone().with_handle(Handle(handle as u64))));
         Ok(())
     })?;
     Ok(std::ptr::without_provenance_mut(handle))
@@ -357,29 +356,10 @@ pub(crate) fn log(
     })
 }
 
-/// Returns a `Shortcut`, with which a call writes to the thread's ring or flight recorder without
-/// looking up the `Logger`. Returns `None` if `severity` is invalid, or if the client's levels
-/// require the full checks for it.
+/// Returns the handle with which a call makes its fast attempt, without looking up the `Logger`.
 #[inline(always)]
-pub(crate) fn shortcut(handle: *const LoggerHandle, severity: i32) -> Option<(Shortcut, Severity)> {
-    let severity = codes::severity(severity).ok()?;
-    let mut shortcut = shortcut_of(handle);
-    if !levels::is_direct(handle.addr(), severity) {
-        std::hint::cold_path();
-        shortcut.client =
-            levels::is_recorded(handle.addr(), severity).then_some(!shortcut.client)?;
-    }
-    Some((shortcut, severity))
-}
-
-/// Splits a logger's handle into the client key and stream ID that a `Shortcut` consists of.
-///
-/// For a child logger, the key matches no client. The shortcut then declines every call, and the
-/// caller falls back to looking up the `Logger`.
-#[inline(always)]
-fn shortcut_of(handle: *const LoggerHandle) -> Shortcut {
-    let stream = (handle.addr() & STREAM_BITS) >> STREAM_SHIFT;
-    Shortcut { client: (handle.addr() & !STREAM_BITS) as u64, stream: stream as u16 }
+pub(crate) fn fast(handle: *const LoggerHandle) -> Handle {
+    Handle(handle.addr() as u64)
 }
 
 /// Finds a logger in the table, and remembers it for the thread's next call.

@@ -32,8 +32,8 @@ pub unsafe extern "C" fn logdrive_log(
         // SAFETY: promised by the caller.
         let text = unsafe { arguments::bytes(text, length) };
         if let Ok(text) = text
-            && let Some((shortcut, severity)) = handles::shortcut(logger, severity)
-            && let Some(outcome) = shortcut.log(severity, text)
+            && let Ok(severity) = codes::severity(severity)
+            && let Some(outcome) = handles::fast(logger).log(severity, text)
         {
             return outcome;
         }

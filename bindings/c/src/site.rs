@@ -3,6 +3,7 @@
 use std::ffi::c_char;
 
 use logdrive_bindings::guard;
+use logdrive_core::internals::client::site as core_site;
 use logdrive_core::internals::record::site::{self, Dialect, Kind, SiteId, VALUES_MAX, Values};
 use logdrive_core::internals::record::value::{FieldsBuf, Value};
 use logdrive_core::internals::sys::{sanitizers, signal_stack};
@@ -15,6 +16,8 @@ use crate::{arguments, codes, format};
 
 /// Descriptor flag: format=text and format=json omit the source location.
 pub const LOGDRIVE_TYPED_LOCATION: u32 = 1;
+/// Envelope flag: `time_ns` is set.
+pub const LOGDRIVE_HAS_TIME: u32 = 1;
 /// The maximum number of values of a descriptor.
 pub const LOGDRIVE_FIELDS_MAX: usize = 1024;
 
@@ -59,6 +62,21 @@ pub struct Raw {
     pub number: u64,
     /// Bytes, or the logdrive_attribute elements of an array or map. Not read for other kinds.
     pub data: *const std::ffi::c_void,
+}
+
+/// What a record has besides its values.
+#[repr(C)]
+pub struct Envelope {
+    /// sizeof(logdrive_envelope) of the header the caller was compiled with.
+    pub struct_size: u32,
+    /// 0 or LOGDRIVE_HAS_TIME.
+    pub flags: u32,
+    /// The time of another logging framework's event, as for logdrive_log_at.
+    pub time_ns: u64,
+    /// The record's key, as for logdrive_log_keyed, or NULL for none.
+    pub key: *const std::ffi::c_void,
+    /// The length of `key` in bytes.
+    pub key_length: u64,
 }
 
 /// The array of values that a C caller passes to one log call.
@@ -139,60 +157,89 @@ pub unsafe extern "C" fn logdrive_log_registered(
     values: *const Raw,
 ) -> i32 {
     guard::code(|| {
-        if let Some(id) = SiteId::from_bits(id)
+        // SAFETY: promised by the caller.
+        let call = unsafe { call_of(id, values) };
+        if let Some((id, values)) = call
+            && id.is_registered()
             && (!id.has_decimal_point() || format::has_default_decimal_point())
-            && let Some((shortcut, severity)) = handles::shortcut(logger, severity)
-            // SAFETY: promised by the caller.
-            && let Some(values) = unsafe { RawValues::new(values, id.count()) }
-            && let Some(outcome) = shortcut.log_registered(severity, id, values)
+            && let Ok(severity) = codes::severity(severity)
+            && let Some(outcome) = handles::fast(logger).log_registered(severity, id, values)
         {
             return outcome;
         }
         std::hint::cold_path();
-        // SAFETY: promised by the caller.
-        unsafe { log_registered_slowly(logger, severity, id, values) }
+        log_routed(logger, severity, call, core_site::Envelope::default())
     })
 }
 
-/// The slow path of `logdrive_log_registered`, for calls that its fast path has declined.
-///
 /// # Safety
 /// As for [`logdrive_log_registered`].
-#[inline(never)]
-unsafe fn log_registered_slowly(
-    handle: *mut LoggerHandle,
-    severity: i32,
-    id: u64,
-    values: *const Raw,
-) -> Result<(), Code> {
+#[inline(always)]
+unsafe fn call_of(id: u64, values: *const Raw) -> Option<(SiteId, RawValues)> {
+    let id = SiteId::from_bits(id)?;
     // SAFETY: promised by the caller.
-    let with_values = |id: SiteId| Some((id, unsafe { RawValues::new(values, id.count()) }?));
-    log_values_slowly(handle, severity, SiteId::from_bits(id).and_then(with_values))
+    Some((id, unsafe { RawValues::new(values, id.count()) }?))
 }
 
-/// Logs a call with a registered descriptor, after the fast path has declined it. `call` holds the
+/// Looks up the logger, and logs a call with a registered descriptor through it. `call` holds the
 /// descriptor's ID and the values, or is `None` if either is invalid.
-///
-/// The fast path declines every call while the thread has an open context scope, so this first
-/// tries a variant that supports scopes. Only if that declines too does it look up the `Logger`.
-#[inline(always)]
-pub(crate) fn log_values_slowly(
+#[inline(never)]
+pub(crate) fn log_routed(
     handle: *mut LoggerHandle,
     severity: i32,
     call: Option<(SiteId, impl Values)>,
+    envelope: core_site::Envelope<'_>,
 ) -> Result<(), Code> {
-    if let Some((id, values)) = call
-        && (!id.has_decimal_point() || format::has_default_decimal_point())
-        && let Some((shortcut, severity)) = handles::shortcut(handle, severity)
-        && let Some(outcome) = shortcut.log_registered_in_scope(severity, id, values)
-    {
-        return outcome;
-    }
     handles::log(handle, severity, move |logger, severity| {
         let (id, values) = call.ok_or(Code::InvalidArgument)?;
-        let point = format::decimal_point(id.has_decimal_point());
-        Ok(logger.log_registered_slowly(severity, id, values, point))
+        let Some(route) = logger.route_site(severity, id) else { return Ok(Ok(())) };
+        let decimal_point = format::decimal_point(id.has_decimal_point());
+        let envelope = core_site::Envelope { decimal_point, ..envelope };
+        Ok(logger.log_enveloped(route, id, values, envelope))
     })
+}
+
+/// Logs values with a key or an event time: like logdrive_log_registered, or if `id` is 0, like
+/// logdrive_log_described. `descriptor` is read only in that case.
+///
+/// # Safety
+/// As for those functions; `envelope` is NULL or points to an envelope with a valid key.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn logdrive_log_enveloped(
+    logger: *mut LoggerHandle,
+    severity: i32,
+    id: u64,
+    descriptor: *const Descriptor,
+    values: *const Raw,
+    envelope: *const Envelope,
+) -> i32 {
+    // SAFETY: promised by the caller.
+    guard::code(|| unsafe {
+        match open_envelope(envelope) {
+            Ok(envelope) if id != 0 => log_routed(logger, severity, call_of(id, values), envelope),
+            Ok(envelope) => log_unregistered(logger, severity, descriptor, values, envelope),
+            Err(code) => handles::log(logger, severity, |_, _| Err(code)),
+        }
+    })
+}
+
+/// # Safety
+/// As for [`logdrive_log_enveloped`], for as long as `'a`.
+unsafe fn open_envelope<'a>(envelope: *const Envelope) -> Result<core_site::Envelope<'a>, Code> {
+    if envelope.is_null() {
+        return Ok(core_site::Envelope::default());
+    }
+    // SAFETY: promised by the caller.
+    let given = unsafe { arguments::sized(envelope)? };
+    // SAFETY: promised by the caller.
+    let key = unsafe { arguments::bytes(given.key.cast(), given.key_length as usize)? };
+    let time = match given.flags {
+        0 => None,
+        LOGDRIVE_HAS_TIME => Some(given.time_ns),
+        _unknown => return Err(Code::InvalidArgument),
+    };
+    let key = (!given.key.is_null()).then_some(key);
+    Ok(core_site::Envelope { key, time, ..Default::default() })
 }
 
 /// Logs the same record as logdrive_log_registered without registration, and formats in the call.
@@ -206,13 +253,26 @@ pub unsafe extern "C" fn logdrive_log_described(
     descriptor: *const Descriptor,
     values: *const Raw,
 ) -> i32 {
-    guard::code(|| {
-        // SAFETY: promised by the caller.
-        handles::log(logger, severity, |logger, severity| unsafe {
-            with_descriptor(descriptor, |descriptor, kinds| {
-                let values = RawValues::new(values, kinds.len()).ok_or(Code::InvalidArgument)?;
-                log_described(logger, severity, descriptor, kinds, values)
-            })
+    // SAFETY: promised by the caller.
+    guard::code(|| unsafe {
+        log_unregistered(logger, severity, descriptor, values, core_site::Envelope::default())
+    })
+}
+
+/// # Safety
+/// As for [`logdrive_log_described`].
+unsafe fn log_unregistered(
+    handle: *mut LoggerHandle,
+    severity: i32,
+    descriptor: *const Descriptor,
+    values: *const Raw,
+    envelope: core_site::Envelope<'_>,
+) -> Result<(), Code> {
+    // SAFETY: promised by the caller.
+    handles::log(handle, severity, |logger, severity| unsafe {
+        with_descriptor(descriptor, |descriptor, kinds| {
+            let values = RawValues::new(values, kinds.len()).ok_or(Code::InvalidArgument)?;
+            log_described(logger, severity, descriptor, kinds, values, envelope)
         })
     })
 }
@@ -223,6 +283,7 @@ fn log_described(
     descriptor: &site::Descriptor<'_>,
     kinds: &[Kind],
     values: RawValues,
+    envelope: core_site::Envelope<'_>,
 ) -> Result<Result<(), Code>, Code> {
     let is_nested = |kind: &Kind| matches!(kind, Kind::Array | Kind::Map);
     let mut buffer = None::<FieldsBuf>;
@@ -244,8 +305,9 @@ fn log_described(
                 Some(_out_of_memory) => Argument::Null,
             };
         }
-        let point = format::decimal_point(descriptor.dialect == Dialect::Printf);
-        Ok(logger.log_localized(severity, descriptor, arguments, point))
+        let decimal_point = format::decimal_point(descriptor.dialect == Dialect::Printf);
+        let envelope = core_site::Envelope { decimal_point, ..envelope };
+        Ok(logger.log_described(severity, descriptor, arguments, envelope))
     })
 }
 

@@ -9,10 +9,11 @@ use std::mem::MaybeUninit;
 
 use logdrive_bindings::guard;
 use logdrive_core::Code;
+use logdrive_core::internals::client::site::Envelope;
 use logdrive_core::internals::record::site::{SiteId, Values};
 
 use crate::handles::{self, LoggerHandle};
-use crate::{format, site};
+use crate::{codes, format, site};
 
 /// The number of integers and strings, and of doubles, that logdrive_log_statement can take.
 pub const LOGDRIVE_STATEMENT_REGISTERS: usize = 4;
@@ -115,9 +116,9 @@ pub unsafe extern "C" fn logdrive_log_statement(
         let Statement { logger, severity, places, id } = *statement;
         if let Some(id) = SiteId::from_bits(id)
             && (!id.has_decimal_point() || format::has_default_decimal_point())
-            && let Some((shortcut, severity)) = handles::shortcut(logger, severity)
+            && let Ok(severity) = codes::severity(severity)
             && let arguments = (Arguments { registers: &registers, places, count: id.count() })
-            && let Some(outcome) = shortcut.log_registered(severity, id, arguments)
+            && let Some(outcome) = handles::fast(logger).log_registered(severity, id, arguments)
         {
             return outcome;
         }
@@ -163,5 +164,5 @@ fn log_slowly(statement: &Statement, registers: &Registers) -> Result<(), Code> 
     let Statement { logger, severity, places, id } = *statement;
     let id = SiteId::from_bits(id).filter(|id| id.count() <= PLACES);
     let call = id.map(|id| (id, Arguments { registers, places, count: id.count() }));
-    site::log_values_slowly(logger, severity, call)
+    site::log_routed(logger, severity, call, Envelope::default())
 }

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU8, AtomicU32, AtomicU64, Ordering};
 use crate::record::Severity;
 use crate::record::directives::{self, Directives, Origin, Threshold};
 use crate::record::site::label::mix;
+use crate::ring::epoch;
 use crate::sys::set_once::SetOnce;
 
 /// The maximum number of distinct sets of per-logger levels, such as `db=debug,http=warn`, that a
@@ -30,8 +31,6 @@ const HAS_OVERRIDE: u32 = 1 << 31;
 /// only for specific loggers.
 const NO_LEVEL: u32 = 0xff;
 
-static CLIENTS: AtomicU64 = AtomicU64::new(0);
-
 /// The level thresholds with which a binding or framework can filter calls without asking the
 /// client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,46 +38,9 @@ pub struct Thresholds {
     /// The lowest severity at which a log call can have any effect. This takes into account the
     /// default and per-logger levels, destinations with their own level, and the flight recorder.
     pub lowest: Threshold,
-    /// The lowest severity that is enabled for every logger, so that calls can take the fast path.
-    /// It is `OFF` if no call can.
-    ///
-    /// Some high severities need the slow path regardless of this value.
-    /// [`Thresholds::is_direct`] checks all conditions.
-    pub direct: Threshold,
     /// The lowest severity that an override by the `logdrive level` command enables, or `OFF` if
     /// there is no override.
     pub overridden: Threshold,
-    /// The lowest severity that is written to the rings for delivery. Calls below it go at most to
-    /// the flight recorder.
-    shipped: Threshold,
-    /// The lowest severity whose calls may have to wait for the local outputs.
-    flushed: Threshold,
-    has_recorder: bool,
-    /// Whether writing a record to the flight recorder requires the slow path. That is so if
-    /// `record.thread` is set. It is also so if the level of some logger is `off`, because the fast
-    /// path cannot filter out that logger's calls.
-    recorder_needs_slow_path: bool,
-}
-
-impl Thresholds {
-    /// Returns whether calls of this severity can take the fast path to the thread's ring. ERROR
-    /// and above cannot while the flight recorder is on, because such a call must also trigger the
-    /// delivery of the recorder's buffered records. Nor can calls that wait for their output.
-    pub fn is_direct(&self, severity: Severity) -> bool {
-        let triggers_recorder = self.has_recorder && severity >= Severity::Error;
-        self.direct.allows(severity) && !triggers_recorder && !self.flushed.allows(severity)
-    }
-
-    /// Returns whether calls of this severity go only to the flight recorder and can take the fast
-    /// path.
-    ///
-    /// For such a call, invert all bits of `Shortcut::client`. That selects the thread's flight
-    /// recorder buffer instead of its ring.
-    pub fn is_recorded(&self, severity: Severity) -> bool {
-        self.lowest.allows(severity)
-            && !self.shipped.allows(severity)
-            && !self.recorder_needs_slow_path
-    }
 }
 
 /// A client's level directives and rate limit. The fields that every log call reads come first, and
@@ -87,9 +49,6 @@ impl Thresholds {
 pub(crate) struct Levels {
     lowest: AtomicU8,
     highest: AtomicU8,
-    /// Whether every record gets the thread's ID and name (the option `record.thread`). If so,
-    /// calls must take the slow path, which adds these attributes.
-    sends_thread: bool,
     /// The lowest of the levels that are configured for individual destinations, or `OFF` if all
     /// destinations use the client's level.
     pub(super) floor: Threshold,
@@ -102,13 +61,10 @@ pub(crate) struct Levels {
     /// The lowest severity whose calls may have to wait for the local outputs, because of
     /// `flush_on` or because the process is exiting.
     flushed_from: AtomicU8,
-    /// For each severity, the key with which the fast path finds the thread's buffer to write to.
-    /// The value of the `key` field below selects the thread's ring, and its bitwise complement
-    /// selects the flight recorder buffer. Zero selects nothing and forces the slow path.
-    direct_keys: [AtomicU64; Severity::ALL.len()],
-    /// The key by which the fast path finds this client's ring in a thread's table of rings. It is
-    /// never 0 and never reused.
-    key: AtomicU64,
+    /// A bit for each severity whose calls go to the ring without being routed, and need no wait.
+    direct: AtomicU8,
+    /// A bit for each severity whose calls go to the flight recorder without being routed.
+    recorded: AtomicU8,
     /// The current level settings, packed into one word so that they change atomically.
     ///
     /// The lower 32 bits describe the levels that the application has set. The low byte is the
@@ -133,23 +89,17 @@ struct Watcher {
 }
 
 impl Levels {
-    pub(super) fn new(
-        directives: &Directives,
-        [floor, recorder]: [Option<Severity>; 2],
-        sends_thread: bool,
-    ) -> Self {
+    pub(super) fn new(directives: &Directives, [floor, recorder]: [Option<Severity>; 2]) -> Self {
         let levels = Self {
             lowest: AtomicU8::new(0),
             highest: AtomicU8::new(0),
-            sends_thread,
             floor: floor.map_or(Threshold::OFF, Threshold::from),
             recorder: recorder.map_or(Threshold::OFF, Threshold::from),
             overridden_from: AtomicU8::new(0),
             flushed_from: AtomicU8::new(Threshold::OFF.number()),
             state: AtomicU64::new(0),
-            direct_keys: Default::default(),
-            // Relaxed: only uniqueness matters.
-            key: AtomicU64::new(CLIENTS.fetch_add(1, Ordering::Relaxed) + 1),
+            direct: AtomicU8::new(0),
+            recorded: AtomicU8::new(0),
             rate_max: AtomicU32::new(0),
             rule_sets: (0..RULE_SETS_MAX).map(|_| SetOnce::new()).collect(),
             cache: SetOnce::new(),
@@ -220,22 +170,12 @@ impl Levels {
         severity as u8 >= self.overridden_from.load(Ordering::Relaxed)
     }
 
-    #[inline(always)]
-    pub(super) fn direct_key(&self, severity: Severity) -> u64 {
-        // Relaxed: see `may_enable`.
-        self.direct_keys[severity as usize].load(Ordering::Relaxed)
-    }
-
-    #[inline(always)]
-    pub(super) fn key(&self) -> u64 {
-        // Relaxed: a thread that sees an earlier key takes the slow path once more.
-        self.key.load(Ordering::Relaxed)
-    }
-
-    pub(super) fn set_key(&self, key: u64) {
-        // SeqCst: see `publish`.
-        self.key.store(key, Ordering::SeqCst);
-        self.publish();
+    /// Returns a bit for each severity whose calls go to the flight recorder if `is_recorded`, or
+    /// else to the ring, wherever they come from. Read the epoch first.
+    pub(super) fn unrouted(&self, is_recorded: bool) -> u8 {
+        let severities = if is_recorded { &self.recorded } else { &self.direct };
+        // Relaxed: the epoch orders it.
+        severities.load(Ordering::Relaxed)
     }
 
     #[inline(always)]
@@ -389,9 +329,8 @@ impl Levels {
         }
     }
 
-    /// Updates the precomputed thresholds and keys that log calls read, and runs the callbacks that
-    /// were registered with `watch`. Call this after changing the levels, the client's key or the
-    /// rate limit.
+    /// Updates the precomputed thresholds that log calls read, and runs the callbacks that
+    /// were registered with `watch`. Call this after changing the levels or the rate limit.
     ///
     /// There is no lock. If another thread changes one of these inputs meanwhile, the computation
     /// repeats, so that stale values never remain.
@@ -402,11 +341,11 @@ impl Levels {
             let flushed = Severity::from_number(self.flushed_from.load(Ordering::SeqCst));
             // SeqCst: as above.
             let state = self.state.load(Ordering::SeqCst);
-            (state, self.key.load(Ordering::SeqCst), is_limited, flushed)
+            (state, is_limited, flushed)
         };
         let mut published = None;
         while let Some(now) = Some(read()).filter(|now| Some(*now) != published) {
-            let (state, key, is_limited, flushed) = now;
+            let (state, is_limited, flushed) = now;
             let default = Threshold::from(effective_default(state));
             let highest = self.all_rules(state).fold(default, |highest, (_, it)| highest.max(it));
             let own = self.lowest_of(state as u32);
@@ -416,35 +355,35 @@ impl Levels {
             // Calls that only the override disables must still reach `Logger::enables`, which
             // starts the threads that expire the override.
             let shipped = own.min(overridden).min(self.floor);
-            let (lowest, has_recorder) = (shipped.min(self.recorder), self.has_recorder());
-            let direct = if self.sends_thread || is_limited { Threshold::OFF } else { highest };
-            let recorder_needs_slow_path = self.sends_thread || highest == Threshold::OFF;
-            let thresholds = Thresholds {
-                lowest,
-                direct,
-                overridden,
-                shipped,
-                flushed: flushed.map_or(Threshold::OFF, Threshold::from),
-                has_recorder,
-                recorder_needs_slow_path,
-            };
+            let lowest = shipped.min(self.recorder);
+            let direct = bits_of(|severity| {
+                // An error also triggers the delivery of the recorder's records.
+                let triggers_recorder = self.has_recorder() && severity >= Severity::Error;
+                let waits = flushed.is_some_and(|from| severity >= from);
+                highest.allows(severity) && !is_limited && !triggers_recorder && !waits
+            });
+            // A logger whose level is `off` does not reach the recorder either.
+            let recorded = bits_of(|severity| {
+                lowest.allows(severity) && !shipped.allows(severity) && highest != Threshold::OFF
+            });
             // SeqCst: as above.
             self.lowest.store(lowest.number(), Ordering::SeqCst);
             self.overridden_from.store(overridden_from.number(), Ordering::SeqCst);
             self.highest.store(highest.number(), Ordering::SeqCst);
-            for (severity, slot) in Severity::ALL.into_iter().zip(&self.direct_keys) {
-                let recorded = if thresholds.is_recorded(severity) { !key } else { 0 };
-                // SeqCst: as above.
-                slot.store(
-                    if thresholds.is_direct(severity) { key } else { recorded },
-                    Ordering::SeqCst,
-                );
+            // SeqCst, both: as above.
+            self.direct.store(direct, Ordering::SeqCst);
+            self.recorded.store(recorded, Ordering::SeqCst);
+            epoch::advance();
+            for watcher in std::iter::successors(self.watchers.get(), |it| it.next.get()) {
+                (watcher.notify.0)(Thresholds { lowest, overridden });
             }
-            let watchers = std::iter::successors(self.watchers.get(), |it| it.next.get());
-            watchers.for_each(|watcher| (watcher.notify.0)(thresholds));
             published = Some(now);
         }
     }
+}
+
+fn bits_of(is_set: impl Fn(Severity) -> bool) -> u8 {
+    Severity::ALL.into_iter().map(|severity| u8::from(is_set(severity)) << severity as u8).sum()
 }
 
 fn override_half(state: u64) -> Option<u32> {

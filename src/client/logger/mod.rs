@@ -1,9 +1,10 @@
 //! The log calls: each checks its arguments, and chooses a path to the calling thread's ring.
 //!
-//! A call first tries the fast path, which writes a record without context attributes to a ring
-//! that has room. Every other call takes the slow path: [`CallRouter`] applies the level directives
-//! and the rate limit, and then [`RecordWriter`] writes the record with the attributes of its
-//! logger and thread. [`SiteWriter`] does that for a call with a call-site descriptor.
+//! [`CallRouter`] applies the level directives and the rate limit. [`RecordWriter`] then writes a
+//! formatted record, and [`SiteWriter`] one with a call-site descriptor. Both make one fast
+//! attempt, through the thread's cursor, and leave the rest to the ring's producer. A macro call
+//! makes that attempt before it is routed, since the cursor's binding knows which severities need
+//! no routing.
 //!
 //! Invariant (I5): after a thread's first record, a call makes no system call, takes no lock and
 //! allocates nothing, unless it waits for room or for its output, a formatted text exceeds its
@@ -11,11 +12,12 @@
 
 mod borrowed;
 pub(crate) mod context;
+pub(crate) mod handle;
 pub(crate) mod levels;
 pub(crate) mod route;
 mod router;
 pub(super) mod shared;
-mod site_writer;
+pub(crate) mod site_writer;
 mod values;
 pub(crate) mod wait_hook;
 mod writer;
@@ -26,11 +28,12 @@ use std::sync::Arc;
 
 use crate::client::logger::borrowed::Borrowed;
 use crate::client::logger::context::Context;
+use crate::client::logger::handle::Handle;
 use crate::client::logger::levels::Thresholds;
 use crate::client::logger::route::Route;
 use crate::client::logger::router::CallRouter;
 use crate::client::logger::shared::{Caller, LoggerCore};
-use crate::client::logger::site_writer::{SiteWriter, with_message_descriptor};
+use crate::client::logger::site_writer::{Envelope, SiteWriter, Split};
 use crate::client::logger::values::typed;
 use crate::client::logger::writer::RecordWriter;
 use crate::client::site::Site;
@@ -44,7 +47,7 @@ use crate::record::directives::{Directives, Origin};
 use crate::record::redact::Names;
 use crate::record::site::label::{LOGGER_NAME, Label};
 use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw, SiteId, Values};
-use crate::record::statement::{Argument, POINT};
+use crate::record::statement::Argument;
 use crate::record::text::Text;
 use crate::record::value::{FieldsBuf, Value};
 use crate::record::{Severity, Structured};
@@ -184,9 +187,9 @@ impl Logger {
         self.log_fields(severity, None, body, false)
     }
 
-    /// Formats directly into the ring: `logger.write(Severity::Info, format_args!("{x} of {y}"))`.
+    /// Formats a message and logs it: `logger.write(Severity::Info, format_args!("{x} of {y}"))`.
     ///
-    /// A message over 1,024 bytes is formatted a second time, on the heap. Argument names are not
+    /// A message over 1,024 bytes allocates. Argument names are not
     /// visible here, so use the macros for arguments that `redact` should hide.
     pub fn write(&self, severity: Severity, text: fmt::Arguments<'_>) -> Result<(), Code> {
         if !self.is_enabled(severity) {
@@ -195,9 +198,13 @@ impl Logger {
         if let Some(plain) = text.as_str() {
             return self.log_text(severity, plain.as_bytes());
         }
-        let mut fits = true;
-        let outcome = self.writer.format_at_once(severity, text, &mut fits);
-        outcome.unwrap_or_else(|| self.write_slowly(severity, text, fits))
+        let Some(route) = self.router().route(severity, &Label::default) else { return Ok(()) };
+        let mut message = Text::default();
+        if message.write_fmt(text).is_err() || !message.is_whole() {
+            return self.refuse_as_invalid();
+        }
+        let body = Structured { text: message.as_bytes(), ..Structured::default() };
+        self.log_routed(route, None, body, false)
     }
 
     /// Logs at TRACE. Refused records are counted in [`Client::stats`](crate::Client::stats).
@@ -255,22 +262,6 @@ impl Logger {
         severity: Severity,
         key: Option<&[u8]>,
         attributes: &[(&str, &[u8])],
-        body: &[u8],
-    ) -> Result<(), Code> {
-        if !has_reserved_name(attributes)
-            && let Some(outcome) = self.writer.push_at_once(severity, key, attributes, body)
-        {
-            return outcome;
-        }
-        self.push_slowly(severity, key, attributes, body)
-    }
-
-    #[cold]
-    fn push_slowly(
-        &self,
-        severity: Severity,
-        key: Option<&[u8]>,
-        attributes: &[(&str, &[u8])],
         text: &[u8],
     ) -> Result<(), Code> {
         if has_reserved_name(attributes) {
@@ -283,25 +274,14 @@ impl Logger {
         self.writer.push_routed(route, key, attributes, body, Caller::Application)
     }
 
-    #[cold]
-    fn write_slowly(
-        &self,
-        severity: Severity,
-        text: fmt::Arguments<'_>,
-        may_fit: bool,
-    ) -> Result<(), Code> {
-        let Some(route) = self.router().route(severity, &Label::default) else { return Ok(()) };
-        self.writer.format(route, text, may_fit)
-    }
-
     #[inline(always)]
     fn router(&self) -> CallRouter<'_> {
         CallRouter { writer: &self.writer }
     }
 
     #[inline(always)]
-    fn site_writer(&self) -> SiteWriter<'_> {
-        SiteWriter { writer: &self.writer }
+    fn site_writer<'a>(&'a self, envelope: Envelope<'a>) -> SiteWriter<'a> {
+        SiteWriter { writer: &self.writer, envelope }
     }
 }
 
@@ -322,7 +302,7 @@ impl Logger {
         let (mut kinds, mut raw) = ([Kind::Null; N], [Raw::Word(0); N]);
         for at in 0..N {
             let Some(split) = values[at].to_raw() else {
-                return self.log_unregistered(severity, site, values);
+                return self.log_site_slowly(severity, site, values);
             };
             (kinds[at], raw[at]) = split;
         }
@@ -332,8 +312,8 @@ impl Logger {
         }
     }
 
-    /// Logs the unformatted argument `values` of the registered call site `id`. This wrapper is
-    /// never inlined, so the logging code is compiled once per `N` and not once per call site.
+    /// Writes the `values` of the registered call site `id`. It is never inlined, so that all call
+    /// sites with `N` values share its code.
     #[inline(never)]
     fn log_array<const N: usize>(
         &self,
@@ -341,9 +321,13 @@ impl Logger {
         id: SiteId,
         values: &[Raw<'_>; N],
     ) -> Result<(), Code> {
-        self.log_registered(severity, id, values)
+        match Handle(self.writer.key).log_registered(severity, id, &values[..]) {
+            Some(outcome) => outcome,
+            None => self.log_registered(severity, id, values),
+        }
     }
 
+    /// Takes the raw values, so that the call site need not also keep its arguments in memory.
     #[cold]
     fn log_uncached(
         &self,
@@ -352,28 +336,26 @@ impl Logger {
         kinds: &[Kind],
         values: &[Raw<'_>],
     ) -> Result<(), Code> {
+        let writer = self.site_writer(Envelope::default());
         if let Some(id) = site.register(&site.descriptor, kinds) {
-            return self.log_registered(severity, id, values);
+            return writer.log_registered(severity, id, values);
         }
         let Some(route) = self.router().route_described(severity, site) else { return Ok(()) };
-        self.site_writer().expand_raw(route, &site.descriptor, kinds, values, POINT)
+        writer.expand_raw(route, &site.descriptor, kinds, values)
     }
 
-    fn log_unregistered(
+    fn log_site_slowly(
         &self,
         severity: Severity,
         site: &Site,
         values: &[Argument<'_>],
     ) -> Result<(), Code> {
         let Some(route) = self.router().route_described(severity, site) else { return Ok(()) };
-        self.site_writer().expand(route, &site.descriptor, values, POINT)
+        self.site_writer(Envelope::default()).expand(route, &site.descriptor, values)
     }
 
-    /// Logs a macro call whose formatting cannot be deferred, such as one that uses `{:?}`.
-    /// `message` is formatted on the calling thread.
-    ///
-    /// `values[0]` is a dummy, which is replaced by the formatted text. The remaining values are
-    /// the call's named arguments and attributes.
+    /// As [`SiteWriter::log_site_formatted`], for a call without a key.
+    #[inline]
     pub fn log_site_formatted<const N: usize>(
         &self,
         severity: Severity,
@@ -381,22 +363,13 @@ impl Logger {
         message: fmt::Arguments<'_>,
         values: [Argument<'_>; N],
     ) -> Result<(), Code> {
-        let (mut kinds, mut raw) = ([Kind::Text; N], [Raw::Word(0); N]);
-        let is_split = (1..N)
-            .all(|at| values[at].to_raw().map(|split| (kinds[at], raw[at]) = split).is_some());
-        let register =
-            || with_message_descriptor(&site.descriptor, &values, |it| site.register(it, &kinds));
-        let Some(id) = is_split.then(|| site.cached(&kinds).or_else(register)).flatten() else {
-            let Some(route) = self.router().route_described(severity, site) else { return Ok(()) };
-            return self.site_writer().expand_formatted(route, &site.descriptor, message, values);
-        };
-        let Some(route) = self.router().route_site(severity, id) else { return Ok(()) };
-        let mut text = Text::default();
-        if text.write_fmt(message).is_err() || !text.is_whole() {
-            return self.refuse_as_invalid();
-        }
-        raw[0] = Raw::Bytes(text.as_bytes());
-        self.site_writer().push_formatted(route, id, &raw)
+        self.site_writer(Envelope::default()).log_site_formatted(severity, site, message, values)
+    }
+
+    /// Returns the writer for a macro call with the partitioning key `key`.
+    #[inline]
+    pub fn keyed<'a>(&'a self, key: &'a (impl AsRef<[u8]> + ?Sized)) -> SiteWriter<'a> {
+        self.site_writer(Envelope { key: Some(key.as_ref()), ..Envelope::default() })
     }
 
     /// Formats `message` on the calling thread and logs it, without registering `site` as a call
@@ -409,10 +382,8 @@ impl Logger {
         message: fmt::Arguments<'_>,
         values: [Argument<'_>; N],
     ) -> Result<(), Code> {
-        let route = self.router().route(severity, &|| Label::of_descriptor(site, b""));
-        route.map_or(Ok(()), |route| {
-            self.site_writer().expand_formatted(route, site, message, values)
-        })
+        let Some(route) = self.route_descriptor(severity, site) else { return Ok(()) };
+        self.site_writer(Envelope::default()).expand_formatted(route, site, message, values)
     }
 
     /// For language bindings: logs a format string that is known only at run time, with its
@@ -432,53 +403,45 @@ impl Logger {
             None => &vec![""; arguments],
         };
         let descriptor = Descriptor { dialect, format, arguments, names, location, flags: 0 };
-        let (mut kinds, mut raw) = ([Kind::Null; ARGUMENTS_MAX], [Raw::Word(0); ARGUMENTS_MAX]);
-        let is_split = arguments <= ARGUMENTS_MAX
-            && values.iter().enumerate().all(|(at, value)| {
-                value.to_raw().map(|split| (kinds[at], raw[at]) = split).is_some()
-            });
-        match is_split.then(|| descriptor.register_dynamic(&kinds[..arguments])).flatten() {
-            Some(id) if decimal_point == POINT => {
-                self.log_registered(severity, id, &raw[..arguments])
-            }
-            Some(id) => self.log_registered_slowly(severity, id, &raw[..arguments], decimal_point),
-            None => self.log_localized(severity, &descriptor, values, decimal_point),
+        let envelope = Envelope { decimal_point, ..Envelope::default() };
+        let mut split = Split::new();
+        if arguments <= ARGUMENTS_MAX
+            && split.fill(values).is_some()
+            && let Some(id) = descriptor.register_dynamic(split.kinds())
+        {
+            return self.site_writer(envelope).log_registered(severity, id, split.raw());
         }
+        self.log_described(severity, &descriptor, values, envelope)
     }
 
-    /// Logs a statement as the ID of its registered call site and its unformatted argument
-    /// `values`. Tries the fast path first.
-    #[inline(always)]
+    /// Logs a statement as the ID of its registered call site and its unformatted `values`.
+    #[inline(never)]
     pub fn log_registered(
         &self,
         severity: Severity,
         id: SiteId,
         values: &[Raw<'_>],
     ) -> Result<(), Code> {
-        match self.writer.shortcut(severity).and_then(|it| it.log_registered(severity, id, values))
-        {
-            Some(outcome) => outcome,
-            None => {
-                std::hint::cold_path();
-                self.log_registered_slowly(severity, id, values, POINT)
-            }
-        }
+        self.site_writer(Envelope::default()).log_registered(severity, id, values)
     }
 
-    /// Logs the unformatted argument `values` of the registered call site `id` on the slow path.
-    /// Use this when the fast path cannot handle the call. It applies the per-logger levels and the
-    /// rate limit, and adds the context attributes. `decimal_point` is the decimal separator for
-    /// `printf` formats.
-    #[inline(never)]
-    pub fn log_registered_slowly(
+    /// Applies the level directives and the rate limit to a call of the registered call site `id`.
+    /// Returns `None` if it is discarded. Otherwise, pass the result to [`Logger::log_enveloped`].
+    #[inline]
+    pub fn route_site(&self, severity: Severity, id: SiteId) -> Option<Route> {
+        self.router().route_site(severity, id)
+    }
+
+    /// Logs the unformatted `values` of the registered call site `id`, for a call that this logger
+    /// has routed.
+    pub fn log_enveloped(
         &self,
-        severity: Severity,
+        route: Route,
         id: SiteId,
         values: impl Values,
-        decimal_point: &[u8],
+        envelope: Envelope<'_>,
     ) -> Result<(), Code> {
-        let Some(route) = self.router().route_site(severity, id) else { return Ok(()) };
-        self.site_writer().push_site(route, id, values, decimal_point)
+        self.site_writer(envelope).push(route, id, values)
     }
 
     /// Formats the message of `descriptor` with `values` on the calling thread, and logs it. The
@@ -488,23 +451,14 @@ impl Logger {
         severity: Severity,
         descriptor: &Descriptor<'_>,
         values: &[Argument<'_>],
+        envelope: Envelope<'_>,
     ) -> Result<(), Code> {
-        self.log_localized(severity, descriptor, values, POINT)
+        let Some(route) = self.route_descriptor(severity, descriptor) else { return Ok(()) };
+        self.site_writer(envelope).expand(route, descriptor, values)
     }
 
-    /// Like [`Logger::log_described`], but `printf` formats write floating-point numbers with
-    /// `decimal_point`, the decimal separator of the caller's locale.
-    pub fn log_localized(
-        &self,
-        severity: Severity,
-        descriptor: &Descriptor<'_>,
-        values: &[Argument<'_>],
-        decimal_point: &[u8],
-    ) -> Result<(), Code> {
-        let route = self.router().route(severity, &|| Label::of_descriptor(descriptor, b""));
-        route.map_or(Ok(()), |route| {
-            self.site_writer().expand(route, descriptor, values, decimal_point)
-        })
+    fn route_descriptor(&self, severity: Severity, descriptor: &Descriptor<'_>) -> Option<Route> {
+        self.router().route(severity, &|| Label::of_descriptor(descriptor, b""))
     }
 }
 
@@ -526,15 +480,9 @@ impl Logger {
         if !self.is_enabled(severity) {
             return Ok(());
         }
-        if body.fields.pairs().any(|(name, _)| is_refused(name)) {
-            return self.refuse_as_invalid();
-        }
-        self.writer.push_at_once(severity, key, &[], body).unwrap_or_else(|| {
-            let route = self.router().route(severity, &|| Label::of_attributes(body.fields));
-            route.map_or(Ok(()), |route| {
-                self.writer.push_routed(route, key, &[], body, caller(is_adapter))
-            })
-        })
+        let label = || Label::of_attributes(body.fields);
+        let Some(route) = self.router().route(severity, &label) else { return Ok(()) };
+        self.log_routed(route, key, body, is_adapter)
     }
 
     /// For language bindings: like [`Logger::log_fields`], but copies `attributes` straight to the
@@ -554,19 +502,6 @@ impl Logger {
         let Some(body) = Borrowed::new(attributes, time, text) else {
             return self.refuse_as_invalid();
         };
-        self.writer
-            .push_at_once(severity, key, &[], body)
-            .unwrap_or_else(|| self.push_borrowed(severity, key, body))
-    }
-
-    #[inline(never)]
-    fn push_borrowed(
-        &self,
-        severity: Severity,
-        key: Option<&[u8]>,
-        body: Borrowed<'_>,
-    ) -> Result<(), Code> {
-        let attributes = body.attributes;
         let label = || Label::of_attributes(attributes.iter().map(|it| (it.0.as_bytes(), it.1)));
         let Some(route) = self.router().route(severity, &label) else { return Ok(()) };
         self.writer.push_borrowed(route, key, body)
@@ -807,11 +742,12 @@ impl Logger {
         self.writer.stream
     }
 
-    /// For language bindings: sets the number by which the fast path finds this client's ring among
-    /// the rings of a thread. The binding can then use that number as `Shortcut::client`. `key`
-    /// must be unique in the process and at least 2^48, because the library assigns the lower ones.
-    pub fn set_shortcut_key(&self, key: u64) {
-        self.writer.core.levels.set_key(key);
+    /// For language bindings: returns this logger, reachable on the fast path through `handle`. The
+    /// number must never stand for another logger, and its top byte must not be 0x1f.
+    #[must_use]
+    pub fn with_handle(mut self, handle: Handle) -> Self {
+        self.writer.key = handle.0;
+        self
     }
 }
 

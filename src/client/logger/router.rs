@@ -190,6 +190,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
+    use crate::client::logger::handle::Handle;
     use crate::primitives::error::Code;
     use crate::sys::mutex::Mutex;
     use crate::{Client, Config, Logger};
@@ -209,17 +210,22 @@ mod tests {
     #[test]
     fn recorded_calls_take_the_fast_path_until_the_level_includes_them() {
         let client = open("level=info&recorder=debug");
-        let fast =
-            |severity| client.writer.shortcut(severity)?.log(severity, severity.name().as_bytes());
-        client.debug("binds the buffer");
-        client.info("binds the ring");
-        assert_eq!(
-            Severity::ALL.map(|it| fast(it).is_some()),
-            [false, true, true, true, false, false]
-        );
-        assert_eq!(texts(&client), ["binds the ring", "INFO", "WARN"]);
-        client.set_level(Severity::Debug);
-        assert!(fast(Severity::Debug).is_some() && texts(&client) == ["DEBUG"]);
+        // It tries repeatedly, because other tests advance the epoch.
+        let becomes_fast = |severity: Severity| {
+            (0..1000).any(|_| {
+                client.log(severity, "binds").unwrap();
+                Handle(client.writer.key).log(severity, severity.name().as_bytes()).is_some()
+            })
+        };
+        let fast_texts = || Vec::from_iter(texts(&client).into_iter().filter(|it| it != "binds"));
+        let [trace, debug, info, warn, error, _] = Severity::ALL;
+        assert_eq!([trace, debug, info, warn].map(becomes_fast), [false, true, true, true]);
+        assert_eq!(fast_texts(), ["INFO", "WARN"]);
+        assert!(!becomes_fast(error));
+        assert_eq!(fast_texts(), ["DEBUG"], "the error has delivered the recorder's buffer");
+        client.set_level(debug);
+        assert!(becomes_fast(debug));
+        assert_eq!(fast_texts(), ["DEBUG"]);
     }
 
     #[test]
@@ -273,11 +279,11 @@ mod tests {
         let (client, seen) = (open("level=warn,db=debug"), Arc::new(Mutex::new(Vec::new())));
         let changes = seen.clone();
         client.watch_levels(Box::new(move |it| {
-            changes.lock().push((it.lowest.name(), it.direct.name()));
+            changes.lock().push(it.lowest.name());
         }));
         client.set_level(Severity::Trace);
         assert_eq!(client.directives().to_string(), "trace,db=debug");
-        assert_eq!(*seen.lock(), [("debug", "warn"), ("trace", "debug")]);
+        assert_eq!(*seen.lock(), ["debug", "trace"]);
     }
 
     #[test]

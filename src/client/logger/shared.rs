@@ -12,7 +12,7 @@ use crate::config::{RingFull, Template};
 use crate::pipeline::control::{Controlled, Overrides};
 use crate::pipeline::flush::Occasion;
 use crate::primitives::error::Code;
-use crate::primitives::ids::{Moment, StreamId};
+use crate::primitives::ids::{Moment, STREAMS_MAX, StreamId};
 use crate::record::redact::Names;
 use crate::record::volume::parse_rate;
 use crate::record::{Record, Severity};
@@ -24,6 +24,16 @@ use std::sync::atomic::{AtomicU64, Ordering};
 const BLOCK_POLL: Duration = Duration::from_micros(200);
 /// An adapter's call stops waiting for room once the batcher has freed none for this long.
 const BATCHER_STALL: Duration = Duration::from_secs(5);
+
+/// The next key that identifies a logger in the threads' bindings. No handle of the C library has
+/// its top byte, so a handle can be a key too.
+static NEXT_KEY: AtomicU64 = AtomicU64::new(0x1f << 56);
+
+/// Returns the first of `count` keys that no logger has had.
+pub(super) fn new_keys(count: usize) -> u64 {
+    // Relaxed: only uniqueness matters.
+    NEXT_KEY.fetch_add(count as u64, Ordering::Relaxed)
+}
 
 /// Who makes a log call.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -62,6 +72,8 @@ impl WhenFull {
 #[repr(C, align(64))]
 pub(crate) struct LoggerCore {
     pub(super) levels: Levels,
+    /// The key of the logger of stream 0. Those of the other streams follow it.
+    pub(super) first_key: u64,
     /// Whether every record gets the thread's ID and name (the option `record.thread`).
     pub(super) sends_thread: bool,
     /// Whether a record carries the format string of its log call, as the attribute `template`.
@@ -101,17 +113,15 @@ impl LoggerCore {
         let sends_templates = settings.batch.template != Template::None;
         let (sends_types, sends_thread) = (settings.sends_types(), ring.record_thread);
         let redacted = settings.batch.redact.as_deref().map(Names::new);
-        let levels = Levels::new(
-            &settings.client.directives,
-            [settings.level_floor(), ring.recorder],
-            sends_thread,
-        );
+        let levels =
+            Levels::new(&settings.client.directives, [settings.level_floor(), ring.recorder]);
         levels.set_rate_max(parse_rate(&settings.client.site_rate_max).unwrap_or(0));
         if let Some(severity) = settings.client.flush_on.filter(|_| settings.has_local_output()) {
             levels.flush_from(severity);
         }
         Self {
             levels,
+            first_key: new_keys(STREAMS_MAX),
             sends_thread,
             sends_templates,
             writes_lines,
@@ -147,7 +157,7 @@ impl LoggerCore {
         self.levels.flush_only_from(flush_on);
     }
 
-    /// Completes a call that has written its record on the slow path.
+    /// Completes a routed call that has written its record.
     #[inline(always)]
     pub(super) fn finish_call(&self, route: Route) {
         if self.levels.may_flush(route.severity) && !route.stream.is_recorded() {
@@ -292,14 +302,6 @@ impl LoggerCore {
         self.batcher_stalled_at.load(Ordering::Relaxed) != progress
     }
 
-    /// Enables the fast path for this thread's later calls to `stream`. Call this after the thread
-    /// has logged, so that it has a ring.
-    pub(super) fn bind(&self, stream: StreamId) {
-        if let Some(process) = self.fork_chain.process() {
-            process.registry().bind(self.levels.key(), stream, *self.fork_chain.clock());
-        }
-    }
-
     #[inline]
     pub(super) fn finish_recorded(&self, room: *const u8, bytes: Option<usize>) -> bool {
         self.levels.has_recorder()
@@ -389,7 +391,7 @@ impl Controlled for LoggerCore {
     }
 }
 
-fn code_of(refusal: Refusal) -> Code {
+pub(super) fn code_of(refusal: Refusal) -> Code {
     match refusal {
         Refusal::RingFull => Code::RingFull,
         Refusal::TooLarge => Code::RecordTooLarge,

@@ -1,18 +1,17 @@
-//! Writes the calls that have a call-site descriptor, once they are routed.
+//! Writes the calls that have a call-site descriptor.
 //!
-//! A call is written as a descriptor ID and raw values, after preparing the thread's ring or the
-//! arena's descriptor table if necessary. If formatting still cannot be deferred, the call formats
-//! the record itself.
+//! A call is written as a descriptor ID and raw values. If its formatting cannot be deferred, the
+//! call formats the record itself.
 
-use std::fmt;
+use std::fmt::{self, Write as _};
 
 use crate::client::logger::route::Route;
+use crate::client::logger::router::CallRouter;
 use crate::client::logger::shared::Caller;
 use crate::client::logger::writer::RecordWriter;
-use crate::client::site::outcome_of;
+use crate::client::site::Site;
 use crate::primitives::error::Code;
 use crate::primitives::names::TEMPLATE_NAME;
-use crate::record::Structured;
 use crate::record::context::InContext;
 use crate::record::site::{
     self, Descriptor, Dialect, Kind, Raw, SiteBody, SiteId, VALUES_MAX, Values,
@@ -20,108 +19,177 @@ use crate::record::site::{
 use crate::record::statement::{Argument, POINT};
 use crate::record::text::Text;
 use crate::record::value::{FieldsBuf, Value};
-use crate::ring::{Refusal, registry};
+use crate::record::{Severity, Structured};
+use crate::ring::Refusal;
 
 /// The size limit in bytes for one string or binary argument, when a log call formats its own
 /// message. A call with a longer argument is refused before any formatting, unless
 /// `record.truncate` is set. The limit is at least the largest allowed `record.bytes_max`.
 const COPIED_BYTES_MAX: usize = 1 << 20;
 
-/// Writes the statements of one logger, and defers their formatting if it can.
+/// What a statement's record has besides its values.
+#[derive(Clone, Copy, Debug)]
+pub struct Envelope<'a> {
+    /// The partitioning key.
+    pub key: Option<&'a [u8]>,
+    /// The time of an event that another logging framework has passed on, in nanoseconds since
+    /// 1970. Such a record is truncated if it is oversized, and waits for room unless `ring.full`
+    /// is set.
+    pub time: Option<u64>,
+    /// The decimal separator for `printf` formats.
+    pub decimal_point: &'a [u8],
+}
+
+impl Default for Envelope<'_> {
+    fn default() -> Self {
+        Self { key: None, time: None, decimal_point: POINT }
+    }
+}
+
+impl Envelope<'_> {
+    fn caller(&self) -> Caller {
+        if self.time.is_some() { Caller::Adapter } else { Caller::Application }
+    }
+}
+
+/// Writes one statement of a logger, and defers its formatting if it can.
+#[doc(hidden)]
 #[derive(Clone, Copy)]
-pub(super) struct SiteWriter<'l> {
+pub struct SiteWriter<'l> {
     pub(super) writer: &'l RecordWriter,
+    pub(super) envelope: Envelope<'l>,
 }
 
 impl SiteWriter<'_> {
-    /// Logs a call of the registered call site `id` whose first value is the already formatted
-    /// message. This wrapper is never inlined, so that the code of [`SiteWriter::push_site`] is not
-    /// duplicated in each caller.
+    fn router(&self) -> CallRouter<'_> {
+        CallRouter { writer: self.writer }
+    }
+
+    /// Logs one call of a Rust logging macro. `site` holds its format string and source location,
+    /// and `values` its format arguments followed by its attribute values.
     #[inline(never)]
-    pub(super) fn push_formatted(
-        self,
-        route: Route,
+    pub fn log_site(
+        &self,
+        severity: Severity,
+        site: &Site,
+        values: &[Argument<'_>],
+    ) -> Result<(), Code> {
+        let mut split = Split::new();
+        let id = split.fill(values).and_then(|()| {
+            site.cached(split.kinds()).or_else(|| site.register(&site.descriptor, split.kinds()))
+        });
+        match id {
+            Some(id) => self.log_registered(severity, id, split.raw()),
+            None => match self.router().route_described(severity, site) {
+                Some(route) => self.expand(route, &site.descriptor, values),
+                None => Ok(()),
+            },
+        }
+    }
+
+    /// Logs a macro call whose formatting cannot be deferred, such as one that uses `{:?}`.
+    /// `message` is formatted on the calling thread.
+    ///
+    /// `values[0]` is a dummy, which is replaced by the formatted text. The remaining values are
+    /// the call's named arguments and attributes.
+    pub fn log_site_formatted<const N: usize>(
+        &self,
+        severity: Severity,
+        site: &Site,
+        message: fmt::Arguments<'_>,
+        values: [Argument<'_>; N],
+    ) -> Result<(), Code> {
+        let (mut kinds, mut raw) = ([Kind::Text; N], [Raw::Word(0); N]);
+        let is_split = (1..N)
+            .all(|at| values[at].to_raw().map(|split| (kinds[at], raw[at]) = split).is_some());
+        let register =
+            || with_message_descriptor(&site.descriptor, &values, |it| site.register(it, &kinds));
+        let Some(id) = is_split.then(|| site.cached(&kinds).or_else(register)).flatten() else {
+            let Some(route) = self.router().route_described(severity, site) else { return Ok(()) };
+            return self.expand_formatted(route, &site.descriptor, message, values);
+        };
+        let Some(route) = self.router().route_site(severity, id) else { return Ok(()) };
+        let mut text = Text::default();
+        if text.write_fmt(message).is_err() || !text.is_whole() {
+            return self.writer.refuse(Refusal::Invalid);
+        }
+        raw[0] = Raw::Bytes(text.as_bytes());
+        self.push_raw(route, id, &raw)
+    }
+
+    /// Routes a call of the registered call site `id`, and logs its `values`.
+    #[inline(never)]
+    pub(super) fn log_registered(
+        &self,
+        severity: Severity,
         id: SiteId,
         values: &[Raw<'_>],
     ) -> Result<(), Code> {
-        self.push_site(route, id, values, POINT)
+        let Some(route) = self.router().route_site(severity, id) else { return Ok(()) };
+        self.push_raw(route, id, values)
     }
 
-    /// Logs the unformatted argument `values` of the registered call site `id`, with the context
-    /// attributes of the logger and thread. `route` holds the severity and stream of the call,
-    /// which has passed the levels and the rate limit. `decimal_point` is the decimal separator for
-    /// `printf` formats.
+    /// Keeps the code of [`SiteWriter::push`] out of its generic callers.
+    #[inline(never)]
+    fn push_raw(&self, route: Route, id: SiteId, values: &[Raw<'_>]) -> Result<(), Code> {
+        self.push(route, id, values)
+    }
+
+    /// Logs the unformatted `values` of the call site `id`, for a call that has been routed.
     #[inline(always)]
-    pub(super) fn push_site(
-        self,
-        route: Route,
-        id: SiteId,
-        values: impl Values,
-        decimal_point: &[u8],
-    ) -> Result<(), Code> {
-        let (client, head) =
-            (route.stream.key(self.writer.core.levels.key()), (route.stream, route.severity));
-        if decimal_point == POINT
-            && let Some(is_open) = self.writer.with_context(
-                #[inline(always)]
-                |context| registry::push_site_in_context(client, head, context, id, values),
-            )
-        {
-            self.writer.core.finish_call(route);
-            return outcome_of(is_open);
-        }
-        self.copy_and_push(route, id, values, decimal_point)
-    }
-
-    /// The fallback of `push_site`, with the same parameters: copies `values` to an array and logs
-    /// them on the slow path. Thanks to the copy, the slow path need not be generic over the type
-    /// of `values`, which reduces code size.
-    #[cold]
-    fn copy_and_push(
-        self,
-        route: Route,
-        id: SiteId,
-        values: impl Values,
-        decimal_point: &[u8],
-    ) -> Result<(), Code> {
-        let mut copy = [Raw::Word(0); VALUES_MAX];
-        let is_registered = id.encoded().is_some() && values.words().len() == id.count();
-        let Some(raw) = copy.get_mut(..id.count()).filter(|_| is_registered) else {
+    pub(super) fn push(&self, route: Route, id: SiteId, values: impl Values) -> Result<(), Code> {
+        let body = if id.is_registered() { SiteBody::new(id, values) } else { None };
+        let Some(body) = body else {
             return self.writer.refuse(Refusal::Invalid);
         };
-        raw.iter_mut().zip(values.words()).for_each(|(place, word)| *place = Raw::Word(word));
-        for at in id.variable() {
-            let Some(bytes) = values.bytes(at) else { return self.writer.refuse(Refusal::Invalid) };
-            raw[at] = Raw::Bytes(bytes);
+        let body = body.with_time(self.envelope.time);
+        if self.envelope.decimal_point == POINT
+            && let Some(outcome) = self.writer.attempt(
+                route,
+                Some(id),
+                #[inline(always)]
+                |target| target.push_record(self.envelope.key, &[], body),
+            )
+        {
+            return outcome;
         }
-        self.push_site_slowly(route, id, raw, decimal_point)
+        self.copy_and_push(route, id, values)
     }
 
+    /// Copies valid `values` to an array, so that the slow path need not be generic over their
+    /// type.
     #[cold]
-    fn push_site_slowly(
-        self,
-        route: Route,
-        id: SiteId,
-        values: &[Raw<'_>],
-        decimal_point: &[u8],
-    ) -> Result<(), Code> {
+    #[inline(never)]
+    fn copy_and_push(&self, route: Route, id: SiteId, values: impl Values) -> Result<(), Code> {
+        let mut raw = [Raw::Word(0); VALUES_MAX];
+        for (place, word) in raw.iter_mut().zip(values.words()) {
+            *place = Raw::Word(word);
+        }
+        for at in id.variable() {
+            raw[at] = Raw::Bytes(values.bytes(at).unwrap_or_default());
+        }
+        self.push_slowly(route, id, &raw[..id.count()])
+    }
+
+    fn push_slowly(&self, route: Route, id: SiteId, values: &[Raw<'_>]) -> Result<(), Code> {
+        let Envelope { key, time, decimal_point } = self.envelope;
         if let Some(body) = SiteBody::new(id, values).filter(|_| decimal_point == POINT) {
+            let body = body.with_time(time);
             let mut is_pushed = true;
             self.writer.in_context(|context| {
-                let record = self.writer.record(route, None, &[], InContext { context, body });
-                self.writer.core.offer_to(route.stream, Caller::Application, true, |producer| {
-                    is_pushed = producer.push_site(&record, id)?;
+                let record = self.writer.record(route, key, &[], InContext { context, body });
+                self.writer.core.offer_to(route.stream, self.envelope.caller(), true, |producer| {
+                    is_pushed = producer.push_site(&record)?;
                     Ok(())
                 })
             })?;
             if is_pushed {
-                self.writer.core.bind(route.stream);
                 self.writer.core.finish_call(route);
                 return Ok(());
             }
         }
         site::decode(id.encoded().unwrap_or_default(), |descriptor, kinds| {
-            self.expand_raw(route, descriptor, kinds, values, decimal_point)
+            self.expand_raw(route, descriptor, kinds, values)
         })
         .unwrap_or_else(|| self.writer.refuse(Refusal::Invalid))
     }
@@ -129,12 +197,11 @@ impl SiteWriter<'_> {
     /// Decodes the raw argument `values` according to their types in `kinds`. It then formats and
     /// logs the message with [`SiteWriter::expand`], which describes the other parameters.
     pub(super) fn expand_raw(
-        self,
+        &self,
         route: Route,
         descriptor: &Descriptor<'_>,
         kinds: &[Kind],
         values: &[Raw<'_>],
-        decimal_point: &[u8],
     ) -> Result<(), Code> {
         let (mut few, mut many) = ([Argument::Null; VALUES_MAX], Vec::new());
         let arguments = few.get_mut(..kinds.len()).unwrap_or_else(|| {
@@ -147,14 +214,14 @@ impl SiteWriter<'_> {
             };
             arguments[at] = argument;
         }
-        self.expand(route, descriptor, arguments, decimal_point)
+        self.expand(route, descriptor, arguments)
     }
 
     /// Formats `message` on the calling thread and logs it through [`SiteWriter::expand`]. The
     /// format string in `site` is not used for formatting. `values[0]` is a dummy, and the
     /// remaining values are the call's named arguments and attributes.
     pub(super) fn expand_formatted<const N: usize>(
-        self,
+        &self,
         route: Route,
         site: &Descriptor<'_>,
         message: fmt::Arguments<'_>,
@@ -162,19 +229,19 @@ impl SiteWriter<'_> {
     ) -> Result<(), Code> {
         let mut values = values;
         values[0] = Argument::Other(&message);
-        with_message_descriptor(site, &values, |it| self.expand(route, it, &values, POINT))
+        with_message_descriptor(site, &values, |it| self.expand(route, it, &values))
     }
 
     /// Formats the message of `descriptor` with `values` on the calling thread, and logs it.
     /// `route` holds the severity and stream of the call, which has passed the levels and the rate
-    /// limit. `decimal_point` is the decimal separator for `printf` formats.
+    /// limit.
     pub(super) fn expand(
-        self,
+        &self,
         route: Route,
         descriptor: &Descriptor<'_>,
         values: &[Argument<'_>],
-        decimal_point: &[u8],
     ) -> Result<(), Code> {
+        let Envelope { key, time, decimal_point } = self.envelope;
         if !descriptor.is_valid(values.len()) {
             return self.writer.refuse(Refusal::Invalid);
         }
@@ -182,7 +249,7 @@ impl SiteWriter<'_> {
             Argument::Text(bytes) | Argument::Bytes(bytes) => bytes.len() > COPIED_BYTES_MAX,
             _ => false,
         };
-        if values.iter().any(is_huge) && !self.writer.truncates() {
+        if values.iter().any(is_huge) && time.is_none() && !self.writer.truncates() {
             return self.writer.refuse(Refusal::TooLarge);
         }
         let (mut text, mut fields) = (Text::default(), FieldsBuf::default());
@@ -212,8 +279,43 @@ impl SiteWriter<'_> {
             }
         }
         let text = masked.as_deref().unwrap_or(message);
-        let body = Structured { fields: fields.fields(), time: None, text };
-        self.writer.push_routed(route, None, &[], body, Caller::Application)
+        let body = Structured { fields: fields.fields(), time, text };
+        self.writer.push_routed(route, key, &[], body, self.envelope.caller())
+    }
+}
+
+/// The types and the raw form of a call's values.
+pub(super) struct Split<'a> {
+    kinds: [Kind; VALUES_MAX],
+    raw: [Raw<'a>; VALUES_MAX],
+    count: usize,
+}
+
+impl<'a> Split<'a> {
+    #[inline]
+    pub(super) fn new() -> Self {
+        Self { kinds: [Kind::Null; _], raw: [Raw::Word(0); _], count: 0 }
+    }
+
+    /// Returns `None` if the call must format `values` itself.
+    #[inline]
+    pub(super) fn fill(&mut self, values: &[Argument<'a>]) -> Option<()> {
+        if values.len() > VALUES_MAX {
+            return None;
+        }
+        for (at, value) in values.iter().enumerate() {
+            (self.kinds[at], self.raw[at]) = value.to_raw()?;
+        }
+        self.count = values.len();
+        Some(())
+    }
+
+    pub(super) fn kinds(&self) -> &[Kind] {
+        &self.kinds[..self.count]
+    }
+
+    pub(super) fn raw(&self) -> &[Raw<'a>] {
+        &self.raw[..self.count]
     }
 }
 
@@ -222,7 +324,7 @@ impl SiteWriter<'_> {
 ///
 /// The logging macros pass null for a named format argument that is not a number, boolean or
 /// string. The copy omits the names of such arguments, so that they do not become attributes.
-pub(super) fn with_message_descriptor<const N: usize, T>(
+fn with_message_descriptor<const N: usize, T>(
     site: &Descriptor<'_>,
     values: &[Argument<'_>; N],
     then: impl FnOnce(&Descriptor<'_>) -> T,
@@ -238,10 +340,9 @@ pub(super) fn with_message_descriptor<const N: usize, T>(
 #[cfg(not(any(loom, miri)))]
 mod tests {
     use super::*;
-    use crate::client::site::Site;
-    use crate::record::Severity;
+    use crate::client::logger::handle::Handle;
     use crate::record::site::Location;
-    use crate::{Client, Config};
+    use crate::{Client, Config, Context, Logger};
 
     const LOGIN: Descriptor<'_> = Descriptor {
         dialect: Dialect::Rust,
@@ -275,39 +376,64 @@ mod tests {
                 let outcome = client.log_site(Severity::Info, &SITE, &values);
                 let records = client.take_records();
                 assert_eq!(records.len(), usize::from(outcome.is_ok()));
-                assert_eq!(client.log_described(Severity::Info, &LOGIN, &values), outcome);
+                let envelope = Envelope::default();
+                let described = client.log_described(Severity::Info, &LOGIN, &values, envelope);
+                assert_eq!(described, outcome);
                 assert_eq!(client.take_records(), records);
             }
         }
     }
 
-    #[test]
-    fn calls_stay_deferred_while_the_arena_is_backed_up() {
+    /// Returns whether a call takes the fast path right after one through the logger. It tries
+    /// repeatedly, because other tests advance the epoch.
+    fn becomes_fast(logger: &Logger, severity: Severity) -> bool {
         let id = LOGIN.register(&[Kind::Signed, Kind::Text]).unwrap();
-        let [long, short] = [&[b'x'; 4000][..], b""].map(|text| [Raw::Word(7), Raw::Bytes(text)]);
-        let client = open("format=text&ring.bytes_max=16MiB");
-        (0..1101).for_each(|_| client.log_registered(Severity::Info, id, &long).unwrap());
-        let shortcut = client.writer.shortcut(Severity::Info).unwrap();
-        assert_eq!(shortcut.log_registered(Severity::Info, id, &short[..]), Some(Ok(())));
+        let values = &[Raw::Word(7), Raw::Bytes(b"ada")][..];
+        (0..1000).any(|_| {
+            logger.log_registered(severity, id, values).unwrap();
+            Handle(logger.writer.key).log_registered(severity, id, values) == Some(Ok(()))
+        })
     }
 
     #[test]
-    fn the_second_call_takes_the_fast_path_with_every_format() {
+    fn calls_stay_deferred_while_the_arena_is_backed_up() {
+        let id = LOGIN.register(&[Kind::Signed, Kind::Text]).unwrap();
+        let long = [Raw::Word(7), Raw::Bytes(&[b'x'; 4000])];
+        let client = open("format=text&ring.bytes_max=16MiB");
+        (0..1101).for_each(|_| client.log_registered(Severity::Info, id, &long).unwrap());
+        assert!(becomes_fast(&client, Severity::Info));
+    }
+
+    #[test]
+    fn calls_take_the_fast_path_with_every_format_and_context() {
+        for options in ["format=text", "format=ecs", "format=otel&record.thread=true"] {
+            let client = open(options);
+            assert!(becomes_fast(&client, Severity::Info), "{options}");
+            assert!(becomes_fast(&client.named("db"), Severity::Error), "{options}");
+            let _request = Context::new().with("request", 7).enter();
+            assert!(becomes_fast(&client, Severity::Info), "{options}");
+            assert!(client.take_records().iter().all(|record| record.text == "login with 7"));
+        }
+    }
+
+    #[test]
+    fn calls_that_need_routing_do_not_skip_it() {
+        let client = open("level=info,db=debug");
+        assert!(becomes_fast(&client.named("db"), Severity::Info));
+        assert!(!becomes_fast(&client.named("db"), Severity::Debug));
+        assert!(!becomes_fast(&open("site.rate_max=100000/s"), Severity::Info));
+    }
+
+    #[test]
+    fn values_that_do_not_match_their_site_are_refused() {
         let id = LOGIN.register(&[Kind::Signed, Kind::Text]).unwrap();
         let values = &[Raw::Word(7), Raw::Bytes(b"ada")][..];
-        for client in ["format=text", "format=ecs", "format=otel"].map(open) {
-            let fast = || {
-                client.writer.shortcut(Severity::Info)?.log_registered(Severity::Info, id, values)
-            };
-            assert_eq!(fast(), None);
-            assert_eq!(client.log_registered(Severity::Info, id, values), Ok(()));
-            assert_eq!(fast(), Some(Ok(())));
-            assert_eq!(client.take_records()[1].text, "login with 7");
-            let unknown = SiteId::from_bits(id.to_bits() ^ 1 << 25).unwrap();
-            for (id, values) in [(unknown, values), (id, &values[..1]), (id, &[Raw::Word(1); 2])] {
-                let outcome = client.log_registered(Severity::Info, id, values);
-                assert_eq!(outcome, Err(Code::InvalidArgument));
-            }
+        let client = open("format=text");
+        assert!(becomes_fast(&client, Severity::Info));
+        let unknown = SiteId::from_bits(id.to_bits() ^ 1 << 25).unwrap();
+        for (id, values) in [(unknown, values), (id, &values[..1]), (id, &[Raw::Word(1); 2])] {
+            let outcome = client.log_registered(Severity::Info, id, values);
+            assert_eq!(outcome, Err(Code::InvalidArgument));
         }
     }
 }

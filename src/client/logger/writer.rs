@@ -1,25 +1,23 @@
 //! Writes formatted records to the calling thread's ring, with the attributes of their logger and
 //! thread. An oversized record is truncated here.
 
-use std::fmt::{self, Write as _};
 use std::sync::Arc;
 
 use crate::client::logger::borrowed::Borrowed;
 use crate::client::logger::context::Context;
 use crate::client::logger::route::Route;
-use crate::client::logger::shared::{Caller, LoggerCore};
-use crate::client::site::{Shortcut, outcome_of};
+use crate::client::logger::shared::{Caller, LoggerCore, code_of, new_keys};
 use crate::primitives::error::Code;
 use crate::primitives::ids::StreamId;
 use crate::record::context::{self, InContext, Section};
+use crate::record::site::SiteId;
 use crate::record::site::label::{self, LOGGER_NAME};
 use crate::record::value::{Fields, FieldsBuf, Value};
-use crate::record::{self, Body, Record, Severity, Structured, truncate};
-use crate::ring::registry::{self, scope};
-use crate::ring::{Producer, Refusal};
+use crate::record::{self, Body, Record, Structured, truncate};
+use crate::ring::registry::fast_path::Target;
+use crate::ring::registry::{BindRequest, scope};
+use crate::ring::{Refusal, epoch};
 
-/// The longest formatted message that is written directly into the ring.
-const FORMAT_BYTES_MAX: usize = 1024;
 /// The size in bytes of the largest record that a log call redacts before truncating it, if
 /// `redact` is set. Redaction comes first because truncation cuts out the middle of a value, and
 /// could remove the name that identifies a secret near the end. For a larger record, truncation
@@ -28,12 +26,13 @@ const REDACT_BYTES_MAX: usize = 4 << 20;
 
 /// Writes the records of one logger to the calling thread's ring.
 ///
-/// The methods that end in `_at_once` are the fast path, which a log call tries first. If that
-/// fails, the caller checks the levels and the rate limit, and passes the resulting severity and
-/// stream to one of the other methods as a [`Route`].
+/// The caller has checked the levels and the rate limit, and passes the result as a [`Route`]. Each
+/// method first makes the fast attempt, and leaves a record that this declines to the producer.
 #[derive(Clone)]
 pub(super) struct RecordWriter {
     pub(super) core: Arc<LoggerCore>,
+    /// Identifies this logger in the threads' bindings.
+    pub(super) key: u64,
     pub(super) stream: StreamId,
     bound: Option<Arc<Bound>>,
 }
@@ -49,7 +48,7 @@ type Formatted<'a> = InContext<'a, Structured<'a>>;
 
 impl RecordWriter {
     pub(super) fn new(core: Arc<LoggerCore>, stream: StreamId) -> Self {
-        Self { core, stream, bound: None }
+        Self { key: core.first_key + u64::from(stream.0), core, stream, bound: None }
     }
 
     /// Returns a writer that also adds the fields of `context` to each record.
@@ -59,7 +58,8 @@ impl RecordWriter {
             None => context.clone(),
         };
         let name_hash = label::hash(0, name_in(context.fields()));
-        Self { bound: Some(Arc::new(Bound { context, name_hash })), ..self.clone() }
+        let bound = Some(Arc::new(Bound { context, name_hash }));
+        Self { key: new_keys(1), bound, ..self.clone() }
     }
 
     pub(super) fn name(&self) -> &[u8] {
@@ -76,67 +76,77 @@ impl RecordWriter {
         self.bound.as_ref().map(|bound| bound.context.fields()).unwrap_or_default()
     }
 
-    /// Returns a `Shortcut`, through which a call of this `severity` can write directly to the
-    /// thread's buffer on the fast path. Returns `None` if this logger adds its own attributes or
-    /// name to each record, because the fast path cannot write them.
-    #[inline(always)]
-    pub(super) fn shortcut(&self, severity: Severity) -> Option<Shortcut> {
-        let client = self.core.levels.direct_key(severity);
-        self.bound.is_none().then_some(Shortcut { client, stream: self.stream.0 })
-    }
-
-    /// Logs a formatted record on the fast path. Returns `None` without logging if the record needs
-    /// the slow path.
-    #[inline(always)]
-    pub(super) fn push_at_once(
-        &self,
-        severity: Severity,
-        key: Option<&[u8]>,
-        attributes: &[(&str, &[u8])],
-        body: impl Body,
-    ) -> Option<Result<(), Code>> {
-        let record = Record { severity, stream: self.stream, ticks: 0, key, attributes, body };
-        registry::push_record(self.shortcut(severity)?.client, record).map(outcome_of)
-    }
-
-    /// Formats a message directly into the ring on the fast path. Returns `None` without logging if
-    /// the record needs the slow path.
+    /// Makes the fast attempt, which `push` does for the given target. If it declines, binds this
+    /// logger to the thread's cursor and tries once more. Returns `None` if nothing was logged.
     ///
-    /// Sets `fits` to `false` if the attempt to format into the ring has failed, for example
-    /// because the message is too long. The slow path then need not repeat that attempt.
+    /// `site` is the call site of a statement.
     #[inline(always)]
-    pub(super) fn format_at_once(
+    pub(super) fn attempt(
         &self,
-        severity: Severity,
-        text: fmt::Arguments<'_>,
-        fits: &mut bool,
+        route: Route,
+        site: Option<SiteId>,
+        push: impl Fn(Target) -> Option<Result<(), Refusal>>,
     ) -> Option<Result<(), Code>> {
-        let route = Route { severity, stream: self.stream };
-        let pushed = self.shortcut(severity).and_then(|Shortcut { client, .. }| {
-            registry::with_bound::<false>(client, self.stream, |producer, ticks| {
-                let head = empty_record(route, ticks, &[], Section::EMPTY);
-                format_in_place(producer, &head, text).is_ok_and(|is_written| {
-                    *fits = is_written;
-                    is_written
-                })
-            })
-        });
-        pushed.map(outcome_of)
+        let target = Target { key: self.key, severity: route.severity, routed: Some(route.stream) };
+        let mut is_bound = false;
+        let outcome = loop {
+            match push(target) {
+                Some(outcome) => break outcome,
+                None if !is_bound && self.bind(route, site) => is_bound = true,
+                None => return None,
+            }
+        };
+        self.core.finish_call(route);
+        Some(outcome.map_err(code_of))
     }
 
-    /// Enables the fast path for the calling thread's later log calls to `stream`. This is skipped
-    /// if the logger has its own attributes or if `severity` requires the slow path.
-    fn bind_for_fast_path(&self, Route { severity, stream }: Route) {
-        if self.shortcut(severity).is_some_and(|shortcut| shortcut.client != 0) {
-            self.core.bind(stream);
-        }
+    /// Lets this logger's calls on the calling thread take the fast path to where `route` leads.
+    #[cold]
+    #[inline(never)]
+    fn bind(&self, route: Route, site: Option<SiteId>) -> bool {
+        let epoch = epoch::current();
+        let Some(process) = self.core.fork_chain().process() else { return false };
+        let is_recorded = route.stream.is_recorded();
+        let flag = if is_recorded { StreamId::RECORDED } else { 0 };
+        let bind = |context: Section<'_>| {
+            let request = BindRequest {
+                key: self.key,
+                stream: StreamId(self.stream.0 | flag),
+                severities: self.core.levels.unrouted(is_recorded),
+                epoch,
+                clock: self.core.fork_chain().clock(),
+                context,
+                site,
+            };
+            Some(process.registry().bind(&request))
+        };
+        self.with_context(bind) == Some(true)
     }
 
     /// Logs a formatted record that has passed the levels and the rate limit, and adds the context
     /// attributes. `key` is the partitioning key. An oversized record is truncated if it comes from
     /// an adapter, or if the option `record.truncate` is set.
-    #[inline(never)]
+    #[inline(always)]
     pub(super) fn push_routed(
+        &self,
+        route: Route,
+        key: Option<&[u8]>,
+        attributes: &[(&str, &[u8])],
+        body: Structured<'_>,
+        caller: Caller,
+    ) -> Result<(), Code> {
+        let pushed = self.attempt(
+            route,
+            None,
+            #[inline(always)]
+            |target| target.push_record(key, attributes, body),
+        );
+        pushed.unwrap_or_else(|| self.push_slowly(route, key, attributes, body, caller))
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn push_slowly(
         &self,
         route: Route,
         key: Option<&[u8]>,
@@ -155,14 +165,18 @@ impl RecordWriter {
 
     /// Logs a formatted record that has passed the levels and the rate limit, and copies its
     /// attributes straight from the caller to the ring. Only a record that must be truncated is
-    /// first copied to a temporary buffer, and then logged with [`Self::push_routed`].
-    #[inline(always)]
+    /// first copied to a temporary buffer, and then logged like any other.
     pub(super) fn push_borrowed(
         &self,
         route: Route,
         key: Option<&[u8]>,
         body: Borrowed<'_>,
     ) -> Result<(), Code> {
+        if let Some(outcome) =
+            self.attempt(route, None, |target| target.push_record(key, &[], body))
+        {
+            return outcome;
+        }
         let Borrowed { attributes, time, text, .. } = body;
         let caller = if time.is_some() { Caller::Adapter } else { Caller::Application };
         self.in_context(|context| {
@@ -173,41 +187,8 @@ impl RecordWriter {
             let mut buffer = FieldsBuf::default();
             attributes.iter().for_each(|(name, value)| buffer.push(name, *value));
             let body = Structured { fields: buffer.fields(), time, text };
-            self.push_routed(route, key, &[], body, caller)
+            self.push_slowly(route, key, &[], body, caller)
         })
-    }
-
-    /// Formats a message and logs it with the severity and stream in `route`. It is formatted
-    /// directly into the ring if possible, and otherwise on the heap. Pass `false` for `may_fit` to
-    /// skip the first attempt, if the message is known to be too long for it.
-    #[inline(always)]
-    pub(super) fn format(
-        &self,
-        route: Route,
-        text: fmt::Arguments<'_>,
-        may_fit: bool,
-    ) -> Result<(), Code> {
-        let mut is_written = false;
-        if may_fit {
-            self.in_context(|context| {
-                let head =
-                    empty_record(route, self.core.fork_chain().clock().ticks(), &[], context);
-                self.core.offer_to(route.stream, Caller::Application, false, |producer| {
-                    is_written = format_in_place(producer, &head, text)?;
-                    Ok(())
-                })
-            })?;
-        }
-        if is_written {
-            self.bind_for_fast_path(route);
-            self.core.finish_call(route);
-            return Ok(());
-        }
-        let mut formatted = String::new();
-        // A failing formatter is reported as an error instead of causing a panic.
-        formatted.write_fmt(text).map_err(|_| Code::InvalidArgument)?;
-        let body = Structured { text: formatted.as_bytes(), ..Structured::default() };
-        self.push_routed(route, None, &[], body, Caller::Application)
     }
 
     /// Begins a record with the severity and stream in `route`, and reserves `bytes_max` bytes in
@@ -222,8 +203,7 @@ impl RecordWriter {
     ) -> Result<*mut u8, Code> {
         let mut room = Err(Code::RecordTooLarge);
         self.in_context(|context| {
-            let head =
-                empty_record(route, self.core.fork_chain().clock().ticks(), attributes, context);
+            let head = self.record(route, None, attributes, InContext { context, body: b"" });
             self.core.offer_to(route.stream, Caller::Application, false, |producer| {
                 match producer.begin(&head, bytes_max) {
                     Ok(body) => room = Ok(body),
@@ -305,11 +285,7 @@ impl RecordWriter {
         caller: Caller,
     ) -> Result<(), Code> {
         self.core.offer_to(record.stream, caller, true, |producer| producer.push(record))?;
-        let route = Route { severity: record.severity, stream: record.stream };
-        if record.body.context.is_empty() {
-            self.bind_for_fast_path(route);
-        }
-        self.core.finish_call(route);
+        self.core.finish_call(Route { severity: record.severity, stream: record.stream });
         Ok(())
     }
 
@@ -332,7 +308,7 @@ impl RecordWriter {
     /// Returns `None` without calling `then` in a signal handler that has interrupted an update of
     /// the thread's scopes.
     #[inline(always)]
-    pub(super) fn with_context<T>(&self, then: impl FnOnce(Section<'_>) -> Option<T>) -> Option<T> {
+    fn with_context<T>(&self, then: impl FnOnce(Section<'_>) -> Option<T>) -> Option<T> {
         scope::with_context(self.bound_fields(), self.core.sends_thread, then)
     }
 
@@ -369,42 +345,6 @@ impl RecordWriter {
     pub(super) fn refuse(&self, reason: Refusal) -> Result<(), Code> {
         self.core.offer(Caller::Application, |_| Err(reason))
     }
-}
-
-/// Returns a record with an empty message. The caller writes it to the ring, and the message text
-/// is then written into the ring directly after it.
-fn empty_record<'a>(
-    Route { severity, stream }: Route,
-    ticks: u64,
-    attributes: &'a [(&'a str, &'a [u8])],
-    context: Section<'a>,
-) -> Record<'a, InContext<'a, &'a [u8]>> {
-    let body = InContext { context, body: [].as_slice() };
-    Record { severity, stream, ticks, key: None, attributes, body }
-}
-
-/// Writes `record` to the ring, and formats `text` directly behind it as its message. Returns
-/// `Ok(false)` without logging if that fails, as when the text exceeds `FORMAT_BYTES_MAX`. The
-/// caller then formats into a separate buffer.
-fn format_in_place(
-    producer: &mut Producer,
-    record: &Record<'_, InContext<'_, &[u8]>>,
-    text: fmt::Arguments<'_>,
-) -> Result<bool, Refusal> {
-    let bytes_max = record.encoded_bytes() + FORMAT_BYTES_MAX;
-    let mut claim = match producer.claim_in_place(record.stream, record.severity, bytes_max) {
-        Ok(claim) => claim,
-        // The claim exceeds the record limit, but the actual text may still fit.
-        Err(Refusal::TooLarge) => return Ok(false),
-        Err(refusal) => return Err(refusal),
-    };
-    let mut is_full = false;
-    record.encode(|piece| is_full |= claim.put(piece).is_err());
-    if is_full || claim.write_fmt(text).is_err() {
-        return Ok(false);
-    }
-    claim.commit();
-    Ok(true)
 }
 
 fn name_in(fields: Fields<'_>) -> &[u8] {

@@ -34,6 +34,7 @@ use crate::primitives::loss;
 use crate::primitives::names::{LINE_NAME, SEVERITY_HEADER, TEMPLATE_NAME, is_reserved};
 use crate::record::json::{self, Encoder, Schema, Style};
 use crate::record::plan::{Compiler, Outline, Placeholder, Plan, Renderer};
+use crate::record::redact::Screen;
 use crate::record::site::{Call, ExtendedCall, Table};
 use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::record::{Entry, RecordView, SUPPRESSED_NAME, Severity, Time};
@@ -49,6 +50,8 @@ pub(crate) struct RecordMapper {
     plans: Plans,
     renderer: Box<Renderer>,
     extended: ExtendedCall,
+    /// Finds the calls that `redact` may change, which cannot use a plan.
+    screen: Option<Screen>,
     /// Whether the message of a record that logdrive generates itself, such as a loss report, is
     /// wrapped in a JSON object.
     wraps_notices: bool,
@@ -96,6 +99,7 @@ impl RecordMapper {
             plans,
             renderer,
             extended,
+            screen: settings.redact.as_deref().map(Screen::new),
             wraps_notices,
             adapter_lines: None,
             without_line: FieldsBuf::unbounded(),
@@ -159,44 +163,37 @@ impl RecordMapper {
         sites: &mut Table,
         calibration: &Calibration,
     ) -> Option<usize> {
-        let nanos = calibration.wall_nanos_of(call.ticks);
-        let variant = self.layout.variant(call.severity, Time::Ticks(call.ticks), nanos);
+        if call.key.is_some() && !self.layout.plans_keys() {
+            return None;
+        }
+        let nanos = wall_nanos(call.time, calibration);
+        let variant = self.layout.variant(call.severity, call.time, nanos);
         let compile = |sites: &mut Table| {
+            if self.screen.as_ref().is_some_and(|screen| sites.may_have_secret(call.index, screen))
+            {
+                return None;
+            }
             let (mut outline, format) = sites.outline(call.index)?;
+            outline.push_context(call.words.len(), call.context)?;
             add_constant_template(&mut outline, self.template, format)?;
             self.layout.compile(&outline, variant)
         };
-        let (plan, variable) = self.plans.of_call(call, variant, sites, compile)?;
-        let rendered = self.renderer.call(plan, call, variable, nanos)?;
-        builder.push_rendered(millis(nanos), None, &rendered);
-        Some(rendered.message_bytes)
-    }
-
-    /// Appends the unformatted log call `call` and its `context` attributes to `builder` by using a
-    /// plan, a precompiled encoder. Returns the length of the formatted message.
-    ///
-    /// As with [`RecordMapper::push_call`], `None` means that no plan applies. The caller must then
-    /// format the record and use `push`.
-    pub(crate) fn push_call_in_context(
-        &mut self,
-        builder: &mut Builder,
-        (call, context): (&Call<'_>, Fields<'_>),
-        sites: &mut Table,
-        calibration: &Calibration,
-    ) -> Option<usize> {
-        let nanos = calibration.wall_nanos_of(call.ticks);
-        let variant = self.layout.variant(call.severity, Time::Ticks(call.ticks), nanos);
-        let compile = |sites: &mut Table| {
-            let (mut outline, format) = sites.outline(call.index)?;
-            outline.push_context(call.words.len(), context)?;
-            add_constant_template(&mut outline, self.template, format)?;
-            self.layout.compile(&outline, variant)
-        };
-        let (plan, mut variable) =
-            self.plans.of_call_in_context((call, context), variant, sites, compile)?;
-        let extended = self.extended.of(call, context, &mut variable)?;
-        let rendered = self.renderer.call(plan, &extended, variable, nanos)?;
-        builder.push_rendered(millis(nanos), None, &rendered);
+        let (plan, mut variable) = self.plans.of_call(call, variant, sites, compile)?;
+        let extended;
+        let mut values = call;
+        if !call.context.is_empty() {
+            extended = self.extended.of(call, &mut variable)?;
+            values = &extended;
+        }
+        let rendered = self.renderer.call(plan, values, variable, nanos)?;
+        if let Some(screen) = &self.screen {
+            // A name can also arise from a format and its arguments together.
+            let texts = [call.bytes, call.context.as_bytes(), rendered.bytes];
+            if texts.into_iter().any(|text| screen.may_match(text)) {
+                return None;
+            }
+        }
+        builder.push_rendered(millis(nanos), call.key, &rendered);
         Some(rendered.message_bytes)
     }
 

@@ -177,7 +177,7 @@ fn compare(seed: u64) -> f64 {
         let values = Vec::from_iter(kinds.iter().map(|kind| value(rng, *kind)));
         let words = Vec::from_iter(values.iter().map(|(word, _)| word.to_le_bytes()));
         let bytes = &Vec::from_iter(values.iter().flat_map(|(_, bytes)| bytes).copied());
-        let call = Call { severity, stream: StreamId(0), ticks, index: 0, words: &words, bytes };
+        let call = Call { severity, ..call_at(ticks, 0, &words, bytes) };
         let values = kinds
             .iter()
             .zip(&values)
@@ -214,8 +214,13 @@ fn format_in_call(
     }
     let text = site.write_message(values, POINT, &mut text).unwrap();
     let body = Structured { fields: fields.fields(), time: None, text };
-    let Call { severity, stream, ticks, .. } = *call;
+    let Call { severity, stream, time: Time::Ticks(ticks), .. } = *call else { panic!("{call:?}") };
     record::Record { severity, stream, ticks, key: None, attributes: &[], body }.encoded()
+}
+
+fn call_at<'a>(ticks: u64, index: u16, words: &'a [[u8; 8]], bytes: &'a [u8]) -> Call<'a> {
+    let (severity, stream, context) = (Severity::Info, StreamId(0), Fields::default());
+    Call { severity, stream, time: Time::Ticks(ticks), key: None, context, index, words, bytes }
 }
 
 proptest! {
@@ -225,9 +230,9 @@ proptest! {
     }
 }
 
-/// Encodes log calls of one call site with random context attributes, both with precompiled plans
-/// and with the general encoder, and asserts that the bytes are equal. Returns how many of the
-/// calls could use a plan.
+/// Encodes log calls of one call site with random contexts, keys and event times, both with
+/// precompiled plans and with the general encoder, and asserts that the bytes are equal. Returns
+/// how many of the calls could use a plan.
 fn compare_in_context(seed: u64) -> usize {
     let rng = &mut Rng::with_seed(seed);
     let [(mut planned, sends_types), (mut general, _)] =
@@ -249,16 +254,14 @@ fn compare_in_context(seed: u64) -> usize {
         }
         let (argument, context) = (text(rng), Section([fields.fields().as_bytes(), b"", b""]));
         let values = &[Raw::Bytes(&argument), Raw::Word(integer(rng))][..];
-        let body = InContext { context, body: SiteBody::new(id, values).unwrap() };
+        let time = pick(rng, &[None, None, Some(1 << 60), Some(7_000_000)]);
+        let body = InContext { context, body: SiteBody::new(id, values).unwrap().with_time(time) };
         let (severity, stream) = (Severity::Info, StreamId(0));
+        let key = rng.bool().then_some(&b"key"[..]);
         let encoded =
-            record::Record { severity, stream, ticks: 5, key: None, attributes: &[], body }
-                .encoded();
-        let mut in_one_pass = vec![0; encoded.len()];
-        record::site::encode_record(&mut in_one_pass, (severity, stream, 5), context, id, values);
-        assert_eq!(in_one_pass, encoded);
-        let (call, context) = Call::parse_in_context(&encoded).unwrap();
-        match planned.push_call_in_context(&mut actual, (&call, context), reader.sites(), &CLOCK) {
+            record::Record { severity, stream, ticks: 5, key, attributes: &[], body }.encoded();
+        let call = Call::parse(&encoded).unwrap();
+        match planned.push_call(&mut actual, &call, reader.sites(), &CLOCK) {
             Some(_) => accepted += 1,
             None => push_without_plan(&mut planned, &mut actual, &reader.read(&encoded).unwrap()),
         }
@@ -298,8 +301,7 @@ fn hints_keep_the_compression_of_many_call_sites() {
             let bytes = word(rng, "/api/v1/cart/items /api/v1/orders/checkout /healthz").as_bytes();
             let words =
                 &[1_000_000 + number, rng.u64(..999), bytes.len() as u64].map(u64::to_le_bytes);
-            let (severity, stream, index) = (Severity::Info, StreamId(0), pick(rng, &sites));
-            let call = Call { severity, stream, ticks: 90 * number, index, words, bytes };
+            let call = call_at(90 * number, pick(rng, &sites), words, bytes);
             mapping.push_call(&mut builder, &call, &mut table, &CLOCK);
         }
         let lz4 = &mut Compressor::new(Codec::Lz4, None).unwrap();
@@ -344,8 +346,7 @@ fn a_plan_declines_a_call_that_does_not_match_its_descriptor() {
     let mut mapping = RecordMapper::new(&BatchSettings::default(), Fields::default(), &KAFKA);
     let mut push = |index, lengths: &[u64]| {
         let words = &Vec::from_iter(lengths.iter().map(|length| length.to_le_bytes()));
-        let (severity, stream) = (Severity::Info, StreamId(0));
-        let call = Call { severity, stream, ticks: 0, index, words, bytes: b"ada" };
+        let call = call_at(0, index, words, b"ada");
         mapping.push_call(&mut Builder::default(), &call, &mut table, &CLOCK)
     };
     assert_eq!([push(0, &[3]), push(0, &[3])], [None, Some("user ada".len())]);
@@ -353,4 +354,52 @@ fn a_plan_declines_a_call_that_does_not_match_its_descriptor() {
         assert_eq!(push(0, lengths), None, "{lengths:?}");
     }
     assert_eq!([push(1, &[3]), push(1, &[3])], [None, None]);
+}
+
+#[test]
+fn with_redaction_a_plan_writes_only_the_calls_that_have_no_secret() {
+    let register = |format: &[u8], attribute| {
+        let (dialect, location, names) = (Dialect::Rust, Location::NONE, &["", attribute]);
+        let site = Descriptor { dialect, format, arguments: 1, names, location, flags: 0 };
+        site.register(&[Kind::Text, Kind::Text]).unwrap()
+    };
+    let sites = [
+        register(b"got {}", "user"),
+        register(b"got {}", "user.Token"),
+        register(b"got {token}", "user"),
+        register(b"to{}=1234", "user"),
+    ];
+    let texts = ["ada", "ken", "token=1234", r#"{"\u0074oken":1234}"#, "pin: 1234"];
+    for format in [Format::Text, Format::Json, Format::Ecs, Format::Otel] {
+        let redact = Some("token".to_owned());
+        let settings = BatchSettings { format, redact, ..BatchSettings::default() };
+        let [mut planned, mut general] =
+            [(); 2].map(|()| RecordMapper::new(&settings, Fields::default(), &KAFKA));
+        let mut reader = record::Reader::new(Some("token")).with_sites(None, true);
+        let [mut actual, mut expected] = <[Builder; 2]>::default();
+        let rng = &mut Rng::with_seed(1);
+        let mut accepted = 0;
+        for _ in 0..2000 {
+            let mut fields = FieldsBuf::default();
+            let inherited = Value::String(pick(rng, &texts).as_bytes());
+            fields.push(pick(rng, &["request", "user", "token"]), inherited);
+            let context =
+                Section([if rng.bool() { fields.fields().as_bytes() } else { b"" }, b"", b""]);
+            let values = [(); 2].map(|()| Raw::Bytes(pick(rng, &texts).as_bytes()));
+            let body = SiteBody::new(pick(rng, &sites), &values[..]).unwrap();
+            let (severity, stream, body) =
+                (Severity::Info, StreamId(0), InContext { context, body });
+            let encoded =
+                record::Record { severity, stream, ticks: 5, key: None, attributes: &[], body }
+                    .encoded();
+            let call = Call::parse(&encoded).unwrap();
+            match planned.push_call(&mut actual, &call, reader.sites(), &CLOCK) {
+                Some(_) => accepted += 1,
+                None => planned.push(&mut actual, &reader.read(&encoded).unwrap(), &CLOCK),
+            }
+            push_without_plan(&mut general, &mut expected, &reader.read(&encoded).unwrap());
+        }
+        assert_eq!(sealed(actual), sealed(expected), "{format:?}");
+        assert!(accepted > 100, "{format:?}: {accepted}");
+    }
 }

@@ -60,7 +60,7 @@ impl Plans {
     /// Returns the plan (the precompiled encoder) for the call site of `call`, and a mask in which
     /// bit `i` is set if the call's value `i` has a variable length, as a string does.
     ///
-    /// `variant` selects among the call site's plans, for example by severity. `table` holds the
+    /// A call site has a plan for each `variant` and each shape of context. `table` holds the
     /// call-site descriptors. `compile` is called if the plan is not cached. Returns `None` if
     /// there is no plan, in which case the record must be formatted and encoded field by field.
     #[inline]
@@ -73,32 +73,19 @@ impl Plans {
     ) -> Option<(&Plan, u64)> {
         let index = self.ensure_site(call, table)?;
         let site = self.sites[index].as_deref_mut()?;
-        let plan = site.variants.get(variant, &mut self.budget, || compile(table))?;
-        (site.layout.0 == call.words.len()).then_some((plan, site.layout.1))
-    }
-
-    /// Returns the plan (the precompiled encoder) for a log call that has `context` attributes, and
-    /// a mask in which bit `i` is set if the call's value `i` has a variable length.
-    ///
-    /// A call site has separate plans for each list of context attribute names and types. The other
-    /// parameters and a result of `None` mean the same as for [`Plans::of_call`].
-    #[inline]
-    pub(super) fn of_call_in_context(
-        &mut self,
-        (call, context): (&Call<'_>, Fields<'_>),
-        variant: Variant,
-        table: &mut Table,
-        compile: impl FnOnce(&mut Table) -> Option<Plan>,
-    ) -> Option<(&Plan, u64)> {
-        let index = self.ensure_site(call, table)?;
-        let (count, variable) = self.sites[index].as_ref()?.layout;
+        let (count, variable) = site.layout;
         if count != call.words.len() {
             return None;
         }
-        // The call site becomes part of the shape, as the name of an empty field.
-        let ([a, b, c, d, e, f], [low, high]) = (Kind::Null.head(2, 0), call.index.to_le_bytes());
-        let site = [a, b, c, d, e, f, low, high];
-        let variants = self.shapes.get(&[Fields::parse(&site)?, context], Variants::default);
+        let variants = if call.context.is_empty() {
+            &mut site.variants
+        } else {
+            // The call site becomes part of the shape, as the name of an empty field.
+            let [a, b, c, d, e, f] = Kind::Null.head(2, 0);
+            let [low, high] = call.index.to_le_bytes();
+            let site = [a, b, c, d, e, f, low, high];
+            self.shapes.get(&[Fields::parse(&site)?, call.context], Variants::default)
+        };
         Some((variants.get(variant, &mut self.budget, || compile(table))?, variable))
     }
 

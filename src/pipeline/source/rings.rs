@@ -265,7 +265,6 @@ impl State {
             .reduce(|all, next| (all.0.union(next.0), all.1.max(next.1)))
             .unwrap_or((StreamSet::NONE, Severity::Warn));
         self.arena().admit_only_urgent(limited, from);
-        self.arena().accept_statements(limited == StreamSet::NONE);
     }
 
     fn maintain(&mut self, now: Moment) {

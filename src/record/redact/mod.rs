@@ -5,6 +5,7 @@
 
 mod arguments;
 mod fields;
+mod screen;
 #[cfg(test)]
 #[cfg(not(miri))]
 mod tests;
@@ -14,6 +15,7 @@ use std::borrow::Cow;
 use crate::primitives::names::{LINE_NAME, TEMPLATE_NAME, is_reserved};
 use crate::record::RecordView;
 use crate::record::redact::arguments::SecretArguments;
+pub(crate) use crate::record::redact::screen::Screen;
 use crate::record::text::Text;
 use crate::record::value::{Fields, FieldsBuf, Kind, Value};
 

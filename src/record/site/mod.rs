@@ -128,7 +128,7 @@ impl<'a> Descriptor<'a> {
 
     /// Like [`Descriptor::register`], but also stores the call site's Rust `module` path, so that
     /// level directives such as `shop::db=debug` can match it.
-    pub(crate) fn register_in_module(&self, kinds: &[Kind], module: &[u8]) -> Option<SiteId> {
+    pub fn register_in_module(&self, kinds: &[Kind], module: &[u8]) -> Option<SiteId> {
         let intern = |bytes: &[u8]| REGISTERED.intern(bytes);
         self.register_with(kinds, module, &mut [0; DESCRIPTOR_BYTES_MAX], &intern)
     }
@@ -433,8 +433,26 @@ impl SiteId {
         REGISTERED.get(self.index()).filter(|bytes| bytes.starts_with(&shape.to_le_bytes()))
     }
 
+    /// Returns the ID of the descriptor that starts at `index` of the process-wide table.
+    pub(crate) fn at(index: u16) -> Option<Self> {
+        let shape = REGISTERED.get(index)?.first_chunk()?;
+        Self::from_bits(u64::from_le_bytes(*shape) | u64::from(index))
+    }
+
+    /// Returns the index at which the next descriptor of the process-wide table starts.
+    pub(crate) fn end_index(self) -> u16 {
+        let bytes = self.encoded().map_or(0, <[u8]>::len);
+        self.index() + bytes.div_ceil(UNIT_BYTES) as u16
+    }
+
+    /// Returns whether this ID is a result of [`Descriptor::register`].
+    #[inline]
+    pub fn is_registered(self) -> bool {
+        self.encoded().is_some()
+    }
+
     #[inline(always)]
-    fn index(self) -> u16 {
+    pub(crate) fn index(self) -> u16 {
         self.to_bits() as u16
     }
 

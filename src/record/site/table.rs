@@ -6,6 +6,7 @@ use crate::record::RecordView;
 use crate::record::argument::{Argument, is_c_text};
 use crate::record::message::Message;
 use crate::record::plan::{Outline, Variable};
+use crate::record::redact::Screen;
 use crate::record::site::values::{HEAD_BYTES, REGISTERED_DIALECT, WORD_BYTES};
 use crate::record::site::{self, Descriptor, Kind, REGISTERED, VALUES_MAX};
 use crate::record::text::Text;
@@ -114,6 +115,14 @@ impl Table {
             outline.push(name, value, Some(Variable { at: *at as u8, kind, is_c_text }))?;
         }
         Some((outline, site.template.as_deref()))
+    }
+
+    /// Returns whether `redact` may concern a constant part of the descriptor at `index`.
+    pub(crate) fn may_have_secret(&mut self, index: u16, screen: &Screen) -> bool {
+        let Some(site) = self.get(index) else { return true };
+        screen.may_match(&site.location)
+            || site.template.as_ref().is_some_and(|format| screen.may_match(format))
+            || site.attributes.iter().any(|(_, name)| screen.may_match(name.as_bytes()))
     }
 
     #[inline]

@@ -25,8 +25,7 @@ fn encode(descriptor: &Descriptor<'_>, values: &[Argument<'_>]) -> (SiteId, Vec<
     let body = SiteBody::new(id, raw.as_slice()).unwrap();
     let (severity, stream) = (Severity::Info, StreamId(3));
     let record = Record { severity, stream, ticks: 5, key: None, attributes: &[], body }.encoded();
-    let (head, context) = ((severity, stream, 5), crate::record::context::Section::EMPTY);
-    let in_one_pass = |out: &mut [u8]| encode_record(out, head, context, id, &raw[..]);
+    let in_one_pass = |out: &mut [u8]| encode_record(out, severity, stream, 5, id, &raw[..]);
     let mut out = vec![0xaa; record.len()];
     assert_eq!(in_one_pass(&mut out[1..]), None);
     assert_eq!((in_one_pass(&mut out), &out), (Some(record.len()), &record));

@@ -7,10 +7,9 @@
 
 use crate::primitives::ids::StreamId;
 use crate::record::argument::Raw;
-use crate::record::context::{self, Section};
 use crate::record::site::SiteId;
 use crate::record::value::{self, Fields};
-use crate::record::{self, Body, FLAG_CONTEXT, FLAG_STATEMENT, Severity};
+use crate::record::{self, Body, FLAG_EVENT_TIME, FLAG_STATEMENT, RecordView, Severity, Time};
 
 /// Marks an encoded statement as referring to a registered descriptor. The marker is the
 /// statement's third byte. Older versions had no descriptors, and used that byte for the syntax
@@ -18,7 +17,6 @@ use crate::record::{self, Body, FLAG_CONTEXT, FLAG_STATEMENT, Severity};
 pub(super) const REGISTERED_DIALECT: u8 = 255;
 pub(super) const HEAD_BYTES: usize = 4;
 pub(super) const WORD_BYTES: usize = 8;
-const FLAGS_IN_CONTEXT: u8 = FLAG_STATEMENT | FLAG_CONTEXT;
 
 /// A statement as it is stored in a ring, with only the index of its call-site descriptor and the
 /// raw values of the log call. The values are not yet validated against the descriptor.
@@ -26,7 +24,10 @@ const FLAGS_IN_CONTEXT: u8 = FLAG_STATEMENT | FLAG_CONTEXT;
 pub(crate) struct Call<'a> {
     pub(crate) severity: Severity,
     pub(crate) stream: StreamId,
-    pub(crate) ticks: u64,
+    pub(crate) time: Time,
+    pub(crate) key: Option<&'a [u8]>,
+    /// The attributes that the record inherits from its logger and thread.
+    pub(crate) context: Fields<'a>,
     /// The index of the call site's descriptor in the descriptor table.
     pub(crate) index: u16,
     pub(crate) words: &'a [[u8; WORD_BYTES]],
@@ -36,67 +37,46 @@ pub(crate) struct Call<'a> {
 }
 
 impl<'a> Call<'a> {
-    /// Parses a record in the simplest statement form: a descriptor index, followed by the values
-    /// of the log call. Returns `None` for any other record, including one that also has a
-    /// partitioning key, context fields, or attributes that the descriptor does not declare.
+    /// Parses a statement of a registered call site. Returns `None` for any other record.
     #[inline(always)]
     pub(crate) fn parse(record: &'a [u8]) -> Option<Self> {
-        let (head, rest) = record.split_first_chunk()?;
-        Self::parse_parts::<FLAG_STATEMENT>(head, rest)
-    }
-
-    /// Like `Call::parse`, for a record that also has context fields (inherited from its logger or
-    /// thread), which are returned too. Returns `None` for any other record.
-    #[inline]
-    pub(crate) fn parse_in_context(record: &'a [u8]) -> Option<(Self, Fields<'a>)> {
-        let (head, rest) = record.split_first_chunk().filter(|_| Self::has_context(record))?;
-        let (context, rest) = context::split(rest)?;
-        Some((Self::parse_parts::<FLAGS_IN_CONTEXT>(head, rest)?, context))
-    }
-
-    /// Returns whether the header of the encoded `record` has exactly two flags set: those for a
-    /// statement and for context fields. A record with a partitioning key, for example, gives
-    /// `false`.
-    #[inline(always)]
-    pub(crate) fn has_context(record: &[u8]) -> bool {
-        record.get(1) == Some(&FLAGS_IN_CONTEXT)
-    }
-
-    /// Returns the index of the call-site descriptor that the encoded `record` refers to. Returns
-    /// `None` unless the record is a statement that consists only of that index, the log call's
-    /// values and optional context fields.
-    #[inline(always)]
-    pub(crate) fn index_of(record: &'a [u8]) -> Option<u16> {
-        if record.get(1)? & FLAG_STATEMENT == 0 {
-            return None;
-        }
-        Self::parse(record).or_else(|| Some(Self::parse_in_context(record)?.0)).map(|it| it.index)
-    }
-
-    #[inline(always)]
-    fn parse_parts<const FLAGS: u8>(
-        head: &[u8; record::HEAD_BYTES],
-        rest: &'a [u8],
-    ) -> Option<Self> {
-        let &[severity, flags, low, high, 0, 0, 0, 0, ticks @ ..] = head else { return None };
-        if flags != FLAGS {
-            return None;
-        }
-        let (&[index @ .., REGISTERED_DIALECT, count], rest) =
-            rest.split_first_chunk::<HEAD_BYTES>()?
-        else {
-            return None;
+        let (head, body) = record.split_first_chunk::<{ record::HEAD_BYTES }>()?;
+        let &[severity, FLAG_STATEMENT, low, high, 0, 0, 0, 0, ticks @ ..] = head else {
+            return if head[1] & FLAG_STATEMENT == 0 { None } else { Self::parse_parts(record) };
         };
-        let (words, bytes) = rest.split_at_checked(usize::from(count) * WORD_BYTES)?;
+        let (index, words, bytes) = split_body(body)?;
         Some(Self {
             severity: Severity::from_number(severity)?,
             stream: StreamId(u16::from_le_bytes([low, high])),
-            ticks: u64::from_le_bytes(ticks),
-            index: u16::from_le_bytes(index),
-            words: words.as_chunks().0,
+            time: Time::Ticks(u64::from_le_bytes(ticks)),
+            key: None,
+            context: Fields::default(),
+            index,
+            words,
             bytes,
         })
     }
+
+    /// Parses a statement that has a key, a context or an event time.
+    #[inline(never)]
+    fn parse_parts(record: &'a [u8]) -> Option<Self> {
+        let (view, _, context) = RecordView::split(record).ok()?;
+        let (index, words, bytes) = split_body(view.body).filter(|_| !view.has_attributes())?;
+        let RecordView { severity, stream, key, .. } = view;
+        Some(Self { severity, stream, time: view.time(), key, context, index, words, bytes })
+    }
+}
+
+/// Splits a statement into its descriptor's index, its words and its variable-length values.
+#[inline(always)]
+fn split_body(body: &[u8]) -> Option<(u16, &[[u8; WORD_BYTES]], &[u8])> {
+    let (&[index @ .., REGISTERED_DIALECT, count], rest) =
+        body.split_first_chunk::<HEAD_BYTES>()?
+    else {
+        return None;
+    };
+    let (words, bytes) = rest.split_at_checked(usize::from(count) * WORD_BYTES)?;
+    Some((u16::from_le_bytes(index), words.as_chunks().0, bytes))
 }
 
 /// Reusable buffers for appending a record's inherited attribute values to the format arguments and
@@ -108,18 +88,14 @@ pub(crate) struct ExtendedCall {
 }
 
 impl ExtendedCall {
-    /// Returns a copy of `call` with the values of the `context` fields appended. Returns `None` if
-    /// that makes more than 64 values.
+    /// Returns a copy of `call` with the values of its context appended. Returns `None` if that
+    /// makes more than 64 values.
     ///
     /// Bit `i` of `variable` says that value `i` has a variable length. This method sets the bits
     /// for the strings and binary values that it appends.
     #[inline]
-    pub(crate) fn of(
-        &mut self,
-        call: &Call<'_>,
-        mut context: Fields<'_>,
-        variable: &mut u64,
-    ) -> Option<Call<'_>> {
+    pub(crate) fn of<'a>(&'a mut self, call: &Call<'a>, variable: &mut u64) -> Option<Call<'a>> {
+        let mut context = call.context;
         call.words.clone_into(&mut self.words);
         call.bytes.clone_into(&mut self.bytes);
         while let Some((_, kind, encoded)) = context.next_encoded() {
@@ -181,8 +157,9 @@ fn head(id: SiteId) -> [u8; HEAD_BYTES] {
 #[inline(always)]
 pub(crate) fn encode_record(
     out: &mut [u8],
-    (severity, stream, ticks): (Severity, StreamId, u64),
-    context: Section<'_>,
+    severity: Severity,
+    stream: StreamId,
+    ticks: u64,
     id: SiteId,
     values: impl Values,
 ) -> Option<usize> {
@@ -190,19 +167,12 @@ pub(crate) fn encode_record(
     if count != id.count() {
         return None;
     }
-    let body_at = record::HEAD_BYTES + context.encoded_bytes();
-    let (fixed, mut rest) = out.split_at_mut_checked(body_at + HEAD_BYTES + count * WORD_BYTES)?;
-    let (record_head, fixed) = fixed.split_first_chunk_mut::<{ record::HEAD_BYTES }>()?;
-    let flags = if context.is_empty() { FLAG_STATEMENT } else { FLAGS_IN_CONTEXT };
-    let first = severity as u64 | u64::from(flags) << 8 | u64::from(stream.0) << 16;
+    let fixed_bytes = record::HEAD_BYTES + HEAD_BYTES + count * WORD_BYTES;
+    let (fixed, mut rest) = out.split_at_mut_checked(fixed_bytes)?;
+    let (record_head, body) = fixed.split_first_chunk_mut::<{ record::HEAD_BYTES }>()?;
+    let first = severity as u64 | u64::from(FLAG_STATEMENT) << 8 | u64::from(stream.0) << 16;
     record_head[..8].copy_from_slice(&first.to_le_bytes());
     record_head[8..].copy_from_slice(&ticks.to_le_bytes());
-    let (mut section, body) = fixed.split_at_mut_checked(context.encoded_bytes())?;
-    context.encode(|piece| {
-        if let Some(place) = section.split_off_mut(..piece.len()) {
-            place.copy_from_slice(piece);
-        }
-    });
     let (call_head, words) = body.split_first_chunk_mut()?;
     *call_head = head(id);
     let (words, _) = words.as_chunks_mut();
@@ -256,6 +226,8 @@ fn copy(to: &mut [u8], from: &[u8]) {
 pub(crate) struct SiteBody<V> {
     id: SiteId,
     values: V,
+    /// The event time in nanoseconds since 1970, if it is not the time of the call.
+    time: Option<u64>,
     /// The total size of the variable-length values. It is limited to a `u32`, so that the
     /// record's total size can be computed in a `usize` without overflow checks.
     variable_bytes: u32,
@@ -271,7 +243,17 @@ impl<V: Values> SiteBody<V> {
             let sum = variable_bytes as usize + values.bytes(at)?.len();
             variable_bytes = u32::try_from(sum).ok()?;
         }
-        (values.words().len() == id.count()).then_some(Self { id, values, variable_bytes })
+        (values.words().len() == id.count()).then_some(Self {
+            id,
+            values,
+            time: None,
+            variable_bytes,
+        })
+    }
+
+    #[inline(always)]
+    pub(crate) fn with_time(self, time: Option<u64>) -> Self {
+        Self { time, ..self }
     }
 }
 
@@ -280,11 +262,16 @@ impl<V: Values> Body for SiteBody<V> {
 
     #[inline(always)]
     fn encoded_bytes(&self) -> usize {
-        HEAD_BYTES + self.values.words().len() * WORD_BYTES + self.variable_bytes as usize
+        let time_bytes = self.time.map_or(0, |_| size_of::<u64>());
+        let word_bytes = self.values.words().len() * WORD_BYTES;
+        time_bytes + HEAD_BYTES + word_bytes + self.variable_bytes as usize
     }
 
     #[inline(always)]
     fn encode(&self, mut put: impl FnMut(&[u8])) {
+        if let Some(nanos) = self.time {
+            put(&nanos.to_le_bytes());
+        }
         put(&head(self.id));
         for word in self.values.words() {
             put(&word.to_le_bytes());
@@ -292,5 +279,15 @@ impl<V: Values> Body for SiteBody<V> {
         for at in self.id.variable() {
             put(self.values.bytes(at).unwrap_or_default());
         }
+    }
+
+    #[inline(always)]
+    fn layout(&self) -> (u8, usize) {
+        (self.time.map_or(0, |_| FLAG_EVENT_TIME), 0)
+    }
+
+    #[inline(always)]
+    fn site(&self) -> Option<SiteId> {
+        Some(self.id)
     }
 }

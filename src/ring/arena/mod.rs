@@ -11,7 +11,7 @@
 
 use std::io;
 use std::path::Path;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, AtomicUsize, Ordering, fence};
+use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU16, AtomicU32, AtomicU64, Ordering, fence};
 use std::sync::{Arc, OnceLock};
 use std::thread::Thread;
 
@@ -19,14 +19,14 @@ use thiserror::Error;
 
 use crate::primitives::clock::Calibration;
 use crate::primitives::ids::{DESTINATIONS_MAX, InstanceId, RingId, StreamId};
-use crate::record::{Severity, site, statement};
-use crate::ring::layout;
+use crate::record::{Severity, site};
 use crate::ring::layout::{Description, state};
 use crate::ring::pool::ChunkPool;
 use crate::ring::position::SingleWriterAtomic;
 use crate::ring::raw::Memory;
 use crate::ring::recorder::{Buffers, Recorder};
 use crate::ring::refusal::Refusal;
+use crate::ring::{epoch, layout};
 use crate::sys::file_id::FileId;
 use crate::sys::mapping::Mapping;
 use crate::sys::set_once::SetOnce;
@@ -75,18 +75,7 @@ pub enum OpenError {
 }
 
 /// The memory of a client's rings.
-///
-/// The fields that every call reads come first. They share a cache line and rarely change.
-#[repr(C, align(64))]
 pub struct Arena {
-    /// The maximum encoded size of a record on the fast path. It equals `record_bytes_max`, but is
-    /// 0 while any stream refuses low severities, which sends all records through the checks of the
-    /// slow path.
-    unchecked_bytes_max: AtomicUsize,
-    /// The size limit in bytes for statements on the fast path, which writes to the ring without
-    /// checking for backpressure. The batcher sets it to 0 while a spool is nearly full, so that
-    /// every statement goes through the checks of the slow path.
-    statement_bytes_max: AtomicUsize,
     is_closed: AtomicBool,
     memory: Memory,
     description: Description,
@@ -102,6 +91,8 @@ pub struct Arena {
     /// nearly full spool.
     urgent_from: AtomicU8,
     pool: ChunkPool,
+    /// The arena has every call-site descriptor whose index is below this.
+    sites_stored: AtomicU16,
     /// Rings `0..rings_used` have been claimed at least once.
     rings_used: AtomicU32,
     /// The number of rings that are not free.
@@ -202,7 +193,6 @@ impl Arena {
         }
         arena.memory.write(layout::DESCRIPTION_AT, &description.encode());
         arena.memory.word(layout::MAGIC_AT).store_release(layout::MAGIC);
-        arena.accept_statements(true);
         Ok(arena)
     }
 
@@ -259,8 +249,7 @@ impl Arena {
             pool: ChunkPool::new(description.chunk_count),
             reserve_percent: options.reserve_percent.min(100),
             record_bytes_max: options.record_bytes_max,
-            unchecked_bytes_max: AtomicUsize::new(options.record_bytes_max),
-            statement_bytes_max: AtomicUsize::new(0),
+            sites_stored: AtomicU16::new(0),
             limited: AtomicU64::new(StreamSet::NONE.0),
             urgent_from: AtomicU8::new(Severity::Warn as u8),
             rings_used: AtomicU32::new(0),
@@ -343,7 +332,12 @@ impl Arena {
 
     pub(crate) fn sites(&self) -> SiteTable<'_> {
         let at = self.description.sites_at();
-        SiteTable { memory: &self.memory, at, allocator: self.allocator() }
+        SiteTable {
+            memory: &self.memory,
+            at,
+            allocator: self.allocator(),
+            stored: &self.sites_stored,
+        }
     }
 
     /// Returns the arena's destinations, the main one first. There is at least one.
@@ -505,12 +499,6 @@ impl Arena {
         })
     }
 
-    /// The address of the chunk that is likely to be taken next, for cache hints only.
-    #[inline(always)]
-    pub(super) fn next_free_chunk(&self) -> Option<*const u8> {
-        Some(self.memory.address(self.description.chunk_at(self.pool.peek()?)))
-    }
-
     #[inline(always)]
     pub(super) fn memory(&self) -> &Memory {
         &self.memory
@@ -560,37 +548,18 @@ impl Arena {
     /// below the severity `from`. Other streams admit every severity. Log calls in progress may not
     /// notice the change.
     pub(crate) fn admit_only_urgent(&self, limited: StreamSet, from: Severity) {
-        let bytes_max = if limited == StreamSet::NONE { self.record_bytes_max } else { 0 };
-        // Every log call loads this cache line, so a redundant store would cost each a cache miss.
+        // A redundant change would send every thread down the slow path.
         if limited != self.limited() {
-            // Relaxed: a threshold that publishes nothing.
+            // Relaxed, both: a call that sees only one of the two stores is admitted.
             self.urgent_from.store(from as u8, Ordering::Relaxed);
-            // Relaxed: a call that sees only one of the two stores is admitted.
             self.limited.store(limited.0, Ordering::Relaxed);
-            self.unchecked_bytes_max.store(bytes_max, Ordering::Relaxed);
+            epoch::advance();
         }
     }
 
-    /// Returns the size limit in bytes for encoded records on the fast path, which does not check
-    /// severity. The limit is 0 while any stream refuses low severities because a spool is nearly
-    /// full. All records then take the slow path, which does check.
-    #[inline(always)]
-    pub(super) fn unchecked_bytes_max(&self) -> usize {
-        // Relaxed: see `admit_only_urgent`.
-        self.unchecked_bytes_max.load(Ordering::Relaxed)
-    }
-
-    /// Sets whether statements may take the fast path, which does not check for backpressure. The
-    /// batcher turns this off while a spool is nearly full. Calls in progress may not notice the
-    /// change.
-    pub fn accept_statements(&self, accepts: bool) {
-        let accepts = accepts && self.may_defer(statement::RECORD_BYTES_MAX);
-        let bytes_max = if accepts { statement::RECORD_BYTES_MAX } else { 0 };
-        // Every log call loads this cache line, so a redundant store would cost each a cache miss.
-        if bytes_max != self.statement_bytes_max() {
-            // Relaxed: a threshold that publishes nothing.
-            self.statement_bytes_max.store(bytes_max, Ordering::Relaxed);
-        }
+    /// Returns whether every stream admits every severity, so that no call needs to check.
+    pub(super) fn admits_all(&self) -> bool {
+        self.limited() == StreamSet::NONE
     }
 
     /// Returns whether a statement of `bytes` encoded bytes is certain to stay within
@@ -600,18 +569,10 @@ impl Arena {
         site::expanded_bytes_max(bytes) <= self.record_bytes_max
     }
 
-    /// Returns the maximum encoded size of a record whose formatting is deferred.
-    #[inline(always)]
-    pub(super) fn statement_bytes_max(&self) -> usize {
-        // Relaxed: see `accept_statements`.
-        self.statement_bytes_max.load(Ordering::Relaxed)
-    }
-
     /// Whether a stream's records of this severity are admitted.
     pub(super) fn admits(&self, stream: StreamId, severity: Severity) -> bool {
         // Relaxed: see `admit_only_urgent`.
-        self.unchecked_bytes_max() > 0
-            || severity as u8 >= self.urgent_from.load(Ordering::Relaxed)
+        severity as u8 >= self.urgent_from.load(Ordering::Relaxed)
             || !self.limited().contains(stream)
     }
 
@@ -795,8 +756,6 @@ impl Arena {
             next.ring_word(RingId(ring), layout::RING_TAIL_AT).store_release(position);
             *next.rings_used.get_mut() = ring + 1;
         }
-        *next.unchecked_bytes_max.get_mut() = self.unchecked_bytes_max();
-        *next.statement_bytes_max.get_mut() = self.statement_bytes_max();
         *next.rings_freed.get_mut() = self.rings_freed() + 1;
         next.streams = self.streams.clone();
         let next = Arc::new(next);
@@ -808,6 +767,7 @@ impl Arena {
         if self.is_closed.swap(true, Ordering::AcqRel) {
             next.close();
         }
+        epoch::advance();
         next
     }
 
@@ -819,9 +779,25 @@ impl Arena {
         // AcqRel: pairs with the swap in `replace`, so either this call sees the successor or
         // `replace` sees the flag. The release also pairs with `is_closed`.
         self.is_closed.swap(true, Ordering::AcqRel);
+        epoch::advance();
         if let Some(next) = self.successor.get() {
             next.close();
         }
+    }
+
+    /// Returns the result of a log call that has published its record.
+    ///
+    /// Closing sets the flag and later drains the rings one last time. A record published after
+    /// that drain must not count as accepted, so a call that sees the flag is refused. Its record
+    /// may still be delivered.
+    pub(super) fn confirm_published(&self) -> Result<(), Refusal> {
+        // If the arena was replaced, the record is treated like the earlier ones in it. Refusing it
+        // could make the caller log a duplicate.
+        if !self.is_closed() || self.is_replaced() {
+            return Ok(());
+        }
+        self.count_refused_without_ring(Refusal::Closed);
+        Err(Refusal::Closed)
     }
 
     /// Whether [`Arena::close`] was called.
@@ -849,6 +825,7 @@ impl Arena {
 
 fn has_magic(memory: &Memory) -> bool {
     let magic = memory.word(layout::MAGIC_AT).load_acquire();
-    [layout::MAGIC, layout::PREVIOUS_MAGIC].contains(&magic)
+    magic == layout::MAGIC
+        || layout::PREVIOUS_MAGICS.contains(&magic)
         || layout::OLDER_MAGICS.contains(&magic)
 }

@@ -2,13 +2,17 @@
 //!
 //! A descriptor has the same offset as in the process-wide table. Threads that copy it concurrently
 //! therefore store identical words, and need no lock. Its first word, the ID, is stored last.
+//!
+//! Descriptors are copied in order, so that one comparison tells a log call whether its own is
+//! here.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
 
 use crate::record::site::SiteId;
 use crate::ring::arena::allocator::{Allocator, Prefix};
 use crate::ring::position::SingleWriterAtomic;
-use crate::ring::raw::{Memory, Words};
+use crate::ring::raw::Memory;
 
 /// A view of an arena's descriptor table.
 #[derive(Clone, Copy)]
@@ -17,18 +21,34 @@ pub(crate) struct SiteTable<'a> {
     /// The table's offset in `memory`.
     pub(super) at: usize,
     pub(super) allocator: Allocator<'a>,
+    pub(super) stored: &'a AtomicU16,
 }
 
 impl SiteTable<'_> {
-    /// Returns an atomic view of the descriptor table, in which a producer checks without a lock
-    /// whether a call site is already stored. The view covers only the part of the table that is
-    /// backed by memory at this time.
-    pub(in crate::ring) fn words(&self) -> Words {
-        self.memory.words(self.at, self.allocator.allocated(Prefix::Sites))
+    /// Returns the index below which the arena has every descriptor.
+    pub(in crate::ring) fn stored(&self) -> u16 {
+        // Acquire: pairs with `add`.
+        self.stored.load(Ordering::Acquire)
     }
 
-    /// Copies the descriptor of call site `id` into the arena. Returns `false` if it does not fit.
+    /// Copies the descriptors up to that of `id` into the arena. Returns `false` if they do not
+    /// fit.
     pub(in crate::ring) fn add(&self, id: SiteId) -> bool {
+        while let stored = self.stored()
+            && stored <= id.index()
+        {
+            // Another thread is still registering that descriptor, or was when this process forked.
+            let Some(next) = SiteId::at(stored) else { return self.copy(id) };
+            if !self.copy(next) {
+                return false;
+            }
+            // Release: pairs with `stored`.
+            self.stored.fetch_max(next.end_index(), Ordering::Release);
+        }
+        true
+    }
+
+    fn copy(&self, id: SiteId) -> bool {
         let at = self.at + id.offset();
         let fits =
             |bytes: &&[u8]| self.allocator.extend(Prefix::Sites, id.offset() + bytes.len()).is_ok();

@@ -107,12 +107,10 @@ fn a_descriptor_is_copied_again_to_the_next_arena() {
     let arena = || Arena::create(InstanceId([7; 16]), &options, Mapping::anonymous).unwrap();
     let registry = Registry::new(Arc::new(arena()));
     let mut consumer = Consumer::new(registry.arena().clone());
-    let fast = || crate::ring::registry::push_site(0, stream, severity, id, values);
     for _arena in 0..3 {
-        assert_eq!(fast(), None);
-        registry.with(|producer| producer.push_site(&record, id).map(drop)).unwrap();
-        registry.bind(0, stream, crate::primitives::clock::Clock::start());
-        assert_eq!(fast(), Some(true));
+        for _ in 0..2 {
+            registry.with(|producer| producer.push_site(&record).map(drop)).unwrap();
+        }
         let (slice, table) = (drain(&mut consumer), registry.arena().sites().snapshot());
         let mut reader = crate::record::Reader::new(None).with_sites(Some(table), false);
         let texts = slice.encoded_records().map(|it| reader.read(it).unwrap().body.to_vec());

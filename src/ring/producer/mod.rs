@@ -1,56 +1,42 @@
 //! The writing half of a ring. It is used by one thread at a time and never blocks.
 //!
-//! If a record fits the current chunk, the fast path writes it and publishes it with one release
-//! store. Everything else, such as taking a new chunk, is on a slow path.
+//! Most records bypass it: between calls it lends its position to the thread's cursor. It takes new
+//! chunks, and writes the records of the slow path.
 //!
-//! A *claim* lets the caller write a record directly into the ring, within one call or between two.
+//! A *claim* lets the caller write a message directly into the ring, between two calls.
 //!
 //! Invariants:
 //!
 //! * A call either publishes one whole record, or leaves `tail` unchanged and returns the reason.
 //! * A ring has at most one open claim, and nothing else is written to it meanwhile. A claim that
-//!   is dropped or leaked publishes nothing.
+//!   is discarded or leaked publishes nothing.
 
 use std::mem;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use crate::primitives::clock::Clock;
 use crate::primitives::ids::{RingId, StreamId};
 use crate::record::context::Section;
-use crate::record::site::{self, SiteId, Values};
-use crate::record::{Body, Record, Severity};
+use crate::record::{Body, Record, Severity, statement};
 use crate::ring::arena::Arena;
+use crate::ring::cursor::{Lender, Lent};
 use crate::ring::layout;
 use crate::ring::layout::{kind, state};
 use crate::ring::position::SingleWriterAtomic;
-use crate::ring::raw::{Cursor, Mark, Words};
+use crate::ring::raw::{Mark, Room, Words};
 use crate::ring::refusal::Refusal;
-use crate::sys::faults::Canary;
-use crate::sys::prefetch::LINE_BYTES;
-use crate::sys::{faults, fork, prefetch};
+use crate::sys::fork;
 
-mod claim;
 mod recording;
 mod reserve;
 #[cfg(all(test, not(loom)))]
 mod tests;
 
-use crate::ring::producer::claim::Claim;
 use crate::ring::producer::recording::Recording;
 use crate::ring::producer::reserve::Reserve;
 
-/// A chunk counts as nearly full once fewer than this many bytes are left in it. Log calls then
-/// prefetch the code and data for moving to the next chunk.
-const NEAR_END_BYTES: usize = 1024;
-/// How far ahead of the cursor a log call prefetches, unless the chunk is nearly full. This hides
-/// the TLB miss of the next page.
-const AHEAD_BYTES: usize = 512;
-/// How many cache lines of machine code are prefetched before a thread moves to a new chunk. This
-/// is about the size of [`Producer::switch_chunk`], which runs too rarely to stay in the cache.
-const CODE_LINES: usize = 12;
-/// The cache lines of a new chunk that are prefetched: its header and the first records.
-const CHUNK_LINES: usize = 4;
+/// The size limit of a record that is not split over chunks.
+const WHOLE_BYTES_MAX: usize = layout::CHUNK_PAYLOAD_BYTES - layout::FRAME_HEAD_BYTES;
 
 /// Writes records to one ring.
 ///
@@ -58,20 +44,15 @@ const CHUNK_LINES: usize = 4;
 pub struct Producer {
     arena: Arc<Arena>,
     ring: RingId,
-    cursor: Cursor,
+    room: Room,
     /// This ring's entry in the arena's table of rings, which holds its positions, counters and
     /// state.
     entry: Words,
-    /// A view of the arena's table of call-site descriptors, in which the fast path checks whether
-    /// a call site is already stored. The table can grow beyond this view, so the view is refreshed
-    /// when a call site is not found.
-    sites: Words,
     /// The fork generation of the process that claimed the ring. A forked child has another
     /// generation and must not touch the ring.
     generation: u64,
     /// The position in the ring at which the next record is written. It can be ahead of the
-    /// position that is published to the consumer, by at most one padding frame or abandoned
-    /// reservation.
+    /// position that is published to the consumer, by padding and by context frames.
     position: u64,
     chunk: Option<u32>,
     open: Option<OpenClaim>,
@@ -80,35 +61,19 @@ pub struct Producer {
     /// code may write directly only into a ring that is not shared. Running such code under the
     /// shared ring's lock could deadlock.
     is_private_ring: bool,
-    pub(super) fast_path: Option<FastPathCache>,
     /// Set if this producer writes to a buffer of the flight recorder instead of a ring.
     recording: Option<Recording>,
 }
 
-/// What the fast path of a log call needs to know about the client. It is cached in the thread's
-/// producer, so that one thread-local lookup finds it.
-pub(super) struct FastPathCache {
-    pub(super) client: u64,
-    /// One bit for each stream that may use the fast path. A stream's bit is set only after the
-    /// thread has logged to it on the slow path, which checks that the stream ID is valid.
-    pub(super) streams: u64,
-    /// The streams for which a log call may skip the thread's context attributes, one bit each. It
-    /// equals `streams`, but is 0 while the thread has an open scope, whose attributes each record
-    /// must get. One bit test thus checks both the stream and the absence of a scope.
-    pub(super) direct_streams: u64,
-    pub(super) clock: Clock,
-}
-const _: () = assert!(crate::primitives::ids::STREAMS_MAX <= u64::BITS as usize);
-
 /// Ring space reserved for one record between [`Producer::begin`] and [`Producer::finish`].
 ///
-/// The producer's write cursor is moved here, and replaced with one that has no room. Any other
+/// The rest of the producer's chunk is moved here, which leaves the producer no room. Any other
 /// record therefore fails the fast path's ordinary check for room, and the slow path refuses it.
 struct OpenClaim {
     /// The start of the reserved space, where `finish` writes the ring frame's header.
     start: Mark,
-    /// The write cursor, positioned where the application writes the record's message.
-    cursor: Cursor,
+    /// The rest of the chunk, from where the application writes the record's message.
+    room: Room,
     head_bytes: usize,
     body_bytes_max: usize,
 }
@@ -146,17 +111,15 @@ impl Producer {
         let generation = fork::generation();
         Self {
             entry,
-            sites: arena.sites().words(),
             arena,
             ring,
             generation,
-            cursor: Cursor::empty(),
+            room: Room::empty(),
             position,
             chunk: None,
             open: None,
             reserve: Reserve::default(),
             is_private_ring,
-            fast_path: None,
             recording: None,
         }
     }
@@ -164,7 +127,7 @@ impl Producer {
     /// Returns whether this process claimed the ring, rather than inheriting it through fork.
     #[inline(always)]
     pub(super) fn is_ours(&self) -> bool {
-        fork::is_current(self.generation)
+        self.generation == fork::generation()
     }
 
     /// Returns whether the producer's arena is closed, because its client was closed or the arena
@@ -185,6 +148,11 @@ impl Producer {
         self.word(layout::RING_RELEASED_AT).load_acquire() >= position
     }
 
+    /// Returns the arena that holds the ring.
+    pub(super) fn arena(&self) -> &Arena {
+        &self.arena
+    }
+
     /// The ring's index.
     pub fn ring(&self) -> RingId {
         self.ring
@@ -192,137 +160,97 @@ impl Producer {
 
     /// Writes and publishes one record. There is no lock or heap allocation, and no system call
     /// unless the arena must grow or its consumer be woken.
-    ///
-    /// A plain message takes two memory copies.
-    #[inline]
     pub fn push<B: Body>(&mut self, record: &Record<'_, B>) -> Result<(), Refusal> {
-        match self.push_at_once(record) {
-            true => Ok(()),
-            false => self.push_slowly(record, record.encoded_bytes()),
+        let bytes = record.encoded_bytes();
+        if self.open.is_some() {
+            return Err(Refusal::Reentrant);
         }
+        if !self.admits(record.stream, record.severity) {
+            return Err(Refusal::SpoolFull);
+        }
+        if bytes > self.record_bytes_max() {
+            return Err(Refusal::TooLarge);
+        }
+        if !record.fits_its_fields() {
+            return Err(Refusal::Invalid);
+        }
+        let outcome = if bytes <= WHOLE_BYTES_MAX {
+            self.push_whole(record, bytes)
+        } else {
+            self.push_fragments(record, bytes)
+        };
+        self.close_reserve();
+        outcome
     }
 
-    /// Writes and publishes an unformatted record that refers to the call-site descriptor `id`, and
-    /// returns `Ok(true)`. The descriptor is first copied to the arena if necessary.
+    /// Writes and publishes an unformatted record of a registered call site, and returns
+    /// `Ok(true)`. The descriptor is first copied to the arena if necessary.
     ///
     /// Returns `Ok(false)` without logging if the descriptor does not fit, or if the record could
     /// be too large once formatted. The caller must then format it and use [`Producer::push`].
-    pub(crate) fn push_site<B: Body>(
-        &mut self,
-        record: &Record<'_, B>,
-        id: SiteId,
-    ) -> Result<bool, Refusal> {
-        if !self.arena.may_defer(record.encoded_bytes())
-            || !(self.has_site(id) || self.add_site(id))
-        {
+    pub(crate) fn push_site<B: Body>(&mut self, record: &Record<'_, B>) -> Result<bool, Refusal> {
+        let is_described = || record.body.site().is_some_and(|id| self.arena.sites().add(id));
+        if !self.arena.may_defer(record.encoded_bytes()) || !is_described() {
             return Ok(false);
         }
         self.push(record).map(|()| true)
     }
 
-    fn add_site(&mut self, id: SiteId) -> bool {
-        let is_added = self.arena.sites().add(id);
-        // This or another thread may have extended the table.
-        self.sites = self.arena.sites().words();
-        is_added
-    }
-
-    #[inline(always)]
-    fn has_site(&self, id: SiteId) -> bool {
-        let head = self.sites.as_slice().get(id.offset() / 8);
-        head.is_some_and(|head| head.load_acquire() == id.to_bits())
-    }
-
-    /// Writes and publishes a statement on the fast path, as the call-site ID `id` and its
-    /// unformatted `values`. `head` holds its severity, stream and timestamp in clock ticks.
-    ///
-    /// Returns `None` without logging if the slow path, [`Producer::push_site`], is needed, for
-    /// example because the arena does not have the call site's descriptor yet.
-    #[inline(always)]
-    pub(super) fn push_site_at_once(
-        &mut self,
-        head: (Severity, StreamId, u64),
-        context: Section<'_>,
-        id: SiteId,
-        values: impl Values,
-    ) -> Option<()> {
-        if !self.has_site(id) {
+    /// Writes a frame with `context`, for later records of the chunk, and returns the kind of their
+    /// frames. The next record publishes it. Returns `None` if there is no room for it.
+    pub(super) fn push_context(&mut self, context: Section<'_>) -> Option<u32> {
+        if context.is_empty() {
+            return Some(kind::WHOLE);
+        }
+        let bytes = context.field_bytes();
+        let frame_bytes = layout::FRAME_HEAD_BYTES + layout::aligned(bytes);
+        if frame_bytes > self.room.remaining() && !self.enter_next_chunk() {
             return None;
         }
-        while self.push_site_in_chunk(head, context, id, values).is_none() {
-            std::hint::cold_path();
-            // The size of the record is unknown, so only a nearly full chunk is given up.
-            let is_full = self.cursor.remaining() < NEAR_END_BYTES;
-            if !(is_full && self.arena.statement_bytes_max() > 0 && self.switch_chunk()) {
-                return None;
-            }
+        let offset = layout::CHUNK_PAYLOAD_BYTES - self.room.remaining();
+        let mut frame = self.room.split(frame_bytes);
+        frame.put(&layout::frame_head(kind::CONTEXT, bytes).to_le_bytes());
+        for part in context.0 {
+            frame.put(part);
         }
-        Some(())
+        self.position += frame_bytes as u64;
+        Some(kind::in_context(offset + layout::FRAME_HEAD_BYTES))
     }
 
-    #[inline(always)]
-    fn push_site_in_chunk(
-        &mut self,
-        head: (Severity, StreamId, u64),
-        context: Section<'_>,
-        id: SiteId,
-        values: impl Values,
-    ) -> Option<()> {
-        let (frame_head, payload) = self.cursor.spare().split_first_chunk_mut()?;
-        let bytes = site::encode_record(payload, head, context, id, values)?;
-        if bytes > self.arena.statement_bytes_max() {
-            return None;
-        }
-        *frame_head = layout::frame_head(kind::WHOLE, bytes).to_le_bytes();
-        let frame_bytes = layout::FRAME_HEAD_BYTES + layout::aligned(bytes);
-        self.cursor.skip(frame_bytes);
-        self.publish(frame_bytes);
-        self.prefetch();
-        Some(())
+    /// Returns whether records may bypass [`Producer::push`] and its checks.
+    pub(super) fn admits_all(&self) -> bool {
+        !self.is_closed() && (self.recording.is_some() || self.arena.admits_all())
     }
 
-    /// The fast path of [`Producer::push`]. Returns false without writing if the record needs the
-    /// slow path.
-    #[inline(always)]
-    pub(super) fn push_at_once<B: Body>(&mut self, record: &Record<'_, B>) -> bool {
-        let bytes = record.encoded_bytes();
-        let frame_bytes = layout::FRAME_HEAD_BYTES + layout::aligned(bytes);
-        // The limit is 0 while the spool is nearly full, so one load checks both size and
-        // admission.
-        let bytes_max = match B::IS_STATEMENT {
-            true => self.arena.statement_bytes_max(),
-            false => self.arena.unchecked_bytes_max(),
-        };
-        let fits = bytes <= bytes_max
-            && (frame_bytes <= self.cursor.remaining() || self.begin_chunk(frame_bytes));
-        if fits {
-            self.push_whole(record, bytes, frame_bytes);
-            self.prefetch();
-        }
-        fits
+    /// Returns the size limit of a statement that refers to `context` in its chunk.
+    pub(super) fn statement_bytes_max(&self, context: Section<'_>) -> u16 {
+        let may_defer = self.arena.may_defer(statement::RECORD_BYTES_MAX + context.encoded_bytes());
+        let bytes_max = if may_defer { statement::RECORD_BYTES_MAX as u16 } else { 0 };
+        bytes_max.min(self.whole_bytes_max(context))
     }
 
-    /// Moves to a new chunk to make room for a ring frame of `frame_bytes`. Returns `false` without
-    /// any change if the frame is larger than a chunk, or if no chunk is available outside the
-    /// reserve for WARN and above.
-    #[inline(always)]
-    fn begin_chunk(&mut self, frame_bytes: usize) -> bool {
-        std::hint::cold_path();
-        frame_bytes <= layout::CHUNK_PAYLOAD_BYTES
-            && (self.switch_chunk() || self.advance_outside_reserve())
+    /// Returns the size limit of a formatted record that refers to `context` in its chunk.
+    pub(super) fn whole_bytes_max(&self, context: Section<'_>) -> u16 {
+        self.record_bytes_max().saturating_sub(context.encoded_bytes()).min(WHOLE_BYTES_MAX) as u16
+    }
+
+    /// Moves to a new chunk that records of any severity may use. Returns `false` without any
+    /// change if there is none, or if a claim is open.
+    #[inline]
+    pub(super) fn enter_next_chunk(&mut self) -> bool {
+        self.switch_chunk() || self.advance_outside_reserve()
     }
 
     /// Moves to a new chunk in the common case that most of the arena is free. Otherwise returns
     /// `false` without any change, and the caller must use the slower `pad_and_advance`.
     ///
     /// A thread switches once in a few hundred calls. By then the code and data for it have left
-    /// the caches and the TLB, and each miss costs more than a whole call. So the switch is one
-    /// short function, and the last calls in a chunk prefetch what it needs.
+    /// the caches and the TLB, and each miss costs more than a whole call. So the switch is short.
     ///
     /// Invariant: this takes a chunk only while so many are free that any ring may have one, for a
     /// record of any severity, and the consumer need not be woken. No chunk is taken before it is
     /// needed.
-    #[inline(never)]
+    #[inline]
     fn switch_chunk(&mut self) -> bool {
         let is_plain = self.open.is_none() && self.reserve.from.is_none();
         let Some(chunk) = self.chunk.filter(|_| is_plain) else {
@@ -339,50 +267,11 @@ impl Producer {
         true
     }
 
-    /// Prefetches the memory that the next log calls will write and, near the end of a chunk, the
-    /// code and data of `switch_chunk`.
-    #[inline(always)]
-    fn prefetch(&self) {
-        let (next, remaining) = (self.cursor.as_ptr(), self.cursor.remaining());
-        if remaining >= NEAR_END_BYTES {
-            return prefetch::for_write(next.wrapping_add(AHEAD_BYTES));
-        }
-        // Two steps, because the second reads what the first has fetched.
-        if remaining < NEAR_END_BYTES / 2
-            && let Some(chunk) = self.arena.next_free_chunk()
-        {
-            (0..CHUNK_LINES)
-                .for_each(|at| prefetch::for_write(chunk.wrapping_add(at * LINE_BYTES)));
-        }
-        let code = Self::switch_chunk as *const u8;
-        (0..CODE_LINES).for_each(|at| prefetch::for_read(code.wrapping_add(at * LINE_BYTES)));
-        // This address is the header of the current chunk.
-        prefetch::for_write(next.wrapping_add(remaining).wrapping_sub(layout::CHUNK_BYTES));
-        prefetch::for_write(self.arena.pool());
-        prefetch::for_read(&self.arena.description().ring_count);
-        prefetch::for_read(&self.open);
-        prefetch::for_read(&self.reserve.from);
-    }
-
     #[cold]
     fn advance_outside_reserve(&mut self) -> bool {
         self.open.is_none()
             && self.reserve.from.is_none()
             && self.pad_and_advance(Severity::Info).is_ok()
-    }
-
-    /// Claims room for a record of at most `bytes_max` encoded bytes, to be filled in place.
-    ///
-    /// Fails with `TooLarge` if the record may not fit one chunk or the thread has no private ring.
-    /// The caller then formats into a separate buffer.
-    pub fn claim_in_place(
-        &mut self,
-        stream: StreamId,
-        severity: Severity,
-        bytes_max: usize,
-    ) -> Result<Claim<'_>, Refusal> {
-        self.make_room_for_claim(stream, severity, bytes_max)?;
-        Ok(Claim::new(self, bytes_max))
     }
 
     fn make_room_for_claim(
@@ -404,7 +293,7 @@ impl Producer {
         if is_too_large || !self.is_private_ring {
             return Err(Refusal::TooLarge);
         }
-        if frame_bytes > self.cursor.remaining() {
+        if frame_bytes > self.room.remaining() {
             self.make_room(severity, frame_bytes).inspect_err(|_| self.close_reserve())?;
         }
         Ok(())
@@ -424,12 +313,12 @@ impl Producer {
         let head_bytes = record.encoded_bytes();
         let bytes_max = head_bytes.saturating_add(body_bytes_max).min(u32::MAX as usize);
         self.make_room_for_claim(record.stream, record.severity, bytes_max)?;
-        let mut cursor = mem::replace(&mut self.cursor, Cursor::empty());
-        let start = cursor.mark();
-        cursor.skip(layout::FRAME_HEAD_BYTES);
-        record.encode(|piece| cursor.put(piece));
-        let body = cursor.as_ptr();
-        self.open = Some(OpenClaim { start, cursor, head_bytes, body_bytes_max });
+        let mut room = mem::replace(&mut self.room, Room::empty());
+        let start = room.mark();
+        room.skip(layout::FRAME_HEAD_BYTES);
+        record.encode(|piece| room.put(piece));
+        let body = room.as_ptr();
+        self.open = Some(OpenClaim { start, room, head_bytes, body_bytes_max });
         Ok(body)
     }
 
@@ -440,14 +329,14 @@ impl Producer {
     /// exceeds the reserved space.
     pub fn finish(&mut self, body: *const u8, body_bytes: Option<usize>) -> Result<(), Refusal> {
         let is_valid = |open: &OpenClaim| {
-            open.cursor.as_ptr().addr() == body.addr()
+            open.room.as_ptr().addr() == body.addr()
                 && body_bytes.is_none_or(|bytes| bytes <= open.body_bytes_max)
         };
         let Some(open) = self.open.take_if(|open| is_valid(open)) else {
             return Err(Refusal::Invalid);
         };
-        self.cursor = open.cursor;
-        self.cursor.rewind(open.start);
+        self.room = open.room;
+        self.room.rewind(open.start);
         if let Some(body_bytes) = body_bytes {
             let bytes = open.head_bytes + body_bytes;
             self.publish_in_place(bytes);
@@ -465,8 +354,8 @@ impl Producer {
     /// Writes the head of a ring frame whose payload of `bytes` is already in place, and publishes
     /// the frame.
     fn publish_in_place(&mut self, bytes: usize) {
-        self.cursor.put(&layout::frame_head(kind::WHOLE, bytes).to_le_bytes());
-        self.cursor.skip(layout::aligned(bytes));
+        self.room.put(&layout::frame_head(kind::WHOLE, bytes).to_le_bytes());
+        self.room.skip(layout::aligned(bytes));
         self.publish(layout::FRAME_HEAD_BYTES + layout::aligned(bytes));
     }
 
@@ -490,68 +379,29 @@ impl Producer {
         reason
     }
 
-    /// Decides the result of a log call that published its record and then found an arena closed.
-    /// Returns `Closed` if the client was closed, and `Ok` if the arena was only replaced by
-    /// another.
-    #[cold]
-    pub(super) fn result_after_close(&mut self) -> Result<(), Refusal> {
-        // If the arena was replaced, the record is treated like the earlier ones in it. Refusing it
-        // could make the caller log a duplicate.
-        let is_refused = self.arena.is_closed() && !self.arena.is_replaced();
-        if !is_refused {
-            return Ok(());
-        }
-        self.arena.count_refused_without_ring(Refusal::Closed);
-        Err(Refusal::Closed)
+    /// Returns the result of a log call that has published its record.
+    pub(super) fn confirm_published(&self) -> Result<(), Refusal> {
+        self.arena.confirm_published()
     }
 
-    #[inline(always)]
-    fn push_whole<B: Body>(&mut self, record: &Record<'_, B>, bytes: usize, frame_bytes: usize) {
-        let is_too_early = faults::is_broken(Canary::ReleaseStore);
-        if is_too_early {
-            self.publish(frame_bytes);
+    /// Writes a record of `bytes` that fits one chunk. The caller must call
+    /// [`Producer::close_reserve`] afterwards.
+    fn push_whole<B: Body>(&mut self, record: &Record<'_, B>, bytes: usize) -> Result<(), Refusal> {
+        let frame_bytes = layout::FRAME_HEAD_BYTES + layout::aligned(bytes);
+        if frame_bytes > self.room.remaining() {
+            self.make_room(record.severity, frame_bytes)?;
         }
-        let mut frame = self.cursor.split(frame_bytes);
+        let mut frame = self.room.split(frame_bytes);
         frame.put(&layout::frame_head(kind::WHOLE, bytes).to_le_bytes());
         record.encode(|piece| frame.put(piece));
-        if !is_too_early {
-            self.publish(frame_bytes);
-        }
+        self.publish(frame_bytes);
+        Ok(())
     }
 
     #[inline(always)]
     fn publish(&mut self, bytes: usize) {
         self.position += bytes as u64;
         self.word(layout::RING_TAIL_AT).store_release(self.position);
-    }
-
-    #[cold]
-    fn push_slowly<B: Body>(
-        &mut self,
-        record: &Record<'_, B>,
-        bytes: usize,
-    ) -> Result<(), Refusal> {
-        if self.open.is_some() {
-            return Err(Refusal::Reentrant);
-        }
-        if !self.admits(record.stream, record.severity) {
-            return Err(Refusal::SpoolFull);
-        }
-        if bytes > self.record_bytes_max() {
-            return Err(Refusal::TooLarge);
-        }
-        if !record.fits_its_fields() {
-            return Err(Refusal::Invalid);
-        }
-        let frame_bytes = layout::FRAME_HEAD_BYTES + layout::aligned(bytes);
-        let outcome = if frame_bytes <= layout::CHUNK_PAYLOAD_BYTES {
-            self.make_room(record.severity, frame_bytes)
-                .map(|()| self.push_whole(record, bytes, frame_bytes))
-        } else {
-            self.push_fragments(record, bytes)
-        };
-        self.close_reserve();
-        outcome
     }
 
     /// Returns `false` if a nearly full spool currently makes `stream` refuse records of
@@ -564,8 +414,7 @@ impl Producer {
     /// Returns the size limit in bytes for an encoded record. In a flight recorder buffer, records
     /// cannot be split, so the limit is at most what one chunk can hold.
     fn record_bytes_max(&self) -> usize {
-        let block_bytes = layout::CHUNK_PAYLOAD_BYTES - layout::FRAME_HEAD_BYTES;
-        self.arena.record_bytes_max().min(self.recording.map_or(usize::MAX, |_| block_bytes))
+        self.arena.record_bytes_max().min(self.recording.map_or(usize::MAX, |_| WHOLE_BYTES_MAX))
     }
 
     /// Makes room for a ring frame of `frame_bytes`, which must fit one chunk, by moving to a new
@@ -577,7 +426,7 @@ impl Producer {
     #[cold]
     fn make_room(&mut self, severity: Severity, frame_bytes: usize) -> Result<(), Refusal> {
         self.open_reserve(severity)?;
-        if frame_bytes > self.cursor.remaining() {
+        if frame_bytes > self.room.remaining() {
             self.pad_and_advance(severity)?;
         }
         Ok(())
@@ -593,8 +442,7 @@ impl Producer {
         record: &Record<'_, B>,
         bytes: usize,
     ) -> Result<(), Refusal> {
-        const PART_BYTES: usize = layout::CHUNK_PAYLOAD_BYTES - layout::FRAME_HEAD_BYTES;
-        let needed = bytes.div_ceil(PART_BYTES) as u32 + 1;
+        let needed = bytes.div_ceil(WHOLE_BYTES_MAX) as u32 + 1;
         let free = self.arena.pool().free();
         if needed.saturating_add(self.arena.floor(record.severity, self.uncommitted_chunks()))
             > free
@@ -613,19 +461,19 @@ impl Producer {
             while !piece.is_empty() {
                 if part_rest == 0 {
                     self.enter_linked_chunk();
-                    let last = rest <= PART_BYTES;
+                    let last = rest <= WHOLE_BYTES_MAX;
                     part_rest = self.begin_part(if last { kind::LAST } else { kind::MIDDLE }, rest);
                 }
                 let (now, later) = piece.split_at(piece.len().min(part_rest));
-                self.cursor.put(now);
+                self.room.put(now);
                 part_rest -= now.len();
                 rest -= now.len();
                 piece = later;
             }
         });
-        let padding = self.cursor.remaining() % layout::FRAME_ALIGN;
-        self.cursor.skip(padding);
-        let at = (layout::CHUNK_PAYLOAD_BYTES - self.cursor.remaining()) as u64;
+        let padding = self.room.remaining() % layout::FRAME_ALIGN;
+        self.room.skip(padding);
+        let at = (layout::CHUNK_PAYLOAD_BYTES - self.room.remaining()) as u64;
         self.position = self.ordinal_of_chunk() * layout::CHUNK_PAYLOAD_BYTES as u64 + at;
         self.publish(0);
         Ok(())
@@ -635,16 +483,15 @@ impl Producer {
     /// `FIRST`, `MIDDLE` or `LAST`, and `rest` is the number of the record's bytes still to be
     /// written. Returns how many of those fit in this part.
     fn begin_part(&mut self, kind: u32, rest: usize) -> usize {
-        let room = self.cursor.remaining() - layout::FRAME_HEAD_BYTES;
-        let part = rest.min(room);
-        self.cursor.put(&layout::frame_head(kind, part).to_le_bytes());
+        let part = rest.min(self.room.remaining() - layout::FRAME_HEAD_BYTES);
+        self.room.put(&layout::frame_head(kind, part).to_le_bytes());
         part
     }
 
     /// Links as many chunks after the current one as a record of `bytes` will need.
     fn link_ahead(&mut self, severity: Severity, bytes: usize) -> Result<(), Refusal> {
         let part_bytes = layout::CHUNK_PAYLOAD_BYTES - layout::FRAME_HEAD_BYTES;
-        let first = self.cursor.remaining() - layout::FRAME_HEAD_BYTES;
+        let first = self.room.remaining() - layout::FRAME_HEAD_BYTES;
         let mut last = self.chunk;
         for _ in 0..bytes.saturating_sub(first).div_ceil(part_bytes) {
             let next = self.next_chunk_of(last, severity).inspect_err(|_| self.unlink_ahead())?;
@@ -730,7 +577,7 @@ impl Producer {
     fn enter_next_block(&mut self) -> bool {
         let Some(recording) = self.recording else { return false };
         self.pad();
-        self.cursor = recording.enter_block(&self.arena, self.position);
+        self.room = recording.enter_block(&self.arena, self.position);
         true
     }
 
@@ -742,10 +589,10 @@ impl Producer {
 
     #[inline(always)]
     fn pad(&mut self) {
-        let rest = self.cursor.remaining();
+        let rest = self.room.remaining();
         if rest >= layout::FRAME_HEAD_BYTES {
             let head = layout::frame_head(kind::PAD, rest - layout::FRAME_HEAD_BYTES);
-            self.cursor.put(&head.to_le_bytes());
+            self.room.put(&head.to_le_bytes());
         }
         self.position += rest as u64;
     }
@@ -764,7 +611,7 @@ impl Producer {
     #[inline(always)]
     fn enter(&mut self, next: u32) {
         let at = self.arena.description().chunk_at(next) + layout::CHUNK_HEADER_BYTES;
-        self.cursor = self.arena.memory().cursor(at, layout::CHUNK_PAYLOAD_BYTES);
+        self.room = self.arena.memory().room(at, layout::CHUNK_PAYLOAD_BYTES);
         self.chunk = Some(next);
     }
 
@@ -780,7 +627,7 @@ impl Producer {
     /// The caller must block the chunk again with [`Producer::close_reserve`] afterwards, even if
     /// the record is refused.
     fn open_reserve(&mut self, severity: Severity) -> Result<(), Refusal> {
-        if self.reserve.cursor.is_none() {
+        if self.reserve.room.is_none() {
             return Ok(());
         }
         let (uncommitted_chunks, ordinal) = (self.uncommitted_chunks(), self.ordinal_of_chunk());
@@ -788,8 +635,8 @@ impl Producer {
             self.arena.wake_consumer();
             return Err(Refusal::RingFull);
         }
-        if let Some(cursor) = self.reserve.cursor.take() {
-            self.cursor = cursor;
+        if let Some(room) = self.reserve.room.take() {
+            self.room = room;
         }
         Ok(())
     }
@@ -800,14 +647,14 @@ impl Producer {
     #[inline]
     pub(super) fn close_reserve(&mut self) {
         if self.reserve.from.is_some() {
-            self.put_cursor_away();
+            self.put_room_away();
         }
     }
 
     #[cold]
-    fn put_cursor_away(&mut self) {
-        if self.reserve.cursor.is_none() && self.reserve.has(self.ordinal_of_chunk()) {
-            self.reserve.cursor = Some(mem::replace(&mut self.cursor, Cursor::empty()));
+    fn put_room_away(&mut self) {
+        if self.reserve.room.is_none() && self.reserve.has(self.ordinal_of_chunk()) {
+            self.reserve.room = Some(mem::replace(&mut self.room, Room::empty()));
         }
     }
 
@@ -834,6 +681,26 @@ impl Producer {
     #[inline(always)]
     fn word(&self, at: usize) -> &AtomicU64 {
         &self.entry.as_slice()[at / 8]
+    }
+}
+
+impl Lender for Producer {
+    #[inline]
+    fn lend(&self) -> Lent {
+        let next = self.room.as_ptr();
+        Lent {
+            next,
+            end: next.wrapping_add(self.room.remaining()),
+            position: self.position,
+            tail: self.word(layout::RING_TAIL_AT),
+            arena: Arc::as_ptr(&self.arena),
+        }
+    }
+
+    #[inline]
+    fn take_back(&mut self, bytes: usize) {
+        self.room.skip(bytes);
+        self.position += bytes as u64;
     }
 }
 

@@ -3,7 +3,7 @@
 
 use crate::record::Severity;
 use crate::ring::arena::Arena;
-use crate::ring::raw::{Cursor, Words};
+use crate::ring::raw::{Room, Words};
 
 /// The flight recorder buffer that a producer writes to.
 #[derive(Clone, Copy)]
@@ -25,10 +25,10 @@ impl Recording {
         arena.recorder().buffer(self.buffer).entry()
     }
 
-    /// Discards the oldest chunk-sized block of this circular flight recorder buffer, and returns a
-    /// cursor for overwriting it. `position` is the write position of the next record.
+    /// Discards the oldest chunk-sized block of this circular flight recorder buffer, and returns
+    /// its room. `position` is the write position of the next record.
     #[inline]
-    pub(super) fn enter_block(self, arena: &Arena, position: u64) -> Cursor {
+    pub(super) fn enter_block(self, arena: &Arena, position: u64) -> Room {
         arena.recorder().buffer(self.buffer).enter_block(position)
     }
 

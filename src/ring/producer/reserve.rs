@@ -2,7 +2,7 @@
 
 use crate::record::Severity;
 use crate::ring::arena::Arena;
-use crate::ring::raw::Cursor;
+use crate::ring::raw::Room;
 
 /// Tracks which of a ring's chunks came from the reserve, the share of the arena (`ring.reserve`)
 /// that is set aside for WARN and above.
@@ -17,10 +17,10 @@ pub(super) struct Reserve {
     /// All later chunks of the ring are reserved ones too, because taking an ordinary chunk resets
     /// this field.
     pub(super) from: Option<u64>,
-    /// The producer's real write cursor, set aside here while it points into a chunk reserved for
-    /// WARN and above. The producer is left with a cursor that has no room. Every record therefore
+    /// The rest of the producer's chunk, set aside here while that chunk is reserved for
+    /// WARN and above. The producer is left with no room. Every record therefore
     /// takes the slow path, which checks its severity.
-    pub(super) cursor: Option<Cursor>,
+    pub(super) room: Option<Room>,
 }
 
 impl Reserve {

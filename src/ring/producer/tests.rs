@@ -1,9 +1,7 @@
 //! The reserve for WARN and above, the headroom for quiet rings, and the switch between chunks.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
-use crate::primitives::ids::StreamId;
 use crate::record::Severity;
-use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw};
 use crate::ring::consumer::Limits;
 use crate::ring::tests::{arena, drain_all, info, record};
 use crate::ring::{Consumer, Producer, Refusal, Slice, layout};
@@ -37,16 +35,9 @@ fn info_records_cannot_use_a_reserve_chunk_that_a_warning_has_taken() {
 type Write = fn(&mut Producer, Severity) -> Result<(), Refusal>;
 
 /// Every way into a ring, each with a record of its own length.
-const WAYS: [(&str, Write); 4] = [
+const WAYS: [(&str, Write); 3] = [
     ("push", |producer, severity| producer.push(&record(severity, &LINE))),
     ("push over chunks", |producer, severity| producer.push(&record(severity, &[b'x'; 20_000]))),
-    ("claim in place", |producer, severity| {
-        let record = record(severity, &LINE);
-        let mut claim = producer.claim_in_place(StreamId(0), severity, record.encoded_bytes())?;
-        record.encode(|piece| claim.put(piece).unwrap());
-        claim.commit();
-        Ok(())
-    }),
     ("begin and finish", |producer, severity| {
         let room = producer.begin(&record(severity, b""), LINE.len())?;
         producer.finish(room, Some(LINE.len()))
@@ -67,7 +58,6 @@ fn every_write_method_respects_and_returns_the_reserve() {
                 let refused = follow(&mut producer, Severity::Info);
                 assert_eq!(refused, Err(Refusal::RingFull), "{names}");
                 // An abandoned WARN claim does not open the reserve to INFO records either.
-                drop(producer.claim_in_place(StreamId(0), Severity::Warn, 100).unwrap());
                 let forgotten = producer.begin(&record(Severity::Warn, b""), 100).unwrap();
                 assert_eq!(follow(&mut producer, Severity::Info), Err(Refusal::Reentrant));
                 producer.finish(forgotten, None).unwrap();
@@ -78,7 +68,7 @@ fn every_write_method_respects_and_returns_the_reserve() {
             assert_eq!(found.len(), before + 6, "{names}");
             consumer.release(&positions);
             assert_eq!(follow(&mut producer, Severity::Info), Ok(()), "{names}");
-            assert!(producer.cursor.remaining() > 0, "{names}: the fast path is open again");
+            assert!(producer.room.remaining() > 0, "{names}: the fast path is open again");
             assert_eq!(drain_all(&mut consumer).0.len(), 1, "{names}");
         }
     }
@@ -155,35 +145,4 @@ fn the_quick_switch_stops_before_any_floor_or_threshold_applies() {
         assert!(!arena.is_half_used());
         assert_eq!(drain_all(&mut Consumer::new(arena)).0.len(), 1 + expected);
     }
-}
-
-#[test]
-fn statements_stay_on_the_fast_path_across_chunks() {
-    let descriptor = Descriptor {
-        dialect: Dialect::Rust,
-        format: b"{}",
-        arguments: 1,
-        names: &[""],
-        location: Location::NONE,
-        flags: 0,
-    };
-    let id = descriptor.register(&[Kind::Text]).unwrap();
-    let arena = arena(1 << 20, 4, 0);
-    arena.allocator().warm_up(64);
-    let mut producer = Producer::claim(arena.clone()).unwrap();
-    producer.push(&info(&LINE)).unwrap();
-    assert!(producer.add_site(id));
-    let mut log = |length: usize| {
-        let head = (Severity::Info, StreamId(0), 1);
-        let values = &[Raw::Bytes(&LINE[..length % 200])][..];
-        producer.push_site_at_once(head, crate::record::context::Section::EMPTY, id, values)
-    };
-    assert_eq!((0..1000).map_while(&mut log).count(), 1000);
-    let used = arena.used_chunks();
-    assert!(used > 5, "{used}");
-    arena.accept_statements(false);
-    assert_eq!(log(1), None);
-    let (mut consumer, mut slice) = (Consumer::new(arena), Slice::default());
-    consumer.drain(&mut slice, Limits { bytes: usize::MAX, records: u32::MAX });
-    assert_eq!((slice.records(), slice.damaged_bytes), (1001, 0));
 }

@@ -20,7 +20,7 @@ use crate::ring::layout::recorder::{
 };
 use crate::ring::layout::state::{FREE, LIVE};
 use crate::ring::position::SingleWriterAtomic;
-use crate::ring::raw::{Cursor, Memory, Words};
+use crate::ring::raw::{Memory, Room, Words};
 use crate::ring::slice::{Limits, Slice};
 
 const BLOCK: u64 = layout::CHUNK_PAYLOAD_BYTES as u64;
@@ -301,14 +301,14 @@ impl<'a> Buffer<'a> {
     }
 
     /// Starts overwriting the oldest block of this circular buffer. Marks that block's records as
-    /// invalid for readers, and returns a cursor over the block. `position` is the write position
+    /// invalid for readers, and returns the block's room. `position` is the write position
     /// of the next record.
-    pub(super) fn enter_block(self, position: u64) -> Cursor {
+    pub(super) fn enter_block(self, position: u64) -> Room {
         let floor = position.saturating_sub((self.blocks - 1) * BLOCK);
         self.word(FLOOR_AT).store_release(floor.max(self.floor()));
         // Release: pairs with the fence in `copy`. A reader that sees new bytes sees this floor.
         fence(Ordering::Release);
-        self.memory.cursor(self.offset_of(position - position % BLOCK), BLOCK as usize)
+        self.memory.room(self.offset_of(position - position % BLOCK), BLOCK as usize)
     }
 
     /// Ends the thread's use of this flight recorder buffer. If `is_dumped` is set, its records are
@@ -318,14 +318,13 @@ impl<'a> Buffer<'a> {
         self.state().store_release(if is_dumped { HANDED_OVER } else { FREE });
     }
 
-    /// Replaces the content of `frames` with this buffer's bytes from `position` up to `end`. The
-    /// copy stops early at the end of a block, the chunk-sized unit in which the buffer is
-    /// overwritten. Returns `false` if the buffer's thread may have overwritten the bytes during
-    /// the copy.
-    fn copy(self, position: u64, end: u64, frames: &mut Vec<u8>) -> bool {
-        frames.clear();
-        let bytes = (end - position).min(BLOCK - position % BLOCK);
-        self.memory.read(self.offset_of(position), bytes as usize, frames);
+    /// Replaces the content of `block` with the block that holds `position`, from its start and at
+    /// most up to `end`. Returns `false` if the buffer's thread may have overwritten the bytes
+    /// during the copy.
+    fn copy(self, position: u64, end: u64, block: &mut Vec<u8>) -> bool {
+        block.clear();
+        let start = position - position % BLOCK;
+        self.memory.read(self.offset_of(start), (end - start).min(BLOCK) as usize, block);
         // Acquire: pairs with the fence in `enter_block`.
         fence(Ordering::Acquire);
         self.floor() <= position
@@ -416,7 +415,7 @@ impl Dumps {
         // A destination with its own level has already received, through the rings, every record
         // that passes that level.
         let is_wanted = recorder.arena.destination_infos()[destination].level.is_none();
-        let mut frames = Vec::new();
+        let mut block = Vec::new();
         for (index, read) in self.reads.iter_mut().enumerate() {
             let buffer = recorder.buffer(index);
             while read.position < read.end {
@@ -430,12 +429,14 @@ impl Dumps {
                 if !is_wanted || recorder.arena.is_lost() {
                     read.position = read.end;
                 } else if read.position < read.end
-                    && buffer.copy(read.position, read.end, &mut frames)
+                    && buffer.copy(read.position, read.end, &mut block)
                     && !recorder.arena.is_lost()
                 {
-                    let taken = slice.push_recorded(index, &frames, read.cause, limits);
-                    slice.damaged_bytes += if taken.is_err() { frames.len() as u64 } else { 0 };
-                    read.position += taken.unwrap_or(frames.len()) as u64;
+                    let from = (read.position % BLOCK) as usize;
+                    let rest = block.len() - from;
+                    let taken = slice.push_recorded(index, &block, from, read.cause, limits);
+                    slice.damaged_bytes += if taken.is_err() { rest as u64 } else { 0 };
+                    read.position += taken.unwrap_or(rest) as u64;
                 }
             }
         }

@@ -7,8 +7,7 @@
 //! records logged by those stay in order.
 //!
 //! A thread's flight recorder buffer is a second entry in its table, under the bitwise complement
-//! of the registry's ID. It is bound to the complement of the client's key, so calls that go to the
-//! flight recorder use the same fast path as other calls.
+//! of the registry's ID.
 
 use std::cell::RefCell;
 use std::mem::ManuallyDrop;
@@ -18,18 +17,21 @@ use std::sync::atomic::{AtomicU64, Ordering, compiler_fence};
 
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::StreamId;
+use crate::record::Severity;
 use crate::record::context::Section;
+use crate::record::site::SiteId;
 use crate::record::site::label::Label;
-use crate::record::site::{SiteId, Values};
-use crate::record::{Body, Record, Severity};
 use crate::ring::arena::Arena;
-use crate::ring::producer::{FastPathCache, Producer};
+use crate::ring::cursor::{CursorId, Grant, WithCursor};
+use crate::ring::epoch::Epoch;
+use crate::ring::producer::Producer;
 use crate::ring::refusal::Refusal;
 use crate::ring::registry::rate_limit::RateLimiter;
 use crate::ring::registry::shared_ring::{SharedRing, SharedRingUser};
 use crate::sys::set_once::SetOnce;
-use crate::sys::{cancel, errno, local, thread_end};
+use crate::sys::{cancel, errno, thread_end};
 
+pub(crate) mod fast_path;
 mod rate_limit;
 pub(crate) mod scope;
 mod shared_ring;
@@ -54,154 +56,113 @@ thread_local! {
 fn close_thread_rings() {
     scope::clear();
     // The rings are dropped after the borrow has ended.
-    let _left = THREAD_RINGS.with(|thread_rings| {
-        thread_rings.try_borrow_mut().map(|mut thread_rings| std::mem::take(&mut *thread_rings))
-    });
+    let _left = with_thread_rings(std::mem::take);
 }
 
-fn set_in_scope(thread_rings: &mut [(u64, ThreadRing)], is_in_scope: bool) {
-    for (_, thread_ring) in thread_rings {
-        if let ThreadRing::Own(Producer { fast_path: Some(fast_path), .. }) = thread_ring {
-            fast_path.direct_streams = if is_in_scope { 0 } else { fast_path.streams };
-        }
-    }
+/// Runs `body` with the calling thread's rings. Returns `None` instead if this call has interrupted
+/// another log call, as from a signal handler.
+#[inline]
+fn with_thread_rings<T>(body: impl FnOnce(&mut Vec<(u64, ThreadRing)>) -> T) -> Option<T> {
+    THREAD_RINGS.with(|thread_rings| {
+        let mut thread_rings = thread_rings.try_borrow_mut().ok()?;
+        // SeqCst: a signal handler must see the borrow before a ring changes.
+        compiler_fence(Ordering::SeqCst);
+        let is_interrupted = thread_rings.iter().any(|(_, thread_ring)| thread_ring.is_busy());
+        (!is_interrupted).then(|| body(&mut thread_rings))
+    })
 }
 
-/// Tries to write `record` straight into the calling thread's ring (the fast path). The record gets
-/// the current time in place of `record.ticks`, and no context attributes. `client` is the number
-/// that identifies the client in the thread's table of rings.
-///
-/// Returns `Some(true)` if the record is accepted, and `Some(false)` if the client was closed
-/// during the call. Returns `None` if nothing was logged and the caller must take the slow path.
-#[inline(always)]
-pub(crate) fn push_record<B: Body>(client: u64, record: Record<'_, B>) -> Option<bool> {
-    with_bound::<false>(
-        client,
-        record.stream,
-        #[inline(always)]
-        move |producer, ticks| producer.push_at_once(&Record { ticks, ..record }),
-    )
+/// Runs `body` with the calling thread's own ring or recorder buffer of the registry `id`.
+fn with_own_ring<T>(id: u64, body: impl FnOnce(&mut OwnRing) -> Option<T>) -> Option<T> {
+    with_thread_rings(|thread_rings| match thread_rings.iter_mut().find(|it| it.0 == id)? {
+        (_, ThreadRing::Own(own)) => body(own),
+        (_, ThreadRing::Shared(_)) => None,
+    })?
 }
 
-/// Logs a statement on the fast path, as the call-site ID `id` and its unformatted argument
-/// `values`.
-///
-/// Returns `None` if nothing was logged and the caller must take the slow path, and `Some(false)`
-/// if the client was closed during the call.
-#[inline(always)]
-pub(crate) fn push_site(
-    client: u64,
-    stream: StreamId,
-    severity: Severity,
-    id: SiteId,
-    values: impl Values,
-) -> Option<bool> {
-    with_bound::<false>(
-        client,
-        stream,
-        #[inline(always)]
-        move |producer, ticks| {
-            let head = (severity, stream, ticks);
-            producer.push_site_at_once(head, Section::EMPTY, id, values).is_some()
-        },
-    )
-}
-
-/// Logs a statement on the fast path, as the call-site ID `id` and its unformatted `values`. Unlike
-/// [`push_site`], it adds the attributes in `context`, which must include those of the thread's
-/// open scopes.
-///
-/// Returns `Some(true)` if the record is accepted, and `Some(false)` if the client was closed
-/// during the call. Returns `None` if nothing was logged and the caller must take the slow path.
-#[inline(always)]
-pub(crate) fn push_site_in_context(
-    client: u64,
-    (stream, severity): (StreamId, Severity),
-    context: Section<'_>,
-    id: SiteId,
-    values: impl Values,
-) -> Option<bool> {
-    with_bound::<true>(
-        client,
-        stream,
-        #[inline(always)]
-        move |producer, ticks| {
-            producer.push_site_at_once((severity, stream, ticks), context, id, values).is_some()
-        },
-    )
-}
-
-/// The fast path of a log call. Calls `push` with the calling thread's producer and the current
-/// time in clock ticks. `push` returns whether it published a record. `client` is the number that
-/// identifies the client in the thread's table of rings.
-///
-/// Set `WRITES_CONTEXT` if `push` adds the attributes of the thread's open scopes to the record.
-/// Without it, an open scope makes this function return `None`.
-///
-/// Returns `Some(true)` if the record is accepted, `Some(false)` if the client was closed during
-/// the call, and `None` if nothing was published and the caller must take the slow path.
-#[inline(always)]
-pub(crate) fn with_bound<const WRITES_CONTEXT: bool>(
-    client: u64,
-    stream: StreamId,
-    push: impl FnOnce(&mut Producer, u64) -> bool,
-) -> Option<bool> {
-    local::with(
-        &THREAD_RINGS,
-        #[inline(always)]
-        move |thread_rings| {
-            let mut thread_rings = thread_rings.try_borrow_mut().ok()?;
-            // SeqCst: a signal handler must see the borrow before the ring changes.
-            compiler_fence(Ordering::SeqCst);
-            let ((_, first), others) = thread_rings.split_first_mut()?;
-            // Most threads use one client.
-            let producer = match first.bound_to(client) {
-                Some(producer) => producer,
-                None => find_bound(others, client)?,
-            };
-            let fast_path = producer.fast_path.as_ref()?;
-            let streams = if WRITES_CONTEXT { fast_path.streams } else { fast_path.direct_streams };
-            if streams.wrapping_shr(stream.0.into()) & 1 == 0 || producer.is_closed() {
-                return None;
-            }
-            let ticks = fast_path.clock.ticks();
-            if !push(producer, ticks) {
-                return None;
-            }
-            // See `Registry::end_call`.
-            Some(!producer.is_closed() || producer.result_after_close().is_ok())
-        },
-    )
-}
-
+/// Gives the full `cursor` a new chunk. Returns `false` if only the slow path can decide.
 #[cold]
 #[inline(never)]
-fn find_bound(thread_rings: &mut [(u64, ThreadRing)], client: u64) -> Option<&mut Producer> {
-    thread_rings.iter_mut().find_map(|(_, thread_ring)| thread_ring.bound_to(client))
+fn enter_next_chunk(cursor: CursorId) -> bool {
+    let entered = with_thread_rings(|thread_rings| {
+        thread_rings.iter_mut().any(|(_, thread_ring)| match thread_ring {
+            ThreadRing::Own(own) => own.has(cursor) && own.with(Producer::enter_next_chunk),
+            ThreadRing::Shared(_) => false,
+        })
+    });
+    entered == Some(true)
 }
 
+type OwnRing = WithCursor<Producer>;
+
 /// The ring that a thread writes to.
-#[allow(clippy::large_enum_variant, reason = "a box would add a load to every log call")]
 enum ThreadRing {
     /// The thread has a private ring.
-    Own(Producer),
+    Own(OwnRing),
     /// The thread uses the shared ring.
     Shared(SharedRingUser),
 }
 
 impl ThreadRing {
-    #[inline(always)]
-    fn bound_to(&mut self, client: u64) -> Option<&mut Producer> {
-        let ThreadRing::Own(producer) = self else { return None };
-        (producer.fast_path.as_ref()?.client == client && producer.is_ours()).then_some(producer)
+    fn new(own: Option<Producer>, user: SharedRingUser) -> Self {
+        own.map_or(Self::Shared(user), |producer| Self::Own(WithCursor::new(producer)))
+    }
+
+    fn is_busy(&self) -> bool {
+        matches!(self, ThreadRing::Own(own) if own.is_busy())
     }
 
     fn is_closed(&self) -> bool {
-        matches!(self, ThreadRing::Own(producer) if producer.is_closed())
+        matches!(self, ThreadRing::Own(own) if own.get().is_closed())
     }
 
     fn has_open_claim(&self) -> bool {
-        matches!(self, ThreadRing::Own(producer) if producer.has_open_claim())
+        matches!(self, ThreadRing::Own(own) if own.get().has_open_claim())
+    }
+}
+
+/// A logger's request to use the fast path on the calling thread.
+pub(crate) struct BindRequest<'a> {
+    /// Identifies the logger.
+    pub(crate) key: u64,
+    /// The logger's stream. If it is flagged as recorded, the request is for the recorder's buffer.
+    pub(crate) stream: StreamId,
+    /// A bit for each severity whose calls need no routing and no wait.
+    pub(crate) severities: u8,
+    /// The epoch, as read before `severities`.
+    pub(crate) epoch: Epoch,
+    pub(crate) clock: &'a Clock,
+    /// The attributes of the logger and the thread.
+    pub(crate) context: Section<'a>,
+    /// The call site that is about to log.
+    pub(crate) site: Option<SiteId>,
+}
+
+impl BindRequest<'_> {
+    fn apply_to(&self, own: &mut OwnRing) -> Option<()> {
+        if !own.get().admits_all() || !own.take_cursor(self.clock) {
+            return None;
+        }
+        let sites = own.get().arena().sites();
+        if self.site.is_some_and(|id| !sites.add(id)) {
+            return None;
+        }
+        let sites = sites.stored();
+        let frame_kind = match own.grant_of(self.key) {
+            Some(earlier) => earlier.frame_kind,
+            None => own.with(|producer| producer.push_context(self.context))?,
+        };
+        let grant = Grant {
+            frame_kind,
+            stream: self.stream.0,
+            sites,
+            statement_bytes_max: own.get().statement_bytes_max(self.context),
+            record_bytes_max: own.get().whole_bytes_max(self.context),
+            severities: self.severities,
+            reads_counter: self.clock.counts_from_boot(),
+        };
+        own.bind(self.key, self.epoch, grant);
+        Some(())
     }
 }
 
@@ -315,46 +276,25 @@ impl Registry {
         });
     }
 
-    /// Lets the calling thread's later log calls to `stream` take the fast path, [`with_bound`].
-    /// `client` is the key by which those calls identify the client. Does nothing if the thread has
-    /// no ring of its own.
-    pub(crate) fn bind(&self, client: u64, stream: StreamId, clock: Clock) {
-        let (id, client) = (stream.key(self.id), stream.key(client));
-        THREAD_RINGS.with(|thread_rings| {
-            if let Ok(mut thread_rings) = thread_rings.try_borrow_mut()
-                && let Some((_, ThreadRing::Own(producer))) =
-                    thread_rings.iter_mut().find(|it| it.0 == id)
-            {
-                let streams = producer.fast_path.as_ref().map_or(0, |it| it.streams)
-                    | 1_u64.wrapping_shl(stream.0.into());
-                let direct_streams = if scope::is_active() { 0 } else { streams };
-                producer.fast_path = Some(FastPathCache { client, streams, direct_streams, clock });
-            }
-        });
+    /// Lets a logger's calls on this thread take the fast path until something changes. Returns
+    /// `false` if they cannot, for example because the thread has no ring of its own yet.
+    pub(crate) fn bind(&self, request: &BindRequest<'_>) -> bool {
+        let id = if request.stream.is_recorded() { !self.id } else { self.id };
+        with_own_ring(id, |own| request.apply_to(own)).is_some()
     }
 
     /// Discards the space at `room` that this thread reserved for a record before the client was
     /// closed. An open reservation would keep the arena mapped.
     #[cold]
     pub(crate) fn forget_claim(&self, room: *const u8) {
-        THREAD_RINGS.with(|thread_rings| {
-            let Ok(mut thread_rings) = thread_rings.try_borrow_mut() else { return };
-            for (id, thread_ring) in &mut *thread_rings {
-                if *id == self.id
-                    && let ThreadRing::Own(producer) = thread_ring
-                {
-                    // If `room` is not this ring's claim, the claim stays open.
-                    let _kept = producer.finish(room, None);
-                }
-            }
-        });
+        // If `room` is not this ring's claim, the claim stays open.
+        with_own_ring(self.id, |own| own.with(|producer| producer.finish(room, None)).ok());
     }
 
     /// Runs `use_producer` with the calling thread's producer. If it fails, the refusal is counted.
     ///
     /// This blocks only on the shared ring's lock, while another thread writes a record. A call
-    /// nested in another log call, as from a signal handler or a formatter, is refused as
-    /// reentrant.
+    /// nested in another log call, as from a signal handler, is refused as reentrant.
     #[inline]
     pub(crate) fn with(
         &self,
@@ -363,34 +303,29 @@ impl Registry {
         if self.arena.is_closed() {
             self.leave_closed_ring()?;
         }
-        THREAD_RINGS.with(|thread_rings| {
-            let Ok(mut thread_rings) = thread_rings.try_borrow_mut() else {
-                return self.refuse(Refusal::Reentrant);
-            };
-            // SeqCst: as in `with_bound`.
-            compiler_fence(Ordering::SeqCst);
+        let outcome = with_thread_rings(|thread_rings| {
             let index = match thread_rings.iter().position(|(id, _)| *id == self.id) {
                 Some(index) => index,
-                None => self.register_thread(&mut thread_rings)?,
+                None => self.register_thread(thread_rings)?,
             };
             let thread_ring = &mut thread_rings[index].1;
             if let ThreadRing::Shared(user) = thread_ring
                 && let Some(own) = self.shared_ring.leave(self.arena(), user)
             {
-                *thread_ring = ThreadRing::Own(own);
+                *thread_ring = ThreadRing::Own(WithCursor::new(own));
             }
             match thread_ring {
-                ThreadRing::Own(producer) => self.run(producer, use_producer),
+                ThreadRing::Own(own) => own.with(|producer| run(producer, use_producer)),
                 ThreadRing::Shared(user) => self.run_shared(user, &mut once(use_producer)),
             }
-        })
+        });
+        outcome.unwrap_or_else(|| self.refuse(Refusal::Reentrant))
     }
 
     #[cold]
     fn run_shared(&self, user: &mut SharedRingUser, call: Call<'_>) -> Result<(), Refusal> {
-        let run = |producer: &mut Producer| self.run(producer, call);
         self.shared_ring
-            .with(self.arena(), user, run)
+            .with(self.arena(), user, |producer| run(producer, call))
             .unwrap_or_else(|| self.refuse(Refusal::TooManyThreads))
     }
 
@@ -404,14 +339,10 @@ impl Registry {
             return self.refuse(Refusal::Closed);
         }
         // The ring is kept during a nested call, and while the application writes to a claim.
-        let _left = THREAD_RINGS.with(|thread_rings| {
-            let is_left = |(id, thread_ring): &(u64, ThreadRing)| {
-                *id == self.id && thread_ring.is_closed() && !thread_ring.has_open_claim()
-            };
-            thread_rings
-                .try_borrow_mut()
-                .map(|mut thread_rings| thread_rings.retain(|it| !is_left(it)))
-        });
+        let is_left = |(id, thread_ring): &(u64, ThreadRing)| {
+            *id == self.id && thread_ring.is_closed() && !thread_ring.has_open_claim()
+        };
+        with_thread_rings(|thread_rings| thread_rings.retain(|it| !is_left(it)));
         Ok(())
     }
 
@@ -428,10 +359,7 @@ impl Registry {
         self.start()?;
         let user = SharedRingUser::of(self.arena());
         let own = Producer::claim(self.arena().clone());
-        Ok(Self::add_thread_ring(
-            thread_rings,
-            (self.id, own.map_or(ThreadRing::Shared(user), ThreadRing::Own)),
-        ))
+        Ok(Self::add_thread_ring(thread_rings, (self.id, ThreadRing::new(own, user))))
     }
 
     /// Adds `thread_ring`, a ring paired with the ID of its `Registry`, to the calling thread's
@@ -452,12 +380,16 @@ impl Registry {
                 thread_rings.iter().position(|(_, thread_ring)| !thread_ring.has_open_claim());
             thread_rings.remove(oldest.unwrap_or(0));
         }
-        // The fast path tries the first entry first, so rings go before flight recorder buffers.
-        let is_buffer = |(id, _): &(u64, ThreadRing)| id.cast_signed() < 0;
-        let index = thread_rings.iter().position(is_buffer).filter(|_| !is_buffer(&thread_ring));
-        let index = index.unwrap_or(thread_rings.len());
-        thread_rings.insert(index, thread_ring);
-        index
+        // A forked child keeps the parent's rings, but needs their cursors.
+        for (_, other) in &mut *thread_rings {
+            if let ThreadRing::Own(own) = other
+                && !own.get().is_ours()
+            {
+                own.give_up_cursor();
+            }
+        }
+        thread_rings.push(thread_ring);
+        thread_rings.len() - 1
     }
 
     #[cold]
@@ -466,38 +398,13 @@ impl Registry {
         Err(reason)
     }
 
-    #[inline(always)]
-    fn run(
-        &self,
-        producer: &mut Producer,
-        use_producer: impl FnOnce(&mut Producer) -> Result<(), Refusal>,
-    ) -> Result<(), Refusal> {
-        match use_producer(producer) {
-            Ok(()) => self.end_call(producer),
-            Err(reason) => Err(producer.count_refused(reason)),
-        }
-    }
-
-    /// Returns the result of a call that has published its record.
-    ///
-    /// Closing sets the arena's closed flag and later drains the rings one last time. A record
-    /// published after that drain must not count as accepted, so a call that sees the flag is
-    /// refused. Its record may still be delivered.
-    #[inline(always)]
-    fn end_call(&self, producer: &mut Producer) -> Result<(), Refusal> {
-        if self.arena.is_closed() { producer.result_after_close() } else { Ok(()) }
-    }
-
     /// Runs `call` with the producer of the calling thread's flight recorder buffer. Returns
     /// `false` if the thread cannot get a buffer, or if `call` refuses its record.
     pub(crate) fn record(&self, call: Call<'_>) -> bool {
         let (id, arena) = (!self.id, self.arena());
-        THREAD_RINGS.with(|thread_rings| {
-            let Ok(mut thread_rings) = thread_rings.try_borrow_mut() else { return false };
-            // SeqCst: a signal handler must see the borrow before the buffer changes.
-            compiler_fence(Ordering::SeqCst);
+        let recorded = with_thread_rings(|thread_rings| {
             let is_outdated = |thread_ring: &ThreadRing| match thread_ring {
-                ThreadRing::Own(producer) => producer.is_closed() && !producer.has_open_claim(),
+                ThreadRing::Own(_) => thread_ring.is_closed() && !thread_ring.has_open_claim(),
                 ThreadRing::Shared(user) => user.freed != arena.rings_freed(),
             };
             thread_rings.retain(|(other, thread_ring)| *other != id || !is_outdated(thread_ring));
@@ -508,16 +415,14 @@ impl Registry {
                 }
                 let none = SharedRingUser::of(arena);
                 let own = Producer::claim_buffer(arena.clone());
-                Self::add_thread_ring(
-                    &mut thread_rings,
-                    (id, own.map_or(ThreadRing::Shared(none), ThreadRing::Own)),
-                );
+                Self::add_thread_ring(thread_rings, (id, ThreadRing::new(own, none)));
             }
             match thread_rings.iter_mut().find(|(other, _)| *other == id) {
-                Some((_, ThreadRing::Own(producer))) => call(producer).is_ok(),
+                Some((_, ThreadRing::Own(own))) => own.with(call).is_ok(),
                 _ => false,
             }
-        })
+        });
+        recorded == Some(true)
     }
 
     /// Completes a record that the application has written at `room`, in space reserved in the
@@ -545,20 +450,29 @@ impl Registry {
         call: &mut dyn FnMut(&mut Producer) -> bool,
         gives_up_buffer: bool,
     ) -> bool {
-        THREAD_RINGS.with(|thread_rings| {
-            let Ok(mut thread_rings) = thread_rings.try_borrow_mut() else { return false };
-            // SeqCst: as in `record`.
-            compiler_fence(Ordering::SeqCst);
+        let outcome = with_thread_rings(|thread_rings| {
             let Some(index) = thread_rings.iter().position(|(id, _)| *id == !self.id) else {
                 return false;
             };
-            let ThreadRing::Own(producer) = &mut thread_rings[index].1 else { return false };
-            let is_done = call(producer);
+            let ThreadRing::Own(own) = &mut thread_rings[index].1 else { return false };
+            let is_done = own.with(call);
             if is_done && gives_up_buffer {
                 thread_rings.remove(index);
             }
             is_done
-        })
+        });
+        outcome == Some(true)
+    }
+}
+
+#[inline(always)]
+fn run(
+    producer: &mut Producer,
+    use_producer: impl FnOnce(&mut Producer) -> Result<(), Refusal>,
+) -> Result<(), Refusal> {
+    match use_producer(producer) {
+        Ok(()) => producer.confirm_published(),
+        Err(reason) => Err(producer.count_refused(reason)),
     }
 }
 

@@ -2,13 +2,14 @@
 //!
 //! A forked child keeps the scopes of the forking thread, and reads its own ID.
 
-use std::cell::RefCell;
+use std::cell::{Ref, RefCell};
 use std::mem::ManuallyDrop;
 use std::sync::atomic::{AtomicU64, Ordering, compiler_fence};
 
 use crate::record::context::{ContextBuf, Section};
 use crate::record::value::{Fields, FieldsBuf, Value};
-use crate::ring::registry::{THREAD_RINGS, close_thread_rings, set_in_scope};
+use crate::ring::cursor;
+use crate::ring::registry::close_thread_rings;
 use crate::sys::{fork, local, thread, thread_end};
 
 /// The maximum nesting depth of scopes. A scope beyond this depth adds no fields.
@@ -27,11 +28,12 @@ thread_local! {
 }
 
 struct ThreadContext {
-    /// The thread's nested scopes, outermost first. Each has a unique token, which the application
-    /// passes to `exit` to end it, and its attributes, including those of the outer scopes. Only
-    /// the first `depth` entries are open; the rest are kept to reuse their memory.
-    scopes: Vec<(u64, ContextBuf)>,
+    /// The thread's nested scopes, outermost first. Only the first `depth` entries are open; the
+    /// rest are kept to reuse their memory.
+    scopes: Vec<OpenScope>,
     depth: usize,
+    /// The number of open scopes whose `all` is up to date.
+    combined: usize,
     last_token: u64,
     /// A cache of the attributes `thread.id` and `thread.name`, preceded by the value of
     /// `fork::generation()` when they were read (0 if never). A fork changes that value, so the
@@ -39,18 +41,38 @@ struct ThreadContext {
     identity: (u64, ContextBuf),
 }
 
+#[derive(Default)]
+struct OpenScope {
+    /// What the application passes to `exit` to end the scope.
+    token: u64,
+    own: ContextBuf,
+    /// The attributes of this scope and the outer ones. Async code enters a scope at every poll and
+    /// rarely logs, so they are combined only for a record. The outermost scope does not use it.
+    all: ContextBuf,
+}
+
 impl ThreadContext {
     const fn new() -> Self {
         let identity = (0, ContextBuf::new());
-        Self { scopes: Vec::new(), depth: 0, last_token: TOKEN_BLOCK - 1, identity }
+        Self { scopes: Vec::new(), depth: 0, combined: 0, last_token: TOKEN_BLOCK - 1, identity }
     }
 
-    #[inline(always)]
+    /// Brings the combined attributes of all open scopes up to date.
+    fn combine(&mut self) {
+        for at in self.combined.max(1)..self.depth {
+            let (outer, inner) = self.scopes.split_at_mut(at);
+            let OpenScope { own, all, .. } = &mut inner[0];
+            all.set(innermost(outer), own.fields());
+        }
+        self.combined = self.depth;
+    }
+
+    /// Returns the attributes of the open scopes, after [`ThreadContext::combine`].
     fn fields(&self) -> Fields<'_> {
-        innermost(&self.scopes, self.depth)
+        innermost(&self.scopes[..self.depth])
     }
 
-    fn push(&mut self, fields: Fields<'_>) -> Option<u64> {
+    fn push(&mut self, fields: &ContextBuf) -> Option<u64> {
         if self.depth == DEPTH_MAX {
             return None;
         }
@@ -63,9 +85,13 @@ impl ThreadContext {
             // Relaxed: only uniqueness matters.
             self.last_token = NEXT_TOKEN_BLOCK.fetch_add(TOKEN_BLOCK, Ordering::Relaxed);
         }
-        let (outer, unused) = self.scopes.split_at_mut(self.depth);
-        unused[0].0 = self.last_token;
-        unused[0].1.set(innermost(outer, self.depth), fields);
+        let scope = &mut self.scopes[self.depth];
+        scope.token = self.last_token;
+        scope.own.copy_from(fields);
+        if self.depth > 0 {
+            // A log call must not allocate.
+            scope.all.reserve();
+        }
         self.depth += 1;
         Some(self.last_token)
     }
@@ -81,33 +107,33 @@ impl ThreadContext {
     }
 }
 
-#[inline(always)]
-fn innermost(scopes: &[(u64, ContextBuf)], depth: usize) -> Fields<'_> {
-    scopes.get(depth.wrapping_sub(1)).map(|(_, buffer)| buffer.fields()).unwrap_or_default()
+fn innermost(open: &[OpenScope]) -> Fields<'_> {
+    match open {
+        [] => Fields::default(),
+        [outermost] => outermost.own.fields(),
+        [.., last] => last.all.fields(),
+    }
 }
 
 /// Applies `change` to the thread's context scopes and returns its result. Returns `None` without
-/// calling it if the thread is inside a log call or another update, as in a signal handler.
+/// calling it if the thread is using or changing them, as in a signal handler.
 fn update<T>(change: impl FnOnce(&mut ThreadContext) -> Option<T>) -> Option<T> {
     CONTEXT.with(|context| {
-        THREAD_RINGS.with(|thread_rings| {
-            let mut thread_rings = thread_rings.try_borrow_mut().ok()?;
-            let mut context = context.try_borrow_mut().ok()?;
-            // SeqCst: a signal handler must see the borrows before anything changes.
-            compiler_fence(Ordering::SeqCst);
-            let outcome = change(&mut context);
-            set_in_scope(&mut thread_rings, context.depth > 0);
-            // SeqCst: a signal handler must see all changes before the borrows end.
-            compiler_fence(Ordering::SeqCst);
-            outcome
-        })
+        let mut context = context.try_borrow_mut().ok()?;
+        // SeqCst: a signal handler must see the borrow before anything changes.
+        compiler_fence(Ordering::SeqCst);
+        cursor::unbind_thread();
+        let outcome = change(&mut context);
+        // SeqCst: a signal handler must see all changes before the borrow ends.
+        compiler_fence(Ordering::SeqCst);
+        outcome
     })
 }
 
 /// Opens a scope that adds `fields` to the thread's records. Returns a non-zero token for [`exit`].
 ///
 /// Returns `None` beyond [`DEPTH_MAX`], and inside a log call.
-pub(crate) fn enter(fields: Fields<'_>) -> Option<u64> {
+pub(crate) fn enter(fields: &ContextBuf) -> Option<u64> {
     update(|context| context.push(fields))
 }
 
@@ -116,7 +142,8 @@ pub(crate) fn enter(fields: Fields<'_>) -> Option<u64> {
 pub(crate) fn exit(token: u64) -> bool {
     update(|context| {
         let open = &context.scopes[..context.depth];
-        context.depth = open.iter().rposition(|(own, _)| *own == token)?;
+        context.depth = open.iter().rposition(|scope| scope.token == token)?;
+        context.combined = context.combined.min(context.depth);
         Some(())
     })
     .is_some()
@@ -139,28 +166,33 @@ pub(crate) fn with_context<T>(
             if sends_thread && cell.try_borrow().ok()?.identity.0 != fork::generation() {
                 cell.try_borrow_mut().ok()?.read_identity();
             }
-            let context = cell.try_borrow().ok()?;
+            let context = borrow_combined(cell)?;
             let identity = if sends_thread { context.identity.1.fields().as_bytes() } else { &[] };
             then(Section([bound.as_bytes(), context.fields().as_bytes(), identity]))
         },
     )
 }
 
+#[inline]
+fn borrow_combined(cell: &RefCell<ThreadContext>) -> Option<Ref<'_, ThreadContext>> {
+    let context = cell.try_borrow().ok()?;
+    if context.combined == context.depth {
+        return Some(context);
+    }
+    drop(context);
+    cell.try_borrow_mut().ok()?.combine();
+    cell.try_borrow().ok()
+}
+
 /// Returns a copy of the fields of the thread's scopes.
 pub(crate) fn current() -> ContextBuf {
     let mut copy = ContextBuf::new();
     CONTEXT.with(|context| {
-        if let Ok(context) = context.try_borrow() {
+        if let Some(context) = borrow_combined(context) {
             copy.set(context.fields(), Fields::default());
         }
     });
     copy
-}
-
-/// Returns whether the thread has entered a scope that adds attributes to its records. Also returns
-/// `true` if that cannot be checked, because this call has interrupted an update of the scopes.
-pub(super) fn is_active() -> bool {
-    CONTEXT.with(|context| context.try_borrow().ok().is_none_or(|context| context.depth > 0))
 }
 
 /// Frees the thread's context when the thread exits.

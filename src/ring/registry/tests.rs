@@ -8,7 +8,7 @@ use std::sync::{Arc, Barrier, mpsc};
 use std::thread;
 use std::time::Duration;
 
-use crate::primitives::ids::{RingId, StreamId};
+use crate::primitives::ids::RingId;
 use crate::record::Severity;
 use crate::ring::consumer::Limits;
 use crate::ring::tests::{arena, drain_all, info, record};
@@ -105,10 +105,6 @@ fn a_thread_leaves_the_shared_ring_once_a_ring_is_free_and_its_records_are_commi
         // ring's lock.
         let claimed = registry.with(|producer| {
             assert_eq!(producer.begin(&info(b""), 10), Err(Refusal::TooLarge));
-            assert!(matches!(
-                producer.claim_in_place(StreamId(0), Severity::Info, 10),
-                Err(Refusal::TooLarge)
-            ));
             Ok(())
         });
         assert_eq!(claimed, Ok(()));

@@ -1,10 +1,9 @@
 //! Fields that many records share: bound to a logger, or to a scope on the current thread.
 
 use std::fmt;
-use std::future::poll_fn;
 use std::marker::PhantomData;
-use std::pin::pin;
 
+pub use crate::client::logger::context::scoped::Scoped;
 use crate::client::to_value::{ToValue, ValueWriter};
 use crate::primitives::names::is_reserved;
 use crate::record::context::ContextBuf;
@@ -85,17 +84,13 @@ impl Context {
     /// Do not hold the result across `.await`, because other tasks on the thread would get the
     /// fields. Use [`Context::scope`] instead.
     pub fn enter(&self) -> Scope {
-        Scope { token: scope::enter(self.fields()), not_send: PhantomData }
+        Scope { token: scope::enter(&self.0), not_send: PhantomData }
     }
 
-    /// Runs a future in this context, on any runtime: the context is entered during each poll.
-    pub async fn scope<F: IntoFuture>(self, future: F) -> F::Output {
-        let mut future = pin!(future.into_future());
-        poll_fn(|task| {
-            let _entered = self.enter();
-            future.as_mut().poll(task)
-        })
-        .await
+    /// Runs a future in this context, on any runtime. The context is entered during each poll, and
+    /// while the future is dropped, so destructors that run at a cancellation have it too.
+    pub fn scope<F: IntoFuture>(self, future: F) -> Scoped<F::IntoFuture> {
+        Scoped::new(self, future.into_future())
     }
 
     #[inline(always)]
@@ -159,6 +154,7 @@ impl Drop for Scope {
     }
 }
 
+mod scoped;
 #[cfg(test)]
 #[cfg(not(any(loom, miri)))]
 mod tests;

@@ -1,5 +1,6 @@
 //! Context on every kind of call: precedence, nesting, limits and redaction.
 
+use std::future::poll_fn;
 use std::task::{Poll, Waker};
 
 use super::*;
@@ -58,11 +59,6 @@ fn every_kind_of_call_has_the_context_exactly_while_it_applies() {
     check(&bound, "logger=db shard=3 request=r1");
     std::thread::scope(|threads| drop(threads.spawn(|| check(&client, ""))));
     drop(scope);
-    assert_eq!(
-        client.writer.shortcut(Severity::Info).unwrap().log(Severity::Info, b""),
-        Some(Ok(()))
-    );
-    client.take_records();
     check(&client, "");
 }
 
@@ -116,6 +112,91 @@ fn a_future_has_its_context_only_while_it_is_polled() {
     }
     client.info("");
     assert_eq!(attributes(&client), ["task=a", "task=b", "task=a", ""]);
+}
+
+#[test]
+fn destructors_of_a_cancelled_future_have_its_context() {
+    struct LogsOnDrop<'a>(&'a Client);
+    impl Drop for LogsOnDrop<'_> {
+        fn drop(&mut self) {
+            self.0.info("");
+        }
+    }
+    let client = open("format=text");
+    let work = async {
+        let _guard = LogsOnDrop(&client);
+        std::future::pending::<()>().await;
+    };
+    let mut task = Box::pin(field("request", "inner").scope(work));
+    assert!(task.as_mut().poll(&mut std::task::Context::from_waker(Waker::noop())).is_pending());
+    let _outer = field("request", "outer").enter();
+    drop(task);
+    client.info("");
+    assert_eq!(attributes(&client), ["request=inner", "request=outer"]);
+}
+
+#[test]
+fn a_scope_does_not_double_its_future() {
+    let large = async {
+        let buffer = [0_u8; 8192];
+        std::future::ready(()).await;
+        buffer.len()
+    };
+    let bytes = size_of_val(&large);
+    let scoped = Context::new().scope(Context::new().scope(large));
+    assert!(size_of_val(&scoped) <= bytes + 128, "{} and {bytes}", size_of_val(&scoped));
+}
+
+/// More loggers than a thread has bindings, and more clients than it has cursors, take turns while
+/// scopes change, chunks fill, and the rings are read in the middle of a chunk.
+#[test]
+fn each_record_has_the_context_of_its_call_in_any_sequence() {
+    for seed in 0..20 {
+        let rng = &mut fastrand::Rng::with_seed(seed);
+        let clients =
+            Vec::from_iter((0..[1, 2, 10][seed as usize % 3]).map(|_| open("format=text")));
+        let names = Vec::from_iter((0..rng.usize(1..50)).map(|number| format!("l{number}")));
+        let loggers_of = |client: &Client| Vec::from_iter(names.iter().map(|it| client.named(it)));
+        let loggers = Vec::from_iter(clients.iter().map(loggers_of));
+        let mut expected = vec![Vec::new(); clients.len()];
+        let mut scopes = Vec::new();
+        for step in 0..3000 {
+            let client = rng.usize(..clients.len());
+            match rng.u8(..100) {
+                0..3 => scopes.push((field("request", step).enter(), step)),
+                3..6 => drop(scopes.pop()),
+                6 => {
+                    assert_eq!(attributes(&clients[client]), std::mem::take(&mut expected[client]))
+                }
+                _ => {
+                    let named = rng.usize(..names.len() + 1);
+                    let log = loggers[client].get(named).unwrap_or(&clients[client]);
+                    let text = "x".repeat(if rng.u8(..) == 0 { rng.usize(..40_000) } else { 60 });
+                    if rng.bool() {
+                        crate::log!(log, Severity::Info, step, "{text}").unwrap();
+                    } else {
+                        log.log_values(Severity::Info, &text, &[("step", &step)]).unwrap();
+                    }
+                    let mut pairs = vec![format!("step={step}")];
+                    pairs.extend(names.get(named).map(|name| format!("logger={name}")));
+                    pairs.extend(scopes.last().map(|(_, request)| format!("request={request}")));
+                    expected[client].push(pairs.join(" "));
+                }
+            }
+        }
+        assert_eq!(Vec::from_iter(clients.iter().map(attributes)), expected, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_context_takes_room_once_per_chunk() {
+    let client = open("format=text");
+    let _scope = field("request", "r".repeat(3000)).enter();
+    (0..1000).for_each(|number| crate::log!(client, Severity::Info, "{number}").unwrap());
+    let arena = client.writer.core.fork_chain().process().unwrap().registry().arena().clone();
+    // Other tests advance the epoch, and the context is then written again.
+    assert!(arena.used_chunks() < 100, "{}", arena.used_chunks());
+    assert_eq!(attributes(&client), vec![format!("request={}", "r".repeat(3000)); 1000]);
 }
 
 #[test]

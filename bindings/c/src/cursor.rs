@@ -1,0 +1,54 @@
+//! The library's side of `logdrive_cursor.h`, which writes records to the ring itself.
+
+use std::cell::Cell;
+use std::ffi::c_void;
+
+use logdrive_bindings::guard;
+use logdrive_core::Code;
+use logdrive_core::internals::client::site::{BINDINGS, Binding, Cursor, VERSION};
+
+use crate::handles::{self, LoggerHandle};
+use crate::site::{Raw, logdrive_log_registered};
+
+/// For logdrive_cursor.h: like logdrive_log_registered, and then fills `bindings` so that the
+/// calling thread's next records need no call. A `version` that this library does not have leaves
+/// them as they are.
+///
+/// # Safety
+/// As for logdrive_log_registered; `bindings` is the calling thread's table of that `version`.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn logdrive_log_and_bind(
+    logger: *mut LoggerHandle,
+    severity: i32,
+    id: u64,
+    values: *const Raw,
+    bindings: *mut c_void,
+    version: u32,
+) -> i32 {
+    guard::value(Code::Internal.number(), || {
+        // SAFETY: promised by the caller.
+        let code = unsafe { logdrive_log_registered(logger, severity, id, values) };
+        if version == VERSION
+            // SAFETY: promised by the caller.
+            && let Some(table) = unsafe { bindings.cast::<[Cell<Binding>; BINDINGS]>().as_ref() }
+        {
+            handles::fast(logger).share_bindings(table);
+        }
+        code
+    })
+}
+
+/// For logdrive_cursor.h: returns the result of a call during which something changed, such as
+/// LOGDRIVE_CLOSED if that was a close of its client.
+///
+/// # Safety
+/// The calling thread has just published a record through `cursor`, which is still busy.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn logdrive_confirm(cursor: *const c_void) -> i32 {
+    guard::code(|| {
+        // SAFETY: promised by the caller.
+        let cursor = unsafe { cursor.cast::<Cursor>().as_ref() }.ok_or(Code::InvalidArgument)?;
+        // SAFETY: promised by the caller.
+        if unsafe { cursor.confirm() } { Ok(()) } else { Err(Code::Closed) }
+    })
+}

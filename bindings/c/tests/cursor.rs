@@ -1,0 +1,88 @@
+//! The header's own write to the ring: what it logs, and when it leaves a call to the library.
+#![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
+
+mod support;
+
+use std::os::unix::process::ExitStatusExt;
+use std::process::Command;
+
+use serde_json::Value;
+use support::Receiver;
+
+/// Counts the calls that reach the library.
+const COUNTING: &str = "-Wl,--wrap=logdrive_log_and_bind";
+/// The number of records in each step of `cpp/cursor.cpp`.
+const RECORDS: usize = 2000;
+
+/// Runs `cpp/cursor.cpp`, which kills itself at the end. Checks the recovered records, and returns
+/// how many calls of each step reached the library.
+fn library_calls(compiler: &str, options: &[&str]) -> Vec<usize> {
+    let receiver = Receiver::start();
+    let program = support::compile_with(compiler, "cpp/cursor.cpp", options, receiver.path());
+    let url = format!("{}&format=json&name=cursor", receiver.url());
+    let output = support::run(Command::new(program).arg(format!("{url}&linger=10s")));
+    assert_eq!(output.status.signal(), Some(libc::SIGKILL), "{output:?}");
+    let mut drain = Command::new(support::tool());
+    support::succeed(drain.arg("drain").arg(receiver.path().join("spool")).args(["--to", &url]));
+
+    let lines = receiver.lines(&["--format", "text"]);
+    let documents =
+        Vec::from_iter(lines.lines().map(|it| serde_json::from_str::<Value>(it).unwrap()));
+    let steps = [
+        ("plain", None, None),
+        ("named", Some("db"), None),
+        ("scoped", None, Some("r1")),
+        ("attributes", Some("db"), Some("r1")),
+        ("child", None, Some("r1")),
+        ("parent", None, Some("r1")),
+        ("unscoped", None, None),
+    ];
+    assert_eq!(documents.len(), steps.len() * RECORDS);
+    for (step, logger, request) in steps {
+        let is_of_step = |it: &&Value| it["message"].as_str().unwrap().starts_with(step);
+        let found = Vec::from_iter(documents.iter().filter(is_of_step));
+        assert_eq!(found.len(), RECORDS, "{step}");
+        for (number, document) in found.into_iter().enumerate() {
+            let text = &"abcdefghijklmnopqrstuvwxyz0123456789ABCD"[..number % 41];
+            assert_eq!(document["message"], format!("{step} {number} {text}."));
+            assert_eq!(document["logger"].as_str(), logger, "{document}");
+            assert_eq!(document["request"].as_str(), request, "{document}");
+        }
+    }
+    let counts = String::from_utf8(output.stdout).unwrap();
+    counts.lines().map(|line| line.parse().unwrap()).collect()
+}
+
+#[test]
+fn the_header_writes_nearly_all_records_and_they_survive_fork_and_kill_9() {
+    for (compiler, level) in [("g++", "-O2"), ("clang++", "-O0")] {
+        let calls = library_calls(compiler, &[level, COUNTING]);
+        assert_eq!(calls.len(), 7);
+        assert!(calls.iter().all(|count| (1..RECORDS / 20).contains(count)), "{calls:?}");
+    }
+}
+
+#[test]
+fn the_library_writes_the_records_of_a_header_whose_version_it_does_not_have() {
+    let calls = library_calls("g++", &["-DLOGDRIVE_CURSOR_VERSION_=4711", COUNTING]);
+    assert!(calls.iter().all(|count| *count >= RECORDS - 1), "{calls:?}");
+}
+
+#[test]
+fn modules_do_not_share_the_ids_and_bindings_of_an_inline_function() {
+    let dir = tempfile::tempdir().unwrap();
+    let module =
+        support::compile("cpp/cursor.cpp", &["-O2", "-shared", "-fPIC", COUNTING], dir.path());
+    let exported = support::succeed(Command::new("nm").args(["-DC", "--defined-only"]).arg(module));
+    assert!(exported.contains("log_step"), "{exported}");
+    for state in ["logdrive_cache_", "logdrive_signature_", "logdrive_static_", "logdrive_bindings"]
+    {
+        assert!(!exported.contains(state), "{exported}");
+    }
+}
+
+#[test]
+fn macros_can_take_a_key() {
+    let dir = tempfile::tempdir().unwrap();
+    support::succeed(&mut Command::new(support::compile("c/keyed.c", &[], dir.path())));
+}

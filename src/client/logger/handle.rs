@@ -1,0 +1,47 @@
+//! The fast path for a language binding whose callers hold a number in place of a `Logger`.
+
+use std::cell::Cell;
+
+use crate::client::logger::shared::code_of;
+use crate::primitives::error::Code;
+use crate::record::Severity;
+use crate::record::site::{SiteId, Values};
+use crate::ring::cursor::{BINDINGS, Binding};
+use crate::ring::registry::fast_path::{self, Target};
+
+/// The number that a binding has given a logger with `Logger::with_handle`.
+///
+/// The methods return `None` without logging if the call must go through the `Logger`.
+#[derive(Clone, Copy, Debug)]
+pub struct Handle(pub u64);
+
+impl Handle {
+    #[inline(always)]
+    fn target(self, severity: Severity) -> Target {
+        Target { key: self.0, severity, routed: None }
+    }
+
+    /// Logs `text` as a record without a key or attributes.
+    #[inline(always)]
+    pub fn log(self, severity: Severity, text: &[u8]) -> Option<Result<(), Code>> {
+        let outcome = self.target(severity).push_record(None, &[], text)?;
+        Some(outcome.map_err(code_of))
+    }
+
+    /// Logs the unformatted `values` of the call site `id`, which must be registered.
+    #[inline(always)]
+    pub fn log_registered(
+        self,
+        severity: Severity,
+        id: SiteId,
+        values: impl Values,
+    ) -> Option<Result<(), Code>> {
+        let outcome = self.target(severity).push_statement(id, values)?;
+        Some(outcome.map_err(code_of))
+    }
+
+    /// Lets the C header that owns `table` write this logger's records on the calling thread.
+    pub fn share_bindings(self, table: &[Cell<Binding>; BINDINGS]) {
+        fast_path::share_bindings(self.0, table);
+    }
+}

@@ -1,0 +1,512 @@
+//! The thread-local state through which a log call writes to its ring without the producer.
+//!
+//! Between calls of the slow path, a producer lends its write position to a [`Cursor`]. A
+//! [`Binding`] says that one logger may write through a cursor, and holds what its records have in
+//! common. It is valid while its stamp equals the cursor's serial number plus the epoch: the thread
+//! changes the former for its own events, and any thread the latter for the process's.
+//!
+//! `include/logdrive_cursor.h` has the same two structures and the same write. A change of either
+//! needs a new [`VERSION`].
+//!
+//! Invariants:
+//!
+//! * A cursor lives as long as its thread, so a stale binding can always be checked.
+//! * Whoever reads or moves a cursor's position has marked it busy. A signal handler that finds a
+//!   cursor busy changes no cursor and no binding.
+//! * A valid binding's cursor is lent by a producer, which keeps the chunk and the tail mapped.
+
+#![allow(unsafe_code)]
+
+use std::cell::Cell;
+use std::ptr;
+use std::sync::atomic::{AtomicU64, Ordering, compiler_fence};
+
+use crate::primitives::clock::Clock;
+use crate::primitives::ids::StreamId;
+use crate::ring::arena::Arena;
+use crate::ring::epoch::{self, Epoch};
+use crate::ring::layout;
+use crate::ring::position::SingleWriterAtomic;
+use crate::ring::refusal::Refusal;
+use crate::sys::faults::{self, Canary};
+use crate::sys::{local, prefetch, tsc};
+
+/// The version of [`Cursor`], [`Binding`], their table and the encoding of a statement.
+pub const VERSION: u32 = 1;
+/// The number of bindings in a table. A key may be in either entry of one pair.
+pub const BINDINGS: usize = 32;
+/// The number of a thread's rings and recorder buffers that can have a cursor.
+const CURSORS: usize = epoch::STEP as usize;
+/// How far ahead of its record a log call prefetches. This hides the TLB miss of the next page.
+const AHEAD_BYTES: usize = 512;
+
+thread_local! {
+    static TABLE: Table = const { Table::new() };
+}
+
+struct Table {
+    bindings: [Cell<Binding>; BINDINGS],
+    cursors: [Cursor; CURSORS],
+    /// A bit for each cursor that a producer holds.
+    taken: Cell<u8>,
+}
+
+impl Table {
+    const fn new() -> Self {
+        Self {
+            bindings: [const { Cell::new(Binding::EMPTY) }; _],
+            cursors: [const { Cursor::new() }; _],
+            taken: Cell::new(0),
+        }
+    }
+
+    #[inline(always)]
+    fn pair(&self, key: u64) -> &[Cell<Binding>] {
+        &self.bindings[pair_index(key)..][..2]
+    }
+}
+
+/// Returns the index of the first of the two entries in which `key` may be.
+#[inline(always)]
+fn pair_index(key: u64) -> usize {
+    (key.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 60) as usize * 2
+}
+
+/// A ring's write position, as its producer has lent it.
+#[repr(C)]
+pub struct Cursor {
+    next: Cell<*mut u8>,
+    end: Cell<*mut u8>,
+    tail: Cell<*const AtomicU64>,
+    /// The ring's position is this plus the address in `next`.
+    origin: Cell<u64>,
+    /// Rises in steps of `epoch::STEP`. Its low bits are the cursor's index, so that a stamp is
+    /// never valid for another cursor.
+    serial: Cell<u64>,
+    is_busy: Cell<bool>,
+    // The header does not declare the following fields.
+    /// Whether a binding refers to a context frame in the current chunk.
+    has_context: Cell<bool>,
+    arena: Cell<*const Arena>,
+    clock: Cell<Option<Clock>>,
+}
+
+impl Cursor {
+    const fn new() -> Self {
+        Self {
+            next: Cell::new(ptr::null_mut()),
+            end: Cell::new(ptr::null_mut()),
+            tail: Cell::new(ptr::null()),
+            origin: Cell::new(0),
+            serial: Cell::new(0),
+            is_busy: Cell::new(false),
+            has_context: Cell::new(false),
+            arena: Cell::new(ptr::null()),
+            clock: Cell::new(None),
+        }
+    }
+
+    /// Makes all bindings of this cursor stale.
+    fn unbind(&self) {
+        self.serial.set(self.serial.get() + epoch::STEP);
+        self.has_context.set(false);
+        // SeqCst: a signal handler must see this before the change that is its reason.
+        compiler_fence(Ordering::SeqCst);
+    }
+
+    /// Marks the cursor busy until the result is dropped. The caller has checked that it is not.
+    #[inline(always)]
+    fn enter(&self) -> Busy<'_> {
+        self.is_busy.set(true);
+        // SeqCst: a signal handler must see the mark before anything else is read.
+        compiler_fence(Ordering::SeqCst);
+        Busy(self)
+    }
+
+    /// Decides the result of a call that found the epoch changed after it had published.
+    ///
+    /// # Safety
+    /// The calling thread has marked this cursor busy, and has written through it since.
+    #[cold]
+    pub unsafe fn confirm(&self) -> bool {
+        // SAFETY: the binding was valid, and a busy cursor's producer is not dropped.
+        unsafe { &*self.arena.get() }.confirm_published().is_ok()
+    }
+
+    #[cold]
+    fn ticks_of_clock(&self) -> u64 {
+        self.clock.get().map_or(0, |clock| clock.ticks())
+    }
+}
+
+struct Busy<'a>(&'a Cursor);
+
+impl Drop for Busy<'_> {
+    #[inline(always)]
+    fn drop(&mut self) {
+        // SeqCst: a signal handler must see all changes before the mark is gone.
+        compiler_fence(Ordering::SeqCst);
+        self.0.is_busy.set(false);
+    }
+}
+
+/// What the records of one logger have in common, and which of them may use the cursor.
+#[derive(Clone, Copy)]
+#[repr(C)]
+pub(super) struct Grant {
+    /// The upper half of each frame's head: its kind, and where its context is.
+    pub(super) frame_kind: u32,
+    /// The stream ID, which is flagged if the cursor is in a buffer of the flight recorder.
+    pub(super) stream: u16,
+    /// The arena has every descriptor whose index is below this.
+    pub(super) sites: u16,
+    /// The size limit of a record whose formatting is deferred.
+    pub(super) statement_bytes_max: u16,
+    /// The size limit of any other record.
+    pub(super) record_bytes_max: u16,
+    /// A bit for each severity whose calls need no routing and no wait.
+    pub(super) severities: u8,
+    /// Whether the clock's ticks are those of the processor's counter.
+    pub(super) reads_counter: bool,
+}
+
+impl Grant {
+    #[inline(always)]
+    pub(super) fn is_recorded(&self) -> bool {
+        StreamId(self.stream).is_recorded()
+    }
+}
+
+/// One logger's permission to write through a cursor.
+#[derive(Clone, Copy)]
+#[repr(C)]
+pub struct Binding {
+    key: u64,
+    stamp: u64,
+    cursor: *const Cursor,
+    epoch: *const AtomicU64,
+    grant: Grant,
+}
+
+impl Binding {
+    const EMPTY: Self = Self {
+        key: 0,
+        stamp: 0,
+        cursor: ptr::null(),
+        epoch: ptr::null(),
+        grant: Grant {
+            frame_kind: 0,
+            stream: 0,
+            sites: 0,
+            statement_bytes_max: 0,
+            record_bytes_max: 0,
+            severities: 0,
+            reads_counter: false,
+        },
+    };
+
+    #[inline(always)]
+    fn cursor<'a>(&self) -> Option<&'a Cursor> {
+        // SAFETY: null, or a cursor of the thread whose table holds this binding.
+        unsafe { self.cursor.as_ref() }
+    }
+
+    fn is_valid(&self) -> bool {
+        let Some(cursor) = self.cursor() else { return false };
+        // SAFETY: a binding with a cursor has the epoch's word, which is never unmapped.
+        // Relaxed: the binding was made after an acquiring load of the same value.
+        let epoch = unsafe { &*self.epoch }.load(Ordering::Relaxed);
+        self.stamp == cursor.serial.get().wrapping_add(epoch)
+    }
+
+    /// Replaces `entry`, so that a signal handler finds either binding whole, or none.
+    fn store_in(self, entry: &Cell<Binding>) {
+        let place = entry.as_ptr();
+        // SAFETY: `place` is a cell of this thread, to whose content no reference exists.
+        unsafe {
+            (*place).cursor = ptr::null();
+            // SeqCst, both: the entry has no cursor while its other fields change.
+            compiler_fence(Ordering::SeqCst);
+            place.write(Self { cursor: ptr::null(), ..self });
+            compiler_fence(Ordering::SeqCst);
+            (*place).cursor = self.cursor;
+        }
+    }
+}
+
+/// The unpublished rest of a producer's chunk, and how to publish it.
+pub(super) struct Lent {
+    pub(super) next: *mut u8,
+    pub(super) end: *mut u8,
+    pub(super) position: u64,
+    pub(super) tail: *const AtomicU64,
+    pub(super) arena: *const Arena,
+}
+
+/// Something that owns a ring's write position between writes through a cursor.
+pub(super) trait Lender {
+    /// Returns the current position. It must stay writable until `take_back` or the drop of `self`.
+    fn lend(&self) -> Lent;
+
+    /// Advances by the `bytes` that were written through the cursor since `lend`.
+    fn take_back(&mut self, bytes: usize);
+}
+
+/// A producer, with the cursor to which it lends its position. It stays on its thread.
+pub(super) struct WithCursor<L: Lender> {
+    lender: L,
+    cursor: *const Cursor,
+}
+
+impl<L: Lender> WithCursor<L> {
+    pub(super) fn new(lender: L) -> Self {
+        Self { lender, cursor: ptr::null() }
+    }
+
+    /// Returns the producer, whose position may be behind the cursor's.
+    pub(super) fn get(&self) -> &L {
+        &self.lender
+    }
+
+    fn cursor<'a>(&self) -> Option<&'a Cursor> {
+        // SAFETY: null, or in the table of this thread, which `self` cannot leave.
+        unsafe { self.cursor.as_ref() }
+    }
+
+    /// Returns whether this call has interrupted a write through the cursor.
+    pub(super) fn is_busy(&self) -> bool {
+        self.cursor().is_some_and(|cursor| cursor.is_busy.get())
+    }
+
+    pub(super) fn has(&self, cursor: CursorId) -> bool {
+        self.cursor == cursor.0
+    }
+
+    /// Runs `body` with the producer at its true position. The cursor must not be busy.
+    #[inline]
+    pub(super) fn with<T>(&mut self, body: impl FnOnce(&mut L) -> T) -> T {
+        /// Lends the position again even if `body` panics.
+        struct Recalled<'a, L: Lender>(&'a mut WithCursor<L>);
+
+        impl<L: Lender> Drop for Recalled<'_, L> {
+            fn drop(&mut self) {
+                self.0.lend();
+            }
+        }
+
+        let Some(cursor) = self.cursor() else { return body(&mut self.lender) };
+        let _busy = cursor.enter();
+        let written = cursor.next.get().addr() - self.lender.lend().next.addr();
+        self.lender.take_back(written);
+        let recalled = Recalled(self);
+        body(&mut recalled.0.lender)
+    }
+
+    #[inline]
+    fn lend(&self) {
+        let Some(cursor) = self.cursor() else { return };
+        let Lent { next, end, position, tail, arena } = self.lender.lend();
+        // A record refers only to a context in its own chunk.
+        if cursor.has_context.get() && cursor.end.get() != end {
+            cursor.unbind();
+        }
+        cursor.next.set(next);
+        cursor.end.set(end);
+        cursor.origin.set(position.wrapping_sub(next.addr() as u64));
+        cursor.tail.set(tail);
+        cursor.arena.set(arena);
+    }
+
+    /// Takes one of the thread's cursors, unless it has one. Returns `false` if none is free.
+    pub(super) fn take_cursor(&mut self, clock: &Clock) -> bool {
+        if !self.cursor.is_null() {
+            return true;
+        }
+        TABLE.with(|table| {
+            let index = table.taken.get().trailing_ones() as usize;
+            let Some(cursor) = table.cursors.get(index) else { return false };
+            table.taken.set(table.taken.get() | 1 << index);
+            cursor.serial.set(cursor.serial.get() | index as u64);
+            cursor.clock.set(Some(*clock));
+            self.cursor = cursor;
+            self.lend();
+            true
+        })
+    }
+
+    /// Frees the cursor for another producer. It must not be busy.
+    pub(super) fn give_up_cursor(&mut self) {
+        let Some(cursor) = self.cursor() else { return };
+        cursor.unbind();
+        self.with(|_| ());
+        self.cursor = ptr::null();
+        let index = cursor.serial.get() % epoch::STEP;
+        TABLE.with(|table| table.taken.set(table.taken.get() & !(1 << index)));
+    }
+
+    /// Returns what the valid binding of `key` to this cursor grants, if there is one.
+    pub(super) fn grant_of(&self, key: u64) -> Option<Grant> {
+        TABLE.with(|table| {
+            let mut bindings = table.pair(key).iter().map(Cell::get);
+            let found = bindings.find(|it| it.key == key && it.cursor == self.cursor)?;
+            found.is_valid().then_some(found.grant)
+        })
+    }
+
+    /// Lets the logger `key` write through the cursor while the epoch stays as it was read.
+    pub(super) fn bind(&self, key: u64, epoch: Epoch, grant: Grant) {
+        let Some(cursor) = self.cursor() else { return };
+        if grant.frame_kind != layout::kind::WHOLE {
+            cursor.has_context.set(true);
+        }
+        let stamp = cursor.serial.get().wrapping_add(epoch.value);
+        let binding = Binding { key, stamp, cursor, epoch: epoch.word, grant };
+        TABLE.with(|table| {
+            let [first, second] = table.pair(key) else { return };
+            let is_replaced =
+                |it: Binding| it.key == key && it.grant.is_recorded() == grant.is_recorded();
+            if is_replaced(second.get()) {
+                return binding.store_in(second);
+            }
+            if !is_replaced(first.get()) && first.get().is_valid() {
+                first.get().store_in(second);
+            }
+            binding.store_in(first);
+        });
+    }
+}
+
+impl<L: Lender> Drop for WithCursor<L> {
+    fn drop(&mut self) {
+        self.give_up_cursor();
+    }
+}
+
+/// Makes all of the calling thread's bindings stale, because its context is about to change.
+pub(super) fn unbind_thread() {
+    TABLE.with(|table| {
+        let used = u8::BITS - table.taken.get().leading_zeros();
+        for cursor in &table.cursors[..used as usize] {
+            cursor.unbind();
+        }
+    });
+}
+
+/// Copies the calling thread's bindings of `key` to the table of a C header, which then writes
+/// through the same cursors. A header reads only the processor's counter, so it gets no binding
+/// for another clock. The caller must not have interrupted a log call.
+pub(super) fn copy_bindings(key: u64, to: &[Cell<Binding>; BINDINGS]) {
+    TABLE.with(|table| {
+        let copies = &to[pair_index(key)..][..2];
+        for (entry, copy) in table.pair(key).iter().zip(copies) {
+            let binding = entry.get();
+            if binding.grant.reads_counter {
+                binding.store_in(copy);
+            }
+        }
+    });
+}
+
+/// Identifies a cursor of the calling thread.
+#[derive(Clone, Copy)]
+pub(super) struct CursorId(*const Cursor);
+
+/// The result of [`write`].
+pub(super) enum Written {
+    /// The record is published. It counts as refused if the client was closed during the call.
+    Published(Result<(), Refusal>),
+    /// Nothing is written, but the record may fit another chunk.
+    ChunkFull(CursorId),
+    /// Nothing is written, and the slow path must decide.
+    Declined,
+}
+
+/// Writes and publishes one record of the logger `key`.
+///
+/// `is_selected` chooses between the logger's bindings to its ring and to the flight recorder.
+/// `bytes_max` returns how much room the record may need, or `None` to decline. `encode` gets at
+/// most that room and the time in ticks, and returns the record's size or `None`.
+#[inline(always)]
+pub(super) fn write(
+    key: u64,
+    is_selected: impl Fn(&Grant) -> bool,
+    bytes_max: impl FnOnce(&Grant) -> Option<usize>,
+    encode: impl FnOnce(&Grant, u64, &mut [u8]) -> Option<usize>,
+) -> Written {
+    let written = local::with(
+        &TABLE,
+        #[inline(always)]
+        |table| {
+            let is_found = |entry: &Cell<Binding>| {
+                let binding = entry.get();
+                binding.key == key && is_selected(&binding.grant)
+            };
+            let pair = table.pair(key);
+            let entry = if is_found(&pair[0]) { &pair[0] } else { &pair[1] };
+            let cursor = entry.get().cursor().filter(|cursor| !cursor.is_busy.get())?;
+            let _busy = cursor.enter();
+            // A signal handler may have replaced the entry, which the stamp then shows.
+            let binding = is_found(entry).then(|| entry.get())?;
+            // SAFETY: a binding that was ever made has the epoch's word, which is never unmapped.
+            let epoch_word = unsafe { binding.epoch.as_ref()? };
+            // Relaxed: see `Binding::is_valid`.
+            let epoch = epoch_word.load(Ordering::Relaxed);
+            if binding.stamp != cursor.serial.get().wrapping_add(epoch) {
+                return None;
+            }
+            let bytes_max = bytes_max(&binding.grant)?;
+            // SAFETY: the binding is valid, and this call has marked its cursor busy.
+            let written = unsafe { write_frame(cursor, &binding.grant, bytes_max, encode) };
+            // SeqCst: the epoch is read again after the record is published.
+            compiler_fence(Ordering::SeqCst);
+            // Relaxed: `confirm` reads the state itself.
+            let is_refused = matches!(written, Written::Published(_))
+                && epoch_word.load(Ordering::Relaxed) != epoch
+                // SAFETY: the cursor is still busy.
+                && !unsafe { cursor.confirm() };
+            Some(if is_refused { Written::Published(Err(Refusal::Closed)) } else { written })
+        },
+    );
+    written.unwrap_or(Written::Declined)
+}
+
+/// # Safety
+/// `grant` is that of a valid binding to `cursor`, which the caller has marked busy.
+#[inline(always)]
+unsafe fn write_frame(
+    cursor: &Cursor,
+    grant: &Grant,
+    bytes_max: usize,
+    encode: impl FnOnce(&Grant, u64, &mut [u8]) -> Option<usize>,
+) -> Written {
+    let frame = cursor.next.get();
+    let remaining = cursor.end.get().addr() - frame.addr();
+    let Some(room) = remaining.checked_sub(layout::FRAME_HEAD_BYTES) else {
+        return Written::ChunkFull(CursorId(cursor));
+    };
+    let ticks = if grant.reads_counter { tsc::ticks() } else { cursor.ticks_of_clock() };
+    // SAFETY: the range is the unpublished rest of a mapped chunk, which only this cursor writes.
+    let payload = unsafe {
+        std::slice::from_raw_parts_mut(frame.add(layout::FRAME_HEAD_BYTES), room.min(bytes_max))
+    };
+    let Some(bytes) = encode(grant, ticks, payload).filter(|bytes| *bytes <= room) else {
+        std::hint::cold_path();
+        let is_full = room < bytes_max;
+        return if is_full { Written::ChunkFull(CursorId(cursor)) } else { Written::Declined };
+    };
+    // A chunk's size is aligned, so the padding fits too.
+    let next = frame.wrapping_add(layout::FRAME_HEAD_BYTES + layout::aligned(bytes));
+    // SAFETY: the word is in the arena that the cursor's producer keeps mapped.
+    let tail = unsafe { &*cursor.tail.get() };
+    let position = cursor.origin.get().wrapping_add(next.addr() as u64);
+    if faults::is_broken(Canary::ReleaseStore) {
+        tail.store_release(position);
+    }
+    let head = layout::frame_head(grant.frame_kind, bytes).to_le_bytes();
+    // SAFETY: the frame's head is inside the chunk, because `room` exists.
+    unsafe { frame.cast::<[u8; layout::FRAME_HEAD_BYTES]>().write(head) };
+    cursor.next.set(next);
+    tail.store_release(position);
+    prefetch::for_write(next.wrapping_add(AHEAD_BYTES));
+    Written::Published(Ok(()))
+}
