@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use serde_json::Value;
-use support::{Checker, Receiver};
+use support::{Checker, Receiver, newest, peer};
 
 /// URL options with a `linger` so long that records are delivered only by a flush.
 const OPTIONS: &str = "format=otel&linger=10s&name=sinks";
@@ -40,7 +40,9 @@ impl Line {
         let text = |name: &str| record[name].as_str();
         let file = text("code.file.path")?.rsplit('/').next().unwrap();
         let logger = text("otel.scope.name").map(|name| format!("{name}: ")).unwrap_or_default();
-        let (level, body) = (&text("severity_text")?[..1], text("body")?);
+        // Abseil prints a verbose entry as INFO.
+        let level = if record["verbosity"].is_null() { &text("severity_text")?[..1] } else { "I" };
+        let body = text("body")?;
         Some(Self {
             time: text("timestamp")?[11..26].into(),
             thread: record["thread.id"].to_string(),
@@ -117,22 +119,6 @@ fn compare(framework: &str, flags: &[String]) -> Vec<Value> {
     assert_delivered(&receiver, &file)
 }
 
-/// Returns the compiler flags for the newest framework versions, followed by `others`.
-/// `tests/peers/setup.sh cpp-loggers` installs those versions.
-fn newest(others: &[&str]) -> Vec<String> {
-    let peer = peer().display().to_string();
-    let paths = ["-isystem{}/include", "-L{}/lib", "-Wl,-rpath,{}/lib"];
-    paths.iter().chain(others).map(|flag| flag.replace("{}", &peer)).collect()
-}
-
-fn peer() -> PathBuf {
-    let default = || support::root().join("target/peers");
-    let peer =
-        std::env::var_os("PEERS_DIR").map_or_else(default, PathBuf::from).join("cpp-loggers");
-    assert!(peer.join(".installed").exists(), "run tests/peers/setup.sh cpp-loggers");
-    peer
-}
-
 fn warning(records: &[Value]) -> &Value {
     records.iter().find(|record| record["severity_text"] == "WARN").unwrap()
 }
@@ -168,11 +154,23 @@ fn abseil_sink_matches_the_log_output_and_sends_the_stack_trace() {
         support::succeed(pkg_config.args(["absl_log", "absl_check", "absl_log_initialize"]));
     let records = compare("absl", &newest(&libraries.split_whitespace().collect::<Vec<_>>()));
     assert_eq!(records.iter().filter(|record| is_stack_trace(record)).count(), 1);
+    for (verbosity, severity) in [(1, "DEBUG"), (3, "TRACE")] {
+        let record = records.iter().find(|record| record["verbosity"] == verbosity).unwrap();
+        assert_eq!(record["severity_text"], severity);
+    }
 }
 
 #[test]
-fn quill_sink_matches_the_log_file_and_sends_named_arguments() {
-    assert_eq!(warning(&compare("quill", &newest(&[])))["user"], "ada");
+fn quill_sink_matches_the_log_file_and_sends_named_arguments_and_tags() {
+    let records = compare("quill", &newest(&[]));
+    assert_eq!(warning(&records)["user"], "ada");
+    assert_eq!(warning(&records)["tags"], "#db #slow");
+}
+
+#[test]
+fn the_text_of_quills_mdc_is_split_into_attributes() {
+    let dir = tempfile::tempdir().unwrap();
+    support::succeed(&mut Command::new(compile("quill_mdc", &newest(&[]), dir.path())));
 }
 
 #[test]

@@ -2,8 +2,11 @@
 #include <cmath>
 #include <random>
 
-#include "../c/check.h"
-#include "logdrive.hpp"
+#include "expect.h"
+
+#if defined(LOGDRIVE_USE_FMT)
+#include <fmt/ranges.h>
+#endif
 
 namespace library = LOGDRIVE_LIBRARY_;
 using logdrive::kv;
@@ -29,25 +32,6 @@ struct library::formatter<throwing> : library::formatter<int> {
   }
 };
 
-static logdrive::client client;
-static logdrive::logger out;
-static int failures = 0, comparisons = 0;
-
-static void expect(const std::string &call, const std::string &expected) {
-  std::string found;
-  client.take_records([&](const logdrive::record &record) {
-    found.append(record.text, record.text_length);
-    for (std::size_t at = 0; at < record.attributes_count; ++at) {
-      found = found + '|' + record.attributes[at].name + '=' + record.attributes[at].text;
-    }
-  });
-  ++comparisons;
-  if (found != expected && ++failures < 40) {
-    std::fprintf(stderr, "%s: [%s], expected [%s]\n", call.c_str(), found.c_str(), expected.c_str());
-  }
-}
-
-#define EXPECT(expected, ...) (out.info(__VA_ARGS__), expect(#__VA_ARGS__, expected))
 #define SAME(...) EXPECT(library::format(__VA_ARGS__), __VA_ARGS__)
 
 static void literal_calls() {
@@ -59,6 +43,11 @@ static void literal_calls() {
   SAME("{} {} {}", 100000.0, 0.0001, 0.1F);
   SAME("{:>6} {:{}.{}f}", side::sell, 2.345, 8, 1);
   SAME("{:é^6}", 1);
+  for (const float number : {9999999.0F, 1e7F, -3e9F, 1e16F, 1e-5F}) {
+    SAME("{} {:>9} {:.1f}", number, number, number);
+  }
+  SAME("{1} {0} {2:.1f}", side::sell, side::buy, 2.345);
+  SAME("{:>20} {:p}", static_cast<const void *>(&user), nullptr);
   SAME("{} {} {}", __uint128_t{1} << 64, 0.1L, static_cast<const void *>(&user));
   EXPECT("2.3 ms|user=ada|n=1", "{:.1f} ms", 2.345, kv("user", user), kv("n", 1));
   EXPECT("buy|odd=[format error]|n=1", "{}", side::buy, kv("odd", throwing()), kv("n", 1));
@@ -72,7 +61,17 @@ static void literal_calls() {
   const int list[] = {1, 2};
   SAME("{a} {b:>3}", fmt::arg("a", 1), fmt::arg("b", user));
   SAME("{:02}", fmt::join(list, "-"));
+  SAME("{} {}", fmt::join(list, "-"), fmt::arg("a", 1));
+  SAME(fmt::runtime(std::string("{} of {}")), "ada", 1);
+  SAME(FMT_STRING("{} of {}"), "ada", 1);
+  SAME(FMT_STRING("{{{:>3}}}"), 1);
+  SAME(fmt::runtime("{{}}"));
+  EXPECT("ada 1", fmt::string_view("{} {}"), user, 1);
 #endif
+  const auto forward = [&](library::format_string<const char(&)[4], int> format) {
+    EXPECT("ada of 1", format, "ada", 1);
+  };
+  forward("{} of {}");
 #if !defined(__cpp_consteval)
   EXPECT("{:d} [invalid format; arguments: buy]", "{:d}", side::buy);
 #endif
@@ -82,20 +81,24 @@ static void literal_calls() {
 template <class Value>
 static void compare(const std::string &format, const Value &value) {
   namespace detail = logdrive::detail;
-  if (!detail::format_check::of<Value>(format).is_valid) {
+  if (!detail::arguments_of<Value>::check(format).is_valid) {
     return;
   }
   try {
     const std::string expected = library::vformat(format, library::make_format_args(value));
-    detail::log_format(out.handle(), LOGDRIVE_SEVERITY_INFO, format, value);
+    out.info(logdrive::runtime(format), value);
     expect(format, expected);
 #if !defined(LOGDRIVE_USE_FMT)
     // What a program without a formatting library gets. There, `a` prints a float as a double, and
     // `#g` has the digits of printf, of which libc++ omits some.
     const auto has = [&](const char *any) { return format.find_first_of(any) != format.npos; };
     if (!(std::is_same_v<Value, float> && has("a")) && !(has("#") && has("gG"))) {
-      detail::submit<1>(out.handle(), LOGDRIVE_SEVERITY_INFO, LOGDRIVE_FORMAT_STD, nullptr, format,
-                        detail::operand(value, format));
+      const detail::value held = detail::value_of(value);
+      const logdrive_field field{nullptr, 0, held.kind};
+      const logdrive_raw raw{held.number, held.data};
+      const logdrive_descriptor descriptor{
+          sizeof descriptor, LOGDRIVE_FORMAT_STD, 0, 1, format.data(), format.size(), &field, 1, nullptr};
+      logdrive_log_described(out.handle(), LOGDRIVE_SEVERITY_INFO, &descriptor, &raw);
       expect(format + " in liblogdrive", expected);
     }
 #endif

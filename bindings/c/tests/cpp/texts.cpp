@@ -40,7 +40,7 @@ int main(int count, char **arguments) {
   CHECK(log.warn("{}", std::string(2000, 'x')) == LOGDRIVE_OK);
   static constexpr char padded[64] = "padded {} end";
   CHECK(log.info(padded, 1) == LOGDRIVE_OK);
-  // Never parsed: what is known at run time only, and a literal without a replacement field.
+  // Messages: a variable string before a literal name, and a literal without a replacement field.
   CHECK(log.info(given, "user", user) == LOGDRIVE_OK);
   CHECK(log.info(given.c_str(), "user", user) == LOGDRIVE_OK);
   CHECK(log.info(buffer, "user", user) == LOGDRIVE_OK);

@@ -20,6 +20,8 @@ int main(int count, char **arguments) {
 
   LOG(INFO) << "order " << 7 << " of Zoë {}";
   VLOG(1) << "hidden";
+  LOG(INFO).WithVerbosity(1) << "verbose";
+  LOG(INFO).WithVerbosity(3) << "very verbose";
   std::thread([] { LOG(WARNING) << "slow"; }).join();
   for (int at = 0; at < repeats; ++at) {
     LOG(ERROR) << "failed " << at;

@@ -29,7 +29,7 @@ int main(int count, char **arguments) {
   LOG_DEBUG(log, "hidden{}", "");
   log->flush_log();
   std::thread([&] {
-    LOG_WARNING(log, "slow for {user}", "ada");
+    LOG_WARNING_TAGS(log, TAGS("db", "slow"), "slow for {user}", "ada");
     log->flush_log();
   }).join();
   for (int at = 0; at < run.criticals(); ++at) {

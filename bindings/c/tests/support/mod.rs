@@ -116,6 +116,23 @@ pub fn package_flags(package: &str) -> Vec<String> {
     text.split_whitespace().map(str::to_owned).collect()
 }
 
+/// Returns the compiler flags for the newest framework versions, followed by `others`.
+/// `tests/peers/setup.sh cpp-loggers` installs those versions.
+pub fn newest(others: &[&str]) -> Vec<String> {
+    let peer = peer().display().to_string();
+    let paths = ["-isystem{}/include", "-L{}/lib", "-Wl,-rpath,{}/lib"];
+    paths.iter().chain(others).map(|flag| flag.replace("{}", &peer)).collect()
+}
+
+/// Returns the prefix in which the newest frameworks are installed.
+pub fn peer() -> PathBuf {
+    let default = || root().join("target/peers");
+    let peer =
+        std::env::var_os("PEERS_DIR").map_or_else(default, PathBuf::from).join("cpp-loggers");
+    assert!(peer.join(".installed").exists(), "run tests/peers/setup.sh cpp-loggers");
+    peer
+}
+
 /// Runs a command and returns its standard output. If the command fails, panics with its standard
 /// error.
 pub fn succeed(command: &mut Command) -> String {
