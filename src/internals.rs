@@ -174,6 +174,9 @@ pub mod sys {
     pub mod signal_stack {
         pub use crate::sys::signal_stack::with_room;
     }
+    pub mod stderr {
+        pub use crate::sys::stderr::write_within;
+    }
     pub mod valgrind {
         pub use crate::sys::valgrind::{Allocator, keep_reachable};
     }

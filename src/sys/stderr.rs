@@ -43,9 +43,9 @@ pub(crate) fn write(bytes: &[u8]) -> io::Result<()> {
     stream::borrow(libc::STDERR_FILENO).write_all(bytes)
 }
 
-/// Like [`write()`], but for an application's thread, which must neither hang nor get SIGPIPE.
+/// Like `write`, but for an application's thread, which must neither hang nor get SIGPIPE.
 /// Fails if standard error has no reader, or is not writable within `timeout`.
-pub(crate) fn write_within(text: &str, timeout: Duration) -> io::Result<()> {
+pub fn write_within(text: &str, timeout: Duration) -> io::Result<()> {
     let timeout_ms = libc::c_int::try_from(timeout.as_millis()).unwrap_or(libc::c_int::MAX);
     // A writable pipe has room for this many bytes.
     for piece in text.as_bytes().chunks(libc::PIPE_BUF) {

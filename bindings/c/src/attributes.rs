@@ -7,7 +7,7 @@ use std::ffi::c_char;
 use logdrive_core::internals::record::site::{C_DOUBLES, Kind, Location};
 use logdrive_core::internals::record::value::{self, FieldsBuf, Value};
 use logdrive_core::statement::Argument;
-use logdrive_core::{Code, Context, Logger, Severity};
+use logdrive_core::{Code, Logger, Severity};
 
 use crate::{arguments, codes};
 
@@ -122,12 +122,11 @@ impl Passed {
         Ok(logger.log_borrowed(severity, key, time, text, pairs))
     }
 
-    /// Copies the attributes into a `Context` for a child logger or a scope. Values keep their
-    /// types.
+    /// Copies the attributes for a child logger or a scope. Values keep their types.
     ///
     /// # Safety
     /// See [`Passed`].
-    pub(crate) unsafe fn to_context(self) -> Result<Context, Code> {
+    pub(crate) unsafe fn to_fields(self) -> Result<FieldsBuf, Code> {
         if self.count > codes::LOGDRIVE_ATTRIBUTES_MAX {
             return Err(Code::InvalidArgument);
         }
@@ -142,7 +141,7 @@ impl Passed {
                 attribute.write(if name.is_empty() { "_" } else { &name }, true, &mut fields)?;
             }
         }
-        Ok(Context::from_fields(fields.fields()))
+        Ok(fields)
     }
 
     /// Appends these attributes to `out` as the members of one array or map, according to `kind`.

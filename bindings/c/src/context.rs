@@ -7,12 +7,15 @@ use logdrive_core::{Code, Context, Scope};
 
 use crate::arguments;
 use crate::attributes::{Attribute, Passed};
+use crate::children::Addition;
 use crate::handles::{self, LoggerHandle};
 
 /// Creates a child logger with a name, which level directives such as "db=debug" select.
 ///
 /// Its records have the attribute `logger`. Names nest: "pool" below "db" is "db.pool". The child
 /// is valid until logdrive_logger_free or until the client is closed, even if its parent is freed.
+/// Equal calls may return the same handle, which each of them must free.
+///
 /// On failure, `*child` is the stream's own logger, so that its records lack the context but are
 /// not lost. LOGDRIVE_IO means that LOGDRIVE_CHILD_LOGGERS_MAX exist.
 ///
@@ -30,7 +33,8 @@ pub unsafe extern "C" fn logdrive_logger_named(
             arguments::store(child, handles::root_of(parent))?;
             let name = arguments::c_bytes(name, "name").map_err(|error| error.code())?;
             let name = String::from_utf8_lossy(name);
-            arguments::store(child, handles::add_child(parent, &|logger| logger.named(&name))?)
+            let added = handles::add_child(parent, Addition::Name(&name), &|it| it.named(&name))?;
+            arguments::store(child, added)
         }
     })
 }
@@ -53,18 +57,21 @@ pub unsafe extern "C" fn logdrive_logger_with(
         // SAFETY: promised by the caller.
         unsafe {
             arguments::store(child, handles::root_of(parent))?;
-            let context = Passed::members(attributes, count as u64).to_context()?;
-            arguments::store(child, handles::add_child(parent, &|logger| logger.with(&context))?)
+            let fields = Passed::members(attributes, count as u64).to_fields()?;
+            let addition = Addition::Fields { bytes: fields.fields().as_bytes().len() };
+            let context = Context::from_fields(fields.fields());
+            arguments::store(child, handles::add_child(parent, addition, &|it| it.with(&context))?)
         }
     })
 }
 
 /// Releases a child logger. NULL is ignored, and a second call returns LOGDRIVE_CLOSED.
 ///
-/// Later records with this handle still go to its stream, but may lack its name and attributes.
+/// Later records with this handle still go to its stream. They keep its name and attributes until
+/// the library needs the room, and then cause a warning on standard error.
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_logger_free(child: *mut LoggerHandle) -> i32 {
-    guard::blocking(|| if child.is_null() { Ok(()) } else { handles::remove_child(child) })
+    guard::blocking(|| if child.is_null() { Ok(()) } else { handles::free_child(child) })
 }
 
 /// Adds `count` attributes to every record of the calling thread, until logdrive_scope_exit.
@@ -86,8 +93,8 @@ pub unsafe extern "C" fn logdrive_scope_enter(
         // SAFETY: promised by the caller.
         unsafe {
             arguments::store(scope, 0)?;
-            let context = Passed::members(attributes, count as u64).to_context()?;
-            arguments::store(scope, enter(&context)?)
+            let fields = Passed::members(attributes, count as u64).to_fields()?;
+            arguments::store(scope, enter(&Context::from_fields(fields.fields()))?)
         }
     })
 }

@@ -19,7 +19,8 @@ use logdrive_core::internals::client::site::Handle;
 use logdrive_core::internals::sys::{cancel, sanitizers, signal_stack};
 use logdrive_core::{Client, Code, Config, Logger, Severity};
 
-use crate::{children, codes, levels};
+use crate::children::Addition;
+use crate::{children, codes, levels, stale};
 
 /// An opaque handle to a configuration.
 pub struct ConfigHandle {
@@ -145,11 +146,11 @@ impl Table {
         Ok(client | LOGGER | handle & STREAM_BITS)
     }
 
-    /// Looks up a stream's logger or a child logger. A freed child stands for its stream's logger.
+    /// Looks up a stream's logger or a child logger. An evicted child stands for its stream's.
     fn logger_or_child(&self, handle: usize) -> Result<Logger, Code> {
         match children::get(handle) {
             Ok(child) => Ok(child.logger.clone()),
-            Err(_freed_or_no_child) => self.logger(self.root_of(handle)?),
+            Err(_evicted_or_no_child) => self.logger(self.root_of(handle)?),
         }
     }
 
@@ -303,13 +304,15 @@ pub(crate) fn add_logger(
 /// Stores the logger that `derive` creates from `parent`, and returns its handle.
 pub(crate) fn add_child(
     parent: *const LoggerHandle,
+    addition: Addition<'_>,
     derive: &dyn Fn(&Logger) -> Logger,
 ) -> Result<*mut LoggerHandle, Code> {
     let table = Table::now();
     let root = table.root_of(parent.addr())?;
-    let handle = children::add(root, derive(&table.logger_or_child(parent.addr())?))?;
+    let create = || Ok(derive(&table.logger_or_child(parent.addr())?));
+    let handle = children::add(root, parent.addr(), addition, create)?;
     // A concurrent close may have missed the child.
-    Table::now().find(root).inspect_err(|_| _ = children::remove(handle))?;
+    Table::now().find(root).inspect_err(|_| children::remove(handle))?;
     Ok(std::ptr::without_provenance_mut(handle))
 }
 
@@ -320,9 +323,15 @@ pub(crate) fn root_of(handle: *const LoggerHandle) -> *mut LoggerHandle {
     std::ptr::without_provenance_mut(root)
 }
 
-pub(crate) fn remove_child(handle: *const LoggerHandle) -> Result<(), Code> {
+/// Returns whether the client of a logger is in the table.
+pub(crate) fn is_open(logger: usize) -> bool {
+    let table = Table::now();
+    table.root_of(logger).is_ok_and(|root| table.find(root).is_ok())
+}
+
+pub(crate) fn free_child(handle: *const LoggerHandle) -> Result<(), Code> {
     match children::is_child(handle.addr()) {
-        true => children::remove(handle.addr()),
+        true => children::free(handle.addr()),
         false => Err(Code::InvalidArgument),
     }
 }
@@ -348,12 +357,14 @@ pub(crate) fn log(
     severity: i32,
     body: impl FnOnce(&Logger, Severity) -> Result<Result<(), Code>, Code>,
 ) -> Result<(), Code> {
-    with_logger(handle, |logger| {
+    let outcome = with_logger(handle, |logger| {
         let checked = codes::severity(severity).and_then(|severity| {
             if logger.is_enabled(severity) { body(logger, severity) } else { Ok(Ok(())) }
         });
         checked.inspect_err(|_| _ = logger.refuse_as_invalid())?
-    })
+    });
+    stale::check(handle.addr(), outcome);
+    outcome
 }
 
 /// Returns the handle with which a call makes its fast attempt, without looking up the `Logger`.

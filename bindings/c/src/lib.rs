@@ -31,6 +31,7 @@ pub mod leaks;
 pub mod levels;
 pub mod log;
 pub mod site;
+mod stale;
 pub mod statement;
 pub mod stats;
 pub mod throttle;

@@ -7,7 +7,7 @@ use logdrive_core::Code;
 
 use crate::attributes::{Attribute, CallSite, Passed};
 use crate::handles::LoggerHandle;
-use crate::{arguments, attributes, codes, handles};
+use crate::{arguments, attributes, codes, handles, stale};
 
 /// Logs `length` bytes, which may include NULs.
 ///
@@ -157,9 +157,10 @@ pub unsafe extern "C" fn logdrive_claim(
             unsafe {
                 attributes::with_location(site, |pairs| logger.claim(severity, pairs, capacity))
             }
-        })?;
+        });
+        stale::check(logger.addr(), room.map(drop));
         // SAFETY: promised by the caller.
-        unsafe { arguments::store(text, room.cast()) }
+        unsafe { arguments::store(text, room?.cast()) }
     })
 }
 

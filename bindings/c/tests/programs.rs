@@ -311,12 +311,45 @@ fn log_calls_fit_a_small_signal_stack() {
 }
 
 #[test]
-fn a_logger_that_outlives_its_child_logger_logs_to_the_same_stream() {
-    let receiver = Receiver::start();
-    let program = support::compile("cpp/copied_child.cpp", &[], receiver.path());
-    support::succeed(Command::new(program).arg(receiver.url()));
-    assert_eq!(receiver.lines(&["--topic", "c-tests"]), "query 0\nquery 1\nnested\n");
-    assert_eq!(receiver.lines(&["--topic", "audit"]), "login 0\nlogin 1\n");
+fn a_copied_logger_keeps_its_context_and_stale_handles_are_warned_of() {
+    let dir = tempfile::tempdir().unwrap();
+    let program = support::compile("cpp/copied_child.cpp", &[], dir.path());
+    let output = support::run(&mut Command::new(program));
+    let expected = "\
+logdrive: child loggers that were freed long ago have logged 1 record so far, and may have lost \
+their names and fields
+logdrive: refused 1 record so far, because the client was closed
+logdrive: refused 10 records so far, because the client was closed
+";
+    assert_eq!(String::from_utf8_lossy(&output.stderr), expected);
+    assert!(output.status.success());
+}
+
+#[test]
+fn cpp_statements_are_registered_once_and_never_confused() {
+    let dir = tempfile::tempdir().unwrap();
+    let wrap = "-Wl,--wrap=logdrive_register";
+    let merge = "-fmerge-all-constants";
+    for (compiler, level) in [("g++", "-O0"), ("g++", "-Os"), ("clang++", "-O2")] {
+        let options = [level, "-g0", wrap, merge];
+        let program = support::compile_with(compiler, "cpp/statements.cpp", &options, dir.path());
+        support::succeed(&mut Command::new(program));
+    }
+}
+
+#[test]
+fn a_formatter_of_the_application_always_wins() {
+    let dir = tempfile::tempdir().unwrap();
+    let newest = support::newest(&["-DLOGDRIVE_USE_FMT", "-lfmt"]);
+    for (compiler, options) in [
+        ("g++", newest.iter().map(String::as_str).collect()),
+        ("g++", vec!["-lfmt"]),
+        ("clang++-19", vec!["-std=c++2b", "-stdlib=libc++", "-DWITH_STD"]),
+    ] {
+        let options = [options, vec!["-O0", "-g0"]].concat();
+        let program = support::compile_with(compiler, "cpp/formatters.cpp", &options, dir.path());
+        support::succeed(&mut Command::new(program));
+    }
 }
 
 #[test]
@@ -340,7 +373,7 @@ fn every_cpp_log_call_is_delivered_exactly_once() {
 }
 
 #[test]
-fn cpp_treats_only_literals_as_format_strings() {
+fn cpp_tells_formats_from_messages_with_names_and_values() {
     let long = "x".repeat(2000);
     let expected = [
         (r#"{},"value":"user ada bought a hat"}"#, 1),

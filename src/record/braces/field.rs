@@ -27,7 +27,8 @@ pub(in crate::record) fn write_field(
     style: Style,
 ) -> Option<()> {
     match (argument, spec.presentation) {
-        (Argument::Text(string), None | Some(b's')) => write_string(text, string, spec),
+        // A pointer arrives as its text.
+        (Argument::Text(string), None | Some(b's' | b'p')) => write_string(text, string, spec),
         (Argument::Text(string), Some(b'?')) => write_string(text, &quoted(string, '"'), spec),
         (Argument::Float(number), _) => float::write(text, number, spec, style),
         (Argument::Float32(number), _) => float::write(text, number, spec, style),

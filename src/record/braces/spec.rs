@@ -105,7 +105,7 @@ impl Spec {
         }
         // Only the classic locale is known here, and it does not group digits.
         one_of(input, b"L");
-        spec.presentation = one_of(input, b"aAbBcdeEfFgGosxX?");
+        spec.presentation = one_of(input, b"aAbBcdeEfFgGopsxX?");
         one_of(input, b"}").map(|_| spec)
     }
 

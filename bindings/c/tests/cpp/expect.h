@@ -1,4 +1,4 @@
-// Compares what a call logs to a "memory://" client with a text such as "message|name=value".
+// Compares what a call logs to a "memory://" client with a text such as "key:message|name=value".
 #include "../c/check.h"
 #include "logdrive.hpp"
 
@@ -9,6 +9,9 @@ static int failures = 0, comparisons = 0;
 static void expect(const std::string &call, const std::string &expected) {
   std::string found;
   client.take_records([&](const logdrive::record &record) {
+    if (record.key != nullptr) {
+      found = found + record.key + ':';
+    }
     found.append(record.text, record.text_length);
     for (std::size_t at = 0; at < record.attributes_count; ++at) {
       found = found + '|' + record.attributes[at].name + '=' + record.attributes[at].text;

@@ -1,0 +1,110 @@
+// Checks what the text of a call means, and that the table of statements selects the right one.
+// Link it with --wrap=logdrive_register.
+#include "expect.h"
+
+using logdrive::kv;
+
+static int registrations = 0;
+
+extern "C" std::uint64_t __real_logdrive_register(const logdrive_descriptor *);
+extern "C" std::uint64_t __wrap_logdrive_register(const logdrive_descriptor *descriptor) {
+  ++registrations;
+  return __real_logdrive_register(descriptor);
+}
+
+// All formats share its file and line.
+template <class... Rest>
+static void forward(const char *expected, const char *format, const Rest &...rest) {
+  EXPECT(expected, format, rest...);
+}
+
+static void formats_that_are_not_literals() {
+  static constexpr const char *pointer = "user {} took {} ms";
+  static constexpr std::string_view view = "user {1} took {0} ms";
+  const std::string translated = pointer, user = "ada", empty;
+  const char *const state = "idle";
+  EXPECT("user ada took 5 ms", pointer, user, 5);
+  EXPECT("user ada took 5 ms", pointer, "ada", 5);
+  EXPECT("user  took 5 ms", pointer, empty, 5);
+  EXPECT("user 5 took ada ms", view, user, 5);
+  EXPECT("user ada took 5 ms|n=1", translated, user, 5, kv("n", 1));
+  EXPECT("user idle took 5 ms", translated.c_str(), state, 5);
+  EXPECT("user 1 took 2 ms", translated, 1, 2);
+  EXPECT("user ada took 5 ms", logdrive::runtime(translated), "ada", 5);
+  EXPECT("{}", logdrive::runtime("{{}}"));
+  forward("a 1", "a {}", 1);
+  forward("b 1", "b {}", 1);
+  forward("ada failed|unused_argument=1", "{} failed", user, 1);
+}
+
+static void names_and_values() {
+  const std::string name = "user", json = R"({"a":{},"b":{}})", braces = "{} of {}";
+  const char *const constant = "user";
+  EXPECT("served|user=1", std::string("served"), name, 1);
+  EXPECT(json + "|user=1", json, name, 1);
+  EXPECT("{} of {}|user=1", braces, "user", 1);
+  EXPECT("got {}|user=1", std::string("got {}"), name, 1);
+  forward("got {}|user=1", "got {}", constant, 1);
+}
+
+static void addresses() {
+  void *const pointer = reinterpret_cast<void *>(0xab0);
+  const void *const null = nullptr;
+  EXPECT("0xab0 0x0 0x0 0xab0|at=0xab0", "{} {} {} {:p}", pointer, null, nullptr, pointer, kv("at", pointer));
+  EXPECT("wide|a=größe|b=😀|c=hi", "wide", kv("a", L"größe"), kv("b", std::u16string(u"😀")), kv("c", u8"hi"));
+}
+
+static void keys() {
+  const std::string user = "ada";
+  EXPECT("ada:paid 5", "paid {}", 5, logdrive::key(user));
+  EXPECT("ada:paid|a=1|b=2", "paid", kv("a", 1), logdrive::key(user), kv("b", 2));
+  EXPECT("ken:ada", user, logdrive::key("ken"));
+  EXPECT("ke:paid|a=1", "paid", "a", 1, logdrive::key(logdrive::bytes{"ken", 2}));
+  EXPECT("ada:paid|v=[1]", "paid", logdrive::key(user), kv("v", std::vector{1}));
+}
+
+static void one_place_with_other_strings(int round) {
+  const char letter = static_cast<char>('a' + round);
+  const char format[] = {letter, '{', '}', '\0'}, name[] = {letter, '\0'};
+  EXPECT(letter + std::string("1"), format, 1);
+  EXPECT(std::string(name) + '|' + letter + "=1", name, kv(name, 1));
+  for (const char *literal : {"x", "y"}) {
+    EXPECT(std::string("names|") + literal + "=1", "names", kv(literal, 1));
+  }
+  for (std::size_t length = 3; length < 5; ++length) {
+    EXPECT(std::string("a1b", length - 1), std::string_view("a{}b", length), 1);
+  }
+  const std::variant<int, double, const char *> kinds[] = {1, 1.0, "one"};
+  const char *const texts[] = {"kinds|n=1", "kinds|n=1.0", "kinds|n=one"};
+  EXPECT(texts[round], "kinds", kv("n", kinds[round]));
+}
+
+static void all_statements() {
+  formats_that_are_not_literals();
+  names_and_values();
+  addresses();
+  keys();
+  for (int round = 0; round < 3; ++round) {
+    one_place_with_other_strings(round);
+  }
+}
+
+int main() {
+  client = logdrive::client::open("memory://");
+  out = client.logger();
+  all_statements();
+  const int first = registrations;
+  all_statements();
+  all_statements();
+  CHECK(first >= 30 && registrations == first);
+
+  // Formats that are made at run time leave room for a literal.
+  constexpr int formats = 3000;
+  for (int at = 0; at < formats; ++at) {
+    EXPECT(std::to_string(at) + " 1", std::to_string(at) + " {}", 1);
+  }
+  const int flooded = registrations;
+  EXPECT("last 1", "last {}", 1);
+  CHECK(flooded < formats && registrations == flooded + 1);
+  return failures;
+}
