@@ -1,8 +1,8 @@
 //! Reads the placeholders of a format string. Invalid formats are left to `format_args!`.
 
-/// The maximum number of digits in a precision such as `{:.12}` that the batcher can format. With
-/// more digits, the message is formatted during the log call.
-const PRECISION_DIGITS_MAX: usize = 2;
+/// The maximum number of digits in a width or precision such as `{:.12}` that the batcher can
+/// format. With more digits, the message is formatted during the log call.
+const DIGITS_MAX: usize = 2;
 /// Names that cannot be raw identifiers.
 const NEVER_RAW: [&str; 5] = ["_", "Self", "crate", "self", "super"];
 
@@ -21,12 +21,30 @@ impl Placeholder<'_> {
         !self.spec.is_some_and(|spec| spec.trim_end().ends_with(selects_trait))
     }
 
-    fn is_deferrable(&self) -> bool {
-        let is_precision =
-            |it: &str| (1..=PRECISION_DIGITS_MAX).contains(&it.len()) && is_digits(it);
-        (is_name(self.id) || is_digits(self.id))
-            && self.spec.is_none_or(|spec| spec.strip_prefix('.').is_some_and(is_precision))
+    /// Returns whether the placeholder has at most a precision, which the library can apply to any
+    /// value that implements `Display`.
+    pub(crate) fn is_plain(&self) -> bool {
+        self.spec.is_none_or(|spec| spec.strip_prefix('.').is_some_and(is_count))
     }
+
+    /// Returns whether the batcher can format a number or string for it. That is so for a spec of
+    /// the form `[<|>][0][width][.precision|x|X]`.
+    fn is_deferrable(&self) -> bool {
+        let is_supported = |spec: &str| {
+            let spec = spec.strip_prefix(['<', '>']).unwrap_or(spec);
+            let spec = spec.strip_prefix('0').unwrap_or(spec);
+            let (width, has_valid_end) = match spec.split_once('.') {
+                Some((width, precision)) => (width, is_count(precision)),
+                None => (spec.strip_suffix(['x', 'X']).unwrap_or(spec), !spec.is_empty()),
+            };
+            has_valid_end && (width.is_empty() || is_count(width))
+        };
+        (is_name(self.id) || is_digits(self.id)) && self.spec.is_none_or(is_supported)
+    }
+}
+
+fn is_count(text: &str) -> bool {
+    (1..=DIGITS_MAX).contains(&text.len()) && is_digits(text)
 }
 
 fn is_digits(text: &str) -> bool {
@@ -115,13 +133,14 @@ mod tests {
     fn simple_placeholders_are_deferred() {
         assert_eq!(order("{{}} {} {:.2}", &["", ""]), Some(vec![0, 1]));
         assert_eq!(order("{id} {} {id:.0}", &["", "id"]), Some(vec![1, 0, 1]));
+        assert_eq!(order("{:>5} {:08x} {:<10.4}", &["", "", ""]), Some(vec![0, 1, 2]));
         assert_eq!(order("{1} {} {0}", &["", ""]), Some(vec![1, 0, 0]));
         assert_eq!(order(r"\u{e9} \x7b} \\u{é}", &["", "é"]), Some(vec![0, 1]));
     }
 
     #[test]
     fn other_formats_are_left_to_the_standard_library() {
-        let formats = "{:?}|{:>5}|{:.100}|{:.}|{:.a$}|{ }|{a b}|{0a}|{_}|{self}|{|}|{}}|{{}|{:.2";
+        let formats = "{:?}|{:^5}|{:*>5}|{:100}|{:+}|{:#x}|{:.2x}|{:0$}|{:.100}|{:.}|{:.a$}|{ }|{a b}|{0a}|{_}|{self}|{|}|{}}|{{}|{:.2";
         for format in formats.split('|') {
             assert_eq!(order(format, &[""]), None, "{format}");
         }

@@ -48,6 +48,9 @@ pub fn attribute_name(input: TokenStream) -> TokenStream {
 /// If the batcher cannot format the message, it is formatted with [`format_args!`] during the log
 /// call. The second list then has only the named arguments, and a third list has the arguments for
 /// `format_args!`, such as `[(a0) (a1 name)]`.
+///
+/// If that depends on the arguments' types, as with `{:>5}`, a fourth list has an entry for each
+/// placeholder, whose function tells whether the batcher can format its argument.
 #[proc_macro]
 pub fn arrange(input: TokenStream) -> TokenStream {
     let mut parts = input.into_iter().map(ungroup);
@@ -75,16 +78,23 @@ pub fn arrange(input: TokenStream) -> TokenStream {
     };
     let binding = |at: usize| [variable(at)].into_iter().chain(arguments[at].value.clone());
     output.extend([group(Delimiter::Parenthesis, format), list((0..names.len()).map(binding))]);
-    if let Some(order) = placeholders.as_ref().and_then(|it| format::deferred_order(it, &names)) {
-        output.extend([list(order.into_iter().map(|at| value(at, "displayed")))]);
+    let order = placeholders.as_ref().and_then(|it| format::deferred_order(it, &names));
+    let placeholders = placeholders.unwrap_or_default();
+    if let Some(order) = order.as_ref().filter(|_| placeholders.iter().all(|it| it.is_plain())) {
+        output.extend([list(order.iter().map(|at| value(*at, "displayed")))]);
     } else {
         let named = (0..names.len()).filter(|at| !names[*at].is_empty()).map(|at| {
-            let displays =
-                placeholders.iter().flatten().any(|it| it.id == names[at] && it.displays());
+            let displays = placeholders.iter().any(|it| it.id == names[at] && it.displays());
             value(at, if displays { "displayed" } else { "scalar_or_null" })
         });
         let passed = |at: usize| [variable(at)].into_iter().chain(arguments[at].label.clone());
         output.extend([list(named), list((0..given).map(passed))]);
+        if let Some(order) = order {
+            let checks = order.into_iter().zip(&placeholders).map(|(at, placeholder)| {
+                value(at, if placeholder.displays() { "is_scalar" } else { "is_unsigned" })
+            });
+            output.extend([list(checks)]);
+        }
     }
     next.into_iter().chain([group(Delimiter::Parenthesis, output)]).collect()
 }

@@ -62,6 +62,7 @@ const UNSAFE_IN: &[&str] = &[
     "src/sys/",
     "src/ring/cursor.rs",
     "src/ring/raw.rs",
+    "benches/statements/sites.rs",
     "bindings/c/",
     "bindings/java/native/",
     "tests/end_to_end/exit.rs",

@@ -13,6 +13,7 @@ gcc -O3 -I "$out/include" -c bindings/c/benches/calls.c -o "$out/calls.o"
 g++ -std=c++17 -O3 -pthread -I "$out/include" benches/compare/native.cpp bindings/c/benches/calls.cpp \
     "$out/calls.o" -L "$out/lib" -llogdrive -Wl,-rpath,"$out/lib" -o "$out/native"
 cargo bench --profile release --features cli --bench call -- --beside "$out/native,$out/quill" "$@"
-cargo build --release --features cli --bin logdrive
+cargo build --release --features cli --bin logdrive --example statements
 python3 benches/statements/run.py --prefix "$out" --quill "$out/peer" \
+    --rust "${CARGO_TARGET_DIR:-target}/release/examples/libstatements.a" \
     --binary "${CARGO_TARGET_DIR:-target}/release/logdrive"

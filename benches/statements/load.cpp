@@ -3,9 +3,9 @@
 //     load CASE TARGET LANGUAGE SITES RECORDS
 //
 // CASE is `loop` (no pauses, then a flush), `warm` or `cold`. TARGET is a URL, or with -DQUILL or
-// -DSPDLOG a file. LANGUAGE is `c`, `c++`, or `scoped` for C++ within a scope of three fields. With
-// `named`, C++ uses a named logger, and Quill's line has its name and the location. The first SITES
-// call sites take turns.
+// -DSPDLOG a file. LANGUAGE is `c`, `c++`, `scoped` for C++ within a scope of three fields, or
+// `named` for C++ on a named logger. With -DRUST, sites.rs has the calls. The first SITES call sites
+// take turns.
 #include <ctime>
 #include <string>
 
@@ -68,6 +68,20 @@ static totals flush() {
   spdlog::shutdown();
   return {0, 0};
 }
+#elif defined(RUST)
+extern "C" const call_site RUST_SITES[SITES];
+extern "C" bool rust_open(const char *url);
+extern "C" bool rust_flush();
+
+static const call_site *start(const char *url, const std::string &) {
+  require(rust_open(url), "the client did not open");
+  return RUST_SITES;
+}
+
+static totals flush() {
+  require(rust_flush(), "records were refused or not delivered");
+  return {0, 0};
+}
 #else
 #include "logdrive.hpp"
 
@@ -87,6 +101,10 @@ static const call_site *start(const char *url, const std::string &language) {
   if (language == "scoped") {
     using logdrive::kv;
     static const logdrive::scope request(kv("user", "ada"), kv("order", 4711), kv("shard", 3));
+  }
+  if (language == "named") {
+    static const logdrive::child_logger named = logger.named("db");
+    logger = static_cast<const logdrive::logger &>(named);
   }
   if (language == "named") {
     static const logdrive::child_logger named = logger.named("load");

@@ -51,11 +51,12 @@ class Case:
 
 
 FORMATS = (("c++", "text"), ("c++", "ecs"))
-LANGUAGES = (("c", "text"), ("c++", "text"))
+LANGUAGES = (("c", "text"), ("c++", "text"), ("rust", "text"))
 NAMED = (("named", "text"),)
 FEATURES = (
     ("c++", "text"),
     ("scoped", "text"),
+    ("named", "text"),
     ("c++", "text&destination.a=receivers://ADDRESS/a&destination.b=receivers://ADDRESS/b"),
     ("c++", "text&level=warn&recorder=info"),
     ("c++", "text&site.rate_max=1/s"),
@@ -67,9 +68,9 @@ CASES = {
     "flushed": Case("loop", 20_000, ("time", "cpu"), NAMED, f"{LAYOUT}&flush_on=trace", (), True),
     # Quill's queue grows instead of refusing.
     "burst": Case("loop", 1_000_000, ("refused",), FORMATS, peers=()),
-    "warm": Case("warm", 50_000, ("typical", "p99.9", "slow"), LANGUAGES),
-    "features": Case("warm", 50_000, ("typical",), FEATURES, peers=()),
-    "cold": Case("cold", 1_000, ("typical",), LANGUAGES),
+    "warm": Case("warm", 15_000, ("typical", "p99.9", "slow"), LANGUAGES),
+    "features": Case("warm", 15_000, ("typical",), FEATURES, peers=()),
+    "cold": Case("cold", 300, ("typical",), LANGUAGES),
 }
 
 
@@ -90,6 +91,14 @@ def build(prefix: Path, library: str, work: Path) -> Path:
             subprocess.run(["gcc", *flags, "-c", f"{HERE}/sites.c", "-o", rest[0]], check=True)
         command = ["g++", "-std=c++17", *flags, f"{HERE}/load.cpp", *rest, "-o", str(program)]
         subprocess.run(command, check=True)
+    return program
+
+
+def build_rust(archive: Path, work: Path) -> Path:
+    """Returns the program whose call sites are in `archive`, the build of sites.rs."""
+    program = work / "rust"
+    flags = ["-std=c++17", "-O2", "-DNDEBUG", "-DRUST", "-pthread", "-Wl,--gc-sections"]
+    subprocess.run(["g++", *flags, f"{HERE}/load.cpp", str(archive), "-o", str(program)], check=True)
     return program
 
 
@@ -159,9 +168,10 @@ def main() -> None:
     parser.add_argument("cases", nargs="*", help="default: all")
     parser.add_argument("--prefix", type=Path, action="append", required=True, help="repeatable")
     parser.add_argument("--quill", type=Path, required=True, help="the prefix of Quill 7.3")
+    parser.add_argument("--rust", type=Path, help="the archive of the example `statements`")
     parser.add_argument("--binary", default="logdrive", help="for the receiver")
     parser.add_argument("--work", type=Path, default=HERE / "../../target/bench-statements")
-    parser.add_argument("--rounds", type=int, default=5, help="0 only compiles")
+    parser.add_argument("--rounds", type=int, default=31, help="0 only compiles")
     parser.add_argument("--sites", type=int, default=50, help="how many call sites take turns")
     arguments = parser.parse_args()
     if unknown := set(arguments.cases) - set(CASES):
@@ -171,13 +181,17 @@ def main() -> None:
         for name, prefix in (("Quill", arguments.quill.resolve()), ("spdlog", Path("/usr")))
     }
     programs = {it: build(it.resolve(), "logdrive", arguments.work) for it in arguments.prefix}
+    rust = arguments.rust and build_rust(arguments.rust, arguments.work)
     for name in (arguments.cases or CASES) if arguments.rounds else ():
         contenders = []
         for prefix, program in programs.items():
             source = f" ({prefix.name})" if len(programs) > 1 else ""
             for language, output in CASES[name].variants:
                 label = f"{language.upper()}, {output}{source}"
-                contenders.append(Contender(label, program, language, output))
+                if language != "rust":
+                    contenders.append(Contender(label, program, language, output))
+                elif rust and prefix == arguments.prefix[-1]:
+                    contenders.append(Contender(label, rust, language, output))
         report(name, contenders + [peers[peer] for peer in CASES[name].peers], arguments)
 
 

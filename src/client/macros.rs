@@ -20,8 +20,8 @@
 /// same key go to the same Kafka partition, in order.
 ///
 /// A comma or semicolon precedes the message. Formatting is deferred if the arguments are numbers,
-/// booleans or strings, and the placeholders are `{}`, `{name}`, `{0}` or `{:.2}`. Otherwise, a
-/// message of more than 1,024 bytes allocates.
+/// booleans or strings, and the placeholders are like `{}`, `{name}`, `{0}`, `{:.2}`, `{:<10}`
+/// or, for an unsigned number, `{:08x}`. Otherwise, a message of more than 1,024 bytes allocates.
 ///
 /// # Errors
 ///
@@ -196,6 +196,31 @@ macro_rules! log_arranged {
             ),
         }
     };
+    ([$log:ident $severity:ident $(($value:ident $key:tt $convert:ident $attribute:expr))*]
+        $format:tt
+        [$(($variable:ident $given:expr))*]
+        $named:tt
+        $passed:tt
+        [$(($name:literal $check:ident $argument:ident))*]
+    ) => {
+        match ($(&$attribute,)* $(&$given,)*) {
+            ($($value,)* $($variable,)*) if true $(&& $crate::statement::$check(&$argument))* => {
+                $crate::log_arranged!(
+                    [$log $severity $(($value $key $convert *$value))*]
+                    $format
+                    [$(($variable *$variable))*]
+                    [$(($name scalar_or_null $argument))*]
+                )
+            }
+            ($($value,)* $($variable,)*) => $crate::log_arranged!(
+                [$log $severity $(($value $key $convert *$value))*]
+                $format
+                [$(($variable *$variable))*]
+                $named
+                $passed
+            ),
+        }
+    };
     (@descriptor ($($format:tt)*) [$($name:literal)*] [$($key:tt)*]) => {
         $crate::statement::descriptor(
             $($format)*,
@@ -367,7 +392,44 @@ mod tests {
         }
     }
 
+    #[test]
+    fn padded_placeholders_have_the_text_of_format_for_every_type() {
+        let logs = logs();
+        let (address, name) = (std::net::Ipv4Addr::LOCALHOST, "größer");
+        assert_same!(logs, "{:7}|{:<7}|{:>7}|{:07}|{:<07}|{:9.3}", name, name, name, name, name, name);
+        assert_same!(logs, "{:7}|{:>7}|{:07}|{:7.2}", true, false, true, true);
+        assert_same!(logs, "{:8}|{:08}|{:<8.1}|{:08.2}", 0.1_f32, -2.5_f32, f32::NAN, f64::INFINITY);
+        assert_same!(logs, "{:x}|{:6X}|{:x}", -1_i8, -2_i32, u128::MAX);
+        assert_same!(logs, "{:>12}|{:3}|{:45}", address, 'x', i128::MIN);
+        assert_same!(logs, "{name:>8}|{n:04x}|{n:5}", n = 255_u8);
+    }
+
+    #[test]
+    fn padded_scalars_are_deferred() {
+        let log = Client::for_tests().unwrap();
+        for _ in 0..1000 {
+            info!(log, "{:99}{:99x}{:>99}{:99.1}", 1, 2_u8, "", 0.5);
+        }
+        // The text would fill 24 chunks.
+        assert!(log.used_chunks() < 8, "{}", log.used_chunks());
+    }
+
     proptest! {
+        #[test]
+        fn padded_numbers_are_written_as_format_does(
+            unsigned: u64,
+            signed: i64,
+            shift in 0..64,
+            text in "[a-cü]{0,12}",
+        ) {
+            let logs = logs();
+            let (u, s) = (unsigned >> shift, signed >> shift);
+            let f = s as f64 / 1000.0;
+            assert_same!(logs, "{u:5}|{u:<5}|{u:05}|{u:<05}|{u:08x}|{u:X}|{u:<9x}|{u:>9X}|{u:6.2}");
+            assert_same!(logs, "{s:5}|{s:<5}|{s:05}|{s:>05}|{text:6}|{text:>6}|{text:6.3}");
+            assert_same!(logs, "{f:10.4}|{f:<10.4}|{f:010.1}|{f:9}|{f:09}|{f:>7.0}");
+        }
+
         #[test]
         fn numbers_are_written_as_format_does(
             bits: u64,

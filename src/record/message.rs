@@ -9,6 +9,7 @@ use std::fmt;
 use crate::record::argument::{Argument, Kind};
 use crate::record::braces::{self, Spec, Style};
 use crate::record::printf;
+use crate::record::rust_format::Padded;
 use crate::record::shortcut::Shortcut;
 use crate::record::text::{POINT, Text};
 
@@ -20,6 +21,8 @@ pub(crate) enum Conversion {
     Display,
     /// A Rust placeholder with a precision, such as `{:.2}`. The variant holds the precision.
     Precise(usize),
+    /// A Rust placeholder with a width or a radix, such as `{:08x}`.
+    Padded(Padded),
     Printf(printf::Conversion),
     /// A C++ `{}` placeholder without options, which accepts an argument of any type. `Style` says
     /// whether to imitate the `fmt` library or `std::format`.
@@ -37,6 +40,7 @@ impl Conversion {
         match self {
             Self::Display => argument.write_text(text),
             Self::Precise(precision) => argument.write_precisely(text, *precision),
+            Self::Padded(padded) => padded.write(text, argument),
             Self::Printf(conversion) => conversion.write(text, argument, point),
             Self::PlainBraces(style) => braces::write_plain(text, argument, *style),
             Self::Braces(spec, style) => {
@@ -53,6 +57,7 @@ impl Conversion {
             (Self::Display, _) => Shortcut::display(kind),
             (Self::Precise(precision), Kind::Float) => Shortcut::fixed(*precision, 0),
             (Self::Precise(_), _) => Shortcut::None,
+            (Self::Padded(padded), _) => padded.shortcut(kind),
             (Self::Printf(conversion), _) => conversion.shortcut(kind),
             (Self::PlainBraces(style), _) => Spec::default().shortcut(kind, *style),
             (Self::Braces(spec, style), _) => spec.shortcut(kind, *style),

@@ -763,6 +763,15 @@ fn has_reserved_name(attributes: &[(&str, &[u8])]) -> bool {
     attributes.iter().any(|(name, _)| is_reserved(name.as_bytes()))
 }
 
+#[cfg(test)]
+impl Logger {
+    /// Returns the number of chunks that the client's rings hold.
+    pub(crate) fn used_chunks(&self) -> u32 {
+        let process = self.writer.core.fork_chain().process();
+        process.map_or(0, |process| process.registry().arena().used_chunks())
+    }
+}
+
 #[cfg(all(test, not(loom)))]
 mod tests {
     use super::*;

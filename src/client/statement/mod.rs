@@ -65,6 +65,19 @@ pub fn scalar_or_null<'a, T: ?Sized>(value: &&'a T) -> Argument<'a> {
     scalar(Erased::new(value)).unwrap_or(Argument::Null)
 }
 
+/// Returns whether the batcher can apply a width and an alignment to `value`.
+#[inline]
+pub fn is_scalar<T: ?Sized>(value: &&T) -> bool {
+    !matches!(scalar_or_null(value), Argument::Null | Argument::Other(_))
+}
+
+/// Returns whether the batcher can format `value` in hexadecimal. The digits of a negative number
+/// depend on the size of its type, which a record does not have.
+#[inline]
+pub fn is_unsigned<T: ?Sized>(value: &&T) -> bool {
+    matches!(scalar_or_null(value), Argument::Unsigned(_))
+}
+
 #[cfg_attr(not(debug_assertions), inline(always))]
 fn scalar<'a>(value: Erased<'_, 'a>) -> Option<Argument<'a>> {
     macro_rules! return_if_one_of {

@@ -61,7 +61,7 @@ static DYNAMIC: DynamicSites = DynamicSites::new();
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Dialect {
-    /// Rust's `{}`, `{name}` and `{:.2}`, with one argument per placeholder, in order.
+    /// Rust's `{}`, `{name}`, `{:.2}` and `{:08x}`, with one argument per placeholder, in order.
     Rust = 0,
     /// A subset of `printf`.
     Printf = 1,

@@ -193,9 +193,8 @@ fn a_context_takes_room_once_per_chunk() {
     let client = open("format=text");
     let _scope = field("request", "r".repeat(3000)).enter();
     (0..1000).for_each(|number| crate::log!(client, Severity::Info, "{number}").unwrap());
-    let arena = client.writer.core.fork_chain().process().unwrap().registry().arena().clone();
     // Other tests advance the epoch, and the context is then written again.
-    assert!(arena.used_chunks() < 100, "{}", arena.used_chunks());
+    assert!(client.used_chunks() < 100, "{}", client.used_chunks());
     assert_eq!(attributes(&client), vec![format!("request={}", "r".repeat(3000)); 1000]);
 }
 
