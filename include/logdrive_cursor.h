@@ -27,13 +27,21 @@
 /* Handles, IDs and bindings are valid for one copy of the library, and each module may link its own. */
 #ifdef __GNUC__
 #define LOGDRIVE_HIDDEN_ __attribute__((__visibility__("hidden")))
-#define LOGDRIVE_NOT_INLINED_ __attribute__((__noinline__))
+#define LOGDRIVE_NOT_INLINED_ __attribute__((__noinline__, __unused__))
 #else
 #define LOGDRIVE_HIDDEN_
-#define LOGDRIVE_NOT_INLINED_
+#define LOGDRIVE_NOT_INLINED_ inline
 #endif
 
-#if defined(__GNUC__) && defined(__ELF__) && defined(__LP64__) &&                                 \
+/* From this bit on, an ID has one for each value, which is set if it has a variable length. */
+enum { LOGDRIVE_ID_VARIABLE_SHIFT_ = 24 };
+
+/* The room that a variable-length value needs. It is too much if only the library can judge. */
+static inline uint64_t logdrive_bytes_of_(logdrive_raw value) {
+  return value.data == NULL || value.number > UINT16_MAX ? UINT16_MAX : value.number;
+}
+
+#if defined(__GNUC__) && defined(__linux__) && !defined(__ANDROID__) && defined(__LP64__) &&      \
     (defined(__x86_64__) || (defined(__aarch64__) && defined(__AARCH64EL__)))
 #define LOGDRIVE_HAS_CURSOR_
 #endif
@@ -47,6 +55,7 @@
 
 #define LOGDRIVE_INLINED_ static inline __attribute__((__always_inline__, __unused__))
 #define LOGDRIVE_RARELY_(condition) __builtin_expect((condition) != 0, 0)
+#define LOGDRIVE_USUALLY_(condition) __builtin_expect((condition) != 0, 1)
 
 #ifdef __cplusplus
 extern "C" {
@@ -79,6 +88,10 @@ typedef struct logdrive_binding_ {
 extern LOGDRIVE_HIDDEN_ __thread logdrive_binding_ logdrive_bindings_v1_[32];
 __attribute__((__weak__)) __thread logdrive_binding_ logdrive_bindings_v1_[32];
 
+/* <langinfo.h> would define hundreds of macros. glibc and musl have the same RADIXCHAR. */
+char *logdrive_langinfo_(int item) __asm__("nl_langinfo");
+enum { LOGDRIVE_RADIXCHAR_ = 0x10000 };
+
 #ifdef __cplusplus
 }
 #endif
@@ -88,10 +101,8 @@ enum {
   /* What a statement has before its words: the record's head, and the descriptor's index. */
   LOGDRIVE_STATEMENT_HEAD_BYTES_ = 20,
   LOGDRIVE_STATEMENT_FLAG_ = 4,
-  /* The bits of an ID with its index, and the higher one that says that the locale matters. */
-  LOGDRIVE_ID_INDEX_AND_LOCALE_ = 0x40ffff,
-  /* Above this bit, an ID has one for each value, which is set if it has a variable length. */
-  LOGDRIVE_ID_VARIABLE_SHIFT_ = 24,
+  /* The bit of an ID that says that the message has the locale's decimal point. */
+  LOGDRIVE_ID_LOCALIZED_ = 1 << 22,
   LOGDRIVE_PREFETCH_BYTES_ = 512
 };
 
@@ -125,16 +136,6 @@ LOGDRIVE_INLINED_ void logdrive_prefetch_(const unsigned char *next) {
 #endif
 }
 
-LOGDRIVE_INLINED_ int logdrive_serves_(const logdrive_binding_ *binding, uint64_t key,
-                                       uint32_t severity) {
-  return binding->key == key && (binding->severities >> severity & 1) != 0;
-}
-
-/* The room that a variable-length value needs. It is too much if only the library can judge. */
-LOGDRIVE_INLINED_ uint64_t logdrive_bytes_of_(logdrive_raw value) {
-  return value.data == NULL || value.number > UINT16_MAX ? UINT16_MAX : value.number;
-}
-
 /* Writes the heads of a record with `count` values. Returns 0 if the library must log it. */
 LOGDRIVE_INLINED_ int logdrive_begin_(logdrive_frame_ *frame, const logdrive_logger *logger,
                                       int32_t level, uint64_t id, uint32_t count,
@@ -143,8 +144,9 @@ LOGDRIVE_INLINED_ int logdrive_begin_(logdrive_frame_ *frame, const logdrive_log
   const uint32_t severity = LOGDRIVE_CAST_(uint32_t, level);
   const uint64_t bytes = LOGDRIVE_STATEMENT_HEAD_BYTES_ + 8 * count + variable_bytes;
   const uint64_t frame_bytes = (LOGDRIVE_FRAME_HEAD_BYTES_ + bytes + 7) & ~UINT64_C(7);
-  const logdrive_binding_ *binding =
+  const logdrive_binding_ *const pair =
       &logdrive_bindings_v1_[(key * UINT64_C(0x9e3779b97f4a7c15) >> 60) * 2];
+  const logdrive_binding_ *binding;
   logdrive_cursor_ *cursor;
   unsigned char *at;
   uint64_t word;
@@ -152,26 +154,28 @@ LOGDRIVE_INLINED_ int logdrive_begin_(logdrive_frame_ *frame, const logdrive_log
   if (LOGDRIVE_RARELY_(severity > LOGDRIVE_SEVERITY_FATAL)) {
     return 0;
   }
-  if (LOGDRIVE_RARELY_(!logdrive_serves_(binding, key, severity))) {
-    ++binding;
-  }
-  cursor = binding->cursor;
-  if (LOGDRIVE_RARELY_(cursor == NULL || cursor->is_busy)) {
-    return 0;
-  }
-  cursor->is_busy = 1;
-  /* A signal handler may have changed the binding so far. From here on, it cannot. */
-  __atomic_signal_fence(__ATOMIC_SEQ_CST);
-  at = cursor->next;
-  frame->epoch_word = binding->epoch;
-  frame->epoch = __atomic_load_n(frame->epoch_word, __ATOMIC_RELAXED);
-  if (LOGDRIVE_RARELY_(binding->stamp != cursor->serial + frame->epoch ||
-                       !logdrive_serves_(binding, key, severity) ||
-                       (id & LOGDRIVE_ID_INDEX_AND_LOCALE_) >= binding->sites ||
-                       bytes > binding->statement_bytes_max ||
-                       frame_bytes > LOGDRIVE_CAST_(uint64_t, cursor->end - at))) {
-    cursor->is_busy = 0;
-    return 0;
+  for (binding = pair;; ++binding) {
+    cursor = binding->cursor;
+    if (LOGDRIVE_USUALLY_(cursor != NULL) && LOGDRIVE_USUALLY_(!cursor->is_busy)) {
+      cursor->is_busy = 1;
+      /* A signal handler may have changed the binding so far. From here on, it cannot. */
+      __atomic_signal_fence(__ATOMIC_SEQ_CST);
+      at = cursor->next;
+      frame->epoch_word = binding->epoch;
+      frame->epoch = __atomic_load_n(frame->epoch_word, __ATOMIC_RELAXED);
+      if (LOGDRIVE_USUALLY_(binding->key == key) &&
+          LOGDRIVE_USUALLY_(binding->stamp == cursor->serial + frame->epoch) &&
+          LOGDRIVE_USUALLY_(binding->severities >> severity & 1) &&
+          LOGDRIVE_USUALLY_((id & (UINT16_MAX | LOGDRIVE_ID_LOCALIZED_)) < binding->sites) &&
+          LOGDRIVE_USUALLY_(bytes <= binding->statement_bytes_max) &&
+          LOGDRIVE_USUALLY_(frame_bytes <= LOGDRIVE_CAST_(uint64_t, cursor->end - at))) {
+        break;
+      }
+      cursor->is_busy = 0;
+    }
+    if (binding != pair) {
+      return 0;
+    }
   }
   word = LOGDRIVE_CAST_(uint64_t, binding->frame_kind) << 32 | bytes;
   memcpy(at, &word, 8);
@@ -234,42 +238,59 @@ LOGDRIVE_INLINED_ int32_t logdrive_leave_to_library_(logdrive_logger *logger, in
 }
 
 /*
- * Like logdrive_log_registered, for the `count` values of `id`. It is not inlined, so a fiber that
- * has moved to another thread cannot keep the address of the earlier thread's table.
+ * Like logdrive_log_registered, for the `count` values of `id`. `variable_bytes` is the sum of
+ * logdrive_bytes_of_ for those with a variable length. The caller must not be inlined, or a fiber
+ * that has moved to another thread could keep the address of the earlier thread's table.
  */
-static __attribute__((__noinline__, __unused__)) int32_t
-logdrive_write_array_(logdrive_logger *logger, int32_t severity, uint64_t id,
-                      const logdrive_raw *values, size_t count) {
+LOGDRIVE_INLINED_ int32_t logdrive_write_measured_(logdrive_logger *logger, int32_t severity,
+                                                   uint64_t id, const logdrive_raw *values,
+                                                   size_t count, uint64_t variable_bytes) {
   logdrive_frame_ frame;
-  uint64_t variable, variable_bytes = 0;
+  uint64_t variable = id >> LOGDRIVE_ID_VARIABLE_SHIFT_, deferred_id = id;
+  const logdrive_raw *value;
   unsigned char *to;
-  size_t at;
-  for (variable = id >> LOGDRIVE_ID_VARIABLE_SHIFT_; variable != 0; variable &= variable - 1) {
-    variable_bytes += logdrive_bytes_of_(values[__builtin_ctzll(variable)]);
+  if ((id & LOGDRIVE_ID_LOCALIZED_) != 0 && *logdrive_langinfo_(LOGDRIVE_RADIXCHAR_) == '.') {
+    deferred_id ^= LOGDRIVE_ID_LOCALIZED_;
   }
-  if (!logdrive_begin_(&frame, logger, severity, id, LOGDRIVE_CAST_(uint32_t, count),
+  if (!logdrive_begin_(&frame, logger, severity, deferred_id, LOGDRIVE_CAST_(uint32_t, count),
                        variable_bytes)) {
     return logdrive_leave_to_library_(logger, severity, id, values);
   }
-  for (at = 0; at < count; ++at) {
-    memcpy(frame.words + 8 * at, &values[at].number, 8);
+  to = frame.words;
+  for (value = values; value < values + count; ++value, to += 8) {
+    memcpy(to, &value->number, 8);
   }
-  to = frame.words + 8 * count;
-  for (variable = id >> LOGDRIVE_ID_VARIABLE_SHIFT_; variable != 0; variable &= variable - 1) {
-    to = logdrive_copy_(to, values[__builtin_ctzll(variable)]);
+  for (; variable != 0; variable &= variable - 1) {
+    to = logdrive_copy_(to, values[LOGDRIVE_CAST_(unsigned, __builtin_ctzll(variable))]);
   }
   return logdrive_publish_(&frame);
 }
 
 #else /* LOGDRIVE_HAS_CURSOR_ */
 
-static inline int32_t logdrive_write_array_(logdrive_logger *logger, int32_t severity, uint64_t id,
-                                            const logdrive_raw *values, size_t count) {
+static inline int32_t logdrive_write_measured_(logdrive_logger *logger, int32_t severity,
+                                               uint64_t id, const logdrive_raw *values,
+                                               size_t count, uint64_t variable_bytes) {
   (void)count;
+  (void)variable_bytes;
   return logdrive_log_registered(logger, severity, id, values);
 }
 
 #endif /* LOGDRIVE_HAS_CURSOR_ */
+
+/* Like logdrive_log_registered, for the `count` values of `id`. */
+static LOGDRIVE_NOT_INLINED_ int32_t logdrive_write_array_(logdrive_logger *logger, int32_t severity,
+                                                           uint64_t id, const logdrive_raw *values,
+                                                           size_t count) {
+  uint64_t variable = id >> LOGDRIVE_ID_VARIABLE_SHIFT_, variable_bytes = 0;
+  const logdrive_raw *value;
+  for (value = values; variable != 0; variable >>= 1, ++value) {
+    if ((variable & 1) != 0) {
+      variable_bytes += logdrive_bytes_of_(*value);
+    }
+  }
+  return logdrive_write_measured_(logger, severity, id, values, count, variable_bytes);
+}
 
 #ifdef __cplusplus
 extern "C++" {
@@ -299,7 +320,7 @@ LOGDRIVE_HIDDEN_ LOGDRIVE_NOT_INLINED_ int32_t logdrive_write_slowly_(
 
 /*
  * Like logdrive_log_registered. Each value is a uint64_t, or a logdrive_raw if it has a variable
- * length. The caller must not be inlined, for the reason that logdrive_write_array_ gives.
+ * length. The caller must not be inlined, as for logdrive_write_measured_.
  */
 template <class... Values>
 LOGDRIVE_INLINED_ int32_t logdrive_write_inline_(logdrive_logger *logger, int32_t severity,
