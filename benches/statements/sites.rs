@@ -29,21 +29,48 @@ macro_rules! site {
 macro_rules! component {
     () => {
         [
-            site!(n, "order {} of customer {} took {} us, {} of the limit",
-                n + 1_000_000, n * 3, n % 1000, f64::from(n) * 0.37),
-            site!(n, "GET {} returned {} in {:.2} ms",
-                path(n), 200 + n % 3, f64::from(n % 9973) * 0.013),
+            site!(
+                n,
+                "order {} of customer {} took {} us, {} of the limit",
+                n + 1_000_000,
+                n * 3,
+                n % 1000,
+                f64::from(n) * 0.37
+            ),
+            site!(
+                n,
+                "GET {} returned {} in {:.2} ms",
+                path(n),
+                200 + n % 3,
+                f64::from(n % 9973) * 0.013
+            ),
             site!(n, "user {} opened session {:08x}", user(n), n.wrapping_mul(2_654_435_761)),
             site!(n, "queue depth is {}", n % 512),
             site!(n, "wrote {} bytes at offset {}", n % 65536, u64::from(n) * 4096),
-            site!(n, "load {:.1}, hit ratio {:.3}",
-                f64::from(n % 640) * 0.1, f64::from(n % 997) / 997.0),
+            site!(
+                n,
+                "load {:.1}, hit ratio {:.3}",
+                f64::from(n % 640) * 0.1,
+                f64::from(n % 997) / 997.0
+            ),
             site!(n, "{:<10} was denied access to {}", user(n), path(n)),
             site!(n, "attempt {} of {} failed with code {}", n % 3 + 1, 3, -i64::from(n % 111)),
-            site!(n, "filled {:5} at {:10.4} for {}",
-                n % 9000, 100.0 + f64::from(n % 7919) * 0.0025, user(n)),
-            site!(n, "{} sent {} bytes to {} on port {} in {} packets",
-                user(n), n % 100_003, path(n), 32768 + n % 28232, n % 71),
+            site!(
+                n,
+                "filled {:5} at {:10.4} for {}",
+                n % 9000,
+                100.0 + f64::from(n % 7919) * 0.0025,
+                user(n)
+            ),
+            site!(
+                n,
+                "{} sent {} bytes to {} on port {} in {} packets",
+                user(n),
+                n % 100_003,
+                path(n),
+                32768 + n % 28232,
+                n % 71
+            ),
         ]
     };
 }

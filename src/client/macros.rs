@@ -396,9 +396,25 @@ mod tests {
     fn padded_placeholders_have_the_text_of_format_for_every_type() {
         let logs = logs();
         let (address, name) = (std::net::Ipv4Addr::LOCALHOST, "größer");
-        assert_same!(logs, "{:7}|{:<7}|{:>7}|{:07}|{:<07}|{:9.3}", name, name, name, name, name, name);
+        assert_same!(
+            logs,
+            "{:7}|{:<7}|{:>7}|{:07}|{:<07}|{:9.3}",
+            name,
+            name,
+            name,
+            name,
+            name,
+            name
+        );
         assert_same!(logs, "{:7}|{:>7}|{:07}|{:7.2}", true, false, true, true);
-        assert_same!(logs, "{:8}|{:08}|{:<8.1}|{:08.2}", 0.1_f32, -2.5_f32, f32::NAN, f64::INFINITY);
+        assert_same!(
+            logs,
+            "{:8}|{:08}|{:<8.1}|{:08.2}",
+            0.1_f32,
+            -2.5_f32,
+            f32::NAN,
+            f64::INFINITY
+        );
         assert_same!(logs, "{:x}|{:6X}|{:x}", -1_i8, -2_i32, u128::MAX);
         assert_same!(logs, "{:>12}|{:3}|{:45}", address, 'x', i128::MIN);
         assert_same!(logs, "{name:>8}|{n:04x}|{n:5}", n = 255_u8);

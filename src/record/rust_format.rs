@@ -25,8 +25,8 @@ pub(super) fn write_holes(out: &mut Writer<'_>, mut format: &[u8]) -> fmt::Resul
 }
 
 /// Writes the message for a Rust format string to `out`. Only `{}`, a precision such as `{:.2}` and
-/// what [`Padded`] describes are supported. Names and indexes in placeholders are ignored, because the arguments are already
-/// in the order of their placeholders.
+/// what [`Padded`] describes are supported. Names and indexes in placeholders are ignored, because
+/// the arguments are already in the order of their placeholders.
 pub(super) fn write(out: &mut Writer<'_>, mut format: &str) -> fmt::Result {
     let mut position = 0;
     while let Some(at) = format.bytes().position(|byte| matches!(byte, b'{' | b'}')) {
@@ -102,7 +102,9 @@ impl Padded {
             (Argument::Float(number), Radix::Decimal) => self.pad(text, &number),
             (Argument::Float32(number), Radix::Decimal) => self.pad(text, &number),
             (Argument::Bool(flag), Radix::Decimal) => self.pad(text, &flag),
-            (Argument::Text(bytes), Radix::Decimal) => self.pad(text, &String::from_utf8_lossy(bytes)),
+            (Argument::Text(bytes), Radix::Decimal) => {
+                self.pad(text, &String::from_utf8_lossy(bytes))
+            }
             _ => Err(fmt::Error),
         }
     }

@@ -213,12 +213,16 @@ pub unsafe extern "C" fn logdrive_log_enveloped(
     values: *const Raw,
     envelope: *const Envelope,
 ) -> i32 {
-    // SAFETY: promised by the caller.
-    guard::code(|| unsafe {
-        match open_envelope(envelope) {
-            Ok(envelope) if id != 0 => log_routed(logger, severity, call_of(id, values), envelope),
-            Ok(envelope) => log_unregistered(logger, severity, descriptor, values, envelope),
-            Err(code) => handles::log(logger, severity, |_, _| Err(code)),
+    guard::code(|| {
+        // SAFETY: promised by the caller.
+        unsafe {
+            match open_envelope(envelope) {
+                Ok(envelope) if id != 0 => {
+                    log_routed(logger, severity, call_of(id, values), envelope)
+                }
+                Ok(envelope) => log_unregistered(logger, severity, descriptor, values, envelope),
+                Err(code) => handles::log(logger, severity, |_, _| Err(code)),
+            }
         }
     })
 }
@@ -253,9 +257,10 @@ pub unsafe extern "C" fn logdrive_log_described(
     descriptor: *const Descriptor,
     values: *const Raw,
 ) -> i32 {
-    // SAFETY: promised by the caller.
-    guard::code(|| unsafe {
-        log_unregistered(logger, severity, descriptor, values, core_site::Envelope::default())
+    guard::code(|| {
+        let envelope = core_site::Envelope::default();
+        // SAFETY: promised by the caller.
+        unsafe { log_unregistered(logger, severity, descriptor, values, envelope) }
     })
 }
 

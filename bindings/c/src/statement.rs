@@ -1,7 +1,7 @@
-//! The typed path of the C macros: format arguments that arrive in registers.
+//! The entry of programs that were compiled with the C macros of 0.1.0: format arguments that
+//! arrive in registers.
 //!
-//! The preprocessor cannot split arguments, because compound literals contain commas. Instead, the
-//! macro makes the same variadic call to a function with fixed parameters. On x86-64, variadic
+//! Those macros make a variadic call to a function with fixed parameters. On x86-64, variadic
 //! integers and doubles are passed like fixed ones, each class in its own registers.
 
 use std::ffi::{CStr, c_char};

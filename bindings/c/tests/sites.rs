@@ -128,9 +128,10 @@ fn names_and_types_may_change_between_calls_and_invalid_calls_are_counted() {
 
 #[test]
 #[cfg(target_arch = "x86_64")]
-fn statements_whose_arguments_fit_in_registers_take_the_typed_path() {
+fn the_c_header_writes_registered_statements_itself() {
     let dir = tempfile::tempdir().unwrap();
     for (compiler, options) in [("gcc", ["-std=c99", "-O0"]), ("clang", ["-std=c11", "-O2"])] {
+        let options = [options[0], options[1], "-Wl,--wrap=logdrive_log_and_bind"];
         let program = support::compile_with(compiler, "c/statements.c", &options, dir.path());
         support::succeed(&mut Command::new(program));
     }

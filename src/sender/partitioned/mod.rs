@@ -879,11 +879,8 @@ impl PartitionedRouter {
         let Some(topic) = self.topics.get_mut(name) else { return };
         let partition = topic.partition(index);
         if let Verdict::Retry(pause, retriable) = verdict {
-            partition.handle_failure(
-                batch,
-                retriable.may_be_stored,
-                retriable.hint == RetryHint::RefreshMetadata,
-            );
+            let is_moved = retriable.hint == RetryHint::RefreshMetadata;
+            partition.handle_failure(batch, retriable.may_be_stored, is_moved);
             return self.retry(cx, lane, (name, index), pause, &retriable);
         }
         partition.handle_failure(batch, false, false);
@@ -912,11 +909,8 @@ impl PartitionedRouter {
                 let batch = partition.clear_sequence(cx, batch);
                 let rejected = partition.extract(batch, |record| records.contains_key(&record));
                 let reasons = records.into_values().collect();
-                cx.reject(
-                    rejected,
-                    reason,
-                    Rejection { partition: index, reasons, is_proven: true },
-                );
+                let rejection = Rejection { partition: index, reasons, is_proven: true };
+                cx.reject(rejected, reason, rejection);
             }
             Verdict::Renumber(SequenceError::OutOfOrder) => {
                 partition.handle_out_of_order(cx, batch)
