@@ -76,6 +76,8 @@ pub(crate) struct ConnectionPool {
     /// The tokens (attempt IDs) of the batches that were unanswered when their connections closed.
     /// `None` if no connection has closed since the last call of [`ConnectionPool::take_lost`].
     lost: Option<Vec<u64>>,
+    /// Whether a peer has closed or reset a connection since [`ConnectionPool::take_was_cut`].
+    was_cut: bool,
     /// The lane that gets the next metadata or producer ID request. It rotates, so that one hanging
     /// server cannot block them all.
     turn: usize,
@@ -115,6 +117,7 @@ impl ConnectionPool {
             seed,
             connections: Vec::new(),
             lost: None,
+            was_cut: false,
             turn: 0,
             failures: BTreeMap::new(),
             rebinds: 0,
@@ -184,6 +187,11 @@ impl ConnectionPool {
     /// closed, or `None` if no connection has closed since the last call.
     pub(crate) fn take_lost(&mut self) -> Option<Vec<u64>> {
         self.lost.take()
+    }
+
+    /// Returns whether a peer has ended a connection since the last call, as opposed to a timeout.
+    pub(super) fn take_was_cut(&mut self) -> bool {
+        std::mem::take(&mut self.was_cut)
     }
 }
 
@@ -525,6 +533,9 @@ impl ConnectionPool {
     /// Records the error and closes the connection. The load balancer may eject the server.
     pub(crate) fn fail(&mut self, now: Moment, lane: LaneId, reason: &ConnectionError) {
         let is_ended = matches!(reason, ConnectionError::Closed);
+        let is_reset =
+            matches!(reason, ConnectionError::Socket(it) if it.kind() != io::ErrorKind::TimedOut);
+        self.was_cut |= is_ended || is_reset;
         let text = if is_ended && self.may_need_sasl(lane) { SASL_HINT } else { "" };
         self.record_failure(lane, format!("{reason}{text}"));
         self.close(now, lane, false);

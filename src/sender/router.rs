@@ -141,7 +141,7 @@ impl Router {
     pub(super) fn handle_lost(&mut self, cx: &mut Context, tokens: &[u64]) {
         match self {
             Self::Balanced(router) => router.handle_lost(cx, tokens),
-            Self::Partitioned(router) => router.handle_lost(tokens),
+            Self::Partitioned(router) => router.handle_lost(tokens, cx.pool.take_was_cut()),
             Self::Local(_) => {}
         }
     }

@@ -206,8 +206,10 @@ fn options_override_otel_variables() {
 
 #[test]
 fn the_documented_recipes_are_valid() {
-    let blocks = include_str!("../../../docs/stores.md").split("```");
-    let urls = Vec::from_iter(blocks.filter_map(|block| block.strip_prefix("text")));
+    let pages = [include_str!("../../../docs/stores.md"), include_str!("../../../docs/kafka.md")];
+    let blocks = pages.iter().flat_map(|page| page.split("```"));
+    let blocks = blocks.filter_map(|block| block.strip_prefix("text"));
+    let urls = Vec::from_iter(blocks.flat_map(str::split_whitespace));
     assert!(urls.len() > 10);
     for url in urls {
         settings(url, &[]).expect(url);

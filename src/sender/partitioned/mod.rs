@@ -782,7 +782,7 @@ fn fit(cx: &mut Context, pending: &PartitionBatch, bytes: usize) -> Fit {
         Some(_) => request_bytes_max,
         None => cx.bytes_max(&selection.queue.topic),
     };
-    let is_suspect = pending.is_never_answered() && bytes > REQUEST_LIMIT_BYTES_MIN;
+    let is_suspect = pending.is_always_cut() && bytes > REQUEST_LIMIT_BYTES_MIN;
     if bytes <= bytes_max && !is_suspect {
         return Fit::Whole;
     }
@@ -813,12 +813,13 @@ fn reject_oversized(cx: &mut Context, partition: &mut Partition, index: usize) {
 
 /// Methods that handle responses and lost connections.
 impl PartitionedRouter {
-    /// Handles attempts whose connections closed without a response.
-    pub(super) fn handle_lost(&mut self, tokens: &[u64]) {
+    /// Handles attempts whose connections closed without a response. `was_cut` means that the peer
+    /// has closed them.
+    pub(super) fn handle_lost(&mut self, tokens: &[u64], was_cut: bool) {
         for token in tokens {
             let Some((name, index)) = self.in_flight.remove(token) else { continue };
             let partition = self.topic(&name).partition(index);
-            if let Some(batch) = partition.finish_attempt(*token, false) {
+            if let Some(batch) = partition.finish_attempt(*token, was_cut) {
                 partition.batch(batch).batch.losses += 1;
                 partition.handle_failure(batch, true, false);
             }
@@ -837,7 +838,7 @@ impl PartitionedRouter {
         let Some((name, index)) = self.in_flight.remove(&token) else { return };
         let Some(topic) = self.topics.get_mut(&name) else { return };
         let partition = topic.partition(index);
-        let Some(batch) = partition.finish_attempt(token, true) else { return };
+        let Some(batch) = partition.finish_attempt(token, false) else { return };
         self.responded_at.insert(lane, cx.now);
         self.yielding.remove(&lane);
         let pending = partition.batch(batch);

@@ -46,9 +46,10 @@ const PIPELINING_TIME_MAX: Duration = Duration::from_secs(1);
 /// the last acknowledged record is older than this, the broker may have forgotten the ID, and only
 /// one batch may be in flight.
 const RECORD_AGE_MS_MAX: i64 = 10 * 60 * 1000;
-/// After this many attempts in a row without a response, the batch's size is suspected: a service
-/// closes the connection when a request exceeds its limit.
-const UNANSWERED_MAX: u32 = 3;
+/// After the peer has closed the connection during this many attempts in a row, the batch's size is
+/// suspected: a service does that when a request exceeds its limit. Timeouts do not count, because
+/// the broker may well have the batch then, and recognizes only an exact repeat.
+const CUTS_MAX: u32 = 3;
 
 /// Consecutive keyed records of one spool frame that belong to the same partition, and are not in a
 /// batch yet.
@@ -90,8 +91,8 @@ pub(super) struct PartitionBatch {
     is_out_of_order: bool,
     /// Whether the broker's last response to this batch was that it is not the leader.
     was_not_leader: bool,
-    /// The number of consecutive attempts whose connections closed without a response.
-    unanswered: u32,
+    /// The number of consecutive attempts during which the peer closed the connection.
+    cuts: u32,
 }
 
 impl PartitionBatch {
@@ -103,7 +104,7 @@ impl PartitionBatch {
             in_doubt_end: None,
             is_out_of_order: false,
             was_not_leader: false,
-            unanswered: 0,
+            cuts: 0,
         }
     }
 
@@ -115,9 +116,9 @@ impl PartitionBatch {
         self.in_doubt_end.is_some()
     }
 
-    /// Whether connections keep closing while this batch is in flight.
-    pub(super) fn is_never_answered(&self) -> bool {
-        self.unanswered >= UNANSWERED_MAX
+    /// Whether the peer keeps closing the connection while this batch is in flight.
+    pub(super) fn is_always_cut(&self) -> bool {
+        self.cuts >= CUTS_MAX
     }
 
     fn is_keyed(&self) -> bool {
@@ -417,11 +418,12 @@ impl Partition {
 /// Methods that handle the broker's responses.
 impl Partition {
     /// Marks the attempt with `token` as no longer in flight, and returns the index of its batch.
-    pub(super) fn finish_attempt(&mut self, token: u64, is_answered: bool) -> Option<usize> {
+    /// `was_cut` means that the peer has closed the connection instead of responding.
+    pub(super) fn finish_attempt(&mut self, token: u64, was_cut: bool) -> Option<usize> {
         let index = self.batches.iter().position(|it| it.flight.is_some_and(|it| it.1 == token))?;
         let batch = &mut self.batches[index];
         batch.flight = None;
-        batch.unanswered = if is_answered { 0 } else { batch.unanswered.saturating_add(1) };
+        batch.cuts = if was_cut { batch.cuts.saturating_add(1) } else { 0 };
         Some(index)
     }
 
@@ -618,10 +620,10 @@ impl Partition {
         }
         let head = &mut self.batches[index];
         // Each part gets one attempt before it is split again.
-        head.unanswered = head.unanswered.min(UNANSWERED_MAX - 1);
+        head.cuts = head.cuts.min(CUTS_MAX - 1);
         let mut tail = PartitionBatch {
             in_doubt_end: head.in_doubt_end,
-            unanswered: head.unanswered,
+            cuts: head.cuts,
             ..PartitionBatch::new(head.batch.split_off(count))
         };
         if let Some(numbers) = &mut head.numbers {
