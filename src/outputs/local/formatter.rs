@@ -195,8 +195,8 @@ fn append_pid(out: &mut String, column: &Column, pid: Option<u32>) {
 
 /// Returns whether `{fields}` has the attribute `name`, because the line shows it nowhere else.
 fn is_field(layout: &Layout, name: &[u8], has_trace: bool) -> bool {
-    name != EVENT_TIME.as_bytes()
-        && !is_reserved(name)
-        && !layout.omitted.iter().any(|other| other.as_bytes() == name)
-        && !(has_trace && EXCEPTION.iter().any(|other| other.as_bytes() == name))
+    let is_internal = name == EVENT_TIME.as_bytes() || is_reserved(name);
+    let is_omitted = layout.omitted.iter().any(|other| other.as_bytes() == name);
+    let is_in_trace = has_trace && EXCEPTION.iter().any(|other| other.as_bytes() == name);
+    !(is_internal || is_omitted || is_in_trace)
 }

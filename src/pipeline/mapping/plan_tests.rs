@@ -257,7 +257,7 @@ fn compare_in_context(seed: u64) -> usize {
         let time = pick(rng, &[None, None, Some(1 << 60), Some(7_000_000)]);
         let body = InContext { context, body: SiteBody::new(id, values).unwrap().with_time(time) };
         let (severity, stream) = (Severity::Info, StreamId(0));
-        let key = rng.bool().then_some(&b"key"[..]);
+        let key = (rng.u8(..8) == 0).then_some(&b"key"[..]);
         let encoded =
             record::Record { severity, stream, ticks: 5, key, attributes: &[], body }.encoded();
         let call = Call::parse(&encoded).unwrap();

@@ -18,6 +18,9 @@ pub(super) const REGISTERED_DIALECT: u8 = 255;
 pub(super) const HEAD_BYTES: usize = 4;
 pub(super) const WORD_BYTES: usize = 8;
 
+/// A fixed-size value, or the length of another one.
+type Word = [u8; WORD_BYTES];
+
 /// A statement as it is stored in a ring, with only the index of its call-site descriptor and the
 /// raw values of the log call. The values are not yet validated against the descriptor.
 #[derive(Clone, Copy, Debug)]
@@ -30,7 +33,7 @@ pub(crate) struct Call<'a> {
     pub(crate) context: Fields<'a>,
     /// The index of the call site's descriptor in the descriptor table.
     pub(crate) index: u16,
-    pub(crate) words: &'a [[u8; WORD_BYTES]],
+    pub(crate) words: &'a [Word],
     /// The contents of the call's strings and other variable-length values, concatenated in order.
     /// Their lengths are in `words`.
     pub(crate) bytes: &'a [u8],
@@ -69,7 +72,7 @@ impl<'a> Call<'a> {
 
 /// Splits a statement into its descriptor's index, its words and its variable-length values.
 #[inline(always)]
-fn split_body(body: &[u8]) -> Option<(u16, &[[u8; WORD_BYTES]], &[u8])> {
+fn split_body(body: &[u8]) -> Option<(u16, &[Word], &[u8])> {
     let (&[index @ .., REGISTERED_DIALECT, count], rest) =
         body.split_first_chunk::<HEAD_BYTES>()?
     else {
@@ -83,7 +86,7 @@ fn split_body(body: &[u8]) -> Option<(u16, &[[u8; WORD_BYTES]], &[u8])> {
 /// attributes of its log call. A plan can then refer to any of them by an index into one list.
 #[derive(Debug, Default)]
 pub(crate) struct ExtendedCall {
-    words: Vec<[u8; WORD_BYTES]>,
+    words: Vec<Word>,
     bytes: Vec<u8>,
 }
 
