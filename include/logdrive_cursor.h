@@ -282,13 +282,13 @@ static inline int32_t logdrive_write_measured_(logdrive_logger *logger, int32_t 
 static LOGDRIVE_NOT_INLINED_ int32_t logdrive_write_array_(logdrive_logger *logger, int32_t severity,
                                                            uint64_t id, const logdrive_raw *values,
                                                            size_t count) {
-  uint64_t variable = id >> LOGDRIVE_ID_VARIABLE_SHIFT_, variable_bytes = 0;
-  const logdrive_raw *value;
-  for (value = values; variable != 0; variable >>= 1, ++value) {
-    if ((variable & 1) != 0) {
-      variable_bytes += logdrive_bytes_of_(*value);
-    }
+  uint64_t variable_bytes = 0;
+#ifdef LOGDRIVE_HAS_CURSOR_
+  uint64_t variable;
+  for (variable = id >> LOGDRIVE_ID_VARIABLE_SHIFT_; variable != 0; variable &= variable - 1) {
+    variable_bytes += logdrive_bytes_of_(values[LOGDRIVE_CAST_(unsigned, __builtin_ctzll(variable))]);
   }
+#endif
   return logdrive_write_measured_(logger, severity, id, values, count, variable_bytes);
 }
 

@@ -217,7 +217,8 @@ pub(crate) struct Encoder {
     reader: Option<Box<Reader>>,
     /// The call-site descriptors of a recovered arena.
     stored_sites: Option<Arc<[u8]>>,
-    mapping: RecordMapper,
+    /// Boxed for the same reason as `reader`.
+    mapping: Box<RecordMapper>,
     site_counter: SiteCounter,
     /// The batches that are being filled. A stream's records without a key go to the index that
     /// equals its stream ID. Records that are partitioned by key go to that index plus
@@ -256,7 +257,7 @@ impl Encoder {
             }
         }
         let mut mapping =
-            RecordMapper::new(&settings.batch, origin.fields(), settings.target.scheme);
+            Box::new(RecordMapper::new(&settings.batch, origin.fields(), settings.target.scheme));
         mapping.use_lines_of(&settings, pid);
         let ratio = if codec == Codec::None { 1.0 } else { RATIO_AT_START };
         let own_origin = prepare::origin(&settings);

@@ -47,7 +47,7 @@ use crate::record::directives::{Directives, Origin};
 use crate::record::redact::Names;
 use crate::record::site::label::{LOGGER_NAME, Label};
 use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw, SiteId, Values};
-use crate::record::statement::Argument;
+use crate::record::statement::{Argument, POINT};
 use crate::record::text::Text;
 use crate::record::value::{FieldsBuf, Value};
 use crate::record::{Severity, Structured};
@@ -404,11 +404,16 @@ impl Logger {
         };
         let descriptor = Descriptor { dialect, format, arguments, names, location, flags: 0 };
         let envelope = Envelope { decimal_point, ..Envelope::default() };
-        let mut split = Split::new();
-        if arguments <= ARGUMENTS_MAX
-            && split.fill(values).is_some()
+        let mut split = Split::<ARGUMENTS_MAX>::new();
+        if split.fill(values).is_some()
             && let Some(id) = descriptor.register_dynamic(split.kinds())
         {
+            if decimal_point == POINT
+                && let Some(outcome) =
+                    Handle(self.writer.key).log_registered(severity, id, split.raw())
+            {
+                return outcome;
+            }
             return self.site_writer(envelope).log_registered(severity, id, split.raw());
         }
         self.log_described(severity, &descriptor, values, envelope)

@@ -74,7 +74,7 @@ impl SiteWriter<'_> {
         site: &Site,
         values: &[Argument<'_>],
     ) -> Result<(), Code> {
-        let mut split = Split::new();
+        let mut split = Split::<VALUES_MAX>::new();
         let id = split.fill(values).and_then(|()| {
             site.cached(split.kinds()).or_else(|| site.register(&site.descriptor, split.kinds()))
         });
@@ -284,14 +284,14 @@ impl SiteWriter<'_> {
     }
 }
 
-/// The types and the raw form of a call's values.
-pub(super) struct Split<'a> {
-    kinds: [Kind; VALUES_MAX],
-    raw: [Raw<'a>; VALUES_MAX],
+/// The types and the raw form of up to `N` values of a call.
+pub(super) struct Split<'a, const N: usize> {
+    kinds: [Kind; N],
+    raw: [Raw<'a>; N],
     count: usize,
 }
 
-impl<'a> Split<'a> {
+impl<'a, const N: usize> Split<'a, N> {
     #[inline]
     pub(super) fn new() -> Self {
         Self { kinds: [Kind::Null; _], raw: [Raw::Word(0); _], count: 0 }
@@ -300,7 +300,7 @@ impl<'a> Split<'a> {
     /// Returns `None` if the call must format `values` itself.
     #[inline]
     pub(super) fn fill(&mut self, values: &[Argument<'a>]) -> Option<()> {
-        if values.len() > VALUES_MAX {
+        if values.len() > N {
             return None;
         }
         for (at, value) in values.iter().enumerate() {
