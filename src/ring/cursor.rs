@@ -484,6 +484,14 @@ unsafe fn write_frame(
     let Some(room) = remaining.checked_sub(layout::FRAME_HEAD_BYTES) else {
         return Written::ChunkFull(CursorId(cursor));
     };
+    let publish = |end: *mut u8| {
+        // SAFETY: the word is in the arena that the cursor's producer keeps mapped.
+        let tail = unsafe { &*cursor.tail.get() };
+        tail.store_release(cursor.origin.get().wrapping_add(end.addr() as u64));
+    };
+    if faults::is_broken(Canary::ReleaseStore) && bytes_max <= room {
+        publish(frame.wrapping_add(layout::FRAME_HEAD_BYTES + layout::aligned(bytes_max)));
+    }
     let ticks = if grant.reads_counter { tsc::ticks() } else { cursor.ticks_of_clock() };
     // SAFETY: the range is the unpublished rest of a mapped chunk, which only this cursor writes.
     let payload = unsafe {
@@ -496,17 +504,11 @@ unsafe fn write_frame(
     };
     // A chunk's size is aligned, so the padding fits too.
     let next = frame.wrapping_add(layout::FRAME_HEAD_BYTES + layout::aligned(bytes));
-    // SAFETY: the word is in the arena that the cursor's producer keeps mapped.
-    let tail = unsafe { &*cursor.tail.get() };
-    let position = cursor.origin.get().wrapping_add(next.addr() as u64);
-    if faults::is_broken(Canary::ReleaseStore) {
-        tail.store_release(position);
-    }
     let head = layout::frame_head(grant.frame_kind, bytes).to_le_bytes();
     // SAFETY: the frame's head is inside the chunk, because `room` exists.
     unsafe { frame.cast::<[u8; layout::FRAME_HEAD_BYTES]>().write(head) };
     cursor.next.set(next);
-    tail.store_release(position);
+    publish(next);
     prefetch::for_write(next.wrapping_add(AHEAD_BYTES));
     Written::Published(Ok(()))
 }
