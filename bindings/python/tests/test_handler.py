@@ -213,8 +213,9 @@ def test_a_file_gets_exactly_the_line_of_a_formatter(tmp_path, log):
 
 
 def test_a_file_gets_exactly_the_line_of_loguru(tmp_path):
-    from logdrive.loguru import Sink
     from loguru import logger
+
+    from logdrive.loguru import Sink
 
     sink = logger.add(Sink(f"file://{tmp_path}/app.log"), format="{level: <8} | {message}")
     logger.bind(ms=7).warning("slow")
