@@ -1,8 +1,8 @@
 //! Measures the cost of building a batch: nanoseconds to append a record and, for each codec, the
 //! throughput in MB/s of building and compressing a batch and of validating it.
 //!
-//! Run with `cargo bench --bench batch`. The input is the log files in `../shared/data/loghub` if
-//! they exist, and synthetic lines otherwise. Each result is the best of several rounds. Compare
+//! Run with `cargo bench --bench batch`. The input is the log files in the directory `LOGHUB` if
+//! that is set, and synthetic lines otherwise. Each result is the best of several rounds. Compare
 //! results only within one run.
 
 use std::fs;
@@ -116,7 +116,7 @@ fn best_seconds(mut work: impl FnMut()) -> f64 {
 }
 
 fn corpus() -> Vec<u8> {
-    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../shared/data/loghub");
+    let folder = std::env::var_os("LOGHUB").unwrap_or_default();
     let mut text = Vec::new();
     for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
         if entry.path().extension().is_some_and(|extension| extension == "log") {
@@ -124,7 +124,7 @@ fn corpus() -> Vec<u8> {
         }
     }
     if text.is_empty() {
-        println!("{folder} is not there: made-up lines instead");
+        println!("the loghub files are not there (set LOGHUB): made-up lines instead");
         let line = |n: u64| {
             let mixed = n.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 40;
             format!(

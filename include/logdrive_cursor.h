@@ -4,7 +4,7 @@
  * this module's table, which lets the code below write through that cursor. A binding is valid while
  * its stamp equals the cursor's serial number plus the process's epoch, so one comparison stands for
  * a close, a fork, backpressure, a replaced arena, and a change of levels or context. Without a valid
- * binding or without room, the library logs the record and renews the binding.
+ * binding, the library logs the record and renews the binding.
  *
  * A library that does not have LOGDRIVE_CURSOR_VERSION_ gives no binding, and logs every record. */
 #ifndef LOGDRIVE_CURSOR_H
@@ -35,6 +35,9 @@
 
 /* From this bit on, an ID has one for each value, which is set if it has a variable length. */
 enum { LOGDRIVE_ID_VARIABLE_SHIFT_ = 24 };
+
+/* In place of a result code: nothing is written, and the library must log the record. */
+enum { LOGDRIVE_DECLINED_ = INT32_MIN };
 
 /* The room that a variable-length value needs. It is too much if only the library can judge. */
 static inline uint64_t logdrive_bytes_of_(logdrive_raw value) {
@@ -70,7 +73,8 @@ typedef struct logdrive_cursor_ {
   volatile uint8_t is_busy; /* A signal handler's call does not touch a busy cursor. */
 } logdrive_cursor_;
 
-typedef struct logdrive_binding_ {
+/* It fills one cache line. */
+typedef struct __attribute__((__aligned__(64))) logdrive_binding_ {
   uint64_t key; /* The logger's handle. */
   uint64_t stamp;
   logdrive_cursor_ *cursor;
@@ -86,7 +90,7 @@ typedef struct logdrive_binding_ {
 
 /* It has the default TLS model, so a module with it can be loaded by dlopen under any C library. */
 extern LOGDRIVE_HIDDEN_ __thread logdrive_binding_ logdrive_bindings_v1_[32];
-__attribute__((__weak__)) __thread logdrive_binding_ logdrive_bindings_v1_[32];
+__attribute__((__weak__, __aligned__(128))) __thread logdrive_binding_ logdrive_bindings_v1_[32];
 
 /* <langinfo.h> would define hundreds of macros. glibc and musl have the same RADIXCHAR. */
 char *logdrive_langinfo_(int item) __asm__("nl_langinfo");
@@ -103,6 +107,7 @@ enum {
   LOGDRIVE_STATEMENT_FLAG_ = 4,
   /* The bit of an ID that says that the message has the locale's decimal point. */
   LOGDRIVE_ID_LOCALIZED_ = 1 << 22,
+  /* How far ahead a call prefetches: within its chunk, or else what the next chunk takes. */
   LOGDRIVE_PREFETCH_BYTES_ = 512
 };
 
@@ -115,6 +120,7 @@ typedef struct logdrive_frame_ {
   unsigned char *end;
 } logdrive_frame_;
 
+/* A call reads the time first: the processor fetches the call's code during this slow instruction. */
 LOGDRIVE_INLINED_ uint64_t logdrive_ticks_(void) {
 #ifdef __x86_64__
   uint64_t low, high;
@@ -138,15 +144,14 @@ LOGDRIVE_INLINED_ void logdrive_prefetch_(const unsigned char *next) {
 
 /* Writes the heads of a record with `count` values. Returns 0 if the library must log it. */
 LOGDRIVE_INLINED_ int logdrive_begin_(logdrive_frame_ *frame, const logdrive_logger *logger,
-                                      int32_t level, uint64_t id, uint32_t count,
+                                      int32_t level, uint64_t ticks, uint64_t id, uint32_t count,
                                       uint64_t variable_bytes) {
   const uint64_t key = LOGDRIVE_ADDRESS_(logger);
   const uint32_t severity = LOGDRIVE_CAST_(uint32_t, level);
   const uint64_t bytes = LOGDRIVE_STATEMENT_HEAD_BYTES_ + 8 * count + variable_bytes;
   const uint64_t frame_bytes = (LOGDRIVE_FRAME_HEAD_BYTES_ + bytes + 7) & ~UINT64_C(7);
-  const logdrive_binding_ *const pair =
+  const logdrive_binding_ *binding =
       &logdrive_bindings_v1_[(key * UINT64_C(0x9e3779b97f4a7c15) >> 60) * 2];
-  const logdrive_binding_ *binding;
   logdrive_cursor_ *cursor;
   unsigned char *at;
   uint64_t word;
@@ -154,13 +159,13 @@ LOGDRIVE_INLINED_ int logdrive_begin_(logdrive_frame_ *frame, const logdrive_log
   if (LOGDRIVE_RARELY_(severity > LOGDRIVE_SEVERITY_FATAL)) {
     return 0;
   }
-  for (binding = pair;; ++binding) {
+  /* A logger's binding is in either entry of an aligned pair. */
+  for (;; ++binding) {
     cursor = binding->cursor;
     if (LOGDRIVE_USUALLY_(cursor != NULL) && LOGDRIVE_USUALLY_(!cursor->is_busy)) {
       cursor->is_busy = 1;
       /* A signal handler may have changed the binding so far. From here on, it cannot. */
       __atomic_signal_fence(__ATOMIC_SEQ_CST);
-      at = cursor->next;
       frame->epoch_word = binding->epoch;
       frame->epoch = __atomic_load_n(frame->epoch_word, __ATOMIC_RELAXED);
       if (LOGDRIVE_USUALLY_(binding->key == key) &&
@@ -168,21 +173,22 @@ LOGDRIVE_INLINED_ int logdrive_begin_(logdrive_frame_ *frame, const logdrive_log
           LOGDRIVE_USUALLY_(binding->severities >> severity & 1) &&
           LOGDRIVE_USUALLY_((id & (UINT16_MAX | LOGDRIVE_ID_LOCALIZED_)) < binding->sites) &&
           LOGDRIVE_USUALLY_(bytes <= binding->statement_bytes_max) &&
-          LOGDRIVE_USUALLY_(frame_bytes <= LOGDRIVE_CAST_(uint64_t, cursor->end - at))) {
+          (LOGDRIVE_USUALLY_(frame_bytes <= LOGDRIVE_CAST_(uint64_t, cursor->end - cursor->next)) ||
+           logdrive_make_room(cursor, frame_bytes))) {
         break;
       }
       cursor->is_busy = 0;
     }
-    if (binding != pair) {
+    if ((LOGDRIVE_ADDRESS_(binding) & sizeof *binding) != 0) {
       return 0;
     }
   }
+  at = cursor->next;
   word = LOGDRIVE_CAST_(uint64_t, binding->frame_kind) << 32 | bytes;
   memcpy(at, &word, 8);
   word = severity | LOGDRIVE_STATEMENT_FLAG_ << 8 | LOGDRIVE_CAST_(uint64_t, binding->stream) << 16;
   memcpy(at + 8, &word, 8);
-  word = logdrive_ticks_();
-  memcpy(at + 16, &word, 8);
+  memcpy(at + 16, &ticks, 8);
   site = LOGDRIVE_CAST_(uint32_t, id & UINT16_MAX) | UINT32_C(255) << 16 | count << 24;
   memcpy(at + 24, &site, 4);
   frame->cursor = cursor;
@@ -226,6 +232,8 @@ LOGDRIVE_INLINED_ int32_t logdrive_publish_(const logdrive_frame_ *frame) {
   __atomic_signal_fence(__ATOMIC_SEQ_CST);
   if (LOGDRIVE_RARELY_(__atomic_load_n(frame->epoch_word, __ATOMIC_RELAXED) != frame->epoch)) {
     code = logdrive_confirm(cursor);
+  } else if (LOGDRIVE_RARELY_(cursor->end - frame->end < LOGDRIVE_PREFETCH_BYTES_)) {
+    (void)logdrive_make_room(cursor, 0);
   }
   cursor->is_busy = 0;
   return code;
@@ -243,8 +251,9 @@ LOGDRIVE_INLINED_ int32_t logdrive_leave_to_library_(logdrive_logger *logger, in
  * that has moved to another thread could keep the address of the earlier thread's table.
  */
 LOGDRIVE_INLINED_ int32_t logdrive_write_measured_(logdrive_logger *logger, int32_t severity,
-                                                   uint64_t id, const logdrive_raw *values,
-                                                   size_t count, uint64_t variable_bytes) {
+                                                   uint64_t ticks, uint64_t id,
+                                                   const logdrive_raw *values, size_t count,
+                                                   uint64_t variable_bytes) {
   logdrive_frame_ frame;
   uint64_t variable = id >> LOGDRIVE_ID_VARIABLE_SHIFT_, deferred_id = id;
   const logdrive_raw *value;
@@ -252,7 +261,7 @@ LOGDRIVE_INLINED_ int32_t logdrive_write_measured_(logdrive_logger *logger, int3
   if ((id & LOGDRIVE_ID_LOCALIZED_) != 0 && *logdrive_langinfo_(LOGDRIVE_RADIXCHAR_) == '.') {
     deferred_id ^= LOGDRIVE_ID_LOCALIZED_;
   }
-  if (!logdrive_begin_(&frame, logger, severity, deferred_id, LOGDRIVE_CAST_(uint32_t, count),
+  if (!logdrive_begin_(&frame, logger, severity, ticks, deferred_id, LOGDRIVE_CAST_(uint32_t, count),
                        variable_bytes)) {
     return logdrive_leave_to_library_(logger, severity, id, values);
   }
@@ -268,12 +277,21 @@ LOGDRIVE_INLINED_ int32_t logdrive_write_measured_(logdrive_logger *logger, int3
 
 #else /* LOGDRIVE_HAS_CURSOR_ */
 
+static inline uint64_t logdrive_ticks_(void) { return 0; }
+
+static inline int32_t logdrive_leave_to_library_(logdrive_logger *logger, int32_t severity,
+                                                 uint64_t id, const logdrive_raw *values) {
+  return logdrive_log_registered(logger, severity, id, values);
+}
+
 static inline int32_t logdrive_write_measured_(logdrive_logger *logger, int32_t severity,
-                                               uint64_t id, const logdrive_raw *values,
-                                               size_t count, uint64_t variable_bytes) {
+                                               uint64_t ticks, uint64_t id,
+                                               const logdrive_raw *values, size_t count,
+                                               uint64_t variable_bytes) {
+  (void)ticks;
   (void)count;
   (void)variable_bytes;
-  return logdrive_log_registered(logger, severity, id, values);
+  return logdrive_leave_to_library_(logger, severity, id, values);
 }
 
 #endif /* LOGDRIVE_HAS_CURSOR_ */
@@ -282,6 +300,7 @@ static inline int32_t logdrive_write_measured_(logdrive_logger *logger, int32_t 
 static LOGDRIVE_NOT_INLINED_ int32_t logdrive_write_array_(logdrive_logger *logger, int32_t severity,
                                                            uint64_t id, const logdrive_raw *values,
                                                            size_t count) {
+  const uint64_t ticks = logdrive_ticks_();
   uint64_t variable_bytes = 0;
 #ifdef LOGDRIVE_HAS_CURSOR_
   uint64_t variable;
@@ -289,15 +308,13 @@ static LOGDRIVE_NOT_INLINED_ int32_t logdrive_write_array_(logdrive_logger *logg
     variable_bytes += logdrive_bytes_of_(values[LOGDRIVE_CAST_(unsigned, __builtin_ctzll(variable))]);
   }
 #endif
-  return logdrive_write_measured_(logger, severity, id, values, count, variable_bytes);
+  return logdrive_write_measured_(logger, severity, ticks, id, values, count, variable_bytes);
 }
 
 #ifdef __cplusplus
 extern "C++" {
 #ifdef LOGDRIVE_HAS_CURSOR_
 
-LOGDRIVE_INLINED_ logdrive_raw logdrive_raw_of_(uint64_t word) { return {word, nullptr}; }
-LOGDRIVE_INLINED_ logdrive_raw logdrive_raw_of_(logdrive_raw value) { return value; }
 LOGDRIVE_INLINED_ uint64_t logdrive_bytes_of_(uint64_t) { return 0; }
 
 LOGDRIVE_INLINED_ void logdrive_put_(unsigned char *&words, unsigned char *&, uint64_t word) {
@@ -310,26 +327,20 @@ LOGDRIVE_INLINED_ void logdrive_put_(unsigned char *&words, unsigned char *&to, 
   to = logdrive_copy_(to, value);
 }
 
-/* It is separate so that the array needs no stack on the fast path. */
-template <class... Values>
-LOGDRIVE_HIDDEN_ LOGDRIVE_NOT_INLINED_ int32_t logdrive_write_slowly_(
-    logdrive_logger *logger, int32_t severity, uint64_t id, Values... values) noexcept {
-  const logdrive_raw array[] = {logdrive_raw_of_(values)..., {0, nullptr}};
-  return logdrive_leave_to_library_(logger, severity, id, array);
-}
-
 /*
- * Like logdrive_log_registered. Each value is a uint64_t, or a logdrive_raw if it has a variable
- * length. The caller must not be inlined, as for logdrive_write_measured_.
+ * Like logdrive_log_registered, but may return LOGDRIVE_DECLINED_. Each value is a uint64_t, or a
+ * logdrive_raw if it has a variable length. The caller must not be inlined, as for
+ * logdrive_write_measured_.
  */
 template <class... Values>
-LOGDRIVE_INLINED_ int32_t logdrive_write_inline_(logdrive_logger *logger, int32_t severity,
-                                                 uint64_t id, Values... values) noexcept {
+LOGDRIVE_INLINED_ int32_t logdrive_try_write_(logdrive_logger *logger, int32_t severity,
+                                              uint64_t ticks, uint64_t id,
+                                              const Values &...values) noexcept {
   logdrive_frame_ frame;
   uint64_t variable_bytes = 0;
   const bool measured[] = {(variable_bytes += logdrive_bytes_of_(values), true)..., true};
-  if (!logdrive_begin_(&frame, logger, severity, id, sizeof...(Values), variable_bytes)) {
-    return logdrive_write_slowly_(logger, severity, id, values...);
+  if (!logdrive_begin_(&frame, logger, severity, ticks, id, sizeof...(Values), variable_bytes)) {
+    return LOGDRIVE_DECLINED_;
   }
   unsigned char *to = frame.words + 8 * sizeof...(Values);
   const bool written[] = {(logdrive_put_(frame.words, to, values), true)..., true};
@@ -339,24 +350,28 @@ LOGDRIVE_INLINED_ int32_t logdrive_write_inline_(logdrive_logger *logger, int32_
 
 #else /* LOGDRIVE_HAS_CURSOR_ */
 
-static inline logdrive_raw logdrive_raw_of_(uint64_t word) { return {word, nullptr}; }
-static inline logdrive_raw logdrive_raw_of_(logdrive_raw value) { return value; }
-
 template <class... Values>
-static inline int32_t logdrive_write_inline_(logdrive_logger *logger, int32_t severity, uint64_t id,
-                                             Values... values) noexcept {
-  const logdrive_raw array[] = {logdrive_raw_of_(values)..., {0, nullptr}};
-  return logdrive_log_registered(logger, severity, id, array);
+static inline int32_t logdrive_try_write_(logdrive_logger *, int32_t, uint64_t, uint64_t,
+                                          const Values &...) noexcept {
+  return LOGDRIVE_DECLINED_;
 }
 
 #endif /* LOGDRIVE_HAS_CURSOR_ */
 
-/* All call sites with the same list of types share this code. */
+static inline logdrive_raw logdrive_raw_of_(uint64_t word) { return {word, nullptr}; }
+static inline logdrive_raw logdrive_raw_of_(logdrive_raw value) { return value; }
+
+/* Like logdrive_log_registered. All call sites with the same list of types share this code. */
 template <class... Values>
 LOGDRIVE_HIDDEN_ LOGDRIVE_NOT_INLINED_ int32_t logdrive_write_(logdrive_logger *logger,
                                                                int32_t severity, uint64_t id,
                                                                Values... values) noexcept {
-  return logdrive_write_inline_(logger, severity, id, values...);
+  const int32_t code = logdrive_try_write_(logger, severity, logdrive_ticks_(), id, values...);
+  if (code != LOGDRIVE_DECLINED_) {
+    return code;
+  }
+  const logdrive_raw array[] = {logdrive_raw_of_(values)..., {0, nullptr}};
+  return logdrive_leave_to_library_(logger, severity, id, array);
 }
 }
 #endif /* __cplusplus */

@@ -50,7 +50,7 @@ struct LOGDRIVE_PER_MODULE_ call {
       return log_indirectly(known);
     }
     if (key.where.kind() != form::event) {
-      first_site_of(key.text, key.where).offer(*known);
+      first_sites.offer(*known);
     }
     return send(known->id, nullptr, first_value(*known));
   }
@@ -234,31 +234,35 @@ template <class Operands, std::size_t... At, class... Passed>
 struct LOGDRIVE_PER_MODULE_ layout<Operands, std::index_sequence<At...>, Passed...> {
   [[gnu::noinline]] static std::int32_t submit(logdrive_logger *logger, std::int32_t level, const char *text,
                                                const char *file, place where, Operands &given) noexcept {
+    constexpr bool is_written_here = !Operands::has_key && !Operands::has_fields;
+    [[maybe_unused]] const std::uint64_t ticks = is_written_here ? logdrive_ticks_() : 0;
     if (((std::is_same_v<Passed, float> &&
           __builtin_fabs(real_of(given.values[1 + At].number)) > portable_float_max) || ...)) {
       where = place::of(where.line(), form::rendered, where.length());
     }
-    const first_site &first = first_site_of(text, where);
-    const bool is_known = first.matches(given.types, text, file, where) &&
+    const first_site *const first = first_sites.find(given.types, text, file, where);
+    const bool is_known = first != nullptr &&
                           (!Operands::has_fields ||
-                           are_identical(first.fields(), given.fields + 1, Operands::count - 1));
+                           are_identical(first->fields(), given.fields + 1, Operands::count - 1));
     if (__builtin_expect(!is_known, 0)) {
       return detail::submit_slowly(logger, level, text, file, where, given);
     }
-    [[maybe_unused]] const bool has_message = sizeof...(Passed) == 0 && where.kind() == form::message;
-    [[maybe_unused]] const logdrive_raw *const values = given.values + !has_message;
+    // A message without attributes does not come here.
+    const bool has_message = !is_written_here && sizeof...(Passed) == 0 && where.kind() == form::message;
+    const logdrive_raw *const values = given.values + !has_message;
     if constexpr (Operands::has_key) {
-      return logdrive_log_enveloped(logger, level, first.id(), nullptr, values, &given.envelope);
+      return logdrive_log_enveloped(logger, level, first->id(), nullptr, values, &given.envelope);
     } else if constexpr (Operands::has_fields) {
-      return logdrive_write_array_(logger, level, first.id(), values, Operands::count - !has_message);
+      return logdrive_write_array_(logger, level, first->id(), values, Operands::count - !has_message);
     } else {
-      // A message without attributes does not come here.
-      return logdrive_write_inline_(logger, level, first.id(), passed<Passed>(given.values[1 + At])...);
+      const std::int32_t code =
+          logdrive_try_write_(logger, level, ticks, first->id(), passed<Passed>(given.values[1 + At])...);
+      return code != LOGDRIVE_DECLINED_ ? code : logdrive_leave_to_library_(logger, level, first->id(), values);
     }
   }
 
   template <class As>
-  LOGDRIVE_AT_CALL_ static auto passed(const logdrive_raw &raw) noexcept {
+  LOGDRIVE_AT_CALL_ static const auto &passed(const logdrive_raw &raw) noexcept {
     if constexpr (std::is_same_v<As, logdrive_raw>) {
       return raw;
     } else {

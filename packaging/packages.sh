@@ -122,9 +122,10 @@ stage_jni() {
 package_jar() {
     rm -rf bindings/java/target
     mvn --batch-mode --quiet -f bindings/java/pom.xml -Dmaven.test.skip -Dexec.skip package
-    cp "bindings/java/target/logdrive-$version.jar" "$packages/"
+    cp bindings/java/target/{"logdrive-$version.jar","module/logdrive-$version-module.jar"} "$packages/"
     cp bindings/java/pom.xml "$packages/logdrive-$version.pom"
     jar --update --file "$packages/logdrive-$version.jar" -C "$work/jar" META-INF
+    jar --update --file "$packages/logdrive-$version-module.jar" -C "$work/jar" META-INF
 }
 
 package_sources() {

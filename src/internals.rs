@@ -14,8 +14,10 @@ pub mod client {
     pub use crate::client::logger::wait_hook::set_wait_hook;
 
     pub mod levels {
+        pub use crate::client::logger::frameworks::{Framework, PolledFramework, Reach};
         pub use crate::client::logger::levels::Thresholds;
         pub use crate::client::logger::route::Route;
+        pub use crate::slots::gates::{TABLE_ENTRIES, table, update_table};
     }
     pub mod site {
         pub use crate::client::logger::handle::Handle;
@@ -95,6 +97,7 @@ pub mod outputs {
 pub mod record {
     pub use crate::primitives::names::LINE_NAME;
     pub use crate::record::Structured;
+    pub use crate::record::tag::{SiteTag, Tag};
     pub mod directives {
         pub use crate::record::directives::{Origin, Threshold};
     }
@@ -115,7 +118,7 @@ pub mod record {
 }
 
 pub mod ring {
-    pub use crate::ring::{Arena, Consumer, Options, Producer, Slice};
+    pub use crate::ring::{Arena, Consumer, Options, RingWriter, Slice};
     pub mod consumer {
         pub use crate::ring::consumer::Limits;
     }

@@ -1,67 +1,63 @@
-//! Embeddable, crash-safe log shipping to Kafka, Elasticsearch, OTLP, HTTP, syslog or logdrive
-//! receivers.
+//! A logging library that keeps your records through outages and `kill -9`.
 //!
-//! ```no_run
-//! use logdrive::Client;
+//! A log call copies its record to shared memory and returns. Background threads write it to a file
+//! or standard output, or send it to Kafka, Elasticsearch, OpenTelemetry, syslog or an HTTP server.
+//!
+//! ```
 //! use std::time::Duration;
 //!
-//! fn main() -> Result<(), Box<dyn std::error::Error>> {
-//!     let log = Client::open("receivers://localhost:9092/app-logs?codec=lz4&linger=5ms")?;
-//!     log.info("service started");
-//!     logdrive::warn!(log, "order {} took {} ms", 4711, 2.5);
-//!     logdrive::warn!(log, path = "/cart", ms = 731, "slow request");
-//!     log.flush(Duration::from_secs(5))?; // everything above is acknowledged
-//!     println!("{}", log.close(Duration::from_secs(5))?);
+//! fn main() -> Result<(), logdrive::Error> {
+//!     let log = logdrive::Client::open("stdout://?name=shop")?;
+//!     logdrive::info!(log, user = "ada", "order {} took {} ms", 4711, 2.5);
+//!     log.close(Duration::from_secs(5))?; // waits until it is written
 //!     Ok(())
 //! }
 //! ```
 //!
-//! Start with [`Client`] and [`Logger`]. [`config`] lists the options and [`stats`] the metrics.
-//! The `log`, `tracing` and `slog` features add adapters in `facade`.
-//!
-//! # The path of a record
-//!
 //! ```text
-//! your threads        logdrive-batch thread            logdrive-send thread
-//! ---------------     ----------------------------     --------------------------------
-//! client --> ring --> pipeline --> batch --> spool --> sender --> outputs --> transport
-//!             ^                              | ^                                 |
-//!             '----- freed after commit -----' '--- freed after acknowledgement -'
+//! 2026-12-27T05:31:08.373Z INFO order 4711 took 2.5 ms user=ada
 //! ```
 //!
-//! # Source layout
+//! # Choosing an output
 //!
-//! ```text
-//! src/
-//! ├── lib.rs        public API
-//! ├── main.rs       entry point of the `logdrive` binary
-//! ├── internals.rs  private items exported for bindings, tests and benchmarks
-//! │                 THE PATH OF A RECORD
-//! ├── client/       Client, Logger, logging macros, facade adapters
-//! ├── record/       record encoding; rendering as text and JSON
-//! ├── ring/         per-thread ring buffers in shared memory
-//! ├── pipeline/     background threads, batching, crash recovery
-//! ├── batch/        Kafka RecordBatch v2 and compression
-//! ├── spool/        persistent queues of batches, compaction, the send log
-//! ├── sender/       backlog, routers, sequence numbers, retries
-//! ├── outputs/      protocols: Kafka, Elasticsearch, OTLP, HTTP, syslog; lines for local outputs
-//! ├── transport/    sockets, TLS, DNS, discovery; files and standard streams
-//! │                 SUPPORT
-//! ├── config/       options and their validation
-//! ├── slots/        per-process directories and their locks
-//! ├── coordination/ state shared between the background threads
-//! ├── stats/        counters and snapshots
-//! ├── primitives/   IDs, errors, events, clocks, checksums
-//! ├── sys/          system call wrappers
-//! │                 SERVERS AND TOOLS
-//! ├── receiver/     Kafka-compatible server and relay
-//! ├── log_files/    segment files of receivers and dead letters
-//! ├── inspect/      read-only views of stored data
-//! ├── sidecar/      file, journal and network sources
-//! └── cli/          subcommands of the binary
-//! ```
+//! The URL selects the output and sets its [options](config). The log calls stay the same.
 //!
-//! A comment below this text, in `src/lib.rs`, defines the internal terms.
+//! | To log to | Open |
+//! |---|---|
+//! | A daily file | `file:///var/log/shop/app.log?name=shop&rotate.interval=1d` |
+//! | Kafka | `kafka://broker:9092/app?name=shop&spool.dir=/var/lib/shop/spool` |
+//! | An OpenTelemetry Collector | `otlp://collector:4318/shop?name=shop` |
+//! | The console and Kafka | `stdout://?name=shop&destination.central=kafka://broker:9092/app` |
+//!
+//! # Where to go next
+//!
+//! | To | Use |
+//! |---|---|
+//! | Open, flush and close a client | [`Client`], or [`Client::builder`] for typed options |
+//! | Log | [`info!`] and the other macros, or the methods of [`Logger`] |
+//! | Add fields to all records of a request | [`Context`] |
+#![cfg_attr(
+    any(feature = "log", feature = "tracing", feature = "slog"),
+    doc = "| Keep your `tracing`, `log` or `slog` calls | [`facade`] |"
+)]
+#![cfg_attr(
+    not(any(feature = "log", feature = "tracing", feature = "slog")),
+    doc = "| Keep your `tracing`, `log` or `slog` calls | The cargo feature of that name |"
+)]
+//! | Find out whether records were lost | [`Client::flush_checked`], [`Client::health`] |
+//! | Check the records of a test | [`Client::for_tests`] |
+//!
+//! The manual is in the crate's `docs` directory. Begin with `getting-started.md` and `rust.md`.
+//!
+//! # Guarantees
+//!
+//! A record is *accepted* when its log call succeeds. It then survives `kill -9`, and is retried
+//! until the destination acknowledges it, by this process or by the next one with the same `name`.
+//! To survive a reboot too, it needs a `spool.dir` on a disk.
+//!
+//! During an outage, records wait in the *spool*, a queue of up to `spool.bytes_max` bytes. When
+//! that is full, the oldest are dropped by default. They are counted in the [statistics](Snapshot),
+//! and cause a [`Warning`]. `guarantees.md` in the manual lists the limits.
 //!
 //! # Logging panics
 //!
@@ -76,18 +72,53 @@
 //! }));
 //! # Ok::<(), logdrive::Error>(())
 //! ```
-//!
-//! # Guarantees
-//!
-//! A record is accepted when the log call returns `Ok`. It then survives `kill -9` and is retried
-//! until the destination acknowledges it, by this process or by the next one with the same `name`.
-//! docs/guarantees.md lists the limits, and docs/design.md explains the mechanisms.
 
+// The path of a record:
+//
+// your threads        logdrive-batch thread            logdrive-send thread
+// ---------------     ----------------------------     --------------------------------
+// client --> ring --> pipeline --> batch --> spool --> sender --> outputs --> transport
+//             ^                              | ^                                 |
+//             '----- freed after commit -----' '--- freed after acknowledgement -'
+//
+// The source layout:
+//
+// src/
+// ├── lib.rs        public API
+// ├── main.rs       entry point of the `logdrive` binary
+// ├── internals.rs  private items exported for bindings, tests and benchmarks
+// │                 THE PATH OF A RECORD
+// ├── client/       Client, Logger, logging macros, facade adapters
+// ├── record/       record encoding; rendering as text and JSON
+// ├── ring/         per-thread ring buffers in shared memory
+// ├── pipeline/     background threads, batching, crash recovery
+// ├── batch/        Kafka RecordBatch v2 and compression
+// ├── spool/        persistent queues of batches, compaction, the send log
+// ├── sender/       backlog, routers, sequence numbers, retries
+// ├── outputs/      protocols: Kafka, Elasticsearch, OTLP, HTTP, syslog; lines for local outputs
+// ├── transport/    sockets, TLS, DNS, discovery; files and standard streams
+// │                 SUPPORT
+// ├── config/       options and their validation
+// ├── slots/        per-process directories and their locks
+// ├── coordination/ state shared between the background threads
+// ├── stats/        counters and snapshots
+// ├── primitives/   IDs, errors, events, clocks, checksums
+// ├── sys/          system call wrappers
+// │                 SERVERS AND TOOLS
+// ├── receiver/     Kafka-compatible server and relay
+// ├── log_files/    segment files of receivers and dead letters
+// ├── inspect/      read-only views of stored data
+// ├── sidecar/      file, journal and network sources
+// └── cli/          subcommands of the binary
+//
 // Terms that the source uses besides those of the glossary in docs/concepts.md:
 //
+// acquired         Taken from the backlog by a router, until it is resolved or given back.
 // backlog          All records that wait in a sender's own spool and in those it has adopted.
+// call filter      The part of a logger that applies the levels and the rate limit.
 // call site        A place in the application's code that logs.
 // chunk            A 16 KiB block of an arena. A ring is a linked list of chunks.
+// claim            Room in a ring that the application fills itself, between two calls.
 // context          The attributes that a record inherits from its logger, scope and thread.
 // control file     The file through which `logdrive level` and `dump` reach running processes.
 // descriptor       A call site's format string, attribute names and location, stored once.
@@ -104,6 +135,7 @@
 // ledger           The spool file that counts the outcomes of records whose segments were freed.
 // mailbox          The shared state through which a batcher and a sender make requests.
 // plan             A compiled template that encodes the records of one call site or shape.
+// producer         A client in Kafka's protocol. A thread writes its ring with a `RingWriter`.
 // queue            The waiting batches of one topic, or of its keyed records or one daily index.
 // resolved         Delivered, unconfirmed or counted as lost, and so never sent again.
 // router           The part of the sender that assigns batches to connections and retries them.

@@ -10,57 +10,18 @@ use std::path::{Path, PathBuf};
 
 use logdrive::Config;
 use logdrive::config::{Accepts, Kind, OPTIONS, OptionSpec};
+use outline::{ESSENTIAL, INTRODUCTION, SECTIONS, SYNTAX};
+
+#[path = "configuration_docs/outline.rs"]
+mod outline;
 
 /// The maximum line length of the generated page.
 const COLUMNS_MAX: usize = 100;
 
-const HEAD: &str = r#"# Configuration
-
-<!-- Generated from src/config/table.rs by `make docs-generate`. -->
-
-Options have the same names in every language. Later sources in this table override earlier ones:
-
-| Source | Example |
-|---|---|
-| OpenTelemetry variables; see docs/stores.md | `OTEL_SERVICE_NAME=shop` |
-| TOML file, up to 1 MiB | `ring.bytes_max = "16MiB"` |
-| Environment | `LOGDRIVE_RING_BYTES_MAX=16MiB` |
-| URL | `kafka://broker/app?ring.bytes_max=16MiB` |
-| Setter or `--set` | `config.set("ring.bytes_max", "16MiB")` |
-
-A file is read only on request: by `Config::load_file` in Rust, `logdrive_config_load_file` in C and
-`load_file` in C++. Python, Java and the commands do not read such a file.
-
-`destination.NAME` and `destination.NAME.OPTION` add destinations; see docs/destinations.md.
-
-Values are validated when set, and conflicts between options when the client opens. Variables that
-Kubernetes creates for a Service named `logdrive*` are ignored.
-
-## URL
-
-`scheme://host:port,host:port/topic?name=value&name=value`
-
-The schemes and default ports are `kafka` and `receivers` (9092), `elasticsearch` (9200), `otlp`
-(4318), `syslog` (514, TLS 6514) and `http` (80, TLS 443). Append `+tls` for TLS. The local outputs are
-`file:///PATH`, `stdout://` and `stderr://`.
-
-A network URL needs a topic and 1 to 256 hosts, with IPv6 addresses in brackets. The path and
-parameters are percent-decoded; `+` is literal. Credentials are not allowed. The URL can also come
-from `url` in a file or from `LOGDRIVE_URL`; other entries of that source override its parameters.
-The HTTP outputs also accept endpoint URLs without a topic; see docs/stores.md.
-
-## Values
-
-* Sizes are bytes, or use `KiB` to `TiB` (also `Ki` to `Ti`) or the decimal `KB` to `TB`.
-* Durations use `us`, `ms`, `s`, `m` or `h`. Only `0` needs no unit.
-* Units, choices and booleans are case-insensitive. Fractions such as `1.5MiB` are allowed.
-* In TOML, quote `"codec.level"` and `"lanes.max"` if you also set `codec` or `lanes`.
-"#;
-
 #[test]
 fn the_documentation_equals_the_option_table() {
     let path = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("docs/configuration.md");
-    let generated = link_pages(&generate(OPTIONS));
+    let generated = link_pages(&generate());
     if std::env::var_os("LOGDRIVE_DOCS_WRITE").is_some() {
         std::fs::write(&path, &generated).unwrap();
     }
@@ -74,10 +35,11 @@ fn the_documentation_equals_the_option_table() {
 }
 
 #[test]
-fn every_option_is_in_the_list_with_default_and_range() {
-    let generated = generate(OPTIONS);
+fn every_option_is_in_one_section_with_default_and_range() {
+    let generated = generate();
     for spec in OPTIONS {
-        assert!(generated.contains(&format!("### `{}`\n", spec.name)), "{}", spec.name);
+        let count = generated.matches(&format!("### `{}`\n", spec.name)).count();
+        assert_eq!(count, 1, "list `{}` once in tests/configuration_docs/outline.rs", spec.name);
     }
     assert!(generated.contains("Default: `20ms`. Values: 0 to 10s."), "{generated}");
 }
@@ -117,23 +79,49 @@ fn variables(text: &str) -> Vec<(OsString, OsString)> {
     variables
 }
 
-fn generate(options: &[OptionSpec]) -> String {
-    let mut text = HEAD.to_owned();
-    let mut group = "";
-    for spec in options {
-        if spec.group != group {
-            group = spec.group;
-            text.push_str(&format!("\n## {group}\n"));
+fn generate() -> String {
+    let mut text = INTRODUCTION.to_owned();
+    text.push_str("\n| Option | Sets | Default |\n|---|---|---|\n");
+    for (name, purpose, default) in ESSENTIAL {
+        text.push_str(&format!("| [`{name}`](#{}) | {purpose} | {default} |\n", anchor(name)));
+    }
+    text.push_str(
+        "\nAll options are grouped by task below. Those marked *Tuning* rarely need a change.\n",
+    );
+    text.push_str("\n| Section | Common options |\n|---|---|\n");
+    for section in SECTIONS {
+        let common = Vec::from_iter(section.common.iter().map(|name| format!("`{name}`")));
+        let link = format!("[{}](#{})", section.title, anchor(section.title));
+        text.push_str(&format!("| {link} | {} |\n", common.join(", ")));
+    }
+    text.push_str(SYNTAX);
+    for section in SECTIONS {
+        text.push_str(&format!("\n## {}\n\n", section.title));
+        push_wrapped(&mut text, section.introduction);
+        for name in section.common {
+            push_option(&mut text, name, "");
         }
-        text.push_str(&format!("\n### `{}`\n\n", spec.name));
-        push_wrapped(&mut text, &format!("Default: {}.{}", default(spec), values(spec)));
-        text.push('\n');
-        for line in spec.documentation.lines() {
-            text.push_str(line.trim_start());
-            text.push('\n');
+        for name in section.tuning {
+            push_option(&mut text, name, "*Tuning.* ");
         }
     }
     text
+}
+
+/// Derives a heading's anchor as GitHub and rustdoc do.
+fn anchor(heading: &str) -> String {
+    heading.to_lowercase().replace(' ', "-").replace(['.', ','], "")
+}
+
+fn push_option(text: &mut String, name: &str, mark: &str) {
+    let spec = OPTIONS.iter().find(|spec| spec.name == name).expect(name);
+    text.push_str(&format!("\n### `{name}`\n\n"));
+    for line in spec.documentation.lines() {
+        text.push_str(line.trim_start());
+        text.push('\n');
+    }
+    text.push('\n');
+    push_wrapped(text, &format!("{mark}Default: {}.{}", default(spec), values(spec)));
 }
 
 fn default(spec: &OptionSpec) -> String {

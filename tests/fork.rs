@@ -5,6 +5,8 @@
 mod support;
 
 use std::collections::BTreeMap;
+use std::io::Write;
+use std::os::fd::AsRawFd;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -296,6 +298,9 @@ fn refusals_just_before_a_crash_are_reported_once_by_the_next_process() {
             client.info("accepted");
             refuse();
             client.flush(DEADLINE).unwrap();
+            // The report's acknowledgement is recorded before the next one arrives.
+            client.info("accepted");
+            client.flush(DEADLINE).unwrap();
             (0..unreported).for_each(|_| refuse());
             std::mem::forget(client);
             true
@@ -313,7 +318,7 @@ fn refusals_just_before_a_crash_are_reported_once_by_the_next_process() {
     assert_eq!(Vec::from_iter(warnings.try_iter()), [(logdrive::WarningKind::Refused, 3)]);
     let lines = support::cat(&[store.to_str().unwrap(), "--format", "json"]);
     let reports = |count| lines.iter().filter(|line| line.contains(count)).count();
-    assert_eq!((lines.len(), reports("refused 1 record"), reports("refused 4 records")), (5, 2, 1));
+    assert_eq!((lines.len(), reports("refused 1 record"), reports("refused 4 records")), (7, 2, 1));
     let verified = support::logdrive(&["verify", store.to_str().unwrap()]).stdout;
     assert!(String::from_utf8(verified).unwrap().contains("5 records were REFUSED"));
 }
@@ -395,7 +400,7 @@ fn a_forked_child_does_not_keep_a_dead_parents_slot_alive() {
         let grandchild = fork(|| {
             // Block until the test closes the pipe after the adoption.
             // SAFETY: this process does not use its copy of the descriptor again.
-            unsafe { libc::close(std::os::fd::AsRawFd::as_raw_fd(&writer)) };
+            unsafe { libc::close(writer.as_raw_fd()) };
             let mut reader = reader.try_clone().unwrap();
             std::io::Read::read(&mut reader, &mut [0]).unwrap() == 0
         });
@@ -418,7 +423,7 @@ fn local_client(dir: &Path, place: &str) -> Client {
     Client::open(&format!("{place}?name=app&ring.dir={}", dir.join("ring").display())).unwrap()
 }
 
-fn redirect(number: libc::c_int, to: &impl std::os::fd::AsRawFd) {
+fn redirect(number: libc::c_int, to: &impl AsRawFd) {
     // SAFETY: replaces a standard stream of a forked child.
     assert_eq!(unsafe { libc::dup2(to.as_raw_fd(), number) }, number);
 }
@@ -439,7 +444,12 @@ fn messages_in(path: &Path) -> Vec<String> {
 /// Leaves a record that was meant for a pipe, and that no process has written.
 fn leave_record_of_a_pipe(dir: &Path) {
     wait_for(fork(|| {
-        redirect(1, &std::io::pipe().unwrap().1);
+        // The pipe is full and keeps its reader. Without one, the sender would drop the record.
+        let (_reader, mut writer) = std::io::pipe().unwrap();
+        // SAFETY: only reads the pipe's capacity.
+        let capacity = unsafe { libc::fcntl(writer.as_raw_fd(), libc::F_GETPIPE_SZ) };
+        writer.write_all(&vec![b'\n'; capacity.try_into().unwrap()]).unwrap();
+        redirect(1, &writer);
         let client = local_client(dir, "stdout://");
         client.info("left");
         client.close(Duration::ZERO).is_err()
@@ -453,7 +463,7 @@ fn stdout_is_pinned_at_open_and_its_locks_are_preserved() {
     wait_for(fork(|| {
         redirect(1, &appending(&first));
         let host = appending(&first);
-        let number = std::os::fd::AsRawFd::as_raw_fd(&host);
+        let number = host.as_raw_fd();
         // SAFETY: touches no memory.
         let lock = |command| unsafe { libc::lockf(number, command, 0) } == 0;
         let client = local_client(dir.path(), "stdout://");
@@ -608,7 +618,7 @@ fn children_have_all_destinations_and_a_flight_recorder_of_their_own() {
         let expected = ["INFO exits", "DEBUG recorded-dies flight_recorder=crash", "INFO dies"];
         assert_eq!(lines.len(), 4, "{text}");
         assert!(expected.iter().all(|line| lines.contains(line)), "{text}");
-        assert!(lines[3].starts_with("FATAL logdrive: process "), "{text}");
+        assert!(lines[3].starts_with("WARN logdrive: process "), "{text}");
     }
     assert_eq!(slots_below(&rings), [] as [std::path::PathBuf; 0]);
 }

@@ -7,6 +7,7 @@ mod support;
 
 use std::os::unix::fs::MetadataExt;
 
+use logdrive::internals::client::Start;
 use logdrive::internals::sys::file::create_private_directory;
 use logdrive::{Client, Config, Severity};
 use support::ReceiverProcess;
@@ -92,6 +93,43 @@ fn a_forked_worker_writes_to_roots_file_after_setuid() {
     }));
     let text = std::fs::read_to_string(file).unwrap();
     assert!(text.contains(" INFO from the worker\n"), "{text}");
+}
+
+#[test]
+fn files_that_root_creates_serve_the_user_that_it_becomes() {
+    log_after_dropping_privileges(Start::Now);
+    log_after_dropping_privileges(Start::Lazy);
+}
+
+/// Root opens the client, and becomes the user before its first record.
+fn log_after_dropping_privileges(when: Start) {
+    use std::os::unix::fs::PermissionsExt;
+
+    const USER: u32 = 65_534;
+    let (roots, users) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    std::fs::set_permissions(roots.path(), std::fs::Permissions::from_mode(0o755)).unwrap();
+    std::os::unix::fs::chown(users.path(), Some(USER), Some(USER)).expect("this test needs root");
+    let (all, errors) = (users.path().join("logs/app.log"), roots.path().join("error.log"));
+    let own = format!("file://{}?ring.dir={}/ring", all.display(), users.path().display());
+    let both = format!("{own}&destination.e=file://{}&destination.e.level=error", errors.display());
+    // SAFETY: changes a child's user, nothing else.
+    let become_user = || assert_eq!(unsafe { libc::setuid(USER) }, 0);
+    let start = |url: &str| Client::start_as(&Config::from_url(url).unwrap(), when).unwrap();
+    wait_for(fork(|| {
+        let client = start(&both);
+        become_user();
+        client.error("first run");
+        client.flush(support::wait::TIMEOUT).is_ok()
+    }));
+    wait_for(fork(|| {
+        become_user();
+        let client = start(&own);
+        client.info("second run");
+        client.flush(support::wait::TIMEOUT).is_ok()
+    }));
+    let read = |path| std::fs::read_to_string(path).unwrap();
+    assert!(read(&errors).contains(" ERROR first run\n"));
+    assert!(read(&all).contains(" INFO second run\n"));
 }
 
 #[test]

@@ -5,7 +5,8 @@
  * The topics are TOPIC0, TOPIC1 and so on. KEYS 0 means no keys, RATE 0 no limit. With FIRST there
  * is no warm-up, and each record starts with its number. `kill` ends the process with SIGKILL
  * after the last call. With the variable SHAPES, a record has a 100-byte message and five typed
- * attributes, with that many different sets of names.
+ * attributes, with that many different sets of names. With the variable DURATION, logging also ends
+ * after that many seconds.
  */
 #include <inttypes.h>
 #include <signal.h>
@@ -93,7 +94,8 @@ int main(int argc, char **argv) {
     topics = atol(argv[4]);
     keys = atol(argv[5]);
     require(topics > 0 && topics <= TOPICS_MAX, "TOPICS must be 1 to 63");
-    const long count = atol(argv[6]), rate = atol(argv[7]), base_kib = sample_memory();
+    long count = atol(argv[6]);
+    const long rate = atol(argv[7]), base_kib = sample_memory();
     const int is_numbered = argc > 8;
     const long first = is_numbered ? atol(argv[8]) : 0;
 
@@ -119,7 +121,12 @@ int main(int argc, char **argv) {
     puts("started");
 
     const double start = seconds(CLOCK_MONOTONIC), cpu = seconds(CLOCK_PROCESS_CPUTIME_ID);
+    const double duration = getenv("DURATION") ? atof(getenv("DURATION")) : 0;
     for (long number = first; number < first + count; number++) {
+        if (duration && number % LINES == 0 && seconds(CLOCK_MONOTONIC) - start >= duration) {
+            count = number - first;
+            break;
+        }
         while (rate && number - first > (seconds(CLOCK_MONOTONIC) - start) * rate) {
             nanosleep(&(struct timespec){.tv_nsec = 1000000}, NULL);
         }
@@ -127,8 +134,8 @@ int main(int argc, char **argv) {
         if (number % LINES == 0) sample_memory();
         log_record(number);
     }
+    printf("logged %ld\n", count);
     if (argc > 9) raise(SIGKILL);
-    puts("logged");
     const double logged = seconds(CLOCK_MONOTONIC);
     for (int waited_ms = 0; logdrive_flush(client, 50); waited_ms += 50) {
         require(waited_ms < FLUSH_MS, "the backlog was not delivered");

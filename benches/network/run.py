@@ -2,7 +2,7 @@
 
     tests/peers/setup.sh python && tests/peers/setup.sh kafka-4
     bindings/c/install.sh PREFIX
-    target/peers/python/bin/python benches/network/run.py --prefix PREFIX CASE...
+    LOGHUB=DIR target/peers/python/bin/python benches/network/run.py --prefix PREFIX CASE...
 
 A case is a list such as rtt=30,keys=10007,partitions=64; `Case` has the names and defaults.
 """
@@ -17,11 +17,13 @@ import tempfile
 import time
 from pathlib import Path
 
-from rig import ROOT, Child, Kafka, Rig
+from rig import Child, Kafka, Rig
 
 # Without a rate limit the caller waits for room, as it does in franz-go.
 BLOCK = "ring.full=block&spool.full=block&ring.full_deadline=1m"
 FRANZ = "franz-go"
+# The count of a run that ends after a time. Its numbers must fit in ten digits.
+UNLIMITED = 4_000_000_000
 
 
 @dataclasses.dataclass
@@ -40,6 +42,8 @@ class Case:
     # `backlog`: a killed process has left the records in batches of 20.
     # `kills`: the application and a broker are killed once, and the topic is verified.
     fault: str = ""
+    # How long `fault=kills` logs. It ignores `records`.
+    seconds: int = 60
     rounds: int = 3
     # Rounds that are not measured. A new broker spends more CPU time compiling than serving.
     warm_up: int = 0
@@ -85,10 +89,12 @@ class Bench:
         child = self.rig.start(ARGUMENTS.binary, "receive", "--validate=header", *place, *options)
         return int(child.read().split("127.0.0.1:")[1].split()[0])
 
-    def start(self, client: str, options: str, records: int, *more: object) -> Child:
+    def start(
+        self, client: str, options: str, records: int, *more: object, seconds: int = 0
+    ) -> Child:
         case, rig, hosts = self.case, self.rig, ",".join(self.addresses)
         load = [rig.corpus, self.topic, case.topics, case.keys, records, case.rate, *more]
-        env = ["env", f"SHAPES={case.shapes}", f"FORMAT={case.format}"]
+        env = ["env", f"SHAPES={case.shapes}", f"FORMAT={case.format}", f"DURATION={seconds}"]
         if client == FRANZ:
             command = [*env, f"SEVERITY_HEADER={case.header}", rig.peer, "produce", hosts]
             child = rig.start(*command, *load, *[rig.certificate] * self.tls)
@@ -100,29 +106,40 @@ class Bench:
         child.read()
         return child
 
-    def after_a_kill(self, client: str, options: str) -> Child:
-        """Runs a process that is killed, and returns its successor."""
+    def after_a_backlog(self, client: str, options: str) -> Child:
+        """Runs a process that is killed with a backlog, and returns its successor."""
         options += "&spool.bytes_max=4GiB"
         records = self.case.records
-        if self.case.fault == "backlog":
-            self.link.ask("stall")
-            self.start(client, f"{options}&batch.records_max=20", records, 0, "kill").process.wait()
-            self.link.ask("resume")
-            return self.start(client, options, 1, records)
+        self.link.ask("stall")
+        self.start(client, f"{options}&batch.records_max=20", records, 0, "kill").process.wait()
+        self.link.ask("resume")
+        return self.start(client, options, 1, records)
+
+    def verify_kills(self, client: str) -> None:
+        """Kills the application after a third of the time, and a broker after half of it."""
         assert self.kafka, "fault=kills needs Kafka"
-        self.start(client, options, records // 3, 0, "kill").process.wait()
-        child = self.start(client, options, records - records // 3, records // 3)
-        time.sleep(records / self.case.rate / 6)
-        self.kafka.cluster.kill(1)
-        self.kafka.cluster.start(1)
-        return child
+        third = self.case.seconds // 3
+        self.link.ask(self.case.rtt)
+        with tempfile.TemporaryDirectory(dir="/dev/shm") as rings:
+            killed = self.start(client, f"ring.dir={rings}", UNLIMITED, 0, "kill", seconds=third)
+            records = int(killed.read().split()[1])
+            killed.process.wait()
+            child = self.start(client, f"ring.dir={rings}", UNLIMITED, records, seconds=2 * third)
+            time.sleep(third / 2)
+            self.kafka.cluster.kill(1)
+            self.kafka.cluster.start(1)
+            records += int(child.read().split()[1])
+            print(" ", child.read(), flush=True)
+            child.process.wait()
+        topic = [self.kafka.cluster.bootstrap, f"{self.topic}0", str(records)]
+        subprocess.run([self.rig.peer, "verify", *topic], check=True)
 
     def measure(self, client: str) -> dict[str, float]:
         case = self.case
         self.link.ask(case.rtt)
         with tempfile.TemporaryDirectory(dir="/dev/shm") as rings:
-            if case.fault in ("backlog", "kills"):
-                child = self.after_a_kill(client, f"ring.dir={rings}")
+            if case.fault == "backlog":
+                child = self.after_a_backlog(client, f"ring.dir={rings}")
             else:
                 child = self.start(client, f"ring.dir={rings}", case.records)
             cpu = self.kafka.cpu_seconds() if self.kafka else 0
@@ -141,10 +158,8 @@ class Bench:
 
     def run(self) -> None:
         case = self.case
-        if self.kafka and case.fault == "kills":
-            print(" ", self.measure(next(iter(self.rig.loads))), flush=True)
-            topic = [self.kafka.cluster.bootstrap, f"{self.topic}0", str(case.records)]
-            subprocess.run([self.rig.peer, "verify", *topic], check=True)
+        if case.fault == "kills":
+            self.verify_kills(next(iter(self.rig.loads)))
             return
         clients = [*self.rig.loads, *[FRANZ] * (case.output == "kafka" and case.fault != "backlog")]
         total = case.warm_up + case.rounds
@@ -166,7 +181,7 @@ def arguments() -> argparse.Namespace:
 
 def main() -> None:
     cases = [Case.parse(text) for text in ARGUMENTS.cases]
-    loghub = Path(os.environ.get("LOGHUB", ROOT / "../shared/data/loghub"))
+    loghub = Path(os.environ["LOGHUB"])
     rig = Rig(ARGUMENTS.prefix, loghub)
     with rig:
         needs_kafka = any(case.output in ("kafka", "relay") for case in cases)

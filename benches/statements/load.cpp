@@ -103,12 +103,8 @@ static const call_site *start(const char *url, const std::string &language) {
     static const logdrive::scope request(kv("user", "ada"), kv("order", 4711), kv("shard", 3));
   }
   if (language == "named") {
-    static const logdrive::child_logger named = logger.named("db");
-    logger = static_cast<const logdrive::logger &>(named);
-  }
-  if (language == "named") {
     static const logdrive::child_logger named = logger.named("load");
-    logger = named;
+    logger = static_cast<const logdrive::logger &>(named);
   }
 #endif
   return language == "c" ? c_sites : cpp_sites;

@@ -86,18 +86,12 @@ impl Options {
 
 /// Returns about 16 MiB of messages, each exactly `line_bytes` long, without separators.
 ///
-/// The text comes from the log files in `$LOGHUB` or `../shared/data/loghub`, in order, or is
-/// synthetic if there are none. A long line is truncated and a short one is joined with the
-/// following lines, so every message starts at the start of a line. The files hold 3.5 MB, so
-/// cycling through them adds no repetition within LZ4's 64 KiB window.
+/// The text comes from the log files in `$LOGHUB`, in order, or is synthetic if there are none. A
+/// long line is truncated and a short one is joined with the following lines, so every message
+/// starts at the start of a line. The files hold 3.5 MB, so cycling through them adds no repetition
+/// within LZ4's 64 KiB window.
 pub fn corpus(line_bytes: usize) -> Vec<u8> {
-    let manifest = env!("CARGO_MANIFEST_DIR");
-    let beside = ["../shared/data/loghub", "../../../shared/data/loghub"];
-    let folder = std::env::var_os("LOGHUB")
-        .map(PathBuf::from)
-        .into_iter()
-        .chain(beside.map(|folder| PathBuf::from(manifest).join(folder)))
-        .find(|folder| folder.is_dir());
+    let folder = std::env::var_os("LOGHUB");
     let mut text = Vec::new();
     let mut paths: Vec<PathBuf> = folder
         .and_then(|folder| fs::read_dir(folder).ok())

@@ -63,6 +63,12 @@
       <scope>test</scope>
     </dependency>
     <dependency>
+      <groupId>net.logstash.logback</groupId>
+      <artifactId>logstash-logback-encoder</artifactId>
+      <version>8.1</version>
+      <scope>test</scope>
+    </dependency>
+    <dependency>
       <groupId>org.apache.tomcat</groupId>
       <artifactId>tomcat-juli</artifactId>
       <version>${juli.version}</version>
@@ -142,8 +148,21 @@
             </configuration>
           </execution>
           <execution>
+            <id>module</id>
+            <goals><goal>compile</goal></goals>
+            <configuration>
+              <release>9</release>
+              <proc>none</proc>
+              <compileSourceRoots><root>${project.basedir}/src/main/java9</root></compileSourceRoots>
+              <multiReleaseOutput>true</multiReleaseOutput>
+            </configuration>
+          </execution>
+          <execution>
             <id>default-testCompile</id>
-            <configuration><proc>none</proc></configuration>
+            <configuration>
+              <proc>none</proc>
+              <useModulePath>false</useModulePath>
+            </configuration>
           </execution>
         </executions>
       </plugin>
@@ -153,6 +172,7 @@
         <version>3.5.4</version>
         <configuration>
           <excludedGroups>${tests.excluded}</excludedGroups>
+          <useModulePath>false</useModulePath>
           <trimStackTrace>false</trimStackTrace>
           <systemPropertyVariables>
             <logdrive.binary>${tests.binary}</logdrive.binary>
@@ -165,11 +185,33 @@
         <version>3.4.2</version>
         <configuration>
           <archive>
-            <manifestEntries>
-              <Automatic-Module-Name>io.logdrive</Automatic-Module-Name>
-            </manifestEntries>
+            <manifestEntries><Main-Class>io.logdrive.Extractor</Main-Class></manifestEntries>
           </archive>
         </configuration>
+        <executions>
+          <execution>
+            <!-- Only an automatic module can extend a framework that is on the class path. -->
+            <id>default-jar</id>
+            <configuration>
+              <excludes><exclude>META-INF/versions/**</exclude></excludes>
+              <archive>
+                <manifestEntries><Automatic-Module-Name>io.logdrive</Automatic-Module-Name></manifestEntries>
+              </archive>
+            </configuration>
+          </execution>
+          <execution>
+            <!-- jlink accepts only explicit modules. -->
+            <id>module</id>
+            <goals><goal>jar</goal></goals>
+            <configuration>
+              <classifier>module</classifier>
+              <outputDirectory>${project.build.directory}/module</outputDirectory>
+              <archive>
+                <manifestEntries><Multi-Release>true</Multi-Release></manifestEntries>
+              </archive>
+            </configuration>
+          </execution>
+        </executions>
       </plugin>
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>

@@ -30,7 +30,7 @@ step "Kill the process." "kill -9 $service"
 while kill -0 $service 2>/dev/null; do sleep 0.1; done
 step "The next process, or drain, recovers the flight recorder." \
     "logdrive drain rings --to file://$work/shop.log --set ring.dir=$work/drain"
-step "These were its last DEBUG records." "grep -E 'flight_recorder|FATAL' shop.log | tail -n 4"
+step "These were its last DEBUG records." "grep -E 'flight_recorder|crashed_pid' shop.log | tail -n 4"
 grep -q 'DEBUG parsing order .*flight_recorder=crash' shop.log
 grep -q 'DEBUG commit of order' shop.log
 grep -q 'site.rate_max suppressed' shop.log

@@ -223,7 +223,7 @@ impl Builder {
     }
 
     /// Appends a record whose value and headers are already in Kafka's encoding, because a
-    /// precompiled template (`record::plan`) wrote them. Where possible, the positions of its
+    /// plan wrote them. Where possible, the positions of its
     /// constant text are kept as hints for the compressor.
     #[inline]
     pub(crate) fn push_rendered(

@@ -12,10 +12,13 @@ use crate::batch::{
 };
 use crate::primitives::ids::BatchIdentity;
 
+/// The memory that holds the uncompressed records of a batch.
+pub(crate) type RawRecords = Box<dyn AsRef<[u8]> + Send + Sync>;
+
 /// The uncompressed records of a batch.
 pub(crate) struct DecompressedBatch {
     header: Header,
-    raw: Vec<u8>,
+    raw: RawRecords,
     /// The offset in `raw` at which each record starts, followed by the end of the last record.
     offsets: Vec<u32>,
     /// Each `logdrive.id` header in the batch, with the index of the record that carries it. Such a
@@ -30,9 +33,15 @@ impl DecompressedBatch {
     pub(crate) fn new(header: &[u8; HEADER_BYTES], body: &[u8]) -> Result<Self, SplitError> {
         let (header, mut raw) = (Header::decode(header)?, Vec::new());
         decompress(header.codec, body, RECORDS_BYTES_MAX_HARD, &mut raw)?;
+        Self::of_records(header, Box::new(raw))
+    }
+
+    /// Like [`DecompressedBatch::new`], for `records` that the caller has decompressed.
+    pub(crate) fn of_records(header: Header, records: RawRecords) -> Result<Self, SplitError> {
+        let raw = (*records).as_ref();
         let count = header.record_count.cast_unsigned();
         let mut offsets = Vec::with_capacity(raw.len().min(count as usize) + 1);
-        let mut rest = &raw[..];
+        let mut rest = raw;
         offsets.push(0);
         for index in 0..count {
             let record = match rest.is_empty() {
@@ -46,7 +55,7 @@ impl DecompressedBatch {
             let problem = RecordProblem::TrailingBytes { bytes: rest.len() };
             return Err(RecordError { index: count, problem }.into());
         }
-        let mut batch = Self { header, raw, offsets, runs: Vec::new() };
+        let mut batch = Self { header, raw: records, offsets, runs: Vec::new() };
         batch.runs = batch.find_runs().unwrap_or_default();
         Ok(batch)
     }
@@ -80,7 +89,7 @@ impl DecompressedBatch {
     }
 
     pub(crate) fn records(&self) -> RecordIter<'_> {
-        RecordIter::new(&self.header, &self.raw)
+        RecordIter::new(&self.header, self.raw())
     }
 
     /// Returns whether `logdrive.id` headers give every record a record number, which it then keeps
@@ -91,7 +100,7 @@ impl DecompressedBatch {
 
     /// Returns the heap memory, in bytes, that the records and their offsets use.
     pub(crate) fn memory_bytes(&self) -> usize {
-        self.raw.len() + 4 * self.offsets.len()
+        self.raw().len() + 4 * self.offsets.len()
     }
 
     /// Returns the uncompressed size of the records whose indices are in `records`.
@@ -104,8 +113,12 @@ impl DecompressedBatch {
         reader::parse_key(self.encoded(index..index + 1)).ok()?
     }
 
+    fn raw(&self) -> &[u8] {
+        (*self.raw).as_ref()
+    }
+
     fn encoded(&self, Range { start, end }: Range<u32>) -> &[u8] {
-        &self.raw[self.offsets[start as usize] as usize..self.offsets[end as usize] as usize]
+        &self.raw()[self.offsets[start as usize] as usize..self.offsets[end as usize] as usize]
     }
 
     fn record(&self, index: u32) -> Result<RecordView<'_>, RecordError> {

@@ -38,7 +38,7 @@ mod tests;
 
 pub use builder::{Builder, CommonHeaders, Record, SealError, Sealed};
 pub use codec::{Codec, CompressError, Compressor, DecompressError, LevelError, decompress};
-pub(crate) use decompressed::DecompressedBatch;
+pub(crate) use decompressed::{DecompressedBatch, RawRecords};
 pub use format::{
     CrcMismatch, HEADER_BYTES, Header, HeaderError, MAGIC_V2, bind, set_base_offset,
     set_leader_epoch, verify_crc,

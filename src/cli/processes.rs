@@ -26,6 +26,10 @@ use serde_json::Value;
 const SHARED_MEMORY: &str = "dev/shm";
 /// The name prefix of each user's default ring directory in `/dev/shm`.
 const USER_PREFIX: &str = "logdrive-";
+/// Where systemd keeps the runtime directories of units, and the ring directory that is searched in
+/// each. A unit with a dynamic user loses its files in `/dev/shm` at every stop.
+const RUNTIME: &str = "/run";
+const RUNTIME_RINGS: &str = "logdrive";
 /// How often a spool is read if its process publishes no statistics.
 const SPOOL_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -279,12 +283,13 @@ impl Processes {
     }
 }
 
-/// Reads a spool's backlog from its files.
+/// Reads a slot's backlog from its files.
 fn waiting_in(slot: &FoundSlot) -> Waiting {
     let view = spool::read(&slot.spool_dir, slot.instance).unwrap_or_default();
     let oldest_ms = view.oldest_ms.unwrap_or_default().try_into().unwrap_or_default();
-    let since_ms = if view.records == 0 { 0 } else { estimate_arrival(&slot.spool_dir, oldest_ms) };
-    Waiting { records: view.records, bytes: view.bytes, oldest_ms, since_ms }
+    let records = view.records + slot.records_in_arena().unwrap_or(0);
+    let since_ms = if records == 0 { 0 } else { estimate_arrival(&slot.spool_dir, oldest_ms) };
+    Waiting { records, bytes: view.bytes, oldest_ms, since_ms }
 }
 
 /// Estimates when a record with the timestamp `time_ms` entered the spool in `dir`. That is not
@@ -297,7 +302,7 @@ fn estimate_arrival(dir: &Path, time_ms: u64) -> u64 {
     if is_future { created_ms } else { time_ms.max(created_ms) }
 }
 
-/// The call sites of the running ones among `processes`, by descending bytes.
+/// The call sites of the running ones among `processes`, by descending rate.
 pub(crate) fn busiest_sites<'a>(processes: impl IntoIterator<Item = &'a Process>) -> Vec<Site> {
     let running = processes.into_iter().filter(|process| process.state == State::Running);
     sites::merge(running.flat_map(|process| &process.sites))
@@ -308,6 +313,21 @@ pub(crate) fn busiest_sites<'a>(processes: impl IntoIterator<Item = &'a Process>
 pub(crate) fn suppressed<'a>(processes: impl IntoIterator<Item = &'a Process>) -> u64 {
     let running = processes.into_iter().filter(|process| process.state == State::Running);
     running.fold(0, |sum, process| sum.saturating_add(process.suppressed))
+}
+
+/// Returns a line for each name with a temporary level or rate limit in a running process.
+pub(crate) fn temporary_changes<'a>(
+    processes: impl IntoIterator<Item = &'a Process>,
+) -> BTreeSet<String> {
+    let mut lines = BTreeSet::new();
+    for process in processes.into_iter().filter(|process| process.state == State::Running) {
+        let changes = process.control["temporary"].as_array().into_iter().flatten();
+        let changes = Vec::from_iter(changes.filter_map(Value::as_str));
+        if !changes.is_empty() {
+            lines.insert(format!("{}: {}", process.name, changes.join(" ")));
+        }
+    }
+    lines
 }
 
 /// Fails if a `--dir` cannot be listed, which would otherwise look like an idle host.
@@ -344,13 +364,18 @@ fn published(reader: &StatsFileReader) -> Published {
 /// as `/`, which differs in a container. For the root user, this covers all users and containers.
 fn places() -> Vec<(PathBuf, PathBuf)> {
     let root = PathBuf::from("/");
+    let configured = std::env::var_os("LOGDRIVE_RING_DIR").filter(|dir| !dir.is_empty());
+    let own = [slots::default_root()].into_iter().chain(configured.map(PathBuf::from));
+    let mut places = Vec::from_iter(own.map(|dir| (dir, root.clone())));
     if effective_user() != 0 {
-        return vec![(slots::default_root(), root)];
+        return places;
     }
     let processes = entries(Path::new("/proc")).into_iter().filter(|path| is_number(path));
     let roots = [root].into_iter().chain(processes.map(|path| path.join("root")));
     let mut seen = BTreeSet::new();
-    let mut places = vec![(slots::default_root(), PathBuf::from("/"))];
+    let of_units = entries(Path::new(RUNTIME)).into_iter().map(|unit| unit.join(RUNTIME_RINGS));
+    let of_units = of_units.filter(|dir| dir.symlink_metadata().is_ok_and(|it| it.is_dir()));
+    places.extend(of_units.map(|dir| (dir, PathBuf::from("/"))));
     for root in roots {
         let shared_memory = root.join(SHARED_MEMORY);
         // Most processes share one mount, which is listed only once.
@@ -363,7 +388,7 @@ fn places() -> Vec<(PathBuf, PathBuf)> {
     places
 }
 
-fn root_id(root: &Path) -> Option<RootId> {
+pub(crate) fn root_id(root: &Path) -> Option<RootId> {
     fs::metadata(root).ok().map(|metadata| (metadata.dev(), metadata.ino()))
 }
 

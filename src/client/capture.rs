@@ -27,6 +27,8 @@ impl Capture {
     pub(super) fn take(&self, redact: Option<&str>, sends_types: bool) -> Vec<LoggedRecord> {
         let mut consumer = self.0.lock();
         let (mut slice, mut records) = (Slice::default(), Vec::new());
+        // Like a flush, this covers the trails that errors have requested.
+        consumer.mark();
         loop {
             let more = consumer.drain(&mut slice, LIMITS);
             let topics = consumer.arena().streams();

@@ -25,13 +25,13 @@ pub use capture::LoggedRecord;
 use crate::client::capture::Capture;
 use crate::client::flush::FlushReport;
 use crate::client::health::DestinationHealth;
-use crate::client::lifecycle::exit;
 use crate::client::lifecycle::fork_chain::ForkChain;
 use crate::client::lifecycle::lease::Lease;
 use crate::client::lifecycle::process::ProcessState;
+use crate::client::lifecycle::{exit, failure};
 use crate::client::logger::Logger;
 use crate::client::logger::shared::LoggerCore;
-use crate::config::{Builder, Config, Control, MAIN_DESTINATION};
+use crate::config::{Builder, Config, Control, DirectivesError, MAIN_DESTINATION};
 use crate::pipeline;
 use crate::pipeline::StartError;
 use crate::pipeline::flush::{FlushRequest, Occasion};
@@ -42,7 +42,7 @@ use crate::primitives::ids::StreamId;
 use crate::primitives::names;
 use crate::primitives::warning::Warning;
 use crate::record::Severity;
-use crate::ring::Consumer;
+use crate::ring::{Consumer, DumpCause};
 use crate::stats::health::records;
 use crate::stats::monitor::Check;
 use crate::stats::{Health, Snapshot};
@@ -177,7 +177,7 @@ impl Client {
         pipeline::check_dirs(&settings).map_err(start_error)?;
         let fork_chain = match start {
             Start::Now => ForkChain::start(settings, Vec::new()),
-            Start::Lazy => pipeline::probe(&settings).map(|()| ForkChain::unstarted(settings)),
+            Start::Lazy => ForkChain::lazy(settings),
         };
         Ok(Self::over(fork_chain.map_err(start_error)?, None))
     }
@@ -228,7 +228,7 @@ impl Client {
         }
         let logger = Logger::new(core.clone(), FIRST_STREAM);
         // A `logdrive level` override that is already in force applies from the first call.
-        logger.level_override();
+        core.read_control();
         if core.fork_chain().settings().client.control == Control::Eager {
             logger.start_threads();
         }
@@ -640,6 +640,53 @@ impl Client {
         self.shared.core.set_level(level);
     }
 
+    /// Replaces the rules of the option `level`, and its default level if `directives` has one.
+    ///
+    /// ```
+    /// # let log = logdrive::Client::for_tests()?;
+    /// log.set_levels("warn,db=debug")?;
+    /// log.named("db").debug("query");
+    /// log.named("web").info("request");
+    /// assert_eq!(log.logged().len(), 1);
+    /// # Ok::<(), logdrive::Error>(())
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// `InvalidArgument` if the text is invalid, or if the client has already used 1,024 other sets
+    /// of rules. Nothing changes then.
+    pub fn set_levels(&self, directives: &str) -> Result<(), Error> {
+        let invalid = |reason: &dyn fmt::Display| {
+            Error::new(Code::InvalidArgument, format!("cannot set the levels: {reason}"))
+        };
+        let directives = directives.parse().map_err(|error: DirectivesError| invalid(&error))?;
+        if !self.set_directives(&directives) {
+            return Err(invalid(&"the client has used too many different rules"));
+        }
+        Ok(())
+    }
+
+    /// Ships the records that are in the flight recorder now, from the buffers of all threads. It
+    /// does not wait for them, but a later flush does. Without the option `recorder`, it has no
+    /// effect.
+    ///
+    /// ```
+    /// let log = logdrive::Client::open("memory://?level=info&recorder=debug")?;
+    /// log.debug("cache miss");
+    /// log.dump();
+    /// assert_eq!(log.take_records()[0].attribute("flight_recorder"), Some("dump"));
+    /// # Ok::<(), logdrive::Error>(())
+    /// ```
+    pub fn dump(&self) {
+        self.shared.core.dump_recorder(DumpCause::Request);
+    }
+
+    /// For bindings: ships the flight recorders of all clients, because of an uncaught exception.
+    #[doc(hidden)]
+    pub fn dump_all_for_exception() {
+        failure::dump_all(DumpCause::Exception);
+    }
+
     /// For bindings that use `Config::poll_warnings`: removes and returns the pending warnings.
     #[doc(hidden)]
     pub fn take_warnings(&self) -> Vec<Warning> {
@@ -660,6 +707,14 @@ impl Client {
         for reason in crate::ring::Refusal::ALL.iter().filter(|it| reasons.contains(&it.name())) {
             let destinations = process.registry().arena().all_progress();
             destinations.for_each(|progress| progress.store_reported_refusals(*reason, u64::MAX));
+        }
+    }
+
+    /// Warns the application of a setting that is ignored.
+    #[cfg(feature = "tracing")]
+    fn warn_of_configuration(&self, message: String) {
+        if let Some(telemetry) = self.telemetry() {
+            telemetry.warnings.add(crate::WarningKind::Configuration, message);
         }
     }
 
@@ -704,6 +759,10 @@ impl fmt::Debug for Client {
 
 impl Drop for ClientInner {
     fn drop(&mut self) {
+        // The application may have replaced the panic hook.
+        if std::thread::panicking() {
+            self.core.dump_recorder(DumpCause::Panic);
+        }
         // Undelivered records stay in the spool, and a warning says so.
         let _stored = self.core.fork_chain().stop(None);
     }

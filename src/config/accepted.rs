@@ -7,20 +7,22 @@ use crate::config::value::{Accepts, Kind};
 use crate::config::{endpoint, headers};
 use crate::primitives::names;
 use crate::record::directives::Directives;
+use crate::record::limits::Limits;
 use crate::record::redact;
-use crate::record::volume::parse_rate;
 
 pub(super) const NAME: Accepts =
     Accepts::of(Kind::Text("1 to 64 of A-Z, a-z, 0-9, `.`, `_`, `-`; not `.` or `..`", |text| {
         names::is_plain(text, 64)
     }));
 
-pub(super) const RATE: Accepts =
-    Accepts::of(Kind::Text("off, or a rate such as 1000/s", |text| parse_rate(text).is_some()));
+pub(super) const RATE: Accepts = Accepts::of(Kind::Text(
+    "off, or a rate such as 1000/s or 100/m, and up to 64 `name=rate` rules",
+    |text| Limits::parse(text).is_some(),
+));
 
 pub(super) const DIRECTIVES: Accepts = Accepts::of(Kind::Text(
-    "one of trace, debug, info, warn, error, fatal, and up to 64 `name=level` rules",
-    |text| text.parse::<Directives>().is_ok(),
+    "one of trace, debug, info, warn, error, fatal, off, and up to 64 `name=level` rules",
+    |text| text.trim().is_empty() || text.parse::<Directives>().is_ok(),
 ));
 
 pub(super) const TOPIC: Accepts = Accepts::of(Kind::Text(

@@ -167,6 +167,8 @@ mod tests {
         assert_eq!(from_url.directives.to_string(), "warn,db=debug");
         let typed = |text: &str| client(Builder::default().url("memory://").level(text));
         assert_eq!(typed("db=off").unwrap().directives.to_string(), "trace,db=off");
+        assert_eq!(typed("shop=debug").unwrap().directives.to_string(), "info,shop=debug");
+        assert_eq!(typed("").unwrap().directives.to_string(), "trace");
         let error = typed("info,db=loud").unwrap_err().to_string();
         assert!(error.contains("`db=loud`: the level must be"), "{error}");
     }

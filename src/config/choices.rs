@@ -228,7 +228,11 @@ impl Value for Severity {
 
 impl Value for Directives {
     fn parse(text: &str, _: &Kind) -> Option<Self> {
-        Some(Self::from(Severity::Trace).overridden_by(&text.parse().ok()?))
+        let given = if text.trim().is_empty() { Self::default() } else { text.parse().ok()? };
+        // Rules such as `shop=debug` ask for more from some loggers, not for everything from all.
+        let adds_detail = given.lowest().is_some_and(|lowest| lowest.allows(Severity::Debug));
+        let default = if adds_detail { Severity::Info } else { Severity::Trace };
+        Some(Self::from(default).overridden_by(&given))
     }
 
     fn explain(text: &str) -> Option<String> {

@@ -14,6 +14,7 @@ use crate::config::route::route;
 use crate::config::settings::Settings;
 use crate::config::target::is_place;
 use crate::outputs::SCHEMES;
+use crate::outputs::session::Routing;
 use crate::spool::Sync;
 use crate::sys::standard_stream::StandardStream;
 use crate::transport::host::{authority, parse_host};
@@ -122,6 +123,12 @@ impl Destination {
         let places: Vec<String> = places.split(',').map(str::to_owned).collect();
         let is_good = is_known && places.iter().all(|place| is_place(place));
         is_good.then(|| Self { scheme: scheme.to_owned(), places, stream: String::new() })
+    }
+
+    /// Returns whether the output assigns records to partitions by their keys.
+    pub(crate) fn partitions_by_key(&self) -> bool {
+        let plain = self.scheme.strip_suffix(TLS_SUFFIX).unwrap_or(&self.scheme);
+        SCHEMES.iter().any(|known| known.name == plain && known.routing == Routing::Partitions)
     }
 
     /// Returns the destination's hosts and discovery sources (such as `srv=NAME`), in the syntax of

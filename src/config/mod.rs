@@ -8,7 +8,8 @@
 //! config.check()?;
 //! # Ok::<(), logdrive::config::ConfigError>(())
 //! ```
-#![doc = include_str!("../../docs/configuration.md")]
+//!
+#![doc = include_str!(concat!(env!("OUT_DIR"), "/configuration.md"))]
 
 // A new option needs one entry in `table`, and a rule in `check` if it can conflict with another.
 // This module only decides precedence.
@@ -37,6 +38,7 @@ mod table;
 mod target;
 mod url;
 mod value;
+pub(crate) mod writer_settings;
 
 use std::collections::BTreeMap;
 use std::ffi::OsStr;
@@ -80,6 +82,7 @@ use crate::config::table::Groups;
 pub use crate::outputs::kafka::client::Acks;
 use crate::primitives::event::{Callback, Event, EventCallback};
 use crate::primitives::warning::{Warning, WarningSink};
+use crate::record::directives::Threshold;
 pub use crate::record::directives::{Directives, DirectivesError};
 pub use crate::spool::Sync as SpoolSync;
 
@@ -250,8 +253,15 @@ impl Config {
     }
 
     /// Removes the callback registered with [`Config::on_event`].
-    pub fn on_no_event(&mut self) {
+    #[doc(alias = "on_no_event")]
+    pub fn remove_event_callback(&mut self) {
         self.groups.on_event = None;
+    }
+
+    /// The name of [`Config::remove_event_callback`] in version 0.1.0.
+    #[doc(hidden)]
+    pub fn on_no_event(&mut self) {
+        self.remove_event_callback();
     }
 
     /// Sends [`Warning`]s to `callback` instead of standard error.
@@ -276,8 +286,8 @@ impl Config {
         self.groups.client.sharing_key = key;
     }
 
-    /// Makes `flush_on_signal` leave SIGSEGV alone. This is meant for the binding of a runtime that
-    /// raises it in normal operation, as the JVM does.
+    /// Leaves SIGSEGV, SIGILL and SIGFPE without our handler. This is meant for the binding of a
+    /// runtime that raises them in normal operation, as the JVM does.
     #[doc(hidden)]
     pub fn expect_sigsegv(&mut self) {
         self.groups.client.is_sigsegv_routine = true;
@@ -441,7 +451,8 @@ impl Config {
         };
         let wins = self.try_claim(spec.name, source);
         self.record_override(spec, value, wins)?;
-        // These two have another meaning at their default.
+        // These have another meaning at their default.
+        self.groups.client.is_level_set.0 |= spec.name == "level" && !value.trim().is_empty();
         self.groups.client.is_close_deadline_set.0 |= spec.name == "close.deadline";
         self.groups.ring.is_full_set.0 |= spec.name == "ring.full";
         if wins { self.groups.set(spec, value) } else { Groups::default().set(spec, value) }
@@ -598,6 +609,9 @@ impl Config {
         for (name, config) in self.additional_destinations()? {
             let settings =
                 config.settings().map_err(|it| it.at(format!("{DESTINATION_PREFIX}{name}")))?;
+            if settings.client.directives.default_threshold() == Some(Threshold::OFF) {
+                return Err(additional::invalid("level", "off", "a severity, for a destination"));
+            }
             let level = config.sources.contains_key("level").then_some(settings.client.level);
             all.push((name, level, settings));
         }

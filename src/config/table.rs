@@ -51,13 +51,15 @@ options! {
         /// undelivered records of dead processes with the same name and destination.
         name: String = ("name", "default", NAME);
         /// Minimum severity to log. Rules set it per logger, module or source path, as in
-        /// `info,db=debug,net/pool.cc=off`. Can be changed at run time.
+        /// `info,db=debug,net/pool.cc=off`. Without a default level, other loggers log from `info`
+        /// if a rule enables DEBUG. Can be changed at run time.
         directives: Directives = ("level", "trace", DIRECTIVES);
-        /// Maximum records per second from each call site. The rest are suppressed, and a WARN
-        /// record reports their number each second.
+        /// Maximum rate of each call site. The rest are suppressed, and a WARN record reports their
+        /// number each second. Rules set it per logger, path or line, as in
+        /// `100/s,audit=off,db.rs:12=1/m`.
         site_rate_max: String = ("site.rate_max", "off", RATE);
-        /// When the process follows `logdrive level`: from its first record (`lazy`), from opening,
-        /// which then starts its threads (`eager`), or never.
+        /// Whether the process follows `logdrive level`. With `lazy`, its threads start with the
+        /// first record or change. With `eager`, they start at opening.
         control: Control = ("control", "lazy", choice(Control::NAMES));
         /// How long closing and exit wait for delivery. Unless it is set, a local output gets as
         /// long as it makes progress, and exit waits 2 s for the network. Undelivered records stay
@@ -67,16 +69,21 @@ options! {
         /// record. It does not wait for the network, or for an output that fails or is stalled.
         /// `off` disables it.
         flush_on: Option<Severity> = ("flush_on", "fatal", Accepts::or_unset(SEVERITY, "off"));
-        /// On SIGSEGV, SIGABRT, SIGTERM and SIGINT, writes the accepted records to the files and
+        /// On a crash signal, SIGTERM and SIGINT, writes the accepted records to the files and
         /// standard streams, and then runs the handler that was installed when the client opened.
         flush_on_signal: bool = ("flush_on_signal", "false", Accepts::of(Kind::Flag));
         /// Reports outages, lost records and reduced crash safety to the application, at most once
         /// a minute per cause. See docs/sdk.md for each language's channel.
         warnings: bool = ("warnings", "true", Accepts::of(Kind::Flag));
+        /// Writes a loss report for oversized, invalid and reentrant calls even if nothing else was
+        /// lost. Otherwise their totals accompany other reports, or follow a crash.
+        report_invalid_calls: bool = ("report_invalid_calls", "false", Accepts::of(Kind::Flag));
     }
     and {
         /// The default level of `directives`.
         level: Severity = Severity::Trace;
+        /// Whether the option `level` was given.
+        is_level_set: IsSet = IsSet(false);
         /// Where warnings go.
         warning_sink: WarningSink = WarningSink::Stderr;
         /// One message for each environment variable that was ignored.
@@ -111,9 +118,10 @@ options! {
         /// Maximum logging threads; others get `TOO_MANY_THREADS`. A value above 30 to 50 per MiB
         /// of ring capacity refuses none: threads beyond that share one locked ring.
         threads_max: u32 = ("ring.threads_max", "4096", count(1, 65_536));
-        /// Backpressure policy of a log call when the rings are full: `refuse` returns `RING_FULL`
-        /// immediately, `block` waits up to `ring.full_deadline`. Unless it is set, the adapters of
-        /// logging frameworks wait while the batcher makes progress.
+        /// What a log call does when there is no room for its record. With `refuse` it returns
+        /// `RING_FULL` immediately, and with `block` it waits up to `ring.full_deadline`. Unless
+        /// this option is set, the adapters of logging frameworks wait during a burst, but not
+        /// during an outage.
         full: RingFull = ("ring.full", "refuse", choice(RingFull::NAMES));
         /// How long a log call waits with `ring.full=block` before it refuses the record.
         full_deadline: Duration = ("ring.full_deadline", "1s", duration(1, 3_600_000));
@@ -165,8 +173,7 @@ options! {
         /// Timestamp resolution. `ns` adds a `time_ns` header to every record.
         timestamps: Timestamps = ("timestamps", "ms", choice(Timestamps::NAMES));
         /// Attributes added to every record. A record's own attribute of the same name takes
-        /// precedence. Records recovered from a dead process's rings get the recovering process's
-        /// attributes.
+        /// precedence.
         attributes: Option<String> = ("attributes", "", Accepts::or_unset(ATTRIBUTES, "none"));
         /// Names whose values are replaced with `[REDACTED]` before records reach the spool or the
         /// console, such as `password,card.number`. Applies to attributes, nested fields and named
@@ -189,6 +196,13 @@ options! {
         bytes_max: u64 = ("batch.bytes_max", "1000000", bytes(16 * KIB, 1_000_000));
         /// Maximum number of records in a batch.
         records_max: u32 = ("batch.records_max", "100000", count(1, 1_000_000));
+        /// Memory in which keyed records wait, uncompressed, for their Kafka partitions. It is used
+        /// only as far as the backlog and the number of partitions need it. More makes the batches
+        /// of many partitions larger. Retries can take as much again.
+        window_bytes_max: Option<u64> = ("batch.window_bytes_max", "0", Accepts::or_unset(
+            Kind::Bytes(MIB, GIB),
+            "automatic: 64 MiB, or 1/16 of a lower memory limit, but at least 8 MiB",
+        ));
         /// Number of compression threads. Record order is preserved. `codec=none` with
         /// `format=text` always uses one. HTTP outputs start as many again to encode requests.
         workers: u32 = ("workers", "1", count(1, 64));
@@ -208,12 +222,14 @@ options! {
 
     /// Where sealed batches are kept until they are acknowledged.
     "Spool" spool: struct SpoolSettings {
-        /// Spool directory. The default survives `kill -9`, but not a reboot or a replaced
-        /// container; use a persistent disk for those. Must differ from `ring.dir`.
+        /// The directory in which records wait for delivery. The default survives `kill -9`, but
+        /// not a reboot or a replaced container; use a persistent disk for those. It is created if
+        /// it is missing, and must differ from `ring.dir`.
         dir: Option<PathBuf> =
-            ("spool.dir", "", Accepts::or_unset(Kind::Path, "next to the arena, on tmpfs"));
-        /// Spool quota, shared by all running and dead processes with this `name` and destination.
-        /// Each process can always use two segments.
+            ("spool.dir", "", Accepts::or_unset(Kind::Path, "in shared memory, next to the rings"));
+        /// The spool's quota, which decides how long an outage can last without a loss. All running
+        /// and dead processes with this `name` and destination share it, but each can always use
+        /// two segments. See docs/deployment.md for sizing.
         bytes_max: Option<u64> = ("spool.bytes_max", "0", Accepts::or_unset(
             Kind::Bytes(16 * MIB, 1024 * GIB),
             "automatic: 3/4 of the available disk space, up to 1 GiB; up to 64 MiB on tmpfs",
@@ -223,11 +239,11 @@ options! {
         segment_bytes: u64 = (
             "spool.segment_bytes", "4MiB", Accepts::of(Kind::Pages(4 * MIB, 256 * MIB))
         );
-        /// Backpressure policy at the spool quota. `drop_oldest` drops the oldest records of the
-        /// topics with the largest backlogs, and refuses DEBUG and TRACE before they evict errors.
-        /// `drop_newest` and `block` never drop an accepted record: above 90%, or earlier for a
-        /// blocked or dominant topic, they admit only WARN and above, then the rings fill. With
-        /// both, `ring.full` decides whether the log call fails or waits.
+        /// What happens when the spool is full. `drop_oldest` drops the oldest records of the
+        /// topics with the largest backlogs, and errors last. `drop_newest` keeps every accepted
+        /// record, and refuses new ones instead, first those below WARN. `block` is the same as
+        /// `drop_newest`: to make a log call wait, also set `ring.full=block`. See
+        /// docs/guarantees.md.
         full: SpoolFull = ("spool.full", "drop_oldest", choice(SpoolFull::NAMES));
         /// Delivery order after an outage. `strict` sends each topic's oldest records first.
         /// `fresh_first` prefers those of the last one to two seconds; order then holds only within
@@ -346,7 +362,8 @@ options! {
         /// Reconnects after this time; see `rebind.bytes`.
         rebind_interval: Option<Duration> =
             ("rebind.interval", "5m", Accepts::or_unset(range(1_000_000, 86_400_000_000), "off"));
-        /// Health check interval of an idle connection.
+        /// Health check interval of an idle connection. A connection to a Kafka broker that has
+        /// carried no batch for 30 s is checked only every 180 s, unless this interval is longer.
         heartbeat_interval: Duration = ("heartbeat.interval", "5s", duration(100, 600_000));
         /// Initial reconnect backoff. It doubles up to `backoff.max`, with full jitter, and resets
         /// after an acknowledgement.

@@ -191,6 +191,10 @@ impl Value for Duration {
         let (Kind::Duration(min, max) | Kind::ChoiceOrDuration(_, min, max)) = *kind else {
             return None;
         };
+        // Where a month would be valid, `1M` is more likely meant as that than as a minute.
+        if max >= Duration::from_hours(31 * 24) && text.trim().ends_with('M') {
+            return None;
+        }
         parse_duration(text).filter(|value| (min..=max).contains(value))
     }
 }
@@ -441,6 +445,16 @@ mod tests {
         assert_eq!(advice("2g", &size), None);
         assert_eq!(advice("2x", &size), None);
         assert_eq!(advice("2m", &Kind::Count(1, 2)), None);
+    }
+
+    #[test]
+    fn a_capital_m_is_a_minute_only_where_it_cannot_mean_a_month() {
+        let minute = Duration::from_mins(1);
+        let parse =
+            |text, days: u32| Duration::parse(text, &Kind::Duration(minute, minute * 1440 * days));
+        assert_eq!(parse("1M", 1), Some(minute));
+        assert_eq!(parse("1M", 366), None);
+        assert_eq!(parse("1m", 366), Some(minute));
     }
 
     #[test]

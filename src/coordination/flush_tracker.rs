@@ -10,6 +10,7 @@
 //! responses to other producers. It registers a watcher, which is called only on progress.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -49,7 +50,11 @@ pub(crate) struct FlushTracker {
     progress: AtomicU64,
     output_state: AtomicU8,
     state: Mutex<State>,
+    /// Notified when a flush completes or the tracker closes. Any other notification would cost
+    /// each call with `flush_on` two context switches.
     changed: EventCount,
+    /// Notified when more batches are resolved.
+    resolved: EventCount,
     watcher: Option<Watcher>,
 }
 
@@ -98,7 +103,7 @@ impl FlushTracker {
         let mut state = self.state.lock();
         state.served.truncate(SERVED_MAX - 1);
         state.served.push_back((request, last_batch));
-        self.complete(&mut state);
+        self.complete(state);
     }
 
     /// Ends all current and future waits for flush requests, because the background threads have
@@ -131,13 +136,19 @@ impl FlushTracker {
         self.completed.load(Ordering::Acquire) >= request
     }
 
-    fn complete(&self, state: &mut State) {
+    /// Completes the flushes whose batches are resolved, and wakes their callers.
+    fn complete(&self, mut state: MutexGuard<'_, State>) {
         let resolved = state.resolved_through;
+        let mut has_completed = false;
         while let Some((request, _)) = state.served.pop_front_if(|(_, last)| *last <= resolved) {
             // Release: pairs with `is_complete`.
             self.completed.fetch_max(request, Ordering::Release);
+            has_completed = true;
         }
-        self.changed.notify_all();
+        drop(state);
+        if has_completed {
+            self.changed.notify_all();
+        }
     }
 
     /// Publishes what a waiting caller needs to tell a slow destination from a stalled one.
@@ -176,7 +187,9 @@ impl FlushTracker {
         let mut state = self.state.lock();
         if state.resolved_through < through {
             state.resolved_through = through;
-            self.complete(&mut state);
+            self.complete(state);
+            self.resolved.notify_all();
+            state = self.state.lock();
         }
         let Some(watcher) = &self.watcher else {
             // Without a watcher, individual batches are not tracked.
@@ -222,14 +235,14 @@ impl FlushTracker {
     /// false on timeout.
     pub(crate) fn wait_through(&self, batch: u64, deadline: Duration) -> bool {
         let is_resolved = || self.resolved() >= Some(batch);
-        self.wait_until(deadline, is_resolved);
+        wait_until(&self.resolved, deadline, is_resolved);
         is_resolved()
     }
 
     /// Waits until every record accepted before the flush `request` is acknowledged or counted as
     /// lost. Returns false if `deadline` passes or the background threads stop before that.
     pub(crate) fn wait(&self, request: u64, deadline: Duration) -> bool {
-        self.wait_until(deadline, || self.is_over(request));
+        wait_until(&self.changed, deadline, || self.is_over(request));
         self.is_complete(request)
     }
 
@@ -241,16 +254,16 @@ impl FlushTracker {
     fn is_over(&self, request: u64) -> bool {
         self.is_complete(request) || self.is_closed()
     }
+}
 
-    fn wait_until(&self, deadline: Duration, is_done: impl Fn() -> bool) {
-        let start = Moment(clock::monotonic_nanos());
-        while !is_done() {
-            let rest = deadline.saturating_sub(Moment(clock::monotonic_nanos()).since(start));
-            if rest.is_zero() {
-                return;
-            }
-            self.changed.wait_unless(rest, &is_done);
+fn wait_until(event: &EventCount, deadline: Duration, is_done: impl Fn() -> bool) {
+    let start = Moment(clock::monotonic_nanos());
+    while !is_done() {
+        let rest = deadline.saturating_sub(Moment(clock::monotonic_nanos()).since(start));
+        if rest.is_zero() {
+            return;
         }
+        event.wait_unless(rest, &is_done);
     }
 }
 

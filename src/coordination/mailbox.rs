@@ -12,9 +12,10 @@ use std::thread::{self, Thread};
 use thiserror::Error;
 
 use crate::coordination::losses::Losses;
-use crate::coordination::topic_loads::TopicLoads;
+use crate::coordination::space::{Inventory, Occasion};
 use crate::primitives::ids::InstanceId;
-use crate::primitives::loss::{Cause, Loss};
+use crate::primitives::loss::{Cause, DropReason, Loss};
+use crate::primitives::lost_total::LostTotal;
 use crate::slots::{Slot, SlotDirs};
 use crate::spool;
 use crate::sys::mutex::Mutex;
@@ -45,6 +46,18 @@ impl SpoolHandle {
         }
         losses.retain(|loss| !loss.records.is_empty());
         (losses, damages)
+    }
+
+    /// Returns how many records the spool counts as lost, for each cause. Records that may become
+    /// readable again are not lost yet.
+    pub(crate) fn lost_totals(&self) -> Vec<LostTotal> {
+        let totals = self.reader.totals();
+        let instance = self.slot.instance();
+        let damaged = if self.reader.has_unreadable_records() { 0 } else { totals.damaged };
+        let dropped = DropReason::ALL.map(|it| (Cause::Dropped(it), totals.dropped[it as usize]));
+        let counts = dropped.into_iter().chain([(Cause::Damaged, damaged)]);
+        let lost = |(cause, total)| LostTotal { instance, cause, total, end: totals.records };
+        counts.map(lost).collect()
     }
 
     /// Removes the spool and its slot if all of its records are delivered or counted as lost, and
@@ -91,7 +104,9 @@ pub(crate) struct Mailbox {
     /// The log file that the application's thread has opened, until the writer takes it over.
     log_file: Mutex<Option<OpenLog>>,
     losses: Mutex<Losses>,
-    eviction_requested: AtomicBool,
+    inventory: Mutex<Inventory>,
+    /// Why the sender should next consider an eviction.
+    occasion: Mutex<Occasion>,
     slot_repair_requested: AtomicBool,
     /// A message to the batcher that the slot has moved because the process changed its user ID. It
     /// is `None` again once the batcher has read it.
@@ -108,9 +123,6 @@ pub(crate) struct Mailbox {
     is_spool_blocking: AtomicBool,
     /// The sender's warnings for the application, at most [`WARNINGS_MAX`].
     warnings: Mutex<Vec<String>>,
-    /// The number of bytes that the sender should evict from adopted spools to stay within the
-    /// quota.
-    overdraft_bytes: AtomicU64,
     /// The number of adopted spools that were handed to the sender and are still open.
     adopted_slots: AtomicUsize,
     parking: Mutex<Parking>,
@@ -118,8 +130,6 @@ pub(crate) struct Mailbox {
     /// epoch, or 0 if there is none. Topics that have been undeliverable for a while are ignored,
     /// unless the whole destination is unreachable.
     oldest_flowing_ms: AtomicU64,
-    topic_loads: Mutex<TopicLoads>,
-    compaction_wanted: AtomicBool,
 }
 
 /// Tracks the adopted spools that are temporarily closed, so that at most `adoption.slots_max` are
@@ -151,7 +161,8 @@ impl Mailbox {
             adopted: Mutex::default(),
             log_file: Mutex::default(),
             losses: Mutex::new(Losses::new(own)),
-            eviction_requested: AtomicBool::new(false),
+            inventory: Mutex::default(),
+            occasion: Mutex::new(Occasion::Routine),
             slot_repair_requested: AtomicBool::new(false),
             moved: Mutex::default(),
             batcher_stops: AtomicBool::new(false),
@@ -162,12 +173,9 @@ impl Mailbox {
             adopter: OnceLock::new(),
             is_spool_blocking: AtomicBool::new(false),
             warnings: Mutex::default(),
-            overdraft_bytes: AtomicU64::new(0),
             adopted_slots: AtomicUsize::new(0),
             parking: Mutex::default(),
             oldest_flowing_ms: AtomicU64::new(0),
-            topic_loads: Mutex::default(),
-            compaction_wanted: AtomicBool::new(false),
         }
     }
 
@@ -196,21 +204,8 @@ impl Mailbox {
         self.oldest_flowing_ms.store(oldest_ms, Ordering::Relaxed);
     }
 
-    /// Locks and returns each topic's spool usage, as last published by the sender.
-    pub(crate) fn topic_loads(&self) -> MutexGuard<'_, TopicLoads> {
-        self.topic_loads.lock()
-    }
-
-    /// Returns whether the spool is so full that delaying compaction could cause a log call to be
-    /// refused.
-    pub(crate) fn is_compaction_wanted(&self) -> bool {
-        // Relaxed: a hint for when to compact.
-        self.compaction_wanted.load(Ordering::Relaxed)
-    }
-
-    pub(crate) fn set_compaction_wanted(&self, is_wanted: bool) {
-        // Relaxed: a hint for when to compact.
-        self.compaction_wanted.store(is_wanted, Ordering::Relaxed);
+    pub(crate) fn inventory(&self) -> MutexGuard<'_, Inventory> {
+        self.inventory.lock()
     }
 
     /// Hands an adopted spool to the sender.
@@ -300,18 +295,6 @@ impl Mailbox {
         self.scans_finished.load(Ordering::Acquire) < self.scans_requested()
     }
 
-    pub(crate) fn set_overdraft_bytes(&self, bytes: u64) {
-        // Relaxed: the value publishes no other data.
-        self.overdraft_bytes.store(bytes, Ordering::Relaxed);
-    }
-
-    /// Returns and clears the number of bytes that the sender should evict from adopted spools to
-    /// stay within the quota.
-    pub(crate) fn take_overdraft_bytes(&self) -> u64 {
-        // Relaxed: the value publishes no other data.
-        self.overdraft_bytes.swap(0, Ordering::Relaxed)
-    }
-
     /// Returns whether any adopted spool is waiting for the sender to collect it with
     /// [`Mailbox::take`].
     pub(crate) fn has_adopted(&self) -> bool {
@@ -325,15 +308,19 @@ impl Mailbox {
 
     /// Asks the sender to evict batches, because the spool is full.
     pub(crate) fn request_eviction(&self) {
-        // Release: pairs with `take_eviction_request`.
-        self.eviction_requested.store(true, Ordering::Release);
+        *self.occasion.lock() = Occasion::Full;
     }
 
-    /// Returns whether the sender has been asked to drop batches because the spool is full, and
-    /// clears that request.
-    pub(crate) fn take_eviction_request(&self) -> bool {
-        // AcqRel: pairs with `request_eviction`.
-        self.eviction_requested.swap(false, Ordering::AcqRel)
+    /// Tells the sender that the inventory has a new measurement of the other spools.
+    pub(crate) fn on_measured(&self) {
+        let mut occasion = self.occasion.lock();
+        if *occasion == Occasion::Routine {
+            *occasion = Occasion::Measured;
+        }
+    }
+
+    pub(crate) fn take_occasion(&self) -> Occasion {
+        std::mem::replace(&mut self.occasion.lock(), Occasion::Routine)
     }
 
     /// Asks the sender to recreate the slot's directories, which were deleted or moved.
@@ -355,12 +342,6 @@ impl Mailbox {
     /// Returns the slot's new location if it has moved since the last call.
     pub(crate) fn take_moved(&self) -> Option<SlotLocation> {
         self.moved.lock().take()
-    }
-
-    /// Queues a range of lost records for the next loss report. Returns false, and does nothing, if
-    /// the range belongs to an adopted spool and was added before.
-    pub(crate) fn add_loss(&self, loss: Loss) -> bool {
-        self.losses().add(loss)
     }
 
     pub(crate) fn losses(&self) -> MutexGuard<'_, Losses> {

@@ -1,5 +1,5 @@
-//! State shared between the background threads: flush requests, adopted spools, losses, topic
-//! metadata and events.
+//! State shared between the background threads: flush requests, adopted spools, losses, spool
+//! space, topic metadata and events.
 //!
 //! Each file covers one subject, and `supervise` restarts a thread after a panic. Nothing here
 //! depends on the batcher or the sender, so both can use it.
@@ -8,6 +8,6 @@ pub(crate) mod flush_tracker;
 pub(crate) mod losses;
 pub(crate) mod mailbox;
 pub(crate) mod notifier;
+pub(crate) mod space;
 pub(crate) mod supervise;
-pub(crate) mod topic_loads;
 pub(crate) mod topic_metadata;

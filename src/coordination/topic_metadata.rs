@@ -1,6 +1,7 @@
-//! What the sender learns about topics and the encoder uses: partition counts and size limits.
+//! What the sender learns about topics and the encoder uses: partition counts, size limits, and
+//! whether keyed records need compression in the spool.
 //!
-//! Both are hints. The sender partitions keyed records itself and can split any batch, but that is
+//! All are hints. The sender partitions keyed records itself and can split any batch, but that is
 //! cheaper if the encoder has sorted the records by partition and kept to the limit.
 
 use std::collections::BTreeMap;
@@ -31,6 +32,8 @@ pub(crate) struct TopicMetadata {
     /// Whether `by_topic` has changed since its values were last copied to `by_stream` and
     /// `bytes_by_stream`.
     has_changed: AtomicBool,
+    /// Whether the sender keeps up, so that keyed records may be stored uncompressed.
+    defers_compression: AtomicBool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +53,7 @@ impl TopicMetadata {
             by_stream: [const { AtomicU32::new(0) }; STREAMS_MAX],
             bytes_by_stream: [const { AtomicU32::new(u32::MAX) }; STREAMS_MAX],
             has_changed: AtomicBool::new(false),
+            defers_compression: AtomicBool::new(false),
         }
     }
 
@@ -68,6 +72,26 @@ impl TopicMetadata {
     /// Sets the topic's partition count.
     pub(crate) fn publish(&self, topic: &str, partition_count: u32) {
         self.learn(topic, |known| known.partition_count = partition_count);
+    }
+
+    /// Returns the topic's partition count, or 0 if it is unknown.
+    pub(crate) fn partition_count(&self, topic: &str) -> u32 {
+        self.by_topic.lock().get(topic).map_or(0, |known| known.partition_count)
+    }
+
+    /// Sets whether keyed records may be stored uncompressed.
+    pub(crate) fn set_defers_compression(&self, defers: bool) {
+        // Relaxed: only a hint. The sender handles frames of either kind.
+        self.defers_compression.store(defers, Ordering::Relaxed);
+    }
+
+    /// Returns whether the keyed records of `stream` may be stored uncompressed. Those of a topic
+    /// with one partition are sent as they are stored, so they are compressed only once anyway.
+    pub(crate) fn defers_compression(&self, stream: StreamId) -> bool {
+        // Relaxed: only hints, as in `set_defers_compression`.
+        let is_divided = |count: &AtomicU32| count.load(Ordering::Relaxed) > 1;
+        self.defers_compression.load(Ordering::Relaxed)
+            && self.by_stream.get(usize::from(stream.0)).is_some_and(is_divided)
     }
 
     /// Lowers the topic's size limit to half of `bytes`, the size of a batch that was rejected as

@@ -22,6 +22,7 @@ use crate::inspect::{source, survey};
 use crate::log_files::{Deleted, DeletedRecords, Found, StoredBatch, layout};
 use crate::primitives::ids::InstanceId;
 use crate::primitives::loss::Cause;
+use crate::primitives::lost_total::LostTotal;
 use crate::primitives::refused::{self, Refused};
 
 /// The verification result for one instance.
@@ -251,6 +252,8 @@ struct Received {
     batches: u64,
     received: Ranges,
     lost: BTreeMap<Cause, Ranges>,
+    /// The highest total and the highest end that the loss reports state for each cause.
+    totals: BTreeMap<Cause, LostTotal>,
     /// The record numbers of the instance's reports of refused log calls.
     refusal_reports: BTreeSet<u64>,
     expected: Option<u64>,
@@ -317,6 +320,9 @@ impl Builder {
     ) -> Result<(), survey::SurveyError> {
         let header = &batch.header;
         let survey = survey::visit(header, batch.body, &mut self.scratch, |record, id, number| {
+            if let Some(lost) = survey::lost_total(record) {
+                self.instances.entry(lost.instance.0).or_default().add_total(lost);
+            }
             let header =
                 record.headers().find(|(name, _)| *name == refused::HEADER_NAME.as_bytes());
             if let Some(report) = header.and_then(|(_, value)| Refused::parse(value?)) {
@@ -403,9 +409,15 @@ impl Builder {
     /// the instance's `Received::end` are ignored, because the batch may only fill known gaps.
     fn add_late_batch(&mut self, batch: &StoredBatch<'_>) {
         // If it cannot be read, its records stay missing.
-        let Ok(survey) = survey::survey(&batch.header, batch.body, &mut self.scratch) else {
-            return;
-        };
+        let visited =
+            survey::visit(&batch.header, batch.body, &mut self.scratch, |record, _, _| {
+                if let Some(lost) = survey::lost_total(record)
+                    && let Some(of) = self.instances.get_mut(&lost.instance.0)
+                {
+                    of.add_total(LostTotal { end: lost.end.min(of.end), ..lost });
+                }
+            });
+        let Ok(survey) = visited else { return };
         let mut records = 0;
         for run in survey.runs {
             if let Owner::Ours { instance, first_record } = run.owner
@@ -458,8 +470,35 @@ impl Received {
         Some(expected.saturating_add(self.refusal_reports.iter().filter(is_kept).count() as u64))
     }
 
+    fn add_total(&mut self, lost: LostTotal) {
+        let known = self.totals.entry(lost.cause).or_insert(lost);
+        known.total = known.total.max(lost.total);
+        known.end = known.end.max(lost.end);
+    }
+
+    /// Returns the lost records by cause. Those of which the reports state only the count are taken
+    /// to be the oldest absent ones.
+    fn lost_ranges(&self) -> BTreeMap<Cause, Ranges> {
+        let mut lost = self.lost.clone();
+        let mut totals = Vec::from_iter(self.totals.values().filter(|it| it.end > 0));
+        totals.sort_by_key(|total| total.end);
+        for LostTotal { cause, total, end, .. } in totals {
+            let all = lost.values().chain([&self.received]);
+            let explained = Vec::from_iter(all.flat_map(|ranges| ranges.coverage().covered));
+            let ranges = lost.entry(*cause).or_default();
+            let mut unlisted = total.saturating_sub(ranges.coverage().unique);
+            for gap in unexplained(&explained, &DeletedRecords::default(), *end) {
+                let count = unlisted.min(gap.end - gap.start);
+                ranges.add(gap.start, count);
+                unlisted -= count;
+            }
+        }
+        lost
+    }
+
     fn freeze_end(&mut self) {
-        let all = self.lost.values().chain([&self.received]);
+        let lost = self.lost_ranges();
+        let all = lost.values().chain([&self.received]);
         let ends = all.filter_map(|ranges| Some(ranges.coverage().covered.last()?.end));
         self.end = ends.chain(self.expected_end()).max().unwrap_or(0);
     }
@@ -468,7 +507,7 @@ impl Received {
         let received = self.received.coverage();
         let mut explained = received.clone();
         let mut causes = Vec::new();
-        for (cause, mut lost) in self.lost.clone() {
+        for (cause, mut lost) in self.lost_ranges() {
             for range in &explained.covered {
                 lost.add(range.start, range.end - range.start);
             }

@@ -5,7 +5,7 @@
 //! * [`catalogue`] and [`records`] read records in logging order, without duplicates.
 //! * `timeline` searches them, reads them in time order and follows growing files.
 //! * [`account`] checks that no record is missing, and `collisions` that duplicates are equal.
-//! * [`spool`] reports the backlog of a spool.
+//! * [`spool`] reports the backlog of a spool, and `rings` that of a dead process's arena.
 //!
 //! Nothing here modifies a file, and all input is untrusted.
 
@@ -16,6 +16,8 @@ mod damage;
 pub(crate) mod duplicates;
 pub mod ranges;
 pub mod records;
+#[cfg(feature = "cli")]
+pub(crate) mod rings;
 pub(crate) mod scanner;
 pub(crate) mod snapshot;
 pub mod source;

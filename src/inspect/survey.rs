@@ -9,6 +9,7 @@ use crate::batch::origin::Origin;
 use crate::batch::{Codec, DecompressError, Header, RecordError, RecordIter, RecordView};
 use crate::primitives::ids::InstanceId;
 use crate::primitives::loss;
+use crate::primitives::lost_total::{self, LostTotal};
 
 /// The name of the record header that reports a loss.
 pub const LOSS_NAME: &[u8] = loss::HEADER_NAME.as_bytes();
@@ -99,7 +100,7 @@ pub fn survey(header: &Header, body: &[u8], scratch: &mut Vec<u8>) -> Result<Sur
 
 /// Like [`survey`], but also calls `visitor` for each record that a logdrive client produced, with
 /// its instance and its record number.
-pub(super) fn visit(
+pub(crate) fn visit(
     header: &Header,
     body: &[u8],
     scratch: &mut Vec<u8>,
@@ -192,6 +193,12 @@ pub fn losses(record: &RecordView<'_>, instance: InstanceId) -> Vec<Loss> {
         cause: found.cause.number(),
     });
     ranges.collect()
+}
+
+/// Returns the total that `record` states, if it is a loss report.
+pub(crate) fn lost_total(record: &RecordView<'_>) -> Option<LostTotal> {
+    let (_, value) = record.headers().find(|it| it.0 == lost_total::HEADER_NAME.as_bytes())?;
+    LostTotal::parse(value?)
 }
 
 impl Survey {

@@ -9,9 +9,10 @@ use crate::coordination::flush_tracker::FlushTracker;
 use crate::coordination::mailbox::{Mailbox, SpoolHandle};
 use crate::coordination::notifier::Notifier;
 use crate::coordination::topic_metadata::TopicMetadata;
-use crate::pipeline::adoption::Adoption;
 use crate::pipeline::context::DestinationContext;
-use crate::pipeline::{StartError, orphan, prepare};
+use crate::pipeline::recovery::adoption::Adoption;
+use crate::pipeline::recovery::orphan;
+use crate::pipeline::{StartError, prepare};
 use crate::primitives::clock::Clock;
 use crate::ring::Arena;
 use crate::sender::credentials::CredentialReloader;
@@ -85,8 +86,8 @@ impl Stores {
         clock: Clock,
         topic_metadata: Arc<TopicMetadata>,
         flush_tracker: FlushTracker,
+        counters: Arc<Counters>,
     ) -> DestinationContext {
-        let counters = Arc::<Counters>::default();
         DestinationContext {
             instance: self.slot.instance(),
             destination: settings.role.as_ref().map_or(0, |role| role.index),

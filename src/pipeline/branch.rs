@@ -2,24 +2,27 @@
 
 use std::sync::{Arc, Weak};
 
-use crate::config::Settings;
+use crate::config::{Settings, SpoolFull};
 use crate::coordination::flush_tracker::FlushTracker;
 use crate::pipeline::assembly::Stores;
-use crate::pipeline::backpressure::Backpressure;
-use crate::pipeline::batcher::Batcher;
+use crate::pipeline::batching::batcher::Batcher;
+use crate::pipeline::batching::workers::{self, Workers};
 use crate::pipeline::context::DestinationContext;
-use crate::pipeline::durability::DurabilityWarnings;
 use crate::pipeline::encode::Encoder;
+use crate::pipeline::losses::durability::DurabilityWarnings;
+use crate::pipeline::losses::warnings::Warnings;
+use crate::pipeline::quota::backpressure::Backpressure;
+use crate::pipeline::quota::reclaim;
+use crate::pipeline::recovery::orphan;
 use crate::pipeline::source::{self, RecordSource, Rings};
 use crate::pipeline::telemetry::{StatsPublisher, Telemetry};
 use crate::pipeline::threads::Threads;
-use crate::pipeline::warnings::Warnings;
-use crate::pipeline::workers::{self, Workers};
-use crate::pipeline::{StartError, orphan, prepare, reclaim};
+use crate::pipeline::{StartError, prepare};
 use crate::primitives::clock::Clock;
 use crate::ring::{Arena, Registry};
 use crate::sender::RejectionMode;
 use crate::slots::{Slot, SlotDirs};
+use crate::stats::Counters;
 
 /// One destination of a client that is starting. Its slot, spool and encoders exist, but it is not
 /// connected to the rings yet.
@@ -34,6 +37,9 @@ pub(super) struct Prepared {
 pub(super) struct Branch {
     pub(super) telemetry: Telemetry,
     pub(super) threads: Arc<Threads>,
+    /// Whether the threads have work before the first record: orphans, or sources besides the
+    /// rings.
+    pub(super) starts_now: bool,
 }
 
 impl Prepared {
@@ -53,22 +59,22 @@ impl Prepared {
         add: &mut dyn FnMut(&Slot) -> Result<(), StartError>,
     ) -> Result<Self, StartError> {
         let slot_dirs = SlotDirs::of(&settings);
-        reclaim::run(&slot_dirs, &settings, &clock);
+        let counters = Arc::<Counters>::default();
+        reclaim::run(&slot_dirs, &settings, &clock, &counters.batch);
         let topic_metadata = prepare::topic_metadata(&settings);
         let encoder = |_| Encoder::new(settings.clone(), topic_metadata.clone(), pid);
         let encoders = (0..workers::encoder_count(&settings.batch)).map(encoder);
         let encoders = encoders.collect::<Result<_, _>>()?;
         let (stores, ()) = Stores::make(&slot_dirs, &settings, add)?;
-        let shared = stores.share(settings, clock, topic_metadata, FlushTracker::default());
+        let shared =
+            stores.share(settings, clock, topic_metadata, FlushTracker::default(), counters);
         Ok(Self { stores, shared, slot_dirs, encoders })
     }
 
     /// Builds this destination's batcher, which reads from `rings`, and its sender. Returns the
     /// handles to the destination's threads and statistics.
     ///
-    /// `others` are further sources of records, such as a sidecar's files. The threads start
-    /// immediately if there are any, or if there are orphans to adopt. Otherwise the first record
-    /// starts them.
+    /// `others` are further sources of records, such as a sidecar's files.
     pub(super) fn connect(
         self,
         (arena, registry): (&Arc<Arena>, Weak<Registry>),
@@ -88,7 +94,8 @@ impl Prepared {
         );
         let durability =
             DurabilityWarnings::new(&shared, &stores.writer.disk_status(), &stores.slot);
-        let starts_now = slot_dirs.has_orphans() || !others.is_empty();
+        let has_orphans = slot_dirs.has_orphans();
+        let starts_now = has_orphans || !others.is_empty();
         if !others.is_empty() {
             orphan::keep_positions(&slot_dirs, &stores.adopt_options(&shared.settings));
             others.iter_mut().for_each(|source| source.count_in(&shared.counters));
@@ -96,10 +103,8 @@ impl Prepared {
         }
         let (writer, sender, adoption) =
             stores.assemble(&shared, slot_dirs.clone(), Some(arena.clone()), RejectionMode::Split);
-        let (policy, notifier) = (shared.settings.spool.full, shared.notifier.clone());
-        let backpressure =
-            Backpressure::new(shared.instance, slot_dirs, policy, writer.options(), notifier);
-        let batcher = Batcher::new(
+        let backpressure = Backpressure::new(shared.instance, slot_dirs, shared.notifier.clone());
+        let mut batcher = Batcher::new(
             shared.clone(),
             source::with_rings(rings, others),
             arena.clone(),
@@ -108,12 +113,12 @@ impl Prepared {
             backpressure,
             durability,
         );
+        if has_orphans && shared.settings.spool.full != SpoolFull::DropOldest {
+            // A process of a crash loop may log all its records before its batcher runs.
+            batcher.admit();
+        }
         let batcher = Some(Box::new((batcher, publisher)));
         let threads = Arc::new(Threads::new(&shared, batcher, adoption, sender));
-        if starts_now {
-            // If the threads cannot be started now, the first record tries again.
-            let _tried_again = threads.start();
-        }
-        Branch { telemetry, threads }
+        Branch { telemetry, threads, starts_now }
     }
 }

@@ -10,7 +10,8 @@ use std::time::Duration;
 use crate::config::Settings;
 use crate::record::directives::Directives;
 use crate::record::json;
-use crate::record::volume::parse_rate;
+use crate::record::limits::Limits;
+use crate::record::volume::SiteCounts;
 use crate::slots::SlotDirs;
 use crate::slots::control::{self, Request};
 use crate::sys::{file, uptime};
@@ -28,12 +29,26 @@ pub(crate) const DUMP: &str = "dump";
 /// One is logged whenever a command such as `logdrive level` changes a setting of the running
 /// client. The oldest is discarded first.
 const UNLOGGED_MAX: usize = 16;
+/// How long after a change the command may be waiting to learn its effect.
+const SETTLING_TIME: Duration = Duration::from_secs(3);
 
 /// The settings from the control file that temporarily replace the application's own.
 #[derive(Debug, Default)]
 pub(crate) struct Overrides {
     pub level: Option<Directives>,
-    pub rate_max: Option<u32>,
+    pub limits: Option<Limits>,
+}
+
+/// What keeps a temporary level from having its effect.
+#[derive(Debug, Default)]
+pub(crate) struct Effect {
+    /// Whether a logging framework has yet to apply it.
+    pub is_pending: bool,
+    /// The filters that discard what it enables, each with what to change. Without a temporary
+    /// level, they are those that discard the calls for the flight recorder.
+    pub hidden_by: Vec<String>,
+    /// The names in its rules that match no known logger or call site.
+    pub unmatched: Vec<String>,
 }
 
 /// A client whose level and rate limit can be changed while it runs. Commands such as
@@ -41,9 +56,13 @@ pub(crate) struct Overrides {
 /// name polls.
 pub(crate) trait Controlled: Send + Sync + RefUnwindSafe {
     /// Sets the temporary level and rate limit in `overrides`, in place of any earlier ones.
-    /// Returns `false` if the level cannot be set, because a client can only use a limited number
-    /// of distinct sets of per-logger levels.
+    /// Returns `false` if they cannot be set, because a client can use only a limited number of
+    /// distinct sets of rules.
     fn apply(&self, overrides: &Overrides) -> bool;
+
+    /// Passes the temporary level on to the client's logging frameworks, and returns its effect.
+    /// `sites` has call sites that its rules may match.
+    fn follow_up(&self, sites: &SiteCounts) -> Effect;
 
     /// Returns the current values of the options named by [`LEVEL`] and [`RATE_MAX`], as text and
     /// in that order. They include any temporary changes.
@@ -71,6 +90,12 @@ pub(super) struct Follower {
     /// It starts as `None`, so that the first poll applies the file even if it is empty. That
     /// removes any temporary settings that a forked child has inherited from its parent.
     applied: Option<Vec<Request>>,
+    /// When `applied` last changed, as system uptime.
+    changed_at: Option<Duration>,
+    effect: Effect,
+    /// Since when a filter has hidden the flight recorder's calls, as system uptime.
+    recorder_hidden_since: Option<Duration>,
+    has_warned_of_recorder: bool,
     error: Option<String>,
     unlogged: Vec<String>,
     /// A request for the flight recorder's records is ignored unless it was made after this time,
@@ -92,13 +117,17 @@ impl Overrides {
         Self::of(&active(&requests)).unwrap_or_default()
     }
 
+    pub(crate) fn is_empty(&self) -> bool {
+        self.level.is_none() && self.limits.is_none()
+    }
+
     fn of(requests: &[Request]) -> Result<Self, String> {
         let mut overrides = Self::default();
         for Request { key, value, .. } in requests {
             if key == LEVEL {
                 overrides.level = Some(value.parse().map_err(|it| format!("{LEVEL}: {it}"))?);
             } else if key == RATE_MAX {
-                overrides.rate_max = Some(parse_rate(value).ok_or("site.rate_max is invalid")?);
+                overrides.limits = Some(Limits::parse(value).ok_or("site.rate_max is invalid")?);
             }
         }
         Ok(overrides)
@@ -112,6 +141,10 @@ impl Follower {
             path,
             requests: Vec::new(),
             applied: None,
+            changed_at: None,
+            effect: Effect::default(),
+            recorder_hidden_since: None,
+            has_warned_of_recorder: false,
             error: None,
             unlogged: Vec::new(),
             dumped_until: uptime::now(),
@@ -123,11 +156,17 @@ impl Follower {
         self.path = slot_dirs.control_file();
     }
 
+    /// Returns whether a change is so recent that its effect should be published without delay.
+    pub(super) fn is_settling(&self) -> bool {
+        self.changed_at.is_some_and(|at| uptime::now() < at + SETTLING_TIME)
+    }
+
     /// Reads the control file and applies any changed settings to `client`. If the file cannot be
     /// read or applied, returns the text of a warning, but only once for the same error.
-    pub(super) fn poll(&mut self, client: &dyn Controlled) -> Option<String> {
+    pub(super) fn poll(&mut self, client: &dyn Controlled, sites: &SiteCounts) -> Option<String> {
         let read = read(&self.path).map(|requests| self.requests = requests);
         let error = self.apply(client).and(read).err();
+        self.effect = client.follow_up(sites);
         let is_due = |it: &&Request| it.key == DUMP && it.from > self.dumped_until;
         if let Some(dump) =
             self.requests.iter().find(is_due).filter(|it| it.is_active(uptime::now()))
@@ -143,19 +182,40 @@ impl Follower {
         Some(format!("ignoring {path}: {error}; run `logdrive level` to replace it"))
     }
 
+    /// Returns a warning, once, if a filter keeps hiding the flight recorder's calls. At first the
+    /// application may still be setting up its framework.
+    pub(super) fn check_recorder(&mut self) -> Option<String> {
+        let Some(reason) = self.effect.hidden_by.first().filter(|_| !self.has_level()) else {
+            self.recorder_hidden_since = None;
+            return None;
+        };
+        let now = uptime::now();
+        let since = *self.recorder_hidden_since.get_or_insert(now);
+        if self.has_warned_of_recorder || now < since + SETTLING_TIME {
+            return None;
+        }
+        self.has_warned_of_recorder = true;
+        Some(format!("the flight recorder misses calls: {reason}"))
+    }
+
+    fn has_level(&self) -> bool {
+        self.applied.iter().flatten().any(|request| request.key == LEVEL)
+    }
+
     fn apply(&mut self, client: &dyn Controlled) -> Result<(), String> {
         let mut wanted = active(&self.requests);
-        if self.applied.as_ref() == Some(&wanted) {
-            return Ok(());
-        }
         let mut outcome = Ok(());
+        // It is applied each time, because another thread may have applied an older file.
         if !client.apply(&Overrides::of(&wanted)?) {
             // The previous rules must not outlive their request.
-            wanted.retain(|request| request.key != LEVEL);
-            client.apply(&Overrides::of(&wanted)?);
+            wanted.clear();
+            client.apply(&Overrides::default());
             outcome = Err("this process has used too many different rules".to_owned());
         }
         let before = self.applied.take().unwrap_or_default();
+        if before != wanted {
+            self.changed_at = Some(uptime::now());
+        }
         let [level, rate_max] = client.effective();
         let mut log = |change: String| {
             let text = format!("logdrive: {change}; now {LEVEL}={level} {RATE_MAX}={rate_max}");
@@ -172,8 +232,8 @@ impl Follower {
     }
 
     /// Returns a JSON object with the IDs of the control file's entries that were applied, the
-    /// client's current level and rate limit, and any error. `logdrive level` reads it from the
-    /// statistics file to confirm its change.
+    /// client's current level and rate limit, their effect, and any error. `logdrive level` reads
+    /// it from the statistics file to confirm its change.
     pub(super) fn status(&self, client: &dyn Controlled) -> String {
         let mut out = String::from("{\"applied\":[");
         let dump = self.dump.iter().map(|(id, _)| id.clone());
@@ -181,7 +241,14 @@ impl Follower {
             let _infallible = write!(out, "{}\"{}\"", if at == 0 { "" } else { "," }, id);
         }
         let has_dumped = self.dump.as_ref().is_some_and(|(_, has_recorder)| *has_recorder);
-        let mut out = format!("{out}],\"dumped\":{has_dumped}").into_bytes();
+        let Effect { is_pending, hidden_by, unmatched } = &self.effect;
+        let mut out =
+            format!("{out}],\"dumped\":{has_dumped},\"pending\":{is_pending}").into_bytes();
+        let temporary = self.applied.iter().flatten().map(|it| format!("{}={}", it.key, it.value));
+        write_strings(&mut out, "temporary", &Vec::from_iter(temporary));
+        let name = if self.has_level() { "hidden_by" } else { "recorder_hidden_by" };
+        write_strings(&mut out, name, hidden_by);
+        write_strings(&mut out, "unmatched", unmatched);
         let [level, rate_max] = client.effective().map(Some);
         for (name, value) in [(LEVEL, &level), (RATE_MAX, &rate_max), ("error", &self.error)] {
             if let Some(value) = value {
@@ -191,6 +258,18 @@ impl Follower {
         }
         String::from_utf8_lossy(&out).into_owned() + "}"
     }
+}
+
+/// Appends a member with an array of `texts` to a JSON object that is not empty.
+fn write_strings(out: &mut Vec<u8>, name: &str, texts: &[String]) {
+    out.extend_from_slice(format!(",\"{name}\":[").as_bytes());
+    for (at, text) in texts.iter().enumerate() {
+        if at > 0 {
+            out.push(b',');
+        }
+        json::write_string(out, text.as_bytes());
+    }
+    out.push(b']');
 }
 
 /// Reads and validates the control file. One invalid value rejects the whole file.

@@ -17,6 +17,7 @@ use crate::coordination::topic_metadata;
 use crate::coordination::topic_metadata::TopicMetadata;
 use crate::outputs::kafka::murmur2::partition_of;
 use crate::outputs::kafka::output::RECEIVERS;
+use crate::pipeline::days::OtherDays;
 use crate::pipeline::mapping::RecordMapper;
 use crate::pipeline::prepare;
 use crate::primitives::clock::Calibration;
@@ -419,13 +420,7 @@ impl Encoder {
             slice_bytes,
         };
         self.reset();
-        for stream in 0..STREAMS_MAX {
-            let limit = self.topic_metadata.stream_bytes_max(StreamId(stream as u16));
-            let bytes = limit.min(self.settings.batch.bytes as usize);
-            let raw_bytes_max = if ticket.compresses { self.raw_bytes_for(bytes) } else { bytes };
-            self.open[stream].raw_bytes_max = raw_bytes_max;
-            self.open[STREAMS_MAX + stream].raw_bytes_max = raw_bytes_max;
-        }
+        self.set_batch_limits(ticket);
         let mut reader = self.reader.take().unwrap_or_else(|| {
             let reader = Reader::new(self.settings.batch.redact.as_deref());
             let reader = reader.with_sites(self.stored_sites.clone(), self.settings.sends_types());
@@ -435,7 +430,11 @@ impl Encoder {
         let counts =
             self.topic_metadata.partitions_by_key().then(|| self.topic_metadata.partition_counts());
         let mut keyed = Vec::new();
+        let mut other_days = OtherDays::new(&self.settings, ticket.calibration);
         for encoded in slice.encoded_records() {
+            if other_days.as_mut().is_some_and(|days| days.take(encoded)) {
+                continue;
+            }
             if let Some(counts) = &counts
                 && let Some((stream, key)) = record::stream_and_key(encoded)
                 && let Some(Some(count)) = counts.get(usize::from(stream.0))
@@ -454,19 +453,44 @@ impl Encoder {
                 self.push(read(&mut reader, encoded), encoded, &mut group)?;
             }
         }
+        self.seal_all(&mut group)?;
+        for day in other_days.into_iter().flat_map(OtherDays::into_days) {
+            for encoded in day {
+                self.push(read(&mut reader, encoded), encoded, &mut group)?;
+            }
+            self.seal_all(&mut group)?;
+        }
         self.reader = Some(reader);
         self.site_counter.end_slice();
-        for index in 0..self.open.len() {
-            if !self.open[index].builder.is_empty() {
-                self.seal(index, &mut group)?;
-            }
-        }
         self.update_slice_size(slice, &group);
         group.slice_bytes = self.slice_bytes();
         Ok(group)
     }
 
-    /// Appends the record `encoded` by using its call site's plan, a precompiled encoder. Returns
+    fn set_batch_limits(&mut self, ticket: Ticket) {
+        for stream in 0..STREAMS_MAX {
+            let limit = self.topic_metadata.stream_bytes_max(StreamId(stream as u16));
+            let bytes = limit.min(self.settings.batch.bytes as usize);
+            let raw_bytes_max = if ticket.compresses { self.raw_bytes_for(bytes) } else { bytes };
+            self.open[stream].raw_bytes_max = raw_bytes_max;
+            // An uncompressed batch must stay within the limits too, or it would be split.
+            let stored_bytes_max = limit.min(self.settings.batch.bytes_max as usize) / 4 * 3;
+            let defers = self.topic_metadata.defers_compression(StreamId(stream as u16));
+            self.open[STREAMS_MAX + stream].raw_bytes_max =
+                if defers { raw_bytes_max.min(stored_bytes_max) } else { raw_bytes_max };
+        }
+    }
+
+    fn seal_all(&mut self, group: &mut SealedGroup) -> Result<(), EncodeError> {
+        for index in 0..self.open.len() {
+            if !self.open[index].builder.is_empty() {
+                self.seal(index, group)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Appends the record `encoded` by using its call site's plan. Returns
     /// false if no plan applies, in which case the caller must parse the record and use `push`.
     #[inline(always)]
     fn push_call(
@@ -488,7 +512,7 @@ impl Encoder {
         let calibration = &group.ticket.calibration;
         let pushed = self.mapping.push_call(&mut open.builder, &call, reader.sites(), calibration);
         let Some(message_bytes) = pushed else { return Ok(false) };
-        self.site_counter.count_call(call.index, open.builder.raw_bytes() - bytes_before);
+        self.site_counter.count_call(&call, open.builder.raw_bytes() - bytes_before);
         open.severity_max = open.severity_max.max(call.severity as u8);
         group.bytes_in += message_bytes as u64;
         Ok(true)
@@ -556,6 +580,7 @@ impl Encoder {
     fn seal(&mut self, index: usize, group: &mut SealedGroup) -> Result<(), EncodeError> {
         let stream = StreamId((index % STREAMS_MAX) as u16);
         let partition = if index < STREAMS_MAX { topic_metadata::ANY } else { spool::MIXED_KEYS };
+        let compresses = group.ticket.compresses && !self.defers_compression(index, group);
         let open = &mut self.open[index];
         open.sealed_bytes += open.builder.raw_bytes();
         let identity = BatchIdentity {
@@ -567,7 +592,7 @@ impl Encoder {
         let raw_bytes = open.builder.raw_bytes();
         let mut body = self.spare_bodies.pop().unwrap_or_default();
         let copier = &mut Compressor::none();
-        let compressor = if group.ticket.compresses { &mut self.compressor } else { copier };
+        let compressor = if compresses { &mut self.compressor } else { copier };
         let sealed = open.builder.seal(&identity, compressor, &mut body)?;
         let severity_max = std::mem::take(&mut open.severity_max);
         if compressor.codec() != Codec::None {
@@ -577,6 +602,16 @@ impl Encoder {
         group.records += u64::from(sealed.record_count);
         let batch = SealedBatch { stream, partition, severity_max, identity, sealed, body };
         self.add(batch, group)
+    }
+
+    /// Returns whether the open batch at `index` is stored uncompressed, because it has keyed
+    /// records that the sender will compress for their partitions in a moment.
+    fn defers_compression(&self, index: usize, group: &SealedGroup) -> bool {
+        let Some(stream) = index.checked_sub(STREAMS_MAX) else { return false };
+        let bytes = self.open[index].builder.raw_bytes() as u64;
+        // The slice's size may have been chosen for compressed batches.
+        let fits = group.bytes_out + bytes <= self.settings.spool.segment_bytes / 2;
+        fits && self.topic_metadata.defers_compression(StreamId(stream as u16))
     }
 
     /// Adds a batch to the group. It is split first if it compressed worse than expected and

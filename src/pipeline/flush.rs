@@ -12,7 +12,7 @@ use std::time::Duration;
 use crate::config::ClientSettings;
 use crate::coordination::flush_tracker::{FlushTracker, OutputState};
 use crate::pipeline::branch::Branch;
-use crate::pipeline::recovery_wait;
+use crate::pipeline::recovery::wait;
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::{DESTINATIONS_MAX, Moment};
 use crate::stats::monitor::Check;
@@ -202,7 +202,7 @@ impl Destination {
 
     /// Returns the ID of a new flush request, or `None` if there is nothing to flush.
     fn request(&self) -> Option<u64> {
-        let Branch { telemetry, threads } = &self.branch;
+        let Branch { telemetry, threads, .. } = &self.branch;
         if telemetry.arena.current().has_rings() {
             // If the threads cannot be started, the flush times out.
             let _tried_again = threads.start();
@@ -317,7 +317,7 @@ impl Destination {
         if is_flushed {
             let elapsed = clock.moment().since(start);
             let rest = limits.total.map_or(Duration::MAX, |total| total.saturating_sub(elapsed));
-            has_backlog = !recovery_wait::wait(&telemetry.shared, rest);
+            has_backlog = !wait::for_orphans(&telemetry.shared, rest);
             let delay = clock.moment().0 - waiting_from.0;
             // Relaxed, here and below: see `limits`.
             self.exit_delay.fetch_add(delay, Ordering::Relaxed);

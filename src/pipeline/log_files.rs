@@ -2,7 +2,8 @@
 //! fork at any time afterwards. The writer takes them over.
 //!
 //! A file that exists is opened at once. A missing one is created by the first log call, because a
-//! destination without records must not leave a file.
+//! destination without records should not leave a file. Only root creates all of them at once,
+//! since it may no longer be able to by then.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,7 +12,8 @@ use crate::config::Settings;
 use crate::coordination::mailbox::Mailbox;
 use crate::pipeline::context::DestinationContext;
 use crate::record::Severity;
-use crate::transport::local::LocalTarget;
+use crate::sys::file;
+use crate::transport::local::{LocalTarget, OpenLog};
 
 pub(super) struct LogFiles {
     missing: Vec<Missing>,
@@ -25,6 +27,26 @@ struct Missing {
     mailbox: Arc<Mailbox>,
 }
 
+/// The log files that root has opened for a pipeline that starts later. If the process has dropped
+/// its privileges by then, the pipeline duplicates their descriptors.
+#[derive(Default)]
+pub(crate) struct HeldLogFiles {
+    _logs: Vec<OpenLog>,
+}
+
+impl HeldLogFiles {
+    pub(crate) fn open(client: &Settings) -> Self {
+        let destinations = client.destinations.iter().map(Arc::as_ref).chain([client]);
+        Self { _logs: destinations.filter_map(open_as_root).collect() }
+    }
+}
+
+/// Opens or creates the file of a destination. Returns `None` for any user but root.
+fn open_as_root(settings: &Settings) -> Option<OpenLog> {
+    let place = settings.local.place.as_ref().filter(|_| file::effective_user() == 0)?;
+    place.create_log(settings.local.mode())
+}
+
 impl LogFiles {
     /// Opens the files that exist. Commands leave that to the writer.
     pub(super) fn open(client: &Settings, destinations: &[DestinationContext]) -> Self {
@@ -36,10 +58,10 @@ impl LogFiles {
             destinations.iter().filter(|_| !client.client.is_command)
         {
             let Some(place) = &settings.local.place else { continue };
-            match place.open_log() {
+            let mode = settings.local.mode();
+            match place.open_log().or_else(|| open_as_root(settings)) {
                 Some(log) => mailbox.put_log_file(log),
                 None if Some(level(settings)) == lowest => {
-                    let mode = settings.local.mode();
                     missing.push(Missing { place: place.clone(), mode, mailbox: mailbox.clone() });
                 }
                 None => {}

@@ -1,7 +1,7 @@
 //! Connects the stages and runs the background threads.
 //!
 //! ```text
-//! Registry/Producer -> [rings] -> Batcher -> Workers -> [spool] -> Sender -> connections
+//! Registry/RingWriter -> [rings] -> Batcher -> Workers -> [spool] -> Sender -> connections
 //!                                    ^- Mailbox, FlushTracker, Counters -^
 //! ```
 //!
@@ -15,9 +15,8 @@
 //! *main destination* is the first one, which the client's own URL names.
 //!
 //! Records that are undelivered at shutdown or after a crash stay in the slot, and the next process
-//! with the same name recovers them. `adoption` finds such orphans, and `orphan` commits the
-//! records in their rings to their spools. `reclaim` does some of this while a client opens, and
-//! `recovery_wait` waits for the delivery at close and exit.
+//! with the same name recovers them. `batching`, `recovery`, `quota` and `losses` each have a
+//! folder.
 
 use std::io;
 use std::sync::{Arc, Weak};
@@ -29,11 +28,12 @@ use crate::config::Settings;
 use crate::pipeline::branch::{Branch, Prepared};
 use crate::pipeline::control::Controlled;
 use crate::pipeline::flush::Flusher;
+pub(crate) use crate::pipeline::log_files::HeldLogFiles;
 use crate::pipeline::log_files::LogFiles;
+use crate::pipeline::losses::warnings::Warnings;
 use crate::pipeline::source::{RecordSource, Rings};
 use crate::pipeline::stop::{Stopping, StoppingDestination};
 use crate::pipeline::telemetry::Telemetry;
-use crate::pipeline::warnings::Warnings;
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::InstanceId;
 use crate::primitives::warning::WarningKind;
@@ -46,37 +46,32 @@ use crate::sys::mapping::Mapping;
 use crate::sys::signals;
 use crate::{ring, slots};
 
-pub(crate) mod adoption;
 pub(crate) mod assembly;
-mod auto_codec;
-mod backpressure;
-mod batcher;
+mod batching;
 mod branch;
-mod console;
 pub(crate) mod context;
 pub(crate) mod control;
-mod crash_report;
-mod durability;
+mod days;
 pub(crate) mod encode;
 pub(crate) mod flush;
-mod headroom;
-mod linger;
 mod log_files;
+mod losses;
 mod mapping;
-pub(crate) mod orphan;
 pub(crate) mod prepare;
-mod reclaim;
-mod recovery_wait;
-mod refusals;
+mod quota;
+pub(crate) mod recovery;
 pub(crate) mod relay;
+mod site_rates;
 pub(crate) mod source;
+#[cfg(all(test, feature = "receiver"))]
+mod stepped;
 pub(crate) mod stop;
 pub(crate) mod telemetry;
 mod template;
 mod threads;
-mod warnings;
-mod workers;
 
+#[cfg(all(test, feature = "receiver"))]
+pub(crate) use crate::pipeline::stepped::Stepped;
 pub(crate) use crate::ring::Refusal;
 pub(crate) use crate::sender::dead_letters::{ACTIVE_SEGMENT, DEAD_LETTERS_DIR, REJECTED_HEADER};
 
@@ -198,9 +193,31 @@ impl Pipeline {
     pub(crate) fn start(
         settings: Arc<Settings>,
         clock: Clock,
-        mut others: Vec<Box<dyn RecordSource>>,
+        others: Vec<Box<dyn RecordSource>>,
     ) -> Result<Self, StartError> {
         let _held_back = signals::block_file_size_signal();
+        let pipeline = Self::build(settings, clock, others)?;
+        for branch in pipeline.branches.iter().filter(|branch| branch.starts_now) {
+            // If the threads cannot be started now, the first record tries again.
+            let _tried_again = branch.threads.start();
+        }
+        Ok(pipeline)
+    }
+
+    /// Builds a pipeline for a simulation, which steps the threads of each destination itself.
+    #[cfg(all(test, feature = "receiver"))]
+    pub(crate) fn stepped(settings: Arc<Settings>, clock: Clock) -> (Arc<Arena>, Vec<Stepped>) {
+        let pipeline =
+            Self::build(settings, clock, Vec::new()).expect("the directories are usable");
+        let stepped = pipeline.branches.iter().map(Stepped::new).collect();
+        (pipeline.telemetry().arena, stepped)
+    }
+
+    fn build(
+        settings: Arc<Settings>,
+        clock: Clock,
+        mut others: Vec<Box<dyn RecordSource>>,
+    ) -> Result<Self, StartError> {
         // Records from other sources were not logged by this process.
         let pid = others.is_empty().then(std::process::id);
         let (mut prepared, arena, options) = prepare_branches(&settings, clock, pid)?;
@@ -267,7 +284,7 @@ impl Pipeline {
     /// Requests a scan for orphans, such as child processes that have exited since the last scan.
     /// It starts the threads of a destination that has orphans.
     pub(crate) fn request_recovery(&self) {
-        for Branch { telemetry: Telemetry { shared, .. }, threads } in &self.branches {
+        for Branch { telemetry: Telemetry { shared, .. }, threads, .. } in &self.branches {
             if threads.are_unstarted() && SlotDirs::of(&shared.settings).has_orphans() {
                 let _stay_stored = threads.start();
             }
@@ -279,7 +296,7 @@ impl Pipeline {
     /// `stored` statistic includes their records.
     pub(crate) fn adoption_done(&self) -> bool {
         // Without threads there was nothing to adopt.
-        self.branches.iter().all(|Branch { telemetry, threads }| {
+        self.branches.iter().all(|Branch { telemetry, threads, .. }| {
             threads.are_unstarted() || telemetry.shared.counters.sender().adoption_done
         })
     }
@@ -289,7 +306,7 @@ impl Pipeline {
     pub(crate) fn begin_stop(&mut self) -> Option<Stopping> {
         self.registry.close();
         let mut destinations = Vec::new();
-        for Branch { telemetry, threads } in &self.branches {
+        for Branch { telemetry, threads, .. } in &self.branches {
             let ((batcher, sender), telemetry) = (threads.stop()?, telemetry.clone());
             destinations.push(StoppingDestination {
                 batcher,
@@ -320,7 +337,7 @@ impl Pipeline {
 
     /// Returns the current statistics of the destination with this index.
     pub(crate) fn snapshot_of(&self, destination: usize) -> Snapshot {
-        let Branch { telemetry, threads } = &self.branches[destination];
+        let Branch { telemetry, threads, .. } = &self.branches[destination];
         let mut snapshot = telemetry.read();
         // Without threads there is nothing to adopt. Otherwise the flag keeps the value that the
         // sender published together with `stored`.

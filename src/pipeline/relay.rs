@@ -108,8 +108,8 @@ impl Progress<'_> {
         }
         // The sender records a loss before it marks the batch as resolved.
         let losses = self.mailbox.losses();
-        Some(match losses.cause_of(number) {
-            None if losses.remembers(number) => Ok(()),
+        Some(match losses.causes.cause_of(number) {
+            None if losses.causes.remembers(number) => Ok(()),
             None => Err(DropCause::Forgotten),
             Some(Cause::Dropped(DropReason::TooLarge)) => Err(DropCause::TooLarge),
             Some(Cause::Dropped(DropReason::Rejected)) => Err(DropCause::Rejected),
@@ -194,7 +194,7 @@ impl Relay {
         let (stores, ()) = Stores::make(&slot_dirs, &settings, |_slot| Ok(()))?;
         let flush_tracker = FlushTracker::watched_by(Box::new(on_progress));
         let topic_metadata = prepare::topic_metadata(&settings);
-        let shared = stores.share(settings, clock, topic_metadata, flush_tracker);
+        let shared = stores.share(settings, clock, topic_metadata, flush_tracker, Arc::default());
         let (writer, sender, adoption) =
             stores.assemble(&shared, slot_dirs.clone(), None, rejection_mode);
         let threads = Threads::new(&shared, None, adoption, sender);

@@ -5,8 +5,8 @@
 use std::time::Duration;
 
 use crate::coordination::mailbox::SpoolHandle;
-use crate::pipeline::batcher::Batcher;
-use crate::pipeline::recovery_wait;
+use crate::pipeline::batching::batcher::Batcher;
+use crate::pipeline::recovery::wait;
 use crate::pipeline::telemetry::Telemetry;
 use crate::pipeline::threads::{BatcherThread, StoppingThread};
 use crate::sender::Sender;
@@ -78,7 +78,9 @@ impl Stopping {
         }
         let mut is_complete = true;
         for (telemetry, is_resolved, own) in ended {
-            let is_resolved = own.is_some_and(remove_drained) && is_resolved;
+            let has_unreported = telemetry.shared.mailbox.losses().journal.has_unreported();
+            let is_resolved =
+                own.is_some_and(|it| remove_drained(it, has_unreported)) && is_resolved;
             telemetry.shared.flush_tracker.close(is_resolved);
             telemetry.warn(Check::Final { has_backlog: true });
             is_complete &= is_resolved;
@@ -97,9 +99,15 @@ impl Stopping {
             destination.is_resolved = request.map_or(!has_rings, |it| destination.wait(it, rest()));
         }
         for destination in self.destinations.iter_mut().filter(|it| it.is_resolved) {
-            if awaits_recovery && destination.runs() && !rest().is_zero() {
-                recovery_wait::wait(&destination.telemetry.shared, rest());
-                // Losses during recovery are reported in new records, which need another flush.
+            if !destination.runs() || rest().is_zero() {
+                continue;
+            }
+            let shared = &destination.telemetry.shared;
+            if awaits_recovery {
+                wait::for_orphans(shared, rest());
+            }
+            // Losses during the flush and the recovery are reported in new records.
+            if awaits_recovery || shared.mailbox.losses().journal.has_unreported() {
                 destination.is_resolved =
                     destination.request_flush().is_some_and(|it| destination.wait(it, rest()));
             }
@@ -146,7 +154,7 @@ impl StoppingDestination {
         }
         let mut own = sender.into_own()?;
         if self.is_resolved
-            && !shared.mailbox.losses().has_unreported()
+            && !shared.mailbox.losses().journal.has_unreported()
             && own.reader.is_drained()
             && let Some(writer) = &writer
         {
@@ -177,7 +185,16 @@ fn last_writer(batcher: Batcher) -> Option<spool::Writer> {
 
 /// Removes the client's slot if its spool is drained, and returns whether no deliverable records
 /// remain. The result is also true if deleting the files fails.
-fn remove_drained(own: SpoolHandle) -> bool {
+///
+/// If losses are unreported, the slot stays, so that the next process reports them.
+fn remove_drained(mut own: SpoolHandle, has_unreported: bool) -> bool {
+    if has_unreported && let Some(mut writer) = own.writer.take() {
+        // If the sync fails, the spool's reader copies the unsynced data to another file.
+        let _ = writer.sync_rest();
+        drop(writer);
+        let is_drained = own.reader.is_drained();
+        return own.remove_drained().is_ok() && is_drained;
+    }
     // Unreadable records are counted as damaged and left for the next process, since waiting would
     // not help.
     let has_unreadable_records = own.reader.has_unreadable_records();

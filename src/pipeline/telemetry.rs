@@ -7,9 +7,10 @@ use std::time::Duration;
 use crate::config::Settings;
 use crate::pipeline::context::DestinationContext;
 use crate::pipeline::control::{Controlled, Follower};
-use crate::pipeline::durability;
+use crate::pipeline::losses::durability;
+use crate::pipeline::losses::warnings::Warnings;
+use crate::pipeline::site_rates::{SiteActivity, SiteRates};
 use crate::pipeline::source::Unread;
-use crate::pipeline::warnings::Warnings;
 use crate::primitives::ids::Moment;
 use crate::primitives::warning::WarningKind;
 use crate::record::json;
@@ -24,8 +25,8 @@ use crate::sys::{file, process};
 
 /// The time between two writes of the statistics file.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The maximum number of call sites that the statistics file lists. The busiest ones are chosen.
-const SITES_MAX: usize = 50;
+/// That time while `logdrive level` may be waiting for the effect of a change.
+const SETTLING_INTERVAL: Duration = Duration::from_millis(200);
 /// The statistics file lists no further call sites once their JSON exceeds this size.
 const SITES_BYTES_MAX: usize = 24 << 10;
 
@@ -73,8 +74,8 @@ impl Telemetry {
     pub(crate) fn count_rejected(&self, numbers: &[u64]) -> Option<u64> {
         use crate::primitives::loss::{Cause, DropReason};
         let losses = self.shared.mailbox.losses();
-        let counts = numbers.iter().map(|number| match losses.cause_of(*number) {
-            None => losses.remembers(*number).then_some(0),
+        let counts = numbers.iter().map(|number| match losses.causes.cause_of(*number) {
+            None => losses.causes.remembers(*number).then_some(0),
             Some(Cause::Dropped(DropReason::Rejected | DropReason::TooLarge)) => Some(1),
             Some(_) => None,
         });
@@ -184,6 +185,7 @@ pub(crate) struct StatsPublisher {
     /// publisher.
     registry: Weak<Registry>,
     sites: Arc<SiteCounts>,
+    site_rates: SiteRates,
     /// The reader of the control file. `None` with `control=off`.
     follower: Option<Follower>,
 }
@@ -199,6 +201,7 @@ impl StatsPublisher {
         let follower = telemetry.settings().follows_control().then(|| Follower::new(slot_dirs));
         let writer = slot_dirs.stats_writer(telemetry.shared.instance);
         Self {
+            site_rates: SiteRates::new(telemetry.shared.clock.moment()),
             telemetry,
             owner: process::token(),
             writer,
@@ -222,7 +225,9 @@ impl StatsPublisher {
     pub(crate) fn maintain(&mut self, unread: impl FnOnce() -> Option<Unread>) {
         self.registry.upgrade().inspect(|registry| registry.maintain_rate_limit());
         let now = self.telemetry.shared.clock.moment();
-        if self.written_at.is_none_or(|at| now.since(at) >= INTERVAL) {
+        let is_settling = self.follower.as_ref().is_some_and(Follower::is_settling);
+        let interval = if is_settling { SETTLING_INTERVAL } else { INTERVAL };
+        if self.written_at.is_none_or(|at| now.since(at) >= interval) {
             self.written_at = Some(now);
             self.follow_control();
             self.telemetry.warn(Check::Periodic);
@@ -235,9 +240,10 @@ impl StatsPublisher {
     }
 
     fn follow_control(&mut self) {
-        if let Some(client) = self.controlled()
-            && let Some(warning) = self.follower.as_mut().and_then(|it| it.poll(&*client))
-        {
+        let Some(client) = self.controlled() else { return };
+        let Some(follower) = &mut self.follower else { return };
+        let of_file = follower.poll(&*client, &self.sites);
+        for warning in of_file.into_iter().chain(follower.check_recorder()) {
             self.telemetry.warnings.add(WarningKind::Configuration, warning);
         }
     }
@@ -246,18 +252,27 @@ impl StatsPublisher {
     pub(crate) fn write(&mut self, unread: Option<Unread>) {
         let (mut health, unread) = (self.telemetry.health(), unread.map(as_json));
         let unread = unread.as_deref().unwrap_or("null");
-        if let Err(error) = self.writer.write(&self.text(&health, unread))
+        let sites = self.site_members();
+        if let Err(error) = self.writer.write(&self.text(&health, unread, &sites))
             && error.kind() == io::ErrorKind::FileTooLarge
         {
             // With hundreds of servers the text is too long, so their statistics are omitted.
             health.stats.sender.receivers.clear();
             health.delivery.servers.clear();
             // Delivery does not depend on this file, and the next write retries in a second.
-            let _older_stays = self.writer.write(&self.text(&health, unread));
+            let _older_stays = self.writer.write(&self.text(&health, unread, &sites));
         }
     }
 
-    fn text(&self, health: &Health, unread: &str) -> String {
+    /// Returns the members `sites` and `suppressed` of the statistics file.
+    fn site_members(&mut self) -> String {
+        let suppressed = self.registry.upgrade().map(|it| it.suppressed()).unwrap_or_default();
+        let now = self.telemetry.shared.clock.moment();
+        let sites = sites_as_json(&self.site_rates.update(now, self.sites.all(), &suppressed));
+        format!("\"sites\":{sites},\"suppressed\":{}", suppressed.values().sum::<u64>())
+    }
+
+    fn text(&self, health: &Health, unread: &str, sites: &str) -> String {
         let now_ms = self.telemetry.shared.clock.wall_nanos() / 1_000_000;
         let (owner, stats) = (&self.owner, health.stats.to_json());
         let problems = problems_to_json(&health.problems);
@@ -268,23 +283,24 @@ impl StatsPublisher {
             (Some(_), None) => "{}".to_owned(),
             (Some(follower), Some(client)) => follower.status(&*client),
         };
-        let suppressed = self.registry.upgrade().map_or(0, |registry| registry.suppressed());
-        let sites = sites_as_json(&self.sites.busiest(SITES_MAX));
         format!(
             "{{\"owner\":\"{owner}\",\"written_ms\":{now_ms},\"figures\":{stats},\
              \"problems\":{problems},\"unread\":{unread},\"control\":{control},\
-             \"sites\":{sites},\"suppressed\":{suppressed},\"servers\":{servers},\
+             {sites},\"servers\":{servers},\
              \"waiting_since_ms\":{waiting_since_ms}}}"
         )
     }
 }
 
-fn sites_as_json(sites: &[SiteCount]) -> String {
+fn sites_as_json(sites: &[SiteActivity]) -> String {
     let mut out = Vec::new();
-    for SiteCount { logger, file, line, template, records, bytes } in sites {
+    for SiteActivity { count, suppressed, rate, suppressed_rate } in sites {
+        let SiteCount { logger, file, line, template, records, bytes } = count;
         let separator = if out.is_empty() { "" } else { "," };
-        let counts =
-            format!("{separator}{{\"records\":{records},\"bytes\":{bytes},\"line\":{line}");
+        let counts = format!(
+            "{separator}{{\"records\":{records},\"bytes\":{bytes},\"suppressed\":{suppressed},\
+             \"rate\":{rate:.1},\"suppressed_rate\":{suppressed_rate:.1},\"line\":{line}"
+        );
         out.extend_from_slice(counts.as_bytes());
         for (name, text) in [("logger", logger), ("file", file), ("format", template)] {
             out.extend_from_slice(format!(",\"{name}\":").as_bytes());

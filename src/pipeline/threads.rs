@@ -13,9 +13,9 @@ use std::time::Duration;
 
 use crate::coordination::notifier::Notifier;
 use crate::coordination::supervise;
-use crate::pipeline::adoption::Adoption;
-use crate::pipeline::batcher::Batcher;
+use crate::pipeline::batching::batcher::Batcher;
 use crate::pipeline::context::DestinationContext;
+use crate::pipeline::recovery::adoption::Adoption;
 use crate::pipeline::telemetry::StatsPublisher;
 use crate::primitives::clock::Clock;
 use crate::sender::Sender;
@@ -38,7 +38,7 @@ pub(crate) struct BatcherThread {
     /// orphans. It is boxed because opening and closing move it across the application's stack,
     /// which is only 128 KiB in a default musl thread.
     pub batcher: Option<Box<(Batcher, StatsPublisher)>>,
-    adoption: Adoption,
+    pub(super) adoption: Adoption,
 }
 
 /// The batcher and sender threads of one destination.

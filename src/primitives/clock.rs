@@ -114,6 +114,10 @@ impl Clock {
     /// The monotonic clock, counted from this clock's start.
     #[inline]
     pub fn moment(&self) -> Moment {
+        #[cfg(all(test, feature = "receiver"))]
+        if let Some(now) = super::simulated::now() {
+            return now;
+        }
         Moment(u64::try_from(self.start.elapsed().as_nanos()).unwrap_or(u64::MAX))
     }
 

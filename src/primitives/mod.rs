@@ -11,6 +11,7 @@ pub mod error;
 pub(crate) mod event;
 pub mod ids;
 pub(crate) mod loss;
+pub(crate) mod lost_total;
 pub(crate) mod names;
 pub(crate) mod own_thread;
 #[cfg(feature = "cli")]
@@ -18,6 +19,8 @@ pub(crate) mod plural;
 pub(crate) mod refused;
 #[cfg(feature = "cli")]
 pub(crate) mod service;
+#[cfg(all(test, feature = "receiver"))]
+pub(crate) mod simulated;
 #[cfg(feature = "cli")]
 pub(crate) mod stdio;
 pub(crate) mod sync;

@@ -199,8 +199,9 @@ impl Forwarder {
             return None;
         }
         (now.since(since) >= STALL_WARNING_AFTER).then(|| {
-            let (stored, obstacles) = (stats.stored, stats.obstacles());
-            let cause = if obstacles.is_empty() { "no acknowledgement yet" } else { &obstacles };
+            let stored = stats.stored;
+            let errors = stats.delivery_errors();
+            let cause = if errors.is_empty() { "no acknowledgement yet" } else { &errors };
             format!("cannot forward to the next hop, {stored} records pending: {cause}")
         })
     }

@@ -63,7 +63,7 @@ impl SegmentInfo {
 
 /// The segments that one retention check has decided to delete or to close.
 #[derive(Debug, Default, PartialEq, Eq)]
-struct Plan {
+struct Due {
     deleted: Vec<PathBuf>,
     /// Active segments that must be closed so that they can be deleted.
     rolled: Vec<PathBuf>,
@@ -148,16 +148,16 @@ impl Retention {
         for file in &mut files {
             file.is_last &= !closed.contains(&file.path);
         }
-        let mut plan = due(files, self.limits, now);
+        let mut segments_due = due(files, self.limits, now);
         let mut known = std::mem::take(&mut self.undeletable);
-        for path in &plan.deleted {
+        for path in &segments_due.deleted {
             failures.extend(self.delete(path, known.remove(path)).err());
         }
         failures.extend(self.save().err());
         // Their successors can be created now, and preserve the partitions' offsets.
-        plan.rolled.extend(closed);
+        segments_due.rolled.extend(closed);
         // Waking cannot fail while `control` keeps the descriptor open.
-        let _woken = self.control.request_rolls(plan.rolled);
+        let _woken = self.control.request_rolls(segments_due.rolled);
         failures
     }
 
@@ -207,13 +207,13 @@ fn describe(failures: &[SourceError]) -> Option<String> {
 /// Selects the segments to remove: those older than the age limit, and the oldest others until the
 /// total is within the size limit. An active segment is closed instead, so that a later check can
 /// delete it.
-fn due(mut files: Vec<SegmentInfo>, limits: Limits, now: SystemTime) -> Plan {
+fn due(mut files: Vec<SegmentInfo>, limits: Limits, now: SystemTime) -> Due {
     let age_of = |file: &SegmentInfo| now.duration_since(file.written_at).unwrap_or_default();
     // Segments that still take batches go last, so that a quiet topic loses its newest data only if
     // it must.
     files.sort_by_key(|file| (file.is_last && age_of(file) < limits.segment_age, file.written_at));
     let mut bytes: u64 = files.iter().map(|file| file.bytes).sum();
-    let mut due = Plan::default();
+    let mut due = Due::default();
     for file in files {
         let age = age_of(&file);
         let is_old = limits.age.is_some_and(|age_max| age > age_max);
@@ -248,7 +248,13 @@ fn records_in(path: &Path) -> io::Result<RecordRanges> {
     while let Some(found) = reader.next_found()? {
         let Found::Batch(batch) = found else { continue };
         // An unreadable batch has no record numbers to report as deleted.
-        let Ok(survey) = survey::survey(&batch.header, batch.body, &mut scratch) else { continue };
+        let visited = survey::visit(&batch.header, batch.body, &mut scratch, |record, _, _| {
+            // Nothing else explains the lost records that this report does not list.
+            if let Some(lost) = survey::lost_total(record).filter(|lost| lost.end > 0) {
+                add(lost.instance, 0, lost.end);
+            }
+        });
+        let Ok(survey) = visited else { continue };
         for run in survey.runs {
             if let Owner::Ours { instance, first_record } = run.owner {
                 add(instance, first_record, run.count.into());
@@ -298,7 +304,7 @@ mod tests {
         let limits = Limits { age: None, bytes: Some(30), segment_age: Duration::from_secs(350) };
         assert_eq!(
             due(files, limits, now),
-            Plan { deleted: vec![], rolled: vec!["quiet-0/1".into()] }
+            Due { deleted: vec![], rolled: vec!["quiet-0/1".into()] }
         );
     }
 }

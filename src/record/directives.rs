@@ -12,6 +12,14 @@ const DIRECTIVES_BYTES_MAX: usize = 4096;
 /// The maximum number of rules, such as `db=debug`, in one comma-separated string of directives.
 const RULES_MAX: usize = 64;
 const SELECTOR_BYTES_MAX: usize = 256;
+/// The levels of other logging libraries. Such a word is a mistake rather than a logger's name.
+const FOREIGN_LEVELS: [&str; 12] = [
+    "all", "verbose", "finest", "finer", "fine", "notice", "err", "severe", "crit", "critical",
+    "none", "quiet",
+];
+/// A name with one of these endings is taken for a source file.
+const SOURCE_EXTENSIONS: [&str; 10] =
+    [".c", ".cc", ".cpp", ".cxx", ".h", ".hpp", ".java", ".kt", ".py", ".rs"];
 
 /// A default level, and levels for individual loggers, modules and source paths.
 ///
@@ -22,7 +30,7 @@ const SELECTOR_BYTES_MAX: usize = 256;
 /// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Directives {
-    default: Option<Severity>,
+    default: Option<Threshold>,
     /// The `selector=level` rules. No two have the same selector.
     rules: Vec<(String, Threshold)>,
 }
@@ -45,7 +53,7 @@ pub struct Origin<'a> {
 /// What the name in a level rule, such as `db` in `db=debug`, has matched. The variants are ordered
 /// from least to most specific, and the most specific match wins.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Match {
+pub(super) enum Match {
     Module,
     Logger,
     Directory,
@@ -61,6 +69,18 @@ pub struct DirectivesError(String);
 impl Threshold {
     /// Disables every severity.
     pub const OFF: Self = Self(Severity::Fatal as u8 + 1);
+
+    /// Returns the threshold with this [number](Threshold::number).
+    pub fn from_number(number: u8) -> Option<Self> {
+        (number <= Self::OFF.0).then_some(Self(number))
+    }
+
+    fn parse(text: &str) -> Option<Self> {
+        match text.eq_ignore_ascii_case("off") {
+            true => Some(Self::OFF),
+            false => text.parse::<Severity>().ok().map(Self::from),
+        }
+    }
 
     /// Whether a record of this severity is logged.
     pub fn allows(self, severity: Severity) -> bool {
@@ -93,15 +113,31 @@ impl<'a> Origin<'a> {
 
 #[doc(hidden)]
 impl Directives {
-    /// The level of records that no rule matches, if one was given.
+    /// The level of records that no rule matches, if one was given. It is FATAL for `off`.
     pub fn default_level(&self) -> Option<Severity> {
+        Some(Severity::from_number(self.default?.0).unwrap_or(Severity::Fatal))
+    }
+
+    /// The threshold of records that no rule matches, if one was given.
+    pub fn default_threshold(&self) -> Option<Threshold> {
         self.default
+    }
+
+    /// Whether there is neither a default level nor a rule.
+    pub fn is_empty(&self) -> bool {
+        self.default.is_none() && self.rules.is_empty()
+    }
+
+    /// Returns these directives with another default level.
+    #[must_use]
+    pub(crate) fn with_default(self, default: Option<Threshold>) -> Self {
+        Self { default, ..self }
     }
 
     /// Sets the default level. Rules for individual loggers, modules and paths, such as `db=debug`,
     /// are unchanged.
     pub fn set_default_level(&mut self, level: Severity) {
-        self.default = Some(level);
+        self.default = Some(level.into());
     }
 
     /// Returns a copy that has the same rules but no default level.
@@ -115,6 +151,17 @@ impl Directives {
         self.rules.iter().map(|(selector, threshold)| (selector.as_str(), *threshold))
     }
 
+    /// The most verbose threshold among the rules that name source files or directories.
+    pub fn lowest_of_paths(&self) -> Option<Threshold> {
+        self.rules().filter(|(selector, _)| is_path(selector)).map(|(_, threshold)| threshold).min()
+    }
+
+    /// Returns a bit for each rule that matches `origin`, in the order of [`Directives::rules`].
+    pub(crate) fn matching_rules(&self, origin: Origin<'_>) -> u64 {
+        let matches = self.rules().map(|(selector, _)| classify(selector.as_bytes(), origin));
+        matches.zip(0..u64::BITS).map(|(found, at)| u64::from(found.is_some()) << at).sum()
+    }
+
     /// Returns the lowest severity that is logged for records from `origin`. It comes from the most
     /// specific matching rule, or else from the default level. Returns `None` if there is neither.
     ///
@@ -122,25 +169,41 @@ impl Directives {
     /// directory, a logger and a module. Among rules of the same kind, the longer name wins. This
     /// does not allocate.
     pub fn threshold(&self, origin: Origin<'_>) -> Option<Threshold> {
-        most_specific(&mut self.rules(), origin).or(self.default.map(Threshold::from))
+        most_specific(&mut self.rules(), origin).or(self.default)
     }
 
     /// The most verbose threshold among the rules and the default.
     pub fn lowest(&self) -> Option<Threshold> {
-        self.rules().map(|(_, threshold)| threshold).chain(self.default.map(Threshold::from)).min()
+        self.rules().map(|(_, threshold)| threshold).chain(self.default).min()
     }
 
     /// The least verbose threshold among the rules and the default.
     pub fn highest(&self) -> Option<Threshold> {
-        self.rules().map(|(_, threshold)| threshold).chain(self.default.map(Threshold::from)).max()
+        self.rules().map(|(_, threshold)| threshold).chain(self.default).max()
     }
 
-    /// Returns a copy of these directives in which the default level and the rules of `overrides`
-    /// replace their counterparts.
+    /// Returns whether a temporary change with these rules displaces the application's rule for
+    /// `selector`. A change that `has_default` level displaces all rules, and a rule those for its
+    /// descendants. A logger that is `off` may hold secrets, so only its very name changes it.
+    pub(crate) fn displaces(
+        &self,
+        has_default: bool,
+        selector: &str,
+        threshold: Threshold,
+    ) -> bool {
+        if threshold == Threshold::OFF {
+            return self.rules().any(|(own, _)| own == selector);
+        }
+        has_default || self.rules().any(|(own, _)| is_within(selector.as_bytes(), own.as_bytes()))
+    }
+
+    /// Returns the directives that are in effect during the temporary change `overrides`.
     #[must_use]
     pub fn overridden_by(&self, overrides: &Self) -> Self {
         let mut merged = self.clone();
         merged.default = overrides.default.or(self.default);
+        let has_default = overrides.default.is_some();
+        merged.rules.retain(|(name, level)| !overrides.displaces(has_default, name, *level));
         overrides.rules().for_each(|(selector, threshold)| merged.set_rule(selector, threshold));
         merged
     }
@@ -151,22 +214,23 @@ impl Directives {
     }
 
     fn add(&mut self, directive: &str) -> Result<(), &'static str> {
-        let Some((selector, level)) = directive.split_once('=') else {
-            let level = directive.parse().map_err(
-                |_| "expected trace, debug, info, warn, error, fatal or a rule such as db=debug",
-            )?;
-            self.default = Some(level);
+        if let Some(threshold) = Threshold::parse(directive) {
+            self.default = Some(threshold);
             return Ok(());
-        };
-        let (selector, level) = (selector.trim(), level.trim());
-        check_selector(selector)?;
-        let threshold = match level.parse::<Severity>() {
-            Ok(severity) => severity.into(),
-            Err(_) if level.eq_ignore_ascii_case("off") => Threshold::OFF,
-            Err(_) => {
-                return Err("the level must be trace, debug, info, warn, error, fatal or off");
+        }
+        let (selector, level) = match directive.split_once('=') {
+            Some((selector, level)) => (selector.trim(), level.trim()),
+            None if directive.contains([' ', '*']) || resembles_level(directive) => {
+                return Err(
+                    "expected trace, debug, info, warn, error, fatal, off or a rule such as db=debug",
+                );
             }
+            // As in `RUST_LOG`, a name alone enables everything.
+            None => (directive, "trace"),
         };
+        check_selector(selector)?;
+        let threshold = Threshold::parse(level)
+            .ok_or("the level must be trace, debug, info, warn, error, fatal or off")?;
         self.set_rule(selector, threshold);
         Ok(())
     }
@@ -174,7 +238,7 @@ impl Directives {
 
 impl From<Severity> for Directives {
     fn from(level: Severity) -> Self {
-        Self { default: Some(level), rules: Vec::new() }
+        Self { default: Some(level.into()), rules: Vec::new() }
     }
 }
 
@@ -195,7 +259,7 @@ impl FromStr for Directives {
                 return Err(DirectivesError(format!("more than {RULES_MAX} rules")));
             }
         }
-        if directives == Self::default() {
+        if directives.is_empty() {
             return Err(DirectivesError("no level is given".to_owned()));
         }
         Ok(directives)
@@ -206,7 +270,7 @@ impl fmt::Display for Directives {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut separator = "";
         if let Some(level) = self.default {
-            f.write_str(Threshold::from(level).name())?;
+            f.write_str(level.name())?;
             separator = ",";
         }
         for (selector, threshold) in self.rules() {
@@ -229,8 +293,8 @@ pub(crate) fn most_specific(
     matches.max_by_key(|(specificity, _)| *specificity).map(|(_, threshold)| threshold)
 }
 
-fn check_selector(selector: &str) -> Result<(), &'static str> {
-    let is_legal = |c: char| c.is_alphanumeric() || "._-:/*$+@#".contains(c);
+pub(super) fn check_selector(selector: &str) -> Result<(), &'static str> {
+    let is_legal = |c: char| c.is_alphanumeric() || "._-:/*$+@# ".contains(c);
     if selector.is_empty() {
         return Err("a logger, module or path must precede `=`");
     }
@@ -238,7 +302,7 @@ fn check_selector(selector: &str) -> Result<(), &'static str> {
         return Err("the name is longer than 256 bytes");
     }
     if !selector.chars().all(is_legal) {
-        return Err("a name consists of letters, digits and . _ - : / $ + @ #");
+        return Err("a name consists of letters, digits, spaces and . _ - : / $ + @ #");
     }
     match selector.split_once('*') {
         Some((_, after)) if after.contains(['*', '/']) => {
@@ -251,7 +315,27 @@ fn check_selector(selector: &str) -> Result<(), &'static str> {
     }
 }
 
-fn classify(selector: &[u8], origin: Origin<'_>) -> Option<Match> {
+fn is_path(selector: &str) -> bool {
+    selector.contains(['/', '*']) || SOURCE_EXTENSIONS.iter().any(|it| selector.ends_with(it))
+}
+
+/// Returns whether `word` is probably meant as a level: a number, another library's level, or one
+/// of ours with swapped letters, or with a letter too many or too few.
+fn resembles_level(word: &str) -> bool {
+    let word = word.to_ascii_lowercase();
+    let is_misspelled = |level: &str| {
+        let difference =
+            |letter: char| word.matches(letter).count().abs_diff(level.matches(letter).count());
+        word.len() <= level.len() + 1 && ('a'..='z').map(difference).sum::<usize>() <= 1
+    };
+    word.bytes().all(|byte| byte.is_ascii_digit())
+        || FOREIGN_LEVELS.contains(&word.as_str())
+        || ["trace", "debug", "info", "warn", "warning", "error", "fatal", "off"]
+            .into_iter()
+            .any(is_misspelled)
+}
+
+pub(super) fn classify(selector: &[u8], origin: Origin<'_>) -> Option<Match> {
     let Origin { logger, module, file } = origin;
     if let Some(star) = selector.iter().position(|byte| *byte == b'*') {
         let (before, after) = (&selector[..star], &selector[star + 1..]);
@@ -350,10 +434,12 @@ mod tests {
         for (text, reason) in [
             (" , ", "no level is given"),
             ("inof", "`inof`: expected trace, debug"),
-            ("off", "`off`: expected trace, debug"),
+            ("verbose", "`verbose`: expected trace, debug"),
+            ("10", "`10`: expected trace, debug"),
+            ("db debug", "`db debug`: expected trace, debug"),
             ("info,db=loud", "`db=loud`: the level must be"),
             ("=debug", "must precede `=`"),
-            ("a b=debug", "a name consists of"),
+            ("a[b]=debug", "a name consists of"),
             ("a\u{1b}=debug", "`a\\u{1b}=debug`"),
             ("*/a.cc=debug", "`*` can appear once"),
             ("com.shop.*=debug", "already includes its children"),
@@ -367,11 +453,24 @@ mod tests {
     }
 
     #[test]
-    fn overrides_replace_only_what_they_name() {
-        let configured: Directives = "warn,db=error,net=info".parse().unwrap();
+    fn the_forms_of_rust_log_are_accepted() {
+        for (text, parsed) in [
+            ("off", "off"),
+            ("OFF,db=debug", "off,db=debug"),
+            ("db", "db=trace"),
+            ("warn, warp ,my app = info", "warn,warp=trace,my app=info"),
+        ] {
+            assert_eq!(text.parse::<Directives>().unwrap().to_string(), parsed);
+        }
+    }
+
+    #[test]
+    fn overrides_displace_the_rules_below_them_unless_those_are_off() {
+        let configured: Directives = "warn,db.pool=error,net=info,db.wire=off".parse().unwrap();
         let merged = |text: &str| configured.overridden_by(&text.parse().unwrap()).to_string();
-        assert_eq!(merged("db=debug"), "warn,net=info,db=debug");
-        assert_eq!(merged("trace"), "trace,db=error,net=info");
+        assert_eq!(merged("db=debug"), "warn,net=info,db.wire=off,db=debug");
+        assert_eq!(merged("trace"), "trace,db.wire=off");
+        assert_eq!(merged("db.wire=info"), "warn,db.pool=error,net=info,db.wire=info");
     }
 
     proptest! {

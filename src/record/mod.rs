@@ -11,6 +11,7 @@
 //!        [attributes: see `record::value`]
 //!        [with flag 32: u64 event time, in nanoseconds since 1970]
 //!        body: the message, or a statement that is formatted later (`record::site`)
+//!        [with flag 128: u64 tag, see `record::tag`]
 //! ```
 //!
 //! The modules that format a statement build on each other in this order: `text` (a buffer),
@@ -41,17 +42,20 @@ pub(crate) mod entry;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;
 pub(crate) mod json;
+pub(crate) mod limits;
 pub(crate) mod line;
 pub(crate) mod message;
 pub(crate) mod plan;
 pub(crate) mod printf;
 pub(crate) mod redact;
+pub(crate) mod request;
 mod rust_format;
 pub(crate) mod shapes;
 mod shortcut;
 pub(crate) mod site;
 pub(crate) mod statement;
 pub(crate) mod stored;
+pub(crate) mod tag;
 pub(crate) mod text;
 pub(crate) mod truncate;
 pub(crate) mod value;
@@ -66,8 +70,14 @@ const FLAG_STATEMENT: u8 = 4;
 const FLAG_WALL_TIME: u8 = 8;
 pub(crate) const FLAG_EVENT_TIME: u8 = 32;
 const FLAG_CONTEXT: u8 = 64;
-const FLAGS: u8 =
-    FLAG_KEY | FLAG_ATTRIBUTES | FLAG_STATEMENT | FLAG_WALL_TIME | FLAG_EVENT_TIME | FLAG_CONTEXT;
+const FLAG_TAG: u8 = 128;
+const FLAGS: u8 = FLAG_KEY
+    | FLAG_ATTRIBUTES
+    | FLAG_STATEMENT
+    | FLAG_WALL_TIME
+    | FLAG_EVENT_TIME
+    | FLAG_CONTEXT
+    | FLAG_TAG;
 
 /// The name of the first attribute of a `site.rate_max` summary record. Its value is the number of
 /// suppressed records.
@@ -241,6 +251,46 @@ impl<T: AsRef<[u8]> + ?Sized> Body for &T {
     }
 }
 
+/// All that follows the header of an encoded record.
+#[derive(Clone, Copy)]
+pub(crate) struct Verbatim<'a> {
+    flags: u8,
+    attribute_bytes: usize,
+    rest: &'a [u8],
+}
+
+impl<'a> Verbatim<'a> {
+    /// Returns a record that encodes to `encoded`.
+    pub(crate) fn record(encoded: &'a [u8]) -> Option<Record<'a, Self>> {
+        let (head, rest) = encoded.split_first_chunk::<HEAD_BYTES>()?;
+        let &[severity, flags, low, high, a, b, c, d, ticks @ ..] = head;
+        Some(Record {
+            severity: Severity::from_number(severity)?,
+            stream: StreamId(u16::from_le_bytes([low, high])),
+            ticks: u64::from_le_bytes(ticks),
+            key: None,
+            attributes: &[],
+            body: Self { flags, attribute_bytes: u32::from_le_bytes([a, b, c, d]) as usize, rest },
+        })
+    }
+}
+
+impl Body for Verbatim<'_> {
+    const IS_STATEMENT: bool = false;
+
+    fn encoded_bytes(&self) -> usize {
+        self.rest.len()
+    }
+
+    fn encode(&self, mut put: impl FnMut(&[u8])) {
+        put(self.rest);
+    }
+
+    fn layout(&self) -> (u8, usize) {
+        (self.flags, self.attribute_bytes)
+    }
+}
+
 /// A record about to be written. Borrowed, so that nothing is allocated on the call path.
 #[derive(Clone, Copy, Debug)]
 pub struct Record<'a, B = &'a [u8]> {
@@ -344,6 +394,12 @@ pub(crate) fn stream_and_key(encoded: &[u8]) -> Option<(StreamId, &[u8])> {
     Some((StreamId(u16::from_le_bytes([head[2], head[3]])), key))
 }
 
+/// Returns the time of an encoded record, or `None` if the record is malformed.
+pub(crate) fn time_of(encoded: &[u8]) -> Option<Time> {
+    let (view, _, _) = RecordView::split(encoded).ok()?;
+    Some(view.time())
+}
+
 /// Replaces the timestamp of an encoded record, which is in ticks of the logging process's clock,
 /// with a Unix time in nanoseconds. A header flag records the change of unit.
 pub fn set_wall_time(encoded: &mut [u8], wall_nanos: u64) {
@@ -444,6 +500,9 @@ impl<'a> RecordView<'a> {
         let (_, time) = head.split_at(8);
         let ticks = u64::from_le_bytes(time.try_into().map_err(|_| ParseError::Truncated("time"))?);
         let is_wall_time = flags & FLAG_WALL_TIME != 0;
+        if flags & FLAG_TAG != 0 {
+            rest = rest.split_last_chunk::<{ tag::BYTES }>().ok_or(ParseError::Truncated("tag"))?.0;
+        }
         let mut key = None;
         if flags & FLAG_KEY != 0 {
             let (length, tail) =

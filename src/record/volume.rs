@@ -1,24 +1,24 @@
 //! Counts records and bytes per call site.
 //!
 //! Each encoder keeps a [`SiteCounter`] and adds it to the shared [`SiteCounts`] after each slice
-//! (the records from one drain of the rings). Records with a call-site descriptor are counted
-//! exactly. Identifying the call site of any other record takes a pass over its attributes, so a
-//! large slice counts only a random sample of those.
+//! (the records from one drain of the rings). Records with a call-site descriptor or a tag are
+//! counted exactly. Identifying the call site of any other record, or the logger of another
+//! framework's event, takes a pass over its attributes, so a large slice counts only a random
+//! sample of those.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use crate::record::RecordView;
+use crate::record::directives::Origin;
 use crate::record::site::label::Label;
-use crate::record::site::{self, Call};
+use crate::record::site::{self, Call, SiteId};
+use crate::record::tag::{SiteTag, Tag};
+use crate::record::{RecordView, Time};
 use crate::sys::mutex::Mutex;
 
 /// The maximum number of call sites without a descriptor that are counted individually. Records of
 /// further sites count as unidentified.
 const LABELLED_SITES_MAX: usize = 4096;
-/// The maximum length in bytes of a call site's logger name, file path or format string in the
-/// volume statistics. Longer ones are truncated.
-const TEXT_BYTES_MAX: usize = 200;
 /// Finding the call site of a record without a descriptor requires a scan of its attributes. In
 /// each slice, this many such records are all scanned. After that, only a random sample is.
 const EXACT_RECORDS: u32 = 64;
@@ -39,22 +39,21 @@ pub(crate) struct SiteCount {
 }
 
 impl SiteCount {
+    /// Returns the entry of a site that has no records.
+    pub(crate) fn empty(label: &Label<'_>) -> Self {
+        Self::new(label, Volume::default())
+    }
+
     fn new(label: &Label<'_>, Volume { records, bytes }: Volume) -> Self {
-        let text = |bytes: &[u8]| {
-            String::from_utf8_lossy(&bytes[..bytes.len().min(TEXT_BYTES_MAX)]).into_owned()
-        };
-        // The end of a path says more than its start.
-        let file = &label.origin.file[label.origin.file.len().saturating_sub(TEXT_BYTES_MAX)..];
-        let (logger, file, template) = (text(label.name()), text(file), text(label.template));
+        let [logger, file, template] =
+            label.texts().map(|it| String::from_utf8_lossy(it).into_owned());
         Self { logger, file, line: label.line, template, records, bytes }
     }
-}
 
-/// Parses a value of `site.rate_max`, such as `1000/s`, into records per second. 0 means no limit.
-pub(crate) fn parse_rate(text: &str) -> Option<u32> {
-    match text.trim() {
-        "off" | "0" => Some(0),
-        rate => rate.strip_suffix("/s")?.parse().ok(),
+    pub(crate) fn label(&self) -> Label<'_> {
+        let origin =
+            Origin { logger: self.logger.as_bytes(), module: b"", file: self.file.as_bytes() };
+        Label { origin, line: self.line, template: self.template.as_bytes() }
     }
 }
 
@@ -81,6 +80,8 @@ struct Totals {
     /// The record and byte counts of each call site that has a descriptor, by the descriptor's
     /// index in the process-wide table.
     registered: Vec<Volume>,
+    /// The same for the sites that records name in their tag, by [`SiteTag`].
+    tagged: Vec<Volume>,
     /// The counts of call sites without a descriptor. The key is a hash of the attributes that
     /// identify the site: its file and line, or else its logger name and format string.
     labelled: HashMap<u64, SiteCount>,
@@ -88,30 +89,59 @@ struct Totals {
 }
 
 impl SiteCounts {
-    /// Returns up to `limit` sites with the most bytes, in descending order.
-    pub(crate) fn busiest(&self, limit: usize) -> Vec<SiteCount> {
+    /// Returns all sites that have logged, in no particular order.
+    pub(crate) fn all(&self) -> Vec<SiteCount> {
         let totals = self.0.lock();
-        let mut busiest: Vec<SiteCount> = Vec::new();
-        let mut offer = |bytes: u64, make: &dyn Fn() -> SiteCount| {
-            let at = busiest.partition_point(|other| other.bytes >= bytes);
-            if bytes > 0 && at < limit {
-                busiest.truncate(limit - 1);
-                busiest.insert(at, make());
-            }
-        };
+        let mut sites = Vec::from_iter(totals.labelled.values().cloned());
         let mut unidentified = totals.unidentified;
-        let registered = (0..=u16::MAX).zip(&totals.registered);
-        for (index, volume) in registered.filter(|(_, volume)| volume.records > 0) {
+        for (index, volume) in used(&totals.registered) {
             match Label::of_index(index) {
-                label if label.is_site() => {
-                    offer(volume.bytes, &|| SiteCount::new(&label, *volume))
-                }
-                _ => unidentified.add(*volume),
+                label if label.is_site() => sites.push(SiteCount::new(&label, volume)),
+                _ => unidentified.add(volume),
             }
         }
-        totals.labelled.values().for_each(|count| offer(count.bytes, &|| count.clone()));
-        offer(unidentified.bytes, &|| SiteCount::new(&Label::default(), unidentified));
-        busiest
+        for (index, volume) in used(&totals.tagged) {
+            sites.push(SiteCount::new(&SiteTag(index).label().unwrap_or_default(), volume));
+        }
+        if unidentified.records > 0 {
+            sites.push(SiteCount::new(&Label::default(), unidentified));
+        }
+        sites
+    }
+}
+
+fn used(volumes: &[Volume]) -> impl Iterator<Item = (u16, Volume)> {
+    (0..=u16::MAX).zip(volumes.iter().copied()).filter(|(_, volume)| volume.records > 0)
+}
+
+/// The counts of the current slice for sites that have a 16-bit index.
+#[derive(Debug, Default)]
+struct Indexed {
+    volumes: Vec<Volume>,
+    /// The indexes that have a count.
+    touched: Vec<u16>,
+}
+
+impl Indexed {
+    #[inline(always)]
+    fn count(&mut self, index: u16, bytes: usize) {
+        let volume = Volume { records: 1, bytes: bytes as u64 };
+        match self.volumes.get_mut(usize::from(index)) {
+            Some(sum) if sum.records > 0 => sum.add(volume),
+            _ => self.touch(index, volume),
+        }
+    }
+
+    #[cold]
+    fn touch(&mut self, index: u16, volume: Volume) {
+        grow(&mut self.volumes, index).add(volume);
+        self.touched.push(index);
+    }
+
+    fn move_to(&mut self, totals: &mut Vec<Volume>) {
+        for index in self.touched.drain(..) {
+            grow(totals, index).add(std::mem::take(&mut self.volumes[usize::from(index)]));
+        }
     }
 }
 
@@ -120,12 +150,8 @@ impl SiteCounts {
 #[derive(Debug, Default)]
 pub(crate) struct SiteCounter {
     shared: Arc<SiteCounts>,
-    /// The record and byte counts since the last `end_slice` of each call site that has a
-    /// descriptor, by the descriptor's index in the process-wide table.
-    registered: Vec<Volume>,
-    /// The descriptor indexes of the call sites that have logged in the current slice. Only their
-    /// counts need to be added to the shared totals.
-    touched: Vec<u16>,
+    registered: Indexed,
+    tagged: Indexed,
     unidentified: Volume,
     /// The number of records in the current slice that have attributes but no descriptor. Finding
     /// their call site requires a scan of the attributes, so a large slice scans only a sample.
@@ -143,21 +169,16 @@ impl SiteCounter {
         Self { shared, ..Self::default() }
     }
 
-    /// Adds one record to the counts of the call site whose descriptor has this `index`. `bytes` is
-    /// the record's size in the output.
+    /// Adds one record to the counts of its call site. `bytes` is the record's size in the output.
     #[inline(always)]
-    pub(crate) fn count_call(&mut self, index: u16, bytes: usize) {
-        let volume = Volume { records: 1, bytes: bytes as u64 };
-        match self.registered.get_mut(usize::from(index)) {
-            Some(sum) if sum.records > 0 => sum.add(volume),
-            _ => self.touch(index, volume),
+    pub(crate) fn count_call(&mut self, call: &Call<'_>, bytes: usize) {
+        match call.time {
+            Time::Ticks(_) => self.registered.count(call.index, bytes),
+            Time::WallNanos(nanos) => self.count_labelled(nanos, bytes, &|| {
+                let label = |id| Label::of_event(id, |at| call.text(id, at));
+                SiteId::at(call.index).map(label).unwrap_or_default()
+            }),
         }
-    }
-
-    #[cold]
-    fn touch(&mut self, index: u16, volume: Volume) {
-        grow(&mut self.registered, index).add(volume);
-        self.touched.push(index);
     }
 
     /// Adds one record to the counts of its call site, whether or not the site has a registered
@@ -166,27 +187,35 @@ impl SiteCounter {
     #[inline(always)]
     pub(crate) fn count(&mut self, encoded: &[u8], record: &RecordView<'_>, bytes: usize) {
         if let Some(call) = Call::parse(encoded) {
-            self.count_call(call.index, bytes);
+            self.count_call(&call, bytes);
+        } else if let SiteTag(index @ 1..) = Tag::of_record(encoded).site() {
+            self.tagged.count(index, bytes);
         } else if !record.has_attributes() {
             self.unidentified.add(Volume { records: 1, bytes: bytes as u64 });
         } else {
-            (self.seen, self.unsampled) = (self.seen + 1, self.unsampled + 1);
-            if self.seen >= self.next_sample {
-                self.sample(record, bytes as u64);
-            }
+            self.count_labelled(record.ticks, bytes, &|| Label::of_attributes(record.fields()));
+        }
+    }
+
+    /// Counts a record whose `label` is looked up only if it is sampled. Its `time` seeds that.
+    #[inline(always)]
+    fn count_labelled<'a>(&mut self, time: u64, bytes: usize, label: &dyn Fn() -> Label<'a>) {
+        self.seen += 1;
+        self.unsampled += 1;
+        if self.seen >= self.next_sample {
+            self.sample(time, bytes as u64, &label());
         }
     }
 
     #[inline(never)]
-    fn sample(&mut self, record: &RecordView<'_>, bytes: u64) {
+    fn sample(&mut self, time: u64, bytes: u64, label: &Label<'_>) {
         let records = u64::from(std::mem::take(&mut self.unsampled));
         let volume = Volume { records, bytes: records * bytes };
         if self.seen >= EXACT_RECORDS {
             // The distance is random, so that call sites that alternate are sampled equally.
-            let random = site::label::mix(record.ticks, self.seen.into()) as u32;
+            let random = site::label::mix(time, self.seen.into()) as u32;
             self.next_sample = self.seen + 1 + random % (2 * SAMPLE_DISTANCE - 1);
         }
-        let label = Label::of_attributes(record.fields());
         if !label.is_site() && label.name().is_empty() {
             return self.unidentified.add(volume);
         }
@@ -195,7 +224,7 @@ impl SiteCounter {
             count.records += volume.records;
             count.bytes += volume.bytes;
         } else if labelled.len() < LABELLED_SITES_MAX {
-            labelled.insert(key, SiteCount::new(&label, volume));
+            labelled.insert(key, SiteCount::new(label, volume));
         } else {
             self.unidentified.add(volume);
         }
@@ -208,10 +237,8 @@ impl SiteCounter {
     /// descriptor. Those that were skipped since the last lookup are counted with the next one.
     pub(crate) fn end_slice(&mut self) {
         let mut totals = self.shared.0.lock();
-        for index in self.touched.drain(..) {
-            let volume = std::mem::take(&mut self.registered[usize::from(index)]);
-            grow(&mut totals.registered, index).add(volume);
-        }
+        self.registered.move_to(&mut totals.registered);
+        self.tagged.move_to(&mut totals.tagged);
         totals.unidentified.add(std::mem::take(&mut self.unidentified));
         (self.seen, self.next_sample) = (0, 0);
     }
@@ -228,7 +255,7 @@ fn grow(volumes: &mut Vec<Volume>, index: u16) -> &mut Volume {
 mod tests {
     use super::*;
     use crate::primitives::ids::StreamId;
-    use crate::record::site::{Descriptor, Dialect, Location};
+    use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw, SiteBody};
     use crate::record::{Record, Severity};
 
     fn count(
@@ -242,8 +269,14 @@ mod tests {
         site_counter.count(&encoded, &RecordView::parse(&encoded).unwrap(), bytes);
     }
 
+    fn by_bytes(counts: &SiteCounts) -> Vec<SiteCount> {
+        let mut sites = counts.all();
+        sites.sort_by_key(|site| std::cmp::Reverse(site.bytes));
+        sites
+    }
+
     #[test]
-    fn encoders_add_up_and_sites_are_ordered_by_bytes() {
+    fn the_counts_of_all_encoders_add_up() {
         let location = Location { file: b"a.rs", line: 7, function: b"" };
         let (dialect, format) = (Dialect::Literal, b"counted");
         let site = Descriptor { dialect, format, arguments: 0, names: &[], location, flags: 0 };
@@ -251,7 +284,7 @@ mod tests {
         let counts = Arc::new(SiteCounts::default());
         for mut site_counter in [(); 2].map(|()| SiteCounter::new(counts.clone())) {
             for _slice in 0..2 {
-                (0..3).for_each(|_| site_counter.count_call(index, 10));
+                (0..3).for_each(|_| site_counter.registered.count(index, 10));
                 count(&mut site_counter, 0, &[("logger", b"web"), ("template", b"took {}")], 50);
                 count(&mut site_counter, 0, &[("other", b"")], 1);
                 count(&mut site_counter, 0, &[], 1);
@@ -262,10 +295,25 @@ mod tests {
             format!("{logger} {file}:{line} {template}: {records} {bytes}")
         };
         let expected = ["web :0 took {}: 4 200", "shop::db a.rs:7 counted: 12 120", " :0 : 8 8"];
-        for limit in 0..5 {
-            let busiest = Vec::from_iter(counts.busiest(limit).into_iter().map(describe));
-            assert_eq!(busiest, expected[..limit.min(3)]);
+        assert_eq!(Vec::from_iter(by_bytes(&counts).into_iter().map(describe)), expected);
+    }
+
+    #[test]
+    fn events_with_one_descriptor_count_for_their_loggers() {
+        let (dialect, location, names) = (Dialect::Message, Location::NONE, &["", "logger"]);
+        let site = Descriptor { dialect, format: b"", arguments: 1, names, location, flags: 0 };
+        let id = site.register(&[Kind::Text; 2]).unwrap();
+        let counts = Arc::new(SiteCounts::default());
+        let mut site_counter = SiteCounter::new(counts.clone());
+        for logger in ["db", "web", "db"] {
+            let values = [Raw::Bytes(b"text"), Raw::Bytes(logger.as_bytes())];
+            let body = SiteBody::new(id, &values[..]).unwrap().with_time(Some(7));
+            let (severity, stream) = (Severity::Info, StreamId(0));
+            let record = Record { severity, stream, ticks: 0, key: None, attributes: &[], body };
+            site_counter.count_call(&Call::parse(&record.encoded()).unwrap(), 10);
         }
+        let busiest = Vec::from_iter(by_bytes(&counts).into_iter().map(|it| (it.logger, it.bytes)));
+        assert_eq!(busiest, [("db".to_owned(), 20), ("web".to_owned(), 10)]);
     }
 
     #[test]
@@ -278,7 +326,7 @@ mod tests {
             }
             count(&mut site_counter, 90 * n, &[("template", [b"a", b"b"][n as usize % 2])], 1);
         }
-        let records = Vec::from_iter(counts.busiest(9).iter().map(|site| site.records));
+        let records = Vec::from_iter(by_bytes(&counts).iter().map(|site| site.records));
         assert_eq!(records[0] + records[1], 64_001);
         assert!(records[0] < 34_000, "{records:?}");
     }
@@ -291,6 +339,9 @@ mod tests {
             count(&mut site_counter, 0, &[("template", n.to_string().as_bytes())], 1);
             site_counter.end_slice();
         }
-        assert_eq!(counts.busiest(1), [SiteCount { records: 10, bytes: 10, ..Default::default() }]);
+        assert_eq!(
+            by_bytes(&counts)[0],
+            SiteCount { records: 10, bytes: 10, ..Default::default() }
+        );
     }
 }

@@ -16,7 +16,7 @@ use crate::ring::arena::{Arena, DestinationInfo};
 use crate::ring::layout;
 use crate::ring::layout::{kind, state};
 use crate::ring::position::SingleWriterAtomic;
-use crate::ring::recorder::Dumps;
+use crate::ring::recorder::{Dumps, Trails};
 pub use crate::ring::slice::Limits;
 use crate::ring::slice::{Damaged, Next, Slice};
 
@@ -101,6 +101,7 @@ pub struct Consumer {
     recorder_start: u64,
     /// A copy of the chunk whose records are being joined with their context.
     chunk_copy: Vec<u8>,
+    trails: Trails,
 }
 
 impl Consumer {
@@ -117,6 +118,7 @@ impl Consumer {
             replaced: Vec::new(),
             recorder_start: 0,
             chunk_copy: Vec::new(),
+            trails: Trails::default(),
         }
     }
 
@@ -182,6 +184,7 @@ impl Consumer {
 
     /// Appends published records to `slice` up to `limits`. Returns true if more are waiting.
     pub fn drain(&mut self, slice: &mut Slice, limits: Limits) -> bool {
+        self.ship_trails(false);
         // Replaced arenas are drained first, and this one only up to its current tails, so that
         // each thread's records stay in order.
         let tails = (!self.replaced.is_empty()).then(|| self.tails());
@@ -190,6 +193,15 @@ impl Consumer {
         self.replaced.iter_mut().any(|replaced| replaced.drain(slice, limits))
             || self.reader.dumps.drain(self.arena.recorder(), self.destination, slice, limits)
             || self.drain_below(slice, limits, tails.as_deref())
+    }
+
+    /// Copies the flight recorder's records of failed requests to a ring.
+    fn ship_trails(&mut self, is_flush: bool) {
+        let readers = || std::iter::once(&self.reader).chain(&self.others);
+        let dumped = |buffer| readers().map(|reader| reader.dumps.end(buffer)).max().unwrap_or(0);
+        if self.is_live && !self.arena.is_lost() {
+            self.trails.ship(&self.arena, is_flush, &dumped);
+        }
     }
 
     /// Appends published records from the rings of `self.arena` to `slice`, up to `limits`. Returns
@@ -321,6 +333,7 @@ impl Consumer {
     /// Remembers how far each ring has been written. [`Consumer::has_reached_mark`] then tells when
     /// all records up to that point have been drained, which a flush waits for.
     pub fn mark(&mut self) {
+        self.ship_trails(true);
         self.reader.mark = self.tails();
         self.reader.dumps.mark(self.arena.recorder());
         self.replaced.iter_mut().for_each(ReplacedArena::mark);
@@ -378,6 +391,7 @@ impl Consumer {
         for reader in self.readers() {
             *reader = Reader { reads: starts.clone(), ..Reader::default() };
         }
+        self.trails = Trails::default();
         self.arena = self.arena.replace(next, starts.iter().map(|start| start.position));
     }
 
@@ -611,14 +625,14 @@ impl Consumer {
         Ok(())
     }
 
-    /// Frees the chunks that lie entirely below `position`, except for the producer's current one.
+    /// Frees the chunks that lie entirely below `position`, except for the writer's current one.
     fn free_chunks_below(&mut self, ring: RingId, position: u64) {
         let Ok(mut first) = self.first_chunk(ring) else { return };
         let store_head = |arena: &Arena, chunk: u32| {
             arena.ring_word(ring, layout::RING_HEAD_CHUNK_AT).store_release(u64::from(chunk) + 1);
         };
         store_head(&self.arena, first.0);
-        // A link does not prove that the producer has left a chunk, since it may link ahead. Nor
+        // A link does not prove that the writer has left a chunk, since it may link ahead. Nor
         // does a position at the chunk's very end. Only a position inside a later chunk does.
         while position.div_ceil(PAYLOAD) > first.1.saturating_add(1)
             && let Ok(next) = self.chunk_after(ring, first)
@@ -650,7 +664,7 @@ impl Consumer {
         // `released` is stored first, because recovery treats a tail below it as an empty ring.
         word(layout::RING_RELEASED_AT).store_release(position);
         word(layout::RING_TAIL_AT).store_release(position);
-        // This comes last, because a thread may claim the entry immediately.
+        // This comes last, because a thread may obtain the entry immediately.
         word(layout::RING_STATE_AT).store_release(state::FREE);
         self.arena.on_ring_freed();
         for read in self.readers().filter_map(|it| it.reads.get_mut(ring.0 as usize)) {
@@ -699,7 +713,7 @@ mod tests {
     use super::*;
     use crate::primitives::ids::{InstanceId, StreamId};
     use crate::record::{Record, Severity};
-    use crate::ring::{Options, Producer, Refusal};
+    use crate::ring::{Options, Refusal, RingWriter};
     use crate::sys::mapping::Mapping;
 
     fn arena() -> Arena {
@@ -708,10 +722,10 @@ mod tests {
         Arena::create(InstanceId([7; 16]), &options, Mapping::anonymous).unwrap()
     }
 
-    fn log(producer: &mut Producer, body: &[u8]) {
+    fn log(writer: &mut RingWriter, body: &[u8]) {
         let (severity, stream) = (Severity::Info, StreamId(0));
         let record = Record { severity, stream, ticks: 1, key: None, attributes: &[], body };
-        producer.push(&record).unwrap();
+        writer.push(&record).unwrap();
     }
 
     const ALL: Limits = Limits { bytes: usize::MAX, records: u32::MAX };
@@ -721,7 +735,7 @@ mod tests {
         let first = Arc::new(arena());
         first.count_refused_without_ring(Refusal::Invalid);
         let mut consumer = Consumer::new(first.clone());
-        let mut slow = Producer::claim(first).unwrap();
+        let mut slow = RingWriter::obtain(first).unwrap();
         log(&mut slow, b"before");
         let mut slice = Slice::default();
         consumer.drain(&mut slice, ALL);
@@ -741,7 +755,7 @@ mod tests {
         log(&mut slow, b"one that took very long");
         consumer.drain(&mut slice, ALL);
         assert_eq!(slice.records(), 4, "the chunk of a ring in use is not given back");
-        let mut quick = Producer::claim(next).unwrap();
+        let mut quick = RingWriter::obtain(next).unwrap();
         let tails = consumer.tails();
         log(&mut quick, b"after the look");
         consumer.drain_below(&mut slice, ALL, Some(&tails));

@@ -1,6 +1,6 @@
-//! The thread-local state through which a log call writes to its ring without the producer.
+//! The thread-local state through which a log call writes to its ring without the writer.
 //!
-//! Between calls of the slow path, a producer lends its write position to a [`Cursor`]. A
+//! Between calls of the slow path, a writer lends its write position to a [`Cursor`]. A
 //! [`Binding`] says that one logger may write through a cursor, and holds what its records have in
 //! common. It is valid while its stamp equals the cursor's serial number plus the epoch: the thread
 //! changes the former for its own events, and any thread the latter for the process's.
@@ -13,7 +13,7 @@
 //! * A cursor lives as long as its thread, so a stale binding can always be checked.
 //! * Whoever reads or moves a cursor's position has marked it busy. A signal handler that finds a
 //!   cursor busy changes no cursor and no binding.
-//! * A valid binding's cursor is lent by a producer, which keeps the chunk and the tail mapped.
+//! * A valid binding's cursor is lent by a writer, which keeps the chunk and the tail mapped.
 
 #![allow(unsafe_code)]
 
@@ -22,7 +22,7 @@ use std::ptr;
 use std::sync::atomic::{AtomicU64, Ordering, compiler_fence};
 
 use crate::primitives::clock::Clock;
-use crate::primitives::ids::StreamId;
+use crate::primitives::ids::{RingId, StreamId};
 use crate::ring::arena::Arena;
 use crate::ring::epoch::{self, Epoch};
 use crate::ring::layout;
@@ -38,7 +38,10 @@ pub const BINDINGS: usize = 32;
 /// The number of a thread's rings and recorder buffers that can have a cursor.
 const CURSORS: usize = epoch::STEP as usize;
 /// How far ahead of its record a log call prefetches. This hides the TLB miss of the next page.
+/// This close to the end of its chunk, a call prefetches what the move to the next one needs.
 const AHEAD_BYTES: usize = 512;
+/// The number of cache lines that the usual path of [`Cursor::make_room`] fills.
+const MAKE_ROOM_LINES: usize = 10;
 
 thread_local! {
     static TABLE: Table = const { Table::new() };
@@ -47,7 +50,7 @@ thread_local! {
 struct Table {
     bindings: [Cell<Binding>; BINDINGS],
     cursors: [Cursor; CURSORS],
-    /// A bit for each cursor that a producer holds.
+    /// A bit for each cursor that a writer holds.
     taken: Cell<u8>,
 }
 
@@ -72,8 +75,8 @@ fn pair_index(key: u64) -> usize {
     (key.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 60) as usize * 2
 }
 
-/// A ring's write position, as its producer has lent it.
-#[repr(C)]
+/// A ring's write position, as its writer has lent it.
+#[repr(C, align(64))]
 pub struct Cursor {
     next: Cell<*mut u8>,
     end: Cell<*mut u8>,
@@ -88,6 +91,8 @@ pub struct Cursor {
     /// Whether a binding refers to a context frame in the current chunk.
     has_context: Cell<bool>,
     arena: Cell<*const Arena>,
+    /// The current chunk, if the cursor may leave it without the writer.
+    chunk: Cell<Option<RingChunk>>,
     clock: Cell<Option<Clock>>,
 }
 
@@ -102,6 +107,7 @@ impl Cursor {
             is_busy: Cell::new(false),
             has_context: Cell::new(false),
             arena: Cell::new(ptr::null()),
+            chunk: Cell::new(None),
             clock: Cell::new(None),
         }
     }
@@ -129,8 +135,59 @@ impl Cursor {
     /// The calling thread has marked this cursor busy, and has written through it since.
     #[cold]
     pub unsafe fn confirm(&self) -> bool {
-        // SAFETY: the binding was valid, and a busy cursor's producer is not dropped.
+        // SAFETY: the binding was valid, and a busy cursor's writer is not dropped.
         unsafe { &*self.arena.get() }.confirm_published().is_ok()
+    }
+
+    /// Returns whether the caller's binding may write `bytes`, after moving to a new chunk if they
+    /// need one. If they do not, this prefetches what the next move will need.
+    ///
+    /// A thread moves once in a few hundred calls. By then the code and data for that have left the
+    /// caches and the TLB, and each miss costs more than a whole call. So the move is short, and
+    /// the last calls of a chunk each take a part of the misses.
+    ///
+    /// # Safety
+    /// The calling thread has marked this cursor busy, and has found a binding to it valid since.
+    #[inline(never)]
+    pub unsafe fn make_room(&self, bytes: usize) -> bool {
+        let remaining = self.remaining();
+        let Some(chunk) = self.chunk.get() else { return bytes <= remaining };
+        // SAFETY: the binding was valid, and a busy cursor's writer is not dropped.
+        let arena = unsafe { &*self.arena.get() };
+        if bytes <= remaining {
+            prefetch::lines(Self::make_room as *const u8, MAKE_ROOM_LINES);
+            prefetch::for_write(self.end.get().wrapping_sub(layout::CHUNK_BYTES));
+            arena.prefetch_pool();
+            // The second step reads what the first has fetched.
+            if remaining < AHEAD_BYTES / 2 {
+                arena.prefetch_free_chunk();
+            }
+            return true;
+        }
+        let Some(index) = arena.append_plentiful_chunk(chunk.ring, chunk.index) else {
+            return false;
+        };
+        if let Some(head) = layout::padding_head(remaining) {
+            // SAFETY: the unpublished rest of the chunk has room for a frame's head.
+            unsafe { self.next.get().cast::<[u8; 8]>().write(head.to_le_bytes()) };
+        }
+        let position = self.origin.get().wrapping_add(self.end.get().addr() as u64);
+        let next = arena.chunk_room(index).as_ptr();
+        self.next.set(next);
+        self.end.set(next.wrapping_add(layout::CHUNK_PAYLOAD_BYTES));
+        self.origin.set(position.wrapping_sub(next.addr() as u64));
+        self.chunk.set(Some(RingChunk { index, ..chunk }));
+        // A record refers only to a context in its own chunk.
+        if self.has_context.get() {
+            self.unbind();
+            return false;
+        }
+        bytes <= layout::CHUNK_PAYLOAD_BYTES
+    }
+
+    #[inline(always)]
+    fn remaining(&self) -> usize {
+        self.end.get().addr() - self.next.get().addr()
     }
 
     #[cold]
@@ -179,7 +236,7 @@ impl Grant {
 
 /// One logger's permission to write through a cursor.
 #[derive(Clone, Copy)]
-#[repr(C)]
+#[repr(C, align(64))]
 pub struct Binding {
     key: u64,
     stamp: u64,
@@ -234,13 +291,22 @@ impl Binding {
     }
 }
 
-/// The unpublished rest of a producer's chunk, and how to publish it.
+/// A chunk, and the ring that holds it.
+#[derive(Clone, Copy)]
+pub(super) struct RingChunk {
+    pub(super) ring: RingId,
+    pub(super) index: u32,
+}
+
+/// The unpublished rest of a writer's chunk, and how to publish it.
 pub(super) struct Lent {
     pub(super) next: *mut u8,
     pub(super) end: *mut u8,
     pub(super) position: u64,
     pub(super) tail: *const AtomicU64,
     pub(super) arena: *const Arena,
+    /// The current chunk, if any free chunk may follow it.
+    pub(super) chunk: Option<RingChunk>,
 }
 
 /// Something that owns a ring's write position between writes through a cursor.
@@ -248,11 +314,12 @@ pub(super) trait Lender {
     /// Returns the current position. It must stay writable until `take_back` or the drop of `self`.
     fn lend(&self) -> Lent;
 
-    /// Advances by the `bytes` that were written through the cursor since `lend`.
-    fn take_back(&mut self, bytes: usize);
+    /// Advances to `position`, which has `remaining` bytes after it in its chunk. If `lend` has
+    /// named a chunk, `chunk` is the index of the one that the cursor has reached.
+    fn take_back(&mut self, position: u64, chunk: Option<u32>, remaining: usize);
 }
 
-/// A producer, with the cursor to which it lends its position. It stays on its thread.
+/// A writer, with the cursor to which it lends its position. It stays on its thread.
 pub(super) struct WithCursor<L: Lender> {
     lender: L,
     cursor: *const Cursor,
@@ -263,7 +330,7 @@ impl<L: Lender> WithCursor<L> {
         Self { lender, cursor: ptr::null() }
     }
 
-    /// Returns the producer, whose position may be behind the cursor's.
+    /// Returns the writer, whose position may be behind the cursor's.
     pub(super) fn get(&self) -> &L {
         &self.lender
     }
@@ -278,13 +345,17 @@ impl<L: Lender> WithCursor<L> {
         self.cursor().is_some_and(|cursor| cursor.is_busy.get())
     }
 
-    pub(super) fn has(&self, cursor: CursorId) -> bool {
-        self.cursor == cursor.0
-    }
-
-    /// Runs `body` with the producer at its true position. The cursor must not be busy.
+    /// Runs `body` with the writer at its true position. The cursor must not be busy.
     #[inline]
     pub(super) fn with<T>(&mut self, body: impl FnOnce(&mut L) -> T) -> T {
+        let Some(cursor) = self.cursor() else { return body(&mut self.lender) };
+        let busy = cursor.enter();
+        self.recall(&busy, body)
+    }
+
+    /// Takes the position back from the busy cursor, runs `body`, and lends the position again.
+    #[inline]
+    fn recall<T>(&mut self, Busy(cursor): &Busy<'_>, body: impl FnOnce(&mut L) -> T) -> T {
         /// Lends the position again even if `body` panics.
         struct Recalled<'a, L: Lender>(&'a mut WithCursor<L>);
 
@@ -294,10 +365,9 @@ impl<L: Lender> WithCursor<L> {
             }
         }
 
-        let Some(cursor) = self.cursor() else { return body(&mut self.lender) };
-        let _busy = cursor.enter();
-        let written = cursor.next.get().addr() - self.lender.lend().next.addr();
-        self.lender.take_back(written);
+        let position = cursor.origin.get().wrapping_add(cursor.next.get().addr() as u64);
+        let chunk = cursor.chunk.get().map(|chunk| chunk.index);
+        self.lender.take_back(position, chunk, cursor.remaining());
         let recalled = Recalled(self);
         body(&mut recalled.0.lender)
     }
@@ -305,7 +375,7 @@ impl<L: Lender> WithCursor<L> {
     #[inline]
     fn lend(&self) {
         let Some(cursor) = self.cursor() else { return };
-        let Lent { next, end, position, tail, arena } = self.lender.lend();
+        let Lent { next, end, position, tail, arena, chunk } = self.lender.lend();
         // A record refers only to a context in its own chunk.
         if cursor.has_context.get() && cursor.end.get() != end {
             cursor.unbind();
@@ -315,6 +385,7 @@ impl<L: Lender> WithCursor<L> {
         cursor.origin.set(position.wrapping_sub(next.addr() as u64));
         cursor.tail.set(tail);
         cursor.arena.set(arena);
+        cursor.chunk.set(chunk);
     }
 
     /// Takes one of the thread's cursors, unless it has one. Returns `false` if none is free.
@@ -334,7 +405,7 @@ impl<L: Lender> WithCursor<L> {
         })
     }
 
-    /// Frees the cursor for another producer. It must not be busy.
+    /// Frees the cursor for another writer. It must not be busy.
     pub(super) fn give_up_cursor(&mut self) {
         let Some(cursor) = self.cursor() else { return };
         cursor.unbind();
@@ -345,7 +416,7 @@ impl<L: Lender> WithCursor<L> {
     }
 
     /// Returns what the valid binding of `key` to this cursor grants, if there is one.
-    pub(super) fn grant_of(&self, key: u64) -> Option<Grant> {
+    fn grant_of(&self, key: u64) -> Option<Grant> {
         TABLE.with(|table| {
             let mut bindings = table.pair(key).iter().map(Cell::get);
             let found = bindings.find(|it| it.key == key && it.cursor == self.cursor)?;
@@ -354,8 +425,19 @@ impl<L: Lender> WithCursor<L> {
     }
 
     /// Lets the logger `key` write through the cursor while the epoch stays as it was read.
-    pub(super) fn bind(&self, key: u64, epoch: Epoch, grant: Grant) {
-        let Some(cursor) = self.cursor() else { return };
+    ///
+    /// `grant_for` gets the writer, and the grant of the logger's valid binding if it has one.
+    pub(super) fn bind(
+        &mut self,
+        key: u64,
+        epoch: Epoch,
+        grant_for: impl FnOnce(&mut L, Option<Grant>) -> Option<Grant>,
+    ) -> Option<()> {
+        let cursor = self.cursor()?;
+        // Until the binding is stored, a signal handler must not leave the chunk of its context.
+        let busy = cursor.enter();
+        let earlier = self.grant_of(key);
+        let grant = self.recall(&busy, |writer| grant_for(writer, earlier))?;
         if grant.frame_kind != layout::kind::WHOLE {
             cursor.has_context.set(true);
         }
@@ -373,6 +455,7 @@ impl<L: Lender> WithCursor<L> {
             }
             binding.store_in(first);
         });
+        Some(())
     }
 }
 
@@ -407,16 +490,12 @@ pub(super) fn copy_bindings(key: u64, to: &[Cell<Binding>; BINDINGS]) {
     });
 }
 
-/// Identifies a cursor of the calling thread.
-#[derive(Clone, Copy)]
-pub(super) struct CursorId(*const Cursor);
-
 /// The result of [`write`].
 pub(super) enum Written {
     /// The record is published. It counts as refused if the client was closed during the call.
     Published(Result<(), Refusal>),
-    /// Nothing is written, but the record may fit another chunk.
-    ChunkFull(CursorId),
+    /// Nothing is written, but the cursor has moved to a new chunk.
+    Moved,
     /// Nothing is written, and the slow path must decide.
     Declined,
 }
@@ -433,6 +512,8 @@ pub(super) fn write(
     bytes_max: impl FnOnce(&Grant) -> Option<usize>,
     encode: impl FnOnce(&Grant, u64, &mut [u8]) -> Option<usize>,
 ) -> Written {
+    // The processor fetches the following code during this slow instruction.
+    let counter = tsc::ticks();
     let written = local::with(
         &TABLE,
         #[inline(always)]
@@ -455,8 +536,9 @@ pub(super) fn write(
                 return None;
             }
             let bytes_max = bytes_max(&binding.grant)?;
+            let ticks = if binding.grant.reads_counter { counter } else { cursor.ticks_of_clock() };
             // SAFETY: the binding is valid, and this call has marked its cursor busy.
-            let written = unsafe { write_frame(cursor, &binding.grant, bytes_max, encode) };
+            let written = unsafe { write_frame(cursor, &binding.grant, ticks, bytes_max, encode) };
             // SeqCst: the epoch is read again after the record is published.
             compiler_fence(Ordering::SeqCst);
             // Relaxed: `confirm` reads the state itself.
@@ -476,31 +558,35 @@ pub(super) fn write(
 unsafe fn write_frame(
     cursor: &Cursor,
     grant: &Grant,
+    ticks: u64,
     bytes_max: usize,
     encode: impl FnOnce(&Grant, u64, &mut [u8]) -> Option<usize>,
 ) -> Written {
     let frame = cursor.next.get();
-    let remaining = cursor.end.get().addr() - frame.addr();
-    let Some(room) = remaining.checked_sub(layout::FRAME_HEAD_BYTES) else {
-        return Written::ChunkFull(CursorId(cursor));
+    let move_on = || {
+        std::hint::cold_path();
+        // SAFETY: promised by the caller.
+        let has_room = unsafe { cursor.make_room(layout::FRAME_HEAD_BYTES + bytes_max) };
+        if has_room { Written::Moved } else { Written::Declined }
+    };
+    let Some(room) = cursor.remaining().checked_sub(layout::FRAME_HEAD_BYTES) else {
+        return move_on();
     };
     let publish = |end: *mut u8| {
-        // SAFETY: the word is in the arena that the cursor's producer keeps mapped.
+        // SAFETY: the word is in the arena that the cursor's writer keeps mapped.
         let tail = unsafe { &*cursor.tail.get() };
         tail.store_release(cursor.origin.get().wrapping_add(end.addr() as u64));
     };
     if faults::is_broken(Canary::ReleaseStore) && bytes_max <= room {
         publish(frame.wrapping_add(layout::FRAME_HEAD_BYTES + layout::aligned(bytes_max)));
     }
-    let ticks = if grant.reads_counter { tsc::ticks() } else { cursor.ticks_of_clock() };
     // SAFETY: the range is the unpublished rest of a mapped chunk, which only this cursor writes.
     let payload = unsafe {
         std::slice::from_raw_parts_mut(frame.add(layout::FRAME_HEAD_BYTES), room.min(bytes_max))
     };
     let Some(bytes) = encode(grant, ticks, payload).filter(|bytes| *bytes <= room) else {
         std::hint::cold_path();
-        let is_full = room < bytes_max;
-        return if is_full { Written::ChunkFull(CursorId(cursor)) } else { Written::Declined };
+        return if room < bytes_max { move_on() } else { Written::Declined };
     };
     // A chunk's size is aligned, so the padding fits too.
     let next = frame.wrapping_add(layout::FRAME_HEAD_BYTES + layout::aligned(bytes));
@@ -510,5 +596,10 @@ unsafe fn write_frame(
     cursor.next.set(next);
     publish(next);
     prefetch::for_write(next.wrapping_add(AHEAD_BYTES));
+    if room - layout::aligned(bytes) < AHEAD_BYTES {
+        std::hint::cold_path();
+        // SAFETY: promised by the caller.
+        unsafe { cursor.make_room(0) };
+    }
     Written::Published(Ok(()))
 }

@@ -122,14 +122,14 @@ const _: () =
 /// The size in bytes of one entry in the arena's table of rings. An entry holds a ring's positions,
 /// chunk links, refusal counters and state.
 pub(crate) const RING_BYTES: usize = 256;
-/// Offset in a ring's entry of the position up to which records are published. The producer's words
+/// Offset in a ring's entry of the position up to which records are published. The writer's words
 /// start here, on their own cache lines.
 pub(crate) const RING_TAIL_AT: usize = 0;
 /// Offset of the link to a ring's first chunk, within its entry in the arena's table of rings. The
-/// link is the chunk's index plus 1, or 0 for none. The producer writes it when it takes its first
-/// chunk after claiming the ring.
+/// link is the chunk's index plus 1, or 0 for none. The writer writes it when it takes its first
+/// chunk after obtaining the ring.
 pub(crate) const RING_FIRST_CHUNK_AT: usize = 8;
-/// Offset in a ring's entry of the refusal counters, one per reason. The producer writes them.
+/// Offset in a ring's entry of the refusal counters, one per reason. The writer writes them.
 pub(crate) const RING_REFUSED_AT: usize = 16;
 /// The number of refusal counters that the format has room for.
 pub(crate) const REFUSAL_REASONS_MAX: usize = 8;
@@ -138,7 +138,7 @@ const _: () = assert!(RING_REFUSED_AT + REFUSAL_REASONS_MAX * 8 <= RING_RELEASED
 /// below that position are in the spool.
 ///
 /// The fields that the consumer writes start here. They are two cache lines away from those that
-/// the producer writes, because CPUs prefetch adjacent lines in pairs.
+/// the writer writes, because CPUs prefetch adjacent lines in pairs.
 pub(crate) const RING_RELEASED_AT: usize = 128;
 /// Offset of the link to a ring's oldest remaining chunk, within its entry in the arena's table of
 /// rings. The link is the chunk's index plus 1, or 0 until the consumer first writes it.
@@ -149,7 +149,7 @@ pub(crate) const RING_STATE_AT: usize = 192;
 
 /// The lifecycle states of a ring, as stored in the arena's table of rings.
 pub(crate) mod state {
-    /// The ring is unused and has no chunks, so a thread may claim it.
+    /// The ring is unused and has no chunks, so a thread may obtain it.
     pub(crate) const FREE: u64 = 0;
     /// A running thread owns the ring.
     pub(crate) const LIVE: u64 = 1;
@@ -181,6 +181,14 @@ pub(crate) mod recorder {
     pub(crate) const PID_AT: usize = 672;
     /// Header offset of the time at which a batcher last ran, in clock ticks.
     pub(crate) const ALIVE_AT: usize = 680;
+    /// Header offset of the number of the signal with which the process has crashed. It is 0 if the
+    /// writer's version does not note signals.
+    pub(crate) const SIGNAL_AT: usize = 688;
+    /// The value at [`SIGNAL_AT`] until the process crashes.
+    pub(crate) const NO_SIGNAL: u64 = 256;
+
+    /// A flag in the time of a recorded call: it has been copied to a ring, so no dump repeats it.
+    pub(crate) const SHIPPED: u64 = 1 << 63;
 
     /// Offset in a flight recorder buffer of the position of its oldest valid record. The data
     /// below that position may have been overwritten.
@@ -266,6 +274,12 @@ pub(crate) const fn aligned(bytes: usize) -> usize {
 #[inline(always)]
 pub(crate) const fn frame_head(kind: u32, payload_bytes: usize) -> u64 {
     (kind as u64) << 32 | payload_bytes as u64
+}
+
+/// Returns the head of a frame that fills the last `rest` bytes of a chunk, if they can hold one.
+#[inline(always)]
+pub(crate) fn padding_head(rest: usize) -> Option<u64> {
+    Some(frame_head(kind::PAD, rest.checked_sub(FRAME_HEAD_BYTES)?))
 }
 
 /// Decodes the head of a ring frame into its kind and payload length.

@@ -2,7 +2,7 @@
 //! per client.
 //!
 //! ```text
-//! thread --log()--> Producer --chunks--> Arena (MAP_SHARED, tmpfs) --Slice--> batcher (Consumer)
+//! thread --log()--> RingWriter --chunks--> Arena (MAP_SHARED, tmpfs) --Slice--> batcher (Consumer)
 //! ```
 //!
 //! A ring is a chain of chunks of the arena, so an idle thread holds one chunk and a busy one
@@ -11,7 +11,7 @@
 //!
 //! A *frame* here is one record with a header (in `spool`, the word means one stored batch).
 //! A log call publishes a frame with one release store of `tail`, through the thread's `cursor` or,
-//! on the slow path, the ring's [`Producer`]. [`Consumer::drain`] copies frames out. After the
+//! on the slow path, the ring's [`RingWriter`]. [`Consumer::drain`] copies frames out. After the
 //! spool commits them, [`Consumer::release`] stores `released` and frees whole chunks.
 //!
 //! Invariants:
@@ -27,20 +27,21 @@ pub(crate) mod epoch;
 pub(crate) mod layout;
 pub(crate) mod pool;
 pub(crate) mod position;
-pub(crate) mod producer;
 mod raw;
 mod recorder;
 mod refusal;
 pub(crate) mod registry;
 pub(crate) mod slice;
+pub(crate) mod writer;
 
+pub(crate) use arena::{Admission, DestinationInfo, StreamSet, Streams};
 pub use arena::{Arena, Options};
-pub(crate) use arena::{DestinationInfo, StreamSet, Streams};
 pub use consumer::Consumer;
-pub use producer::Producer;
+pub(crate) use recorder::{Death, DeathCause, DumpCause};
 pub(crate) use refusal::Refusal;
 pub(crate) use registry::Registry;
 pub use slice::Slice;
+pub use writer::RingWriter;
 
 #[cfg(all(test, not(loom)))]
 mod tests;

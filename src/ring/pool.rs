@@ -7,6 +7,7 @@
 
 use crate::primitives::sync::{AtomicU32, AtomicU64, Ordering};
 use crate::ring::layout;
+use crate::sys::prefetch;
 
 /// The number of bits for a chunk index or a number of chunks. Each stack of free chunks packs one
 /// of each into its 64-bit head, `Top`.
@@ -119,6 +120,15 @@ impl ChunkPool {
     #[inline(always)]
     pub(crate) fn take_warm(&self, floor: u32) -> Option<u32> {
         self.pop(&self.warm, floor.saturating_sub(self.usable_cold()))
+    }
+
+    /// Returns the chunk that [`ChunkPool::take_warm`] would take now, and prefetches its link.
+    #[inline(always)]
+    pub(crate) fn peek_warm(&self) -> Option<u32> {
+        // Relaxed: a hint.
+        let chunk = Top(self.warm.load(Ordering::Relaxed)).chunk()?;
+        prefetch::for_read(self.below.get(chunk as usize)?);
+        Some(chunk)
     }
 
     /// Takes a free chunk that needs memory, and calls `allocate` with its index to provide that

@@ -74,7 +74,7 @@ mod loom_tests {
                 tail: sync::AtomicU64::new(0),
                 released: sync::AtomicU64::new(0),
             });
-            let producer = {
+            let writer = {
                 let ring = ring.clone();
                 thread::spawn(move || {
                     for value in 0..3u64 {
@@ -110,7 +110,7 @@ mod loom_tests {
                 }
                 thread::yield_now();
             }
-            producer.join().unwrap();
+            writer.join().unwrap();
         });
     }
 }

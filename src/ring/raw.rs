@@ -56,6 +56,12 @@ impl Memory {
         self.mapping.deallocate(at..at + bytes);
     }
 
+    /// Returns the address of the offset `at`, for a prefetch.
+    #[inline(always)]
+    pub(super) fn address(&self, at: usize) -> *const u8 {
+        self.base.wrapping_add(at)
+    }
+
     /// The atomic word at `at`, a multiple of 8.
     #[inline(always)]
     pub(super) fn word(&self, at: usize) -> &AtomicU64 {
@@ -109,7 +115,7 @@ impl Memory {
 }
 
 /// A pointer to a range of atomic `u64` values in the arena. It has no lifetime, like a [`Room`].
-/// It stays valid because the `Producer` that stores it also owns an `Arc` of the arena, which
+/// It stays valid because the `RingWriter` that stores it also owns an `Arc` of the arena, which
 /// keeps the memory mapped.
 pub(super) struct Words(*const [AtomicU64]);
 
@@ -119,7 +125,7 @@ unsafe impl Send for Words {}
 impl Words {
     #[inline(always)]
     pub(super) fn as_slice(&self) -> &[AtomicU64] {
-        // SAFETY: in bounds and aligned by `Memory::words`, and mapped while its producer exists.
+        // SAFETY: in bounds and aligned by `Memory::words`, and mapped while its writer exists.
         unsafe { &*self.0 }
     }
 }
@@ -127,7 +133,7 @@ impl Words {
 /// Write access to the unpublished rest of one chunk. The type is not `Copy`, because that access
 /// is exclusive to the chunk's ring.
 ///
-/// The ring's producer holds the arena, and so the mapping, as long as it holds this.
+/// The ring's writer holds the arena, and so the mapping, as long as it holds this.
 pub(super) struct Room {
     next: *mut u8,
     end: *mut u8,

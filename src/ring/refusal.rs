@@ -3,7 +3,7 @@
 use crate::ring::layout;
 
 /// The reason why a record was refused. The arena has a counter for each.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(usize)]
 pub enum Refusal {
     /// No chunk is free for this severity.

@@ -200,11 +200,14 @@ impl Slice {
         Ok(Walked { consumed: at - from, next: Next::Anything })
     }
 
-    /// Appends a frame with the encoded `record`, and adds the encoded `fields` to its context.
+    /// Appends a frame with the encoded `record`, and adds the encoded `fields` to its context. A
+    /// record of the flight recorder that has already been shipped is skipped.
     fn push_extended(&mut self, record: &[u8], fields: [&[u8]; 2]) -> Result<(), Damaged> {
         let (head, body) = record.split_first_chunk().ok_or(Damaged)?;
-        let mut head: [u8; record::HEAD_BYTES] = *head;
-        head[3] &= !((StreamId::RECORDED >> 8) as u8);
+        if !fields[0].is_empty() && is_shipped(record) {
+            return Ok(());
+        }
+        let head = unrecorded(*head);
         let start = self.bytes.len();
         let record_at = start + layout::FRAME_HEAD_BYTES;
         self.bytes.resize(record_at, 0);
@@ -230,8 +233,7 @@ impl Slice {
         cause: &str,
         limits: Limits,
     ) -> Result<usize, Damaged> {
-        let mut marker = FieldsBuf::default();
-        marker.push(RECORDER_NAME, Value::String(cause.as_bytes()));
+        let marker = recorder_marker(cause);
         self.begin_run(Some(RingId(u32::MAX - buffer as u32)));
         let walked = self.push_in_context(block, from, marker.fields().as_bytes(), limits)?;
         if walked.next == Next::Fragments { Err(Damaged) } else { Ok(walked.consumed) }
@@ -328,12 +330,6 @@ impl Slice {
         })
     }
 
-    /// Returns whether the slice has a record of severity ERROR or above. This scans the records.
-    pub(crate) fn has_errors(&self) -> bool {
-        let mut severities = records_in(&self.bytes).filter_map(<[u8]>::first);
-        severities.any(|severity| *severity >= record::Severity::Error as u8)
-    }
-
     fn merged_records(&self) -> impl Iterator<Item = &[u8]> {
         let rings = self.runs_by_ring().into_values();
         let mut rings: Vec<_> =
@@ -362,6 +358,50 @@ impl Slice {
         }
         rings
     }
+}
+
+/// Returns the attribute that says why a record of the flight recorder is delivered.
+pub(super) fn recorder_marker(cause: &str) -> FieldsBuf {
+    let mut marker = FieldsBuf::default();
+    marker.push(RECORDER_NAME, Value::String(cause.as_bytes()));
+    marker
+}
+
+/// Returns a record's header without the flag that sends it to the flight recorder.
+pub(super) fn unrecorded(mut head: [u8; record::HEAD_BYTES]) -> [u8; record::HEAD_BYTES] {
+    head[3] &= !((StreamId::RECORDED >> 8) as u8);
+    head
+}
+
+fn is_shipped(record: &[u8]) -> bool {
+    ticks_of(record).is_some_and(|ticks| ticks & layout::recorder::SHIPPED != 0)
+}
+
+/// A record in a block of the flight recorder.
+pub(super) struct Recorded<'a> {
+    /// The offset of `record` in the block.
+    pub(super) at: usize,
+    pub(super) record: &'a [u8],
+    /// The encoded attributes that it inherits from a context frame.
+    pub(super) context: &'a [u8],
+}
+
+/// Iterates over the records of a block of the flight recorder, up to any damage.
+pub(super) fn recorded_in(block: &[u8]) -> impl Iterator<Item = Recorded<'_>> {
+    let mut from = 0;
+    std::iter::from_fn(move || {
+        loop {
+            let (kind, record) = frame_at(block, from)?;
+            let at = from + layout::FRAME_HEAD_BYTES;
+            from = at + layout::aligned(record.len());
+            let context = match kind {
+                kind::PAD | kind::CONTEXT => continue,
+                kind::WHOLE => &[],
+                _ => context_of(&block[..at], kind)?,
+            };
+            return Some(Recorded { at, record, context });
+        }
+    })
 }
 
 /// Returns the kind and payload of the frame at offset `at`, or `None` if it is cut off.

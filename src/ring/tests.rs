@@ -10,7 +10,7 @@ use proptest::prelude::*;
 use crate::primitives::ids::{InstanceId, SourcePosition, StreamId};
 use crate::record::{Record, RecordView, Severity};
 use crate::ring::consumer::Limits;
-use crate::ring::{Arena, Consumer, Options, Producer, Refusal, Registry, Slice};
+use crate::ring::{Arena, Consumer, Options, Refusal, Registry, RingWriter, Slice};
 use crate::sys::mapping::Mapping;
 
 const LIMITS: Limits = Limits { bytes: usize::MAX, records: u32::MAX };
@@ -44,9 +44,9 @@ pub(super) fn drain_all(consumer: &mut Consumer) -> (Vec<Vec<u8>>, Vec<SourcePos
 }
 
 /// Returns a body of `bytes` bytes (at least 16) that identifies its writer and sequence number.
-fn body(writer: u64, sequence: u64, bytes: usize) -> Vec<u8> {
+fn body(thread_id: u64, sequence: u64, bytes: usize) -> Vec<u8> {
     let mut body = vec![sequence as u8; bytes.max(16)];
-    body[..8].copy_from_slice(&writer.to_le_bytes());
+    body[..8].copy_from_slice(&thread_id.to_le_bytes());
     body[8..16].copy_from_slice(&sequence.to_le_bytes());
     body
 }
@@ -55,21 +55,21 @@ fn body(writer: u64, sequence: u64, bytes: usize) -> Vec<u8> {
 fn the_thread_limit_does_not_reduce_the_space_for_records() {
     // The directory entries of 4,096 rings take as much space as all chunks of this arena.
     let arena = arena(1 << 20, 4096, 0);
-    let mut producer = Producer::claim(arena.clone()).unwrap();
+    let mut writer = RingWriter::obtain(arena.clone()).unwrap();
     let body = [b'x'; 200];
-    let accepted = std::iter::from_fn(|| producer.push(&record(Severity::Info, &body)).ok());
+    let accepted = std::iter::from_fn(|| writer.push(&record(Severity::Info, &body)).ok());
     assert!(accepted.count() >= 4_000);
 }
 
 #[test]
 fn a_record_of_256_kib_passes_and_comes_out_whole() {
     let arena = arena(4 << 20, 4, 10);
-    let mut producer = Producer::claim(arena.clone()).unwrap();
+    let mut writer = RingWriter::obtain(arena.clone()).unwrap();
     let mut consumer = Consumer::new(arena);
     let large: Vec<u8> = (0..256 * 1024).map(|i| (i * 7) as u8).collect();
-    producer.push(&info(b"before")).unwrap();
-    producer.push(&info(&large)).unwrap();
-    producer.push(&info(b"after")).unwrap();
+    writer.push(&info(b"before")).unwrap();
+    writer.push(&info(&large)).unwrap();
+    writer.push(&info(b"after")).unwrap();
     let (bodies, _) = drain_all(&mut consumer);
     assert_eq!(bodies, vec![b"before".to_vec(), large, b"after".to_vec()]);
 }
@@ -77,26 +77,26 @@ fn a_record_of_256_kib_passes_and_comes_out_whole() {
 #[test]
 fn a_claim_over_two_calls_is_one_record_and_shuts_out_others_meanwhile() {
     let arena = arena(1 << 20, 4, 0);
-    let mut producer = Producer::claim(arena.clone()).unwrap();
+    let mut writer = RingWriter::obtain(arena.clone()).unwrap();
     let mut consumer = Consumer::new(arena.clone());
-    producer.push(&info(b"before")).unwrap();
-    let room = producer.begin(&info(b""), 100).unwrap();
-    assert_eq!(producer.push(&info(b"between")), Err(Refusal::Reentrant));
-    assert_eq!(producer.begin(&info(b""), 10), Err(Refusal::Reentrant));
-    assert_eq!(producer.finish(room.wrapping_add(1), Some(6)), Err(Refusal::Invalid));
-    assert_eq!(producer.finish(room, Some(101)), Err(Refusal::Invalid));
+    writer.push(&info(b"before")).unwrap();
+    let room = writer.begin(&info(b""), 100).unwrap();
+    assert_eq!(writer.push(&info(b"between")), Err(Refusal::Reentrant));
+    assert_eq!(writer.begin(&info(b""), 10), Err(Refusal::Reentrant));
+    assert_eq!(writer.finish(room.wrapping_add(1), Some(6)), Err(Refusal::Invalid));
+    assert_eq!(writer.finish(room, Some(101)), Err(Refusal::Invalid));
     assert_eq!(drain_all(&mut consumer).0, [b"before"]);
     // The claimed space was never written, so the record's body is all zeros.
-    producer.finish(room, Some(6)).unwrap();
-    assert_eq!(producer.finish(room, Some(6)), Err(Refusal::Invalid));
-    let forgotten = producer.begin(&info(b""), 100).unwrap();
-    producer.finish(forgotten, None).unwrap();
-    producer.push(&info(b"after")).unwrap();
+    writer.finish(room, Some(6)).unwrap();
+    assert_eq!(writer.finish(room, Some(6)), Err(Refusal::Invalid));
+    let forgotten = writer.begin(&info(b""), 100).unwrap();
+    writer.finish(forgotten, None).unwrap();
+    writer.push(&info(b"after")).unwrap();
     assert_eq!(drain_all(&mut consumer).0, [vec![0; 6], b"after".to_vec()]);
     // Each of these claims nearly fills a chunk.
     for _ in 0..40 {
-        let room = producer.begin(&info(b""), 16_000).unwrap();
-        producer.finish(room, Some(16_000)).unwrap();
+        let room = writer.begin(&info(b""), 16_000).unwrap();
+        writer.finish(room, Some(16_000)).unwrap();
     }
     assert_eq!(drain_all(&mut consumer).0.len(), 40);
 }
@@ -104,14 +104,14 @@ fn a_claim_over_two_calls_is_one_record_and_shuts_out_others_meanwhile() {
 #[test]
 fn a_burst_of_50_000_records_fits_beside_1_000_idle_threads_with_defaults() {
     let arena = arena(32 << 20, 4096, 10);
-    let idle: Vec<Producer> = (0..1000)
+    let idle: Vec<RingWriter> = (0..1000)
         .map(|_| {
-            let mut producer = Producer::claim(arena.clone()).unwrap();
-            producer.push(&info(b"once")).unwrap();
-            producer
+            let mut writer = RingWriter::obtain(arena.clone()).unwrap();
+            writer.push(&info(b"once")).unwrap();
+            writer
         })
         .collect();
-    let mut busy = Producer::claim(arena.clone()).unwrap();
+    let mut busy = RingWriter::obtain(arena.clone()).unwrap();
     let line = [b'x'; 200];
     for _ in 0..50_000 {
         busy.push(&info(&line)).unwrap();
@@ -144,43 +144,43 @@ fn a_new_arena_has_its_own_magic_and_older_ones_open_without_a_descriptor_table(
 #[test]
 fn a_full_arena_refuses_info_first_then_warn_and_space_comes_back() {
     let arena = arena(1 << 20, 4, 25);
-    let mut producer = Producer::claim(arena.clone()).unwrap();
+    let mut writer = RingWriter::obtain(arena.clone()).unwrap();
     let mut consumer = Consumer::new(arena.clone());
     let line = [b'x'; 1000];
     let mut accepted = 0;
-    while producer.push(&info(&line)).is_ok() {
+    while writer.push(&info(&line)).is_ok() {
         accepted += 1;
     }
-    assert_eq!(producer.push(&info(&line)), Err(Refusal::RingFull));
+    assert_eq!(writer.push(&info(&line)), Err(Refusal::RingFull));
     let mut warnings = 0;
-    while producer.push(&record(Severity::Warn, &line)).is_ok() {
+    while writer.push(&record(Severity::Warn, &line)).is_ok() {
         warnings += 1;
     }
     assert!(warnings * 8 > accepted, "{warnings} warnings after {accepted} records");
     let (bodies, positions) = drain_all(&mut consumer);
     assert_eq!(bodies.len(), accepted + warnings);
-    assert_eq!(producer.push(&info(&line)), Err(Refusal::RingFull), "not before the commit");
+    assert_eq!(writer.push(&info(&line)), Err(Refusal::RingFull), "not before the commit");
     consumer.release(&positions);
-    producer.push(&info(&line)).unwrap();
+    writer.push(&info(&line)).unwrap();
     assert_eq!(drain_all(&mut consumer).0.len(), 1);
 }
 
 #[test]
 fn a_refused_large_record_leaves_the_ring_as_it_was() {
     let arena = arena(512 << 10, 4, 0);
-    let mut producer = Producer::claim(arena.clone()).unwrap();
+    let mut writer = RingWriter::obtain(arena.clone()).unwrap();
     let mut consumer = Consumer::new(arena.clone());
-    producer.push(&info(b"one")).unwrap();
+    writer.push(&info(b"one")).unwrap();
     let huge = vec![1; 256 * 1024];
     let mut fitted = 0;
-    while producer.push(&info(&huge)).is_ok() {
+    while writer.push(&info(&huge)).is_ok() {
         fitted += 1;
     }
-    producer.push(&info(b"two")).unwrap();
+    writer.push(&info(b"two")).unwrap();
     let (bodies, _) = drain_all(&mut consumer);
     assert_eq!(bodies.len(), 2 + fitted);
     assert_eq!(bodies.last().unwrap(), b"two");
-    assert_eq!(producer.push(&info(&vec![1; 300 * 1024])), Err(Refusal::TooLarge));
+    assert_eq!(writer.push(&info(&vec![1; 300 * 1024])), Err(Refusal::TooLarge));
 }
 
 /// A body whose frame is exactly a whole chunk.
@@ -190,20 +190,20 @@ fn chunk_filler() -> Vec<u8> {
 }
 
 #[test]
-fn a_full_chunk_is_not_freed_before_its_producer_moves_to_the_next() {
+fn a_full_chunk_is_not_freed_before_its_writer_moves_to_the_next() {
     let arena = arena(512 << 10, 4, 0);
-    let mut producer = Producer::claim(arena.clone()).unwrap();
+    let mut writer = RingWriter::obtain(arena.clone()).unwrap();
     let mut consumer = Consumer::new(arena.clone());
     // Leave the arena one chunk short of what a large record needs, so that linking ahead stops
     // halfway.
-    let mut other = Producer::claim(arena.clone()).unwrap();
-    producer.push(&info(&chunk_filler())).unwrap();
+    let mut other = RingWriter::obtain(arena.clone()).unwrap();
+    writer.push(&info(&chunk_filler())).unwrap();
     while other.push(&info(&chunk_filler())).is_ok() {}
     let (_, positions) = drain_all(&mut consumer);
     consumer.release(&positions);
-    // The producer's chunk is full, released, and may be linked to the next; it is still its own.
+    // The writer's chunk is full, released, and may be linked to the next; it is still its own.
     for round in 0..50u8 {
-        producer.push(&info(&chunk_filler())).unwrap();
+        writer.push(&info(&chunk_filler())).unwrap();
         other.push(&info(&[round; 100])).unwrap();
         let (found, positions) = drain_all(&mut consumer);
         assert_eq!(found.len(), 2, "round {round}");
@@ -217,19 +217,19 @@ fn a_link_ahead_does_not_free_the_chunk_that_is_still_written() {
     use crate::ring::layout;
     use crate::ring::position::SingleWriterAtomic;
     let arena = arena(512 << 10, 4, 0);
-    let mut producer = Producer::claim(arena.clone()).unwrap();
+    let mut writer = RingWriter::obtain(arena.clone()).unwrap();
     let mut consumer = Consumer::new(arena.clone());
-    producer.push(&info(&chunk_filler())).unwrap();
+    writer.push(&info(&chunk_filler())).unwrap();
     let free = arena.free_chunks();
-    // Simulates a producer that has linked the next chunk but not yet entered it.
+    // Simulates a writer that has linked the next chunk but not yet entered it.
     let next = arena.take_chunk(0).unwrap();
     arena.chunk_word(next, layout::CHUNK_RING_AT).store_release(0);
     arena.chunk_word(next, layout::CHUNK_ORDINAL_AT).store_release(1);
     arena.chunk_word(0, layout::CHUNK_NEXT_AT).store_release(u64::from(next) + 1);
     let (_, positions) = drain_all(&mut consumer);
     consumer.release(&positions);
-    assert_eq!(arena.free_chunks(), free - 1, "the full chunk is still its producer's");
-    producer.push(&info(b"next")).unwrap();
+    assert_eq!(arena.free_chunks(), free - 1, "the full chunk is still its writer's");
+    writer.push(&info(b"next")).unwrap();
     let (found, positions) = drain_all(&mut consumer);
     assert_eq!(found, [b"next".to_vec()]);
     consumer.release(&positions);
@@ -241,29 +241,29 @@ fn the_rings_of_exited_threads_are_freed() {
     let arena = arena(1 << 20, 2, 0);
     let mut consumer = Consumer::new(arena.clone());
     for round in 0..50u64 {
-        let mut producer = Producer::claim(arena.clone()).unwrap();
-        producer.push(&info(&body(1, round, 20_000))).unwrap();
-        drop(producer);
+        let mut writer = RingWriter::obtain(arena.clone()).unwrap();
+        writer.push(&info(&body(1, round, 20_000))).unwrap();
+        drop(writer);
         let (bodies, positions) = drain_all(&mut consumer);
         assert_eq!(bodies, vec![body(1, round, 20_000)]);
         consumer.release(&positions);
         consumer.reclaim_closed();
     }
     assert_eq!(arena.used_share(), 0.0);
-    let _one = Producer::claim(arena.clone()).unwrap();
-    let _two = Producer::claim(arena.clone()).unwrap();
-    assert!(Producer::claim(arena.clone()).is_none(), "the directory has two entries");
+    let _one = RingWriter::obtain(arena.clone()).unwrap();
+    let _two = RingWriter::obtain(arena.clone()).unwrap();
+    assert!(RingWriter::obtain(arena.clone()).is_none(), "the directory has two entries");
 }
 
 #[test]
 fn a_discarded_claim_logs_nothing_and_a_committed_one_its_bytes() {
     let arena = arena(1 << 20, 2, 0);
-    let mut producer = Producer::claim(arena.clone()).unwrap();
+    let mut writer = RingWriter::obtain(arena.clone()).unwrap();
     for _ in 0..2000 {
-        let room = producer.begin(&info(b"rubbish"), 500).unwrap();
-        producer.finish(room, None).unwrap();
-        let room = producer.begin(&info(b"claimed"), 500).unwrap();
-        producer.finish(room, Some(0)).unwrap();
+        let room = writer.begin(&info(b"rubbish"), 500).unwrap();
+        writer.finish(room, None).unwrap();
+        let room = writer.begin(&info(b"claimed"), 500).unwrap();
+        writer.finish(room, Some(0)).unwrap();
     }
     let (bodies, _) = drain_all(&mut Consumer::new(arena));
     assert_eq!(bodies, vec![b"claimed".to_vec(); 2000]);
@@ -272,18 +272,18 @@ fn a_discarded_claim_logs_nothing_and_a_committed_one_its_bytes() {
 #[test]
 fn rings_are_merged_by_timestamp_and_each_keeps_its_order() {
     let arena = arena(1 << 20, 4, 0);
-    let mut producers = [0; 3].map(|_| Producer::claim(arena.clone()).unwrap());
+    let mut writers = [0; 3].map(|_| RingWriter::obtain(arena.clone()).unwrap());
     let mut consumer = Consumer::new(arena);
     let mut slice = Slice::default();
     for number in 0..300u64 {
         let body = number.to_le_bytes();
-        producers[number as usize % 3].push(&Record { ticks: number, ..info(&body) }).unwrap();
+        writers[number as usize % 3].push(&Record { ticks: number, ..info(&body) }).unwrap();
         if number % 70 == 0 {
             consumer.drain(&mut slice, LIMITS);
         }
     }
     // This timestamp is earlier than the previous one.
-    producers[1].push(&Record { ticks: 5, ..info(b"last") }).unwrap();
+    writers[1].push(&Record { ticks: 5, ..info(b"last") }).unwrap();
     consumer.drain(&mut slice, LIMITS);
     slice.push(&Record { ticks: 300, ..info(b"our own") });
     let mut expected: Vec<_> = (0..300u64).map(|number| number.to_le_bytes().to_vec()).collect();
@@ -295,9 +295,9 @@ fn rings_are_merged_by_timestamp_and_each_keeps_its_order() {
 #[test]
 fn registry_refuses_reentrant_and_closed_calls_and_counts_them() {
     let registry = Registry::new(arena(1 << 20, 4, 0));
-    let result = registry.with(|producer| {
+    let result = registry.with(|writer| {
         assert_eq!(registry.with(|_| Ok(())), Err(Refusal::Reentrant));
-        producer.push(&info(b"outer"))
+        writer.push(&info(b"outer"))
     });
     assert_eq!(result, Ok(()));
     registry.close();
@@ -324,17 +324,17 @@ fn streams_and_time_anchors_survive_in_the_mapping() {
 #[test]
 fn adoption_starts_at_the_higher_of_released_and_committed() {
     let arena = arena(1 << 20, 2, 0);
-    let mut producer = Producer::claim(arena.clone()).unwrap();
+    let mut writer = RingWriter::obtain(arena.clone()).unwrap();
     let mut consumer = Consumer::new(arena.clone());
     let mut expected = Vec::new();
     for sequence in 0..100 {
-        producer.push(&info(&body(0, sequence, 900))).unwrap();
+        writer.push(&info(&body(0, sequence, 900))).unwrap();
     }
     // Committed to the spool, but the process died before it stored the released position.
     let (_, committed) = drain_all(&mut consumer);
     for sequence in 100..150 {
         expected.push(body(0, sequence, 900));
-        producer.push(&info(&body(0, sequence, 900))).unwrap();
+        writer.push(&info(&body(0, sequence, 900))).unwrap();
     }
     let mut adopter = Consumer::adopt(arena.clone(), &committed);
     assert_eq!(drain_all(&mut adopter).0, expected);
@@ -345,10 +345,10 @@ fn adoption_starts_at_the_higher_of_released_and_committed() {
 #[test]
 fn interrupting_an_adoption_does_not_change_the_record_order() {
     let arena = arena(4 << 20, 8, 0);
-    for writer in 0..3 {
-        let mut producer = Producer::claim(arena.clone()).unwrap();
+    for thread_id in 0..3 {
+        let mut writer = RingWriter::obtain(arena.clone()).unwrap();
         for sequence in 0..50 {
-            producer.push(&info(&body(writer, sequence, 300 * (writer as usize + 1)))).unwrap();
+            writer.push(&info(&body(thread_id, sequence, 300 * (thread_id as usize + 1)))).unwrap();
         }
     }
     let limits = Limits { bytes: 10_000, records: u32::MAX };
@@ -379,8 +379,8 @@ fn damage_in_one_ring_is_counted_and_the_others_are_read() {
     use crate::ring::layout;
     use crate::ring::position::SingleWriterAtomic;
     let arena = arena(1 << 20, 2, 0);
-    let mut damaged = Producer::claim(arena.clone()).unwrap();
-    let mut sound = Producer::claim(arena.clone()).unwrap();
+    let mut damaged = RingWriter::obtain(arena.clone()).unwrap();
+    let mut sound = RingWriter::obtain(arena.clone()).unwrap();
     damaged.push(&info(b"lost")).unwrap();
     sound.push(&info(b"found")).unwrap();
     let at = arena.description().chunk_at(0) + layout::CHUNK_HEADER_BYTES;
@@ -436,8 +436,8 @@ fn a_cycle_in_the_chunk_links_does_not_hang_the_consumer() {
     use crate::ring::layout;
     use crate::ring::position::SingleWriterAtomic;
     let arena = arena(1 << 20, 2, 0);
-    let mut producer = Producer::claim(arena.clone()).unwrap();
-    (0..10).for_each(|_| producer.push(&info(&[b'x'; 9_000])).unwrap());
+    let mut writer = RingWriter::obtain(arena.clone()).unwrap();
+    (0..10).for_each(|_| writer.push(&info(&[b'x'; 9_000])).unwrap());
     let mut consumer = Consumer::adopt(arena.clone(), &[]);
     let (found, positions) = drain_all(&mut consumer);
     assert_eq!(found.len(), 10);
@@ -452,16 +452,16 @@ fn threads_log_while_the_consumer_drains_and_nothing_is_lost_or_reordered() {
     let arena = arena(2 << 20, 8, 0);
     let per_thread: u64 = if cfg!(miri) { 200 } else { 30_000 };
     let writers: Vec<_> = (0..4u64)
-        .map(|writer| {
+        .map(|thread_id| {
             let arena = arena.clone();
             std::thread::Builder::new()
                 .spawn(move || {
-                    let mut producer = Producer::claim(arena).unwrap();
+                    let mut writer = RingWriter::obtain(arena).unwrap();
                     for sequence in 0..per_thread {
                         let bytes = 16 + (sequence * 37 % 400) as usize;
                         let bytes = if sequence % 997 == 0 { 40_000 } else { bytes };
-                        let body = body(writer, sequence, bytes);
-                        while producer.push(&info(&body)) == Err(Refusal::RingFull) {
+                        let body = body(thread_id, sequence, bytes);
+                        while writer.push(&info(&body)) == Err(Refusal::RingFull) {
                             std::thread::yield_now();
                         }
                     }
@@ -477,8 +477,8 @@ fn threads_log_while_the_consumer_drains_and_nothing_is_lost_or_reordered() {
         consumer.drain(&mut slice, Limits { bytes: 100_000, records: 500 });
         consumer.seal(&mut slice);
         for found in bodies(&slice) {
-            let writer = u64::from_le_bytes(found[..8].try_into().unwrap());
-            let expected = next.entry(writer).or_default();
+            let thread_id = u64::from_le_bytes(found[..8].try_into().unwrap());
+            let expected = next.entry(thread_id).or_default();
             assert_eq!(u64::from_le_bytes(found[8..16].try_into().unwrap()), *expected);
             assert!(found[16..].iter().all(|byte| *byte == *expected as u8));
             *expected += 1;
@@ -523,8 +523,8 @@ proptest! {
     fn accepted_equals_drained(steps in proptest::collection::vec(step(), 1..120)) {
         let arena = arena(512 << 10, 8, 10);
         let mut consumer = Consumer::new(arena.clone());
-        let claim = || Producer::claim(arena.clone()).unwrap();
-        let mut producers = [claim(), claim(), claim()];
+        let obtain = || RingWriter::obtain(arena.clone()).unwrap();
+        let mut writers = [obtain(), obtain(), obtain()];
         let mut accepted: Vec<Vec<Vec<u8>>> = vec![Vec::new(); 3];
         let mut drained: Vec<Vec<Vec<u8>>> = vec![Vec::new(); 3];
         let mut slice = Slice::default();
@@ -537,7 +537,7 @@ proptest! {
             match step {
                 Step::Log { thread, bytes, severity } => {
                     let body = body(thread as u64, sequence as u64, bytes);
-                    if producers[thread].push(&record(severity, &body)).is_ok() {
+                    if writers[thread].push(&record(severity, &body)).is_ok() {
                         accepted[thread].push(body);
                     }
                 }
@@ -554,7 +554,7 @@ proptest! {
                     consumer.reclaim_closed();
                 }
                 Step::Restart { thread } => {
-                    if let Some(fresh) = Producer::claim(arena.clone()) {
+                    if let Some(fresh) = RingWriter::obtain(arena.clone()) {
                         // Order between an old and a new ring of one writer is not promised: drain
                         // first.
                         slice.clear();
@@ -562,7 +562,7 @@ proptest! {
                         consumer.seal(&mut slice);
                         collect(&slice, &mut drained);
                         consumer.release(slice.positions());
-                        producers[thread] = fresh;
+                        writers[thread] = fresh;
                         consumer.reclaim_closed();
                     }
                 }
@@ -597,7 +597,7 @@ fn each_destination_of_a_shared_arena_gets_its_records_once() {
         Arena::create_for(&destination_infos, 0, &options, |it| Mapping::create(&path, it))
             .unwrap(),
     );
-    let (mut consumer, mut producer) = (Consumer::new(arena.clone()), None);
+    let (mut consumer, mut writer) = (Consumer::new(arena.clone()), None);
     let (mut expected, mut found) = ([const { Vec::new() }; 3], [const { Vec::new() }; 3]);
     let take = |consumer: &mut Consumer, records, found: &mut Vec<u64>| {
         let mut slice = Slice::default();
@@ -612,13 +612,13 @@ fn each_destination_of_a_shared_arena_gets_its_records_once() {
         (state >> 33) % below
     };
     for ticks in 0..5_000 {
-        producer = producer.filter(|_| random(50) > 0).or_else(|| Producer::claim(arena.clone()));
+        writer = writer.filter(|_| random(50) > 0).or_else(|| RingWriter::obtain(arena.clone()));
         let severity = Severity::ALL[1 + random(5) as usize];
         let stream = StreamId(if severity == Severity::Debug { StreamId::BELOW_LEVEL } else { 0 });
         let body = vec![0; [10, 1_000, 20_000][random(3) as usize]];
         let record =
             Record { severity, stream, ticks, key: None, attributes: &[], body: &body[..] };
-        if producer.as_mut().is_some_and(|producer| producer.push(&record).is_ok()) {
+        if writer.as_mut().is_some_and(|writer| writer.push(&record).is_ok()) {
             let wants = levels.map(|level| severity >= level.unwrap_or(Severity::Info));
             (0..3).filter(|index| wants[*index]).for_each(|index| expected[index].push(ticks));
         }

@@ -1,8 +1,10 @@
 //! The spools of this process and of earlier runs, as one ordered set of queues.
 //!
 //! Routers pull from the queues that they can send, and leave the others alone. A pulled record is
-//! *claimed* until it is resolved or requeued, and is not offered again. Records of a queue are
-//! offered oldest spool first, unless `spool.order` is `fresh_first`.
+//! *acquired* until it is resolved or requeued, and is not offered again. Records of a queue are
+//! offered oldest spool first, unless `spool.order` is `fresh_first`. A router *suspends* the
+//! acquisition of a batch that waits for a retry, so that it keeps neither a spool open nor its
+//! space in use.
 //!
 //! Only `adoption.slots_max` adopted spools are open at a time. The others are *parked* (closed),
 //! and are *recalled* (reopened) when their records are needed.
@@ -14,18 +16,20 @@ use std::time::Duration;
 
 use crate::config::{Settings, SpoolOrder};
 use crate::coordination::mailbox::{Mailbox, SpoolHandle};
+use crate::coordination::space::{QueueLoad, Victim};
 use crate::outputs::session::Routing;
 use crate::primitives::ids::{InstanceId, Moment};
 use crate::primitives::loss::{Cause, Loss};
+use crate::primitives::lost_total::LostTotal;
 use crate::sender::arrivals::Arrivals;
+use crate::sender::number_ranges::NumberRanges;
 use crate::sender::selection::{OWN, Position, Selection, SpoolId};
 use crate::spool::send_log::{EntryId, SavedBatch};
 use crate::spool::{
-    DropReason, Entry, Frame, QueueInfo, QueueKey, Queueing, Reader, Resolution, Totals,
-    Unavailable,
+    DropReason, Entry, Frame, QueueClass, QueueInfo, QueueKey, Queueing, Reader, Resolution,
+    Totals, Unavailable,
 };
 use crate::stats::Counters;
-use crate::stats::refusal_reports::Fate;
 
 /// With `spool.order=fresh_first`, recent records are sent before older ones. A record counts as
 /// recent for at least one and at most two of these intervals after it enters the spool.
@@ -81,16 +85,19 @@ enum State {
 struct Spool {
     state: State,
     instance: InstanceId,
-    /// The records that the router has taken for sending, and that must not be offered again. Each
-    /// entry maps the first record number of a range to its end.
-    claims: BTreeMap<u64, u64>,
+    /// The records that the router has taken for sending, and that must not be offered again.
+    acquired: NumberRanges,
+    /// The records of batches that wait for a retry. They are not offered either, but may be
+    /// evicted, and do not keep the spool open.
+    suspended: NumberRanges,
     cursors: BTreeMap<QueueKey, Cursor>,
     /// Whether the spool's send log has been read. That log lists the batches that the previous
     /// process may have sent, which must be resent with the same sequence numbers.
     is_restored: bool,
-    /// Whether the spool has lost records. If so, its files must stay until the loss report is
-    /// delivered.
-    has_losses: bool,
+    /// Whether the loss journal has the losses that were in the spool when it was opened.
+    is_journaled: bool,
+    /// Whether the spool has lost records since the loss journal last got its totals.
+    has_new_losses: bool,
     /// When a router last read from the spool.
     used_at: Option<Moment>,
     /// When the scan that finds the batches in the spool's files last made progress.
@@ -108,10 +115,12 @@ impl Spool {
             opened_at: now,
             created_ms: source.reader.created_ms(),
             state: State::Open(Box::new(source)),
-            claims: BTreeMap::new(),
+            acquired: NumberRanges::default(),
+            suspended: NumberRanges::default(),
             cursors: BTreeMap::new(),
             is_restored: false,
-            has_losses: false,
+            is_journaled: false,
+            has_new_losses: false,
             used_at: None,
             indexed_at: now,
         }
@@ -119,6 +128,17 @@ impl Spool {
 
     fn source(&mut self) -> Option<&mut SpoolHandle> {
         if let State::Open(source) = &mut self.state { Some(source) } else { None }
+    }
+
+    /// Returns the spool if it is open, has no pending records, and its losses are known.
+    fn drained(&self) -> Option<&SpoolHandle> {
+        let State::Open(source) = &self.state else { return None };
+        (self.acquired.is_empty() && self.is_journaled && source.reader.is_drained())
+            .then_some(source)
+    }
+
+    fn is_indexed(&self) -> bool {
+        !matches!(&self.state, State::Open(source) if !source.reader.is_indexed())
     }
 
     fn into_source(self) -> Option<SpoolHandle> {
@@ -154,32 +174,7 @@ impl Spool {
     /// Whether this spool is still being indexed. Newer spools must wait meanwhile, because this
     /// one may hold older records of any queue.
     fn is_loading(&self, now: Moment) -> bool {
-        matches!(&self.state, State::Open(source) if !source.reader.is_indexed())
-            && now.since(self.indexed_at) < INDEXING_WAIT_MAX
-    }
-
-    /// Returns the parts of `ranges` that no router has claimed.
-    fn unclaimed(&self, ranges: Vec<Range<u64>>) -> Vec<Range<u64>> {
-        let mut free = Vec::with_capacity(ranges.len());
-        for mut rest in ranges {
-            let before = self.claims.range(..rest.start).next_back();
-            for (start, end) in before.into_iter().chain(self.claims.range(rest.clone())) {
-                free.extend(Some(rest.start..*start).filter(|it| !it.is_empty()));
-                rest.start = rest.start.max(*end);
-            }
-            free.extend(Some(rest).filter(|it| !it.is_empty()));
-        }
-        free
-    }
-
-    fn unclaim(&mut self, records: &Range<u64>) {
-        while let Some((&start, &end)) = self.claims.range(..records.end).next_back()
-            && end > records.start
-        {
-            self.claims.remove(&start);
-            self.claims.extend((end > records.end).then_some((records.end, end)));
-            self.claims.extend((start < records.start).then_some((start, records.start)));
-        }
+        !self.is_indexed() && now.since(self.indexed_at) < INDEXING_WAIT_MAX
     }
 }
 
@@ -212,10 +207,16 @@ pub(super) struct Backlog {
     /// Whether a spool could not be read or opened in this iteration of the sender's event loop. If
     /// so, the loop sets a timer to try again.
     pub(super) is_unavailable: bool,
+    /// Whether a spool waits to be opened, and no open one can be parked.
+    pub(super) needs_slot: bool,
     /// Kafka batches that an earlier process may have sent, as read from the send logs of adopted
     /// spools. The router takes them from here and resends them with their saved sequence numbers.
     pub(super) restored: Vec<(Selection, EntryId, SavedBatch)>,
     losses: Vec<Loss>,
+    /// The topic to which loss reports go.
+    report_topic: String,
+    /// Whether the queues of keyed records offer nothing for now.
+    pub(super) holds_keyed: bool,
     /// The number of records from adopted spools that this process has delivered.
     pub(super) adopted_delivered: u64,
     /// The number of records from adopted spools that this process has dropped.
@@ -240,7 +241,11 @@ impl Backlog {
         let fresh_first =
             FreshFirst { share, old_credit: 0, record_counts: [0; 2], interval_started_at: now };
         Self {
-            spools: [(OWN, Spool { is_restored: true, ..Spool::new(own, now) })].into(),
+            spools: [(
+                OWN,
+                Spool { is_restored: true, is_journaled: true, ..Spool::new(own, now) },
+            )]
+            .into(),
             mailbox,
             counters,
             queueing,
@@ -249,8 +254,11 @@ impl Backlog {
             arrivals: Arrivals::default(),
             now,
             is_unavailable: false,
+            needs_slot: false,
             restored: Vec::new(),
             losses: Vec::new(),
+            report_topic: settings.topic.clone(),
+            holds_keyed: false,
             adopted_delivered: 0,
             adopted_dropped: 0,
         }
@@ -302,14 +310,23 @@ impl Backlog {
     }
 
     fn adopt(&mut self, mut source: SpoolHandle) {
-        source.reader.configure(self.queueing, false);
+        // The batches of a relay, which stores no writer's settings, are forwarded whole.
+        let has_unsorted_keys = self.queueing == Queueing::ByKey
+            && source.slot.writer_settings().is_some()
+            && source.slot.destination().is_some_and(|it| !it.partitions_by_key());
+        let queueing = if has_unsorted_keys { Queueing::AllKeyed } else { self.queueing };
+        source.reader.configure(queueing, false);
         let instance = source.slot.instance();
         if let Some(parked) = self.spools.values_mut().find(|it| it.instance == instance) {
             let spool = Spool::new(source, self.now);
             // Another process may have sent some records meanwhile, and left saved batches.
-            let cursors = std::mem::take(&mut parked.cursors);
+            let mut cursors = std::mem::take(&mut parked.cursors);
+            // Only keyed frames store the outcome of each record. In others, the neighbours of
+            // unresolved records are pending again, and may be behind the cursor.
+            cursors.retain(|key, _| key.class == QueueClass::Keyed);
+            let suspended = std::mem::take(&mut parked.suspended);
             let opened_at = parked.opened_at;
-            *parked = Spool { cursors, used_at: Some(self.now), opened_at, ..spool };
+            *parked = Spool { cursors, suspended, used_at: Some(self.now), opened_at, ..spool };
             return;
         }
         let created_ms = source.reader.created_ms().unwrap_or_else(|| {
@@ -325,7 +342,7 @@ impl Backlog {
         if let Some(outcome) = saved.outcome {
             self.resolve(&selection, outcome, true);
         } else if self.queueing == Queueing::ByKey {
-            self.claim(&selection);
+            self.acquire(&selection);
             return self.restored.push((selection, id, saved));
         }
         self.reader(spool).into_iter().for_each(|reader| reader.remove_batch(id, false));
@@ -347,6 +364,7 @@ impl Backlog {
     /// Returns false if a spool is waiting but none can be closed, because all have records that
     /// are being sent.
     pub(super) fn rotate(&mut self, mut compact: impl FnMut(&mut Reader)) -> bool {
+        self.needs_slot = false;
         if !self.mailbox.parking().wants_slot {
             if self.mailbox.adoption_done() {
                 let room = self.slots_max.saturating_sub(self.mailbox.adopted_slots());
@@ -358,17 +376,18 @@ impl Backlog {
             return true;
         }
         let now = self.now;
-        let mut unclaimed: Vec<&mut Spool> = (self.spools.range_mut(..OWN).rev())
+        let mut unused: Vec<&mut Spool> = (self.spools.range_mut(..OWN).rev())
             .map(|(_, spool)| spool)
-            .filter(|it| it.claims.is_empty() && matches!(it.state, State::Open(_)))
+            .filter(|it| it.acquired.is_empty() && matches!(it.state, State::Open(_)))
             .collect();
-        let has_candidates = !unclaimed.is_empty() || self.mailbox.has_adopted();
+        let has_candidates = !unused.is_empty() || self.mailbox.has_adopted();
         let is_idle = |it: &Spool| {
             it.used_at.is_none_or(|at| now.since(at) >= PARK_AFTER) || it.queues().is_empty()
         };
-        unclaimed.retain(|it| it.is_restored && !it.is_loading(now) && is_idle(it));
+        unused.retain(|it| it.is_restored && !it.is_loading(now) && is_idle(it));
         self.is_unavailable = true;
-        let Some(spool) = unclaimed.into_iter().min_by_key(|it| it.used_at) else {
+        let Some(spool) = unused.into_iter().min_by_key(|it| it.used_at) else {
+            self.needs_slot = true;
             return has_candidates;
         };
         if let State::Open(source) = &mut spool.state {
@@ -387,12 +406,12 @@ impl Backlog {
     ///
     /// Returns true if one will open soon. Returns false if there is no such spool, or if
     /// `adoption.slots_max` spools are already open and busy sending.
-    pub(super) fn recall_queues(&mut self, wanted: impl Fn(&QueueKey) -> bool) -> bool {
+    pub(super) fn recall_queues(&mut self, wanted: impl Fn(&QueueKey, &QueueInfo) -> bool) -> bool {
         let is_wanted = |spool: &Spool| match &spool.state {
-            State::Parked { queues, .. } => queues.keys().any(&wanted),
+            State::Parked { queues, .. } => queues.iter().any(|(key, it)| wanted(key, it)),
             State::Open(_) => false,
         };
-        let busy = self.spools.range(..OWN).filter(|(_, spool)| !spool.claims.is_empty());
+        let busy = self.spools.range(..OWN).filter(|(_, spool)| !spool.acquired.is_empty());
         let is_coming = busy.count() < self.slots_max && self.spools.values().any(is_wanted);
         if is_coming {
             self.recall(self.slots_max, |_, spool| is_wanted(spool));
@@ -400,8 +419,8 @@ impl Backlog {
         is_coming
     }
 
-    /// Asks `pipeline::adoption` to reopen up to `count` temporarily closed spools that match
-    /// `wanted`, oldest first.
+    /// Asks `pipeline::recovery::adoption` to reopen up to `count` temporarily closed spools that
+    /// match `wanted`, oldest first.
     fn recall(&mut self, count: usize, wanted: impl Fn(SpoolId, &Spool) -> bool) {
         let is_parked = |it: &Spool| matches!(it.state, State::Parked { .. });
         let parked = self.spools.iter_mut().filter(|(id, it)| is_parked(it) && wanted(**id, it));
@@ -415,15 +434,45 @@ impl Backlog {
         }
     }
 
-    /// Removes and returns the adopted spools that have no pending records left. If `keeps_losses`
-    /// is set, spools that have lost records stay, because their loss reports are still pending.
-    pub(super) fn take_drained(&mut self, keeps_losses: bool) -> Vec<SpoolHandle> {
-        let is_drained = |_: &SpoolId, spool: &mut Spool| {
-            let is_needed = !spool.claims.is_empty() || keeps_losses && spool.has_losses;
-            !is_needed && spool.source().is_some_and(|it| it.reader.is_drained())
-        };
-        let drained = self.spools.extract_if(..OWN, is_drained);
+    /// Returns whether an adopted spool has no pending records left.
+    pub(super) fn has_drained(&self) -> bool {
+        self.spools.range(..OWN).any(|(_, spool)| spool.drained().is_some())
+    }
+
+    /// Removes and returns the adopted spools that have no pending records left, except those for
+    /// which `is_needed` holds.
+    pub(super) fn take_drained(
+        &mut self,
+        is_needed: impl Fn(&SpoolHandle) -> bool,
+    ) -> Vec<SpoolHandle> {
+        let is_done =
+            |_: &SpoolId, spool: &mut Spool| spool.drained().is_some_and(|it| !is_needed(it));
+        let drained = self.spools.extract_if(..OWN, is_done);
         drained.filter_map(|(_, spool)| spool.into_source()).collect()
+    }
+
+    /// Returns whether the queues of every spool are known.
+    pub(super) fn is_indexed(&self) -> bool {
+        !self.mailbox.has_adopted() && self.spools.range(..OWN).all(|(_, it)| it.is_indexed())
+    }
+
+    /// Returns the size of each queue. `is_blocked` is asked about its topic.
+    pub(super) fn loads(&self, is_blocked: impl Fn(&str) -> bool) -> BTreeMap<QueueKey, QueueLoad> {
+        let mut loads = BTreeMap::<QueueKey, QueueLoad>::new();
+        for (id, spool) in &self.spools {
+            for (key, queue) in spool.queues() {
+                let load = loads.entry(key.clone()).or_default();
+                load.bytes += queue.bytes;
+                load.error_bytes += queue.error_bytes;
+                if *id != OWN {
+                    load.adopted_bytes += queue.bytes;
+                }
+            }
+        }
+        for (key, load) in &mut loads {
+            load.is_blocked = is_blocked(&key.topic);
+        }
+        loads
     }
 
     /// Resets the backlog after the sender has panicked. All pending records become available for
@@ -432,7 +481,8 @@ impl Backlog {
     pub(super) fn restart(&mut self) {
         self.restored.clear();
         for spool in self.spools.values_mut() {
-            (spool.claims, spool.cursors, spool.is_restored) = Default::default();
+            (spool.acquired, spool.cursors, spool.is_restored) = Default::default();
+            spool.suspended = NumberRanges::default();
             spool.source().into_iter().for_each(|source| source.reader.reload_saved_batches());
         }
     }
@@ -449,6 +499,12 @@ impl Backlog {
 
     pub(super) fn source(&mut self, spool: SpoolId) -> Option<&mut SpoolHandle> {
         self.spools.get_mut(&spool)?.source()
+    }
+
+    /// Whether the writer of `spool` may have left compression to the sender. Version 0.1.0, which
+    /// stores no settings, never did: its uncompressed batches are meant to be sent so.
+    pub(super) fn may_defer_compression(&mut self, spool: SpoolId) -> bool {
+        spool == OWN || self.source(spool).is_some_and(|it| it.slot.writer_settings().is_some())
     }
 
     pub(super) fn reader(&mut self, spool: SpoolId) -> Option<&mut Reader> {
@@ -515,11 +571,14 @@ impl Backlog {
     }
 }
 
-/// Methods with which a router finds records to send, claims them and gives them back.
+/// Methods with which a router finds records to send, acquires them and gives them back.
 impl Backlog {
     /// Returns the next spool frame of a queue without advancing its cursor, or `None` if no frame
     /// can be read now.
     pub(super) fn peek(&mut self, key: &QueueKey) -> Option<Offer> {
+        if self.holds_keyed && key.class == QueueClass::Keyed {
+            return None;
+        }
         let oldest = self.peek_oldest(key);
         let Some(FreshFirst { old_credit, record_counts: [stale, recent], .. }) = self.fresh_first
         else {
@@ -611,7 +670,18 @@ impl Backlog {
         &mut self,
         id: SpoolId,
         key: &QueueKey,
+        record: u64,
+    ) -> Result<Option<Offer>, Unavailable> {
+        self.find(id, key, record, false)
+    }
+
+    /// Like `offer`, but also finds suspended records if `includes_suspended` is set.
+    fn find(
+        &mut self,
+        id: SpoolId,
+        key: &QueueKey,
         mut record: u64,
+        includes_suspended: bool,
     ) -> Result<Option<Offer>, Unavailable> {
         let Some(spool) = self.spools.get_mut(&id) else { return Ok(None) };
         if spool.queue(key).is_none_or(|queue| queue.newest.records().end <= record) {
@@ -624,7 +694,10 @@ impl Backlog {
             self.is_unavailable |= found.is_err();
             let Some(entry) = found? else { return Ok(None) };
             let unresolved = source.reader.unresolved(&entry);
-            let ranges = spool.unclaimed(unresolved);
+            let mut ranges = spool.acquired.outside(unresolved);
+            if !includes_suspended {
+                ranges = spool.suspended.outside(ranges);
+            }
             if !ranges.is_empty() {
                 let selection = Selection { spool: id, queue: key.clone(), ranges };
                 return Ok(Some(Offer {
@@ -665,25 +738,54 @@ impl Backlog {
         }
     }
 
-    pub(super) fn claim(&mut self, selection: &Selection) {
+    pub(super) fn acquire(&mut self, selection: &Selection) {
         if let Some(spool) = self.spools.get_mut(&selection.spool) {
-            spool.claims.extend(selection.ranges.iter().map(|range| (range.start, range.end)));
+            spool.acquired.insert(&selection.ranges);
         }
+    }
+
+    /// Suspends the acquisition of a batch that waits for a retry.
+    pub(super) fn suspend(&mut self, selection: &Selection) {
+        if let Some(spool) = self.spools.get_mut(&selection.spool) {
+            spool.acquired.remove(&selection.ranges);
+            spool.suspended.insert(&selection.ranges);
+        }
+    }
+
+    /// Acquires the suspended records of one spool frame again, and returns those that are still
+    /// pending. If their spool is parked, asks to reopen it and returns `Unavailable`.
+    pub(super) fn resume(&mut self, selection: &Selection) -> Result<Selection, Unavailable> {
+        if self.spools.get(&selection.spool).is_some_and(|spool| spool.is_loading(self.now)) {
+            return Err(Unavailable);
+        }
+        let (id, first) = selection.position();
+        let found = self.find(id, &selection.queue, first, true)?;
+        let mut pending = NumberRanges::default();
+        if let Some(offer) = found {
+            pending.insert(&offer.selection.ranges);
+        }
+        let mut resolved = NumberRanges::default();
+        resolved.insert(&pending.outside(selection.ranges.clone()));
+        let resumed = selection.with(resolved.outside(selection.ranges.clone()));
+        self.give_back(selection);
+        self.acquire(&resumed);
+        Ok(resumed)
     }
 
     /// Marks the records as no longer being sent, and leaves the queue's read position unchanged.
     /// Records behind that position are then found only by [`Backlog::peek_passed`]. Use `requeue`
     /// instead to have them read again in the normal way.
-    pub(super) fn unclaim(&mut self, selection: &Selection) {
+    pub(super) fn give_back(&mut self, selection: &Selection) {
         if let Some(spool) = self.spools.get_mut(&selection.spool) {
-            selection.ranges.iter().for_each(|records| spool.unclaim(records));
+            spool.acquired.remove(&selection.ranges);
+            spool.suspended.remove(&selection.ranges);
         }
     }
 
     /// Gives back records that the router had taken for sending, and moves the queue's read
     /// position back so that they are offered again.
     pub(super) fn requeue(&mut self, selection: &Selection) {
-        self.unclaim(selection);
+        self.give_back(selection);
         if let Some(cursor) = self.cursor_mut(selection.spool, &selection.queue) {
             cursor.next = cursor.next.min(selection.position().1);
         }
@@ -718,39 +820,59 @@ impl Backlog {
         outcome: Resolution,
         is_reported: bool,
     ) {
-        self.unclaim(selection);
-        let Some(Spool { state: State::Open(source), has_losses, .. }) =
+        self.store_outcome(selection, outcome, is_reported);
+        // If the segment could not be opened, the records are still pending and must be read again.
+        if self.reader(selection.spool).is_some_and(Reader::take_unsaved_outcome) {
+            self.requeue(selection);
+        }
+    }
+
+    fn store_outcome(&mut self, selection: &Selection, outcome: Resolution, is_reported: bool) {
+        self.give_back(selection);
+        let Some(Spool { state: State::Open(source), has_new_losses, .. }) =
             self.spools.get_mut(&selection.spool)
         else {
             return;
         };
-        for records in &selection.ranges {
-            for records in source.reader.resolve_records(&selection.queue, records.clone(), outcome)
-            {
-                if selection.spool == OWN {
-                    self.counters.resolve_refusal_reports(records.clone(), fate(outcome));
-                }
-                let adopted = if selection.spool == OWN { 0 } else { records.end - records.start };
-                let Resolution::Dropped(reason) = outcome else {
-                    self.adopted_delivered += adopted;
-                    continue;
-                };
-                self.adopted_dropped += adopted;
-                *has_losses |= is_reported;
-                let (instance, cause) = (source.slot.instance(), Cause::Dropped(reason));
-                self.losses.extend(is_reported.then_some(Loss { instance, records, cause }));
+        let mut resolved = Vec::new();
+        for records in selection.ranges.iter().cloned() {
+            resolved.extend(source.reader.resolve_records(&selection.queue, records, outcome));
+        }
+        let count: u64 = resolved.iter().map(|records| records.end - records.start).sum();
+        let adopted = if selection.spool == OWN { 0 } else { count };
+        if let Resolution::Dropped(reason) = outcome {
+            self.adopted_dropped += adopted;
+            *has_new_losses |= is_reported;
+            let instance = source.slot.instance();
+            for records in resolved.iter().filter(|_| is_reported).cloned() {
+                self.losses.push(Loss { instance, records, cause: Cause::Dropped(reason) });
             }
+        } else {
+            self.adopted_delivered += adopted;
+        }
+        let mut losses = self.mailbox.losses();
+        let is_dropped = matches!(outcome, Resolution::Dropped(_));
+        if !is_dropped && *selection.queue.topic == *self.report_topic {
+            losses.on_delivered();
+        }
+        for records in resolved.into_iter().filter(|_| selection.spool == OWN) {
+            self.counters.count_lost_refusal_reports(losses.resolve(records, Some(outcome)));
         }
     }
 
-    /// Frees space by dropping the records of queue `key` in spool `id` whose numbers are in
+    /// Frees space by dropping the records of `victim` in spool `id` whose numbers are in
     /// `records`. Records that are being sent are skipped. Returns the total size in bytes of the
     /// affected spool frames.
-    pub(super) fn evict(&mut self, id: SpoolId, key: &QueueKey, mut records: Range<u64>) -> u64 {
+    pub(super) fn evict(&mut self, id: SpoolId, victim: &Victim, mut records: Range<u64>) -> u64 {
         let mut bytes = 0;
-        while let Ok(Some(Offer { entry, selection, .. })) = self.offer(id, key, records.start)
-            && entry.first_record < records.end
+        while let Ok(Some(offer)) = self.find(id, &victim.queue, records.start, true)
+            && offer.entry.first_record < records.end
         {
+            let Offer { entry, selection, .. } = offer;
+            records.start = entry.records().end;
+            if victim.spares_errors && entry.has_errors {
+                continue;
+            }
             let is_bound = |frame: Frame| frame.send_state().is_some();
             let may_be_sent = id != OWN
                 && self
@@ -759,33 +881,47 @@ impl Backlog {
             let reason = if may_be_sent { DropReason::InDoubt } else { DropReason::Quota };
             self.resolve(&selection, Resolution::Dropped(reason), true);
             bytes += u64::from(entry.bytes);
-            records.start = entry.records().end;
         }
         bytes
     }
 
-    /// Returns the ranges of records that were dropped or found damaged since the last call. Also
-    /// adds the spools' damage and I/O errors to the statistics.
-    pub(super) fn take_losses(&mut self) -> Vec<Loss> {
-        for spool in self.spools.values_mut() {
+    /// Adds the records that were dropped or found damaged since the last call to the loss journal,
+    /// and returns their ranges. Also adds the spools' damage and I/O errors to the statistics.
+    pub(super) fn journal_losses(&mut self) -> Vec<Loss> {
+        let mut losses = self.mailbox.losses();
+        let mut recovered = Vec::new();
+        for (id, spool) in &mut self.spools {
             let State::Open(source) = &mut spool.state else { continue };
+            self.counters.batch.spool_errors.add(source.reader.take_error().is_some().into());
+            // The totals of an adopted spool are incomplete until it is indexed.
+            if *id != OWN && !source.reader.is_indexed() {
+                continue;
+            }
             let (found, damages) = source.take_losses();
             self.counters.batch.spool_damages.add(damages);
-            spool.has_losses |= !found.is_empty();
+            if !spool.is_journaled {
+                spool.is_journaled = true;
+                recovered.extend(losses.journal.add_recovered(found, &source.lost_totals()));
+                continue;
+            }
+            if std::mem::take(&mut spool.has_new_losses) || !found.is_empty() {
+                for lost in source.lost_totals().into_iter().filter(|lost| lost.total > 0) {
+                    // The ranges of these losses are known, and bound them more closely.
+                    losses.journal.set_total(&LostTotal { end: 0, ..lost });
+                }
+            }
+            for loss in found.iter().filter(|_| *id == OWN) {
+                self.counters
+                    .count_lost_refusal_reports(losses.resolve(loss.records.clone(), None));
+            }
             self.losses.extend(found);
-            self.counters.batch.spool_errors.add(source.reader.take_error().is_some().into());
         }
         self.losses.sort_by_key(|loss| (loss.instance, loss.records.start));
         self.losses.dedup_by(|next, previous| previous.merge(next));
-        std::mem::take(&mut self.losses)
-    }
-}
-
-fn fate(outcome: Resolution) -> Fate {
-    match outcome {
-        Resolution::Delivered => Fate::Delivered,
-        Resolution::Unconfirmed => Fate::Unconfirmed,
-        Resolution::Dropped(DropReason::Rejected | DropReason::TooLarge) => Fate::Rejected,
-        Resolution::Dropped(_) => Fate::Lost,
+        for loss in &self.losses {
+            losses.add(loss);
+        }
+        recovered.append(&mut self.losses);
+        recovered
     }
 }

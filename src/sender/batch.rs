@@ -1,7 +1,7 @@
 //! A batch that is pending at a router: which records it has, and how they are encoded.
 
 use crate::batch::{Codec, Times};
-use crate::sender::backoff::Backoff;
+use crate::sender::retry::RetryState;
 use crate::sender::selection::Selection;
 
 /// The codec and timestamps with which a batch is sent. They differ from the stored ones if the
@@ -11,6 +11,9 @@ pub(super) struct Encoding {
     /// The codec to use. `None` selects the codec with which the records are stored in the spool.
     pub(super) codec: Option<Codec>,
     pub(super) times: Times,
+    /// Whether each record's attributes are sent as one string field, because an index has rejected
+    /// their names or types.
+    pub(super) flattens: bool,
 }
 
 impl Encoding {
@@ -35,7 +38,8 @@ impl Encoding {
             2 => Times::All(time_ms),
             _ => Times::Kept,
         };
-        Self { codec: (rewrite as u8 & 0xf).checked_sub(1).and_then(Codec::from_number), times }
+        let codec = (rewrite as u8 & 0xf).checked_sub(1).and_then(Codec::from_number);
+        Self { codec, times, flattens: false }
     }
 }
 
@@ -63,22 +67,6 @@ pub(super) struct PendingBatch {
     pub(super) losses: u32,
     pub(super) sent: Sent,
     pub(super) retry: RetryState,
-}
-
-/// The retry policy's state for a batch with sequence numbers.
-#[derive(Clone, Debug, Default)]
-pub(super) struct RetryState {
-    pub(super) backoff: Backoff,
-    /// Whether the server has reported a checksum error.
-    pub(super) was_corrupt: bool,
-    /// How often this batch has failed with an error of unknown cause while the server worked for
-    /// other batches. A failure counts only if another batch was accepted since this batch's
-    /// previous such failure. At `SUSPICIONS_MAX`, this batch is treated as invalid.
-    pub(super) suspicions: u32,
-    /// How many batches the server had acknowledged when this batch last failed with an error of
-    /// unknown cause. If that number is higher at the next failure, the server works for other
-    /// batches.
-    pub(super) accepted: Option<u64>,
 }
 
 impl PendingBatch {

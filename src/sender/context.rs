@@ -16,6 +16,7 @@ use crate::sender::load_balancer;
 use crate::sender::payload::{Payload, PayloadBuilder};
 use crate::sender::pool::ConnectionPool;
 use crate::sender::producer::Sequence;
+use crate::sender::retry::breakers::Observations;
 use crate::sender::retry::{self, RetryInputs, Verdict};
 use crate::sender::selection::{OWN, Selection};
 use crate::spool::send_log::EntryId;
@@ -60,7 +61,7 @@ pub(super) struct Rejection {
 }
 
 /// The sender's state that its routers work with.
-pub(super) struct Context {
+pub(super) struct SenderContext {
     pub(super) now: Moment,
     pub(super) settings: Arc<Settings>,
     pub(super) pool: ConnectionPool,
@@ -86,7 +87,7 @@ pub(super) struct Context {
     pub(super) throttled_ms: u64,
 }
 
-impl Context {
+impl SenderContext {
     pub(super) fn wake_by(&mut self, at: Moment) {
         self.wake_at = Some(self.wake_at.map_or(at, |earlier| earlier.min(at)));
     }
@@ -167,14 +168,14 @@ impl Context {
     }
 
     /// Sends a batch on `lane`, where the load balancer has reserved room for it under the attempt
-    /// ID `token`. If `flattens` is set, each record's attributes are sent as one string field.
+    /// ID `token`.
     pub(super) fn transmit(
         &mut self,
         (lane, token): (LaneId, u64),
         batch: &mut PendingBatch,
         payload: Payload,
         sequence: Option<Sequence>,
-        (info, flattens): (BatchInfo<'_>, bool),
+        info: BatchInfo<'_>,
     ) {
         let mut header = payload.header();
         let (bytes, body_bytes) = (payload.bytes(), payload.body().len() as u32);
@@ -203,12 +204,12 @@ impl Context {
             self.pool.session(lane).into_iter().for_each(|it| it.extend_timeout(extra));
         }
         let BatchInfo { topic, partition, batches_max, .. } = info;
+        let flattens = batch.encoding.flattens;
         let batch = Outgoing { topic, partition, token, header, body_bytes, batches_max, flattens };
         self.pool.send(self.now, lane, batch, payload);
     }
 
-    /// Decides what to do with a batch with sequence numbers after the server's `answer`. Also
-    /// remembers any size limit, refused codec or throttling that the answer reveals.
+    /// Decides what to do with a batch for Kafka after the broker's `answer`.
     ///
     /// `is_in_doubt` means that the server may have appended an earlier attempt without
     /// acknowledging it.
@@ -220,30 +221,43 @@ impl Context {
         is_in_doubt: bool,
     ) -> Verdict {
         let is_failure = !matches!(answer, Answer::Delivered(_) | Answer::Written);
+        let accepted = if is_failure { self.pool.acknowledged_batches(lane) } else { 0 };
         let inputs = RetryInputs {
+            is_numbered: true,
             is_divisible: matches!(answer, Answer::Rejected(_))
                 && self.is_divisible(&batch.selection),
             is_in_doubt,
-            accepted: if is_failure { self.pool.acknowledged_batches(lane) } else { 0 },
+            seen: Observations { accepted, latest: accepted, ..Observations::default() },
             wall_ms: if is_failure { self.pool.wall_ms() } else { 0 },
+            ..RetryInputs::default()
         };
-        if retry::is_too_large(&answer) {
+        self.decide_with(batch, answer, &inputs)
+    }
+
+    /// Returns the retry policy's verdict. Also remembers any size limit, refused codec or
+    /// throttling that the answer reveals.
+    pub(super) fn decide_with(
+        &mut self,
+        batch: &mut PendingBatch,
+        answer: Answer,
+        inputs: &RetryInputs,
+    ) -> Verdict {
+        if retry::is_too_large(batch, &answer, inputs) {
             self.learn_from_rejected(batch);
         }
-        if !is_failure && let Some(raw_bytes) = batch.sent.raw_bytes {
-            self.payloads.ratio.observe(
-                batch.selection.record_count(),
-                raw_bytes,
-                batch.sent.bytes,
-            );
+        if matches!(answer, Answer::Delivered(_) | Answer::Written)
+            && let Some(raw_bytes) = batch.sent.raw_bytes
+        {
+            let records = batch.selection.record_count();
+            self.payloads.ratio.observe(records, raw_bytes, batch.sent.bytes);
         }
-        let verdict = retry::decide(batch, answer, &inputs);
+        let verdict = retry::decide(batch, answer, inputs);
         match &verdict {
             Verdict::Rewrite(encoding) if encoding.codec != batch.encoding.codec => {
                 let refused = &mut self.payloads.refused_codecs;
                 refused.extend(batch.sent.codec.filter(|codec| !refused.contains(codec)));
             }
-            Verdict::Retry(pause, retriable) if retriable.hint == RetryHint::Throttled => {
+            Verdict::Retry(pause, _) if inputs.is_numbered && verdict.is_overloaded() => {
                 self.throttled_ms += pause.as_millis() as u64;
             }
             _ => {}

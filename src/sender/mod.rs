@@ -15,12 +15,12 @@
 //! An unresolved record stays in its spool, the only retransmission buffer, and has one owner:
 //!
 //! * The [`backlog`] owns it until a router can send it. A blocked topic therefore waits on disk.
-//! * A [`router`] then *claims* it and keeps it in a batch that is queued, in flight or backing
-//!   off. The claim ends with a *settlement* (the final outcome), or when the router *requeues*
-//!   the record, which returns it to the backlog.
-//! * For Kafka, a claimed record that has a key first waits in memory, decompressed, until its
-//!   partition puts it into a batch. All partitions share `WINDOW_BYTES_MAX` of such memory. This
-//!   is only a copy, so the router can free it by requeuing the record.
+//! * A [`router`] then *acquires* it and keeps it in a batch that is queued, in flight or backing
+//!   off. The acquisition ends with a *settlement* (the final outcome), or when the router
+//!   *requeues* the record, which returns it to the backlog.
+//! * For Kafka, an acquired record that has a key first waits in memory, decompressed, until its
+//!   partition puts it into a batch. All partitions share that memory, the [`window`]. It
+//!   holds only a copy, so the router can free it by requeuing the record.
 //!
 //! The connection pool holds only the bytes that it is writing. A *lane* is a connection that keeps
 //! its ID across reconnects, and a *token* identifies one attempt to send a batch. When a
@@ -50,15 +50,20 @@ mod backlog;
 mod backoff;
 mod balanced;
 mod batch;
+mod buffers;
 mod connection;
 mod context;
 pub(crate) mod credentials;
 pub(crate) mod dead_letters;
+mod deferral;
 mod encoders;
 mod events;
 pub(crate) mod hosts;
+mod key_hold;
 pub(crate) mod load_balancer;
 mod local;
+mod loss_keeper;
+mod number_ranges;
 mod options;
 mod partitioned;
 mod payload;
@@ -76,6 +81,7 @@ mod simulation;
 #[cfg(feature = "receiver")]
 #[cfg(test)]
 mod tests;
+mod window;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -84,28 +90,29 @@ use std::time::Duration;
 
 use crate::batch::{DecompressedBatch, RecordView};
 use crate::config::Settings;
-use crate::coordination::flush_tracker::FlushTracker;
+use crate::coordination::flush_tracker::{FlushTracker, OutputState};
 use crate::coordination::mailbox::{Mailbox, SlotLocation, SpoolHandle};
 use crate::coordination::notifier::Notifier;
-use crate::coordination::topic_loads::TopicLoads;
+use crate::coordination::space::{self, Compaction, Decision, Eviction, Loads, Occasion};
 use crate::coordination::topic_metadata::TopicMetadata;
 use crate::primitives::ids::{LaneId, Moment};
 use crate::primitives::loss;
 use crate::ring::Arena;
 use crate::slots::SlotDirs;
 use crate::spool::{DropReason, Resolution, ResolvedWatermark};
-use crate::stats::blocked::SenderSnapshot;
+use crate::stats::blocked::{BlockedQueue, SenderSnapshot};
 use crate::stats::delivery::Delivery;
-use crate::stats::refusal_reports::Fate;
 use crate::stats::{Counters, SenderStats};
 use crate::sys::file;
 use crate::transport::Waker;
 use backlog::Backlog;
 pub(crate) use context::RejectionMode;
-use context::{Context, Rejection, Settlement};
+use context::{Rejection, SenderContext, Settlement};
 use credentials::CredentialReloader;
 use dead_letters::{DeadLetters, REJECTED_HEADER};
 use events::EventEmitter;
+use key_hold::KeyHold;
+use loss_keeper::LossKeeper;
 use payload::{Payload, PayloadBuilder};
 use pool::ConnectionPool;
 use quota::Compactor;
@@ -164,8 +171,12 @@ pub(crate) struct Parts {
 /// writes dead letters and emits events.
 pub(crate) struct Sender {
     router: Router,
-    cx: Context,
+    cx: SenderContext,
     compactor: Compactor,
+    /// `None` in a relay, which has no records of its own and so reports nothing.
+    loss_keeper: Option<LossKeeper>,
+    /// Whether the batcher could write loss reports at the last check, and whether any were due.
+    report_state: [bool; 2],
     dead_letters: DeadLetters,
     arena: Option<(Arc<Arena>, usize)>,
     flush_tracker: Arc<FlushTracker>,
@@ -177,6 +188,7 @@ pub(crate) struct Sender {
     /// Whether sending is suspended until the spools of earlier runs are adopted. This is set only
     /// for destinations that need records in order.
     awaits_adoption: bool,
+    key_hold: Option<KeyHold>,
     /// The effective user ID of the process when it created or last moved its slot. A different ID
     /// means that the process has changed users, and the slot must move.
     user: u32,
@@ -199,7 +211,7 @@ impl Sender {
         let dead_letters =
             DeadLetters::new(own.slot.application_dir(), settings.spool.dead_letters_bytes_max);
         let links = (Arc::clone(&mailbox), Arc::clone(&counters));
-        let cx = Context {
+        let cx = SenderContext {
             now: runtime.now(),
             backlog: Backlog::new(own, &settings, links, flush_tracker.is_watched()),
             pool: ConnectionPool::new(
@@ -211,7 +223,7 @@ impl Sender {
                 parts.in_flight_bytes_total,
             ),
             settings: Arc::clone(&settings),
-            payloads: PayloadBuilder::default(),
+            payloads: PayloadBuilder::new(&settings),
             topic_metadata,
             rejection_mode,
             settlements: Vec::new(),
@@ -227,6 +239,8 @@ impl Sender {
             router: Router::new(&settings, seed, arena.is_none()),
             cx,
             compactor: Compactor::default(),
+            loss_keeper: arena.is_some().then(LossKeeper::default),
+            report_state: [false; 2],
             dead_letters,
             arena,
             flush_tracker,
@@ -235,6 +249,7 @@ impl Sender {
             events: EventEmitter::new(notifier),
             is_adoption_done: false,
             awaits_adoption: options::keeps_order(&settings),
+            key_hold: None,
             user: file::effective_user(),
             repair_at: Moment(0),
             expire_at: Moment(0),
@@ -267,6 +282,9 @@ impl Sender {
         self.apply_settlements();
         self.cx.backlog.refresh(self.cx.now);
         self.report();
+        if let Some(keeper) = &mut self.loss_keeper {
+            keeper.save(&mut self.cx, &self.mailbox);
+        }
     }
 
     /// Returns the spool of this process. Called after the sender thread has exited.
@@ -282,12 +300,8 @@ impl Sender {
         self.is_adoption_done |= self.mailbox.adoption_done();
         self.awaits_adoption &= !self.is_adoption_done;
         let has_more = self.cx.backlog.refresh(now);
-        if self.mailbox.take_eviction_request() {
-            self.router.requeue_unsent(&mut self.cx);
-            quota::make_space(&mut self.cx.backlog);
-            // The batcher asks again if it still has no room.
-            self.mailbox.take_eviction_request();
-        }
+        self.evict();
+        self.hold_keys();
         self.cx.pool.maintain(now);
         self.take_lost();
         self.router.maintain(&mut self.cx);
@@ -429,14 +443,39 @@ impl Sender {
         for (notice, message) in std::mem::take(&mut self.cx.notices) {
             self.counters.record_notice(notice, message);
         }
-        for loss in self.cx.backlog.take_losses() {
-            if loss.instance == self.cx.backlog.own().slot.instance() {
-                self.counters.resolve_refusal_reports(loss.records.clone(), Fate::Lost);
-            }
-            // A parked spool lists its losses again when it is reopened.
-            if self.mailbox.add_loss(loss.clone()) {
-                self.events.emit_loss(loss);
-            }
+        for loss in self.cx.backlog.journal_losses() {
+            self.events.emit_loss(loss);
+        }
+    }
+
+    /// Returns whether any connection is open, or a local output takes records.
+    fn is_online(&self) -> bool {
+        self.cx.pool.connections().any(|connection| connection.is_open)
+            || self.router.local_stats().is_some_and(|local| local.is_connected)
+    }
+
+    /// Returns whether the backlog includes all orphans that were found at startup.
+    fn is_backlog_complete(&self) -> bool {
+        self.is_adoption_done && self.cx.backlog.is_indexed()
+    }
+
+    /// Tells the batcher whether the destination can be expected to take loss reports.
+    fn update_report_state(&mut self, output_state: OutputState) {
+        let SenderContext { backlog, settings, .. } = &self.cx;
+        let has_backlog = backlog.queues().next().is_some();
+        let has_topic_backlog = backlog.queues().any(|(key, _)| *key.topic == *settings.topic);
+        let is_idle =
+            self.is_backlog_complete() && !has_topic_backlog && (!has_backlog || self.is_online());
+        let resolved_end = self.cx.backlog.own().reader.resolved_end();
+        let mut losses = self.mailbox.losses();
+        // A report that cannot be read back gets no outcome until its segment is released.
+        self.counters.count_lost_refusal_reports(losses.resolve(0..resolved_end, None));
+        losses.observe(output_state != OutputState::Failing, is_idle);
+        let state = [losses.can_report(), losses.journal.has_unreported()];
+        drop(losses);
+        if state != self.report_state {
+            self.report_state = state;
+            self.mailbox.wake_batcher();
         }
     }
 
@@ -452,8 +491,7 @@ impl Sender {
             arena.current().progress(*destination).store_resolved_watermark(before, doubtful);
         }
         let (stats, blocked) = (self.stats(), self.router.blocked(&self.cx));
-        let is_outage = !self.cx.pool.connections().any(|connection| connection.is_open)
-            && !self.router.local_stats().is_some_and(|local| local.is_connected);
+        let is_outage = !self.is_online();
         let is_blocked = |topic: &str| {
             !is_outage
                 && blocked.iter().any(|it| it.topic == topic && it.blocked_for >= BLOCKED_AFTER)
@@ -462,12 +500,12 @@ impl Sender {
         let flowing_lag = self.cx.backlog.lag(wall_ms, |key| !is_blocked(&key.topic));
         let oldest_ms = flowing_lag.map(|lag| wall_ms.saturating_sub(lag.as_millis() as i64));
         self.mailbox.set_oldest_flowing_ms(oldest_ms.map_or(0, |it| it.try_into().unwrap_or(0)));
-        let queues = self.cx.backlog.queues().map(|(key, queue)| (&key.topic, queue.bytes));
-        let is_failing = |topic: &str| blocked.iter().any(|it| it.topic == topic);
-        *self.mailbox.topic_loads() = TopicLoads::new(queues, is_failing, !is_outage);
+        self.update_loads(&blocked);
         self.events.emit_receiver_changes(&stats.receivers);
         let delivered = stats.delivered + stats.unconfirmed + stats.adopted_delivered;
-        self.flush_tracker.set_progress(delivered, self.router.output_state(&stats.receivers));
+        let output_state = self.router.output_state(&stats.receivers);
+        self.flush_tracker.set_progress(delivered, output_state);
+        self.update_report_state(output_state);
         let delivery = Delivery {
             servers: self.cx.pool.conditions(),
             is_on_standby: self.cx.pool.hosts.is_on_standby(),
@@ -482,7 +520,7 @@ impl Sender {
     /// Builds the sender's statistics. Record counts come from the spools, and the other counters,
     /// such as retries, from memory.
     fn stats(&self) -> SenderStats {
-        let Context { backlog, settings, .. } = &self.cx;
+        let SenderContext { backlog, settings, .. } = &self.cx;
         let oldest_ms = backlog.queues().map(|(_, queue)| queue.oldest.first_ms).min();
         let mut stats = SenderStats {
             retries: self.cx.retries,
@@ -491,7 +529,7 @@ impl Sender {
             oldest_ms: oldest_ms.map_or(0, |it| it.try_into().unwrap_or(0)),
             adoption_done: self.is_adoption_done,
             adopted_delivered: backlog.adopted_delivered,
-            adopted_dropped: backlog.adopted_dropped,
+            adopted_dropped: backlog.adopted_dropped + self.counters.batch.evicted_at_open.value(),
             tls_unverified: settings.tls.insecure_skip_verification,
             sasl_cleartext: settings.sasl.insecure_cleartext,
             ..self.cx.pool.stats()
@@ -508,7 +546,7 @@ impl Sender {
                 stats.delivered = totals.delivered;
                 stats.unconfirmed = totals.unconfirmed;
                 stats.damaged = totals.damaged;
-                self.counters.refusal_reports.lock().exclude_from(&mut stats, totals.records);
+                self.mailbox.losses().exclude_refusal_reports(&mut stats, totals.records);
             } else {
                 stats.adopted_slots += 1;
                 stats.adopted_stored += totals.stored_records;
@@ -522,19 +560,28 @@ impl Sender {
 impl Sender {
     fn maintain_spools(&mut self) {
         let now = self.cx.now;
-        self.repay_overdraft();
+        deferral::maintain(&mut self.cx);
         self.emit_events();
+        if let Some(keeper) = &mut self.loss_keeper {
+            keeper.maintain(&mut self.cx, &self.mailbox);
+        }
         self.remove_drained();
-        let is_crowded = self.cx.backlog.own().reader.is_crowded();
+        let compaction = self.decide_space(Occasion::Routine).compaction;
         let may_open_more = self.cx.backlog.rotate(|reader| {
-            is_crowded.then(|| quota::compact_all(reader));
+            if compaction != Compaction::None {
+                quota::compact_all(reader);
+            }
         });
-        self.awaits_adoption &= may_open_more;
+        if self.awaits_adoption && !may_open_more {
+            self.awaits_adoption = false;
+            self.key_hold = Some(KeyHold::new(&self.cx));
+        }
         let delivered = self.cx.pool.balancer.servers().map(|it| it.acknowledged.bytes).sum();
         let delivered = self.router.local_stats().map_or(delivered, |local| local.bytes);
-        let is_urgent = self.mailbox.is_compaction_wanted();
-        let next = self.compactor.run(now, &mut self.cx.backlog, delivered, is_urgent);
-        next.into_iter().for_each(|at| self.cx.wake_by(at));
+        let next = self.compactor.run(now, &mut self.cx.backlog, delivered, compaction);
+        if let Some(at) = next {
+            self.cx.wake_by(at);
+        }
         if self.mailbox.take_slot_repair_request() {
             self.recreate_slot();
         }
@@ -545,7 +592,7 @@ impl Sender {
         }
         if now >= self.expire_at {
             self.expire_at = now.after(EXPIRY_INTERVAL);
-            self.cx.payloads.clear_recent();
+            self.cx.payloads.trim();
             // The destination's limits may have been raised since they were learned.
             let age_max = self.cx.settings.session.metadata_age_max;
             self.router.forget_rules(Moment(now.0.saturating_sub(age_max.as_nanos() as u64)));
@@ -553,33 +600,61 @@ impl Sender {
                 self.cx.topic_metadata.forget_limits();
             }
         }
-    }
-
-    /// Brings the spools back within their shared quota after this process has exceeded it. It
-    /// evicts about as many bytes from the adopted spools as were written beyond the quota.
-    ///
-    /// Does nothing if delivery is expected to free the space. That is the case if adopted records
-    /// have already been delivered, or if the destination is up and accepts every topic.
-    fn repay_overdraft(&mut self) {
-        let bytes = self.mailbox.take_overdraft_bytes();
-        let is_stuck = |loads: &TopicLoads| !loads.is_online || loads.has_blocked();
-        if bytes > 0
-            && self.cx.backlog.adopted_delivered == 0
-            && is_stuck(&self.mailbox.topic_loads())
-        {
-            self.router.requeue_unsent(&mut self.cx);
-            quota::shrink_adopted(&mut self.cx.backlog, bytes);
+        if self.cx.payloads.has_spare_memory() {
+            self.cx.wake_by(self.expire_at);
         }
     }
 
-    /// Deletes the adopted spools that have no pending records left. A spool that has lost records
-    /// is not deleted until its loss reports are delivered, because a report can itself be evicted.
+    /// Updates the sender's half of the inventory.
+    fn update_loads(&mut self, blocked: &[BlockedQueue]) {
+        let loads = Loads {
+            queues: self.cx.backlog.loads(|topic| blocked.iter().any(|it| it.topic == topic)),
+            is_complete: self.is_backlog_complete(),
+            is_online: self.is_online(),
+            is_crowded: self.cx.backlog.own().reader.is_crowded(),
+        };
+        self.mailbox.inventory().loads = loads;
+    }
+
+    fn decide_space(&mut self, occasion: Occasion) -> Decision {
+        let mut inventory = self.mailbox.inventory();
+        inventory.loads.is_crowded = self.cx.backlog.own().reader.is_crowded();
+        space::decide(&inventory, occasion)
+    }
+
+    /// Evicts records if the batcher has given an occasion for it, and the policy says so.
+    fn evict(&mut self) {
+        let occasion = self.mailbox.take_occasion();
+        if occasion == Occasion::Routine {
+            return;
+        }
+        self.update_loads(&self.router.blocked(&self.cx));
+        let eviction = self.decide_space(occasion).eviction;
+        if eviction == Eviction::None {
+            return;
+        }
+        if !deferral::compress_any(&mut self.cx) {
+            self.router.requeue_unsent(&mut self.cx);
+            quota::apply(&mut self.cx.backlog, &eviction);
+        }
+        // What the batcher has seen meanwhile is outdated. It asks again if it still has no room.
+        self.mailbox.take_occasion();
+    }
+
+    fn hold_keys(&mut self) {
+        let Some(mut hold) = self.key_hold.take() else { return };
+        let is_online = self.is_online();
+        let lasts = !self.is_adoption_done && hold.lasts(&mut self.cx, is_online);
+        self.cx.backlog.holds_keyed = lasts;
+        self.key_hold = lasts.then_some(hold);
+    }
+
+    /// Deletes the adopted spools that have no pending records left, once their losses are safe.
     fn remove_drained(&mut self) {
-        let (resolved, _) = self.cx.backlog.own().reader.batch_watermarks();
-        // A relay has no records of its own, and so reports nothing.
-        let keeps_losses =
-            self.arena.is_some() && self.mailbox.losses().has_pending_orphans(resolved);
-        let drained = self.cx.backlog.take_drained(keeps_losses);
+        let reports_losses = self.loss_keeper.is_some();
+        let is_needed =
+            |orphan: &SpoolHandle| reports_losses && loss_keeper::is_needed(orphan, &self.mailbox);
+        let drained = self.cx.backlog.take_drained(is_needed);
         for source in drained {
             self.counters.batch.spool_errors.add(source.remove_drained().is_err().into());
             self.mailbox.on_adopted_closed();
@@ -590,6 +665,7 @@ impl Sender {
     /// that the new user can write.
     fn recreate_slot(&mut self) {
         self.repair_at = Moment(0);
+        self.mailbox.losses().on_file_lost();
         let (own, user) = (self.cx.backlog.own(), file::effective_user());
         if user == self.user {
             own.slot.maintain();

@@ -3,22 +3,21 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::batch::merge::{MergedBatch, Merger};
-use crate::batch::{Codec, DecompressedBatch, HEADER_BYTES, Header, Rewrite, Times};
+use crate::batch::{
+    Codec, DecompressedBatch, HEADER_BYTES, Header, RECORDS_BYTES_MAX_HARD, Rewrite, Times,
+    decompress,
+};
+use crate::config::{Compression, Settings};
+use crate::outputs::session::Routing;
 use crate::sender::backlog::Backlog;
 use crate::sender::batch::Encoding;
+use crate::sender::buffers::BufferPool;
 use crate::sender::ratio::CompressionRatio;
 use crate::sender::selection::{Selection, SpoolId};
+use crate::sender::window::{Charge, Window};
 use crate::spool::{Frame, MIXED_KEYS, Unavailable};
-
-/// The size in bytes of the buffer for records with keys (the *window*).
-///
-/// The spool stores records of different Kafka partitions together, so they are decompressed into
-/// this buffer and wait there until their partition sends a batch. A typical batch is therefore
-/// this size divided by the number of partitions. Retries use a separate cache of similar size.
-pub(super) const WINDOW_BYTES_MAX: usize = 8 << 20;
 
 /// The bytes of a batch, which stay in memory until they are written to the connection.
 pub(crate) enum Payload {
@@ -90,12 +89,14 @@ impl From<Unavailable> for BuildError {
 }
 
 /// A decompressed spool frame. If it holds keyed records that wait for their Kafka partitions, its
-/// memory counts towards the limit on such records (`WINDOW_BYTES_MAX`) until it is freed.
+/// memory counts towards the [`Window`] until it is freed.
 pub(super) struct UnpackedFrame {
     pub(super) unpacked: DecompressedBatch,
     spool: SpoolId,
-    records: Range<u64>,
-    charge: Option<(Arc<AtomicUsize>, usize)>,
+    pub(super) records: Range<u64>,
+    /// The codec with which the records are sent, unless the destination has refused it.
+    codec: Codec,
+    _charge: Option<Charge>,
 }
 
 impl UnpackedFrame {
@@ -111,19 +112,15 @@ impl UnpackedFrame {
     }
 }
 
-impl Drop for UnpackedFrame {
-    fn drop(&mut self) {
-        if let Some((window, bytes)) = &self.charge {
-            // Relaxed: only the sender thread uses the counter.
-            window.fetch_sub(*bytes, Ordering::Relaxed);
-        }
-    }
-}
-
-#[derive(Default)]
 pub(super) struct PayloadBuilder {
     merger: Merger,
-    window_bytes: Arc<AtomicUsize>,
+    pub(super) window: Window,
+    buffers: BufferPool,
+    /// The output of decompression, before it is copied to a buffer of the right size.
+    scratch: Vec<u8>,
+    /// The codec for keyed records that the spool holds uncompressed. If it is `Codec::None`, the
+    /// batcher does not leave their compression to the sender.
+    pub(super) keyed_codec: Codec,
     /// A cache of the spool frames that were decompressed for retries and dead letters. The flag is
     /// true if a frame holds records with different keys. Such a frame is cached for longer,
     /// because retries for other partitions need it too.
@@ -135,37 +132,71 @@ pub(super) struct PayloadBuilder {
 }
 
 impl PayloadBuilder {
-    /// Returns the memory in bytes that is used by decompressed keyed records while they wait for
-    /// their Kafka partitions. No more of them are read once this reaches `WINDOW_BYTES_MAX`.
-    pub(super) fn window_bytes(&self) -> usize {
-        // Relaxed: only the sender thread uses the counter.
-        self.window_bytes.load(Ordering::Relaxed)
+    pub(super) fn new(settings: &Settings) -> Self {
+        let keyed_codec = match (settings.target.scheme.routing, settings.batch.compression) {
+            (Routing::Partitions, Compression::Always(codec)) => codec,
+            (Routing::Partitions, Compression::Auto) | (Routing::AnyServer, _) => Codec::None,
+        };
+        Self {
+            merger: Merger::default(),
+            window: Window::new(settings),
+            buffers: BufferPool::default(),
+            scratch: Vec::new(),
+            keyed_codec,
+            recent: VecDeque::new(),
+            recent_bytes: 0,
+            refused_codecs: Vec::new(),
+            ratio: CompressionRatio::default(),
+        }
     }
 
     /// Decompresses a spool frame of keyed records, or returns `None` if it is corrupt.
     ///
-    /// Until the result is freed, it counts towards the memory limit for keyed records
-    /// (`WINDOW_BYTES_MAX`). The partitions' queues need memory to track these records too, so an
-    /// estimate for that is added. `piece_bytes` is the size of one entry in such a queue.
+    /// Until the result is freed, it counts towards the window. The partitions' queues need memory
+    /// to track these records too, so an estimate for that is added. `piece_bytes` is the size of
+    /// one entry in such a queue.
     pub(super) fn unpack_for_window(
-        &self,
+        &mut self,
         spool: SpoolId,
         frame: &Frame,
+        codec: Codec,
         piece_bytes: usize,
     ) -> Option<Arc<UnpackedFrame>> {
-        let mut unpacked = unpack(spool, frame)?;
+        let unpacked = self.unpack(spool, frame, codec)?;
         let pieces = (frame.record_count() as usize).min(1 + frame.body().len() / 256);
         let bytes =
             unpacked.unpacked.memory_bytes() + size_of::<UnpackedFrame>() + pieces * piece_bytes;
-        // Relaxed: only the sender thread uses the counter.
-        self.window_bytes.fetch_add(bytes, Ordering::Relaxed);
-        unpacked.charge = Some((Arc::clone(&self.window_bytes), bytes));
-        Some(Arc::new(unpacked))
+        Some(Arc::new(UnpackedFrame { _charge: Some(self.window.charge(bytes)), ..unpacked }))
     }
 
-    /// Clears the cache of spool frames that were decompressed for retries and dead letters.
-    pub(super) fn clear_recent(&mut self) {
-        (self.recent, self.recent_bytes) = (VecDeque::new(), 0);
+    /// Estimates the size that the records of `frame` will have in batches with `codec`.
+    pub(super) fn compressed_bytes(&self, frame: &Frame, codec: Codec) -> usize {
+        match codec == stored_codec(frame) {
+            true => frame.body().len(),
+            false => self.ratio.compressed_bytes(frame.body().len()),
+        }
+    }
+
+    /// Clears the cache of spool frames that were decompressed for retries and dead letters, and
+    /// returns the memory that has been idle since the last call.
+    pub(super) fn trim(&mut self) {
+        self.recent = VecDeque::new();
+        self.recent_bytes = 0;
+        self.buffers.trim();
+        if !self.buffers.has_spares() {
+            self.scratch = Vec::new();
+        }
+    }
+
+    /// Whether [`PayloadBuilder::trim`] has memory to return.
+    pub(super) fn has_spare_memory(&self) -> bool {
+        !self.recent.is_empty() || self.buffers.has_spares()
+    }
+
+    /// Returns the codec with which the records of `frame`, which is in `spool`, are to be sent.
+    pub(super) fn codec_of(&self, backlog: &mut Backlog, spool: SpoolId, frame: &Frame) -> Codec {
+        let is_deferred = frame.has_uncompressed_keys() && backlog.may_defer_compression(spool);
+        if is_deferred { self.keyed_codec } else { stored_codec(frame) }
     }
 
     /// Returns `codec`, or a fallback if the destination has refused it.
@@ -195,9 +226,9 @@ impl PayloadBuilder {
             && !unpacked.first().and_then(Option::as_ref).is_some_and(is_part)
         {
             let frame = backlog.load(selection, records)?.ok_or(BuildError::Range(0))?;
-            let codec = Header::decode(&frame.header()).map_or(Codec::None, |it| it.codec);
+            let codec = self.codec_of(backlog, selection.spool, &frame);
             let wanted = encoding.codec.unwrap_or_else(|| self.accepted_codec(codec));
-            if frame.records() == *records && wanted == codec {
+            if frame.records() == *records && wanted == stored_codec(&frame) {
                 let is_sound = frame.is_intact();
                 return is_sound.then_some(Payload::Stored(frame)).ok_or(BuildError::Range(0));
             }
@@ -216,7 +247,7 @@ impl PayloadBuilder {
         selection: &Selection,
         note: (&[u8], &[u8]),
     ) -> Option<Payload> {
-        let encoding = Encoding { codec: Some(Codec::None), times: Times::Kept };
+        let encoding = Encoding { codec: Some(Codec::None), ..Encoding::default() };
         let annotated = self.merge(backlog, selection, encoding, Some(note), &[]);
         annotated.or_else(|_| self.build(backlog, selection, Encoding::default(), &[])).ok()
     }
@@ -240,6 +271,24 @@ impl PayloadBuilder {
         bytes
     }
 
+    /// Returns the oldest timestamp of the records, or `None` if they cannot be read.
+    pub(super) fn oldest_ms(
+        &mut self,
+        backlog: &mut Backlog,
+        selection: &Selection,
+    ) -> Option<i64> {
+        let mut oldest_ms = i64::MAX;
+        for (index, records) in selection.ranges.iter().enumerate() {
+            let frame = self.load(backlog, selection, index).ok()?;
+            let indices = frame.indices(records);
+            for record in frame.unpacked.records().skip(indices.start as usize).take(indices.len())
+            {
+                oldest_ms = oldest_ms.min(record.ok()?.timestamp_ms);
+            }
+        }
+        Some(oldest_ms)
+    }
+
     fn merge(
         &mut self,
         backlog: &mut Backlog,
@@ -261,7 +310,7 @@ impl PayloadBuilder {
             if !self.merger.push(&frame.unpacked, frame.indices(records), &rewrite) {
                 return Err(BuildError::Range(index));
             }
-            codec = if codec == Codec::None { frame.unpacked.header().codec } else { codec };
+            codec = if codec == Codec::None { frame.codec } else { codec };
             previous = Some(frame);
         }
         let codec = encoding.codec.unwrap_or_else(|| self.accepted_codec(codec));
@@ -283,27 +332,46 @@ impl PayloadBuilder {
         if let Some(cached) = self.recent.iter().map(|(it, _)| it).find(is_same) {
             return Ok(Arc::clone(cached));
         }
-        let unpacked = Arc::new(unpack(selection.spool, &frame).ok_or(BuildError::Range(index))?);
+        let codec = self.codec_of(backlog, selection.spool, &frame);
+        let unpacked =
+            self.unpack(selection.spool, &frame, codec).ok_or(BuildError::Range(index))?;
+        let unpacked = Arc::new(unpacked);
         // Only the latest frame without mixed keys is cached, as it may yield several dead letters.
         if let Some((other, _)) = self.recent.pop_back_if(|(_, is_mixed)| !*is_mixed) {
             self.recent_bytes -= other.unpacked.memory_bytes();
         }
         self.recent_bytes += unpacked.unpacked.memory_bytes();
         self.recent.push_back((Arc::clone(&unpacked), frame.partition() == MIXED_KEYS));
-        while self.recent_bytes > WINDOW_BYTES_MAX + WINDOW_BYTES_MAX / 4
+        // A batch can have records of every frame of a window. With a smaller cache, the retry of
+        // each partition would decompress them all again.
+        while self.recent_bytes > self.window.bytes_max() / 4 * 5
             && let Some((oldest, _)) = self.recent.pop_front()
         {
             self.recent_bytes -= oldest.unpacked.memory_bytes();
         }
         Ok(unpacked)
     }
+
+    /// Decompresses a spool frame, or returns `None` if it is corrupt. The checksum is verified
+    /// here because a rebuilt batch gets a new one, which would hide the corruption.
+    fn unpack(&mut self, spool: SpoolId, frame: &Frame, codec: Codec) -> Option<UnpackedFrame> {
+        if !frame.is_intact() {
+            return None;
+        }
+        let header = Header::decode(&frame.header()).ok()?;
+        let mut raw = frame.body();
+        if header.codec != Codec::None {
+            decompress(header.codec, raw, RECORDS_BYTES_MAX_HARD, &mut self.scratch).ok()?;
+            raw = &self.scratch;
+        }
+        let unpacked = DecompressedBatch::of_records(header, self.buffers.copy_of(raw)).ok()?;
+        if unpacked.record_count() != frame.record_count() {
+            return None;
+        }
+        Some(UnpackedFrame { unpacked, spool, records: frame.records(), codec, _charge: None })
+    }
 }
 
-/// Decompresses a spool frame, or returns `None` if it is corrupt. The checksum is verified here
-/// because a rebuilt batch gets a new one, which would hide the corruption.
-fn unpack(spool: SpoolId, frame: &Frame) -> Option<UnpackedFrame> {
-    let unpacked =
-        frame.is_intact().then(|| DecompressedBatch::new(&frame.header(), frame.body()))?.ok()?;
-    let is_complete = unpacked.record_count() == frame.record_count();
-    is_complete.then(|| UnpackedFrame { unpacked, spool, records: frame.records(), charge: None })
+fn stored_codec(frame: &Frame) -> Codec {
+    Header::decode(&frame.header()).map_or(Codec::None, |header| header.codec)
 }

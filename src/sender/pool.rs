@@ -168,6 +168,11 @@ impl ConnectionPool {
         self.waker.clone()
     }
 
+    #[cfg(all(test, feature = "receiver"))]
+    pub(super) fn set_runtime(&mut self, runtime: Box<dyn Runtime>) {
+        self.runtime = runtime;
+    }
+
     pub(crate) fn now(&self) -> Moment {
         self.runtime.now()
     }
@@ -198,7 +203,7 @@ impl ConnectionPool {
 /// Methods that choose a connection for a batch and send it.
 impl ConnectionPool {
     /// Chooses a connection for a batch and reserves room on it, or returns `None` if none has
-    /// room. Only servers for which `allows` returns true are considered.
+    /// room. Only lanes for which `allows` returns true, given their server, are considered.
     ///
     /// It prefers a connection that has an unsent request which the batch can be added to. If
     /// `joins` names a lane, the batch must be added to that lane's unsent request, or else is not
@@ -209,7 +214,7 @@ impl ConnectionPool {
         batch: load_balancer::BatchReservation,
         info: &BatchInfo<'_>,
         joins: Option<LaneId>,
-        allows: impl Fn(Target) -> bool,
+        allows: impl Fn(LaneId, Target) -> bool,
     ) -> Option<(LaneId, Target)> {
         let Self { balancer, connections, .. } = self;
         let target = |lane: LaneId| Some(connections.get(lane.0 as usize)?.as_ref()?.target);
@@ -217,7 +222,7 @@ impl ConnectionPool {
             balancer.assign(now, batch, None, |lane| {
                 joins.is_none_or(|joined| (joined, Room::Joins) == (lane, wanted))
                     && room(connections, lane, info) == wanted
-                    && target(lane).is_some_and(&allows)
+                    && target(lane).is_some_and(|server| allows(lane, server))
             })
         })?;
         Some((lane, target(lane)?))

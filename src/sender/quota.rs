@@ -1,16 +1,18 @@
-//! Frees space in a spool that nears its quota. It compacts first, and evicts unresolved records
-//! only if that is not enough.
+//! Applies the compaction and eviction that [`space::decide`](crate::coordination::space::decide)
+//! decides.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::batch::DecompressedBatch;
 use crate::batch::merge::Merger;
+use crate::batch::{Codec, DecompressedBatch};
+use crate::coordination::mailbox::SpoolHandle;
+use crate::coordination::space::{Compaction, Eviction, Victim};
 use crate::primitives::ids::Moment;
+use crate::primitives::loss::{Cause, Loss};
 use crate::sender::backlog::Backlog;
 use crate::sender::selection::{OWN, Selection, SpoolId};
-use crate::spool::{DropReason, Frame, QueueKey, Reader, Resolution, ThinnedFrame};
+use crate::spool::{DropReason, Frame, QueueInfo, QueueKey, Reader, Resolution, ThinnedFrame};
 
 /// How long to wait after a compaction attempt that found nothing to compact. The wait ends early
 /// once as many bytes as fit in a segment have been delivered.
@@ -19,8 +21,8 @@ const IDLE_AFTER: Duration = Duration::from_millis(250);
 /// Normally, an attempt is due each time one segment size of data has been delivered.
 const URGENT_ATTEMPTS: u64 = 16;
 
-/// Compacts the spools while more than half of their quota is used, so that the space of delivered
-/// records does not cause other records to be evicted or refused.
+/// Paces compaction, which frees the space of delivered
+/// records so that it does not cause other records to be evicted or refused.
 #[derive(Default)]
 pub(super) struct Compactor {
     next_at: Moment,
@@ -31,26 +33,25 @@ pub(super) struct Compactor {
 impl Compactor {
     /// Performs one compaction step if one is due. `delivered_bytes` is the total delivered so far.
     /// Returns when to call this again, or `None` if no compaction is needed.
-    ///
-    /// Segments whose records are still being delivered are skipped, unless `is_urgent` is set.
     pub(super) fn run(
         &mut self,
         now: Moment,
         backlog: &mut Backlog,
         delivered_bytes: u64,
-        is_urgent: bool,
+        compaction: Compaction,
     ) -> Option<Moment> {
-        let own = &backlog.own().reader;
-        let (is_crowded, segment_bytes) = (own.is_crowded(), own.segment_bytes());
-        let step = if is_urgent { segment_bytes / URGENT_ATTEMPTS } else { segment_bytes };
-        if is_crowded
-            && (now >= self.next_at || delivered_bytes >= self.last_delivered_bytes + step)
-        {
+        let segment_bytes = backlog.own().reader.segment_bytes();
+        let step_bytes = match compaction {
+            Compaction::None => return None,
+            Compaction::Background => segment_bytes,
+            Compaction::Urgent => segment_bytes / URGENT_ATTEMPTS,
+        };
+        if now >= self.next_at || delivered_bytes >= self.last_delivered_bytes + step_bytes {
             self.last_delivered_bytes = delivered_bytes;
-            self.next_at =
-                if compact_any(backlog, is_urgent) { now } else { now.after(IDLE_AFTER) };
+            let has_compacted = compact_any(backlog, compaction == Compaction::Urgent);
+            self.next_at = if has_compacted { now } else { now.after(IDLE_AFTER) };
         }
-        (is_crowded && backlog.queues().next().is_some()).then_some(self.next_at)
+        backlog.queues().next().map(|_| self.next_at)
     }
 }
 
@@ -67,36 +68,51 @@ fn compact_any(backlog: &mut Backlog, is_urgent: bool) -> bool {
 /// Returns the open spools that count towards this process's spool quota, oldest first. An adopted
 /// spool does not count if it is on another file system, or if this process has fallen back to
 /// keeping new segments in memory.
-fn spools_in_quota(backlog: &mut Backlog) -> Vec<SpoolId> {
+pub(super) fn spools_in_quota(backlog: &mut Backlog) -> Vec<SpoolId> {
     let mut spools = backlog.open_spools();
     let is_memory_mode = backlog.own().reader.is_memory_mode();
     spools.retain(|id| *id == OWN || !is_memory_mode && backlog.is_beside_own(*id));
     spools
 }
 
-/// Frees some space in a full spool under `spool.full=drop_oldest`. One call may not free enough,
-/// in which case the batcher asks the sender for space again.
+pub(super) fn apply(backlog: &mut Backlog, eviction: &Eviction) {
+    match eviction {
+        Eviction::MakeRoom { victims, bytes } => make_room(backlog, victims, *bytes),
+        Eviction::ShrinkAdopted { victims, bytes } => {
+            let mut segments = sealed_segments(backlog).unwrap_or_default();
+            segments.retain(|it| it.0 != OWN);
+            evict(backlog, &segments, victims, *bytes);
+        }
+        // A client shrinks the orphans that it has not adopted before its sender exists.
+        Eviction::None | Eviction::ShrinkOrphans { .. } => {}
+    }
+}
+
+/// Frees some space in a full spool. One call may not free enough, in which case the batcher asks
+/// the sender for space again.
 ///
-/// Compaction is tried first. Next, records are evicted from the oldest segment, but only from
-/// queues that are at least half as large as the largest one, and not while they are being sent. As
-/// a last resort, the whole oldest segment is dropped.
-pub(super) fn make_space(backlog: &mut Backlog) {
+/// Compaction is tried first. Next, the oldest records of `victims` are evicted, but not while they
+/// are being sent. As a last resort, the whole oldest segment is dropped.
+fn make_room(backlog: &mut Backlog, victims: &[Victim], bytes: u64) {
     if compact_any(backlog, true) {
         return;
     }
     let Some(segments) = sealed_segments(backlog) else { return };
     if backlog.own().reader.is_fully_on_disk() {
-        let large = large_queues(backlog);
         let (adopted, own) = segments.split_at(segments.partition_point(|it| it.0 != OWN));
-        // Short runs leave small segments, and one of those would not make room.
-        let wanted_bytes = backlog.own().reader.segment_bytes() / 4;
-        let outcome = match evict(backlog, adopted, &large, wanted_bytes) {
+        let mut outcome = evict(backlog, adopted, victims, bytes);
+        if outcome == Outcome::Nothing {
             // Parked spools are older than ours.
-            Eviction::Nothing if backlog.recall_queues(|key| large.contains(key)) => return,
-            Eviction::Nothing => evict(backlog, own, &large, 0),
-            outcome @ (Eviction::Freed | Eviction::NoRoomToCompact) => outcome,
-        };
-        if outcome == Eviction::Freed {
+            let has_evictable = |key: &QueueKey, queue: &QueueInfo| {
+                let mut victims = victims.iter().filter(|it| it.queue == *key);
+                victims.any(|it| !it.spares_errors || queue.error_bytes < queue.bytes)
+            };
+            if backlog.recall_queues(has_evictable) {
+                return;
+            }
+            outcome = evict(backlog, own, victims, 0);
+        }
+        if outcome == Outcome::Freed {
             return;
         }
     }
@@ -105,38 +121,65 @@ pub(super) fn make_space(backlog: &mut Backlog) {
     }
 }
 
-/// Evicts about `bytes` from adopted spools. Called when they and this process's spool together
-/// exceed the quota.
-pub(super) fn shrink_adopted(backlog: &mut Backlog, bytes: u64) {
-    let mut segments = sealed_segments(backlog).unwrap_or_default();
-    segments.retain(|it| it.0 != OWN);
-    let large = large_queues(backlog);
-    evict(backlog, &segments, &large, bytes);
-}
-
-/// Drops the records of an orphaned spool that no sender has adopted, to free its space. The loss
-/// is saved in the spool, so that the process that adopts it later can report it.
+/// Drops the oldest segments of an orphan that no sender has adopted, until about `bytes` are free.
+/// Returns the dropped records. The spool must be indexed.
 ///
-/// Batches that may already have been sent are not dropped. If the spool's send log lists any Kafka
-/// batch, or cannot be read, nothing is dropped.
-pub(crate) fn evict_orphan(reader: &mut Reader) {
-    while reader.index() {}
-    if reader.take_saved_batches().is_none_or(|saved| !saved.is_empty()) {
-        return;
-    }
-    while let Some(frame) = reader.next() {
-        if frame.send_state().is_none() {
-            reader.resolve(&frame, Resolution::Dropped(DropReason::Quota));
+/// The batches in the send log are kept, since they must be resent unchanged. If that log cannot be
+/// read, nothing is dropped.
+pub(crate) fn evict_orphan(orphan: &mut SpoolHandle, bytes: u64) -> Vec<Loss> {
+    let instance = orphan.slot.instance();
+    let reader = &mut orphan.reader;
+    let Some(saved) = reader.take_saved_batches() else { return Vec::new() };
+    let in_flight = Vec::from_iter(saved.into_iter().flat_map(|(_, _, batch)| batch.records));
+    let wanted_bytes = reader.used_bytes().saturating_sub(bytes);
+    let mut losses = Vec::new();
+    for (segment, records) in reader.sealed_segments() {
+        for (records, reason) in drop_unsent(reader, records, &in_flight) {
+            losses.push(Loss { instance, records, cause: Cause::Dropped(reason) });
+        }
+        reader.compact(true, Some(segment), thin);
+        if let Some(writer) = &mut orphan.writer {
+            // A file that stays is removed by the next recovery.
+            let _kept = writer.discard_free();
+        }
+        if reader.used_bytes() <= wanted_bytes {
+            break;
         }
     }
-    reader.release();
+    losses
+}
+
+/// Drops the frames within `records` that have no record in `in_flight`.
+fn drop_unsent(
+    reader: &mut Reader,
+    records: Range<u64>,
+    in_flight: &[Range<u64>],
+) -> Vec<(Range<u64>, DropReason)> {
+    let mut dropped = Vec::new();
+    for key in Vec::from_iter(reader.queues().map(|(key, _)| key.clone())) {
+        let mut next = records.start;
+        while let Ok(Some(entry)) = reader.find(&key, next)
+            && entry.first_record < records.end
+        {
+            next = entry.records().end;
+            if in_flight.iter().any(|it| it.start < next && entry.first_record < it.end) {
+                continue;
+            }
+            let Ok(Some(frame)) = reader.load(&key, &entry) else { continue };
+            let may_be_sent = frame.send_state().is_some();
+            let reason = if may_be_sent { DropReason::InDoubt } else { DropReason::Quota };
+            let ranges = reader.resolve_records(&key, entry.records(), Resolution::Dropped(reason));
+            dropped.extend(ranges.into_iter().map(|records| (records, reason)));
+        }
+    }
+    dropped
 }
 
 /// A segment that takes no more writes: its spool, its segment number and its record numbers.
 type Segment = (SpoolId, u64, Range<u64>);
 
 #[derive(PartialEq, Eq)]
-enum Eviction {
+enum Outcome {
     Nothing,
     Freed,
     /// Records were evicted, but the disk has no room to rewrite the segment's remaining records.
@@ -158,40 +201,36 @@ fn sealed_segments(backlog: &mut Backlog) -> Option<Vec<Segment>> {
     Some(segments)
 }
 
-/// Returns the queues that hold at least half as many bytes as the largest queue.
-fn large_queues(backlog: &Backlog) -> Vec<QueueKey> {
-    let mut sizes: BTreeMap<QueueKey, u64> = BTreeMap::new();
-    backlog.queues().for_each(|(key, it)| *sizes.entry(key.clone()).or_default() += it.bytes);
-    let largest = sizes.values().copied().max().unwrap_or(0);
-    sizes.into_iter().filter(|(_, bytes)| 2 * bytes >= largest).map(|(key, _)| key).collect()
-}
-
-/// Drops the records of `queues` from one segment after another, and compacts each segment. Stops
+/// Drops the records of `victims` from one segment after another, and compacts each segment. Stops
 /// once at least one segment has been freed and the freed space reaches `wanted_bytes`.
 fn evict(
     backlog: &mut Backlog,
     segments: &[Segment],
-    queues: &[QueueKey],
+    victims: &[Victim],
     mut wanted_bytes: u64,
-) -> Eviction {
-    let mut outcome = Eviction::Nothing;
+) -> Outcome {
+    let mut outcome = Outcome::Nothing;
     for (id, segment, records) in segments {
         let is_first =
             |it: &Reader| it.sealed_segments().first().is_some_and(|it| it.0 == *segment);
         let Some(reader) = backlog.reader(*id) else { continue };
-        let (was_first, used_bytes) = (is_first(reader), reader.used_bytes());
-        let bytes: u64 = queues.iter().map(|key| backlog.evict(*id, key, records.clone())).sum();
+        let was_first = is_first(reader);
+        let used_bytes = reader.used_bytes();
+        let mut bytes = 0;
+        for victim in victims {
+            bytes += backlog.evict(*id, victim, records.clone());
+        }
         let Some(reader) = backlog.reader(*id).filter(|_| bytes > 0) else { continue };
         let is_released = was_first && !is_first(reader);
         if reader.compact(true, Some(*segment), thin) || is_released {
-            outcome = Eviction::Freed;
+            outcome = Outcome::Freed;
             let freed_bytes = used_bytes.saturating_sub(reader.used_bytes()).max(bytes);
             wanted_bytes = wanted_bytes.saturating_sub(freed_bytes);
             if wanted_bytes == 0 {
                 break;
             }
         } else if bytes >= reader.segment_bytes() / 8 {
-            return if outcome == Eviction::Freed { outcome } else { Eviction::NoRoomToCompact };
+            return if outcome == Outcome::Freed { outcome } else { Outcome::NoRoomToCompact };
         }
     }
     outcome
@@ -204,11 +243,12 @@ fn drop_segment(backlog: &mut Backlog, spool: SpoolId, segment: u64, records: Ra
     }
     let keys = backlog.keys();
     for key in &keys {
-        backlog.evict(spool, key, records.clone());
+        let victim = Victim { queue: key.clone(), spares_errors: false };
+        backlog.evict(spool, &victim, records.clone());
     }
     for queue in keys {
-        let claimed = Selection { spool, queue, ranges: vec![records.clone()] };
-        backlog.resolve(&claimed, Resolution::Dropped(DropReason::InDoubt), true);
+        let in_doubt = Selection { spool, queue, ranges: vec![records.clone()] };
+        backlog.resolve(&in_doubt, Resolution::Dropped(DropReason::InDoubt), true);
     }
     backlog.reader(spool).into_iter().for_each(Reader::release);
 }
@@ -217,6 +257,15 @@ fn drop_segment(backlog: &mut Backlog, spool: SpoolId, segment: u64, records: Ra
 /// that it holds only the pending records in `unresolved`. Returns `None` if that fails or does not
 /// make the frame smaller.
 fn thin(frame: &Frame, unresolved: &[Range<u64>]) -> Option<ThinnedFrame> {
+    thin_with(None, frame, unresolved)
+}
+
+/// Like [`thin`], with `codec` instead of the frame's own, if it is given.
+pub(super) fn thin_with(
+    codec: Option<Codec>,
+    frame: &Frame,
+    unresolved: &[Range<u64>],
+) -> Option<ThinnedFrame> {
     let unpacked =
         frame.is_intact().then(|| DecompressedBatch::new(&frame.header(), frame.body()))?.ok()?;
     let index = |record: u64| (record - frame.first_record()) as u32;
@@ -224,7 +273,7 @@ fn thin(frame: &Frame, unresolved: &[Range<u64>]) -> Option<ThinnedFrame> {
     let mut merger = Merger::default();
     let is_whole = unpacked.record_count() == frame.record_count();
     let merged = (is_whole && merger.push_sparse(&unpacked, &kept)).then_some(&mut merger)?;
-    let merged = merged.seal(unpacked.header().codec)?;
+    let merged = merged.seal(codec.unwrap_or(unpacked.header().codec))?;
     let records = unresolved.first()?.start..unresolved.last()?.end;
     let is_smaller = merged.body.len() < frame.body().len();
     is_smaller.then_some(ThinnedFrame { records, header: merged.sealed.header, body: merged.body })

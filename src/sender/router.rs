@@ -5,7 +5,7 @@ use crate::coordination::flush_tracker::OutputState;
 use crate::outputs::session::{Event, Routing};
 use crate::primitives::ids::{LaneId, Moment};
 use crate::sender::balanced::BalancedRouter;
-use crate::sender::context::Context;
+use crate::sender::context::SenderContext;
 use crate::sender::local::LocalRouter;
 use crate::sender::partitioned::PartitionedRouter;
 use crate::sender::producer::ProducerIdManager;
@@ -35,7 +35,7 @@ impl Router {
     }
 
     /// Sends the metadata and producer ID requests that must precede batches.
-    pub(super) fn maintain(&mut self, cx: &mut Context) {
+    pub(super) fn maintain(&mut self, cx: &mut SenderContext) {
         match self {
             Self::Balanced(router) => {
                 let next = router.producer.poll(cx.now, &mut cx.pool, |it| it.is_open);
@@ -46,7 +46,7 @@ impl Router {
         }
     }
 
-    pub(super) fn dispatch(&mut self, cx: &mut Context) {
+    pub(super) fn dispatch(&mut self, cx: &mut SenderContext) {
         match self {
             Self::Balanced(router) => router.dispatch(cx),
             Self::Partitioned(router) => router.dispatch(cx),
@@ -56,7 +56,7 @@ impl Router {
 
     /// Stops a file or standard stream output, and marks the records that it has written as
     /// delivered. Does nothing for other outputs.
-    pub(super) fn shut(&mut self, cx: &mut Context) {
+    pub(super) fn shut(&mut self, cx: &mut SenderContext) {
         if let Self::Local(router) = self {
             router.shut(cx);
         }
@@ -77,7 +77,7 @@ impl Router {
         if let Self::Local(router) = self { Some(&router.stats) } else { None }
     }
 
-    pub(super) fn handle_event(&mut self, cx: &mut Context, lane: LaneId, event: Event) {
+    pub(super) fn handle_event(&mut self, cx: &mut SenderContext, lane: LaneId, event: Event) {
         match (event, self) {
             (_, Self::Local(_)) => {}
             (Event::Alive, _) => cx.pool.handle_progress(cx.now, lane),
@@ -131,14 +131,14 @@ impl Router {
     /// Called after the router has handled all responses that were read from a lane's socket in one
     /// go. If they show that the server is failing or overloaded, this closes the connection or
     /// reduces the number of connections. Does nothing for Kafka and local outputs.
-    pub(super) fn finish_events(&mut self, cx: &mut Context, lane: LaneId) {
+    pub(super) fn finish_events(&mut self, cx: &mut SenderContext, lane: LaneId) {
         if let Self::Balanced(router) = self {
             router.finish_read(cx, lane);
         }
     }
 
     /// Handles attempts whose connections closed without a response.
-    pub(super) fn handle_lost(&mut self, cx: &mut Context, tokens: &[u64]) {
+    pub(super) fn handle_lost(&mut self, cx: &mut SenderContext, tokens: &[u64]) {
         match self {
             Self::Balanced(router) => router.handle_lost(cx, tokens),
             Self::Partitioned(router) => router.handle_lost(tokens, cx.pool.take_was_cut()),
@@ -154,7 +154,7 @@ impl Router {
         }
     }
 
-    pub(super) fn blocked(&self, cx: &Context) -> Vec<BlockedQueue> {
+    pub(super) fn blocked(&self, cx: &SenderContext) -> Vec<BlockedQueue> {
         match self {
             Self::Balanced(router) => router.blocked(cx),
             Self::Partitioned(router) => router.blocked(cx),
@@ -164,7 +164,7 @@ impl Router {
 
     /// Frees the records that are buffered for Kafka partitions but are not part of a batch yet.
     /// They stay in the spool, where they can now be evicted to make room.
-    pub(super) fn requeue_unsent(&mut self, cx: &mut Context) {
+    pub(super) fn requeue_unsent(&mut self, cx: &mut SenderContext) {
         if let Self::Partitioned(router) = self {
             router.requeue_buffered(cx);
         }

@@ -10,7 +10,8 @@ use std::{fs, io};
 
 use crate::config::Destination;
 use crate::primitives::ids::{InstanceId, RingId, SourceId, SourcePosition};
-use crate::slots::inherited::LOSSES_FILE;
+use crate::slots::loss_files;
+use crate::slots::notes::Notes;
 use crate::spool;
 use crate::sys::file;
 use crate::sys::file::remove_if_exists;
@@ -104,9 +105,9 @@ fn is_pending_delete(name: &OsStr) -> bool {
 
 /// Returns whether `dir` holds a slot or spool file, which must be delivered or removed.
 pub(crate) fn holds_slot_files(dir: &Path) -> bool {
-    let slot_files =
-        [ARENA_FILE, UNREADABLE_ARENA_FILE, SPOOL_DIR_FILE, NEW_SLOT_FILE, SLOT_FILE, LOSSES_FILE];
-    let is_known = |name: &OsStr| slot_files.iter().any(|file| name == *file);
+    let slot_files = [ARENA_FILE, UNREADABLE_ARENA_FILE, SPOOL_DIR_FILE, NEW_SLOT_FILE, SLOT_FILE];
+    let is_known =
+        |name: &OsStr| slot_files.iter().chain(&loss_files::ALL).any(|file| name == *file);
     let mut entries = fs::read_dir(dir).into_iter().flatten().flatten();
     entries.any(|entry| is_known(&entry.file_name()) || spool::is_own_file(&entry.path()))
 }
@@ -126,8 +127,8 @@ pub(crate) fn read_bounded(path: &Path, bytes_max: u64) -> io::Result<String> {
     Ok(text)
 }
 
-/// Reads a two-line file, and returns the directory path and the identifier of the owning process
-/// that it holds.
+/// Returns the directory path and the identifier of the owning process from the first two lines of
+/// a file.
 ///
 /// Two such files link a slot's directories. [`SLOT_FILE`] is in the spool directory and holds the
 /// path of the ring directory. [`SPOOL_DIR_FILE`] points the other way.
@@ -180,17 +181,22 @@ pub(crate) fn read_destination(slot_dir: &Path) -> Option<Destination> {
     Destination::parse(text.strip_suffix('\n')?)
 }
 
-/// Formats the two lines of a file that links a slot's ring and spool directories, for
+/// Formats a file that links a slot's ring and spool directories, for
 /// [`read_names`] to parse. `other_dir` is the directory that the file points to, and `owner`
 /// identifies the process that owns the slot.
-pub(crate) fn names(other_dir: &Path, owner: &str) -> String {
-    format!("{}\n{owner}\n", other_dir.display())
+pub(super) fn names(other_dir: &Path, owner: &str, notes: &Notes) -> String {
+    format!("{}\n{owner}\n{notes}", other_dir.display())
 }
 
 /// Writes the file `slot` in `spool_dir`. It records `ring_dir`, the directory of the slot's arena,
 /// and `owner`, the string that identifies the owning process.
-pub(crate) fn write_slot_file(spool_dir: &Path, ring_dir: &Path, owner: &str) -> io::Result<()> {
-    let text = names(ring_dir, owner);
+pub(super) fn write_slot_file(
+    spool_dir: &Path,
+    ring_dir: &Path,
+    owner: &str,
+    notes: &Notes,
+) -> io::Result<()> {
+    let text = names(ring_dir, owner, notes);
     let (fresh, path) = (spool_dir.join(NEW_SLOT_FILE), spool_dir.join(SLOT_FILE));
     // The rename is atomic, so a crash leaves the old file intact.
     let written = fs::write(&fresh, &text).and_then(|()| fs::rename(&fresh, &path));

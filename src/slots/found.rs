@@ -52,6 +52,18 @@ pub(crate) struct FoundSlot {
     pub owner: Owner,
 }
 
+impl FoundSlot {
+    /// Returns the number of records that wait in the rings and the flight recorder, if the owner
+    /// is dead and has left a readable arena.
+    #[cfg(feature = "cli")]
+    pub(crate) fn records_in_arena(&self) -> Option<u64> {
+        if self.owner != Owner::Dead {
+            return None;
+        }
+        crate::inspect::rings::waiting_records(&self.ring_dir.join(ARENA_FILE), self.instance)
+    }
+}
+
 /// Lists the slots under the spool root `root`, sorted by name and instance. Other entries are
 /// ignored. Fails if `root` cannot be listed.
 pub(crate) fn find(root: &Path) -> io::Result<Vec<FoundSlot>> {
@@ -95,7 +107,15 @@ pub(crate) fn find_by_rings(root: &Path, seen_as_root: &Path) -> io::Result<Vec<
 
 fn slot_dirs_of(ring: &Path, spool: &Path, name: String) -> SlotDirs {
     let (ring, spool) = (ring.to_owned(), spool.to_owned());
-    SlotDirs { ring, spool, name, adopter: None, is_current_layout: true, client: None }
+    SlotDirs {
+        ring,
+        spool,
+        name,
+        adopter: None,
+        is_current_layout: true,
+        client: None,
+        writer_settings: None,
+    }
 }
 
 /// Returns the spool root above `dir`, if `dir` is an application, `@slots` or slot directory.

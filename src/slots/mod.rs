@@ -21,7 +21,9 @@ mod cleanup;
 pub(crate) mod control;
 mod files;
 mod found;
-mod inherited;
+pub(crate) mod gates;
+mod loss_files;
+mod notes;
 mod scan_throttle;
 mod slot;
 mod slot_dirs;
@@ -29,7 +31,6 @@ mod sources;
 mod stats_file;
 
 pub(crate) use found::{FoundSlot, Owner, find, find_by_rings, root_above};
-pub(crate) use inherited::LOSSES_FULL;
 pub(crate) use scan_throttle::ScanThrottle;
 pub(crate) use slot::{Slot, is_made};
 pub(crate) use slot_dirs::{SlotDirs, check_chosen, count_beside, default_root};

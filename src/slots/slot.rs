@@ -10,14 +10,14 @@ use std::{fs, io};
 use crate::config::Destination;
 use crate::primitives::ids::{InstanceId, SourcePosition};
 use crate::primitives::loss::Loss;
-use crate::slots::SlotError;
 use crate::slots::cleanup::{remove_emptied, remove_empty, remove_unused};
 use crate::slots::files::{
     ARENA_FILE, DAMAGED_ARENA_FILE, NO_OWNER, POSITIONS_FILE, SLOT_FILE, SPOOL_DIR_FILE,
     UNREADABLE_ARENA_FILE, application_dir, client_mark, names, overwrite, read_positions,
     write_destination, write_positions, write_slot_file,
 };
-use crate::slots::inherited::{self, LOSSES_FILE};
+use crate::slots::notes::Notes;
+use crate::slots::{SlotError, loss_files};
 use crate::sys::faults::{Point, crash_point};
 use crate::sys::file::remove_if_exists;
 use crate::sys::lock::{LOCK_FILE, SlotLock};
@@ -40,6 +40,7 @@ pub(crate) struct Slot {
     pub(super) ring_dir: PathBuf,
     pub(super) spool_dir: PathBuf,
     pub(super) owner: String,
+    pub(super) notes: Notes,
     pub(super) ring_lock: Option<SlotLock>,
     /// The locks on the spool directory, with the current lock last. Empty until that directory has
     /// been created.
@@ -56,6 +57,11 @@ impl Slot {
 
     pub(crate) fn destination(&self) -> Option<&Destination> {
         self.destination.as_ref()
+    }
+
+    /// Returns the settings with which the slot's records were written, unless version 0.1.0 did.
+    pub(crate) fn writer_settings(&self) -> Option<&str> {
+        self.notes.settings.as_deref()
     }
 
     /// Returns whether the spools of this slot and `other` are under the same `<spool root>/<name>`
@@ -120,7 +126,10 @@ impl Slot {
         let lock = SlotLock::acquire(&self.ring_dir)?.ok_or(io::ErrorKind::NotFound)?;
         self.mark_client(&self.ring_dir)?;
         write_destination(&self.ring_dir, self.destination.as_ref())?;
-        fs::write(self.ring_dir.join(SPOOL_DIR_FILE), names(&self.spool_dir, &self.owner))?;
+        fs::write(
+            self.ring_dir.join(SPOOL_DIR_FILE),
+            names(&self.spool_dir, &self.owner, &self.notes),
+        )?;
         self.ring_lock = Some(lock);
         Ok(())
     }
@@ -135,7 +144,7 @@ impl Slot {
         let lock = SlotLock::acquire(&fresh)?.ok_or(io::ErrorKind::NotFound)?;
         self.mark_client(&fresh)?;
         write_destination(&fresh, self.destination.as_ref())?;
-        write_slot_file(&fresh, &self.ring_dir, &self.owner)?;
+        write_slot_file(&fresh, &self.ring_dir, &self.owner, &self.notes)?;
         fs::rename(&fresh, &self.spool_dir)?;
         self.spool_locks.push(lock);
         Ok(())
@@ -203,25 +212,38 @@ impl Slot {
         fs::rename(self.arena_path(), self.ring_dir.join(DAMAGED_ARENA_FILE))
     }
 
-    /// Returns the losses that this slot has taken over from removed orphans. They are reported
-    /// together with its own.
+    /// Returns the spool directory, and the ring directory if that is another one.
+    fn dirs(&self) -> impl Iterator<Item = &Path> {
+        let ring_dir = Some(&self.ring_dir).filter(|dir| **dir != self.spool_dir);
+        std::iter::once(&self.spool_dir).chain(ring_dir).map(PathBuf::as_path)
+    }
+
+    /// Returns the losses that version 0.1.0 has saved in this slot.
     pub(crate) fn inherited_losses(&self) -> io::Result<Vec<Loss>> {
-        let mut losses = inherited::read(&self.spool_dir)?;
-        if self.ring_dir != self.spool_dir {
-            losses.extend(inherited::read(&self.ring_dir)?);
+        let lists: io::Result<Vec<_>> = self.dirs().map(loss_files::read_inherited).collect();
+        Ok(lists?.concat())
+    }
+
+    /// Returns the content of the loss journal in each of the slot's directories.
+    pub(crate) fn read_loss_journals(&self) -> io::Result<Vec<Vec<u8>>> {
+        self.dirs().map(loss_files::read_journal).collect()
+    }
+
+    /// Saves the loss journal beside the spool, or beside the rings if that disk is full.
+    pub(crate) fn save_loss_journal(&self, bytes: &[u8], is_durable: bool) -> io::Result<()> {
+        let saved = loss_files::write_journal(&self.spool_dir, bytes, is_durable);
+        if saved.is_err() && self.ring_dir != self.spool_dir {
+            return loss_files::write_journal(&self.ring_dir, bytes, false);
         }
-        Ok(losses)
+        saved
     }
 
-    /// Appends `losses` to a file in the slot's ring directory. This is the fallback if they could
-    /// not be recorded in the spool, for example because its disk is full.
-    pub(crate) fn keep_losses_beside_rings(&self, losses: &[Loss]) -> io::Result<()> {
-        if losses.is_empty() { Ok(()) } else { inherited::append(&self.ring_dir, losses, false) }
+    pub(crate) fn has_loss_files(&self) -> bool {
+        self.dirs().any(loss_files::exist)
     }
 
-    /// Stores in this slot the unreported losses of another orphan that is about to be removed.
-    pub(crate) fn inherit_losses(&self, losses: &[Loss], is_durable: bool) -> io::Result<()> {
-        inherited::append(&self.spool_dir, losses, is_durable)
+    pub(crate) fn remove_loss_files(&self) -> io::Result<()> {
+        self.dirs().try_for_each(loss_files::remove)
     }
 
     /// Removes an unused slot after the client failed to start. Spool files are kept.
@@ -242,13 +264,13 @@ impl Slot {
         self.remove_arena()?;
         remove_if_exists(&self.ring_dir.join(POSITIONS_FILE))?;
         if self.ring_dir != self.spool_dir && self.ring_dir.is_dir() {
-            remove_if_exists(&self.ring_dir.join(LOSSES_FILE))?;
+            loss_files::remove(&self.ring_dir)?;
             remove_if_exists(&self.ring_dir.join(SPOOL_DIR_FILE))?;
             remove_empty(&self.ring_dir)?;
         }
         // This directory remains if the disk was too full to finish creating it.
         remove_unused(&self.unfinished_dir())?;
-        remove_if_exists(&self.spool_dir.join(LOSSES_FILE))?;
+        loss_files::remove(&self.spool_dir)?;
         remove_if_exists(&self.spool_dir.join(SLOT_FILE))?;
         crash_point(Point::SlotEmptied);
         remove_empty(&self.spool_dir)?;
@@ -265,10 +287,12 @@ impl Drop for Slot {
         }
         // If the owner cannot be cleared, the slot becomes an orphan when this process exits.
         if self.spool_dir.join(SLOT_FILE).exists() {
-            let _kept = write_slot_file(&self.spool_dir, &self.ring_dir, NO_OWNER);
+            let _kept = write_slot_file(&self.spool_dir, &self.ring_dir, NO_OWNER, &self.notes);
         }
-        let _kept =
-            overwrite(&self.ring_dir.join(SPOOL_DIR_FILE), &names(&self.spool_dir, NO_OWNER));
+        let _kept = overwrite(
+            &self.ring_dir.join(SPOOL_DIR_FILE),
+            &names(&self.spool_dir, NO_OWNER, &self.notes),
+        );
     }
 }
 
@@ -289,6 +313,10 @@ pub(super) fn unfinished_extension(owner: &str) -> String {
 }
 
 pub(super) fn random_instance() -> Result<InstanceId, SlotError> {
+    #[cfg(all(test, feature = "receiver"))]
+    if let Some(instance) = crate::primitives::simulated::next_instance() {
+        return Ok(instance);
+    }
     let mut bytes = [0; 16];
     let source = Path::new("/dev/urandom");
     getrandom::fill(&mut bytes).map_err(io::Error::other).map_err(SlotError::at(source))?;

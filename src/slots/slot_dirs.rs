@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
-use crate::config::{Adopter, Destination, Settings};
+use crate::config::{Adopter, Destination, Settings, writer_settings};
 use crate::primitives::ids::InstanceId;
 use crate::slots::cleanup::{remove_emptied, remove_unused};
 use crate::slots::control::CONTROL_FILE;
@@ -19,8 +19,9 @@ use crate::slots::files::{
     holds_slot_files, instances_in, is_empty_but_for_the_lock, read_destination, read_names,
     sync_destination, write_slot_file,
 };
+use crate::slots::notes::Notes;
 use crate::slots::slot::{UNFINISHED_EXTENSION, random_instance, unfinished_extension};
-use crate::slots::{Slot, SlotError, StatsFileWriter, inherited};
+use crate::slots::{Slot, SlotError, StatsFileWriter, loss_files};
 use crate::spool;
 use crate::spool::BLOCK_BYTES;
 use crate::spool::ledger::LEDGER_FILE;
@@ -63,6 +64,8 @@ pub(crate) struct SlotDirs {
     pub(super) is_current_layout: bool,
     /// The client's name, if these directories belong to one of several destinations.
     pub(super) client: Option<String>,
+    /// The settings that new slots record for their records. `None` if this client encodes none.
+    pub(super) writer_settings: Option<String>,
 }
 
 impl SlotDirs {
@@ -81,6 +84,7 @@ impl SlotDirs {
             adopter: None,
             is_current_layout: true,
             client: None,
+            writer_settings: None,
         }
     }
 
@@ -89,7 +93,8 @@ impl SlotDirs {
         let (ring, spool) = (&settings.ring, &settings.spool);
         let slot_dirs = Self::new(ring.dir.as_deref(), spool.dir.as_deref(), &settings.client.name);
         let client = settings.role.as_ref().map(|role| role.client.clone());
-        Self { client, ..slot_dirs }.of_adopter(Adopter::new(settings))
+        let writer_settings = Some(writer_settings::encode(settings));
+        Self { client, writer_settings, ..slot_dirs }.of_adopter(Adopter::new(settings))
     }
 
     /// Associates these directories with a client's destination, which `adopter` describes. New
@@ -149,11 +154,12 @@ impl SlotDirs {
     }
 
     /// Creates and locks a new slot that can take over the arena of `other`. Unlike with
-    /// [`SlotDirs::create`], it gets the destination of `other`, and its arena goes under the same
-    /// root directory, so that the file can be moved with a rename.
+    /// [`SlotDirs::create`], it gets the destination and settings of `other`, and its arena goes
+    /// under the same root directory, so that the file can be moved with a rename.
     pub(crate) fn create_beside_rings_of(&self, other: &Slot) -> Result<Slot, SlotError> {
         let ring = application_dir(&other.ring_dir).parent().unwrap_or(&self.ring);
-        let slot_dirs = SlotDirs { ring: ring.to_owned(), ..self.clone() };
+        let writer_settings = other.notes.settings.clone();
+        let slot_dirs = SlotDirs { ring: ring.to_owned(), writer_settings, ..self.clone() };
         match &other.destination {
             Some(destination) => slot_dirs.create_for(Some(destination)),
             None => slot_dirs.create(),
@@ -171,6 +177,7 @@ impl SlotDirs {
             ring_dir: self.ring_dir(instance),
             spool_dir: self.spool_dir(instance),
             owner: process::token(),
+            notes: Notes { is_adopted: false, settings: self.writer_settings.clone() },
             ring_lock: None,
             spool_locks: Vec::new(),
         };
@@ -199,7 +206,12 @@ impl SlotDirs {
             true => Some(SlotLock::acquire(&ring_dir).ok()??),
             false => None,
         };
-        write_slot_file(&spool_dir, &ring_dir, &own).ok()?;
+        let mut notes = Notes::read(&spool_dir.join(SLOT_FILE));
+        if notes.settings.is_none() {
+            notes = Notes::read(&ring_dir.join(SPOOL_DIR_FILE));
+        }
+        notes.is_adopted = true;
+        write_slot_file(&spool_dir, &ring_dir, &own, &notes).ok()?;
         let destination = self.destination(instance);
         Some(Slot {
             instance,
@@ -208,6 +220,7 @@ impl SlotDirs {
             ring_dir,
             spool_dir,
             owner: own,
+            notes,
             ring_lock,
             spool_locks,
         })
@@ -302,14 +315,8 @@ impl SlotDirs {
 
     /// Lists this destination's orphans whose arena is already recovered and removed, oldest first,
     /// each with the bytes in its segments.
-    ///
-    /// Returns an empty list without examining any slot if the application has at most `count_min`
-    /// slots.
-    pub(crate) fn orphans_without_arena(&self, count_min: usize) -> Vec<(InstanceId, u64)> {
+    pub(crate) fn orphans_without_arena(&self) -> Vec<(InstanceId, u64)> {
         let mut instances = instances_in(&self.folder(&self.spool));
-        if instances.len() <= count_min {
-            return Vec::new();
-        }
         instances.retain(|it| !self.has_arena(*it) && self.is_reclaimable(*it));
         let created = |it: &InstanceId| {
             self.spool_dir(*it).join(DESTINATION_FILE).metadata().and_then(|it| it.modified()).ok()
@@ -318,10 +325,10 @@ impl SlotDirs {
         instances.into_iter().map(|it| (it, spool::occupied_bytes(&self.spool_dir(it)))).collect()
     }
 
-    /// Returns the number of ranges of lost records that the slot of `instance` holds on behalf of
-    /// other orphans, which were deleted before their losses could be reported.
-    pub(crate) fn inherited_loss_count(&self, instance: InstanceId) -> usize {
-        inherited::count(&self.spool_dir(instance))
+    /// Returns whether a running process owns or has adopted any of the application's slots.
+    pub(crate) fn has_running_process(&self) -> bool {
+        let instances = instances_in(&self.folder(&self.spool));
+        instances.iter().any(|it| SlotLock::probe(&self.spool_dir(*it)).unwrap_or(true))
     }
 
     /// Returns whether the slot is an orphan whose space this client may free.
@@ -378,7 +385,7 @@ impl SlotDirs {
             // The owner created the spool after the first check and then died.
             return Ok(());
         }
-        write_slot_file(dir, dir, NO_OWNER)?;
+        write_slot_file(dir, dir, NO_OWNER, &Notes::read(&dir.join(SPOOL_DIR_FILE)))?;
         // `SPOOL_DIR_FILE` is removed after `SLOT_FILE` is written, so that one of them always
         // makes the rings discoverable.
         remove_if_exists(&dir.join(SPOOL_DIR_FILE))
@@ -447,6 +454,23 @@ impl SlotDirs {
             others.map(|instance| spool::occupied_bytes(&slot_dirs.spool_dir(instance))).sum()
         };
         [self.clone(), self.of_first_release()].into_iter().map(bytes_in).sum()
+    }
+
+    /// Returns the part of [`SlotDirs::bytes_beside`] that belongs to processes that have ended,
+    /// whether or not a running process has adopted their slots.
+    pub(crate) fn orphan_bytes(&self) -> u64 {
+        let mut bytes = 0;
+        for slot_dirs in [self.clone(), self.of_first_release()] {
+            for instance in instances_in(&slot_dirs.folder(&slot_dirs.spool)) {
+                let dir = slot_dirs.spool_dir(instance);
+                let is_adopted = || Notes::read(&dir.join(SLOT_FILE)).is_adopted;
+                if slot_dirs.is_our_orphan(instance) || is_adopted() && slot_dirs.is_ours(instance)
+                {
+                    bytes += spool::occupied_bytes(&dir);
+                }
+            }
+        }
+        bytes
     }
 
     /// Returns the space in bytes that arenas, ledgers and small metadata files occupy in the spool
@@ -529,7 +553,9 @@ fn is_ring_directory_only(dir: &Path) -> bool {
     let entries = fs::read_dir(dir).and_then(Iterator::collect::<io::Result<Vec<_>>>);
     let Ok(entries) = entries else { return true };
     let has = |file: &str| entries.iter().any(|entry| entry.file_name() == *file);
-    let is_ring_file = |entry: &fs::DirEntry| RING_FILES.iter().any(|f| entry.file_name() == **f);
+    let is_ring_file = |entry: &fs::DirEntry| {
+        RING_FILES.iter().chain(&loss_files::ALL).any(|f| entry.file_name() == **f)
+    };
     let is_alone = has(UNREADABLE_ARENA_FILE) && !has(SPOOL_DIR_FILE);
     !is_alone && entries.iter().all(is_ring_file)
 }

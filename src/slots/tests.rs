@@ -11,6 +11,7 @@ use std::process::{Command, Stdio};
 use crate::config::{Adopter, Config};
 use crate::primitives::ids::InstanceId;
 use crate::slots::files::{NO_OWNER, SLOT_FILE, read_names, write_slot_file};
+use crate::slots::notes::Notes;
 use crate::slots::slot::{UNFINISHED_EXTENSION, unfinished_extension};
 use crate::spool;
 use crate::sys::lock::{LOCK_FILE, SlotLock};
@@ -120,7 +121,13 @@ fn a_slot_whose_owner_runs_without_its_lock_is_left_alone() {
     owner.stdin.as_mut().unwrap().write_all(b"?").unwrap();
     owner.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
     let ring_dir = slot_dirs.ring_dir(instance);
-    write_slot_file(&spool_dir, &ring_dir, &process::token_of(owner.id()).unwrap()).unwrap();
+    write_slot_file(
+        &spool_dir,
+        &ring_dir,
+        &process::token_of(owner.id()).unwrap(),
+        &Notes::default(),
+    )
+    .unwrap();
     assert!(!SlotLock::probe(&spool_dir).unwrap() && !slot_dirs.has_orphans());
     assert!(slot_dirs.adopt(instance).is_none());
     assert_eq!(find(&slot_dirs.spool).unwrap()[0].owner, Owner::Alive);
@@ -196,15 +203,16 @@ fn orphans_under_the_ring_root_are_found_when_spool_dir_is_set() {
 fn the_owner_is_overwritten_in_place_if_no_file_can_be_created() {
     let dir = tempfile::tempdir().unwrap();
     let ring_dir = dir.path().join("ring");
-    write_slot_file(dir.path(), &ring_dir, "a long name of the first owner").unwrap();
+    write_slot_file(dir.path(), &ring_dir, "a long name of the first owner", &Notes::default())
+        .unwrap();
     // No new file can be written.
     fs::create_dir(dir.path().join("slot.new")).unwrap();
     fs::write(dir.path().join("slot.new/in the way"), b"").unwrap();
-    write_slot_file(dir.path(), &ring_dir, "adopter").unwrap();
+    write_slot_file(dir.path(), &ring_dir, "adopter", &Notes::default()).unwrap();
     let slot_file = dir.path().join(SLOT_FILE);
     assert_eq!(read_names(&slot_file).unwrap(), (ring_dir.clone(), "adopter".to_owned()));
     fs::remove_file(slot_file).unwrap();
-    let error = write_slot_file(dir.path(), &ring_dir, "adopter").unwrap_err();
+    let error = write_slot_file(dir.path(), &ring_dir, "adopter", &Notes::default()).unwrap_err();
     assert_ne!(error.kind(), io::ErrorKind::NotFound, "it would count as a disturbance");
 }
 
@@ -309,7 +317,7 @@ fn unfinished_directories_are_removed_unless_they_are_still_being_created() {
     let beside = slot_dirs.spool_dir(InstanceId([3; 16])).with_extension(beside);
     for dir in [&made, &left, &beside] {
         file::create_private_directory(dir).unwrap();
-        write_slot_file(dir, dir, NO_OWNER).unwrap();
+        write_slot_file(dir, dir, NO_OWNER, &Notes::default()).unwrap();
     }
     let _maker = SlotLock::acquire(&made).unwrap().unwrap();
     slot_dirs.remove_unfinished();

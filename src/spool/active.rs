@@ -83,11 +83,11 @@ impl ActiveSegment {
         &mut self,
         instance: InstanceId,
         group: &Group<'_>,
-        plan: &PreparedGroup,
+        prepared: &PreparedGroup,
         durable: bool,
     ) -> io::Result<Option<CopiedRange>> {
-        let group_bytes = plan.header.group_bytes as usize;
-        let committed = self.append(instance, group, plan).and_then(|copied| {
+        let group_bytes = prepared.header.group_bytes as usize;
+        let committed = self.append(instance, group, prepared).and_then(|copied| {
             crash_point(Point::GroupCopied);
             // A segment in memory cannot be synced.
             if durable && !self.is_memory {
@@ -109,7 +109,7 @@ impl ActiveSegment {
     }
 
     /// Copies `group` into the segment after the committed data, where the reader does not see it
-    /// yet. `plan` holds the headers that were computed for the group.
+    /// yet. `prepared` holds the headers that were computed for the group.
     ///
     /// If the file is not memory-mapped, returns the written bytes, so that the reader need not
     /// read them back from the file.
@@ -117,12 +117,12 @@ impl ActiveSegment {
         &mut self,
         instance: InstanceId,
         group: &Group<'_>,
-        plan: &PreparedGroup,
+        prepared: &PreparedGroup,
     ) -> io::Result<Option<CopiedRange>> {
         let address = Address { instance, segment: self.number };
-        let group_header = plan.header.encode(&address, self.end, &plan.positions);
+        let group_header = prepared.header.encode(&address, self.end, &prepared.positions);
         let mut at = self.end + group_header.len();
-        let frames = || group.batches.iter().zip(&plan.frames);
+        let frames = || group.batches.iter().zip(&prepared.frames);
         let encode = |(batch, frame): (&Batch<'_>, &FrameHeader)| {
             let header = frame.encode(&address, at, batch);
             at += frame.frame_bytes as usize;
@@ -131,7 +131,7 @@ impl ActiveSegment {
         let headers: Vec<_> = frames().map(encode).collect();
         let mut parts: Vec<&[u8]> = vec![&group_header];
         let tail_bytes = |frame: &FrameHeader| frame.frame_bytes as usize - frame.body_end();
-        let zeros = vec![0; plan.frames.iter().map(tail_bytes).max().unwrap_or(0)];
+        let zeros = vec![0; prepared.frames.iter().map(tail_bytes).max().unwrap_or(0)];
         for (header, (batch, frame)) in headers.iter().zip(frames()) {
             parts.extend([
                 &header[..],

@@ -1,9 +1,10 @@
 //! Compaction: replaces consecutive segments that take no more writes by one file with their
 //! unresolved frames.
 //!
-//! The copy is written under a temporary name, synced, and renamed over the first segment. Its
-//! header names the last segment that it replaces, so recovery removes any that a crash has left.
-//! Its [`Summary`] accounts for the omitted records. Record order and the ledger do not change.
+//! The copy is written under a temporary name, synced unless `spool.sync` is `none`, and renamed
+//! over the first segment. Its header names the last segment that it replaces, so recovery removes
+//! any that a crash has left. Its [`Summary`] accounts for the omitted records. Record order and
+//! the ledger do not change.
 
 use std::collections::VecDeque;
 use std::io;
@@ -216,14 +217,14 @@ impl CompactedFile {
         Ok(())
     }
 
-    /// Completes the file with its header and with a trailer that counts the omitted records, and
-    /// syncs it. `replaced` lists the segments that were compacted into this file.
+    /// Completes the file with its header and with a trailer that counts the omitted records.
+    /// `replaced` lists the segments that were compacted into this file.
     ///
-    /// The file is synced regardless of `spool.sync`, because the caller then renames it over a
-    /// segment whose data may already be safely on the disk.
+    /// Without `is_durable` the file is not synced, which would stop all delivery for that long.
     pub(super) fn finish<'a>(
         mut self,
         replaced: impl Iterator<Item = &'a SegmentState>,
+        is_durable: bool,
     ) -> io::Result<()> {
         let mut last_segment = self.address.segment;
         for tracked in replaced {
@@ -242,7 +243,7 @@ impl CompactedFile {
         page.resize(DATA_START, 0);
         put_words(&mut page[COMMITTED..], &[format::committed_word(self.end - DATA_START)]);
         self.file.write_all_at(&page, 0)?;
-        self.file.sync()
+        if is_durable { self.file.sync() } else { Ok(()) }
     }
 }
 

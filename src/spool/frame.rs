@@ -3,10 +3,14 @@
 use std::ops::Range;
 
 use crate::primitives::checksum;
-use crate::spool::format::{FrameHeader, array_at};
+use crate::spool::format::{FrameHeader, MIXED_KEYS, array_at};
 use crate::spool::scan::ScanSource;
 use crate::spool::segment::SegmentBytes;
 use crate::spool::{BATCH_HEADER_BYTES, SendState};
+
+/// The offset in a Kafka record batch header of the byte whose low bits are the codec's number.
+const CODEC_OFFSET: usize = 22;
+const CODEC_MASK: u8 = 0b111;
 
 /// A handle to one batch that is stored in the spool. The batch's bytes never change, so a retry
 /// can send the same data.
@@ -83,6 +87,11 @@ impl Frame {
     /// Returns the CRC-32C of the body, which the batcher computed when it finished the batch.
     pub fn body_crc(&self) -> u32 {
         self.header.body_crc
+    }
+
+    /// Whether the batch has records of different partitions, and is not compressed.
+    pub(crate) fn has_uncompressed_keys(&self) -> bool {
+        self.partition() == MIXED_KEYS && self.header()[CODEC_OFFSET] & CODEC_MASK == 0
     }
 
     /// Whether the body still matches its checksum.

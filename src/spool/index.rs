@@ -16,6 +16,8 @@ const RUN_FRAMES_MAX: u64 = 256;
 /// The number of index entries (about 56 bytes each) to keep in memory. Beyond it, the entries of
 /// newer batches are evicted, and read again from their segments when needed.
 const LOADED_MAX: usize = 1 << 14;
+/// The number of the severity ERROR in a frame's header.
+pub(crate) const ERROR_SEVERITY: u8 = 4;
 const MILLIS_PER_DAY: i64 = 86_400_000;
 /// The offset of the first record's timestamp in a Kafka batch header.
 const BASE_TIMESTAMP: usize = 27;
@@ -23,7 +25,6 @@ const BASE_TIMESTAMP: usize = 27;
 /// How the spool's batches are divided into queues. If the destination cannot take the batches of
 /// one queue at present, the other queues are still delivered.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[allow(clippy::enum_variant_names, reason = "they are read with the type's name")]
 pub(crate) enum Queueing {
     #[default]
     ByTopic,
@@ -32,6 +33,9 @@ pub(crate) enum Queueing {
     /// Separate queues for a topic's batches with and without keys. This is for Kafka, where
     /// records without keys can avoid an unavailable partition.
     ByKey,
+    /// Every batch is in its topic's queue for keys. This is for a spool that goes to Kafka but was
+    /// written for another output, whose batches do not say whether they have keys.
+    AllKeyed,
 }
 
 /// Distinguishes the queues of one topic, when its batches are divided by key or by day.
@@ -56,6 +60,7 @@ impl Queueing {
         let class = match self {
             Self::ByDay => QueueClass::Day(frame.max_timestamp() / MILLIS_PER_DAY),
             Self::ByKey if frame.partition() != -1 => QueueClass::Keyed,
+            Self::AllKeyed => QueueClass::Keyed,
             Self::ByKey | Self::ByTopic => QueueClass::Plain,
         };
         QueueKey { topic: frame.topic().into(), class }
@@ -75,6 +80,8 @@ pub(crate) struct Entry {
     /// The timestamp of the batch's first record, in milliseconds since 1970.
     pub(crate) first_ms: i64,
     pub(crate) max_ms: i64,
+    /// Whether the batch has a record of severity ERROR or above.
+    pub(crate) has_errors: bool,
     pub(super) segment: u64,
     pub(super) offset: u32,
     pub(super) has_table: bool,
@@ -92,6 +99,7 @@ impl Entry {
             batch_number: frame.batch_number(),
             first_ms: i64::from_be_bytes(array_at(&frame.header(), BASE_TIMESTAMP)),
             max_ms: frame.max_timestamp(),
+            has_errors: frame.severity_max() >= ERROR_SEVERITY,
             segment,
             offset: frame.offset() as u32,
             has_table: frame.partition() == MIXED_KEYS,
@@ -109,7 +117,9 @@ impl Entry {
     }
 
     pub(super) fn totals(&self) -> FrameTotals {
-        FrameTotals { batches: 1, records: self.record_count.into(), bytes: self.bytes.into() }
+        let bytes = self.bytes.into();
+        let error_bytes = if self.has_errors { bytes } else { 0 };
+        FrameTotals { batches: 1, records: self.record_count.into(), bytes, error_bytes }
     }
 }
 
@@ -137,7 +147,7 @@ struct Queue {
     /// segment. Each key is the number of the run's original first record, even after that record
     /// is resolved.
     runs: BTreeMap<u64, Run>,
-    bytes: u64,
+    totals: FrameTotals,
 }
 
 impl Queue {
@@ -163,7 +173,7 @@ impl Index {
     /// each queue and segment.
     pub(super) fn insert(&mut self, key: QueueKey, entry: Entry) {
         let queue = self.queues.entry(key).or_default();
-        queue.bytes += u64::from(entry.bytes);
+        queue.totals.add(&entry.totals());
         if let Some((_, run)) = queue.runs.range_mut(..entry.first_record).next_back() {
             let is_loaded = !run.entries.is_empty();
             if run.first.segment == entry.segment && run.totals.batches < RUN_FRAMES_MAX {
@@ -228,11 +238,11 @@ impl Index {
         let Some(queue) = self.queues.get_mut(key) else { return };
         let Some((start, _)) = queue.run_from(run.first.first_record) else { return };
         queue.runs.remove(&start);
-        queue.bytes -= run.totals.bytes;
+        queue.totals.subtract(&run.totals);
         if let Some((first, last)) = entries.first().copied().zip(entries.last().copied()) {
             let mut totals = FrameTotals::default();
             entries.iter().for_each(|entry| totals.add(&entry.totals()));
-            queue.bytes += totals.bytes;
+            queue.totals.add(&totals);
             self.loaded += entries.len();
             let (resolved, entries) = (run.resolved.clone(), entries.into());
             queue.runs.insert(start, Run { first, last, totals, resolved, entries });
@@ -255,7 +265,7 @@ impl Index {
             None => drop(queue.runs.remove(&start)),
         }
         self.loaded -= 1;
-        queue.bytes -= u64::from(entry.bytes);
+        queue.totals.subtract(&entry.totals());
         if queue.runs.is_empty() {
             self.queues.remove(key);
         }
@@ -266,7 +276,7 @@ impl Index {
     pub(super) fn remove_segments(&mut self, records: &Range<u64>) {
         self.queues.retain(|_, queue| {
             for (_, run) in queue.runs.extract_if(records.clone(), |_, _| true) {
-                queue.bytes -= run.totals.bytes;
+                queue.totals.subtract(&run.totals);
                 self.loaded -= run.entries.len();
             }
             !queue.runs.is_empty()
@@ -291,12 +301,15 @@ pub(crate) struct QueueInfo {
     pub(crate) newest: Entry,
     /// The total size of the queue's batches in the spool.
     pub(crate) bytes: u64,
+    /// The part of `bytes` that is in batches with a record of severity ERROR or above.
+    pub(crate) error_bytes: u64,
 }
 
 impl QueueInfo {
     fn of(queue: &Queue) -> Option<Self> {
         let ((_, first), (_, last)) =
             queue.runs.first_key_value().zip(queue.runs.last_key_value())?;
-        Some(Self { oldest: first.first, newest: last.last, bytes: queue.bytes })
+        let FrameTotals { bytes, error_bytes, .. } = queue.totals;
+        Some(Self { oldest: first.first, newest: last.last, bytes, error_bytes })
     }
 }

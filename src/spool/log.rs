@@ -501,13 +501,13 @@ impl SegmentLog {
         self.directory.disk.rename(copy, &path)?;
         crash_point(Point::CompactionRenamed);
         scan.bytes.rename(path);
-        let synced = self.directory.disk.sync_directory(&self.directory.path);
+        let synced = self.directory.sync();
         self.loaded = None;
         let last = self.tracked[segments.end - 1].last;
         for (index, old) in Vec::from_iter(self.tracked.drain(segments)).into_iter().enumerate() {
             if index == 0 {
                 self.shared.count_removed(old.file_bytes());
-            } else if synced.is_ok() || !self.directory.is_durable {
+            } else if synced.is_ok() {
                 // If the old file were kept for reuse, it and the copy could exceed the quota.
                 self.recycle(old.content, false);
             }

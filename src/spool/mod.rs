@@ -102,7 +102,9 @@ pub(crate) use crate::spool::compact::ThinnedFrame;
 pub(crate) use crate::spool::disk_status::DiskStatus;
 pub(crate) use crate::spool::format::{MIXED_KEYS, SEGMENT_BYTES_MAX};
 pub(crate) use crate::spool::frame::Frame;
-pub(crate) use crate::spool::index::{Entry, QueueClass, QueueInfo, QueueKey, Queueing};
+pub(crate) use crate::spool::index::{
+    ERROR_SEVERITY, Entry, QueueClass, QueueInfo, QueueKey, Queueing,
+};
 pub(crate) use crate::spool::log::Unavailable;
 pub(crate) use crate::spool::options::Headroom;
 pub use crate::spool::options::{Options, StoreKind};
@@ -113,6 +115,7 @@ pub(crate) use crate::spool::recovery::is_own_file;
 pub(crate) use crate::spool::segment::{BLOCK_BYTES, SEGMENT_EXTENSION, occupied_bytes};
 pub use crate::spool::types::*;
 pub(crate) use crate::spool::unreadable::ResolvedWatermark;
+pub(crate) use crate::spool::writer::FIRST_SEGMENT_BYTES;
 pub use crate::spool::writer::Writer;
 
 /// A dead process's spool that was opened for delivery, and how far that process had got in reading

@@ -75,6 +75,8 @@ pub struct Reader {
     /// Records are numbered from 0, so the lowest record number in the remaining segments reveals
     /// it.
     account_unknown: bool,
+    /// See [`Reader::take_unsaved_outcome`].
+    has_unsaved_outcome: bool,
     /// The group, record and batch numbers at which the recovered data ends. It is `None` once the
     /// reader has scanned all recovered segments, or if there were none.
     recovered_end: Option<LogPosition>,
@@ -83,9 +85,6 @@ pub struct Reader {
     resolved_at_crash: ResolvedWatermark,
     /// Losses that the spool's previous owner may not have reported before it died.
     adopted_losses: LostRanges,
-    /// Ranges of lost records that belong to other orphaned spools. Those spools were deleted to
-    /// save space, so this one reports their losses together with its own.
-    inherited_losses: Vec<Loss>,
 }
 
 impl Reader {
@@ -107,10 +106,10 @@ impl Reader {
             saved: log.read_send_log(end.record),
             legacy_send_states: Vec::new(),
             batch_changes: None,
+            has_unsaved_outcome: false,
             account_unknown: log.ledger.account_unknown,
             resolved_at_crash: ResolvedWatermark::default(),
             adopted_losses: log.ledger.lost.clone(),
-            inherited_losses: Vec::new(),
             log,
         }
     }
@@ -172,9 +171,14 @@ impl Reader {
     /// Returns which records have a final outcome so far. The caller saves this in the arena, so
     /// that recovery does not report those records as lost if their segments were only in memory.
     pub fn resolved_watermark(&self) -> ResolvedWatermark {
-        let unresolved = self.index.queues().map(|(_, queue)| queue.oldest.first_record);
-        let before = unresolved.chain(self.log.first_lost).fold(self.position.record, u64::min);
+        let before = self.resolved_end().min(self.log.first_lost.unwrap_or(u64::MAX));
         ResolvedWatermark { before, doubtful: self.log.unreadable.envelope.clone() }
+    }
+
+    /// Returns the record number below which no record is pending.
+    pub(crate) fn resolved_end(&self) -> u64 {
+        let pending = self.index.queues().map(|(_, queue)| queue.oldest.first_record);
+        pending.fold(self.position.record, u64::min)
     }
 
     /// Returns the pair `(completed, indexed)` of batch numbers. Every batch up to and including
@@ -200,14 +204,7 @@ impl Reader {
     /// Removes and returns the losses that the spool's previous owner may not have reported.
     /// Further indexing can find more.
     pub fn take_adopted_losses(&mut self) -> impl Iterator<Item = Loss> + use<> {
-        let inherited = std::mem::take(&mut self.inherited_losses);
-        std::mem::take(&mut self.adopted_losses).into_iter().chain(inherited)
-    }
-
-    /// Hands this spool the `losses` of other orphaned spools that were deleted, so that they are
-    /// still reported. [`Reader::take_adopted_losses`] returns them with this spool's own.
-    pub(crate) fn inherit_losses(&mut self, losses: Vec<Loss>) {
-        self.inherited_losses = losses;
+        std::mem::take(&mut self.adopted_losses).into_iter()
     }
 
     /// Returns the latest I/O error since the last call, if any.
@@ -457,6 +454,7 @@ impl Reader {
             }
         }
         tracked.unresolved.add(&entry.totals());
+        tracked.has_uncompressed_keys |= frame.has_uncompressed_keys();
         self.batch_changes.iter_mut().for_each(|it| it.push((entry.batch_number, true)));
         self.index.insert(key, entry);
     }
@@ -704,15 +702,19 @@ impl Reader {
         resolution: Resolution,
     ) -> Vec<Range<u64>> {
         let mut resolved = Vec::new();
-        while !records.is_empty()
-            && let Ok(Some(entry)) = self.find(key, records.start)
-            && entry.first_record < records.end
-        {
+        while !records.is_empty() {
+            let found = self.find(key, records.start);
+            self.has_unsaved_outcome |= found.is_err();
+            let Some(entry) = found.ok().flatten().filter(|it| it.first_record < records.end)
+            else {
+                break;
+            };
             let (at, state) = (self.log.locate(entry.segment), resolution.state());
             let first = resolved.len();
             let segment = self.open(&entry);
             if segment.as_ref().is_err_and(is_transient_error) {
                 self.log.record_error("save a batch's outcome in", segment.map(drop));
+                self.has_unsaved_outcome = true;
             } else {
                 resolved.extend(self.resolve_in(key, &entry, segment, &records, state));
             }
@@ -729,6 +731,11 @@ impl Reader {
         }
         crash_point(Point::Acknowledged);
         resolved
+    }
+
+    /// Returns whether [`Reader::resolve_records`] has left records pending since the last call.
+    pub(crate) fn take_unsaved_outcome(&mut self) -> bool {
+        std::mem::take(&mut self.has_unsaved_outcome)
     }
 
     fn resolve_in(
@@ -936,6 +943,11 @@ impl Reader {
         self.log.shared.is_crowded()
     }
 
+    /// Returns the size at which this spool becomes crowded.
+    pub(crate) fn crowded_above_bytes(&self) -> u64 {
+        self.log.shared.crowded_above_bytes()
+    }
+
     pub(crate) fn segment_bytes(&self) -> u64 {
         self.log.segment_bytes
     }
@@ -974,6 +986,35 @@ impl Reader {
             self.log.tracked.iter_mut().for_each(|tracked| tracked.is_changing = false);
             return false;
         };
+        self.rewrite(segments, thin)
+    }
+
+    /// Rewrites the oldest segment that has uncompressed batches of keyed records and takes no more
+    /// writes. Returns false if there is none. `thin` is as for [`Reader::compact`], and is called
+    /// for each such batch too.
+    pub(crate) fn compress_keys(
+        &mut self,
+        thin: impl FnMut(&Frame, &[Range<u64>]) -> Option<ThinnedFrame>,
+    ) -> bool {
+        self.release();
+        let is_wanted = |it: &SegmentState| {
+            it.end.is_some() && it.has_uncompressed_keys && it.unresolved.batches > 0
+        };
+        let found = self.log.tracked.iter().position(is_wanted);
+        let Some(at) = found.filter(|_| self.is_fully_on_disk()) else { return false };
+        self.rewrite(at..at + 1, thin);
+        // Records that do not compress, or a disk without room, would fail again.
+        self.log.tracked[at].has_uncompressed_keys = false;
+        true
+    }
+
+    /// Replaces `segments` with one file of their pending batches, and returns whether it is
+    /// smaller.
+    fn rewrite(
+        &mut self,
+        segments: Range<usize>,
+        thin: impl FnMut(&Frame, &[Range<u64>]) -> Option<ThinnedFrame>,
+    ) -> bool {
         let copy = self.log.directory.path.join(COPY_FILE);
         let (at, records) = (segments.start, self.log.records_of(segments.clone()));
         let old_bytes =
@@ -1033,13 +1074,14 @@ impl Reader {
             // The copy gets new checksums, so the old ones are verified.
             let loaded = self.load_with(&key, &entry, Trust::Nothing).map_err(unavailable)?;
             let Some(frame) = loaded else { continue };
-            let has_outcomes = entry.has_table && entry.is_partial;
+            let has_outcomes =
+                entry.has_table && (entry.is_partial || frame.has_uncompressed_keys());
             let outcomes = has_outcomes.then(|| self.outcomes_of(&entry).clone());
             let thinned = has_outcomes.then(|| thin(&frame, &self.unresolved(&entry))).flatten();
             file.push(&frame, outcomes, thinned)?;
         }
         // Loading can find damage, so the counts are read afterwards.
-        file.finish(self.log.tracked.range(segments.clone()))
+        file.finish(self.log.tracked.range(segments.clone()), self.log.directory.is_durable)
     }
 }
 

@@ -6,7 +6,7 @@
 //! * Each *segment header* has the instance and segment number. While a segment is being reused,
 //!   its header and file name briefly disagree.
 //!
-//! A pure function, [`plan`], decides what to do with each file. The header takes precedence over
+//! A pure function, [`triage`], decides what to do with each file. The header takes precedence over
 //! the name, unless the contents match only the name, which means that the disk has misplaced the
 //! header. A file that matches neither is quarantined. Unrecognized data is never deleted, and one
 //! bad file never makes recovery fail.
@@ -114,15 +114,15 @@ impl OrphanedFiles {
         let released_through = ledger.map_or(0, |ledger| ledger.released_through);
         self.reject_misplaced_headers(instance)?;
         let info: Vec<FileInfo> = self.files.iter().map(|(_, info)| info.clone()).collect();
-        let plan = plan(&info, instance, released_through);
+        let triage = triage(&info, instance, released_through);
         let mut report = Report { ledger_lost: ledger.is_none(), ..Report::default() };
         for path in &self.unreadable {
             set_aside(path, SetAsideReason::Unreadable, quarantine, &mut report)?;
         }
-        for (index, reason) in &plan.set_aside {
+        for (index, reason) in &triage.set_aside {
             set_aside(&self.files[*index].0, reason.clone(), quarantine, &mut report)?;
         }
-        for index in &plan.free {
+        for index in &triage.free {
             remove(&self.directory, &self.files[*index].0)?;
         }
         for name in [NEW_SEGMENT_FILE, COPY_FILE] {
@@ -131,7 +131,7 @@ impl OrphanedFiles {
         crash_point(Point::RecoveryCleaned);
         let mut tracked = VecDeque::new();
         let mut segment_bytes = 0;
-        for (number, path, info) in self.rename_kept(&plan)? {
+        for (number, path, info) in self.rename_kept(&triage)? {
             let address = Address { instance, segment: number };
             if info.header.is_err() {
                 report.segments_scanned += 1;
@@ -149,7 +149,7 @@ impl OrphanedFiles {
         let (tail, newest_bytes) =
             scan_tail(&self.directory, instance, &mut tracked, &mut segment_bytes, &mut report)?;
         report.segments = tracked.len();
-        let next_segment = plan.next_segment;
+        let next_segment = triage.next_segment;
         Ok(RecoveredSegments { tracked, tail, next_segment, segment_bytes, report, newest_bytes })
     }
 
@@ -176,16 +176,13 @@ impl OrphanedFiles {
         Ok(())
     }
 
-    /// Renames each file in `plan.keep` to match its segment number, and returns the number, new
+    /// Renames each file in `triage.keep` to match its segment number, and returns the number, new
     /// path and details of each. Files first get a temporary name, in case two have each other's
     /// names.
-    fn rename_kept(
-        &self,
-        plan: &RecoveryPlan,
-    ) -> Result<Vec<(u64, PathBuf, FileInfo)>, SpoolError> {
+    fn rename_kept(&self, triage: &Triage) -> Result<Vec<(u64, PathBuf, FileInfo)>, SpoolError> {
         let mut kept = Vec::new();
         let mut misnamed = Vec::new();
-        for (number, index) in &plan.keep {
+        for (number, index) in &triage.keep {
             let (path, info) = &self.files[*index];
             let right = self.directory.path.join(segment_name(*number));
             if *path != right {
@@ -361,9 +358,9 @@ impl FileInfo {
 }
 
 /// What recovery does with each segment file. Files are identified by their index in the list that
-/// was passed to `plan`.
+/// was passed to `triage`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct RecoveryPlan {
+struct Triage {
     /// The files that may hold pending records, as a map from segment number to file index.
     keep: BTreeMap<u64, usize>,
     /// The files to remove, as indices into the list of files found. Their segments were already
@@ -378,49 +375,49 @@ struct RecoveryPlan {
 
 /// Decides which of the segment `files` to keep, remove or quarantine, without any I/O.
 /// `released_through` is the number of the last segment that the ledger lists as freed.
-fn plan(files: &[FileInfo], instance: InstanceId, released_through: u64) -> RecoveryPlan {
-    let mut plan = RecoveryPlan { next_segment: released_through + 1, ..RecoveryPlan::default() };
+fn triage(files: &[FileInfo], instance: InstanceId, released_through: u64) -> Triage {
+    let mut triage = Triage { next_segment: released_through + 1, ..Triage::default() };
     for (index, file) in files.iter().enumerate() {
         let number = match identify(file, instance, released_through) {
             Ok(number) => number,
             Err(reason) => {
-                plan.set_aside.push((index, reason));
+                triage.set_aside.push((index, reason));
                 continue;
             }
         };
-        plan.next_segment = plan.next_segment.max(number + 1);
+        triage.next_segment = triage.next_segment.max(number + 1);
         if number <= released_through {
-            plan.free.push(index);
+            triage.free.push(index);
             continue;
         }
-        let duplicate = match plan.keep.get(&number) {
+        let duplicate = match triage.keep.get(&number) {
             // Of two files with the same header, the one with the matching name is the original.
             Some(other) if file.number == Some(number) => {
                 let other = *other;
-                plan.keep.insert(number, index);
+                triage.keep.insert(number, index);
                 other
             }
             Some(_) => index,
             None => {
-                plan.keep.insert(number, index);
+                triage.keep.insert(number, index);
                 continue;
             }
         };
-        plan.set_aside.push((duplicate, SetAsideReason::Duplicate(number)));
+        triage.set_aside.push((duplicate, SetAsideReason::Duplicate(number)));
     }
     // A compaction was interrupted before it had removed the segments that it replaces.
     let mut covered_through = 0;
-    plan.keep.retain(|number, index| {
+    triage.keep.retain(|number, index| {
         let is_covered = *number <= covered_through;
         if is_covered {
-            plan.free.push(*index);
+            triage.free.push(*index);
         } else {
             covered_through = files[*index].last_segment().unwrap_or(*number);
         }
         !is_covered
     });
-    plan.next_segment = plan.next_segment.max(covered_through + 1);
-    plan
+    triage.next_segment = triage.next_segment.max(covered_through + 1);
+    triage
 }
 
 /// Returns the file's segment number, or the reason to quarantine it. `released_through` is the

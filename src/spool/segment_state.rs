@@ -38,6 +38,9 @@ pub(crate) struct SegmentState {
     /// flag is set when one of its records is resolved. A compaction attempt that finds no segment
     /// to compact clears it, so a segment whose delivery has stalled qualifies the next time.
     pub is_changing: bool,
+    /// Whether the segment has uncompressed batches of keyed records, which were pending when it
+    /// was indexed, and no attempt was made to compress them.
+    pub has_uncompressed_keys: bool,
     /// The number of consecutive failed reads of the segment.
     pub failed_reads: u32,
     /// The number of times that the file was mapped again because a page had failed to load.
@@ -67,6 +70,8 @@ pub(crate) struct FrameTotals {
     pub records: u64,
     /// The space that the batches take in the spool.
     pub bytes: u64,
+    /// The part of `bytes` that is in batches with a record of severity ERROR or above.
+    pub error_bytes: u64,
 }
 
 impl FrameTotals {
@@ -74,16 +79,21 @@ impl FrameTotals {
         self.batches += other.batches;
         self.records += other.records;
         self.bytes += other.bytes;
+        self.error_bytes += other.error_bytes;
     }
 
     pub(crate) fn covers(&self, other: &FrameTotals) -> bool {
-        self.batches >= other.batches && self.records >= other.records && self.bytes >= other.bytes
+        self.batches >= other.batches
+            && self.records >= other.records
+            && self.bytes >= other.bytes
+            && self.error_bytes >= other.error_bytes
     }
 
     pub(crate) fn subtract(&mut self, other: &FrameTotals) {
         self.batches -= other.batches;
         self.records -= other.records;
         self.bytes -= other.bytes;
+        self.error_bytes -= other.error_bytes;
     }
 }
 
@@ -111,6 +121,7 @@ impl SegmentState {
             lost: LostRanges::default(),
             end: None,
             is_changing: false,
+            has_uncompressed_keys: false,
             failed_reads: 0,
             mappings: 0,
         }

@@ -171,8 +171,12 @@ impl SharedState {
 
     /// Whether the application's spools together use more than half of their quota.
     pub(crate) fn is_crowded(&self) -> bool {
+        self.used_bytes() > self.crowded_above_bytes()
+    }
+
+    pub(crate) fn crowded_above_bytes(&self) -> u64 {
         // Relaxed: as in `set_crowded_above`.
-        self.used_bytes() > self.crowded_above_bytes.load(Ordering::Relaxed)
+        self.crowded_above_bytes.load(Ordering::Relaxed)
     }
 
     /// Tells the reader that the writer will publish nothing more.

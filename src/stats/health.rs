@@ -314,7 +314,7 @@ pub(super) fn hazards(stats: &Snapshot) -> [Hazard; 4] {
             "the ring file was truncated, and an unknown number of recent records was lost",
         ),
         lasting(
-            stats.place_is_passing,
+            stats.spool_is_ephemeral(),
             "systemd deletes the spool of a dynamic user when the service stops; set \
              StateDirectory= in the unit and point spool.dir into it",
         ),

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 
 use crate::record::json::write_string;
-use crate::stats::Figure;
+use crate::stats::StatValue;
 use crate::stats::delivery::Condition;
 use crate::stats::problem::Problem;
 
 /// Returns named statistics as a JSON object.
-pub(super) fn object(members: &[(&'static str, Figure<'_>)]) -> String {
+pub(super) fn object(members: &[(&'static str, StatValue<'_>)]) -> String {
     let mut out = Vec::new();
     write(&mut out, members);
     String::from_utf8_lossy(&out).into_owned()
@@ -19,13 +19,14 @@ pub(crate) fn problems_to_json(problems: &[Problem]) -> String {
     let mut out = vec![b'['];
     for (index, Problem { kind, message, delay, queue }) in problems.iter().enumerate() {
         let mut members =
-            vec![("kind", Figure::Text(kind.name())), ("message", Figure::Text(message))];
-        members.extend(delay.map(|delay| ("delay_ms", Figure::Number(delay.as_millis() as u64))));
+            vec![("kind", StatValue::Text(kind.name())), ("message", StatValue::Text(message))];
+        members
+            .extend(delay.map(|delay| ("delay_ms", StatValue::Number(delay.as_millis() as u64))));
         if let Some(queue) = queue {
             let partition = queue.partition.and_then(|number| number.try_into().ok());
-            members.push(("topic", Figure::Text(&queue.topic)));
-            members.extend(partition.map(|number| ("partition", Figure::Number(number))));
-            members.push(("cause", Figure::Text(&queue.cause)));
+            members.push(("topic", StatValue::Text(&queue.topic)));
+            members.extend(partition.map(|number| ("partition", StatValue::Number(number))));
+            members.push(("cause", StatValue::Text(&queue.cause)));
         }
         out.extend_from_slice(if index > 0 { b"," } else { b"" });
         write(&mut out, &members);
@@ -42,17 +43,19 @@ pub(crate) fn conditions_to_json(servers: &BTreeMap<String, Condition>) -> Strin
     String::from_utf8_lossy(&out).into_owned()
 }
 
-fn write(out: &mut Vec<u8>, figures: &[(&'static str, Figure<'_>)]) {
+fn write(out: &mut Vec<u8>, figures: &[(&'static str, StatValue<'_>)]) {
     write_members(out, figures.iter().map(|(name, figure)| (*name, figure)), |out, figure| {
         match figure {
-            Figure::Number(value) => write_number(out, value),
-            Figure::Flag(value) => out.extend_from_slice(if *value { b"true" } else { b"false" }),
-            Figure::Text(value) => write_string(out, value.as_bytes()),
-            Figure::Reasons(reasons) => {
+            StatValue::Number(value) => write_number(out, value),
+            StatValue::Flag(value) => {
+                out.extend_from_slice(if *value { b"true" } else { b"false" })
+            }
+            StatValue::Text(value) => write_string(out, value.as_bytes()),
+            StatValue::Reasons(reasons) => {
                 let reasons = reasons.iter().map(|(reason, count)| (*reason, count));
                 write_members(out, reasons, write_number);
             }
-            Figure::Receivers(receivers) => {
+            StatValue::Receivers(receivers) => {
                 out.push(b'[');
                 for (place, receiver) in receivers.iter().enumerate() {
                     out.extend_from_slice(if place > 0 { b"," } else { b"" });

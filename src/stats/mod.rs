@@ -5,7 +5,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::Range;
 use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -15,7 +14,6 @@ use crate::stats::blocked::{BlockedQueue, BlockedQueues, SenderSnapshot};
 use crate::stats::delivery::Delivery;
 use crate::stats::health::{HealthCheck, Observation};
 use crate::stats::problem::Problem;
-use crate::stats::refusal_reports::{Fate, RefusalReports};
 use crate::sys::mutex::Mutex;
 
 pub(crate) mod blocked;
@@ -27,7 +25,6 @@ mod inputs;
 pub(crate) mod json;
 pub(crate) mod monitor;
 pub(crate) mod problem;
-pub(crate) mod refusal_reports;
 
 /// A counter that any thread may update.
 #[doc(hidden)]
@@ -82,6 +79,8 @@ pub struct BatchCounters {
     pub adopted_refused: Counter,
     /// The part of `adopted_refused` that the dead processes had not yet reported when they ended.
     pub adopted_unreported: Counter,
+    /// Records of orphans that were evicted while the client opened.
+    pub(crate) evicted_at_open: Counter,
     /// Attempts to recover an orphan that failed and are repeated later.
     pub recovery_failures: Counter,
     /// Orphaned spools that the last scan skipped because they were written for another
@@ -158,7 +157,7 @@ pub struct ReceiverStats {
 /// Upper bounds, in seconds, of the latency buckets in [`SenderStats::answers`].
 pub const ANSWER_SECONDS: [&str; 8] = ["0.001", "0.005", "0.02", "0.1", "0.5", "2", "10", "+Inf"];
 
-/// The maximum number of errors that [`SenderStats::obstacles`] lists.
+/// The maximum number of errors that [`SenderStats::delivery_errors`] lists.
 const OBSTACLES_MAX: usize = 4;
 
 /// Delivery statistics.
@@ -233,11 +232,18 @@ impl SenderStats {
 
     /// Describes why delivery is stalled: discovery and credential errors, then `ADDRESS (REASON)`
     /// for failing servers. Empty if no error is known.
-    pub fn obstacles(&self) -> String {
+    #[doc(alias = "obstacles")]
+    pub fn delivery_errors(&self) -> String {
         let servers = self.failing_servers();
         let servers = servers.map(|one| format!("{} ({})", one.address, one.last_failure));
         let errors = self.global_failures().cloned().chain(servers);
         errors.take(OBSTACLES_MAX).collect::<Vec<_>>().join(", ")
+    }
+
+    /// The name of [`SenderStats::delivery_errors`] in version 0.1.0.
+    #[doc(hidden)]
+    pub fn obstacles(&self) -> String {
+        self.delivery_errors()
     }
 
     fn global_failures(&self) -> impl Iterator<Item = &String> {
@@ -268,7 +274,6 @@ pub struct Counters {
     delivery: Mutex<(Delivery, Moment)>,
     health_check: Mutex<HealthCheck>,
     notices: Mutex<BTreeMap<Notice, String>>,
-    pub(crate) refusal_reports: Mutex<RefusalReports>,
     /// A sidecar's sources that cannot work, each with its cause.
     pub(crate) failed_sources: Mutex<Vec<String>>,
     /// Input that a sidecar refused or dropped.
@@ -309,17 +314,11 @@ impl Counters {
         self.notices.lock().insert(notice, message);
     }
 
-    /// Records that the records numbered `records` in the client's own spool ended with `fate`.
-    ///
-    /// This matters only for refusal reports, the generated records that state how many log calls
-    /// were refused. They are normally left out of the statistics, but one that is rejected or lost
-    /// is counted as an accepted loss report. Later outcomes for the same record are ignored.
-    pub(crate) fn resolve_refusal_reports(&self, records: Range<u64>, fate: Fate) {
-        let mut reports = self.refusal_reports.lock();
-        let dropped = reports.resolve(records, fate);
-        if dropped > 0 {
-            self.batch.record_reports(dropped);
-            self.batch.committed.add(dropped.into());
+    /// Counts refusal reports that were dropped or damaged. The statistics leave the others out.
+    pub(crate) fn count_lost_refusal_reports(&self, count: u32) {
+        if count > 0 {
+            self.batch.record_reports(count);
+            self.batch.committed.add(count.into());
         }
     }
 
@@ -387,7 +386,7 @@ impl Health {
     /// Describes what is holding up delivery: the servers' errors, then the blocked queues. Returns
     /// `None` if no cause is known.
     pub(crate) fn obstacles(&self) -> Option<String> {
-        let errors = self.stats.sender.obstacles();
+        let errors = self.stats.sender.delivery_errors();
         let queues = self.blocked.iter().filter(|queue| !errors.contains(&queue.cause));
         let queues = queues.take(OBSTACLES_MAX).map(|queue| Problem::blocked(queue).message);
         let all = Some(errors.clone()).filter(|text| !text.is_empty()).into_iter().chain(queues);
@@ -451,8 +450,7 @@ pub struct Snapshot {
     /// replaced. An unknown number of records was lost, as were the earlier counts of refused
     /// calls.
     pub arena_is_lost: bool,
-    /// Whether systemd deletes the rings and spool when the service stops (`DynamicUser=`). Set
-    /// `spool.dir` to prevent it.
+    /// The same as [`Snapshot::spool_is_ephemeral`].
     pub place_is_passing: bool,
     /// How the spool's files are written: `mmap` or `file`, see `spool.store`.
     pub spool_store: &'static str,
@@ -484,6 +482,12 @@ impl Snapshot {
         self.sender.dropped.iter().map(|(_, count)| count).sum()
     }
 
+    /// Whether systemd deletes the rings and spool when the service stops (`DynamicUser=`). Set
+    /// `spool.dir` to prevent it. In JSON, Java and Python, its name is `place_is_passing`.
+    pub fn spool_is_ephemeral(&self) -> bool {
+        self.place_is_passing
+    }
+
     /// Returns all statistics as one JSON object. Counts by reason are nested objects, and
     /// `receivers` is an array.
     pub fn to_json(&self) -> String {
@@ -493,7 +497,8 @@ impl Snapshot {
 
 /// The value of one statistic in a [`Snapshot`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Figure<'a> {
+#[doc(alias = "Figure")]
+pub enum StatValue<'a> {
     /// A count, bytes or percent; the name has the unit.
     Number(u64),
     /// A boolean.
@@ -506,10 +511,14 @@ pub enum Figure<'a> {
     Receivers(&'a [ReceiverStats]),
 }
 
-/// Implements the conversion from a field type to [`Figure`].
+/// The name of [`StatValue`] in version 0.1.0.
+#[doc(hidden)]
+pub use StatValue as Figure;
+
+/// Implements the conversion from a field type to [`StatValue`].
 macro_rules! figure_of {
     ($type:ty, |$value:ident| $figure:expr) => {
-        impl<'a> From<&'a $type> for Figure<'a> {
+        impl<'a> From<&'a $type> for StatValue<'a> {
             fn from($value: &'a $type) -> Self {
                 $figure
             }
@@ -529,14 +538,14 @@ figure_of!(Vec<ReceiverStats>, |value| Self::Receivers(value));
 macro_rules! members {
     ($of:expr, $structure:ident { $($name:ident),* } $(without $rest:ident)?) => {{
         let $structure { $($name,)* $($rest: _)? } = $of;
-        [$((stringify!($name), Figure::from($name))),*]
+        [$((stringify!($name), StatValue::from($name))),*]
     }};
 }
 
 impl Snapshot {
     /// Returns all statistics by name, as the language bindings expose them.
     #[rustfmt::skip]
-    pub fn figures(&self) -> Vec<(&'static str, Figure<'_>)> {
+    pub fn figures(&self) -> Vec<(&'static str, StatValue<'_>)> {
         let mut figures = Vec::from(members!(self, Snapshot {
             instance, accepted, loss_reports, refused, adopted_refused, slots_left, bytes_in,
             bytes_sealed, malformed, panics, events_lost, callback_panics, spool_full, spool_errors,
@@ -558,7 +567,7 @@ impl Snapshot {
 impl ReceiverStats {
     /// Returns all statistics by name.
     #[rustfmt::skip]
-    pub fn figures(&self) -> [(&'static str, Figure<'_>); 7] {
+    pub fn figures(&self) -> [(&'static str, StatValue<'_>); 7] {
         members!(self, ReceiverStats {
             address, is_connected, batches, records, bytes, failures, last_failure
         })

@@ -1,5 +1,6 @@
 //! Hooks into a normal process exit.
 
+use std::ffi::{c_int, c_void};
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -49,6 +50,25 @@ pub(crate) fn is_finalizing() -> bool {
 pub(crate) fn register(handler: extern "C" fn()) {
     // SAFETY: the handler cannot unwind, and the C library runs it before unloading its library.
     unsafe { libc::atexit(handler) };
+}
+
+/// Registers `handler` to get the exit status, before the handlers that were registered earlier. It
+/// has an effect only with glibc, since no other C library tells a handler the status.
+pub(crate) fn register_for_status(handler: extern "C" fn(c_int, *mut c_void)) {
+    cfg_select! {
+        all(target_env = "gnu", not(miri)) => {
+            unsafe extern "C" {
+                fn on_exit(handler: extern "C" fn(c_int, *mut c_void), data: *mut c_void) -> c_int;
+            }
+            // Unlike `atexit`, it does not run or forget the handler when its library is unloaded.
+            super::module::pin();
+            // SAFETY: the handler cannot unwind, ignores its argument, and stays loaded.
+            unsafe { on_exit(handler, std::ptr::null_mut()) };
+        }
+        _ => {
+            let _never_called = handler;
+        }
+    }
 }
 
 /// Registers `handler` to run after all the application's exit handlers and destructors. Call it

@@ -24,6 +24,8 @@ pub enum Sync {
     Interval(Duration),
 }
 
+const PRIVATE_MODE: u32 = 0o700;
+
 /// Creates the directory `path` and its missing parents with mode 0700, or checks the existing one.
 ///
 /// Parents that root creates get the owner of the directory above them, because a server that
@@ -35,9 +37,9 @@ pub enum Sync {
 /// modify are not safe to map. `NotADirectory` or a loop error if it is a file or a symbolic link.
 pub fn create_private_directory(path: &Path) -> io::Result<()> {
     if let Some(parent) = path.parent() {
-        create_parents(parent)?;
+        create_parents(parent, PRIVATE_MODE)?;
     }
-    create_directory(path)?;
+    create_directory(path, PRIVATE_MODE)?;
     check_private_directory(path)
 }
 
@@ -67,7 +69,7 @@ pub(crate) fn check_private_directory(path: &Path) -> io::Result<()> {
 /// Only permanent obstacles: a file in the way, a missing permission, or a pseudo file system.
 /// Conditions that may pass, such as a full or read-only disk, are not errors.
 pub(crate) fn check_creatable(path: &Path) -> io::Result<()> {
-    let made = create_parents(path);
+    let made = create_parents(path, PRIVATE_MODE);
     for dir in path.ancestors() {
         match std::fs::metadata(dir) {
             Ok(there) if !there.is_dir() => return Err(io::ErrorKind::NotADirectory.into()),
@@ -123,32 +125,40 @@ fn check_access(path: &Path, access: libc::c_int) -> io::Result<()> {
     if is_denied { Err(error) } else { Ok(()) }
 }
 
-/// Creates the directory `path` with mode 0700. Returns false if it already exists.
-fn create_directory(path: &Path) -> io::Result<bool> {
-    match DirBuilder::new().mode(0o700).create(path) {
+/// Creates the directory `path`. Returns false if it already exists.
+fn create_directory(path: &Path, mode: u32) -> io::Result<bool> {
+    match DirBuilder::new().mode(mode).create(path) {
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
         created => created.map(|()| true),
     }
 }
 
-fn create_parents(path: &Path) -> io::Result<()> {
+/// Creates the directory `path` and its missing parents with `mode`. Those that root creates get
+/// the owner of the directory above them.
+pub(crate) fn create_parents(path: &Path, mode: u32) -> io::Result<()> {
     let Some(above) = path.parent() else { return Ok(()) };
     if path.as_os_str().is_empty() || path.is_dir() {
         return Ok(());
     }
-    create_parents(above)?;
-    if create_directory(path)? && effective_user() == 0 {
-        // This fails if the owner is not mapped in our user namespace. Root then keeps the
-        // directory.
-        let _ours = give_to_owner_of(path, above);
+    create_parents(above, mode)?;
+    // A descriptor is used because the parent's owner could replace the path with a symbolic link.
+    if create_directory(path, mode)?
+        && let Ok(directory) = open_directory(path)
+    {
+        give_to_owner_of(&directory, above);
     }
     Ok(())
 }
 
-fn give_to_owner_of(path: &Path, above: &Path) -> io::Result<()> {
-    let above = std::fs::metadata(above)?;
-    // A descriptor is used because the parent's owner could replace the path with a symbolic link.
-    fchown(open_directory(path)?, Some(above.uid()), Some(above.gid()))
+/// Gives `file`, which root has just created in the directory `above`, to that directory's owner.
+/// Does nothing for any other user.
+pub(crate) fn give_to_owner_of(file: &File, above: &Path) {
+    if effective_user() == 0
+        && let Ok(above) = std::fs::metadata(above)
+    {
+        // This fails if the owner is not mapped in our user namespace. Root then keeps the file.
+        let _ours = fchown(file, Some(above.uid()), Some(above.gid()));
+    }
 }
 
 /// Makes creations, renames and removals in the directory `path` durable.
@@ -215,10 +225,14 @@ pub(crate) struct FileSystem {
 impl FileSystem {
     /// Returns the file system of the existing directory `path`.
     pub(crate) fn of(path: &Path) -> io::Result<FileSystem> {
-        let directory = File::open(path)?;
+        Self::of_file(&File::open(path)?)
+    }
+
+    /// Returns the file system of an open file or directory.
+    pub(crate) fn of_file(file: &File) -> io::Result<FileSystem> {
         let mut status = MaybeUninit::<libc::statfs>::uninit();
         // SAFETY: the descriptor is open for the whole call and `status` has room for the result.
-        let result = unsafe { libc::fstatfs(directory.as_raw_fd(), status.as_mut_ptr()) };
+        let result = unsafe { libc::fstatfs(file.as_raw_fd(), status.as_mut_ptr()) };
         if result != 0 {
             return Err(io::Error::last_os_error());
         }

@@ -88,6 +88,12 @@ impl<const UNITS: usize> Interner<UNITS> {
         (length > 0).then(|| unsafe { std::slice::from_raw_parts(self.at(index), length.into()) })
     }
 
+    /// Iterates over the indexes of all entries.
+    pub(crate) fn indexes(&self) -> impl Iterator<Item = u16> {
+        // Relaxed: only a bound for `get`.
+        (0..self.used.load(Ordering::Relaxed)).filter(|index| self.get(*index).is_some())
+    }
+
     fn append(&self, bytes: &[u8]) -> Option<u16> {
         let length = u16::try_from(bytes.len()).ok().filter(|length| *length > 0)?;
         let units = length.div_ceil(UNIT_BYTES as u16);

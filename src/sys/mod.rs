@@ -36,6 +36,7 @@ pub(crate) mod process;
 pub(crate) mod reopen;
 pub(crate) mod sanitizers;
 pub(crate) mod set_once;
+pub(crate) mod shared_page;
 pub(crate) mod signal_stack;
 pub(crate) mod signals;
 pub(crate) mod standard_stream;

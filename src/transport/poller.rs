@@ -30,14 +30,15 @@ type End = Descriptor<socket2::Socket>;
 
 /// Wakes a [`Poller`] from any thread, with two system calls. Cheap to clone.
 #[derive(Clone, Debug)]
-pub(crate) struct Waker(Arc<Mutex<End>>);
+pub(crate) struct Waker(Arc<Mutex<Arc<End>>>);
 
 impl Waker {
     /// Makes the poller's current or next wait return.
     pub(crate) fn wake(&self) {
+        // The poller may preempt this thread at once, and would then block on the lock.
+        let end = Arc::clone(&self.0.lock());
         // If the socket is full or closed, the wait returns anyway.
-        let _pending =
-            self.0.lock().get().and_then(|end| end.send_with_flags(&[0], libc::MSG_NOSIGNAL));
+        let _pending = end.get().and_then(|end| end.send_with_flags(&[0], libc::MSG_NOSIGNAL));
     }
 }
 
@@ -120,7 +121,7 @@ impl Poller {
         Ok(Self {
             queue: Some(queue),
             events: Events::with_capacity(EVENTS_MAX),
-            waker: Waker(Arc::new(Mutex::new(waker))),
+            waker: Waker(Arc::new(Mutex::new(Arc::new(waker)))),
             sockets: Vec::new(),
             closed: Vec::new(),
             is_reopened: false,
@@ -208,7 +209,7 @@ impl Poller {
 
     fn reopen(&mut self) -> io::Result<Queue> {
         let (queue, waker) = Queue::open()?;
-        *self.waker.0.lock() = waker;
+        *self.waker.0.lock() = Arc::new(waker);
         // Replaces the wake-ups that were lost.
         self.waker.wake();
         self.is_reopened = true;

@@ -7,7 +7,7 @@ use std::process::{Command, Output};
 const PAGE_DIRS: [&str; 6] =
     [".", "docs", "bindings/c", "bindings/java", "bindings/python", "tests/compat"];
 
-/// A Markdown file, split into prose and the contents of its `sh` blocks.
+/// A Markdown file, split into prose and the commands in its `sh` and `console` blocks.
 #[derive(Default)]
 struct Page {
     path: PathBuf,
@@ -26,6 +26,11 @@ impl Page {
                 (Some(_), Some(_)) => language = None,
                 (None, None) => page.prose.push_str(line),
                 (None, Some("sh")) => page.shell.push_str(line),
+                (None, Some("console")) => {
+                    let is_continued = page.shell.ends_with("\\\n");
+                    let command = line.strip_prefix("$ ").or(is_continued.then_some(line));
+                    page.shell.push_str(command.unwrap_or_default());
+                }
                 (None, Some(_)) => {}
             }
         }

@@ -23,6 +23,14 @@ fn file_url(env: &TestEnv, path: &Path, options: &str) -> String {
     url(env, &format!("file://{}", path.display()), options)
 }
 
+/// Puts a file in place of the directory `dir`, which root has created when it opened the client.
+fn obstruct(dir: &Path) {
+    if dir.exists() {
+        fs::remove_dir_all(dir).unwrap();
+    }
+    fs::write(dir, "in the way").unwrap();
+}
+
 /// The lines without their timestamps.
 fn untimed(text: &str) -> Vec<&str> {
     text.lines().map(|line| line.split_once("Z ").unwrap().1).collect()
@@ -116,7 +124,7 @@ fn lines_that_wait_in_the_spool_keep_the_layout_of_their_run() {
     let open =
         |layout| Client::open(&file_url(&env, &path, &format!("warnings=false&layout={layout}")));
     let log = open("first {pid} {message}").unwrap();
-    fs::write(env.file("logs"), "in the way").unwrap();
+    obstruct(&env.file("logs"));
     (0..3).for_each(|number| logdrive::info!(log, "order {number}"));
     log.flush(Duration::ZERO).unwrap_err();
     wait::until("the records are stored", || log.stats().sender.stored == 3);
@@ -137,7 +145,7 @@ fn the_lines_of_an_earlier_run_reach_the_file_with_its_own_date() {
     let options = "name=job&warnings=false";
     let (first, second) = (env.file("2026-12-09/job-99.log"), env.file("2026-12-10/job-100.log"));
     let log = Client::open(&file_url(&env, &first, options)).unwrap();
-    fs::write(first.parent().unwrap(), "in the way").unwrap();
+    obstruct(first.parent().unwrap());
     log.info("run one");
     log.close(Duration::ZERO).unwrap_err();
     fs::remove_file(first.parent().unwrap()).unwrap();
@@ -191,12 +199,12 @@ fn an_unwritable_file_keeps_records_in_the_spool_until_drain_can_write_them() {
     let path = env.file("logs/app.log");
     let url = file_url(&env, &path, "name=shop&warnings=false");
     let log = Client::open(&url).unwrap();
-    fs::write(env.file("logs"), "in the way").unwrap();
+    obstruct(&env.file("logs"));
     let error = Client::open(&url).unwrap_err().to_string();
     assert!(error.ends_with("logs/app.log: not a directory"), "{error}");
     log.info("kept");
     wait::until("the failure is reported", || {
-        log.stats().sender.obstacles().contains("cannot create the directory")
+        log.stats().sender.obstacles().contains("Not a directory")
     });
     assert!(log.close(Duration::ZERO).is_err());
     let doctor = logdrive(&["doctor", &url]);

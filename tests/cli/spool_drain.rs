@@ -159,6 +159,9 @@ fn orphaned_spools_are_listed_and_drained() {
     assert!(alive.contains("\"owner\":\"alive\"") && !alive.contains("dead"), "{alive}");
     first.kill();
     second.kill();
+    let misspelled = ["drain", path(&spool_dir), "--name", "noe", "--to", "stdout://"];
+    let remark = text(&crate::support::logdrive(&misspelled).stderr);
+    assert!(remark.ends_with("has this --name; there are some of one, two\n"), "{remark}");
     let before = contents(&spool_dir);
     let dead = text(&spool(&spool_dir).stdout);
     assert!(dead.contains("\"owner\":\"dead\"") && !dead.contains("alive"), "{dead}");

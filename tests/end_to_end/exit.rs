@@ -74,8 +74,19 @@ fn child_process() {
             // SAFETY: sends a signal to this thread.
             unsafe { libc::raise(number) };
         }
+        "overflow" => {
+            log().info("last");
+            // SAFETY: only ends a process that would otherwise never end.
+            unsafe { libc::alarm(20) };
+            recurse(0);
+        }
         unknown => panic!("{unknown} is not a scenario"),
     }
+}
+
+fn recurse(depth: u64) -> u64 {
+    let frame = std::hint::black_box([depth; 64]);
+    if frame[0] == u64::MAX { 0 } else { recurse(depth + 1) + frame[1] }
 }
 
 extern "C" fn log_last() {
@@ -241,6 +252,32 @@ fn flush_on_signal_covers_the_records_of_the_applications_handler() {
     let url = file_url(&env, "flush_on_signal=true");
     run(&env, &format!("crash-handler {}", libc::SIGSEGV), &url);
     assert_eq!(file_lines(&env), ["INFO last", "INFO stack trace"]);
+}
+
+#[test]
+fn a_stack_overflow_still_aborts() {
+    let env = TestEnv::new();
+    let mut program = program(&env, "overflow", &file_url(&env, "flush_on_signal=true"));
+    let status = program.stdout(Stdio::null()).stderr(Stdio::null()).status().unwrap();
+    assert_eq!(status.signal(), Some(libc::SIGABRT));
+    assert_eq!(file_lines(&env), ["INFO last"]);
+}
+
+#[test]
+fn recovery_reports_only_a_crash_as_fatal() {
+    for (signal, severity, end) in [
+        (libc::SIGABRT, "FATAL", "crashed with SIGABRT"),
+        (libc::SIGILL, "FATAL", "crashed with SIGILL"),
+        (libc::SIGTERM, "WARN", "ended without closing its client"),
+    ] {
+        let env = TestEnv::new();
+        let url = file_url(&env, "level=info&recorder=debug");
+        assert_eq!(run(&env, &format!("signal {signal}"), &url).status.signal(), Some(signal));
+        run(&env, "drop 1", &url);
+        let lines = file_lines(&env);
+        let report = lines.iter().find(|line| line.contains("crashed_pid="));
+        assert!(report.is_some_and(|it| it.starts_with(severity) && it.contains(end)), "{lines:?}");
+    }
 }
 
 #[test]

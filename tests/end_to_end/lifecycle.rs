@@ -72,16 +72,18 @@ fn closing_a_lazy_client_delivers_what_other_processes_left() {
 }
 
 #[test]
-fn the_first_log_call_creates_the_files_that_get_every_record() {
+fn root_creates_its_files_at_once_and_others_for_their_first_record() {
+    let is_root = logdrive::internals::sys::file::effective_user() == 0;
     for start in [Start::Now, Start::Lazy] {
         let env = TestEnv::new();
         let errors = env.file("errors.log");
         let mut config = file_config(&env, "linger=10s");
         config.set("destination.e", &format!("file://{}?level=error", errors.display())).unwrap();
         let client = Client::start_as(&config, start).unwrap();
-        assert!(!env.file("app.log").exists());
+        assert_eq!(env.file("app.log").exists(), is_root);
         client.info("starting");
-        assert!(env.file("app.log").exists() && !errors.exists());
+        assert!(env.file("app.log").exists());
+        assert_eq!(errors.exists(), is_root);
     }
 }
 

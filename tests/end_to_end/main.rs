@@ -28,6 +28,7 @@ mod fresh_first;
 mod full_disk;
 mod lifecycle;
 mod network;
+mod recovered_settings;
 mod refusal_reports;
 mod shared_name;
 mod ship;

@@ -36,20 +36,39 @@ fn refusals_are_reported_by_reason_and_change_no_other_count() {
     });
     assert!(refusal_reports(&dirs) <= 1 + clock.moment().since(start).as_secs());
     client.log_with(Severity::Info, "x", &[("logdrive.id", b"")]).unwrap_err();
+    assert_eq!(client.log(Severity::Info, vec![b'x'; 1 << 20]), Err(Code::RecordTooLarge));
     let stats = client.close(wait::TIMEOUT).unwrap();
     assert_eq!((stats.accepted, stats.sender.delivered, stats.sender.stored), (1, 1, 0));
     assert_eq!(cat_lines(&dirs), [b"accepted"]);
 
     let (code, text) = verify_text(&dirs, &["--expect", &format!("{}:1", stats.instance)]);
-    let verdict = format!("{refused} records were REFUSED, and reported; no others");
+    let verdict = format!("{} records were REFUSED, and reported; no others", refused + 2);
     assert!(code == Some(0) && text.contains(&verdict) && !text.contains("complete"), "{text}");
     assert!(text.contains("  refused (too_many_threads): "), "{text}");
-    let causes = format!(r#""causes":{{}},"refused":{{"too_many_threads":{refused}}}"#);
+    let reasons = format!(r#""invalid":1,"record_too_large":1,"too_many_threads":{refused}"#);
+    let causes = format!(r#""causes":{{}},"refused":{{{reasons}}}"#);
     assert!(verify(&dirs).contains(&causes), "{}", verify(&dirs));
 }
 
 #[test]
-fn an_evicted_refusal_report_is_repeated() {
+fn an_oversized_call_alone_is_reported_on_request() {
+    for is_requested in [false, true] {
+        let env = TestEnv::new();
+        let dirs = [env.receiver_dir(0)];
+        let receiver = ReceiverProcess::start(&dirs[0], &[]);
+        let options = format!("report_invalid_calls={is_requested}");
+        let client = env.client(&[receiver.address], &options);
+        client.log(Severity::Info, "accepted").unwrap();
+        assert_eq!(client.log(Severity::Info, vec![b'x'; 1 << 20]), Err(Code::RecordTooLarge));
+        client.close(wait::TIMEOUT).unwrap();
+        assert_eq!(refusal_reports(&dirs), u64::from(is_requested));
+        let verified = verify(&dirs);
+        assert_eq!(verified.contains(r#""record_too_large":1"#), is_requested, "{verified}");
+    }
+}
+
+#[test]
+fn reports_wait_until_the_destination_accepts_records() {
     let (env, address) = (TestEnv::new(), reserved_address());
     let options = "spool.bytes_max=16MiB&codec=none&ring.full=block&ring.full_deadline=1m";
     let client = env.client(&[address], &format!("{options}&ring.threads_max=1"));
@@ -60,6 +79,8 @@ fn an_evicted_refusal_report_is_repeated() {
     while client.stats().dropped_total() == 0 {
         client.log(Severity::Info, vec![b'x'; 100_000]).unwrap();
     }
+    client.flush(Duration::from_millis(100)).unwrap_err();
+    assert_eq!(client.stats().loss_reports, 0);
     let dirs = [env.receiver_dir(0)];
     let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
     let stats = client.close(wait::TIMEOUT).unwrap();
@@ -94,6 +115,57 @@ fn a_debug_storm_evicts_no_error() {
         let stats = client.close(wait::TIMEOUT).unwrap();
         assert_eq!((shed > 0, stats.dropped_total() == 0), (has_error, has_error), "{stats:?}");
         assert_eq!(cat_lines(&dirs)[0] == b"first", has_error);
+    }
+}
+
+#[test]
+fn a_debug_storm_evicts_no_error_and_spares_the_other_destination() {
+    let (env, address) = (TestEnv::new(), reserved_address());
+    let dirs = [env.receiver_dir(0), env.receiver_dir(1)];
+    let healthy = ReceiverProcess::start(&dirs[1], &[]);
+    let options = format!(
+        "spool.bytes_max=16MiB&codec=none&level=debug&ring.bytes_max=4MiB\
+         &destination.healthy=receivers://{}/lines&destination.healthy.spool.bytes_max=64MiB",
+        healthy.address
+    );
+    let client = env.client(&[address], &options);
+    client.log(Severity::Error, "first").unwrap();
+    for _ in 0..480 {
+        wait::until("the rings have room", || {
+            let outcome = client.log(Severity::Debug, vec![b'x'; 50_000]);
+            assert_ne!(outcome, Err(Code::SpoolFull));
+            outcome.is_ok()
+        });
+    }
+    wait::until("the spool is full", || client.stats().dropped_total() > 0);
+    let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
+    client.flush(wait::TIMEOUT).unwrap();
+    assert!(cat_lines(&dirs[..1])[0] == b"first");
+    assert_eq!(cat_lines(&dirs[1..]).len(), 481);
+    verify(&dirs[..1]);
+}
+
+#[test]
+fn verify_takes_a_total_for_as_many_unlisted_records_as_it_states() {
+    for (total, verdict) in [(15, Some(0)), (14, Some(1))] {
+        let env = TestEnv::new();
+        let dirs = [env.receiver_dir(0)];
+        let receiver = ReceiverProcess::start(&dirs[0], &[]);
+        // Of the records below 30, those from 10 to 24 are absent. The report lists the last five.
+        let listed = [&20u64.to_be_bytes()[..], &5u64.to_be_bytes(), &2u32.to_be_bytes()].concat();
+        let stated = format!("{} quota {total} 25", "01".repeat(16));
+        let headers: [(&[u8], _); 2] =
+            [(b"logdrive.loss", Some(&listed[..])), (b"logdrive.lost", Some(stated.as_bytes()))];
+        let mut report = logdrive::batch::Builder::with_capacity(0);
+        let headers = headers.into_iter();
+        report.push(&logdrive::batch::Record { timestamp_ms: 1, key: None, value: None, headers });
+        let report = BatchSpec::of(30, 1).seal(report);
+        for batch in [BatchSpec::of(0, 10).batch(), BatchSpec::of(25, 5).batch(), report] {
+            assert_eq!(Client::connect(receiver.address).produce("lines", &batch).unwrap().0, 0);
+        }
+        let (code, text) = verify_text(&dirs, &["--json"]);
+        assert_eq!(code, verdict, "{text}");
+        assert!(text.contains(&format!(r#""causes":{{"quota":{total}}}"#)), "{text}");
     }
 }
 

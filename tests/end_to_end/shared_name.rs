@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use logdrive::{Client, Code, Config, Event, Severity};
+use logdrive::{Client, Code, Config, Severity};
 
 use crate::support::application::Application;
 use crate::support::test_env::{TestEnv, bytes_below, cat_lines, run, verify};
@@ -81,7 +81,7 @@ fn spool_for_another_destination_is_delivered_only_on_request() {
     let mut config = Config::from_url(&env.url(&[receiver.address], &spool)).unwrap();
     let count = event_count.clone();
     config.on_event(move |event| {
-        let is_left = matches!(event, Event::SlotLeft { .. });
+        let is_left = event.orphan_skipped().is_some();
         count.fetch_add(u64::from(is_left), Ordering::Relaxed);
     });
     let access = Client::start(&config).unwrap();

@@ -136,7 +136,8 @@ fn control(client: &Client) {
     tracing::subscriber::set_global_default(subscriber).unwrap();
     let url = std::env::var(URL).unwrap();
     let rings = url.split(['?', '&']).find_map(|it| it.strip_prefix("ring.dir=")).unwrap();
-    client.info("started");
+    // The command fails for a rule that matches no known logger.
+    client.named("db").info("started");
     for (round, argument) in ["--reset", "db=debug", "--reset"].into_iter().enumerate() {
         assert!(logdrive(&["level", "shop", argument, "--dir", rings]).status.success());
         log::debug!(target: "db::pool", "log {round}");

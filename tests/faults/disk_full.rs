@@ -46,7 +46,7 @@ fn logging_resumes_after_a_full_disk() {
 #[test]
 fn recovery_needs_no_free_disk_space() {
     const KINDS: [Kind; 3] = [Kind::Tmpfs, Kind::Ext4, Kind::Xfs];
-    const QUOTA: &str = "spool.bytes_max=16MiB";
+    const SMALL_QUOTA: &str = "spool.bytes_max=16MiB";
     let row = Row::begin("2", "disk full during recovery", 9, 200);
     let mut counts = OutcomeCounts::default();
     for run in 0..row.runs() {
@@ -55,14 +55,15 @@ fn recovery_needs_no_free_disk_space() {
         let dirs = [env.receiver_dir(0)];
         let address = reserved_address();
         let dir = mount.dir().join("spool");
-        let options = format!("{OPTIONS}&{QUOTA}&spool.dir={}", dir.display());
+        let options = format!("{OPTIONS}&{SMALL_QUOTA}&spool.dir={}", dir.display());
         let url = env.url_of_topic("full", &[address], &options);
         let mut application = Application::start(0, &url, &env.memory_file("counters"), None);
         // Wait until no segment can be reused and the rings are full.
         wait_until_blocked(&mut application);
         let mut accepted = vec![application.kill()];
         fill(&mount.dir().join("filler"));
-        // These processes log, and are killed during recovery.
+        // These processes log, and are killed during recovery. The orphan fills the first quota.
+        let url = url.replace(SMALL_QUOTA, QUOTA);
         let mut random = row.random(run);
         for adopter in 1..=random.below(3) as u32 {
             let mut adopter = Application::start(adopter, &url, &env.memory_file("counters"), None);
@@ -76,12 +77,7 @@ fn recovery_needs_no_free_disk_space() {
         let delivered = Delivered::read(&dirs, "full");
         // The killed recovering processes lost the records that they held only in memory.
         let reported_lost = delivered.reported_lost();
-        let mut verdict = delivered.check(&accepted, reported_lost);
-        // The second recovering process's report on the first is a record too, and may also be
-        // lost.
-        if accepted.len() == 3 && verdict.reported_lost == verdict.missing + 1 {
-            verdict.reported_lost -= 1;
-        }
+        let verdict = delivered.check(&accepted, reported_lost);
         let remaining = env.remaining_slots(&dir);
         verdict.assert_clean(&format!("{} run {run}, left behind: {remaining:?}", mount.name()));
         assert!(remaining.is_empty(), "left behind on {}: {remaining:?}", mount.name());

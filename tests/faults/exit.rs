@@ -29,7 +29,7 @@ const RUNS_PER_ENV: u64 = 20;
 
 #[test]
 fn exit_while_threads_log_loses_nothing() {
-    let row = Row::begin("15", "exit races", 100, 10_000);
+    let row = Row::begin("15", "exit races", 200, 10_000);
     let (mut counts, mut remaining) = (OutcomeCounts::default(), 0);
     for group in 0..row.runs().div_ceil(RUNS_PER_ENV) {
         let mut random = row.random(group);

@@ -80,7 +80,7 @@ fn kill_during_rotation_loses_nothing() {
 #[test]
 fn killing_writers_of_a_shared_file_loses_nothing() {
     let row = Row::begin("36", "three writers of one file killed in turn", 2, 500);
-    kill_writers(row, 3, "rotate.bytes=1MiB");
+    kill_writers(row, 3, "rotate.bytes=1MiB&layout={time} {level} {message}");
 }
 
 #[test]

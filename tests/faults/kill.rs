@@ -110,7 +110,7 @@ fn topic(run: u32) -> String {
 
 #[test]
 fn kill_9_of_the_application() {
-    let row = Row::begin("1+14", "kill -9 of the application", 150, 10_000);
+    let row = Row::begin("1+14", "kill -9 of the application", 300, 10_000);
     let (mut counts, mut torn, mut settled) = (OutcomeCounts::default(), 0, 0);
     let mut kills = 0u32;
     for group in 0..row.runs().div_ceil(KILLS_PER_ENV) {

@@ -91,7 +91,8 @@ impl Run {
             counts.missing +=
                 last.filter(|number| !seen.contains(&(thread, *number))).count() as u64;
         }
-        let reports = Vec::from_iter(text.lines().filter(|line| line.contains(" FATAL ")));
+        let reports =
+            Vec::from_iter(text.lines().filter(|line| line.contains(" WARN logdrive: process ")));
         assert!(
             reports.len() == 1 && reports[0].ends_with(&format!("crashed_pid={pid}")),
             "{reports:?}"

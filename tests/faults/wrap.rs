@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use logdrive::ids::{InstanceId, StreamId};
 use logdrive::internals::ring::consumer::Limits;
-use logdrive::internals::ring::{Arena, Consumer, Options, Producer, Slice};
+use logdrive::internals::ring::{Arena, Consumer, Options, RingWriter, Slice};
 use logdrive::internals::sender::Sequence;
 use logdrive::internals::sys::mapping::Mapping;
 use logdrive::record::{Record, RecordView, Severity};
@@ -62,11 +62,11 @@ fn log_from(start: u64, drained_at: u64) -> OutcomeCounts {
     let file = File::options().write(true).open(&path).unwrap();
     file.write_all_at(&start.to_le_bytes(), TAIL_AT).unwrap();
     file.write_all_at(&start.to_le_bytes(), RELEASED_AT).unwrap();
-    let mut producer = Producer::claim(arena.clone()).unwrap();
+    let mut ring_writer = RingWriter::obtain(arena.clone()).unwrap();
     let mut consumer = Consumer::adopt(arena, &[]);
     let (mut texts, mut oracle) = (Payloads::new(1, 0), Oracle::default());
     for sequence in 0..RECORDS {
-        while !push(&mut producer, texts.text(sequence)) {
+        while !push(&mut ring_writer, texts.text(sequence)) {
             drain(&mut consumer, &mut oracle);
         }
         if sequence == drained_at {
@@ -79,10 +79,10 @@ fn log_from(start: u64, drained_at: u64) -> OutcomeCounts {
     oracle.check(&[Accepted { run: 1, by_thread: vec![RECORDS], may_have_uncounted: false }], 0)
 }
 
-fn push(producer: &mut Producer, body: &[u8]) -> bool {
+fn push(ring_writer: &mut RingWriter, body: &[u8]) -> bool {
     let (severity, stream) = (Severity::Info, StreamId(0));
     let record = Record { severity, stream, ticks: 0, key: None, attributes: &[], body };
-    producer.push(&record).is_ok()
+    ring_writer.push(&record).is_ok()
 }
 
 fn drain(consumer: &mut Consumer, oracle: &mut Oracle) {

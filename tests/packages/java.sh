@@ -2,7 +2,7 @@
 # A service with Logback and one with Log4j 2, with the jar in the local repository.
 . "$(dirname "$0")/person"
 
-jar=$(echo "$packages"/logdrive-*.jar)
+jar=$(echo "$packages"/logdrive-*[0-9].jar)
 repository=$work/repository
 mvn -q install:install-file -Dfile="$jar" -DpomFile="${jar%.jar}.pom" -DlocalRepositoryPath="$repository"
 

@@ -98,10 +98,24 @@ pub fn fork(body: impl FnOnce() -> bool) -> libc::pid_t {
     assert!(child >= 0);
     if child == 0 {
         let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(body));
+        if let Err(panic) = &outcome {
+            report_panic(panic.as_ref());
+        }
         // SAFETY: `_exit` has no preconditions and does not return.
         unsafe { libc::_exit(i32::from(!outcome.unwrap_or(false))) };
     }
     child
+}
+
+/// Writes a forked child's panic to its standard error. The test harness has captured the usual
+/// message in the child's memory, where nobody reads it.
+fn report_panic(panic: &dyn std::any::Any) {
+    let text = panic.downcast_ref::<String>().map(String::as_str);
+    let text = text.or_else(|| panic.downcast_ref::<&str>().copied()).unwrap_or_default();
+    let line = format!("a forked child panicked: {text}\n");
+    // SAFETY: `line` is valid for its length. Another thread may have held the lock of
+    // `std::io::stderr` at the fork.
+    unsafe { libc::write(2, line.as_ptr().cast(), line.len()) };
 }
 
 pub fn wait_for(child: libc::pid_t) {

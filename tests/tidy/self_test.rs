@@ -27,7 +27,7 @@ fn dependencies() {
 
 #[test]
 fn unsafe_code() {
-    found("src/ring/producer/mod.rs", "//! a\nunsafe { b() }", "unsafe is only allowed");
+    found("src/ring/writer/mod.rs", "//! a\nunsafe { b() }", "unsafe is only allowed");
     found("tests/a.rs", "unsafe fn b() {}", "unsafe is only allowed");
     clean("src/ring/raw.rs", "//! a\nunsafe { b() }");
     clean("src/ring/a.rs", "//! a\n#[cfg(loom)]\nmod loom_tests {\n    unsafe { b() }\n}");

@@ -12,11 +12,7 @@ use crate::arguments::TextBuffer;
 use crate::handles::{ClientEntry, ClientHandle, ConfigHandle, LoggerHandle, Sharing};
 use crate::{arguments, codes, handles, stale};
 
-/// Opens a client. It does not connect, so it succeeds during an outage.
-///
-/// The configuration is copied. The first record starts the background threads. At a normal exit,
-/// open clients are flushed, as docs/sdk.md describes. On failure, `*client` is NULL and `error`
-/// (optional) receives the reason.
+/// Like logdrive_open_url, with a configuration, which is copied.
 ///
 /// # Safety
 /// `client` is writable; `error` has `error_size` bytes.
@@ -40,8 +36,11 @@ pub unsafe extern "C" fn logdrive_open(
     })
 }
 
-/// Like logdrive_open, with a URL such as "receivers://host1:9092,host2:9092/app-logs?linger=5ms".
-/// Options in the URL override LOGDRIVE_* environment variables.
+/// Opens a client for a URL such as "file:///var/log/shop/app.log?name=shop". It does not connect,
+/// so it succeeds during an outage. Options in the URL override LOGDRIVE_* environment variables.
+///
+/// The first record starts the background threads. At a normal exit, open clients are flushed, as
+/// docs/sdk.md describes. On failure, `*client` is NULL and `error` (optional) receives the reason.
 ///
 /// # Safety
 /// `url` is NUL-terminated; `client` is writable; `error` has `error_size` bytes.
@@ -164,6 +163,34 @@ pub extern "C" fn logdrive_set_level(client: *mut ClientHandle, severity: i32) -
     })
 }
 
+/// Replaces the rules of the `level` option, and its default level if `directives` has one, as in
+/// "warn,db=debug". On failure, nothing changes and `error` (optional) receives the reason.
+///
+/// # Safety
+/// `directives` is NUL-terminated; `error` has `error_size` bytes.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn logdrive_set_levels(
+    client: *mut ClientHandle,
+    directives: *const c_char,
+    error: *mut c_char,
+    error_size: usize,
+) -> i32 {
+    guard::blocking(|| {
+        // SAFETY: promised by the caller.
+        let report = unsafe { TextBuffer::new(error, error_size) };
+        // SAFETY: promised by the caller.
+        let directives = unsafe { arguments::c_text(directives, "directives") };
+        report.report(directives.and_then(|text| handles::client(client)?.set_levels(text)))
+    })
+}
+
+/// Ships the records that are in the flight recorder now, from the buffers of all threads. It does
+/// not wait for them, but a later flush does. Without the option `recorder`, it has no effect.
+#[unsafe(no_mangle)]
+pub extern "C" fn logdrive_dump(client: *mut ClientHandle) -> i32 {
+    guard::blocking(|| handles::client(client).map(|open| open.dump()))
+}
+
 /// Continues under a new instance ID.
 ///
 /// Call it in each copy of a process that was restored from a snapshot, before that copy logs.
@@ -249,7 +276,7 @@ pub unsafe extern "C" fn logdrive_flush_checked(
 ///
 /// Whatever the result, later calls with the client or its loggers return LOGDRIVE_CLOSED. After
 /// LOGDRIVE_DEADLINE_EXCEEDED, the next process with the same `name` delivers the remaining
-/// records. NULL is ignored.
+/// records. LOGDRIVE_IO means that a destination has dropped records. NULL is ignored.
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_close(client: *mut ClientHandle, deadline_ms: u64) -> i32 {
     guard::blocking(|| close(client, Some(deadline_ms)))

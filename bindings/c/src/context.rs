@@ -65,6 +65,27 @@ pub unsafe extern "C" fn logdrive_logger_with(
     })
 }
 
+/// Like logdrive_logger_with, with the attributes of the calling thread's scopes. Pass the child to
+/// another thread or a coroutine that works on the same request.
+///
+/// # Safety
+/// `child` is writable.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn logdrive_logger_with_scope(
+    parent: *const LoggerHandle,
+    child: *mut *mut LoggerHandle,
+) -> i32 {
+    guard::blocking(|| {
+        let context = Context::current();
+        let addition = Addition::Fields { bytes: context.encoded_bytes() };
+        // SAFETY: promised by the caller.
+        unsafe {
+            arguments::store(child, handles::root_of(parent))?;
+            arguments::store(child, handles::add_child(parent, addition, &|it| it.with(&context))?)
+        }
+    })
+}
+
 /// Releases a child logger. NULL is ignored, and a second call returns LOGDRIVE_CLOSED.
 ///
 /// Later records with this handle still go to its stream. They keep its name and attributes until

@@ -52,3 +52,19 @@ pub unsafe extern "C" fn logdrive_confirm(cursor: *const c_void) -> i32 {
         if unsafe { cursor.confirm() } { Ok(()) } else { Err(Code::Closed) }
     })
 }
+
+/// For logdrive_cursor.h: returns 1 if the caller may write `bytes` through `cursor`, which moves
+/// to a new chunk if necessary, and otherwise 0. A call that needs no new chunk prepares the next
+/// move.
+///
+/// # Safety
+/// The calling thread has marked `cursor` busy, and has found a binding to it valid since.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn logdrive_make_room(cursor: *const c_void, bytes: u64) -> i32 {
+    guard::value(0, || {
+        // SAFETY: promised by the caller.
+        let Some(cursor) = (unsafe { cursor.cast::<Cursor>().as_ref() }) else { return 0 };
+        // SAFETY: promised by the caller.
+        unsafe { cursor.make_room(bytes as usize) }.into()
+    })
+}

@@ -28,6 +28,9 @@ pub const LOGDRIVE_EVENT_SPOOL_HAS_ROOM: i32 = 5;
 /// `count` records of the terminated instance `text` were recovered.
 pub const LOGDRIVE_EVENT_SLOT_ADOPTED: i32 = 6;
 /// Crash safety is reduced. `text` has the cause and a suggested fix.
+pub const LOGDRIVE_EVENT_CRASH_SAFETY_REDUCED: i32 = 7;
+/// The name of LOGDRIVE_EVENT_CRASH_SAFETY_REDUCED in version 0.1.0.
+#[allow(dead_code, reason = "only C programs use it")]
 pub const LOGDRIVE_EVENT_PROMISE_WEAKER: i32 = 7;
 
 /// A state change in the client. Valid only during the callback.
@@ -100,7 +103,7 @@ impl Host<Event> {
                 (LOGDRIVE_EVENT_SLOT_ADOPTED, instance.to_string(), 0, *stored)
             }
             CoreEvent::PromiseWeaker { text } => {
-                (LOGDRIVE_EVENT_PROMISE_WEAKER, text.clone(), 0, 0)
+                (LOGDRIVE_EVENT_CRASH_SAFETY_REDUCED, text.clone(), 0, 0)
             }
             other => (LOGDRIVE_EVENT_OTHER, format!("{other:?}"), 0, 0),
         };
@@ -159,7 +162,7 @@ pub unsafe extern "C" fn logdrive_config_on_event(
             let host = host.clone();
             match callback {
                 Some(_) => config.on_event(move |event| host.call(event)),
-                None => config.on_no_event(),
+                None => config.remove_event_callback(),
             }
             Ok::<(), Infallible>(())
         })?;

@@ -252,6 +252,7 @@ pub(crate) fn add_client(
         levels::release(handle);
         return Ok(std::ptr::without_provenance_mut(stored));
     }
+    core.link_gate(levels::index(handle) as u16);
     core.watch_levels(Box::new(move |thresholds| {
         // Once the client is closed, its entry in the level tables may belong to another client.
         if Table::now().find(handle).is_ok() {

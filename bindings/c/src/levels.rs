@@ -1,13 +1,12 @@
 //! The level table, which lets a log call check its severity without looking up its client.
 //!
 //! It has one byte per client, selected by some bits of the handle, and one bit per enabled
-//! severity. `logdrive_is_enabled` reads it inline. A byte is 0 while no client owns it.
-
-use std::sync::atomic::{AtomicU8, Ordering};
+//! severity. `logdrive_is_enabled` reads it inline. A byte is 0 while no client owns it. The core
+//! stores the table beside its gates, where `logdrive level` can reach it.
 
 use logdrive_bindings::guard;
 use logdrive_core::Severity;
-use logdrive_core::internals::client::levels::Thresholds;
+use logdrive_core::internals::client::levels::{TABLE_ENTRIES, Thresholds, table, update_table};
 
 /// The size of the table that logdrive_levels returns.
 pub const LOGDRIVE_LEVELS_COUNT: usize = 1024;
@@ -20,16 +19,16 @@ const UNUSED: usize = 0;
 /// every severity as enabled, so the log call itself has to check the client's level.
 const SHARED: usize = LOGDRIVE_LEVELS_COUNT - 1;
 
-static LEVELS: [AtomicU8; LOGDRIVE_LEVELS_COUNT] = [const { AtomicU8::new(0) }; _];
+const _: () = assert!(LOGDRIVE_LEVELS_COUNT == TABLE_ENTRIES);
 
 /// Returns the static table behind logdrive_is_enabled. Async-signal-safe.
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_levels() -> *const u8 {
-    guard::value(std::ptr::null(), || LEVELS.as_ptr().cast())
+    guard::value(std::ptr::null(), || table().as_ptr().cast())
 }
 
 #[inline(always)]
-fn index(handle: usize) -> usize {
+pub(crate) fn index(handle: usize) -> usize {
     (handle >> LOGDRIVE_LEVELS_SHIFT) % LOGDRIVE_LEVELS_COUNT
 }
 
@@ -57,8 +56,7 @@ pub(crate) fn claim(mut next_handle: impl FnMut() -> usize) -> usize {
             SHARED => has_wrapped.then_some(u8::MAX),
             _ => (old == 0).then_some(u8::MAX),
         };
-        // Relaxed: a filter that publishes nothing.
-        if LEVELS[index(handle)].fetch_update(Ordering::Relaxed, Ordering::Relaxed, take).is_ok() {
+        if update_table(index(handle), take) {
             return handle;
         }
         has_wrapped |= !is_exact(handle);
@@ -67,21 +65,18 @@ pub(crate) fn claim(mut next_handle: impl FnMut() -> usize) -> usize {
 
 /// Stores an open client's current levels in its entry of the level table.
 ///
-/// A byte of 0 in `LEVELS` marks a free entry. This never stores 0 there, because FATAL is always
+/// A byte of 0 marks a free entry. This never stores 0 there, because FATAL is always
 /// enabled.
 pub(crate) fn update(handle: usize, thresholds: Thresholds) {
     let enabled = bits_of(&|it| thresholds.lowest.allows(it));
-    let (at, set) = (index(handle), |old: u8| (old != 0).then_some(enabled));
     if is_exact(handle) {
-        // SeqCst: the core repeats a notification that a concurrent change has outdated.
-        let _is_released = LEVELS[at].fetch_update(Ordering::SeqCst, Ordering::SeqCst, set);
+        update_table(index(handle), |old| (old != 0).then_some(enabled));
     }
 }
 
 /// Frees a closed client's entry in the level table for reuse.
 pub(crate) fn release(handle: usize) {
     if is_exact(handle) {
-        // Relaxed: a filter that publishes nothing.
-        LEVELS[index(handle)].store(0, Ordering::Relaxed);
+        update_table(index(handle), |_| Some(0));
     }
 }

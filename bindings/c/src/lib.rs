@@ -25,6 +25,7 @@ pub mod context;
 pub mod cursor;
 mod events;
 pub mod format;
+pub mod frameworks;
 pub mod handles;
 pub mod health;
 pub mod leaks;

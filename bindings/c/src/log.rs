@@ -193,3 +193,14 @@ pub extern "C" fn logdrive_enabled(logger: *const LoggerHandle, severity: i32) -
         i32::from(enabled == Ok::<bool, Code>(true))
     })
 }
+
+/// Returns 1 if a destination writes the line of a framework's formatter as it is, and otherwise 0.
+/// Pass that line as the string attribute "logdrive.line", or an empty one if the message is the
+/// line. Other destinations ignore the attribute.
+#[unsafe(no_mangle)]
+pub extern "C" fn logdrive_writes_lines(logger: *const LoggerHandle) -> i32 {
+    guard::value(0, || {
+        let writes_lines = handles::with_logger(logger, |logger| Ok(logger.writes_lines()));
+        i32::from(writes_lines == Ok::<bool, Code>(true))
+    })
+}

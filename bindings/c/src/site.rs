@@ -18,6 +18,9 @@ use crate::{arguments, codes, format};
 pub const LOGDRIVE_TYPED_LOCATION: u32 = 1;
 /// Envelope flag: `time_ns` is set.
 pub const LOGDRIVE_HAS_TIME: u32 = 1;
+/// Envelope flag, beside LOGDRIVE_HAS_TIME: the application's levels in its framework would discard
+/// the event. It is logged if `logdrive level` has enabled it, and otherwise at most recorded.
+pub const LOGDRIVE_IS_HIDDEN: u32 = 2;
 /// The maximum number of values of a descriptor.
 pub const LOGDRIVE_FIELDS_MAX: usize = 1024;
 
@@ -69,7 +72,7 @@ pub struct Raw {
 pub struct Envelope {
     /// sizeof(logdrive_envelope) of the header the caller was compiled with.
     pub struct_size: u32,
-    /// 0 or LOGDRIVE_HAS_TIME.
+    /// 0, or LOGDRIVE_HAS_TIME with or without LOGDRIVE_IS_HIDDEN.
     pub flags: u32,
     /// The time of another logging framework's event, as for logdrive_log_at.
     pub time_ns: u64,
@@ -192,7 +195,11 @@ pub(crate) fn log_routed(
 ) -> Result<(), Code> {
     handles::log(handle, severity, move |logger, severity| {
         let (id, values) = call.ok_or(Code::InvalidArgument)?;
-        let Some(route) = logger.route_site(severity, id) else { return Ok(Ok(())) };
+        let route = match envelope.time {
+            Some(_) => logger.route_event(severity, id, values, envelope.is_hidden),
+            None => logger.route_site(severity, id),
+        };
+        let Some(route) = route else { return Ok(Ok(())) };
         let decimal_point = format::decimal_point(id.has_decimal_point());
         let envelope = core_site::Envelope { decimal_point, ..envelope };
         Ok(logger.log_enveloped(route, id, values, envelope))
@@ -200,7 +207,8 @@ pub(crate) fn log_routed(
 }
 
 /// Logs values with a key or an event time: like logdrive_log_registered, or if `id` is 0, like
-/// logdrive_log_described. `descriptor` is read only in that case.
+/// logdrive_log_described. `descriptor` is read only in that case. Level directives apply to the
+/// attribute "logger" of a record with an event time.
 ///
 /// # Safety
 /// As for those functions; `envelope` is NULL or points to an envelope with a valid key.
@@ -218,7 +226,17 @@ pub unsafe extern "C" fn logdrive_log_enveloped(
         unsafe {
             match open_envelope(envelope) {
                 Ok(envelope) if id != 0 => {
-                    log_routed(logger, severity, call_of(id, values), envelope)
+                    let call = call_of(id, values);
+                    if let Some((id, values)) = call
+                        && id.is_registered()
+                        && !id.has_decimal_point()
+                        && let Ok(severity) = codes::severity(severity)
+                        && let Some(outcome) =
+                            handles::fast(logger).log_enveloped(severity, id, values, envelope)
+                    {
+                        return outcome;
+                    }
+                    log_routed(logger, severity, call, envelope)
                 }
                 Ok(envelope) => log_unregistered(logger, severity, descriptor, values, envelope),
                 Err(code) => handles::log(logger, severity, |_, _| Err(code)),
@@ -237,13 +255,14 @@ unsafe fn open_envelope<'a>(envelope: *const Envelope) -> Result<core_site::Enve
     let given = unsafe { arguments::sized(envelope)? };
     // SAFETY: promised by the caller.
     let key = unsafe { arguments::bytes(given.key.cast(), given.key_length as usize)? };
-    let time = match given.flags {
-        0 => None,
+    let is_hidden = given.flags & LOGDRIVE_IS_HIDDEN != 0;
+    let time = match given.flags & !LOGDRIVE_IS_HIDDEN {
+        0 if !is_hidden => None,
         LOGDRIVE_HAS_TIME => Some(given.time_ns),
         _unknown => return Err(Code::InvalidArgument),
     };
     let key = (!given.key.is_null()).then_some(key);
-    Ok(core_site::Envelope { key, time, ..Default::default() })
+    Ok(core_site::Envelope { key, time, is_hidden, ..Default::default() })
 }
 
 /// Logs the same record as logdrive_log_registered without registration, and formats in the call.

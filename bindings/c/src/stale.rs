@@ -1,4 +1,4 @@
-//! Counts log calls with stale handles, and warns of them.
+//! Counts log calls with stale or null handles, and warns of them.
 //!
 //! A closed client has neither statistics nor a callback any more, so the counts are process-wide
 //! and the warnings go to standard error.
@@ -19,6 +19,10 @@ static AFTER_CLOSE: Calls = Calls::new("logdrive: refused", "because the client 
 static AFTER_FREE: Calls = Calls::new(
     "logdrive: child loggers that were freed long ago have logged",
     "and may have lost their names and fields",
+);
+static WITHOUT_LOGGER: Calls = Calls::new(
+    "logdrive: refused",
+    "because the logger is null: it is unset, or its client or stream could not be opened",
 );
 static IS_SILENT: AtomicBool = AtomicBool::new(false);
 
@@ -68,6 +72,8 @@ pub(crate) fn follow_options(config: &Config) {
 pub(crate) fn check(handle: usize, outcome: Result<(), Code>) {
     if outcome == Err(Code::Closed) {
         report_closed(handle);
+    } else if handle == 0 {
+        report_null();
     } else if children::is_child(handle) && outcome != Err(Code::InvalidArgument) {
         check_child(handle);
     }
@@ -80,6 +86,11 @@ fn check_child(handle: usize) {
             AFTER_FREE.add();
         }
     });
+}
+
+#[cold]
+fn report_null() {
+    signal_stack::with_room(|| WITHOUT_LOGGER.add());
 }
 
 #[cold]

@@ -86,3 +86,9 @@ fn macros_can_take_a_key() {
     let dir = tempfile::tempdir().unwrap();
     support::succeed(&mut Command::new(support::compile("c/keyed.c", &[], dir.path())));
 }
+
+#[test]
+fn the_arguments_of_a_macro_may_point_into_temporaries() {
+    let dir = tempfile::tempdir().unwrap();
+    support::succeed(&mut Command::new(support::compile("cpp/temporaries.cpp", &[], dir.path())));
+}

@@ -1,6 +1,7 @@
 //! Checks the headers with each supported compiler and standard, and the library's exports.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
+mod header_layout;
 mod support;
 
 use std::fs;
@@ -123,6 +124,7 @@ fn the_header_is_what_cbindgen_makes_of_the_entries() {
     // Replaces Rust's "Safety" heading with a term that C programmers know.
     let written =
         String::from_utf8(written).unwrap().replace(" * # Safety\n", " * Preconditions:\n");
+    let written = header_layout::arrange(&written);
     let header = support::root().join("include/logdrive.h");
     if std::env::var_os("LOGDRIVE_HEADER_WRITE").is_some() {
         fs::write(&header, &written).unwrap();

@@ -320,6 +320,8 @@ logdrive: child loggers that were freed long ago have logged 1 record so far, an
 their names and fields
 logdrive: refused 1 record so far, because the client was closed
 logdrive: refused 10 records so far, because the client was closed
+logdrive: refused 1 record so far, because the logger is null: it is unset, or its client or \
+stream could not be opened
 ";
     assert_eq!(String::from_utf8_lossy(&output.stderr), expected);
     assert!(output.status.success());

@@ -1,27 +1,70 @@
-//! Compiles and runs the C sample of the top-level README.
+//! Runs the examples of the README, the getting-started page and `logdrive.h`, and compares their
+//! output with the text. The Python and Java programs are run by the checks of those bindings.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod support;
+mod transcript;
 
 use std::fs;
+use std::path::Path;
 use std::process::Command;
 
-const SAMPLE_URL: &str = "stdout://?name=shop";
+use transcript::{Terminal, assert_shown, blocks};
+
+const README: &str = include_str!("../../../README.md");
+const GETTING_STARTED: &str = include_str!("../../../docs/getting-started.md");
+const HEADER: &str = include_str!("../../../include/logdrive.h");
+
+/// Returns a terminal in which `./shop` is the C or C++ program `source`.
+fn with_c_program(file_name: &str, source: &str) -> Terminal {
+    let terminal = Terminal::new();
+    let path = terminal.save(file_name, source);
+    let program = support::compile(path.to_str().unwrap(), &["-O0"], terminal.dir());
+    fs::rename(program, terminal.dir().join("shop")).unwrap();
+    terminal
+}
+
+/// Returns a terminal in which `./shop` is the Rust program `source`.
+fn with_rust_program(source: &str) -> Terminal {
+    let terminal = Terminal::new();
+    let library = support::library();
+    let built = library.parent().unwrap().display();
+    let mut rustc = Command::new(Path::new(env!("CARGO")).with_file_name("rustc"));
+    rustc.args(["--edition=2024", "-Dwarnings", "-Cstrip=symbols"]);
+    rustc.arg(format!("--extern=logdrive={built}/liblogdrive.rlib"));
+    rustc.arg(format!("-Ldependency={built}/deps"));
+    rustc.arg(terminal.save("shop.rs", source)).arg("--out-dir").arg(terminal.dir());
+    support::succeed(&mut rustc);
+    terminal
+}
 
 #[test]
-fn the_readme_sample_prints_its_record_without_a_server() {
-    let readme = fs::read_to_string(support::root().join("README.md")).unwrap();
-    let sample = readme.split("```").find_map(|block| block.strip_prefix("c\n")).unwrap();
-    assert!(sample.contains(SAMPLE_URL), "{sample}");
+fn the_programs_of_the_readme_print_what_it_shows() {
+    let shown = blocks(README, "text");
+    assert_shown(&with_rust_program(blocks(README, "rust")[0]).enter("./shop"), shown[0]);
+    assert_shown(&with_c_program("shop.c", blocks(README, "c")[0]).enter("./shop"), shown[1]);
+}
 
-    let dir = tempfile::tempdir().unwrap();
-    let source = dir.path().join("readme.c");
-    fs::write(&source, sample).unwrap();
-    let program = support::compile(source.to_str().unwrap(), &[], dir.path());
-    let output = Command::new(program).env("LOGDRIVE_RING_DIR", dir.path().join("rings")).output();
-    let output = output.unwrap();
-    assert!(output.status.success(), "{output:?}");
-    let printed = String::from_utf8(output.stdout).unwrap();
-    assert!(printed.contains("Z INFO order 4711 took 2.5 ms code.file.path="), "{printed}");
-    assert_eq!(printed.lines().count(), 1, "{printed}");
+#[test]
+fn every_command_of_getting_started_prints_what_the_page_shows() {
+    let mut terminal = with_rust_program(blocks(GETTING_STARTED, "rust,no_run")[0]);
+    let steps = blocks(GETTING_STARTED, "console");
+    assert!(steps.len() > 5, "{steps:?}");
+    for step in steps {
+        terminal.replay(step);
+    }
+}
+
+#[test]
+fn the_cpp_program_of_getting_started_prints_the_same() {
+    let mut terminal = with_c_program("shop.cpp", blocks(GETTING_STARTED, "cpp")[0]);
+    terminal.replay(blocks(GETTING_STARTED, "console")[0]);
+}
+
+#[test]
+fn the_example_in_the_header_logs_its_line() {
+    let example = HEADER.lines().take_while(|line| !line.contains("-llogdrive"));
+    let source = Vec::from_iter(example.filter_map(|line| line.strip_prefix(" *     ")));
+    let printed = with_c_program("shop.c", &(source.join("\n") + "\n")).enter("./shop");
+    assert_shown(&printed, "2026-12-27T05:31:08.373Z INFO started");
 }

@@ -82,6 +82,20 @@ fn assert_delivered(receiver: &Receiver, file: &[Line]) -> Vec<Value> {
     records
 }
 
+/// Asserts that a file gets the lines of the framework's pattern.
+fn assert_same_lines(program: &Path) {
+    let dir = tempfile::tempdir().unwrap();
+    let mut command = Command::new(program);
+    support::succeed(command.arg(dir.path().join("own.log")).arg("exit").arg(file_url(dir.path())));
+    let [own, ours] = ["own.log", "out.log"].map(|name| {
+        let text = fs::read_to_string(dir.path().join(name)).unwrap();
+        let mut lines = Vec::from_iter(text.lines().map(str::to_owned));
+        lines.sort();
+        lines
+    });
+    assert_eq!(ours, own);
+}
+
 fn is_stack_trace(record: &Value) -> bool {
     record["body"].as_str().unwrap().starts_with("*** Check failure stack trace")
 }
@@ -91,6 +105,9 @@ fn is_stack_trace(record: &Value) -> bool {
 fn compare(framework: &str, flags: &[String]) -> Vec<Value> {
     let dir = tempfile::tempdir().unwrap();
     let program = compile(framework, flags, dir.path());
+    if matches!(framework, "spdlog" | "quill") {
+        assert_same_lines(&program);
+    }
     let events = |file: &[Line]| file.iter().map(|it| it.event.clone()).collect::<Vec<_>>();
     let url = |receiver: &Receiver| format!("{}&{OPTIONS}", receiver.url());
     let alone = events(&run(&program, "exit", None));
@@ -146,13 +163,17 @@ fn newest_glog_sink_matches_the_log_file() {
     compare("glog", &newest(&["-DGLOG_USE_GLOG_EXPORT", "-lglog"]));
 }
 
-#[test]
-fn abseil_sink_matches_the_log_output_and_sends_the_stack_trace() {
+fn abseil_flags() -> Vec<String> {
     let mut pkg_config = Command::new("pkg-config");
     pkg_config.env("PKG_CONFIG_LIBDIR", peer().join("lib/pkgconfig")).arg("--libs-only-l");
     let libraries =
         support::succeed(pkg_config.args(["absl_log", "absl_check", "absl_log_initialize"]));
-    let records = compare("absl", &newest(&libraries.split_whitespace().collect::<Vec<_>>()));
+    newest(&libraries.split_whitespace().collect::<Vec<_>>())
+}
+
+#[test]
+fn abseil_sink_matches_the_log_output_and_sends_the_stack_trace() {
+    let records = compare("absl", &abseil_flags());
     assert_eq!(records.iter().filter(|record| is_stack_trace(record)).count(), 1);
     for (verbosity, severity) in [(1, "DEBUG"), (3, "TRACE")] {
         let record = records.iter().find(|record| record["verbosity"] == verbosity).unwrap();
@@ -168,7 +189,7 @@ fn quill_sink_matches_the_log_file_and_sends_named_arguments_and_tags() {
 }
 
 #[test]
-fn the_text_of_quills_mdc_is_split_into_attributes() {
+fn quills_default_line_is_recognized_and_its_mdc_is_split_into_attributes() {
     let dir = tempfile::tempdir().unwrap();
     support::succeed(&mut Command::new(compile("quill_mdc", &newest(&[]), dir.path())));
 }
@@ -190,6 +211,60 @@ fn the_spdlog_sink_sends_only_the_output_of_a_custom_formatter() {
         let program = compile("spdlog_formatter", &flags, dir.path());
         assert_eq!(support::succeed(&mut Command::new(program)), "password ***\nplain\n");
     }
+}
+
+#[test]
+fn a_file_gets_the_lines_of_spdlogs_patterns_and_levels_apply_by_logger() {
+    let dir = tempfile::tempdir().unwrap();
+    let program = compile("spdlog_lines", &support::package_flags("spdlog"), dir.path());
+    let read = |name: &str| fs::read_to_string(dir.path().join(name)).unwrap();
+    let json = format!("file://{}/json.log%3Fformat=json", dir.path().display());
+    let options = format!("&level=info,db=debug&site.rate_max=5/s&destination.json={json}");
+    let mut command = Command::new(program);
+    support::succeed(command.arg(file_url(dir.path()) + &options).arg(dir.path().join("own.log")));
+
+    let (ours, own) = (read("out.log"), read("own.log"));
+    assert_eq!(own.lines().count(), 4);
+    let by_factory = ours.strip_prefix(&own).unwrap_or_else(|| panic!("{ours}"));
+    let details = by_factory.matches("Z DEBUG detail logger=db ").count();
+    assert_eq!((details, by_factory.lines().count()), (5, 6), "{by_factory}");
+    assert!(by_factory.contains("suppressed 35 records from db: (any message)"), "{by_factory}");
+    let json = read("json.log");
+    let records = Vec::from_iter(json.lines().map(|it| serde_json::from_str::<Value>(it).unwrap()));
+    assert_eq!([&records[0]["message"], &records[3]["message"]], ["Zoë", "<custom>"]);
+    assert!(!json.contains("logdrive.line"));
+}
+
+/// Runs `sinks/levels.cpp`, which must log its one DEBUG record during the temporary level.
+fn assert_follows(flags: &[String], options: &str) {
+    let dir = tempfile::tempdir().unwrap();
+    let tool = support::tool();
+    let command = format!("{} level shop --dir {}/ring", tool.display(), dir.path().display());
+    let mut program = Command::new(compile("levels", flags, dir.path()));
+    support::succeed(program.arg(file_url(dir.path()) + "&name=shop" + options).arg(command));
+    let text = fs::read_to_string(dir.path().join("out.log")).unwrap();
+    assert!(text.matches(" raised").count() == 1 && !text.contains("hidden"), "{text}");
+}
+
+#[test]
+fn spdlog_follows_a_temporary_rule_beside_a_recorder() {
+    let flags = [support::package_flags("spdlog"), vec!["-DSPDLOG".to_owned()]].concat();
+    assert_follows(&flags, "&recorder=debug");
+}
+
+#[test]
+fn quill_follows_a_temporary_rule() {
+    assert_follows(&newest(&["-DQUILL"]), "");
+}
+
+#[test]
+fn glog_follows_a_temporary_level() {
+    assert_follows(&newest(&["-DGLOG", "-DGLOG_USE_GLOG_EXPORT", "-lglog"]), "");
+}
+
+#[test]
+fn abseil_follows_a_temporary_level() {
+    assert_follows(&abseil_flags(), "");
 }
 
 #[test]

@@ -29,6 +29,11 @@
       <artifactId>log4j-core</artifactId>
       <version>2.26.1</version>
     </dependency>
+    <dependency>
+      <groupId>org.apache.logging.log4j</groupId>
+      <artifactId>log4j-layout-template-json</artifactId>
+      <version>2.26.1</version>
+    </dependency>
     <!-- What Log4j's asynchronous loggers need. -->
     <dependency>
       <groupId>com.lmax</groupId>

@@ -8,7 +8,8 @@
 use logdrive_core::internals::sys::forced_unwind;
 use pyo3::exceptions::PyException;
 use pyo3::prelude::*;
-use pyo3::types::{PyDict, PyString, PyTuple};
+use pyo3::sync::critical_section::with_critical_section;
+use pyo3::types::{PyDict, PyString, PyTuple, PyType};
 
 use crate::bypass::Bypass;
 use crate::logger::severity_from_number;
@@ -37,8 +38,10 @@ struct Call<'a, 'py> {
     level: i64,
     message: &'a Bound<'py, PyAny>,
     arguments: &'a Bound<'py, PyTuple>,
-    extra: Option<Bound<'py, PyDict>>,
+    extra: Entries<'py>,
 }
+
+type Entries<'py> = Vec<(Bound<'py, PyAny>, Bound<'py, PyAny>)>;
 
 #[pymethods]
 impl Accelerator {
@@ -71,6 +74,19 @@ impl Accelerator {
         forced_unwind::park_instead();
         self.original.bind(positional.py()).call(positional, keywords)
     }
+
+    /// `inspect` and `unittest.mock` recognize a function by `isinstance`, which reads this.
+    #[getter(__class__)]
+    fn class<'py>(&self, py: Python<'py>) -> Bound<'py, PyType> {
+        forced_unwind::park_instead();
+        self.original.bind(py).get_type()
+    }
+
+    /// Gives it the attributes of a function, such as `__code__`.
+    fn __getattr__<'py>(&self, name: &Bound<'py, PyString>) -> PyResult<Bound<'py, PyAny>> {
+        forced_unwind::park_instead();
+        self.original.bind(name.py()).getattr(name)
+    }
 }
 
 #[pymethods]
@@ -93,7 +109,34 @@ impl BoundAccelerator {
     /// Gives it the attributes of a method, such as `__name__` and `__self__`.
     fn __getattr__<'py>(&self, name: &Bound<'py, PyString>) -> PyResult<Bound<'py, PyAny>> {
         forced_unwind::park_instead();
-        self.accelerator.get().original_of(self.logger.bind(name.py()))?.getattr(name)
+        self.original(name.py())?.getattr(name)
+    }
+
+    #[getter(__class__)]
+    fn class<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyType>> {
+        forced_unwind::park_instead();
+        Ok(self.original(py)?.get_type())
+    }
+
+    fn __eq__(&self, other: &Bound<'_, PyAny>) -> PyResult<bool> {
+        forced_unwind::park_instead();
+        self.original(other.py())?.eq(other)
+    }
+
+    fn __hash__(&self, py: Python<'_>) -> PyResult<isize> {
+        forced_unwind::park_instead();
+        self.original(py)?.hash()
+    }
+
+    fn __reduce__<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        forced_unwind::park_instead();
+        self.original(py)?.call_method0(intern!(py, "__reduce__"))
+    }
+}
+
+impl BoundAccelerator {
+    fn original<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        self.accelerator.get().original_of(self.logger.bind(py))
     }
 }
 
@@ -155,8 +198,8 @@ impl Accelerator {
             if !name.is_none() {
                 attributes.put(b"logger", name)?;
             }
-            for (name, value) in call.extra.iter().flatten() {
-                records::put_extra(&name, &value, attributes)?;
+            for (name, value) in &call.extra {
+                records::put_extra(name, value, attributes)?;
             }
             if core.sends_templates()
                 && !call.arguments.is_empty()
@@ -203,12 +246,13 @@ impl<'a, 'py> Call<'a, 'py> {
         keywords: Option<&Bound<'py, PyDict>>,
     ) -> Option<Self> {
         let level = level.extract().ok().filter(|level| records::is_standard_level(*level))?;
-        let mut call =
-            Self { level, message, arguments: arguments.cast_exact().ok()?, extra: None };
-        for (name, value) in keywords.into_iter().flatten() {
+        let arguments = arguments.cast_exact().ok()?;
+        let mut call = Self { level, message, arguments, extra: Vec::new() };
+        let Some(keywords) = keywords else { return Some(call) };
+        for (name, value) in keywords {
             match name.cast::<PyString>().ok()?.to_str().ok()? {
                 "extra" | "exc_info" if value.is_none() => {}
-                "extra" => call.extra = Some(ordinary_extra(&value)?),
+                "extra" => call.extra = ordinary_extra(&value)?,
                 "exc_info" | "stack_info" if value.extract().ok() == Some(false) => {}
                 "stacklevel" if value.extract::<i64>().is_ok() => {}
                 _ => return None,
@@ -218,14 +262,16 @@ impl<'a, 'py> Call<'a, 'py> {
     }
 }
 
-/// Returns a copy of `extra`, which other code may change meanwhile. Returns `None` if it is not a
-/// plain dictionary, or if one of its names has a meaning in a `LogRecord`.
+/// Returns the entries of `extra`, which other code may change meanwhile. Returns `None` if it is
+/// not a plain dictionary, or if one of its names has a meaning in a `LogRecord`.
 #[inline]
-fn ordinary_extra<'py>(extra: &Bound<'py, PyAny>) -> Option<Bound<'py, PyDict>> {
-    let copy = extra.cast_exact::<PyDict>().ok()?.copy().ok()?;
+fn ordinary_extra<'py>(extra: &Bound<'py, PyAny>) -> Option<Entries<'py>> {
+    let dictionary = extra.cast_exact::<PyDict>().ok()?;
+    // PyO3's iterator panics if another thread resizes the dictionary.
+    let entries: Entries<'py> = with_critical_section(extra, || dictionary.iter().collect());
     let standard = records::standard_fields(extra.py()).ok()?;
-    let is_ordinary = |name: Bound<'py, PyAny>| {
+    let is_ordinary = |name: &Bound<'py, PyAny>| {
         name.is_exact_instance_of::<PyString>() && standard.contains(name).is_ok_and(|has| !has)
     };
-    copy.iter().all(|(name, _)| is_ordinary(name)).then_some(copy)
+    entries.iter().all(|(name, _)| is_ordinary(name)).then_some(entries)
 }

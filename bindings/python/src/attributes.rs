@@ -86,6 +86,9 @@ impl<'a> Attributes<'a> {
         name: &Bound<'_, PyAny>,
         value: &Bound<'_, PyAny>,
     ) -> PyResult<()> {
+        if let Some(Value::String(utf8)) = values::common_scalar(name) {
+            return self.put(utf8, value);
+        }
         let name = self.defects.text(name)?;
         self.put(str::from_utf8(name.bytes()).unwrap_or("\u{fffd}").as_bytes(), value)
     }

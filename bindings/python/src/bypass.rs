@@ -40,6 +40,7 @@ impl Bypass {
             && !flag(logger, intern!(py, "disabled"))?
             && self.of_logger.are_in_place(logger)
             && self.record_init.is_in_place(py)
+            && self.record_init.owner_lacks(intern!(py, "__setattr__"))
             && self.has_plain_factory(py)?
             && RecordHandler::sends_message_unchanged(&handler);
         is_unobserved.then_some(handler)

@@ -110,6 +110,19 @@ impl Client {
         Ok(())
     }
 
+    /// Replaces the rules of the `level` option, and its default level if `directives` has one, as
+    /// in "warn,db=debug". Raises ConfigurationError.
+    fn set_levels(&self, py: Python<'_>, directives: &str) -> PyResult<()> {
+        forced_unwind::park_instead();
+        self.client.core.set_levels(directives).map_err(|error| exception(py, &error))
+    }
+
+    /// Ships the records that are in the flight recorder now, from the buffers of all threads. It
+    /// does not wait for them, but a later flush does.
+    fn dump(&self) {
+        self.client.core.dump();
+    }
+
     /// Continues under a new instance ID, and returns whether that worked.
     ///
     /// Call it in each copy of a process that was restored from a snapshot, before that copy logs.

@@ -30,7 +30,6 @@ pub(crate) struct Handle {
     pub(crate) nested_bytes_max: usize,
     /// Whether the `logdrive level` command can change this client's levels at run time.
     pub(crate) follows_control: bool,
-    pub(crate) is_eager: bool,
     /// Whether this handle is closed. A shared client can outlive it.
     is_closed: AtomicBool,
     /// The result of closing: whether every accepted record was delivered.
@@ -88,7 +87,6 @@ impl Handle {
             close_deadline: settings.client.close_deadline,
             nested_bytes_max: settings.ring.record_bytes_max as usize / 4 * 3,
             follows_control: settings.follows_control(),
-            is_eager,
             is_closed: AtomicBool::new(false),
             is_fully_delivered: AtomicBool::new(false),
             notices,

@@ -20,6 +20,7 @@ mod bound;
 mod bypass;
 mod client;
 mod errors;
+mod following;
 mod handle;
 mod logger;
 mod notices;
@@ -48,6 +49,8 @@ mod _native {
     #[pymodule_export]
     use crate::client::Client;
     #[pymodule_export]
+    use crate::following::Following;
+    #[pymodule_export]
     use crate::logger::Logger;
     #[pymodule_export]
     use crate::records::RecordHandler;
@@ -72,6 +75,12 @@ mod _native {
             |_| Ok(()),
             |go_on| logdrive_core::Client::flush_all_at_exit(go_on),
         )
+    }
+
+    /// Ships the flight recorders of all clients.
+    #[pyfunction]
+    fn _dump_for_exception() {
+        logdrive_core::Client::dump_all_for_exception();
     }
 
     /// Returns whether `_flush_at_exit` was called in this process.

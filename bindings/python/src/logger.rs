@@ -15,6 +15,7 @@ use pyo3::{PyTraverseError, PyVisit};
 use crate::attributes::Attributes;
 use crate::bound::BoundFields;
 use crate::errors::exception;
+use crate::following::Following;
 use crate::handle::Handle;
 use crate::statics::{self, intern};
 use crate::text::{Defects, Text};
@@ -42,6 +43,8 @@ pub(crate) struct Logger {
     /// An adapter's function that returns the logger name, file and line of the current call, as
     /// the `fields` of [`Logger::write`].
     find_origin: Option<Py<PyAny>>,
+    /// Whether a message without keywords is a finished line, which a destination writes as it is.
+    marks_lines: bool,
     bound: BoundFields,
     native: logdrive_core::Logger,
 }
@@ -57,6 +60,7 @@ impl Logger {
             owner: None,
             is_adapter: false,
             find_origin: None,
+            marks_lines: false,
             bound,
             native,
         }
@@ -85,7 +89,7 @@ impl Logger {
             merged = self.bound.merged(record.fields);
             record.fields = merged.fields();
         }
-        let route = match native.needs_origin(severity) {
+        let route = match fields.is_some() || native.needs_origin(severity) {
             true => match origin::route(native, severity, record.fields, fields) {
                 None => return Ok(false),
                 route => route,
@@ -95,7 +99,7 @@ impl Logger {
         let is_plain =
             key.is_none() && record.fields.is_empty() && record.time.is_none() && !self.is_adapter;
         let written = match route {
-            Some(route) => native.log_routed(route, key, record, self.is_adapter),
+            Some((route, tag)) => native.log_tagged(route, key, record, self.is_adapter, tag),
             None if is_plain => native.log(severity, record.text),
             None => native.log_fields(severity, key, record, self.is_adapter),
         };
@@ -119,19 +123,11 @@ impl Logger {
         })
     }
 
-    /// Returns the origin of the current call, if an adapter can find it and the core needs it.
+    /// Returns the origin of the current call, if an adapter can find it.
     #[inline]
-    fn origin<'py>(
-        &self,
-        py: Python<'py>,
-        severity: Severity,
-    ) -> PyResult<Option<Bound<'py, PyDict>>> {
-        match &self.find_origin {
-            Some(find) if self.native.needs_origin(severity) => {
-                Ok(Some(find.bind(py).call0()?.cast_into()?))
-            }
-            _ => Ok(None),
-        }
+    fn origin<'py>(&self, py: Python<'py>) -> PyResult<Option<Bound<'py, PyDict>>> {
+        let Some(find) = &self.find_origin else { return Ok(None) };
+        Ok(Some(find.bind(py).call0()?.cast_into()?))
     }
 
     /// Returns an equivalent logger without an owner.
@@ -142,6 +138,7 @@ impl Logger {
             owner: None,
             is_adapter: self.is_adapter,
             find_origin: None,
+            marks_lines: false,
             bound: self.bound.clone(),
             native: self.native.clone(),
         }
@@ -193,11 +190,12 @@ impl Logger {
         let sends_types = self.native.sends_types();
         let span = if sends_types { trace::current(py) } else { Ok(None) };
         let span = span.or_else(|error| defects.keep(py, error).map(|()| None))?;
-        let origin = self.origin(py, severity);
+        let origin = self.origin(py);
         let origin = origin.or_else(|error| defects.keep(py, error).map(|()| None))?;
         let origin = origin.as_ref();
         let record = Structured { fields: Fields::default(), time: None, text: text.bytes() };
-        let written = if keywords.is_none() && span.is_none() {
+        let is_line = self.marks_lines && keywords.is_none_or(|it| it.is_empty());
+        let written = if keywords.is_none() && span.is_none() && !is_line {
             self.write(severity, key, (record, origin))
         } else if let (Some(keywords), None, None) = (keywords, key, &span)
             && let Some(written) = self.write_registered(severity, record.text, keywords)
@@ -211,6 +209,9 @@ impl Logger {
             }
             if let Some(span) = &span {
                 attributes.put_span(span);
+            }
+            if is_line {
+                attributes.mark_as_line();
             }
             self.write(
                 severity,
@@ -542,13 +543,15 @@ impl Logger {
         self.client.core.health().iter().map(|destination| stats::health(py, destination)).collect()
     }
 
-    /// Returns a logger for the same stream that serves a logging framework.
-    #[pyo3(signature = (find_origin = None))]
-    pub(crate) fn _for_adapter(&self, find_origin: Option<Py<PyAny>>) -> Self {
+    /// Returns a logger for the same stream that serves a logging framework. With `renders`, a
+    /// message without keywords is the framework's finished line.
+    #[pyo3(signature = (find_origin = None, renders = false))]
+    pub(crate) fn _for_adapter(&self, find_origin: Option<Py<PyAny>>, renders: bool) -> Self {
         forced_unwind::park_instead();
         let mut logger = self.duplicate();
         logger.is_adapter = true;
         logger.find_origin = find_origin;
+        logger.marks_lines = renders && self.native.writes_lines();
         logger
     }
 
@@ -570,14 +573,25 @@ impl Logger {
     }
 
     /// Returns the directives of `logdrive level`, or None if the client is closed or ignores them.
-    fn _level_override(&self) -> Option<String> {
+    /// With `may_start`, a change starts the threads that confirm and expire it.
+    fn _level_override(&self, may_start: bool) -> Option<String> {
+        forced_unwind::park_instead();
         let follows = self.client.follows_control && !self.client.is_closed();
-        follows.then(|| self.native.level_override().to_string())
+        follows.then(|| match may_start {
+            true => self.native.level_override().to_string(),
+            false => self.native.read_level_override().to_string(),
+        })
     }
 
+    fn _follow(&self) -> Following {
+        forced_unwind::park_instead();
+        Following::new(self.native.clone())
+    }
+
+    /// The name of the flight recorder's level. It is "off" once the client is closed.
     #[getter]
-    fn _is_eager(&self) -> bool {
-        self.client.is_eager
+    fn _recorder(&self) -> &'static str {
+        if self.client.is_closed() { "off" } else { self.native.recorder_threshold().name() }
     }
 
     /// The default level as an index, without rules and overrides.

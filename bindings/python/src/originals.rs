@@ -34,6 +34,13 @@ impl Attribute {
         let Self(namespace, name, original) = self;
         matches!(namespace.bind(py).get_item(name), Ok(Some(current)) if current.is(original))
     }
+
+    /// Returns whether the same class or module has no attribute called `name`.
+    #[inline]
+    pub(crate) fn owner_lacks(&self, name: &Bound<'_, PyString>) -> bool {
+        let Self(namespace, ..) = self;
+        namespace.bind(name.py()).contains(name).is_ok_and(|has| !has)
+    }
 }
 
 /// The native form of `logdrive._originals.Originals`, which describes the fields.

@@ -22,7 +22,7 @@ use crate::logger::{Logger, severity_from_number};
 use crate::originals::Originals;
 use crate::statics::{self, intern};
 use crate::text::{Defects, Text};
-use crate::trace;
+use crate::{origin, trace, values};
 
 static STANDARD: SetOnce<(usize, Py<PyFrozenSet>)> = SetOnce::new();
 
@@ -62,7 +62,7 @@ impl RecordHandler {
     /// Sets the logger that receives the records.
     fn _bind(&self, logger: &Bound<'_, Logger>, sends_location: bool) -> PyResult<()> {
         forced_unwind::park_instead();
-        let logger = Py::new(logger.py(), logger.get()._for_adapter(None))?;
+        let logger = Py::new(logger.py(), logger.get()._for_adapter(None, false))?;
         // Relaxed: see `Output::send`.
         self.followed_in.store(0, Ordering::Relaxed);
         let mut target = self.target.write().unwrap_or_else(PoisonError::into_inner);
@@ -427,8 +427,9 @@ fn put_exception<'py>(
             Message::Formatted { text, .. } => Some(text),
             Message::OfRecord(_) => None,
         };
+        let is_line = matches!(message, Message::Formatted { is_line: true, .. });
         let described = statics::import(py, "logdrive._exceptions")?
-            .call_method1(intern!(py, "of_record"), (record, text))?;
+            .call_method1(intern!(py, "of_record"), (record, text, is_line))?;
         attributes.extend(described.cast::<PyDict>()?)?;
     }
     Ok(())
@@ -459,9 +460,15 @@ pub(crate) fn put_extra(
     value: &Bound<'_, PyAny>,
     attributes: &mut Attributes<'_>,
 ) -> PyResult<()> {
-    // loguru nests its extras in a dictionary named `extra`.
+    let py = name.py();
     match value.cast::<PyDict>() {
-        Ok(nested) if name.eq(intern!(name.py(), "extra"))? => attributes.extend(nested),
+        // loguru nests its extras in a dictionary named `extra`.
+        Ok(nested) if name.eq(intern!(py, "extra"))? => attributes.extend(nested),
+        Err(_) if values::common_scalar(value).is_none() && name.eq(intern!(py, "request"))? => {
+            let request = statics::import(py, "logdrive._values")?
+                .call_method1(intern!(py, "without_query"), (value,))?;
+            attributes.put_entry(name, &request)
+        }
         _ => attributes.put_entry(name, value),
     }
 }
@@ -487,5 +494,6 @@ fn find_standard_fields(py: Python<'_>) -> PyResult<(usize, Py<PyFrozenSet>)> {
     // A filter may replace this method on a single record.
     blank.set_item("getMessage", py.None())?;
     blank.set_item(trace::RECORD_FIELD, py.None())?;
+    blank.set_item(origin::OWN_LEVEL_FIELD, py.None())?;
     Ok((count, PyFrozenSet::new(py, blank.keys())?.unbind()))
 }

@@ -1,7 +1,7 @@
 //! Converts statistics to a dictionary with the core's names.
 
 use logdrive_core::DestinationHealth;
-use logdrive_core::stats::Figure;
+use logdrive_core::stats::StatValue;
 use pyo3::IntoPyObjectExt;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList};
@@ -9,7 +9,7 @@ use pyo3::types::{PyDict, PyList};
 /// Converts named statistics, those of a client or of one server, to a Python dictionary.
 pub(crate) fn dictionary<'py>(
     py: Python<'py>,
-    figures: &[(&'static str, Figure<'_>)],
+    figures: &[(&'static str, StatValue<'_>)],
 ) -> PyResult<Bound<'py, PyDict>> {
     let named = PyDict::new(py);
     for (name, figure) in figures {
@@ -37,19 +37,19 @@ pub(crate) fn health<'py>(
     Ok(health)
 }
 
-fn object<'py>(py: Python<'py>, figure: &Figure<'_>) -> PyResult<Bound<'py, PyAny>> {
+fn object<'py>(py: Python<'py>, figure: &StatValue<'_>) -> PyResult<Bound<'py, PyAny>> {
     match figure {
-        Figure::Number(value) => value.into_bound_py_any(py),
-        Figure::Flag(value) => value.into_bound_py_any(py),
-        Figure::Text(value) => value.into_bound_py_any(py),
-        Figure::Reasons(reasons) => {
+        StatValue::Number(value) => value.into_bound_py_any(py),
+        StatValue::Flag(value) => value.into_bound_py_any(py),
+        StatValue::Text(value) => value.into_bound_py_any(py),
+        StatValue::Reasons(reasons) => {
             let counts = PyDict::new(py);
             for (reason, count) in *reasons {
                 counts.set_item(reason, count)?;
             }
             Ok(counts.into_any())
         }
-        Figure::Receivers(receivers) => {
+        StatValue::Receivers(receivers) => {
             let receivers = receivers.iter().map(|receiver| dictionary(py, &receiver.figures()));
             Ok(PyList::new(py, receivers.collect::<PyResult<Vec<_>>>()?)?.into_any())
         }

@@ -113,7 +113,7 @@ struct Converter<'a> {
 impl Converter<'_> {
     fn object(&mut self, name: &[u8], value: &Bound<'_, PyAny>) -> PyResult<()> {
         let (py, identity) = (value.py(), value.as_ptr().addr());
-        if self.builtin(name, value, identity)? {
+        if !is_container_subclass(value) && self.builtin(name, value, identity)? {
             return Ok(());
         }
         let to_builtin = statics::get_or_create(&TO_BUILTIN, || {
@@ -203,6 +203,13 @@ impl Converter<'_> {
         }
         Ok(())
     }
+}
+
+/// Such a class can name its members, or hide some of them in its text.
+fn is_container_subclass(value: &Bound<'_, PyAny>) -> bool {
+    (value.is_instance_of::<PyDict>() && !value.is_exact_instance_of::<PyDict>())
+        || (value.is_instance_of::<PyList>() && !value.is_exact_instance_of::<PyList>())
+        || (value.is_instance_of::<PyTuple>() && !value.is_exact_instance_of::<PyTuple>())
 }
 
 /// Converts an `int`, `float` or `bytes`, or an instance of a subclass. Returns `None` for other

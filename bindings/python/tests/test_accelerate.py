@@ -5,12 +5,14 @@ Each scenario runs twice: accelerated, and as its twin with the original `loggin
 
 import collections
 import contextlib
+import copy
 import functools
 import inspect
 import io
 import json
 import logging
 import logging.handlers
+import pickle
 import sys
 import types
 from unittest import mock
@@ -134,6 +136,13 @@ def patch_null_handler(find_owner):
     return change
 
 
+def mask_on_assignment(app):
+    def assign(record, name, value):
+        object.__setattr__(record, name, str(value).upper() if name == "name" else value)
+
+    app.patches.enter_context(mock.patch.object(logging.LogRecord, "__setattr__", assign))
+
+
 def patch(owner, name):
     return lambda app: app.wrap(getattr(app, owner) if isinstance(owner, str) else owner, name)
 
@@ -153,6 +162,7 @@ OBSERVERS = {
     "a patched NullHandler": patch_null_handler(lambda handler: handler),
     "a patched NullHandler class": patch_null_handler(type),
     "a record factory": use_factory,
+    "a patch of LogRecord.__setattr__": mask_on_assignment,
     "the handler's level": lambda app: app.handler.setLevel(logging.WARNING),
     "a disabled logger": lambda app: setattr(app.log, "disabled", True),
     "no propagation": lambda app: (app.add_handler(app.log), setattr(app.log, "propagate", 0)),
@@ -332,11 +342,23 @@ def test_a_closed_handler_reopens(tmp_path):
 
 
 def test_the_method_can_still_be_inspected():
-    log = logging.Logger("app")
-    expected = inspect.signature(logging.Logger._log)
+    log = logging.getLogger("inspected")
+    function, method = logging.Logger._log, log._log
     with accelerated():
-        assert inspect.signature(logging.Logger._log) == expected
+        assert inspect.signature(logging.Logger._log) == inspect.signature(function)
+        assert inspect.signature(log._log) == inspect.signature(method)
+        assert logging.Logger._log.__code__ is function.__code__
         assert (log._log.__name__, log._log.__self__) == ("_log", log)
+        assert {log._log, copy.deepcopy(log._log), pickle.loads(pickle.dumps(log._log))} == {method}
+        assert log._log != logging.root._log
+
+
+def test_a_spy_with_autospec_gets_the_logger():
+    app = App()
+    with accelerated(), mock.patch.object(logging.Logger, "_log", autospec=True, side_effect=logging.Logger._log) as spy:
+        app.log.info("order %d", 7)
+    spy.assert_called_once_with(app.log, logging.INFO, "order %d", (7,))
+    assert [text for _, text, _ in app.records()] == ["order 7"]
 
 
 def test_the_usual_path_finds_the_caller():

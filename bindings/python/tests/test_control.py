@@ -2,6 +2,7 @@
 
 import logging
 import os
+import pathlib
 import subprocess
 import sys
 import textwrap
@@ -30,12 +31,20 @@ def effective(*loggers):
     return tuple(logger.getEffectiveLevel() for logger in loggers)
 
 
-def run(program):
-    """Runs a program in a process of its own, with `URL` as the URL of a client named `shop`."""
-    url = f"file://{os.environ['LOGDRIVE_RING_DIR']}/out.log?name=shop"
-    source = f"import logging, logging.config, logdrive\nURL = {url!r}\n{textwrap.dedent(program)}"
+def run(program, status=0):
+    """Runs a program with `URL` as the URL of a client named `shop`, and returns the log."""
+    log = pathlib.Path(os.environ["LOGDRIVE_RING_DIR"], "out.log")
+    head = f"""
+        import logging, logging.config, logdrive, os, subprocess, sys, time
+        URL = "file://{log}?name=shop"
+        def tool(name, *arguments):
+            command = [{str(BINARY)!r}, name, "shop", *arguments, "--dir", os.environ["LOGDRIVE_RING_DIR"]]
+            return subprocess.run(command, capture_output=True, text=True).stdout
+    """
+    source = textwrap.dedent(head) + textwrap.dedent(program)
     result = subprocess.run([sys.executable, "-c", source], capture_output=True, text=True, check=False)
-    assert result.returncode == 0, result.stderr
+    assert result.returncode == status, result.stderr
+    return log.read_text() if log.exists() else ""
 
 
 def test_directives_apply_by_logger_and_path_and_the_rate_limit_by_line(shop):
@@ -67,15 +76,16 @@ def test_a_change_sets_the_levels_of_logging_and_the_reset_restores_them(shop, r
     assert [text for text in receiver.messages() if not text.startswith("logdrive:")] == ["started", "query"]
 
 
-def test_a_process_without_threads_applies_only_lower_levels(shop, receiver, rings):
-    level("control.db=debug,control.web=off")
+def test_a_handler_that_has_not_logged_follows(shop, receiver):
+    db, web = shop.getChild("db"), shop.getChild("web")
     with logdrive.Client(receiver.url(), name="shop", level="info") as client:
         shop.addHandler(logdrive.Handler(client))
-        assert effective(shop.getChild("db"), shop.getChild("web")) == (10, 20)
-        assert os.listdir(rings / "shop") == ["@control"]
-        shop.getChild("db").debug("first")
-        wait_until(lambda: not shop.getChild("web").isEnabledFor(50), "the first record applies the rest")
-    wait_until(lambda: effective(shop.getChild("db"), shop.getChild("web")) == (20, 20), "closing restores them")
+        assert "applied" in level("control.db=debug,control.web=off")
+        assert effective(db, web) == (10, 1000)
+        db.debug("first")
+        db.setLevel(db.getEffectiveLevel())
+    wait_until(lambda: effective(db, web) == (20, 20), "closing restores them")
+    db.setLevel(logging.NOTSET)
     assert "first" in receiver.messages()
 
 
@@ -98,7 +108,7 @@ def test_later_loggers_get_their_class_and_their_level():
         class Verbose(logging.Logger): ...
         logging.setLoggerClass(Verbose)
         db, pool, quiet = map(logging.getLogger, ["db", "web.client.pool", "web.quiet"])
-        quiet.setLevel(logging.ERROR)
+        quiet.setLevel(logging.CRITICAL + 1)
         assert type(db) is Verbose and db.level == logging.NOTSET
         assert db.isEnabledFor(logging.DEBUG) and pool.isEnabledFor(logging.DEBUG)
         assert not quiet.isEnabledFor(logging.INFO) and not logging.getLogger("webs").isEnabledFor(logging.INFO)
@@ -127,3 +137,149 @@ def test_the_revert_keeps_the_levels_of_the_application(shop, receiver, directiv
         level("--reset")
         wait_until(lambda: effective(root) == (root_level,), "root is restored")
         assert effective(shop) == (10,)
+
+
+def test_a_forked_worker_and_a_logger_with_its_own_level_follow():
+    log = run("""
+        logging.root.addHandler(logdrive.Handler(URL))
+        app = logging.getLogger("app")
+        app.setLevel(logging.WARNING)
+        if (child := os.fork()) == 0:
+            deadline = time.monotonic() + 20
+            while not app.isEnabledFor(logging.DEBUG) and time.monotonic() < deadline:
+                time.sleep(0.01)
+            app.debug("from the worker")
+            sys.exit()
+        assert "applied" in tool("level", "debug")
+        os.waitpid(child, 0)
+    """)
+    assert "DEBUG from the worker" in log
+
+
+def test_the_command_reports_a_handler_level_and_sites_names_the_line():
+    run("""
+        logging.basicConfig(level=logging.INFO, handlers=[logdrive.Handler(URL, logging.INFO)])
+        logging.getLogger("db").info("started")
+        assert "its logdrive.Handler has the level INFO" in tool("level", "debug")
+        deadline = time.monotonic() + 20
+        while "<string>:" not in tool("sites"):
+            assert time.monotonic() < deadline
+    """)
+
+
+@pytest.mark.parametrize(("end", "cause"), [("1 / 0", "exception"), ("sys.exit(1)", "exit")])
+def test_the_recorder_gets_calls_below_the_level_that_other_handlers_do_not(end, cause):
+    program = """
+        other = logging.FileHandler(os.environ["LOGDRIVE_RING_DIR"] + ".log", delay=True)
+        logging.root.handlers = [logdrive.Handler(URL, recorder="debug"), other]
+        logging.root.setLevel(logging.INFO)
+        log = logging.getLogger("db")
+        for request in "ab":
+            log.debug("query of %s", request, extra={"request_id": request})
+        assert not log.isEnabledFor(logging.DEBUG) and other.stream is None
+        log.error("failed", extra={"request_id": "a"})
+        logging.root.handlers[0].flush()
+    """
+    lines = run(textwrap.dedent(program) + end, status=1).splitlines()
+    causes = {line.split("query of ")[1][0]: line.rpartition("=")[2] for line in lines if "query of" in line}
+    assert causes == {"a": "error", "b": cause}
+
+
+def test_structlog_and_loguru_follow_a_rule():
+    log = run("""
+        import loguru, structlog, logdrive.loguru, logdrive.structlog
+        client = logdrive.Client(URL)
+        structlog.configure(
+            processors=[logdrive.structlog.to_attributes],
+            wrapper_class=structlog.make_filtering_bound_logger(logging.INFO),
+            logger_factory=logdrive.structlog.LoggerFactory(client),
+        )
+        loguru.logger.remove()
+        loguru.logger.add(logdrive.loguru.Sink(client), level="INFO", format="{message}")
+        structlog.get_logger("db").info("started")
+        for arguments, text in [(["db=debug,__main__=debug"], "raised"), (["--reset"], "hidden")]:
+            assert "but" not in tool("level", *arguments)
+            structlog.get_logger("db").debug(text)
+            structlog.get_logger("web").debug("hidden")
+            loguru.logger.debug(text)
+    """)
+    assert log.count("DEBUG raised") == 2 and "hidden" not in log
+
+
+def test_the_application_sets_rules_and_asks_for_a_dump():
+    client = logdrive.Client("memory://", level="info", recorder="debug")
+    client.set_levels("warn,db=info")
+    client.info("shipped", logger="db")
+    client.info("recorded", logger="web")
+    assert [record.text for record in client.take_records()] == ["shipped"]
+    client.dump()
+    assert [record.text for record in client.take_records()] == ["recorded"]
+    with pytest.raises(logdrive.Error):
+        client.set_levels("db=loud")
+    client.close()
+
+
+def test_recorded_calls_stay_disabled_for_the_application():
+    log = run("""
+        logging.basicConfig(level=logging.INFO, format="%(message)s", handlers=[logdrive.Handler(URL, recorder="debug")])
+        logging.Handler.handleError = lambda *_: os._exit(1)
+        log = logging.getLogger("db")
+        log.debug("reserved", extra={"filename": "a"})
+        log.debug("unknown keyword", user=1)
+        log.debug("wrong format %d", "text")
+        logging.getLogger("django.template").debug("secret")
+        adapter = logging.LoggerAdapter(log, {"user": "ada"})
+        assert not adapter.isEnabledFor(logging.DEBUG)
+        adapter.debug("adapted %s", 1)
+        log.error("failed")
+    """)
+    assert "DEBUG adapted 1 logger=db user=ada flight_recorder=error" in log and "secret" not in log
+
+
+@pytest.mark.parametrize(
+    ("begin", "extra"),
+    [
+        ("None", "{'request_id': request}"),
+        ("celery.signals.task_prerun.send(None)", "None"),
+        ("structlog.contextvars.bind_contextvars(request_id=request)", "None"),
+    ],
+)
+def test_an_error_ships_only_its_request_without_sent_attributes(begin, extra):
+    log = run(f"""
+        import celery.signals, structlog
+        class Custom(logging.Formatter):
+            def format(self, record):
+                return record.getMessage()
+        handler = logdrive.Handler(URL, recorder="debug")
+        handler.setFormatter(Custom())
+        logging.basicConfig(level=logging.INFO, handlers=[handler])
+        for request in "ab":
+            {begin}
+            logging.debug("query of %s", request, extra={extra})
+        logging.error("failed", extra={extra})
+    """)
+    assert sorted(log.splitlines()) == ["failed", "query of b"]
+
+
+def test_structlog_feeds_the_recorder_through_filter_by_level():
+    log = run("""
+        import structlog
+        logging.basicConfig(level=logging.INFO, format="%(message)s", handlers=[logdrive.Handler(URL, recorder="debug")])
+        structlog.configure(
+            processors=[structlog.stdlib.filter_by_level, structlog.stdlib.render_to_log_kwargs],
+            logger_factory=structlog.stdlib.LoggerFactory(),
+        )
+        structlog.get_logger("db").debug("query")
+        structlog.get_logger("db").error("failed")
+    """)
+    assert "DEBUG query logger=db flight_recorder=error" in log
+
+
+def test_the_command_reports_a_logger_whose_records_reach_no_handler_of_ours():
+    run("""
+        logging.basicConfig(level=logging.INFO, handlers=[logdrive.Handler(URL)])
+        logging.getLogger("apart").propagate = False
+        logging.getLogger("db").info("started")
+        assert "no logdrive.Handler gets the records of apart" in tool("level", "apart=debug")
+        assert "applied" in tool("level", "db=debug")
+    """)

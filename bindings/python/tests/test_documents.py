@@ -30,7 +30,7 @@ def test_the_readme_leads_to_lines_that_arrive(receiver, tmp_path):
     program.write_text(hello.replace("127.0.0.1:9092", receiver.address))
     subprocess.run([python, program], check=True, timeout=PATIENCE_SECONDS)
     assert receiver.messages("hello") == ["hello from Python", "with attributes", "by the module logging"]
-    assert "logdrive cat" in "".join(blocks("sh")) and pathlib.Path(BINARY).exists()
+    assert "logdrive cat" in "".join(blocks("console")) and pathlib.Path(BINARY).exists()
 
 
 @pytest.mark.parametrize("number", range(len(blocks("python"))))
@@ -39,6 +39,14 @@ def test_every_program_of_the_readme_runs(programs, receiver, number):
     pytest.importorskip("loguru")
     programs.run(blocks("python")[number].replace("127.0.0.1:9092", receiver.address))
     assert receiver.verified()["records"] > 0
+
+
+def test_the_program_of_getting_started_prints_what_the_page_shows(programs):
+    page = (PACKAGE.parent.parent / "docs" / "getting-started.md").read_text()
+    program = re.search(r"```python\n(.*?)```", page, re.DOTALL)[1]
+    url, shown = re.search(r"```console\n\$ ./shop '(.*?)'\n(.*?)```", page, re.DOTALL).groups()
+    time = re.compile(r"^\S+Z ", re.MULTILINE)
+    assert time.sub("", programs.run(program, url)) == time.sub("", shown)
 
 
 def test_the_example_logs_its_requests(receiver, tmp_path):

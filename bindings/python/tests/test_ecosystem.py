@@ -61,6 +61,17 @@ def test_structlog_with_a_renderer(client, receiver, configured):
     ]
 
 
+def test_a_file_gets_exactly_the_line_of_a_structlog_renderer(tmp_path, configured):
+    with logdrive.Client(f"file://{tmp_path}/app.log?ring.dir={tmp_path}/ring&spool.dir={tmp_path}/spool") as client:
+        structlog.configure(processors=[structlog.processors.KeyValueRenderer()], logger_factory=LoggerFactory(client))
+        structlog.get_logger().info("rendered")
+        structlog.configure(processors=[to_attributes], logger_factory=LoggerFactory(client))
+        structlog.get_logger().info("bare")
+    rendered, bare = (tmp_path / "app.log").read_text().splitlines()
+    assert rendered == "event='rendered'"
+    assert bare.endswith("Z INFO bare")
+
+
 @pytest.mark.parametrize("last", [to_attributes, lambda _logger, _method, event: event["event"]])
 def test_level_rules_select_structlog_loggers(last, configured):
     client = logdrive.Client("memory://?level=info,db=debug")
@@ -111,6 +122,35 @@ def test_structlog_through_logging_keeps_fields_and_tracebacks(method, is_render
     assert trace.startswith("Traceback") and trace.endswith("ValueError: declined")
     details = {} if is_rendered else {"exception.type": "builtins.ValueError", "exception.message": "declined"}
     assert (record.text, record.attributes) == ("100% failed", {"logger": "shop", "order": "7", "name": "ada", **details})
+
+
+def drop_exception(_logger, _method, event):
+    del event["exc_info"]
+    return event
+
+
+@pytest.mark.parametrize(
+    ("processors", "exc_info"), [([], False), ([structlog.processors.format_exc_info], False), ([drop_exception], True)]
+)
+def test_an_exception_that_structlog_suppresses_is_not_sent(processors, exc_info):
+    handler = logdrive.Handler("memory://")
+    # As an earlier handler would, this stores the traceback in the record.
+    handler.addFilter(logging.Formatter().format)
+    try:
+        raise ValueError("card 4111")
+    except ValueError:
+        through_logging(handler, *processors).exception("failed", exc_info=exc_info)
+    [record] = handler.target.take_records()
+    assert (record.text, record.attributes) == ("failed", {"logger": "shop"})
+
+
+@pytest.mark.parametrize("name", ["message", "msg"])
+def test_a_renamed_structlog_event_is_the_message(name):
+    client = logdrive.Client("memory://")
+    rename = structlog.processors.EventRenamer(name)
+    structlog.wrap_logger(LoggerFactory(client)("shop"), [rename, to_attributes]).info("hello")
+    through_logging(logdrive.Handler(client), rename).info("hello")
+    assert [(record.text, record.attributes) for record in client.take_records()] == [("hello", {"logger": "shop"})] * 2
 
 
 def test_a_processor_formatter_still_gets_the_event_and_hides_its_fields():
@@ -210,6 +250,18 @@ def test_a_loguru_format_that_outputs_the_message_still_hides_bound_values(forma
     loguru.logger.remove(sink)
     [record] = client.take_records()
     assert (record.text, "password" in record.attributes) == ("login", is_sent)
+
+
+def test_a_sink_that_is_added_twice_hides_bound_values_only_for_the_custom_format():
+    client = logdrive.Client("memory://")
+    sink = Sink(client)
+    loguru.logger.remove()
+    for format in ("{message}", "{extra[masked]}"):
+        loguru.logger.add(sink, format=format)
+    for _ in range(2):
+        loguru.logger.bind(masked="login", password="sesame").info("login")
+    loguru.logger.remove()
+    assert ["password" in record.attributes for record in client.take_records()] == [True, False, True, False]
 
 
 def test_the_queue_of_loguru_is_delivered_after_the_exit_flush(receiver, programs):

@@ -176,6 +176,16 @@ def test_only_a_member_of_the_document_replaces_an_attribute(tmp_path, log, pass
     assert [value for name, value in members if name.startswith("request_id")] == [expected]
 
 
+def test_the_plain_formatter_keeps_the_type_and_message_of_an_exception(log):
+    handler = logdrive.Handler("memory://")
+    handler.setFormatter(logging.Formatter("%(message)s"))
+    log.addHandler(handler)
+    log.error("failed", exc_info=ValueError("the cause"))
+    [record] = handler.target.take_records()
+    assert record.text == "failed\nValueError: the cause"
+    assert record.attributes == {"logger": log.name, "exception.type": "builtins.ValueError", "exception.message": "the cause"}
+
+
 @pytest.mark.parametrize("has_formatter", [False, True])
 def test_a_traceback_is_formatted_once(log, has_formatter):
     handler = logdrive.Handler("memory://")

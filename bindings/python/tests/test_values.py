@@ -13,6 +13,8 @@ import queue
 import random
 import signal
 import struct
+import sys
+import types
 import uuid
 
 import pytest
@@ -126,6 +128,49 @@ def test_cached_keywords_give_the_same_records_as_extra(programs, format):
 )
 def test_an_unusual_member_affects_only_itself(value, expected):
     assert repr(converted(value)) == repr([expected, "next"])
+
+
+Login = collections.namedtuple("Login", "user password")
+
+
+@pytest.mark.parametrize("method", ["__repr__", "__str__"])
+@pytest.mark.parametrize(
+    ("base", "arguments"),
+    [
+        (Login, ("ada", "sesame")),
+        (Login, ("ada", "ada")),
+        (dict, ({"ada": "sesame"},)),
+        *[(base, (["ada", "sesame"],)) for base in (list, tuple, set, collections.deque)],
+    ],
+)
+def test_a_container_whose_text_hides_a_member_is_sent_as_that_text(base, arguments, method):
+    masking = type("Masking", (base,), {method: lambda _: "('ada', ***)"})
+    assert converted(masking(*arguments)) == ["('ada', ***)", "next"]
+
+
+def test_redact_applies_to_named_tuples_and_to_subclasses_that_hide_nothing():
+    class Form(dict):
+        def __repr__(self):
+            return f"Form({list(self.items())})"
+
+    log = logdrive.Client("memory://", format="ecs", redact="password")
+    log.info("", named=Login("ada", "sesame"), form=Form(user="ada", password="sesame"))
+    [record] = log.take_records()
+    assert list(map(json.loads, record.attributes.values())) == [{"user": "ada", "password": "[REDACTED]"}] * 2
+
+
+@pytest.mark.parametrize("format", ["text", "ecs"])
+def test_the_request_that_django_adds_loses_its_query(monkeypatch, format):
+    class HttpRequest:
+        def __repr__(self):
+            return "<WSGIRequest: GET '/callback?token=sesame'>"
+
+    monkeypatch.setitem(sys.modules, "django.http.request", types.SimpleNamespace(HttpRequest=HttpRequest))
+    handler = logdrive.Handler("memory://", format=format)
+    for request in (HttpRequest(), pathlib.Path("why?")):
+        logger_of(handler).warning("Unauthorized", extra={"request": request})
+    found = [record.attributes["request"] for record in handler.target.take_records()]
+    assert found == ["<WSGIRequest: GET '/callback'>", "why?"]
 
 
 def test_a_member_that_raises_or_resizes_its_parent_is_contained():

@@ -1,7 +1,9 @@
 //! An open client, as a binding stores it under a handle.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use logdrive::internals::client::levels::{Framework, PolledFramework};
 use logdrive::{Client, Config, Error};
 
 /// A client and the options that bindings need from its configuration.
@@ -11,6 +13,8 @@ pub struct OpenClient {
     pub client: Client,
     /// The `record.bytes_max` option: the maximum size of a record in bytes.
     pub record_bytes_max: usize,
+    /// Where the host language reports that it has applied a temporary level.
+    pub framework: Arc<PolledFramework>,
 }
 
 impl OpenClient {
@@ -28,7 +32,9 @@ impl OpenClient {
     /// If `config` is invalid.
     pub fn over(client: Client, config: &Config) -> Result<Self, Error> {
         let record_bytes_max = config.settings()?.ring.record_bytes_max as usize;
-        Ok(Self { client, record_bytes_max })
+        let framework = Arc::<PolledFramework>::default();
+        client.add_polled_framework(&(framework.clone() as Arc<dyn Framework>));
+        Ok(Self { client, record_bytes_max, framework })
     }
 }
 

@@ -63,8 +63,8 @@ struct SlotsJson {
 
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let is_selected = |slot: &FoundSlot| arguments.name.as_ref().is_none_or(|it| *it == slot.name);
-    let mut slots_before = spool::slots_in(&arguments.dir)?;
-    slots_before.retain(is_selected);
+    let (slots_before, of_others): (Vec<_>, Vec<_>) =
+        spool::slots_in(&arguments.dir)?.into_iter().partition(is_selected);
     let left_alone = name_left_alone(&slots_before);
     let mut orphans = BTreeMap::new();
     for slot in slots_before.iter().filter(|slot| slot.owner == Owner::Dead) {
@@ -98,15 +98,24 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
             SlotsJson { dead: slots, alive: left_alone.alive, unknown: left_alone.unknown };
         stdio::print(&summary.json_with("slots", counts)?)?;
     } else if slots == 0 {
-        stdio::remark(format_args!(
-            "nothing to drain: no orphaned spool in {}",
-            arguments.dir.display()
-        ));
+        let dir = arguments.dir.display();
+        let hint = other_names(&of_others);
+        stdio::remark(format_args!("nothing to drain: no orphaned spool in {dir}{hint}"));
     } else {
         stdio::remark(format_args!("{}: {}", counted(slots, "slot"), summary.text()));
     }
     let is_drained = undrained.slots == 0 && left_alone.unknown == 0;
     Ok(if is_drained { summary.outcome() } else { Outcome::Bad })
+}
+
+/// Names the orphans among the `slots` that `--name` has excluded, since it may be misspelled.
+fn other_names(slots: &[FoundSlot]) -> String {
+    let orphans = slots.iter().filter(|slot| slot.owner == Owner::Dead);
+    let names = BTreeSet::from_iter(orphans.map(|slot| slot.name.as_str()));
+    if names.is_empty() {
+        return String::new();
+    }
+    format!(" has this --name; there are some of {}", Vec::from_iter(names).join(", "))
 }
 
 /// Returns the configuration of a client that adopts the orphaned spools of the application `name`

@@ -5,8 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use crate::cli::Outcome;
-use crate::cli::control::{Answer, Application};
-use crate::cli::processes::Process;
+use crate::cli::control::{Answer, Application, Expectation, Response};
 use crate::pipeline::control::DUMP;
 use crate::primitives::stdio;
 use crate::record::line;
@@ -38,33 +37,42 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let _as_it_was = rlimit::increase_nofile_limit(rlimit::INFINITY);
     let mut application = Application::new(&arguments.name, &arguments.dirs)?;
     if application.running().is_empty() {
-        stdio::print("no running process has this name; see `logdrive top`\n")?;
+        stdio::print(&format!("{}\n", application.absence()))?;
         return Ok(Outcome::Bad);
     }
     let from = uptime::now();
     let request =
         Request { key: DUMP.to_owned(), from, until: from + VALIDITY, value: "all".to_owned() };
     application.replace(&[DUMP], std::slice::from_ref(&request))?;
-    let answers = application.await_answers(|applied| applied.contains(&request.id().as_str()));
+    let responses = application.await_responses(&Expectation {
+        lowest: None,
+        is_confirmed: &|_, applied| applied.contains(&request.id().as_str()),
+        is_final: &|_| true,
+    });
     application.replace(&[DUMP], &[])?;
     let (mut has_shipped, mut has_failed) = (false, false);
-    for (process, answer) in &answers {
-        let outcome = judge(process, answer);
-        has_shipped |= outcome.is_ok() && *answer == Answer::Confirmed;
+    for response in &responses {
+        let outcome = judge(response);
+        has_shipped |= outcome.is_ok() && response.answer == Answer::Confirmed;
         has_failed |= outcome.is_err();
-        let pid = process.pid.map_or("?".to_owned(), |pid| pid.to_string());
-        let text = line::plain(outcome.unwrap_or_else(|reason| reason).as_bytes());
+        let pid = response.pid.map_or("?".to_owned(), |pid| pid.to_string());
+        let text = line::plain(outcome.map_or_else(|reason| reason, str::to_owned).as_bytes());
         stdio::print(&format!("PID {pid}: {text}\n"))?;
     }
     Ok(if has_shipped && !has_failed { Outcome::Good } else { Outcome::Bad })
 }
 
-fn judge<'a>(process: &Process, answer: &'a Answer) -> Result<&'a str, &'a str> {
-    match answer {
-        Answer::Confirmed if process.control["dumped"] == true => Ok("shipping its records"),
-        Answer::Confirmed => Err("it has no flight recorder; set recorder=debug"),
-        Answer::Idle => Ok("it has not logged yet"),
-        Answer::Refused(reason) => Err(reason),
-        Answer::Missing => Err("no answer; it may be stopped"),
+fn judge(response: &Response) -> Result<&str, String> {
+    match &response.answer {
+        Answer::Confirmed if response.control["dumped"] == true => {
+            match response.control["recorder_hidden_by"][0].as_str() {
+                Some(reason) => Err(format!("shipping its records, but {reason}")),
+                None => Ok("shipping its records"),
+            }
+        }
+        Answer::Confirmed => Err("it has no flight recorder; set recorder=debug".to_owned()),
+        Answer::Armed | Answer::Idle(_) => Ok("it has not logged yet"),
+        Answer::Refused(reason) => Err(reason.clone()),
+        Answer::Missing => Err("no answer; it may be stopped".to_owned()),
     }
 }

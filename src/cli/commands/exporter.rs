@@ -120,8 +120,15 @@ fn replace(path: &Path, text: &str) -> Result<(), String> {
 /// calls. They are gauges because they cover only running processes, and so fall when one exits.
 fn add_sites(page: &mut Page, by_name: &BTreeMap<&str, Vec<&Process>>) {
     let busiest = Vec::from_iter(by_name.iter().flat_map(|(name, processes)| {
-        let sites = processes::busiest_sites(processes.iter().copied()).into_iter().take(SITES_MAX);
-        sites.map(|site| {
+        let mut by_logger = processes::busiest_sites(processes.iter().copied());
+        // No label tells apart the loggers that share a line, and each series must be unique.
+        for site in by_logger.iter_mut().filter(|site| !site.file.is_empty()) {
+            site.logger.clear();
+        }
+        let mut sites = sites::merge(by_logger.iter());
+        // The order by rate would change the set of series at every scrape.
+        sites.sort_by_key(|site| std::cmp::Reverse(site.bytes));
+        sites.into_iter().take(SITES_MAX).map(|site| {
             // The metrics may be printed on a terminal.
             let [place, format] =
                 [&site.place(), &site.format].map(|it| line::plain(it.as_bytes()));
@@ -222,6 +229,7 @@ impl Exporter {
         let help = "Undelivered records in orphaned spools.";
         page.add("left_records", Gauge, help, left);
         add_sites(&mut page, &by_name);
+        page.temporary_changes = processes::temporary_changes(&processes);
         page
     }
 

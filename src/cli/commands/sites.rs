@@ -9,11 +9,12 @@ use crate::cli::control::Application;
 use crate::cli::{Outcome, processes, sites};
 use crate::primitives::stdio;
 
-/// List the log statements of running processes by volume.
+/// List the log statements of running processes by their current rate.
 ///
-/// Sums the 50 busiest call sites of each process with this name, since its start. BYTES is the
-/// size before compression. For a framework adapter, a site is the logger name and, with the option
-/// template=text, the message template.
+/// Sums the 50 busiest call sites of each process with this name. CALLS/s covers the last few
+/// seconds, and includes suppressed calls. The other counts are since each process started, and
+/// BYTES is the size before compression. `logdrive level` accepts a LOGGER in its rules, and a SITE
+/// in --rate-max.
 ///
 /// Exits with 1 if no process has this name.
 #[derive(clap::Args)]

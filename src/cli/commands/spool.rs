@@ -22,8 +22,9 @@ use crate::primitives::stdio;
 
 /// Inspect a spool directory, or list and replay dead letters.
 ///
-/// Shows each spool's owner, destination and undelivered records, excluding records still in the
-/// rings. Read-only unless --to is given, and safe while applications run.
+/// Shows each spool's owner, destination and undelivered records, and those that a dead owner
+/// has left in its rings and flight recorder. Read-only unless --to is given, and safe while
+/// applications run.
 ///
 /// Exits with 1 if some data is unreadable, or if a replay leaves dead letters.
 #[derive(clap::Args)]
@@ -132,7 +133,13 @@ fn as_text(dir: &Path, seen: &[Seen]) -> Result<String, std::fmt::Error> {
             Err(error) => writeln!(out, "  unreadable: {error}")?,
         }
         if let Some(bytes) = slot.arena_bytes {
-            writeln!(out, "  arena    {bytes} bytes; records in it are not counted above")?;
+            let content = match slot.records_in_arena() {
+                Some(records) => {
+                    format!("{} in it, besides those above", counted(records, "record"))
+                }
+                None => "records in it are not counted above".to_owned(),
+            };
+            writeln!(out, "  arena    {bytes} bytes; {content}")?;
         }
         if let Some(bytes) = slot.unreadable_arena_bytes {
             writeln!(out, "  rings    {bytes} bytes that this version cannot read")?;
@@ -190,6 +197,7 @@ struct SlotJson<'a> {
     instance: String,
     owner: &'static str,
     arena_bytes: Option<u64>,
+    arena_records: Option<u64>,
     unreadable_arena_bytes: Option<u64>,
     destination: Option<String>,
     #[serde(flatten)]
@@ -209,6 +217,7 @@ impl<'a> SlotJson<'a> {
                 Owner::Unknown(_) => "unknown",
             },
             arena_bytes: slot.arena_bytes,
+            arena_records: slot.records_in_arena(),
             unreadable_arena_bytes: slot.unreadable_arena_bytes,
             destination: slot.destination.as_ref().map(ToString::to_string),
             spool: view.as_ref().ok().map(SpoolJson::new),

@@ -41,6 +41,8 @@ pub(crate) struct Page {
     /// The problems that the status page shows as banners, most serious first. They do not affect
     /// `/ready`.
     pub problems: BTreeSet<(ProblemKind, String)>,
+    /// The temporary levels and rate limits, which the status page shows below the problems.
+    pub temporary_changes: BTreeSet<String>,
 }
 
 /// A value with its label names and values, as passed to [`Page::add`].

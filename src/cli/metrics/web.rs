@@ -144,6 +144,12 @@ fn status(page: &Page) -> String {
     if let omitted @ 1.. = page.problems.len().saturating_sub(BANNERS_MAX) {
         html += &format!("<p role=\"alert\">and {omitted} more problems</p>");
     }
+    for change in page.temporary_changes.iter().take(BANNERS_MAX) {
+        html += &format!(
+            "<p role=\"alert\" class=\"degraded\">Temporary change of {}</p>",
+            escaped(change)
+        );
+    }
     // A server that refuses one topic is connected too, and must not look healthy.
     let is_flowing = page.problems.iter().all(|(kind, _)| *kind == ProblemKind::Degraded);
     let up_class = if is_flowing { "up" } else { "neutral" };
@@ -299,10 +305,11 @@ mod tests {
         }
         let mut page = Page::default();
         page.problems.insert((ProblemKind::Errors, name.to_owned()));
+        page.temporary_changes.insert(name.to_owned());
         page.servers.insert("a".to_owned(), Condition::Up);
         let html = render(&history, &page, 0);
         assert!(html.contains("<span class=\"neutral\">a: connected"), "{html}");
-        assert!(!html.contains("<script"), "{html}");
+        assert!(!html.contains("<script") && html.contains("Temporary change of &lt;"), "{html}");
         let escaped = "&lt;script&gt;alert(&quot;1&quot;)&lt;/script&gt;&amp;amp;";
         assert!(html.contains(escaped), "{html}");
     }

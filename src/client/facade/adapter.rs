@@ -10,11 +10,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::client::Client;
 use crate::client::facade::scratch::{Scratch, with_scratch};
+use crate::client::facade::upstream::Upstream;
 use crate::client::logger::Logger;
+use crate::client::logger::frameworks::Framework;
 use crate::client::logger::route::Route;
 use crate::primitives::error::{Code, Error};
 use crate::primitives::own_thread;
 use crate::record::directives::Origin;
+use crate::record::tag::{SiteTag, Tag};
 use crate::record::{Severity, Structured};
 use crate::stats::monitor::Check;
 
@@ -30,6 +33,31 @@ pub(super) struct Adapter {
     pub(super) sends_location: bool,
     pub(super) sends_thread: bool,
     has_warned_of_close: Arc<AtomicBool>,
+    /// The filters before the adapter, unless it can examine them.
+    pub(super) upstream: Option<Arc<Upstream>>,
+}
+
+/// What becomes of a record, given the application's own levels in its framework.
+#[cfg(any(feature = "log", feature = "tracing"))]
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Verdict {
+    Passes,
+    /// They discard it, but a temporary level enables it.
+    Overridden,
+    /// They discard it, but the flight recorder wants it.
+    Recorded,
+    Discarded,
+}
+
+/// The level that the application has given a target. It may have raised that because of the
+/// target's noise, or because of its secrets.
+#[cfg(any(feature = "log", feature = "tracing"))]
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum OwnLevel {
+    Ordinary,
+    /// It is above INFO, unlike that of other targets.
+    Quiet,
+    Off,
 }
 
 /// The call site of a record, as the logging framework reports it.
@@ -52,7 +80,7 @@ impl<'a> Site<'a> {
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Admission {
     /// The record has passed the per-logger levels and the rate limit, and goes to this stream.
-    Routed(Route),
+    Routed(Route, SiteTag),
     /// The call site is unknown, so the per-logger levels and the rate limit have not been checked.
     /// They are checked when the assembled record is logged, using the logger name and source
     /// location in its attributes, if any.
@@ -99,7 +127,15 @@ impl Adapter {
             sends_location: client.shows_location(),
             sends_thread: false,
             has_warned_of_close: Arc::default(),
+            upstream: None,
         }
+    }
+
+    /// Creates an adapter behind filters that it cannot examine.
+    pub(super) fn behind(client: &Client, upstream: Upstream) -> Self {
+        let upstream = Arc::new(upstream);
+        client.add_framework(&(upstream.clone() as Arc<dyn Framework>));
+        Self { upstream: Some(upstream), ..Self::new(client) }
     }
 
     pub(super) fn set_stream(&mut self, name: &str) -> Result<(), Error> {
@@ -113,7 +149,7 @@ impl Adapter {
         self.logger.is_enabled(severity)
     }
 
-    #[cfg(any(feature = "log", feature = "tracing"))]
+    #[cfg(feature = "log")]
     #[inline]
     pub(super) fn is_enabled_for(&self, severity: Severity, site: Site<'_>) -> bool {
         self.logger.is_enabled(severity) && self.logger.is_enabled_for(severity, site.origin())
@@ -128,7 +164,7 @@ impl Adapter {
         site: Site<'_>,
     ) -> bool {
         let route = match admission {
-            Admission::Routed(route) => route,
+            Admission::Routed(route, _) => route,
             // The record may go to every destination.
             Admission::Pending(severity) => Route::from_parts(severity, self.logger.stream_id().0),
         };
@@ -145,11 +181,66 @@ impl Adapter {
         if !self.logger.is_enabled(severity) {
             return None;
         }
+        if let Some(upstream) = &self.upstream {
+            upstream.passes(severity);
+        }
         let Some(site) = site.filter(|_| !own_thread::is_ours()) else {
             return Some(Admission::Pending(severity));
         };
         let line = site.line.unwrap_or(0);
-        self.logger.route_from(severity, site.origin(), (line, b"")).map(Admission::Routed)
+        let route = self.logger.route_from(severity, site.origin(), (line, b""))?;
+        Some(Admission::Routed(route, SiteTag::new(site.origin(), line, b"")))
+    }
+
+    /// Judges a record that the application's own levels discard.
+    #[cfg(any(feature = "log", feature = "tracing"))]
+    pub(super) fn judge_hidden(
+        &self,
+        severity: Severity,
+        site: Site<'_>,
+        own: impl FnOnce() -> OwnLevel,
+    ) -> Verdict {
+        let (of_rule, default) = match self.logger.override_parts() {
+            Some((rules, default)) => (rules.threshold(site.origin()), default),
+            None => (None, None),
+        };
+        if of_rule.is_some_and(|threshold| threshold.allows(severity)) {
+            return Verdict::Overridden;
+        }
+        let is_overridden = of_rule.is_none() && default.is_some_and(|it| it.allows(severity));
+        if !is_overridden && !self.logger.recorder_threshold().allows(severity) {
+            return Verdict::Discarded;
+        }
+        match own() {
+            OwnLevel::Ordinary | OwnLevel::Quiet if is_overridden => Verdict::Overridden,
+            OwnLevel::Ordinary => Verdict::Recorded,
+            OwnLevel::Quiet | OwnLevel::Off => Verdict::Discarded,
+        }
+    }
+
+    /// Like [`Adapter::admit`], for a record that has got this `verdict`.
+    #[cfg(any(feature = "log", feature = "tracing"))]
+    pub(super) fn admit_judged(
+        &self,
+        verdict: Verdict,
+        severity: Severity,
+        site: Site<'_>,
+    ) -> Option<Admission> {
+        match verdict {
+            Verdict::Passes | Verdict::Overridden => self.admit(severity, Some(site)),
+            Verdict::Recorded => self.admit_recorded(severity, site),
+            Verdict::Discarded => None,
+        }
+    }
+
+    #[cfg(any(feature = "log", feature = "tracing"))]
+    fn admit_recorded(&self, severity: Severity, site: Site<'_>) -> Option<Admission> {
+        if own_thread::is_ours() {
+            return None;
+        }
+        let line = site.line.unwrap_or(0);
+        let route = self.logger.route_hidden(severity, site.origin(), (line, b""))?;
+        Some(Admission::Routed(route, SiteTag::new(site.origin(), line, b"")))
     }
 
     /// Logs a record whose text and attributes `fill` writes to the given buffers. `admission` is
@@ -167,6 +258,10 @@ impl Adapter {
         }
         let outcome = with_scratch(|scratch| {
             scratch.sends_types = self.logger.sends_types();
+            scratch.tag = match admission {
+                Admission::Routed(_, site) => site.into(),
+                Admission::Pending(_) => Tag::default(),
+            };
             fill(scratch);
             if self.sends_thread {
                 add_thread(scratch);
@@ -176,7 +271,9 @@ impl Adapter {
             let (fields, text) = (scratch.attributes.fields(), scratch.text.as_bytes());
             let body = Structured { fields, time: None, text };
             match admission {
-                Admission::Routed(route) => self.logger.log_routed(route, None, body, true),
+                Admission::Routed(route, _) => {
+                    self.logger.log_tagged(route, None, body, true, scratch.tag)
+                }
                 Admission::Pending(severity) => self.logger.log_fields(severity, None, body, true),
             }
         });

@@ -13,8 +13,9 @@ use std::time::Duration;
 use ::log::{Level, LevelFilter, Log, Metadata, Record, SetLoggerError, kv};
 
 use crate::client::Client;
-use crate::client::facade::adapter::{Adapter, Site};
+use crate::client::facade::adapter::{Adapter, OwnLevel, Site, Verdict};
 use crate::client::facade::scratch::Scratch;
+use crate::client::facade::upstream::Upstream;
 use crate::client::facade::{Guard, TARGET};
 use crate::primitives::own_thread;
 use crate::record::Severity;
@@ -23,8 +24,8 @@ use crate::record::directives::Threshold;
 /// The value of `log::max_level()` that the application had set, or 0 if none is saved. It is
 /// stored as the `LevelFilter` plus 1.
 ///
-/// The `logdrive level` command can raise that maximum temporarily. The original value is saved
-/// here meanwhile, so that it can be restored.
+/// The flight recorder and the `logdrive level` command can raise that maximum. The original value
+/// is saved here meanwhile, so that it can be restored.
 static OWN_MAX_LEVEL: AtomicUsize = AtomicUsize::new(0);
 
 /// Installs `client` as the global logger, for records that pass both `level` and the client's own
@@ -34,22 +35,23 @@ static OWN_MAX_LEVEL: AtomicUsize = AtomicUsize::new(0);
 ///
 /// Fails if a global logger is already set. To combine loggers, call a [`Bridge`] from yours.
 pub fn install(client: &Client, level: LevelFilter) -> Result<Guard, SetLoggerError> {
-    ::log::set_boxed_logger(Box::new(Bridge::new(client)))?;
+    Bridge::new(client).set_as_global()?;
     ::log::set_max_level(level);
     follow_overrides(client);
     Ok(Guard::new(client))
 }
 
-/// Raises the `log` crate's maximum level while a `logdrive level` override is more verbose, and
-/// restores it afterwards.
+/// Raises the `log` crate's maximum level for the flight recorder, and while a `logdrive level`
+/// override is more verbose.
 fn follow_overrides(client: &Client) {
     let raised_to = AtomicUsize::new(0);
+    let recorder = client.recorder_threshold();
     client.watch_levels(Box::new(move |thresholds| {
         let current = ::log::max_level();
         // Relaxed, here and below: filters that guard no other data.
         let is_ours = raised_to.load(Ordering::Relaxed) == current as usize;
         let own = own_max_level().filter(|_| is_ours).unwrap_or(current);
-        let level = own.max(level_filter(thresholds.overridden));
+        let level = own.max(level_filter(thresholds.overridden.min(recorder)));
         // Relaxed: as above.
         raised_to.store(level as usize, Ordering::Relaxed);
         if level > own {
@@ -85,7 +87,9 @@ pub struct Bridge {
 impl Bridge {
     /// Creates a `log::Log` implementation that writes to `client` and keeps it open.
     pub fn new(client: &Client) -> Self {
-        Self { adapter: Adapter::new(client), targets: Vec::new(), flush_deadline: None }
+        let advice = "call install, or raise log::max_level and the filters before the bridge";
+        let adapter = Adapter::behind(client, Upstream::new("the log bridge", advice));
+        Self { adapter, targets: Vec::new(), flush_deadline: None }
     }
 
     adapter_options!();
@@ -117,26 +121,38 @@ impl Bridge {
         self.targets.push((String::new(), level));
         let level_max = self.targets.iter().fold(level, |max, (_, level)| max.max(*level));
         let client = self.adapter.client.clone();
-        ::log::set_boxed_logger(Box::new(self))?;
+        self.set_as_global()?;
         ::log::set_max_level(level_max);
         follow_overrides(&client);
         Ok(Guard::new(&client))
     }
 
-    /// Returns whether a record passes this bridge's per-target levels and the maximum level that
-    /// the application gave the `log` crate. A record that a `logdrive level` override enables
-    /// passes regardless.
-    fn passes_own_levels(&self, level: Level, site: Site<'_>) -> bool {
+    fn set_as_global(self) -> Result<(), SetLoggerError> {
+        // Only the levels that were compiled out come before the global logger.
+        if let Some(upstream) = &self.adapter.upstream
+            && let Some(level) = ::log::STATIC_MAX_LEVEL.to_level()
+        {
+            upstream.passes(severity(level));
+        }
+        ::log::set_boxed_logger(Box::new(self))
+    }
+
+    /// Applies this bridge's per-target levels, and the maximum level that the application gave the
+    /// `log` crate. A record that a `logdrive level` override enables passes regardless.
+    fn judge(&self, level: Level, site: Site<'_>) -> Verdict {
         let rule = self.targets.iter().find(|(it, _)| site.target.starts_with(it.as_str()));
         let passes = rule.is_none_or(|(_, allowed)| level <= *allowed);
-        let Some((rules, default)) = self.adapter.client.override_parts() else { return passes };
-        let has_own_rule = rule.is_some_and(|(prefix, _)| !prefix.is_empty());
-        match rules.threshold(site.origin()).or(default.filter(|_| !has_own_rule).map(Into::into)) {
-            // A record that the override disables needs no check here, because the client rejects
-            // it.
-            Some(threshold) if threshold.allows(severity(level)) => true,
-            Some(_) | None => passes && own_max_level().is_none_or(|own| level <= own),
+        if passes && own_max_level().is_none_or(|own| level <= own) {
+            return Verdict::Passes;
         }
+        let own = rule.filter(|(prefix, _)| !prefix.is_empty()).map(|(_, own)| *own);
+        self.adapter.judge_hidden(severity(level), site, || match own {
+            Some(LevelFilter::Off) => OwnLevel::Off,
+            Some(LevelFilter::Error | LevelFilter::Warn) => OwnLevel::Quiet,
+            Some(LevelFilter::Info | LevelFilter::Debug | LevelFilter::Trace) | None => {
+                OwnLevel::Ordinary
+            }
+        })
     }
 }
 
@@ -144,16 +160,15 @@ impl Log for Bridge {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
         let site = Site { target: metadata.target(), module: None, file: None, line: None };
         self.adapter.is_enabled_for(severity(metadata.level()), site)
-            && self.passes_own_levels(metadata.level(), site)
+            && self.judge(metadata.level(), site) != Verdict::Discarded
     }
 
     fn log(&self, record: &Record<'_>) {
         let (module, file, line) = (record.module_path(), record.file(), record.line());
         let site = Site { target: record.target(), module, file, line };
-        if !self.passes_own_levels(record.level(), site) {
-            return;
-        }
-        self.adapter.log(self.adapter.admit(severity(record.level()), Some(site)), |scratch| {
+        let verdict = self.judge(record.level(), site);
+        let admission = self.adapter.admit_judged(verdict, severity(record.level()), site);
+        self.adapter.log(admission, |scratch| {
             scratch.write_text(*record.args());
             // This visitor never fails.
             let _visited = record.key_values().visit(&mut Visitor(scratch));

@@ -21,6 +21,7 @@ pub mod slog;
 mod trace_context;
 #[cfg(feature = "tracing")]
 pub mod tracing;
+mod upstream;
 mod writer;
 
 pub use guard::Guard;

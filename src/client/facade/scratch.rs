@@ -6,6 +6,7 @@ use std::fmt::Write;
 
 use crate::client::to_value::ToValue;
 use crate::primitives::names::RESERVED_PREFIX;
+use crate::record::tag::Tag;
 use crate::record::value::{FieldsBuf, Value};
 
 /// A thread keeps at most this much memory per buffer between two records.
@@ -35,6 +36,7 @@ pub(super) fn with_scratch<T>(mut assemble: impl FnMut(&mut Scratch) -> T) -> Op
 pub(super) struct Scratch {
     pub(super) text: String,
     pub(super) attributes: FieldsBuf,
+    pub(super) tag: Tag,
     /// Whether the output supports typed attributes. If not, values such as floats, bytes and null
     /// are stored as the text that the logging framework would print.
     pub(super) sends_types: bool,

@@ -19,6 +19,7 @@ use crate::client::Client;
 use crate::client::facade::TARGET;
 use crate::client::facade::adapter::{Adapter, Site};
 use crate::client::facade::scratch::Scratch;
+use crate::client::facade::upstream::Upstream;
 use crate::client::to_value::Bytes;
 use crate::record::Severity;
 
@@ -33,7 +34,8 @@ impl Drain {
     /// Creates a drain that logs to `client`. The client stays open while the drain exists, unless
     /// the application closes the client explicitly.
     pub fn new(client: &Client) -> Self {
-        Self { adapter: Adapter::new(client) }
+        let advice = "remove any filter before it, and enable the level among slog's features";
+        Self { adapter: Adapter::behind(client, Upstream::new("the slog drain", advice)) }
     }
 
     adapter_options!();

@@ -4,6 +4,7 @@ use std::io;
 
 use crate::client::Client;
 use crate::client::facade::adapter::{Adapter, Admission};
+use crate::client::facade::upstream::Upstream;
 use crate::primitives::error::Error;
 use crate::primitives::names::LINE_NAME;
 use crate::record::Severity;
@@ -30,7 +31,9 @@ pub struct Writer {
 impl Writer {
     /// Creates a writer that logs at INFO, and keeps `client` open.
     pub fn new(client: &Client) -> Self {
-        Self { adapter: Adapter::new(client), line: Line::new(Severity::Info) }
+        let advice = "lower the filter of the formatter that writes to it, or use an adapter";
+        let upstream = Upstream::new("facade::Writer", advice);
+        Self { adapter: Adapter::behind(client, upstream), line: Line::new(Severity::Info) }
     }
 
     /// Writes to the stream (Kafka topic) `name` instead of the one in the client's URL.

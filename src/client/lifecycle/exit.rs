@@ -20,11 +20,11 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use crate::client::lifecycle::lease;
+use crate::client::lifecycle::{control_watch, failure, lease};
 use crate::client::logger::shared::LoggerCore;
 use crate::pipeline::flush::{ExitOutcome, FlushRequest, Occasion};
 use crate::primitives::{clock, own_thread};
-use crate::sys::fatal_signals::Hooks;
+use crate::sys::fatal_signals::{Hooks, Selection};
 use crate::sys::mutex::Mutex;
 use crate::sys::per_process::PerProcess;
 use crate::sys::{cancel, exit, fatal_signals, signals, stderr, thread};
@@ -135,16 +135,24 @@ pub(crate) fn register(client: &Weak<LoggerCore>) {
     }
     let Some(client) = client.upgrade() else { return };
     let settings = &client.fork_chain().settings().client;
-    if settings.flush_on_signal {
+    let has_recorder = client.fork_chain().settings().ring.recorder.is_some();
+    if has_recorder {
+        failure::install_hooks();
+    }
+    if settings.flush_on_signal || has_recorder {
         let hooks = Hooks { before: begin_signal, after: end_signal };
-        fatal_signals::install(hooks, !settings.is_sigsegv_routine);
+        let faults = !settings.is_sigsegv_routine;
+        fatal_signals::install(
+            hooks,
+            Selection { faults, stop_requests: settings.flush_on_signal },
+        );
     }
     if has_begun() {
         client.begin_exit();
     }
 }
 
-fn clients() -> Vec<Arc<LoggerCore>> {
+pub(super) fn clients() -> Vec<Arc<LoggerCore>> {
     let _blocked = signals::block_all();
     state().clients.lock().iter().filter_map(Weak::upgrade).collect()
 }
@@ -198,6 +206,7 @@ fn flush(clients: &[Arc<LoggerCore>], go_on: &mut dyn FnMut() -> bool) -> Vec<Op
     // SeqCst: a client that registers meanwhile is either in `clients` or sees the flag.
     state.has_begun.store(true, Ordering::SeqCst);
     lease::stop_closing();
+    control_watch::stop(None);
     // Relaxed, here and below: see `State`.
     state.flushes.fetch_add(1, Ordering::Relaxed);
     state.has_late_records.store(false, Ordering::Relaxed);
@@ -300,14 +309,18 @@ pub(crate) fn is_handling_signal() -> bool {
     STATE.get().is_some_and(|state| state.signal_handlers.load(Ordering::Relaxed) > 0)
 }
 
-/// Waits for the local outputs of the clients with `flush_on_signal`, and makes the records of the
-/// application's handler wait too. It runs in a signal handler, and so allocates nothing.
-fn begin_signal() {
+/// Notes a `crash` for recovery. Waits for the local outputs of the clients with `flush_on_signal`,
+/// and makes the records of the application's handler wait too. It runs in a signal handler, and so
+/// allocates nothing.
+fn begin_signal(crash: Option<u8>) {
     let Some(state) = state_for_signal() else { return };
     // Relaxed: see `State`.
     state.signal_handlers.fetch_add(1, Ordering::Relaxed);
     for client in state.clients.lock().iter().filter_map(Weak::upgrade) {
         let chain = client.fork_chain();
+        if let (Some(signal), Some(process)) = (crash, chain.running()) {
+            process.registry().arena().recorder().mark_crashed(signal);
+        }
         if !chain.settings().client.flush_on_signal {
             continue;
         }
@@ -327,6 +340,9 @@ fn end_signal() {
         return;
     }
     for client in state.clients.lock().iter().filter_map(Weak::upgrade) {
+        if !client.fork_chain().settings().client.flush_on_signal {
+            continue;
+        }
         client.cancel_exit();
         if has_begun() || is_handling_signal() {
             client.begin_exit();

@@ -15,20 +15,21 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use crate::client::lifecycle::exit;
 use crate::client::lifecycle::process::ProcessState;
 use crate::client::lifecycle::topics::Topics;
+use crate::client::lifecycle::{control_watch, exit};
 use crate::client::logger::shared::LoggerCore;
 use crate::config::Settings;
 use crate::pipeline;
 use crate::pipeline::flush::Occasion;
 use crate::pipeline::source::RecordSource;
-use crate::pipeline::{Pipeline, StartError};
+use crate::pipeline::{HeldLogFiles, Pipeline, StartError};
 use crate::primitives::clock::Clock;
 use crate::primitives::error::{Code, Error};
 use crate::primitives::ids::StreamId;
 use crate::ring::{Arena, Refusal};
 use crate::slots::SlotDirs;
+use crate::sys::mutex::Mutex;
 use crate::sys::set_once::SetOnce;
 use crate::sys::{cancel, fork, signals, stderr};
 
@@ -85,6 +86,8 @@ pub(crate) struct ForkChain {
     /// The fork generation of the process that opened the client.
     opener: u64,
     opener_pid: u32,
+    /// Only the opener locks this, so a fork cannot leave it locked for anyone who waits.
+    held_log_files: Mutex<HeldLogFiles>,
     topics: Topics,
     /// The client that this chain belongs to.
     core: Weak<LoggerCore>,
@@ -108,9 +111,15 @@ impl Node {
 }
 
 impl ForkChain {
-    /// Creates a chain without files or threads. The first record starts a pipeline, with the URL's
-    /// topic as its first stream.
-    pub(crate) fn unstarted(settings: Arc<Settings>) -> Self {
+    /// Creates a chain without a slot or threads. The first record starts a pipeline, with the
+    /// URL's topic as its first stream.
+    pub(crate) fn lazy(settings: Arc<Settings>) -> Result<Self, StartError> {
+        pipeline::probe(&settings)?;
+        let held_log_files = Mutex::new(HeldLogFiles::open(&settings));
+        Ok(Self { held_log_files, ..Self::unstarted(settings) })
+    }
+
+    fn unstarted(settings: Arc<Settings>) -> Self {
         Self {
             clock: Clock::start(),
             first: Link::default(),
@@ -120,6 +129,7 @@ impl ForkChain {
             has_stopped: AtomicBool::new(false),
             opener: fork::generation(),
             opener_pid: std::process::id(),
+            held_log_files: Mutex::new(HeldLogFiles::default()),
             core: Weak::new(),
         }
     }
@@ -178,6 +188,13 @@ impl ForkChain {
     pub(crate) fn is_closed(&self) -> bool {
         // SeqCst: see `stop`.
         self.is_closed.load(Ordering::SeqCst)
+    }
+
+    /// Has the frameworks that may block visited by a thread of their own.
+    pub(crate) fn wake_control_watch(&self) {
+        if !self.is_closed() {
+            control_watch::wake(self.core.clone());
+        }
     }
 
     /// Returns whether the process that opened the client is this one's parent, and still runs.
@@ -261,6 +278,10 @@ impl ForkChain {
     /// Closes the client, and waits up to `deadline` for delivery. Without a deadline, the options
     /// decide. Returns whether all accepted records were acknowledged or counted as lost.
     pub(crate) fn stop(&self, deadline: Option<Duration>) -> bool {
+        control_watch::stop(Some(&self.core));
+        if let Some(core) = self.core.upgrade() {
+            core.end_control();
+        }
         let configured = self.settings.client.close_deadline;
         if !deadline.unwrap_or(configured).is_zero() {
             self.start_for_orphans();
@@ -430,6 +451,9 @@ impl ForkChain {
             end.retry_at.store(self.clock.moment().after(RETRY_AFTER).0, Ordering::Relaxed);
             Error::caused_by(Code::Io, error)
         })?;
+        if self.opener == fork::generation() {
+            *self.held_log_files.lock() = HeldLogFiles::default();
+        }
         let process = ProcessState::new(pipeline);
         self.register_for_overrides(&process);
         if exit::has_begun() {

@@ -15,11 +15,15 @@
 //! * `fork_chain` holds the state, and makes each transition.
 //! * `process` is one running or ended pipeline.
 //! * `exit` flushes and ends the clients when the process exits or gets a fatal signal.
+//! * `failure` ships the flight recorders at a panic or an exit with an error.
+//! * `control_watch` reads the control file while a client with a framework has no threads.
 //! * `lease` shares a client among the adapters of logging frameworks.
 //!
 //! `pipeline::flush` decides how long each of these steps waits.
 
+pub(crate) mod control_watch;
 pub(crate) mod exit;
+pub(crate) mod failure;
 pub(crate) mod fork_chain;
 pub(crate) mod lease;
 pub(crate) mod process;

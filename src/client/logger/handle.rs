@@ -3,9 +3,10 @@
 use std::cell::Cell;
 
 use crate::client::logger::shared::code_of;
+use crate::client::logger::site_writer::Envelope;
 use crate::primitives::error::Code;
 use crate::record::Severity;
-use crate::record::site::{SiteId, Values};
+use crate::record::site::{SiteBody, SiteId, Values};
 use crate::ring::cursor::{BINDINGS, Binding};
 use crate::ring::registry::fast_path::{self, Target};
 
@@ -37,6 +38,23 @@ impl Handle {
         values: impl Values,
     ) -> Option<Result<(), Code>> {
         let outcome = self.target(severity).push_statement(id, values)?;
+        Some(outcome.map_err(code_of))
+    }
+
+    /// Like [`Handle::log_registered`], with the key and the event time of `envelope`.
+    #[inline(always)]
+    pub fn log_enveloped(
+        self,
+        severity: Severity,
+        id: SiteId,
+        values: impl Values,
+        envelope: Envelope<'_>,
+    ) -> Option<Result<(), Code>> {
+        if envelope.is_hidden {
+            return None;
+        }
+        let body = SiteBody::new(id, values)?.with_time(envelope.time);
+        let outcome = self.target(severity).push_record(envelope.key, &[], body)?;
         Some(outcome.map_err(code_of))
     }
 

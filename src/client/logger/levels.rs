@@ -1,16 +1,19 @@
 //! A client's level directives and rate limit, in the forms that log calls read without a lock.
 //!
-//! * Below the lowest level of any directive, a call returns after one load.
+//! * Below the lowest level of any directive, a call returns after one load of its gate.
 //! * From the highest level on, it takes the fast path.
 //! * In between, it looks up the level of its origin in a cache.
 
 use std::panic::AssertUnwindSafe;
-use std::sync::atomic::{AtomicU8, AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 
+use crate::client::logger::limits::RateLimits;
 use crate::record::Severity;
 use crate::record::directives::{self, Directives, Origin, Threshold};
+use crate::record::limits::Limits;
 use crate::record::site::label::mix;
 use crate::ring::epoch;
+use crate::slots::gates::Gate;
 use crate::sys::set_once::SetOnce;
 
 /// The maximum number of distinct sets of per-logger levels, such as `db=debug,http=warn`, that a
@@ -72,15 +75,22 @@ pub(crate) struct Levels {
     /// The upper 32 bits describe, in the same form, the levels that the `logdrive level` command
     /// has set. They are zero if it has set none.
     state: AtomicU64,
-    /// The maximum number of records per second for each call site, or 0 for no limit.
-    rate_max: AtomicU32,
+    pub(super) limits: RateLimits,
+    /// A copy of `lowest` and `overridden_from`, which the `logdrive level` command can lower.
+    pub(super) gate: Gate,
     /// Every distinct set of per-logger level rules that this client has used, without the default
     /// level. `state` refers to them by index.
-    rule_sets: Box<[SetOnce<Directives>]>,
+    rule_sets: Box<[SetOnce<RuleSet>]>,
     /// A cache of the minimum severity that applies to a combination of logger name, module and
     /// source file. It is allocated when per-logger levels are first set.
     cache: SetOnce<Box<[AtomicU64]>>,
     watchers: SetOnce<Watcher>,
+}
+
+struct RuleSet {
+    rules: Directives,
+    /// A bit for each rule that has matched a logger or call site, as part of a temporary change.
+    matched: AtomicU64,
 }
 
 struct Watcher {
@@ -89,7 +99,11 @@ struct Watcher {
 }
 
 impl Levels {
-    pub(super) fn new(directives: &Directives, [floor, recorder]: [Option<Severity>; 2]) -> Self {
+    pub(super) fn new(
+        directives: &Directives,
+        [floor, recorder]: [Option<Severity>; 2],
+        gate: Gate,
+    ) -> Self {
         let levels = Self {
             lowest: AtomicU8::new(0),
             highest: AtomicU8::new(0),
@@ -100,7 +114,8 @@ impl Levels {
             state: AtomicU64::new(0),
             direct: AtomicU8::new(0),
             recorded: AtomicU8::new(0),
-            rate_max: AtomicU32::new(0),
+            limits: RateLimits::new(),
+            gate,
             rule_sets: (0..RULE_SETS_MAX).map(|_| SetOnce::new()).collect(),
             cache: SetOnce::new(),
             watchers: SetOnce::new(),
@@ -108,14 +123,6 @@ impl Levels {
         levels.set_directives(directives);
         levels.publish();
         levels
-    }
-
-    /// Returns whether a call of this severity may be logged: whether any level directive, any
-    /// destination or the flight recorder enables it.
-    #[inline(always)]
-    pub(super) fn may_enable(&self, severity: Severity) -> bool {
-        // Relaxed: a filter; threads may see a change a moment later.
-        severity as u8 >= self.lowest.load(Ordering::Relaxed)
     }
 
     #[inline(always)]
@@ -127,7 +134,7 @@ impl Levels {
     /// call is enabled wherever it comes from.
     #[inline(always)]
     pub(super) fn always_enables(&self, severity: Severity) -> bool {
-        // Relaxed: see `may_enable`.
+        // Relaxed: a filter; threads may see a change a moment later.
         severity as u8 >= self.highest.load(Ordering::Relaxed)
     }
 
@@ -142,7 +149,9 @@ impl Levels {
     ) -> bool {
         // Acquire: pairs with `set_directives`, which stores the rule set first.
         let state = self.state.load(Ordering::Acquire);
-        let Some(cache) = self.cache.get() else { return severity >= effective_default(state) };
+        let Some(cache) = self.cache.get() else {
+            return effective_default(state).allows(severity);
+        };
         let tag = mix(hash, state) & !LEVEL_BITS;
         let entry = &cache[(tag >> 32) as usize % CACHE_ENTRIES];
         // Relaxed: an entry is self-contained.
@@ -158,16 +167,63 @@ impl Levels {
     #[cold]
     fn level_of(&self, state: u64, origin: Origin<'_>) -> u8 {
         let threshold = directives::most_specific(&mut self.all_rules(state), origin);
-        threshold.unwrap_or(effective_default(state).into()).number()
+        self.note_origin(origin);
+        threshold.unwrap_or(effective_default(state)).number()
     }
 
-    /// Returns whether a call of this severity might be logged if the temporary levels of the
-    /// `logdrive level` command expired. That is so if such levels are in effect and the
-    /// application's own levels enable this severity for some logger.
+    /// Notes that the process has a logger or call site with this `origin`, so that the temporary
+    /// rules that match it are known to have an effect.
+    pub(super) fn note_origin(&self, origin: Origin<'_>) {
+        if let Some(set) = self.override_set() {
+            // Relaxed: the bits guard no other data.
+            set.matched.fetch_or(set.rules.matching_rules(origin), Ordering::Relaxed);
+        }
+    }
+
+    /// Returns the names in the temporary rules that have matched nothing so far.
+    pub(super) fn unmatched_rules(&self) -> Vec<String> {
+        let Some(set) = self.override_set() else { return Vec::new() };
+        // Relaxed: see `note_origin`.
+        let matched = set.matched.load(Ordering::Relaxed);
+        let unmatched = set.rules.rules().enumerate().filter(|(at, _)| matched >> at & 1 == 0);
+        unmatched.map(|(_, (selector, _))| selector.to_owned()).collect()
+    }
+
+    fn override_set(&self) -> Option<&RuleSet> {
+        // Acquire: see `enables`.
+        self.rule_set(override_half(self.state.load(Ordering::Acquire))?)
+    }
+
+    /// Returns whether there is a temporary level, and the application's own directives enable
+    /// `severity` for `origin`.
+    #[cfg(feature = "tracing")]
+    pub(super) fn enables_without_override(&self, severity: Severity, origin: Origin<'_>) -> bool {
+        // Acquire: see `enables`.
+        let state = self.state.load(Ordering::Acquire);
+        let own = || self.rules(state as u32).and_then(|rules| rules.threshold(origin));
+        override_half(state).is_some() && own().unwrap_or(default_level(state)).allows(severity)
+    }
+
+    /// Returns whether a discarded call of this severity must check for a change. That is so if the
+    /// `logdrive level` command has lowered the gate, or if the application's own levels would
+    /// enable the severity once the temporary ones have expired.
     #[inline]
-    pub(super) fn may_be_overridden(&self, severity: Severity) -> bool {
-        // Relaxed: see `may_enable`.
-        severity as u8 >= self.overridden_from.load(Ordering::Relaxed)
+    pub(super) fn checks_for_change(&self, severity: Severity) -> bool {
+        severity as u8 >= self.gate.checked_from()
+    }
+
+    /// Returns whether the `logdrive level` command has lowered the gate.
+    pub(super) fn is_gate_lowered(&self) -> bool {
+        // Relaxed, both: see `always_enables`.
+        let lowest = self.lowest.load(Ordering::Relaxed);
+        !self.gate.has(lowest, self.overridden_from.load(Ordering::Relaxed))
+    }
+
+    /// Returns a lowered gate to the client's levels.
+    pub(super) fn restore_gate(&self) {
+        if self.is_gate_lowered() {
+            self.publish();
+        }
     }
 
     /// Returns a bit for each severity whose calls go to the flight recorder if `is_recorded`, or
@@ -178,23 +234,19 @@ impl Levels {
         severities.load(Ordering::Relaxed)
     }
 
-    #[inline(always)]
-    pub(super) fn rate_max(&self) -> u32 {
-        // Relaxed: see `may_enable`.
-        self.rate_max.load(Ordering::Relaxed)
-    }
-
-    pub(super) fn set_rate_max(&self, rate_max: u32) {
-        // SeqCst: see `publish`.
-        if self.rate_max.swap(rate_max, Ordering::SeqCst) != rate_max {
+    /// Returns `false` without any change if the client has used too many different limits.
+    pub(super) fn set_limits(&self, limits: &Limits) -> bool {
+        let has_changed = self.limits.set(limits);
+        if has_changed == Some(true) {
             self.publish();
         }
+        has_changed.is_some()
     }
 
     /// Returns whether a call of this severity may have to wait for the local outputs.
     #[inline(always)]
     pub(super) fn may_flush(&self, severity: Severity) -> bool {
-        // Relaxed: see `may_enable`.
+        // Relaxed: see `always_enables`.
         severity as u8 >= self.flushed_from.load(Ordering::Relaxed)
     }
 
@@ -222,11 +274,17 @@ impl Levels {
 
     /// Returns the per-logger rules and the default level that the `logdrive level` command has
     /// set, or `None` if no such override is in effect.
-    #[cfg(feature = "log")]
-    pub(super) fn override_parts(&self) -> Option<(&Directives, Option<Severity>)> {
+    pub(super) fn override_parts(&self) -> Option<(&Directives, Option<Threshold>)> {
         // Acquire: see `enables`.
         let half = override_half(self.state.load(Ordering::Acquire))?;
-        Some((self.rules(half)?, Severity::from_number(half as u8)))
+        Some((self.rules(half)?, Threshold::from_number(half as u8)))
+    }
+
+    /// Returns whether the `logdrive level` command has enabled `severity` for `origin`.
+    pub(super) fn override_enables(&self, severity: Severity, origin: Origin<'_>) -> bool {
+        let threshold =
+            self.override_parts().and_then(|(rules, default)| rules.threshold(origin).or(default));
+        threshold.is_some_and(|threshold| threshold.allows(severity))
     }
 
     /// Returns the default and per-logger levels that the `logdrive level` command has set. The
@@ -238,11 +296,8 @@ impl Levels {
     }
 
     fn decode(&self, half: u32) -> Directives {
-        let mut directives = self.rules(half).cloned().unwrap_or_default();
-        if let Some(level) = Severity::from_number(half as u8) {
-            directives.set_default_level(level);
-        }
-        directives
+        let rules = self.rules(half).cloned().unwrap_or_default();
+        rules.with_default(Threshold::from_number(half as u8))
     }
 
     /// Replaces the application's per-logger level rules, and its default level if `directives` has
@@ -250,7 +305,9 @@ impl Levels {
     /// [`RULE_SETS_MAX`] distinct sets of rules.
     pub(super) fn set_directives(&self, directives: &Directives) -> bool {
         let Some(index) = self.intern(directives) else { return false };
-        let level = |state| directives.default_level().unwrap_or(default_level(state)) as u64;
+        let level = |state| {
+            u64::from(directives.default_threshold().unwrap_or(default_level(state)).number())
+        };
         self.change(&|state| state >> 32 << 32 | u64::from(index) << 8 | level(state));
         true
     }
@@ -262,7 +319,7 @@ impl Levels {
     /// `RULE_SETS_MAX` distinct sets of per-logger levels.
     pub(super) fn set_override(&self, directives: Option<&Directives>) -> bool {
         let encode = |directives: &Directives| {
-            let level = directives.default_level().map_or(NO_LEVEL, |level| level as u32);
+            let level = directives.default_threshold().map_or(NO_LEVEL, |it| it.number().into());
             Some(HAS_OVERRIDE | self.intern(directives)? << 8 | level)
         };
         let Some(half) = directives.map_or(Some(0), encode) else { return false };
@@ -279,11 +336,12 @@ impl Levels {
             let entries = (0..CACHE_ENTRIES).map(|_| AtomicU64::new(0)).collect();
             let _set_by_another_thread = self.cache.set(Box::new(entries));
         }
-        let holds_rules = |slot: &SetOnce<Directives>| {
+        let holds_rules = |slot: &SetOnce<RuleSet>| {
             if slot.get().is_none() {
-                let _set_by_another_thread = slot.set(Box::new(rules.clone()));
+                let set = RuleSet { rules: rules.clone(), matched: AtomicU64::new(0) };
+                let _set_by_another_thread = slot.set(Box::new(set));
             }
-            slot.get() == Some(&rules)
+            slot.get().is_some_and(|set| set.rules == rules)
         };
         self.rule_sets.iter().position(holds_rules).map(|index| index as u32)
     }
@@ -305,6 +363,10 @@ impl Levels {
     }
 
     fn rules(&self, half: u32) -> Option<&Directives> {
+        Some(&self.rule_set(half)?.rules)
+    }
+
+    fn rule_set(&self, half: u32) -> Option<&RuleSet> {
         self.rule_sets.get((half & !HAS_OVERRIDE) as usize >> 8)?.get()
     }
 
@@ -312,12 +374,18 @@ impl Levels {
     /// first, then those set by the `logdrive level` command. `state` is a value loaded from
     /// `self.state`, and holds the indexes of both sets.
     fn all_rules(&self, state: u64) -> impl Iterator<Item = (&str, Threshold)> {
-        let halves = [Some(state as u32), override_half(state)].into_iter().flatten();
-        halves.filter_map(|half| self.rules(half)).flat_map(Directives::rules)
+        let half = override_half(state);
+        let temporary = half.and_then(|half| self.rules(half));
+        let has_default = half.is_some_and(|half| half & 0xff != NO_LEVEL);
+        let stays = move |(selector, threshold): &(&str, Threshold)| {
+            temporary.is_none_or(|rules| !rules.displaces(has_default, selector, *threshold))
+        };
+        let own = self.rules(state as u32).into_iter().flat_map(Directives::rules);
+        own.filter(stays).chain(temporary.into_iter().flat_map(Directives::rules))
     }
 
     fn lowest_of(&self, half: u32) -> Threshold {
-        let default = Severity::from_number(half as u8).map_or(Threshold::OFF, Threshold::from);
+        let default = Threshold::from_number(half as u8).unwrap_or(Threshold::OFF);
         self.rules(half).and_then(Directives::lowest).map_or(default, |it| it.min(default))
     }
 
@@ -336,8 +404,8 @@ impl Levels {
     /// repeats, so that stale values never remain.
     fn publish(&self) {
         let read = || {
+            let is_limited = self.limits.is_on();
             // SeqCst: the stores must precede the next load, which notices a concurrent change.
-            let is_limited = self.rate_max.load(Ordering::SeqCst) > 0;
             let flushed = Severity::from_number(self.flushed_from.load(Ordering::SeqCst));
             // SeqCst: as above.
             let state = self.state.load(Ordering::SeqCst);
@@ -346,7 +414,7 @@ impl Levels {
         let mut published = None;
         while let Some(now) = Some(read()).filter(|now| Some(*now) != published) {
             let (state, is_limited, flushed) = now;
-            let default = Threshold::from(effective_default(state));
+            let default = effective_default(state);
             let highest = self.all_rules(state).fold(default, |highest, (_, it)| highest.max(it));
             let own = self.lowest_of(state as u32);
             let overridden = override_half(state).map(|half| self.lowest_of(half));
@@ -355,7 +423,8 @@ impl Levels {
             // Calls that only the override disables must still reach `Logger::enables`, which
             // starts the threads that expire the override.
             let shipped = own.min(overridden).min(self.floor);
-            let lowest = shipped.min(self.recorder);
+            // The C library takes a client without any enabled severity for a closed one.
+            let lowest = shipped.min(self.recorder).min(Severity::Fatal.into());
             let direct = bits_of(|severity| {
                 // An error also triggers the delivery of the recorder's records.
                 let triggers_recorder = self.has_recorder() && severity >= Severity::Error;
@@ -373,6 +442,8 @@ impl Levels {
             // SeqCst, both: as above.
             self.direct.store(direct, Ordering::SeqCst);
             self.recorded.store(recorded, Ordering::SeqCst);
+            let disables_calls = !highest.allows(Severity::Trace);
+            self.gate.set(lowest.number(), overridden_from.number(), disables_calls);
             epoch::advance();
             for watcher in std::iter::successors(self.watchers.get(), |it| it.next.get()) {
                 (watcher.notify.0)(Thresholds { lowest, overridden });
@@ -390,11 +461,11 @@ fn override_half(state: u64) -> Option<u32> {
     Some((state >> 32) as u32).filter(|half| *half != 0)
 }
 
-fn effective_default(state: u64) -> Severity {
-    let overridden = override_half(state).and_then(|half| Severity::from_number(half as u8));
+fn effective_default(state: u64) -> Threshold {
+    let overridden = override_half(state).and_then(|half| Threshold::from_number(half as u8));
     overridden.unwrap_or(default_level(state))
 }
 
-fn default_level(state: u64) -> Severity {
-    Severity::from_number(state as u8).unwrap_or(Severity::Trace)
+fn default_level(state: u64) -> Threshold {
+    Threshold::from_number(state as u8).unwrap_or(Severity::Trace.into())
 }

@@ -1,8 +1,8 @@
 //! The log calls: each checks its arguments, and chooses a path to the calling thread's ring.
 //!
-//! [`CallRouter`] applies the level directives and the rate limit. [`RecordWriter`] then writes a
+//! [`CallFilter`] applies the level directives and the rate limit. [`RecordWriter`] then writes a
 //! formatted record, and [`SiteWriter`] one with a call-site descriptor. Both make one fast
-//! attempt, through the thread's cursor, and leave the rest to the ring's producer. A macro call
+//! attempt, through the thread's cursor, and leave the rest to the ring's ring writer. A macro call
 //! makes that attempt before it is routed, since the cursor's binding knows which severities need
 //! no routing.
 //!
@@ -11,13 +11,16 @@
 //! buffer, or the thread has no ring of its own.
 
 mod borrowed;
+mod call_filter;
 pub(crate) mod context;
+pub(crate) mod frameworks;
 pub(crate) mod handle;
 pub(crate) mod levels;
+mod limits;
 pub(crate) mod route;
-mod router;
 pub(super) mod shared;
 pub(crate) mod site_writer;
+mod trail;
 mod values;
 pub(crate) mod wait_hook;
 mod writer;
@@ -26,12 +29,14 @@ use std::cell::Cell;
 use std::fmt::{self, Display, Write as _};
 use std::sync::Arc;
 
+use crate::client::lifecycle::control_watch;
 use crate::client::logger::borrowed::Borrowed;
+use crate::client::logger::call_filter::CallFilter;
 use crate::client::logger::context::Context;
+use crate::client::logger::frameworks::Framework;
 use crate::client::logger::handle::Handle;
 use crate::client::logger::levels::Thresholds;
 use crate::client::logger::route::Route;
-use crate::client::logger::router::CallRouter;
 use crate::client::logger::shared::{Caller, LoggerCore};
 use crate::client::logger::site_writer::{Envelope, SiteWriter, Split};
 use crate::client::logger::values::typed;
@@ -43,13 +48,14 @@ use crate::pipeline::control::Overrides;
 use crate::primitives::error::Code;
 use crate::primitives::ids::StreamId;
 use crate::primitives::names::{RESERVED_PREFIX, is_refused, is_reserved};
-use crate::record::directives::{Directives, Origin};
+use crate::record::directives::{Directives, Origin, Threshold};
 use crate::record::redact::Names;
 use crate::record::site::label::{LOGGER_NAME, Label};
 use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw, SiteId, Values};
 use crate::record::statement::{Argument, POINT};
+use crate::record::tag::{Tag, Tagged};
 use crate::record::text::Text;
-use crate::record::value::{FieldsBuf, Value};
+use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::record::{Severity, Structured};
 use crate::ring::Refusal;
 
@@ -99,7 +105,7 @@ impl Logger {
     /// then still discard the record.
     #[inline(always)]
     pub fn is_enabled(&self, severity: Severity) -> bool {
-        self.writer.core.levels.may_enable(severity)
+        self.writer.passes_gate(severity)
     }
 
     /// Copies a message to the calling thread's ring buffer. Waits for space only with
@@ -198,7 +204,9 @@ impl Logger {
         if let Some(plain) = text.as_str() {
             return self.log_text(severity, plain.as_bytes());
         }
-        let Some(route) = self.router().route(severity, &Label::default) else { return Ok(()) };
+        let Some(route) = self.call_filter().route(severity, &Label::default) else {
+            return Ok(());
+        };
         let mut message = Text::default();
         if message.write_fmt(text).is_err() || !message.is_whole() {
             return self.refuse_as_invalid();
@@ -241,7 +249,8 @@ impl Logger {
 
     /// Returns the number of this client's records that `site.rate_max` has suppressed.
     pub fn suppressed_records(&self) -> u64 {
-        self.writer.core.fork_chain().process().map_or(0, |process| process.registry().suppressed())
+        let process = self.writer.core.fork_chain().process();
+        process.map_or(0, |process| process.registry().suppressed().values().sum())
     }
 
     #[inline]
@@ -267,16 +276,16 @@ impl Logger {
         if has_reserved_name(attributes) {
             return self.refuse_as_invalid();
         }
-        let Some(route) = self.router().route(severity, &|| label_of(attributes)) else {
+        let Some(route) = self.call_filter().route(severity, &|| label_of(attributes)) else {
             return Ok(());
         };
-        let body = Structured { text, ..Default::default() };
+        let body = Tagged::untagged(Structured { text, ..Default::default() });
         self.writer.push_routed(route, key, attributes, body, Caller::Application)
     }
 
     #[inline(always)]
-    fn router(&self) -> CallRouter<'_> {
-        CallRouter { writer: &self.writer }
+    fn call_filter(&self) -> CallFilter<'_> {
+        CallFilter { writer: &self.writer }
     }
 
     #[inline(always)]
@@ -306,9 +315,28 @@ impl Logger {
             };
             (kinds[at], raw[at]) = split;
         }
-        match site.cached(&kinds) {
-            Some(id) => self.log_array(severity, id, &raw),
-            None => self.log_uncached(severity, site, &{ kinds }, &raw),
+        let Some(id) = site.cached(&kinds) else {
+            return self.log_uncached(severity, site, &{ kinds }, &raw);
+        };
+        let mut words = [0; N];
+        for at in 0..N {
+            let Raw::Word(word) = raw[at] else { return self.log_array(severity, id, &raw) };
+            words[at] = word;
+        }
+        self.log_words(severity, id, &words)
+    }
+
+    /// Like `log_array`, for values that all have a fixed size.
+    #[inline(never)]
+    fn log_words<const N: usize>(
+        &self,
+        severity: Severity,
+        id: SiteId,
+        words: &[u64; N],
+    ) -> Result<(), Code> {
+        match Handle(self.writer.key).log_registered(severity, id, words) {
+            Some(outcome) => outcome,
+            None => self.log_registered(severity, id, &words.map(Raw::Word)),
         }
     }
 
@@ -340,7 +368,7 @@ impl Logger {
         if let Some(id) = site.register(&site.descriptor, kinds) {
             return writer.log_registered(severity, id, values);
         }
-        let Some(route) = self.router().route_described(severity, site) else { return Ok(()) };
+        let Some(route) = self.call_filter().route_described(severity, site) else { return Ok(()) };
         writer.expand_raw(route, &site.descriptor, kinds, values)
     }
 
@@ -350,7 +378,7 @@ impl Logger {
         site: &Site,
         values: &[Argument<'_>],
     ) -> Result<(), Code> {
-        let Some(route) = self.router().route_described(severity, site) else { return Ok(()) };
+        let Some(route) = self.call_filter().route_described(severity, site) else { return Ok(()) };
         self.site_writer(Envelope::default()).expand(route, &site.descriptor, values)
     }
 
@@ -382,7 +410,8 @@ impl Logger {
         message: fmt::Arguments<'_>,
         values: [Argument<'_>; N],
     ) -> Result<(), Code> {
-        let Some(route) = self.route_descriptor(severity, site) else { return Ok(()) };
+        let label = || Label::of_descriptor(site, b"");
+        let Some(route) = self.call_filter().route(severity, &label) else { return Ok(()) };
         self.site_writer(Envelope::default()).expand_formatted(route, site, message, values)
     }
 
@@ -434,7 +463,23 @@ impl Logger {
     /// Returns `None` if it is discarded. Otherwise, pass the result to [`Logger::log_enveloped`].
     #[inline]
     pub fn route_site(&self, severity: Severity, id: SiteId) -> Option<Route> {
-        self.router().route_site(severity, id)
+        self.call_filter().route_site(severity, id)
+    }
+
+    /// Like [`Logger::route_site`], for an event of another framework, whose `values` name its
+    /// logger. `is_hidden` selects [`Logger::route_hidden`].
+    pub fn route_event(
+        &self,
+        severity: Severity,
+        id: SiteId,
+        values: impl Values,
+        is_hidden: bool,
+    ) -> Option<Route> {
+        let label = || Label::of_event(id, |at| values.bytes(at));
+        match is_hidden {
+            true => self.call_filter().route_hidden(severity, label()),
+            false => self.call_filter().route(severity, &label),
+        }
     }
 
     /// Logs the unformatted `values` of the registered call site `id`, for a call that this logger
@@ -458,12 +503,16 @@ impl Logger {
         values: &[Argument<'_>],
         envelope: Envelope<'_>,
     ) -> Result<(), Code> {
-        let Some(route) = self.route_descriptor(severity, descriptor) else { return Ok(()) };
+        let label = || match envelope.time {
+            Some(_) => Label::of_described_event(descriptor, values),
+            None => Label::of_descriptor(descriptor, b""),
+        };
+        let route = match envelope.is_hidden {
+            true => self.call_filter().route_hidden(severity, label()),
+            false => self.call_filter().route(severity, &label),
+        };
+        let Some(route) = route else { return Ok(()) };
         self.site_writer(envelope).expand(route, descriptor, values)
-    }
-
-    fn route_descriptor(&self, severity: Severity, descriptor: &Descriptor<'_>) -> Option<Route> {
-        self.router().route(severity, &|| Label::of_descriptor(descriptor, b""))
     }
 }
 
@@ -482,12 +531,17 @@ impl Logger {
         body: Structured<'_>,
         is_adapter: bool,
     ) -> Result<(), Code> {
-        if !self.is_enabled(severity) {
-            return Ok(());
-        }
-        let label = || Label::of_attributes(body.fields);
-        let Some(route) = self.router().route(severity, &label) else { return Ok(()) };
+        let Some(route) = self.route_fields(severity, body.fields) else { return Ok(()) };
         self.log_routed(route, key, body, is_adapter)
+    }
+
+    /// Like [`Logger::route_from`], for a call whose origin is among its attributes.
+    #[inline]
+    pub fn route_fields(&self, severity: Severity, fields: Fields<'_>) -> Option<Route> {
+        if !self.is_enabled(severity) {
+            return None;
+        }
+        self.call_filter().route(severity, &|| Label::of_attributes(fields))
     }
 
     /// For language bindings: like [`Logger::log_fields`], but copies `attributes` straight to the
@@ -508,7 +562,7 @@ impl Logger {
             return self.refuse_as_invalid();
         };
         let label = || Label::of_attributes(attributes.iter().map(|it| (it.0.as_bytes(), it.1)));
-        let Some(route) = self.router().route(severity, &label) else { return Ok(()) };
+        let Some(route) = self.call_filter().route(severity, &label) else { return Ok(()) };
         self.writer.push_borrowed(route, key, body)
     }
 
@@ -524,7 +578,19 @@ impl Logger {
         origin: Origin<'_>,
         (line, template): (u32, &[u8]),
     ) -> Option<Route> {
-        self.router().route(severity, &|| Label { origin, line, template })
+        self.call_filter().route(severity, &|| Label { origin, line, template })
+    }
+
+    /// Like [`Logger::route_from`], for a *hidden* event: one that the application's levels in its
+    /// framework would discard, and that the framework passes on only for logdrive. It is logged if
+    /// `logdrive level` has enabled it, and otherwise goes at most to the flight recorder.
+    pub fn route_hidden(
+        &self,
+        severity: Severity,
+        origin: Origin<'_>,
+        (line, template): (u32, &[u8]),
+    ) -> Option<Route> {
+        self.call_filter().route_hidden(severity, Label { origin, line, template })
     }
 
     /// Logs a message with typed attributes that has already passed the per-logger levels and the
@@ -539,10 +605,22 @@ impl Logger {
         body: Structured<'_>,
         is_adapter: bool,
     ) -> Result<(), Code> {
+        self.log_tagged(route, key, body, is_adapter, Tag::default())
+    }
+
+    /// Like [`Logger::log_routed`], with a `tag` that names the call site without sending it.
+    pub fn log_tagged(
+        &self,
+        route: Route,
+        key: Option<&[u8]>,
+        body: Structured<'_>,
+        is_adapter: bool,
+        tag: Tag,
+    ) -> Result<(), Code> {
         if body.fields.pairs().any(|(name, _)| is_refused(name)) {
             return self.refuse_as_invalid();
         }
-        self.writer.push_routed(route, key, &[], body, caller(is_adapter))
+        self.writer.push_routed(route, key, &[], Tagged { body, tag }, caller(is_adapter))
     }
 
     /// For language bindings that format in place: reserves up to `bytes_max` bytes in the ring for
@@ -569,7 +647,7 @@ impl Logger {
             return self.refuse_as_invalid().map(|()| std::ptr::null_mut());
         }
         let route = match self.is_enabled(severity) {
-            true => self.router().route(severity, &|| label_of(attributes)),
+            true => self.call_filter().route(severity, &|| label_of(attributes)),
             false => Some(Route { severity, stream: self.writer.stream }),
         };
         let Some(route) = route else { return Ok(std::ptr::null_mut()) };
@@ -591,7 +669,7 @@ impl Logger {
         if core.finish_recorded(room, Some(bytes)) {
             return Ok(());
         }
-        core.offer(Caller::Application, |producer| producer.finish(room, Some(bytes)))
+        core.offer(Caller::Application, |ring_writer| ring_writer.finish(room, Some(bytes)))
             .inspect_err(|code| core.forget_if_closed(*code, room))?;
         if let Some(route) = CLAIMED_ROUTE.get() {
             core.finish_call(route);
@@ -607,7 +685,7 @@ impl Logger {
         if core.finish_recorded(room, None) {
             return Ok(());
         }
-        core.offer(Caller::Application, |producer| producer.finish(room, None))
+        core.offer(Caller::Application, |ring_writer| ring_writer.finish(room, None))
             .inspect_err(|code| core.forget_if_closed(*code, room))
     }
 
@@ -635,14 +713,22 @@ impl Logger {
     pub fn is_enabled_for(&self, severity: Severity, origin: Origin<'_>) -> bool {
         let levels = &self.writer.core.levels;
         levels.floor.min(levels.recorder).allows(severity)
-            || self.router().directives_enable(severity, origin)
+            || self.call_filter().directives_enable(severity, origin)
+    }
+
+    /// Returns whether any record may include a span with this `severity` from `origin`.
+    #[cfg(feature = "tracing")]
+    pub(crate) fn keeps_span(&self, severity: Severity, origin: Origin<'_>) -> bool {
+        self.is_enabled(severity)
+            && (self.is_enabled_for(severity, origin)
+                || self.writer.core.levels.enables_without_override(severity, origin))
     }
 
     /// Returns whether the record of a call that takes `route` may include the name and fields of a
     /// span with this `severity` from `origin`.
     #[cfg(feature = "tracing")]
     pub(crate) fn shows_span(&self, route: Route, severity: Severity, origin: Origin<'_>) -> bool {
-        self.router().shows_span(route, severity, origin)
+        self.call_filter().shows_span(route, severity, origin)
     }
 
     /// Returns whether the decision to log a call of this severity depends on its logger name or
@@ -650,7 +736,7 @@ impl Logger {
     /// [`Logger::route_from`].
     #[inline(always)]
     pub fn needs_origin(&self, severity: Severity) -> bool {
-        self.router().needs_origin(severity)
+        self.call_filter().needs_origin(severity)
     }
 
     /// Returns the application's directives, without the override of `logdrive level`.
@@ -673,11 +759,54 @@ impl Logger {
     }
 
     /// Returns the level directives that the `logdrive level` command has set, which are empty if
-    /// there are none. Background threads normally track the command's control file; if they are
-    /// not running, this reads the file itself.
+    /// there are none. Background threads normally track the command's control file. If they are
+    /// not running, this reads the file itself, and starts them if it has a change.
     pub fn level_override(&self) -> Directives {
-        self.writer.core.refresh_override();
+        self.writer.core.poll_control();
+        self.known_override()
+    }
+
+    /// Like [`Logger::level_override`], but never starts a thread.
+    pub fn read_level_override(&self) -> Directives {
+        if !self.writer.core.has_threads() {
+            self.writer.core.read_control();
+        }
+        self.known_override()
+    }
+
+    fn known_override(&self) -> Directives {
         self.writer.core.levels.override_directives()
+    }
+
+    /// Returns the lowest severity that the flight recorder keeps.
+    pub fn recorder_threshold(&self) -> Threshold {
+        self.writer.core.levels.recorder
+    }
+
+    /// Makes `framework` follow `logdrive level` for as long as it exists. Its runtime must call
+    /// [`Logger::level_override`] periodically.
+    pub fn add_polled_framework(&self, framework: &Arc<dyn Framework>) {
+        self.writer.core.levels.gate.mark_framework();
+        self.writer.core.frameworks.add(framework, &self.known_override());
+    }
+
+    /// Makes `framework` follow `logdrive level` for as long as it exists. This starts a thread if
+    /// the client has none.
+    pub fn add_framework(&self, framework: &Arc<dyn Framework>) {
+        self.add_polled_framework(framework);
+        control_watch::start(&self.writer.core);
+    }
+
+    /// Notes that a framework has a logger or call site with this `origin`. `logdrive level`
+    /// reports the rules that match none.
+    pub fn note_origin(&self, origin: Origin<'_>) {
+        self.writer.core.note_label(&Label::of_origin(origin));
+    }
+
+    /// For the C library: makes `logdrive level` lower this entry of the level table together with
+    /// the client's gate.
+    pub fn link_gate(&self, table_index: u16) {
+        self.writer.core.levels.gate.link(table_index);
     }
 
     /// Returns the levels that the `logdrive level` command has set for the application that
@@ -689,9 +818,23 @@ impl Logger {
 
     /// Returns the rules and the default level of the `logdrive level` override, if there is one.
     /// This does not allocate.
-    #[cfg(feature = "log")]
-    pub(super) fn override_parts(&self) -> Option<(&Directives, Option<Severity>)> {
+    #[cfg(any(feature = "log", feature = "tracing"))]
+    pub(super) fn override_parts(&self) -> Option<(&Directives, Option<Threshold>)> {
         self.writer.core.levels.override_parts()
+    }
+
+    /// Returns whether the `logdrive level` command has enabled `severity` for `origin`.
+    #[cfg(feature = "tracing")]
+    pub(super) fn override_enables(&self, severity: Severity, origin: Origin<'_>) -> bool {
+        self.writer.core.levels.override_enables(severity, origin)
+    }
+
+    /// Returns the lowest severity that a temporary level or the flight recorder wants.
+    #[cfg(feature = "tracing")]
+    pub(super) fn lowest_hidden(&self) -> Threshold {
+        let recorder = self.recorder_threshold();
+        let Some((rules, default)) = self.override_parts() else { return recorder };
+        [rules.lowest(), default].into_iter().flatten().fold(recorder, Threshold::min)
     }
 
     /// Starts the background threads, which otherwise start with the first record. They are needed
@@ -761,7 +904,7 @@ fn caller(is_adapter: bool) -> Caller {
 }
 
 fn label_of<'a>(attributes: &[(&'a str, &'a [u8])]) -> Label<'a> {
-    Label::of_attributes(attributes.iter().map(|it| (it.0.as_bytes(), Value::String(it.1))))
+    Label::of_attributes(writer::as_values(attributes))
 }
 
 fn has_reserved_name(attributes: &[(&str, &[u8])]) -> bool {

@@ -1,4 +1,4 @@
-//! The outcome of routing a log call. `router` produces it, and the writers consume it.
+//! The outcome of routing a log call. `call_filter` produces it, and the writers consume it.
 
 use crate::primitives::ids::StreamId;
 use crate::record::Severity;

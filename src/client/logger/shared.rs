@@ -5,19 +5,24 @@ use std::time::Duration;
 use crate::client::lifecycle::exit;
 use crate::client::lifecycle::fork_chain::ForkChain;
 use crate::client::lifecycle::process::ProcessState;
+use crate::client::logger::frameworks::Frameworks;
 use crate::client::logger::levels::Levels;
 use crate::client::logger::route::Route;
 use crate::client::logger::wait_hook;
 use crate::config::{RingFull, Template};
-use crate::pipeline::control::{Controlled, Overrides};
+use crate::pipeline::control::{Controlled, Effect, Overrides};
 use crate::pipeline::flush::Occasion;
 use crate::primitives::error::Code;
 use crate::primitives::ids::{Moment, STREAMS_MAX, StreamId};
+use crate::record::limits::Limits;
 use crate::record::redact::Names;
-use crate::record::volume::parse_rate;
+use crate::record::site::label::{self, Label};
+use crate::record::volume::SiteCounts;
 use crate::record::{Record, Severity};
-use crate::ring::{Producer, Refusal};
-use crate::sys::cancel;
+use crate::ring::{DumpCause, Refusal, RingWriter};
+use crate::slots::SlotDirs;
+use crate::slots::gates::{Address, Gate};
+use crate::sys::{cancel, errno};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The polling interval of a call that waits for room in its ring.
@@ -67,8 +72,7 @@ impl WhenFull {
 
 /// The state that all loggers of a client share. Log calls read it without a lock.
 ///
-/// `levels` is the first field, because the level check is inlined into every call site with its
-/// offset, and the fast path reads only its first cache line.
+/// `levels` is the first field, because routing a call reads only its first cache line.
 #[repr(C, align(64))]
 pub(crate) struct LoggerCore {
     pub(super) levels: Levels,
@@ -90,6 +94,7 @@ pub(crate) struct LoggerCore {
     /// again until that has changed.
     batcher_stalled_at: AtomicU64,
     pub(super) redacted: Option<Names>,
+    pub(super) frameworks: Frameworks,
 }
 
 /// The batcher's progress as a waiting call last saw it, and when it changed.
@@ -113,9 +118,11 @@ impl LoggerCore {
         let sends_templates = settings.batch.template != Template::None;
         let (sends_types, sends_thread) = (settings.sends_types(), ring.record_thread);
         let redacted = settings.batch.redact.as_deref().map(Names::new);
+        let address = || Address::of(&SlotDirs::of(settings).ring, &settings.client.name);
+        let gate = Gate::new(settings.follows_control().then(address).flatten());
         let levels =
-            Levels::new(&settings.client.directives, [settings.level_floor(), ring.recorder]);
-        levels.set_rate_max(parse_rate(&settings.client.site_rate_max).unwrap_or(0));
+            Levels::new(&settings.client.directives, [settings.level_floor(), ring.recorder], gate);
+        levels.set_limits(&Limits::parse(&settings.client.site_rate_max).unwrap_or_default());
         if let Some(severity) = settings.client.flush_on.filter(|_| settings.has_local_output()) {
             levels.flush_from(severity);
         }
@@ -132,6 +139,7 @@ impl LoggerCore {
             adapter_when_full,
             batcher_stalled_at: AtomicU64::new(u64::MAX),
             redacted,
+            frameworks: Frameworks::default(),
         }
     }
 
@@ -185,17 +193,17 @@ impl LoggerCore {
         }
     }
 
-    /// Calls `write` with the producer of this thread's ring, and counts the refusal if it fails.
-    /// A write that finds no room is retried as `ring.full` says.
+    /// Calls `write` with the ring writer of this thread's ring, and counts the refusal if it
+    /// fails. A write that finds no room is retried as `ring.full` says.
     #[inline(always)]
     pub(super) fn offer(
         &self,
         caller: Caller,
-        mut write: impl FnMut(&mut Producer) -> Result<(), Refusal>,
+        mut write: impl FnMut(&mut RingWriter) -> Result<(), Refusal>,
     ) -> Result<(), Code> {
         let process = self.fork_chain.process_for_record()?;
         let mut is_waiting = false;
-        let outcome = process.registry().with(|producer| match write(producer) {
+        let outcome = process.registry().with(|ring_writer| match write(ring_writer) {
             // The call will be retried, so it is not counted as refused yet.
             Err(refusal) if self.when_full(caller).waits_for(refusal) => {
                 is_waiting = true;
@@ -232,7 +240,7 @@ impl LoggerCore {
         stream: StreamId,
         caller: Caller,
         is_last_try: bool,
-        mut write: impl FnMut(&mut Producer) -> Result<(), Refusal>,
+        mut write: impl FnMut(&mut RingWriter) -> Result<(), Refusal>,
     ) -> Result<(), Code> {
         if !stream.is_recorded() {
             return self.offer(caller, write);
@@ -255,7 +263,7 @@ impl LoggerCore {
         &self,
         process: &ProcessState,
         when_full: WhenFull,
-        write: &mut dyn FnMut(&mut Producer) -> Result<(), Refusal>,
+        write: &mut dyn FnMut(&mut RingWriter) -> Result<(), Refusal>,
     ) -> Result<(), Code> {
         let _held = cancel::hold_off();
         let clock = self.fork_chain.clock();
@@ -272,7 +280,7 @@ impl LoggerCore {
                 wait_hook::run(|| std::thread::sleep(BLOCK_POLL));
             }
             let mut is_waiting = false;
-            let outcome = process.registry().with(|producer| match write(producer) {
+            let outcome = process.registry().with(|ring_writer| match write(ring_writer) {
                 // Only the refusal that the caller gets is counted.
                 Err(refusal) if !is_last_try && when_full.waits_for(refusal) => {
                     is_waiting = true;
@@ -334,15 +342,96 @@ impl LoggerCore {
         }
     }
 
-    /// Reads and applies the temporary settings that an operator has made with the `logdrive level`
-    /// command. Does nothing if the background threads are running, since they do this themselves.
-    pub(super) fn refresh_override(&self) {
-        if !self.has_threads() {
-            self.apply(&Overrides::current(self.fork_chain.settings()));
+    /// Reads the control file, and applies the temporary settings in it. Returns whether there are
+    /// any.
+    pub(crate) fn read_control(&self) -> bool {
+        let overrides = Overrides::current(self.fork_chain.settings());
+        self.apply(&overrides);
+        !overrides.is_empty()
+    }
+
+    /// Reads the control file, unless the background threads do that. If it has a change, starts
+    /// them, because they confirm and expire it.
+    pub(crate) fn poll_control(&self) {
+        if !self.has_threads() && self.read_control() && !exit::has_begun() {
+            self.start_threads();
         }
     }
 
-    fn has_threads(&self) -> bool {
+    /// Called for a discarded call if the `logdrive level` command has lowered the gate, or has
+    /// disabled the call. Returns whether the levels may have changed.
+    #[cold]
+    pub(super) fn check_for_change(&self) -> bool {
+        if !self.levels.is_gate_lowered() {
+            // Only the background threads expire an override, and this call would have started them
+            // if it were enabled.
+            self.start_threads();
+            return false;
+        }
+        let _errno = errno::save();
+        let _held = cancel::hold_off();
+        if self.read_control() {
+            self.start_threads();
+        }
+        true
+    }
+
+    /// Hides the closed client from the `logdrive level` command, and restores its frameworks.
+    pub(crate) fn end_control(&self) {
+        self.levels.gate.withdraw();
+        self.frameworks.release();
+    }
+
+    /// Passes the temporary level on to the client's logging frameworks, and returns their answers.
+    /// Unless the caller `may_wait`, those that may block are left to another thread.
+    pub(crate) fn follow_frameworks(&self, may_wait: bool) -> Effect {
+        let mut effect = Effect::default();
+        // The frameworks' static data may already be destroyed.
+        if !exit::has_begun() {
+            let directives = self.levels.override_directives();
+            if self.frameworks.follow(
+                &directives,
+                self.levels.has_recorder(),
+                may_wait,
+                &mut effect,
+            ) {
+                self.fork_chain.wake_control_watch();
+            }
+        }
+        effect
+    }
+
+    pub(crate) fn has_blocking_framework(&self) -> bool {
+        self.frameworks.may_block()
+    }
+
+    /// Notes that the process has a logger or call site with this `label`, so that the temporary
+    /// rules that match it are known to have an effect.
+    pub(super) fn note_label(&self, label: &Label<'_>) {
+        self.levels.note_origin(label.origin);
+        if let Some((_, set)) = self.levels.limits.current() {
+            set.note(label);
+        }
+    }
+
+    fn unmatched_rules(&self) -> Vec<String> {
+        let mut selectors = self.levels.unmatched_rules();
+        if let Some((_, set)) = self.levels.limits.current() {
+            selectors.extend(set.unmatched_rules());
+        }
+        selectors.sort();
+        selectors.dedup();
+        selectors
+    }
+
+    /// Requests the delivery of the flight recorder's records.
+    pub(crate) fn dump_recorder(&self, cause: DumpCause) {
+        if let Some(process) = self.fork_chain.running() {
+            process.registry().arena().recorder().request_dump(cause);
+        }
+    }
+
+    pub(crate) fn has_threads(&self) -> bool {
         let pipeline = self.fork_chain.process().and_then(|process| process.pipeline());
         pipeline.is_some_and(|pipeline| pipeline.has_threads())
     }
@@ -352,22 +441,39 @@ impl LoggerCore {
 /// `logdrive level` command temporarily overrides the client's levels and rate limit.
 impl Controlled for LoggerCore {
     fn apply(&self, overrides: &Overrides) -> bool {
-        let configured = || parse_rate(&self.fork_chain.settings().client.site_rate_max);
-        self.levels.set_rate_max(overrides.rate_max.or_else(configured).unwrap_or(0));
-        self.levels.set_override(overrides.level.as_ref())
+        let mut limits =
+            Limits::parse(&self.fork_chain.settings().client.site_rate_max).unwrap_or_default();
+        if let Some(temporary) = &overrides.limits {
+            limits = limits.overridden_by(temporary);
+        }
+        let has_limits = self.levels.set_limits(&limits);
+        let has_levels = self.levels.set_override(overrides.level.as_ref());
+        self.levels.restore_gate();
+        has_limits && has_levels
+    }
+
+    fn follow_up(&self, sites: &SiteCounts) -> Effect {
+        let mut effect = self.follow_frameworks(false);
+        if !self.unmatched_rules().is_empty() {
+            for label in label::all_known() {
+                self.note_label(&label);
+            }
+            for site in sites.all() {
+                self.note_label(&site.label());
+            }
+            effect.unmatched = self.unmatched_rules();
+        }
+        effect
     }
 
     fn effective(&self) -> [String; 2] {
         let level = self.levels.directives().overridden_by(&self.levels.override_directives());
-        let rate_max = self.levels.rate_max();
-        [level.to_string(), if rate_max == 0 { "off".to_owned() } else { format!("{rate_max}/s") }]
+        let limits = self.levels.limits.current().map(|(_, set)| set.limits.clone());
+        [level.to_string(), limits.unwrap_or_default().to_string()]
     }
 
     fn dump(&self) -> bool {
-        self.fork_chain
-            .process()
-            .iter()
-            .for_each(|it| it.registry().arena().recorder().request_dump());
+        self.dump_recorder(DumpCause::Request);
         self.levels.has_recorder()
     }
 
@@ -382,8 +488,8 @@ impl Controlled for LoggerCore {
         // The caller retries this record, so a failure must not count as a refusal.
         let mut is_logged = false;
         let _same = (!registry.arena().is_closed()).then(|| {
-            registry.with(|producer| {
-                is_logged = producer.push(&record).is_ok();
+            registry.with(|ring_writer| {
+                is_logged = ring_writer.push(&record).is_ok();
                 Ok(())
             })
         });

@@ -5,18 +5,20 @@
 
 use std::fmt::{self, Write as _};
 
+use crate::client::logger::call_filter::CallFilter;
 use crate::client::logger::route::Route;
-use crate::client::logger::router::CallRouter;
 use crate::client::logger::shared::Caller;
+use crate::client::logger::trail;
 use crate::client::logger::writer::RecordWriter;
 use crate::client::site::Site;
 use crate::primitives::error::Code;
 use crate::primitives::names::TEMPLATE_NAME;
 use crate::record::context::InContext;
 use crate::record::site::{
-    self, Descriptor, Dialect, Kind, Raw, SiteBody, SiteId, VALUES_MAX, Values,
+    self, Descriptor, Dialect, Kind, Raw, SiteBody, SiteId, VALUES_MAX, Values, label,
 };
 use crate::record::statement::{Argument, POINT};
+use crate::record::tag::{Tag, Tagged};
 use crate::record::text::Text;
 use crate::record::value::{FieldsBuf, Value};
 use crate::record::{Severity, Structured};
@@ -36,13 +38,15 @@ pub struct Envelope<'a> {
     /// 1970. Such a record is truncated if it is oversized, and waits for room unless `ring.full`
     /// is set.
     pub time: Option<u64>,
+    /// Whether the framework has passed the event on only for logdrive. See `Logger::route_hidden`.
+    pub is_hidden: bool,
     /// The decimal separator for `printf` formats.
     pub decimal_point: &'a [u8],
 }
 
 impl Default for Envelope<'_> {
     fn default() -> Self {
-        Self { key: None, time: None, decimal_point: POINT }
+        Self { key: None, time: None, is_hidden: false, decimal_point: POINT }
     }
 }
 
@@ -61,8 +65,8 @@ pub struct SiteWriter<'l> {
 }
 
 impl SiteWriter<'_> {
-    fn router(&self) -> CallRouter<'_> {
-        CallRouter { writer: self.writer }
+    fn call_filter(&self) -> CallFilter<'_> {
+        CallFilter { writer: self.writer }
     }
 
     /// Logs one call of a Rust logging macro. `site` holds its format string and source location,
@@ -80,7 +84,7 @@ impl SiteWriter<'_> {
         });
         match id {
             Some(id) => self.log_registered(severity, id, split.raw()),
-            None => match self.router().route_described(severity, site) {
+            None => match self.call_filter().route_described(severity, site) {
                 Some(route) => self.expand(route, &site.descriptor, values),
                 None => Ok(()),
             },
@@ -105,10 +109,12 @@ impl SiteWriter<'_> {
         let register =
             || with_message_descriptor(&site.descriptor, &values, |it| site.register(it, &kinds));
         let Some(id) = is_split.then(|| site.cached(&kinds).or_else(register)).flatten() else {
-            let Some(route) = self.router().route_described(severity, site) else { return Ok(()) };
+            let Some(route) = self.call_filter().route_described(severity, site) else {
+                return Ok(());
+            };
             return self.expand_formatted(route, &site.descriptor, message, values);
         };
-        let Some(route) = self.router().route_site(severity, id) else { return Ok(()) };
+        let Some(route) = self.call_filter().route_site(severity, id) else { return Ok(()) };
         let mut text = Text::default();
         if text.write_fmt(message).is_err() || !text.is_whole() {
             return self.writer.refuse(Refusal::Invalid);
@@ -125,7 +131,7 @@ impl SiteWriter<'_> {
         id: SiteId,
         values: &[Raw<'_>],
     ) -> Result<(), Code> {
-        let Some(route) = self.router().route_site(severity, id) else { return Ok(()) };
+        let Some(route) = self.call_filter().route_site(severity, id) else { return Ok(()) };
         self.push_raw(route, id, values)
     }
 
@@ -142,6 +148,9 @@ impl SiteWriter<'_> {
         let Some(body) = body else {
             return self.writer.refuse(Refusal::Invalid);
         };
+        trail::ship_if_error(self.writer, route, Tag::default(), |ids| {
+            label::visit_attributes(id, values, &mut |name, value| ids.add(name, value));
+        });
         let body = body.with_time(self.envelope.time);
         if self.envelope.decimal_point == POINT
             && let Some(outcome) = self.writer.attempt(
@@ -172,16 +181,21 @@ impl SiteWriter<'_> {
     }
 
     fn push_slowly(&self, route: Route, id: SiteId, values: &[Raw<'_>]) -> Result<(), Code> {
-        let Envelope { key, time, decimal_point } = self.envelope;
+        let Envelope { key, time, decimal_point, .. } = self.envelope;
         if let Some(body) = SiteBody::new(id, values).filter(|_| decimal_point == POINT) {
             let body = body.with_time(time);
             let mut is_pushed = true;
             self.writer.in_context(|context| {
                 let record = self.writer.record(route, key, &[], InContext { context, body });
-                self.writer.core.offer_to(route.stream, self.envelope.caller(), true, |producer| {
-                    is_pushed = producer.push_site(&record)?;
-                    Ok(())
-                })
+                self.writer.core.offer_to(
+                    route.stream,
+                    self.envelope.caller(),
+                    true,
+                    |ring_writer| {
+                        is_pushed = ring_writer.push_site(&record)?;
+                        Ok(())
+                    },
+                )
             })?;
             if is_pushed {
                 self.writer.core.finish_call(route);
@@ -241,7 +255,7 @@ impl SiteWriter<'_> {
         descriptor: &Descriptor<'_>,
         values: &[Argument<'_>],
     ) -> Result<(), Code> {
-        let Envelope { key, time, decimal_point } = self.envelope;
+        let Envelope { key, time, decimal_point, .. } = self.envelope;
         if !descriptor.is_valid(values.len()) {
             return self.writer.refuse(Refusal::Invalid);
         }
@@ -280,7 +294,7 @@ impl SiteWriter<'_> {
         }
         let text = masked.as_deref().unwrap_or(message);
         let body = Structured { fields: fields.fields(), time, text };
-        self.writer.push_routed(route, key, &[], body, self.envelope.caller())
+        self.writer.push_routed(route, key, &[], Tagged::untagged(body), self.envelope.caller())
     }
 }
 

@@ -2,18 +2,21 @@
 //! thread. An oversized record is truncated here.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU8, Ordering};
 
 use crate::client::logger::borrowed::Borrowed;
 use crate::client::logger::context::Context;
 use crate::client::logger::route::Route;
 use crate::client::logger::shared::{Caller, LoggerCore, code_of, new_keys};
+use crate::client::logger::trail;
 use crate::primitives::error::Code;
 use crate::primitives::ids::StreamId;
 use crate::record::context::{self, InContext, Section};
 use crate::record::site::SiteId;
 use crate::record::site::label::{self, LOGGER_NAME};
+use crate::record::tag::{self, Tag, Tagged};
 use crate::record::value::{Fields, FieldsBuf, Value};
-use crate::record::{self, Body, Record, Structured, truncate};
+use crate::record::{self, Body, Record, Severity, Structured, truncate};
 use crate::ring::registry::fast_path::Target;
 use crate::ring::registry::{BindRequest, scope};
 use crate::ring::{Refusal, epoch};
@@ -27,10 +30,12 @@ const REDACT_BYTES_MAX: usize = 4 << 20;
 /// Writes the records of one logger to the calling thread's ring.
 ///
 /// The caller has checked the levels and the rate limit, and passes the result as a [`Route`]. Each
-/// method first makes the fast attempt, and leaves a record that this declines to the producer.
+/// method first makes the fast attempt, and leaves a record that this declines to the ring writer.
 #[derive(Clone)]
 pub(super) struct RecordWriter {
     pub(super) core: Arc<LoggerCore>,
+    /// The lowest severity that passes the client's gate. `core` keeps it valid.
+    gate: &'static AtomicU8,
     /// Identifies this logger in the threads' bindings.
     pub(super) key: u64,
     pub(super) stream: StreamId,
@@ -44,15 +49,24 @@ struct Bound {
 }
 
 /// The body of an already formatted record, together with its context.
-type Formatted<'a> = InContext<'a, Structured<'a>>;
+type Formatted<'a> = InContext<'a, Tagged<Structured<'a>>>;
 
 impl RecordWriter {
     pub(super) fn new(core: Arc<LoggerCore>, stream: StreamId) -> Self {
-        Self { key: core.first_key + u64::from(stream.0), core, stream, bound: None }
+        let gate = core.levels.gate.lowest();
+        Self { key: core.first_key + u64::from(stream.0), gate, core, stream, bound: None }
+    }
+
+    /// Returns whether a call of this severity passes the client's gate.
+    #[inline(always)]
+    pub(super) fn passes_gate(&self, severity: Severity) -> bool {
+        // Relaxed: a filter; threads may see a change a moment later.
+        severity as u8 >= self.gate.load(Ordering::Relaxed)
     }
 
     /// Returns a writer that also adds the fields of `context` to each record.
     pub(super) fn with(&self, context: &Context) -> Self {
+        label::declare_logger(name_in(context.fields()));
         let context = match &self.bound {
             Some(bound) => bound.context.with_fields(context.fields()),
             None => context.clone(),
@@ -72,7 +86,7 @@ impl RecordWriter {
     }
 
     #[inline(always)]
-    fn bound_fields(&self) -> Fields<'_> {
+    pub(super) fn bound_fields(&self) -> Fields<'_> {
         self.bound.as_ref().map(|bound| bound.context.fields()).unwrap_or_default()
     }
 
@@ -132,9 +146,13 @@ impl RecordWriter {
         route: Route,
         key: Option<&[u8]>,
         attributes: &[(&str, &[u8])],
-        body: Structured<'_>,
+        Tagged { body, tag }: Tagged<Structured<'_>>,
         caller: Caller,
     ) -> Result<(), Code> {
+        trail::ship_if_error(self, route, tag, |ids| {
+            ids.extend(as_values(attributes).chain(body.fields))
+        });
+        let body = Tagged { body, tag };
         let pushed = self.attempt(
             route,
             None,
@@ -151,15 +169,20 @@ impl RecordWriter {
         route: Route,
         key: Option<&[u8]>,
         attributes: &[(&str, &[u8])],
-        body: Structured<'_>,
+        Tagged { body, tag }: Tagged<Structured<'_>>,
         caller: Caller,
     ) -> Result<(), Code> {
         self.in_context(|context| {
-            let record = self.record(route, key, attributes, InContext { context, body });
-            match self.must_truncate(&record, caller) {
-                true => self.push_truncated(&record, caller),
-                false => self.push_structured(&record, caller),
+            let body = InContext { context, body: Tagged::untagged(body) };
+            let mut record = self.record(route, key, attributes, body);
+            if self.must_truncate(&record, caller) {
+                return self.push_truncated(&record, caller);
             }
+            // The tag does not count towards `record.bytes_max`.
+            if record.encoded_bytes().saturating_add(tag::BYTES) <= self.encoded_bytes_max() {
+                record.body.body.tag = tag;
+            }
+            self.push_structured(&record, caller)
         })
     }
 
@@ -172,6 +195,9 @@ impl RecordWriter {
         key: Option<&[u8]>,
         body: Borrowed<'_>,
     ) -> Result<(), Code> {
+        trail::ship_if_error(self, route, Tag::default(), |ids| {
+            ids.extend(body.attributes.iter().map(|(name, value)| (name.as_bytes(), *value)));
+        });
         if let Some(outcome) =
             self.attempt(route, None, |target| target.push_record(key, &[], body))
         {
@@ -187,7 +213,7 @@ impl RecordWriter {
             let mut buffer = FieldsBuf::default();
             attributes.iter().for_each(|(name, value)| buffer.push(name, *value));
             let body = Structured { fields: buffer.fields(), time, text };
-            self.push_slowly(route, key, &[], body, caller)
+            self.push_slowly(route, key, &[], Tagged::untagged(body), caller)
         })
     }
 
@@ -201,11 +227,12 @@ impl RecordWriter {
         attributes: &[(&str, &[u8])],
         bytes_max: usize,
     ) -> Result<*mut u8, Code> {
+        trail::ship_if_error(self, route, Tag::default(), |ids| ids.extend(as_values(attributes)));
         let mut room = Err(Code::RecordTooLarge);
         self.in_context(|context| {
             let head = self.record(route, None, attributes, InContext { context, body: b"" });
-            self.core.offer_to(route.stream, Caller::Application, false, |producer| {
-                match producer.begin(&head, bytes_max) {
+            self.core.offer_to(route.stream, Caller::Application, false, |ring_writer| {
+                match ring_writer.begin(&head, bytes_max) {
                     Ok(body) => room = Ok(body),
                     // This is not counted as a refusal, since the caller can log the record another
                     // way.
@@ -230,14 +257,16 @@ impl RecordWriter {
         record: &Record<'_, Formatted<'_>>,
         caller: Caller,
     ) -> Result<(), Code> {
-        let InContext { mut context, body: Structured { mut fields, time, text } } = record.body;
+        let InContext { mut context, body } = record.body;
+        let Structured { mut fields, time, text } = body.body;
         let mut strings = FieldsBuf::default();
         if !record.attributes.is_empty() {
             record.attributes.iter().for_each(|it| strings.push(it.0, Value::String(it.1)));
             fields = strings.fields();
         }
         let with = |context, fields, text| {
-            let body = InContext { context, body: Structured { fields, time, text } };
+            let body =
+                InContext { context, body: Tagged::untagged(Structured { fields, time, text }) };
             Record { attributes: &[], body, ..*record }
         };
         let budget = |context| {
@@ -284,7 +313,7 @@ impl RecordWriter {
         record: &Record<'_, InContext<'_, B>>,
         caller: Caller,
     ) -> Result<(), Code> {
-        self.core.offer_to(record.stream, caller, true, |producer| producer.push(record))?;
+        self.core.offer_to(record.stream, caller, true, |ring_writer| ring_writer.push(record))?;
         self.core.finish_call(Route { severity: record.severity, stream: record.stream });
         Ok(())
     }
@@ -345,6 +374,12 @@ impl RecordWriter {
     pub(super) fn refuse(&self, reason: Refusal) -> Result<(), Code> {
         self.core.offer(Caller::Application, |_| Err(reason))
     }
+}
+
+pub(super) fn as_values<'a>(
+    attributes: &[(&'a str, &'a [u8])],
+) -> impl Iterator<Item = (&'a [u8], Value<'a>)> {
+    attributes.iter().map(|(name, text)| (name.as_bytes(), Value::String(text)))
 }
 
 fn name_in(fields: Fields<'_>) -> &[u8] {

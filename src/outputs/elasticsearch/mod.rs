@@ -6,6 +6,8 @@
 
 mod response;
 
+use std::time::Duration;
+
 use crate::batch::{Header, RecordIter};
 use crate::outputs::decoder::Decoder;
 use crate::outputs::http::{Reply, Service};
@@ -31,7 +33,10 @@ const INDEX: &str = "elasticsearch.index";
 /// The request target of the bulk API. `filter_path` limits the response to the fields that we
 /// read.
 const PATH: &str = "/_bulk?filter_path=errors,items.*.status,items.*.error.type,items.*.error.reason,\
-     items.*.error.caused_by.reason";
+     items.*.error.caused_by.reason,items.*.failure_store";
+/// How long the server may wait for an unavailable shard. The response, and so every other index in
+/// the request, waits as long. The server's default is a minute.
+const SHARD_TIMEOUT: Duration = Duration::from_secs(1);
 /// The length of the date in a daily index name, such as `2026.12.23`. A monthly name uses only
 /// `2026.12`.
 const DAY_CHARS: usize = 10;
@@ -40,6 +45,7 @@ const NANOS_PER_DAY: u64 = 86_400_000_000_000;
 
 /// Encodes bulk requests and classifies their responses.
 struct Bulk {
+    target: String,
     /// The number of characters of the record's date that are appended to the index name: 10 for
     /// daily indices, 7 for monthly ones, and 0 for no date.
     date_chars: usize,
@@ -53,12 +59,21 @@ fn connect(options: Options) -> Connect {
         _topic => 0,
     };
     let style = Style { needs_timestamp: true, ..documents::style(&options) };
-    http::connect(&options, Bulk { date_chars, style })
+    http::connect(&options, Bulk { target: target(&options), date_chars, style })
+}
+
+/// Returns the request target, with a `timeout` unless the URL has one.
+fn target(options: &Options) -> String {
+    if options.http.query.split('&').any(|parameter| parameter.starts_with("timeout=")) {
+        return PATH.to_owned();
+    }
+    let timeout = SHARD_TIMEOUT.min(options.acknowledgement_deadline / 2);
+    format!("{PATH}&timeout={}ms", timeout.as_millis())
 }
 
 impl Service for Bulk {
     fn path(&self, _topic: &str) -> String {
-        PATH.to_owned()
+        self.target.clone()
     }
 
     fn content_type(&self) -> &'static str {

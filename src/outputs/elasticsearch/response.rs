@@ -27,6 +27,10 @@ const MAPPING_REASONS: [&str; 5] = [
 const INDEX_TYPES: [&str; 3] =
     ["validation_exception", "index_closed_exception", "invalid_index_name_exception"];
 
+/// The reason for a document in the failure store. Only the store has the server's own.
+const DIVERTED: &str = "the data stream has put the document into its failure store, which has the \
+     reason; check the mapping and the ingest pipeline";
+
 #[derive(Deserialize)]
 struct BulkResponse {
     errors: bool,
@@ -42,12 +46,23 @@ struct Item {
     /// servers.
     #[serde(default)]
     error: Value,
+    #[serde(default)]
+    failure_store: Value,
 }
 
 impl Item {
+    /// Whether a data stream has put the document into its failure store instead of indexing it.
+    /// The item then has status 201 and no error.
+    fn is_diverted(&self) -> bool {
+        self.failure_store == "used"
+    }
+
     /// Returns the class and message of the item's error, or `None` if the document is stored.
     /// Status 409 means that an earlier attempt has stored it.
     fn classify(&self) -> Option<(ItemFault, String)> {
+        if self.is_diverted() {
+            return Some((ItemFault::Mapping, DIVERTED.to_owned()));
+        }
         if matches!(self.status, 200..300 | 409) {
             return None;
         }
@@ -78,12 +93,13 @@ pub(super) fn classify(reply: &Reply<'_>) -> Vec<Answer> {
     if !reply.response.is_success() {
         return reply.by_status();
     }
-    let items = match serde_json::from_slice(&reply.response.body) {
-        Ok(BulkResponse { errors: false, .. }) => return reply.by_status(),
-        Ok(BulkResponse { items, .. }) => items,
-        Err(_) => return reply.foreign("a response of the Elasticsearch bulk API"),
+    let Ok(BulkResponse { errors, items }) = serde_json::from_slice(&reply.response.body) else {
+        return reply.foreign("a response of the Elasticsearch bulk API");
     };
     let mut items = items.iter().filter_map(|item| item.values().next());
+    if !errors && !items.clone().any(Item::is_diverted) {
+        return reply.by_status();
+    }
     if items.clone().count() != reply.records.iter().sum::<u32>() as usize {
         return reply.foreign("a bulk response with one item per document");
     }
@@ -119,6 +135,17 @@ mod tests {
     }
 
     #[test]
+    fn a_document_in_the_failure_store_is_not_delivered() {
+        let items = [json!({"status": 201}), json!({"status": 201, "failure_store": "used"})];
+        let items = items.map(|item| json!({"create": item}));
+        let body = json!({"errors": false, "items": items}).to_string().into_bytes();
+        let response = &Response { status: 200, body, ..Response::default() };
+        let answers = classify(&Reply { response, records: &[2], redact: &str::to_owned });
+        let [Answer::Itemized(errors)] = &answers[..] else { panic!("{answers:?}") };
+        assert!(matches!(errors[..], [ItemError { index: 1, fault: ItemFault::Mapping, .. }]));
+    }
+
+    #[test]
     fn only_known_document_errors_blame_the_record() {
         use ItemFault::*;
         for (status, kind, reason, expected) in [
@@ -132,7 +159,8 @@ mod tests {
             (429, "rejected_execution", None, Overloaded),
         ] {
             let error = json!({"type": format!("{kind}_exception"), "reason": reason});
-            assert_eq!(Item { status, error }.classify().unwrap().0, expected, "{kind}");
+            let item = Item { status, error, failure_store: Value::Null };
+            assert_eq!(item.classify().unwrap().0, expected, "{kind}");
         }
     }
 }

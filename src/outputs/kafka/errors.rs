@@ -60,6 +60,7 @@ error_codes! {
     LeaderNotAvailable = 5, "LEADER_NOT_AVAILABLE";
     NotLeaderOrFollower = 6, "NOT_LEADER_OR_FOLLOWER";
     RequestTimedOut = 7, "REQUEST_TIMED_OUT";
+    ReplicaNotAvailable = 9, "REPLICA_NOT_AVAILABLE";
     MessageTooLarge = 10, "MESSAGE_TOO_LARGE";
     NetworkException = 13, "NETWORK_EXCEPTION";
     CoordinatorLoadInProgress = 14, "COORDINATOR_LOAD_IN_PROGRESS";
@@ -214,8 +215,6 @@ pub struct ErrorContext {
     pub is_compressed: bool,
     /// Whether the batch has a producer ID and sequence numbers.
     pub is_numbered: bool,
-    /// The response's log start offset; -1 if unknown.
-    pub log_start_offset: i64,
 }
 
 impl ErrorCode {
@@ -232,6 +231,7 @@ impl ErrorCode {
             // may have the batch.
             ErrorCode::UnknownTopicOrPartition
             | ErrorCode::NotLeaderOrFollower
+            | ErrorCode::ReplicaNotAvailable
             | ErrorCode::KafkaStorageError
             | ErrorCode::NetworkException => (PossiblyAppended, SAME_REFRESHED),
             ErrorCode::RequestTimedOut | ErrorCode::NotEnoughReplicasAfterAppend => {
@@ -256,8 +256,6 @@ impl ErrorCode {
                 (NotAppended, self.refused_format(context))
             }
             ErrorCode::OutOfOrderSequenceNumber => (NotAppended, ResolveOutOfOrder),
-            // Without a log start offset the broker cannot tell "forgotten" from "never known".
-            ErrorCode::UnknownProducerId if context.log_start_offset == -1 => (NotAppended, SAME),
             ErrorCode::UnknownProducerId => (NotAppended, BumpEpoch),
             ErrorCode::InvalidProducerEpoch
             | ErrorCode::InvalidProducerIdMapping
@@ -307,8 +305,7 @@ mod tests {
     use super::Fate::*;
     use super::*;
 
-    const CONTEXT: ErrorContext =
-        ErrorContext { is_compressed: true, is_numbered: true, log_start_offset: 0 };
+    const CONTEXT: ErrorContext = ErrorContext { is_compressed: true, is_numbered: true };
     const SAME: Action = RetrySame { refresh_metadata: false };
     const SAME_REFRESHED: Action = RetrySame { refresh_metadata: true };
 
@@ -322,6 +319,7 @@ mod tests {
         (5, NotAppended, SAME_REFRESHED),
         (6, PossiblyAppended, SAME_REFRESHED),
         (7, PossiblyAppended, SAME),
+        (9, PossiblyAppended, SAME_REFRESHED),
         (10, NotAppended, Split),
         (13, PossiblyAppended, SAME_REFRESHED),
         (17, NotAppended, StopTopic),
@@ -380,12 +378,6 @@ mod tests {
         }
         assert_eq!(TABLE.len(), ErrorCode::NAMED.len() + 1);
         assert_eq!(ErrorCode::from(999), ErrorCode::Other(999));
-    }
-
-    #[test]
-    fn an_unknown_producer_without_a_log_start_is_only_a_retry() {
-        let unknown = ErrorContext { log_start_offset: -1, ..CONTEXT };
-        assert_eq!(ErrorCode::UnknownProducerId.verdict(unknown).action, SAME);
     }
 
     #[test]

@@ -308,7 +308,6 @@ fn classify(answer: &client::Answer, sent: Option<Sent>) -> Answer {
     let verdict = answer.error.verdict(ErrorContext {
         is_compressed: sent.is_some_and(|sent| sent.is_compressed),
         is_numbered: sent.is_some_and(|sent| sent.is_numbered),
-        log_start_offset: answer.log_start_offset,
     });
     let retriable = |hint| {
         let is_of_topic = matches!(verdict.action, Action::StopTopic | Action::Throttle)

@@ -1,6 +1,6 @@
 //! Encodes the attributes of a record or resource, sorted by the OTLP message that they belong to.
 
-use crate::outputs::otlp::plan::{INSTANCE_ID, Naming, Placement, Plans, Step};
+use crate::outputs::otlp::placements::{INSTANCE_ID, Naming, Placement, PlacementCache, Step};
 use crate::outputs::otlp::protobuf::{self, Number};
 use crate::outputs::otlp::relay;
 use crate::primitives::names::{HOST_NAME, PROCESS_ATTRIBUTES};
@@ -70,7 +70,7 @@ impl Attributes {
     /// protobuf field number to write them under: `OF_RECORD` or `OF_RESOURCE`.
     pub(super) fn encode(
         &mut self,
-        plans: &mut Plans,
+        placement_cache: &mut PlacementCache,
         fields: Fields<'_>,
         naming: Naming,
         field: Number,
@@ -85,10 +85,12 @@ impl Attributes {
             group.outer.clear();
         }
         (self.trace_id, self.span_id, self.replaces_body) = (None, None, false);
-        let plan = plans.get(fields, naming);
-        (self.is_relayed, self.has_id) = (plan.naming == Naming::Relayed, plan.has_id);
-        self.has_instance = plan.has_instance;
-        for ((name, mut value), Step { placement, key, is_integer }) in fields.zip(&plan.steps) {
+        let placements = placement_cache.get(fields, naming);
+        (self.is_relayed, self.has_id) = (placements.naming == Naming::Relayed, placements.has_id);
+        self.has_instance = placements.has_instance;
+        for ((name, mut value), Step { placement, key, is_integer }) in
+            fields.zip(&placements.steps)
+        {
             if *is_integer && let Some(number) = alias::integer(value) {
                 value = Value::Signed(number);
             }

@@ -1,7 +1,7 @@
 //! The OTLP/HTTP output, in protobuf.
 
 mod attributes;
-mod plan;
+mod placements;
 mod protobuf;
 pub(crate) mod relay;
 mod request;

@@ -11,7 +11,7 @@
 
 use crate::outputs::documents::Id;
 use crate::outputs::otlp::attributes::{Attributes, OF_RECORD, OF_RESOURCE};
-use crate::outputs::otlp::plan::{Naming, Plans};
+use crate::outputs::otlp::placements::{Naming, PlacementCache};
 use crate::outputs::otlp::protobuf::{self, Number, Open};
 use crate::outputs::otlp::relay;
 use crate::primitives::names::SERVICE_NAME;
@@ -76,7 +76,7 @@ pub(super) struct Request<'a> {
     out: Vec<u8>,
     default_service: &'a str,
     naming: Naming,
-    plans: Plans,
+    placement_cache: PlacementCache,
     record: Attributes,
     resource: Attributes,
     resource_logs: OpenGroup,
@@ -104,12 +104,12 @@ impl<'a> Request<'a> {
         let has_changed = !self.record.is_of(entry.fields, self.naming);
         if has_changed {
             checks_resource |= self.record.affects_resource();
-            self.record.encode(&mut self.plans, entry.fields, self.naming, OF_RECORD);
+            self.record.encode(&mut self.placement_cache, entry.fields, self.naming, OF_RECORD);
             checks_resource |= self.record.affects_resource();
         }
         let naming = if self.record.is_relayed { Naming::Relayed } else { Naming::AllAliases };
         if !self.resource.is_of(entry.resource, naming) {
-            self.resource.encode(&mut self.plans, entry.resource, naming, OF_RESOURCE);
+            self.resource.encode(&mut self.placement_cache, entry.resource, naming, OF_RESOURCE);
             checks_resource = true;
         }
         if checks_resource {

@@ -125,7 +125,7 @@ impl AdapterLines {
         let mut text = if given.is_empty() { record.body } else { given };
         if !line::is_printable_ascii(text) {
             self.line.clear();
-            line::append_indented(&mut self.line, text);
+            line::append_given(&mut self.line, text);
             text = self.line.as_bytes();
         }
         builder.push_plain(millis(nanos), text, &self.headers[record.severity as usize]);

@@ -144,14 +144,14 @@ impl RecordMapper {
         object
     }
 
-    /// Clears the cache of plans (precompiled record encoders) if it has been full for a long time.
+    /// Clears the cache of plans if it has been full for a long time.
     /// Call this only between slices, not while one is being encoded.
     pub(crate) fn evict_plans(&mut self) {
         self.plans.evict();
     }
 
-    /// Appends the unformatted log call `call` to `builder` by using its call site's plan, a
-    /// precompiled encoder. Returns the length of the formatted message.
+    /// Appends the unformatted log call `call` to `builder` by using its call site's plan. Returns
+    /// the length of the formatted message.
     ///
     /// Returns `None` if no plan applies. The caller must then format the record and pass it to
     /// [`RecordMapper::push`].

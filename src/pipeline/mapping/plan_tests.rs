@@ -147,7 +147,7 @@ fn sealed(mut builder: Builder) -> String {
 }
 
 /// Encodes records of one random call site in three ways and asserts that the bytes are equal: with
-/// the plan (precompiled encoder) for the call site, with the plan for the records' attribute names
+/// the plan for the call site, with the plan for the records' attribute names
 /// and types, and with the general encoder.
 ///
 /// Returns the fraction of the records that could use the call site's plan.
@@ -231,7 +231,7 @@ proptest! {
 }
 
 /// Encodes log calls of one call site with random contexts, keys and event times, both with
-/// precompiled plans and with the general encoder, and asserts that the bytes are equal. Returns
+/// plans and with the general encoder, and asserts that the bytes are equal. Returns
 /// how many of the calls could use a plan.
 fn compare_in_context(seed: u64) -> usize {
     let rng = &mut Rng::with_seed(seed);

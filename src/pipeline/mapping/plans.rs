@@ -6,14 +6,14 @@ use crate::record::shapes::Shapes;
 use crate::record::site::{Call, Table};
 use crate::record::value::{Fields, Kind};
 
-/// The limit on the memory of an encoder's cached plans (precompiled record encoders). Once it is
+/// The limit on the memory of an encoder's cached plans. Once it is
 /// reached, records that have no plan yet use the slower general encoders.
 const PLAN_BYTES_MAX: usize = 4 << 20;
-/// The cache of plans (precompiled record encoders) is cleared after this many records could not
+/// The cache of plans is cleared after this many records could not
 /// get a plan because it was full. Otherwise plans that are no longer used would occupy it forever.
 const MISSES_MAX: u32 = 1 << 20;
 
-/// The properties of a record that are compiled into a plan (a precompiled encoder) as constants.
+/// The properties of a record that are compiled into a plan as constants.
 /// Records of one call site need different plans if they differ in these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Variant {
@@ -24,7 +24,7 @@ pub(super) struct Variant {
 
 #[derive(Debug, Default)]
 pub(super) struct Plans {
-    /// The plans (precompiled encoders) of each call site, indexed by the call site's number. An
+    /// The plans of each call site, indexed by the call site's number. An
     /// entry is `None` until that call site logs.
     sites: Vec<Option<Box<Site>>>,
     shapes: Shapes<Variants>,
@@ -39,7 +39,7 @@ struct Site {
     variants: Variants,
 }
 
-/// The plans (precompiled encoders) of one call site, or of one list of attribute names and types.
+/// The plans of one call site, or of one list of attribute names and types.
 /// Records need separate plans if they differ in severity or in having a nanosecond timestamp
 /// header. A plan that failed to compile is stored as `None`, so that it is not tried again.
 #[derive(Debug, Default)]
@@ -57,7 +57,7 @@ struct Budget {
 }
 
 impl Plans {
-    /// Returns the plan (the precompiled encoder) for the call site of `call`, and a mask in which
+    /// Returns the plan for the call site of `call`, and a mask in which
     /// bit `i` is set if the call's value `i` has a variable length, as a string does.
     ///
     /// A call site has a plan for each `variant` and each shape of context. `table` holds the

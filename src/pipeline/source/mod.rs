@@ -13,9 +13,8 @@ use std::sync::Arc;
 use crate::coordination::mailbox::SlotLocation;
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::{Moment, SourcePosition, StreamId};
-use crate::record::Severity;
 use crate::ring::consumer::Limits;
-use crate::ring::{Slice, StreamSet};
+use crate::ring::{Admission, Slice};
 use crate::slots::Slot;
 use crate::stats::Counters;
 
@@ -112,11 +111,17 @@ pub(crate) trait RecordSource: Send {
     }
 
     /// Does periodic work. It is called once per iteration of the batcher's loop.
-    ///
-    /// It also passes on the current backpressure. `_limited` is a set of streams, and `_from` is
-    /// the lowest severity that they may accept until the next call. The set is empty unless the
-    /// spool is nearly full.
-    fn maintain(&mut self, _now: Moment, _limited: StreamSet, _from: Severity) {}
+    fn maintain(&mut self, _now: Moment) {}
+
+    /// Tells the source which records to refuse until the next call, because the spool is nearly
+    /// full.
+    fn set_admission(&mut self, _admission: Admission) {}
+
+    /// Returns whether the source obeys `set_admission`. Other sources are not drained while no
+    /// record is admitted.
+    fn refuses_records(&self) -> bool {
+        false
+    }
 
     /// Returns the external input that is still unread, or `None` for in-memory sources.
     fn unread(&self) -> Option<Unread> {

@@ -3,8 +3,8 @@
 //!
 //! This module also maintains the arena's file. If the file is truncated, wiped or removed, a new
 //! arena replaces it, and the pipeline keeps its instances and spools. The records in a truncated
-//! file are lost. A removed one is intact, but recovery would not find it. Producers find the new
-//! arena through the old one (`Arena::current`).
+//! file are lost. A removed one is intact, but recovery would not find it. Ring writers find the
+//! new arena through the old one (`Arena::current`).
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, MutexGuard};
@@ -19,9 +19,8 @@ use crate::pipeline::source::spare::{MARGIN_CHUNKS_MAX, RecentPeak};
 use crate::primitives::clock::{Calibration, Clock};
 use crate::primitives::event::Event;
 use crate::primitives::ids::{Moment, SourcePosition};
-use crate::record::Severity;
 use crate::ring::consumer::Limits;
-use crate::ring::{Arena, Consumer, Slice, StreamSet};
+use crate::ring::{Admission, Arena, Consumer, Slice};
 use crate::sys::allocate;
 use crate::sys::file::open_own_file;
 use crate::sys::mapping::Mapping;
@@ -60,11 +59,10 @@ struct Destination {
     /// batcher skips its sleep if log calls have taken more chunks since then and the arena is half
     /// full.
     free_before: u32,
-    /// Whether the destination's batcher is asleep and wants producers to wake it.
+    /// Whether the destination's batcher is asleep and wants ring writers to wake it.
     is_asleep: bool,
-    /// The log calls to refuse because this destination's spool is nearly full. A call is refused
-    /// if its stream is in the set and its severity is below the given one.
-    limit: (StreamSet, Severity),
+    /// The log calls to refuse because this destination's spool is nearly full.
+    admission: Admission,
 }
 
 struct State {
@@ -106,7 +104,7 @@ impl Rings {
             uncommitted: 0,
             free_before: 0,
             is_asleep: false,
-            limit: (StreamSet::NONE, Severity::Warn),
+            admission: Admission::OPEN,
         });
         let state = State {
             is_sparse: arena.is_sparse(),
@@ -258,19 +256,15 @@ impl State {
     /// Tells the arena which log calls to refuse because a spool is nearly full. All destinations
     /// share the rings, so a stream is restricted if any of them restricts it, and the highest
     /// minimum severity applies.
-    fn apply_limits(&self) {
-        let limits = self.destinations.iter().map(|it| it.limit);
-        let limits = limits.filter(|(streams, _)| *streams != StreamSet::NONE);
-        let (limited, from) = limits
-            .reduce(|all, next| (all.0.union(next.0), all.1.max(next.1)))
-            .unwrap_or((StreamSet::NONE, Severity::Warn));
-        self.arena().admit_only_urgent(limited, from);
+    fn apply_admission(&self) {
+        let admissions = self.destinations.iter().map(|it| it.admission);
+        let admission = admissions.fold(Admission::OPEN, Admission::and);
+        self.arena().set_admission(admission);
     }
 
     fn maintain(&mut self, now: Moment) {
         self.replace_lost_arena();
         self.consumer.reclaim_closed();
-        self.apply_limits();
         self.resize(now);
         self.arena().recorder().store_heartbeat(self.clock.ticks());
         if self.checked_at.is_none_or(|at| now.since(at) >= CHECK_INTERVAL) {
@@ -352,10 +346,18 @@ impl RecordSource for Rings {
         self.lock().unlinked_at.is_some()
     }
 
-    fn maintain(&mut self, now: Moment, limited: StreamSet, from: Severity) {
+    fn maintain(&mut self, now: Moment) {
+        self.lock().maintain(now);
+    }
+
+    fn set_admission(&mut self, admission: Admission) {
         let mut state = self.lock();
-        state.destinations[self.destination].limit = (limited, from);
-        state.maintain(now);
+        state.destinations[self.destination].admission = admission;
+        state.apply_admission();
+    }
+
+    fn refuses_records(&self) -> bool {
+        true
     }
 
     fn may_sleep(&mut self) -> bool {

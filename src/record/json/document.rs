@@ -1,7 +1,7 @@
 //! Writes a record as one JSON object on one line.
 
 use crate::record::entry::{Entry, severity_number};
-use crate::record::json::plan::{Plan, Step, encode_key};
+use crate::record::json::key_table::{KeyTable, Step, encode_key};
 use crate::record::json::schema::FLAT_NAME;
 use crate::record::json::string::write_hexadecimal;
 use crate::record::json::{
@@ -13,7 +13,7 @@ use crate::record::text::Text;
 use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::record::{Severity, alias};
 
-/// The limit on a cached resource, in bytes. A `Plan` keeps the JSON of a record's resource
+/// The limit on a cached resource, in bytes. A `KeyTable` keeps the JSON of a record's resource
 /// attributes for reuse only if that JSON and their binary encoding together fit in this size.
 const CACHED_RESOURCE_BYTES_MAX: usize = 1024;
 /// The time field that Elasticsearch data streams require.
@@ -23,7 +23,7 @@ const TIMESTAMP: &str = "@timestamp";
 #[derive(Debug)]
 pub(crate) struct Encoder {
     style: Style,
-    plans: Shapes<Plan>,
+    tables: Shapes<KeyTable>,
     time: TimeText,
     time_key: Vec<u8>,
     /// For each severity, the pre-encoded JSON between the timestamp and the message text: the
@@ -42,7 +42,7 @@ impl Encoder {
         let severity = |it: Severity| severity_fields(style.schema, Some(it.name().as_bytes()));
         Self {
             style,
-            plans: Shapes::default(),
+            tables: Shapes::default(),
             time: TimeText::default(),
             time_key: format!("{{\"{}\":", names.time).into_bytes(),
             severities: Severity::ALL.map(severity),
@@ -90,8 +90,8 @@ impl Encoder {
         resource: Fields<'_>,
     ) -> Option<()> {
         let Style { schema, passthrough, needs_timestamp, .. } = self.style;
-        let plan = Plan::new(self.style, [outline.fields(), resource, Fields::default()]);
-        if passthrough || needs_timestamp || plan.has_overlap {
+        let table = KeyTable::new(self.style, [outline.fields(), resource, Fields::default()]);
+        if passthrough || needs_timestamp || table.has_overlap {
             return None;
         }
         out.constant.extend_from_slice(&self.time_key);
@@ -103,7 +103,7 @@ impl Encoder {
         out.constant.extend_from_slice(&self.severities[severity as usize]);
         out.quoted_message(outline)?;
         out.constant.extend_from_slice(&self.version);
-        let members = outline.fields().chain(resource).zip(&plan.steps);
+        let members = outline.fields().chain(resource).zip(&table.steps);
         for (index, ((_, value), step)) in members.enumerate() {
             let (variable, key, form) = match (outline.variable(index), step) {
                 (_, Step::Exception(_)) => return None,
@@ -184,14 +184,14 @@ impl Encoder {
     ) {
         let schema = self.style.schema;
         let mut shape = [entry.fields, entry.resource, self.members.fields()];
-        let mut plan = self.plans.get(&shape, || Plan::new(self.style, shape));
+        let mut table = self.tables.get(&shape, || KeyTable::new(self.style, shape));
         let flattened;
-        if plan.has_overlap {
+        if table.has_overlap {
             flattened = shape.map(|fields| flatten(schema, fields));
             shape = flattened.each_ref().map(FieldsBuf::fields);
-            plan = self.plans.get(&shape, || Plan::new(self.style, shape));
+            table = self.tables.get(&shape, || KeyTable::new(self.style, shape));
         }
-        let (mut steps, mut exception) = (plan.steps.iter(), [None; 3]);
+        let (mut steps, mut exception) = (table.steps.iter(), [None; 3]);
         let ([fields, resource, _], is_flat) = (shape, others.is_some());
         let mut write = |out: &mut Vec<u8>, fields| {
             for ((_, value), step) in Fields::zip(fields, &mut steps) {
@@ -202,16 +202,16 @@ impl Encoder {
             }
         };
         write(out, fields);
-        if !is_flat && plan.resource == resource.as_bytes() {
-            out.extend_from_slice(&plan.resource_json);
+        if !is_flat && table.resource == resource.as_bytes() {
+            out.extend_from_slice(&table.resource_json);
         } else {
             let start = out.len();
             write(out, resource);
             let (encoded, json) = (resource.as_bytes(), &out[start..]);
             let is_complete = !is_flat && exception.iter().all(Option::is_none);
             if is_complete && encoded.len() + json.len() <= CACHED_RESOURCE_BYTES_MAX {
-                encoded.clone_into(&mut plan.resource);
-                json.clone_into(&mut plan.resource_json);
+                encoded.clone_into(&mut table.resource);
+                json.clone_into(&mut table.resource_json);
             }
         }
         if exception.iter().any(Option::is_some) {

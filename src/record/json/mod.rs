@@ -1,8 +1,8 @@
 //! Records as JSON documents, and the encoding of single values.
 
 mod document;
+mod key_table;
 mod keys;
-mod plan;
 mod schema;
 mod string;
 #[cfg(test)]

@@ -18,7 +18,7 @@ use crate::record::shortcut::Shortcut;
 /// value after it, so its hash also covers the plan's earlier text, which identifies the call site.
 const SHARED_BYTES_MIN: usize = 8;
 
-/// Builds a `Plan`, the precompiled template for a group of similar records. The caller first
+/// Builds a `Plan` for a group of similar records. The caller first
 /// appends the constants and placeholders of the Kafka record's value, then calls `end_value`, and
 /// then appends those of the headers.
 #[derive(Debug, Default)]

@@ -35,7 +35,7 @@ pub(crate) struct Rendered<'a> {
     pub(crate) keys: &'a [u16],
 }
 
-/// Executes plans (precompiled record templates), and owns the reusable buffers that they write to.
+/// Executes plans, and owns the reusable buffers that they write to.
 #[derive(Debug)]
 pub(crate) struct Renderer {
     window: [u8; WINDOW_BYTES + PIECE_BYTES],

@@ -3,15 +3,55 @@
 
 use crate::primitives::names::TEMPLATE_NAME;
 use crate::record::alias;
+use crate::record::argument::Argument;
 use crate::record::directives::Origin;
 use crate::record::json::last_word;
-use crate::record::site::{self, Descriptor, SiteId};
+use crate::record::site::{self, Descriptor, Kind, SiteId, Values};
+use crate::record::tag::{SiteTag, TEXT_BYTES_MAX};
 use crate::record::value::Value;
+use crate::sys::intern::Interner;
 
 /// The name of the attribute that holds a logger's name.
 pub(crate) const LOGGER_NAME: &str = "logger";
+/// Takes the place of the template in another framework's events that do not show their call site.
+/// Those of one logger count as one site.
+const ANY_MESSAGE: &[u8] = b"(any message)";
 /// The multiplier that mixes the bits of a hash: 2^64 divided by the golden ratio.
 const HASH_FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
+
+/// The names of the loggers that the application has created, in at most 64 KiB.
+static LOGGERS: Interner<2048> = Interner::new();
+
+/// Remembers that the process has a logger with this name, if there is room.
+pub(crate) fn declare_logger(name: &[u8]) {
+    LOGGERS.intern(name);
+}
+
+/// Iterates over the process's named loggers, and its registered and tagged call sites.
+pub(crate) fn all_known() -> impl Iterator<Item = Label<'static>> {
+    let names = LOGGERS.indexes().filter_map(|index| LOGGERS.get(index));
+    let loggers = names.map(|logger| Label::of_origin(Origin { logger, ..Origin::default() }));
+    loggers.chain(site::REGISTERED.indexes().map(Label::of_index)).chain(SiteTag::labels())
+}
+
+/// Calls `visit` with each named string and integer among the `values` of the descriptor `id`.
+pub(crate) fn visit_attributes(
+    id: SiteId,
+    values: impl Values,
+    visit: &mut dyn FnMut(&[u8], Value<'_>),
+) {
+    let Some(mut encoded) = id.encoded().and_then(site::Encoded::parse) else { return };
+    let declared = std::iter::from_fn(|| encoded.next_value());
+    for (at, ((kind, name), word)) in declared.zip(values.words()).enumerate() {
+        if kind == Kind::Text as u8 {
+            visit(name, Value::String(values.bytes(at).unwrap_or_default()));
+        } else if kind == Kind::Signed as u8 {
+            visit(name, Value::Signed(word.cast_signed()));
+        } else if kind == Kind::Unsigned as u8 {
+            visit(name, Value::Unsigned(word));
+        }
+    }
+}
 
 /// Identifies the call site of a record, for level directives, rate limits and volume counts.
 /// Unknown parts are empty or 0.
@@ -23,9 +63,43 @@ pub(crate) struct Label<'a> {
 }
 
 impl<'a> Label<'a> {
+    pub(crate) fn of_origin(origin: Origin<'a>) -> Self {
+        Self { origin, ..Self::default() }
+    }
+
     pub(crate) fn of_descriptor(descriptor: &Descriptor<'a>, module: &'a [u8]) -> Self {
         let origin = Origin { logger: b"", module, file: descriptor.location.file };
         Self { origin, line: descriptor.location.line, template: descriptor.format }
+    }
+
+    /// Returns the label of another framework's event, whose logger name is one of its `values`.
+    pub(crate) fn of_described_event(descriptor: &Descriptor<'a>, values: &[Argument<'a>]) -> Self {
+        let mut label = Self::of_descriptor(descriptor, b"");
+        for (name, value) in descriptor.names.iter().zip(values) {
+            if let (&LOGGER_NAME, Argument::Text(logger)) = (name, value) {
+                label.origin.logger = logger;
+            }
+        }
+        label.or_any_message()
+    }
+
+    /// Like [`Label::of_described_event`], for the registered descriptor `id`. `text_at` returns
+    /// the string at an index of the event's values.
+    pub(crate) fn of_event(id: SiteId, text_at: impl Fn(usize) -> Option<&'a [u8]>) -> Self {
+        let Some(mut encoded) = id.encoded().and_then(site::Encoded::parse) else {
+            return Self::default();
+        };
+        let mut origin = Origin { logger: b"", module: b"", file: encoded.location.file };
+        for (at, (kind, name)) in std::iter::from_fn(|| encoded.next_value()).enumerate() {
+            if kind == Kind::Text as u8 && name == LOGGER_NAME.as_bytes() {
+                origin.logger = text_at(at).unwrap_or_default();
+            }
+        }
+        Self { origin, line: encoded.location.line, template: encoded.format }.or_any_message()
+    }
+
+    fn or_any_message(self) -> Self {
+        if self.is_site() { self } else { Self { template: ANY_MESSAGE, ..self } }
     }
 
     /// Identifies a record's call site from the attributes that bindings and framework adapters
@@ -55,6 +129,14 @@ impl<'a> Label<'a> {
     /// The logger name, or else the module.
     pub(crate) fn name(&self) -> &'a [u8] {
         if self.origin.logger.is_empty() { self.origin.module } else { self.origin.logger }
+    }
+
+    /// Returns the name, the path and the template, shortened for display. The end of a path says
+    /// more than its start.
+    pub(crate) fn texts(&self) -> [&'a [u8]; 3] {
+        let start = |text: &'a [u8]| &text[..text.len().min(TEXT_BYTES_MAX)];
+        let file = &self.origin.file[self.origin.file.len().saturating_sub(TEXT_BYTES_MAX)..];
+        [start(self.name()), file, start(self.template)]
     }
 
     pub(crate) fn has_location(&self) -> bool {

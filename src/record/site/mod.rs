@@ -28,7 +28,7 @@ pub(crate) use table::Table;
 pub use values::Values;
 pub(crate) use values::{Call, ExtendedCall, SiteBody, encode_record};
 
-use crate::primitives::names::RESERVED_PREFIX;
+use crate::primitives::names::is_refused;
 use crate::record::argument::Argument;
 pub use crate::record::argument::{C_DOUBLES, Kind, Raw};
 use crate::record::braces::{self, Style};
@@ -188,11 +188,11 @@ impl<'a> Descriptor<'a> {
 
     /// Returns whether the descriptor is valid for a log call. `values` is the call's total number
     /// of format arguments and attributes. The descriptor must have one name for each, and no name
-    /// may have the reserved prefix `logdrive.`.
+    /// but `logdrive.line` may have the reserved prefix.
     pub(crate) fn is_valid(&self, values: usize) -> bool {
         self.names.len() == values
             && self.arguments <= values
-            && !self.names.iter().any(|name| name.starts_with(RESERVED_PREFIX))
+            && !self.names.iter().any(|name| is_refused(name.as_bytes()))
     }
 
     /// Returns whether the batcher, instead of the log call, may format this call site's records.

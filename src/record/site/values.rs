@@ -68,6 +68,19 @@ impl<'a> Call<'a> {
         let RecordView { severity, stream, key, .. } = view;
         Some(Self { severity, stream, time: view.time(), key, context, index, words, bytes })
     }
+
+    /// Returns the variable-length value at index `at`. `id` is the call's descriptor.
+    pub(crate) fn text(&self, id: SiteId, at: usize) -> Option<&'a [u8]> {
+        let mut rest = self.bytes;
+        for index in id.variable() {
+            let length = usize::try_from(u64::from_le_bytes(*self.words.get(index)?)).ok()?;
+            let text = rest.split_off(..length)?;
+            if index == at {
+                return Some(text);
+            }
+        }
+        None
+    }
 }
 
 /// Splits a statement into its descriptor's index, its words and its variable-length values.
@@ -143,6 +156,19 @@ impl Values for &[Raw<'_>] {
             Raw::Word(_) => None,
             Raw::Bytes(bytes) => Some(bytes),
         }
+    }
+}
+
+/// Values that all have a fixed size.
+impl<const N: usize> Values for &[u64; N] {
+    #[inline(always)]
+    fn words(&self) -> impl ExactSizeIterator<Item = u64> {
+        self.iter().copied()
+    }
+
+    #[inline(always)]
+    fn bytes(&self, _at: usize) -> Option<&[u8]> {
+        None
     }
 }
 

@@ -172,7 +172,7 @@ impl Allocator<'_> {
     /// call. At least `chunks` free chunks keep their memory, or more if the existing rings need
     /// them.
     pub(crate) fn cool_down(&self, chunks: u32) {
-        // Relaxed: a ring that is claimed meanwhile allocates for itself.
+        // Relaxed: a ring that is obtained meanwhile allocates for itself.
         let kept = chunks.max(self.spare_for_rings(self.rings_held.load(Ordering::Relaxed)));
         for _ in 0..self.pool.warm().saturating_sub(kept).min(RETURNED_CHUNKS_MAX) {
             self.pool.cool(|chunk| {
@@ -196,7 +196,7 @@ mod tests {
 
     use crate::primitives::ids::InstanceId;
     use crate::ring::tests::{drain_all, info};
-    use crate::ring::{Arena, Consumer, Options, Producer, Refusal};
+    use crate::ring::{Arena, Consumer, Options, Refusal, RingWriter};
     use crate::sys::mapping::Mapping;
 
     const OPTIONS: Options = Options {
@@ -222,23 +222,23 @@ mod tests {
             self.dir.path().join("arena").metadata().unwrap().blocks() / 2
         }
 
-        fn thread(&self) -> Producer {
-            let mut producer = Producer::claim(self.arena.clone()).unwrap();
-            producer.push(&info(b"first")).unwrap();
-            producer
+        fn thread(&self) -> RingWriter {
+            let mut writer = RingWriter::obtain(self.arena.clone()).unwrap();
+            writer.push(&info(b"first")).unwrap();
+            writer
         }
     }
 
-    fn burst(producer: &mut Producer) -> usize {
-        std::iter::from_fn(|| producer.push(&info(&[b'x'; 200])).ok()).count()
+    fn burst(writer: &mut RingWriter) -> usize {
+        std::iter::from_fn(|| writer.push(&info(&[b'x'; 200])).ok()).count()
     }
 
     #[test]
     fn memory_follows_a_burst_and_is_returned() {
         let sparse = Sparse::new();
-        let mut producer = sparse.thread();
+        let mut writer = sparse.thread();
         assert!(sparse.kib() <= 256, "{} KiB", sparse.kib());
-        let accepted = burst(&mut producer);
+        let accepted = burst(&mut writer);
         assert!(accepted >= 240_000, "{accepted}");
         let mut consumer = Consumer::new(sparse.arena.clone());
         let (records, positions) = drain_all(&mut consumer);
@@ -246,7 +246,7 @@ mod tests {
         consumer.release(&positions);
         (0..100).for_each(|_| sparse.arena.allocator().cool_down(2));
         assert!(sparse.kib() <= 256, "{} KiB", sparse.kib());
-        producer.push(&info(&[b'y'; 100_000])).unwrap();
+        writer.push(&info(&[b'y'; 100_000])).unwrap();
         assert_eq!(drain_all(&mut consumer).0, [vec![b'y'; 100_000]]);
     }
 
@@ -254,7 +254,8 @@ mod tests {
     fn a_burst_fits_beside_any_number_of_idle_threads() {
         let sparse = Sparse::new();
         let mut busy = sparse.thread();
-        let mut idle = Vec::from_iter(std::iter::from_fn(|| Producer::claim(sparse.arena.clone())));
+        let mut idle =
+            Vec::from_iter(std::iter::from_fn(|| RingWriter::obtain(sparse.arena.clone())));
         idle.iter_mut().for_each(|thread| thread.push(&info(b"once")).unwrap());
         assert!(idle.len() > 1500 && burst(&mut busy) > 100_000);
     }
@@ -275,17 +276,17 @@ mod tests {
     #[test]
     fn an_arena_that_may_not_grow_refuses_and_reuses_what_it_has() {
         let sparse = Sparse::new();
-        let mut producer = sparse.thread();
+        let mut writer = sparse.thread();
         let mut consumer = Consumer::new(sparse.arena.clone());
         sparse.arena.allocator().allow_growth(false);
         let before = sparse.kib();
         for _round in 0..3 {
-            assert!((200..300).contains(&burst(&mut producer)));
+            assert!((200..300).contains(&burst(&mut writer)));
             let positions = drain_all(&mut consumer).1;
             consumer.release(&positions);
         }
         assert_eq!(sparse.kib(), before);
         sparse.arena.allocator().allow_growth(true);
-        producer.push(&info(&[b'y'; 100_000])).unwrap();
+        writer.push(&info(&[b'y'; 100_000])).unwrap();
     }
 }

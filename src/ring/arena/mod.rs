@@ -1,6 +1,6 @@
 //! The arena: one mapping that holds the stream directory, the ring directory and all chunks.
 //!
-//! All producers and the consumer share it through an `Arc`, and `ring::layout` says which of them
+//! All writers and the consumer share it through an `Arc`, and `ring::layout` says which of them
 //! writes each word. State that must survive a crash is in the mapping. The rest, such as the pool
 //! of free chunks, is in private memory.
 //!
@@ -23,12 +23,13 @@ use crate::record::{Severity, site};
 use crate::ring::layout::{Description, state};
 use crate::ring::pool::ChunkPool;
 use crate::ring::position::SingleWriterAtomic;
-use crate::ring::raw::Memory;
+use crate::ring::raw::{Memory, Room};
 use crate::ring::recorder::{Buffers, Recorder};
 use crate::ring::refusal::Refusal;
 use crate::ring::{epoch, layout};
 use crate::sys::file_id::FileId;
 use crate::sys::mapping::Mapping;
+use crate::sys::prefetch;
 use crate::sys::set_once::SetOnce;
 
 mod allocator;
@@ -42,7 +43,7 @@ use crate::ring::arena::allocator::{Allocator, Prefix};
 pub(crate) use crate::ring::arena::destinations::DestinationInfo;
 use crate::ring::arena::destinations::Progress;
 use crate::ring::arena::sites::SiteTable;
-pub(crate) use crate::ring::arena::streams::{StreamSet, Streams};
+pub(crate) use crate::ring::arena::streams::{Admission, StreamSet, Streams};
 
 /// The size and limits of an arena.
 #[derive(Clone, Copy, Debug)]
@@ -93,7 +94,7 @@ pub struct Arena {
     pool: ChunkPool,
     /// The arena has every call-site descriptor whose index is below this.
     sites_stored: AtomicU16,
-    /// Rings `0..rings_used` have been claimed at least once.
+    /// Rings `0..rings_used` have been obtained at least once.
     rings_used: AtomicU32,
     /// The number of rings that are not free.
     rings_held: AtomicU32,
@@ -134,6 +135,9 @@ const SPARE_CHUNKS_DIVISOR: u32 = 8;
 /// While less than `1 / PLENTY_USED_DIVISOR` of all chunks are in use, a ring may take another
 /// chunk regardless of the record's severity and of how many chunks it already holds.
 const PLENTY_USED_DIVISOR: u32 = 4;
+
+/// The cache lines of a chunk that no log call prefetches, because they are too near to its start.
+const PREFETCHED_CHUNK_LINES: usize = 10;
 
 /// A ring counts as quiet if its uncommitted records fill at most this many chunks, and otherwise
 /// as busy. When the arena is nearly full, the last free chunks go only to quiet rings.
@@ -437,7 +441,7 @@ impl Arena {
         let _has_slot = self.consumer_threads.iter().any(is_its);
     }
 
-    /// Tells producers whether the consumer is about to sleep (`sleeps` is true) or is awake. They
+    /// Tells writers whether the consumer is about to sleep (`sleeps` is true) or is awake. They
     /// wake a sleeping consumer once the arena is half full.
     ///
     /// Returns `false` if the consumer should not go to sleep, because the arena is half full and
@@ -448,7 +452,7 @@ impl Arena {
         // Relaxed: ordered by the fence.
         self.consumer_sleeps.store(sleeps, Ordering::Relaxed);
         // SeqCst: pairs with the fence in `wake_consumer`. Either the pool's count below shows the
-        // chunk that a producer took, or that producer sees the flag.
+        // chunk that a writer took, or that writer sees the flag.
         fence(Ordering::SeqCst);
         !(sleeps && self.is_half_used() && self.pool.free() < free_before)
     }
@@ -476,12 +480,57 @@ impl Arena {
         self.pool.free() > self.floor(Severity::Info, self.pool.count())
     }
 
-    /// Takes a free chunk that is already backed by memory, and returns its index. This succeeds
-    /// only while most of the arena is free, so the caller need not check the record's severity or
-    /// how many chunks its ring holds.
+    /// Takes a free chunk that is already backed by memory, links it after the chunk `last` of
+    /// `ring`, and returns its index. Returns `None` if `last` already has a successor.
+    ///
+    /// Invariant: this succeeds only while so many chunks are free that any ring may have one, for
+    /// a record of any severity, and the consumer need not be woken.
     #[inline(always)]
-    pub(super) fn take_plentiful_chunk(&self) -> Option<u32> {
-        self.pool.take_warm(self.plenty_chunks)
+    pub(super) fn append_plentiful_chunk(&self, ring: RingId, last: u32) -> Option<u32> {
+        let link = self.chunk_word(last, layout::CHUNK_NEXT_AT);
+        if link.load_own() != 0 {
+            return None;
+        }
+        let next = self.pool.take_warm(self.plenty_chunks)?;
+        let ordinal = self.chunk_word(last, layout::CHUNK_ORDINAL_AT).load_own() + 1;
+        self.link_chunk(ring, link, next, ordinal);
+        Some(next)
+    }
+
+    /// Makes the chunk `next` the one with this `ordinal` in `ring`, and stores it in `link`.
+    #[inline(always)]
+    pub(super) fn link_chunk(&self, ring: RingId, link: &AtomicU64, next: u32, ordinal: u64) {
+        self.chunk_word(next, layout::CHUNK_RING_AT).store_release(u64::from(ring.0));
+        self.chunk_word(next, layout::CHUNK_ORDINAL_AT).store_release(ordinal);
+        self.chunk_word(next, layout::CHUNK_NEXT_AT).store_release(0);
+        // The link is stored last, so that a reader that follows it sees a complete chunk header.
+        link.store_release(u64::from(next) + 1);
+    }
+
+    /// Returns the whole payload of `chunk`, which must belong to the caller's ring.
+    #[inline(always)]
+    pub(super) fn chunk_room(&self, chunk: u32) -> Room {
+        let at = self.description.chunk_at(chunk) + layout::CHUNK_HEADER_BYTES;
+        self.memory.room(at, layout::CHUNK_PAYLOAD_BYTES)
+    }
+
+    /// Prefetches the fields that [`Arena::append_plentiful_chunk`] reads.
+    #[inline(always)]
+    pub(super) fn prefetch_pool(&self) {
+        prefetch::for_write(&self.pool);
+        prefetch::for_read(&self.memory);
+        prefetch::for_read(&self.description.ring_count);
+        prefetch::for_read(&self.plenty_chunks);
+    }
+
+    /// Prefetches the start of the chunk that the pool will probably hand out next.
+    #[inline(always)]
+    pub(super) fn prefetch_free_chunk(&self) {
+        let Some(chunk) = self.pool.peek_warm() else { return };
+        let start = self.memory.address(self.description.chunk_at(chunk));
+        for line in 0..PREFETCHED_CHUNK_LINES {
+            prefetch::for_write(start.wrapping_add(line * prefetch::LINE_BYTES));
+        }
     }
 
     /// Takes a free chunk and returns its index, or `None` if fewer than `floor` would remain free.
@@ -544,14 +593,15 @@ impl Arena {
         self.record_bytes_max
     }
 
-    /// Applies backpressure while a spool is nearly full: the streams in `limited` refuse records
-    /// below the severity `from`. Other streams admit every severity. Log calls in progress may not
-    /// notice the change.
-    pub(crate) fn admit_only_urgent(&self, limited: StreamSet, from: Severity) {
+    /// Applies backpressure while a spool is nearly full. Log calls in progress may not notice the
+    /// change.
+    pub(crate) fn set_admission(&self, Admission { limited, from }: Admission) {
+        let from = from.map_or(u8::MAX, |severity| severity as u8);
         // A redundant change would send every thread down the slow path.
-        if limited != self.limited() {
+        // Relaxed: a threshold that publishes nothing.
+        if limited != self.limited() || from != self.urgent_from.load(Ordering::Relaxed) {
             // Relaxed, both: a call that sees only one of the two stores is admitted.
-            self.urgent_from.store(from as u8, Ordering::Relaxed);
+            self.urgent_from.store(from, Ordering::Relaxed);
             self.limited.store(limited.0, Ordering::Relaxed);
             epoch::advance();
         }
@@ -571,13 +621,13 @@ impl Arena {
 
     /// Whether a stream's records of this severity are admitted.
     pub(super) fn admits(&self, stream: StreamId, severity: Severity) -> bool {
-        // Relaxed: see `admit_only_urgent`.
+        // Relaxed: see `set_admission`.
         severity as u8 >= self.urgent_from.load(Ordering::Relaxed)
             || !self.limited().contains(stream)
     }
 
     fn limited(&self) -> StreamSet {
-        // Relaxed: see `admit_only_urgent`.
+        // Relaxed: see `set_admission`.
         StreamSet(self.limited.load(Ordering::Relaxed))
     }
 
@@ -591,13 +641,13 @@ impl Arena {
         self.memory.word(self.description.chunk_at(chunk) + at)
     }
 
-    /// Returns whether any thread has ever claimed a ring.
+    /// Returns whether any thread has ever obtained a ring.
     pub fn has_rings(&self) -> bool {
         self.rings_used() > 0
     }
 
     pub(super) fn rings_used(&self) -> u32 {
-        // Acquire: pairs with the release in `claim_entry`, so the entries of these rings are
+        // Acquire: pairs with the release in `obtain_entry`, so the entries of these rings are
         // valid.
         self.rings_used.load(Ordering::Acquire)
     }
@@ -620,7 +670,7 @@ impl Arena {
         self.rings_freed.load(Ordering::Acquire)
     }
 
-    /// Lowers the count of rings in use, and signals threads without a ring to try claiming one
+    /// Lowers the count of rings in use, and signals threads without a ring to try obtaining one
     /// again. The consumer calls this after it has set a ring's state to `FREE`.
     pub(super) fn on_ring_freed(&self) {
         // Relaxed: a count.
@@ -629,21 +679,21 @@ impl Arena {
     }
 
     /// Signals that a ring or flight recorder buffer was freed, so that threads without one try to
-    /// claim one again.
+    /// obtain one again.
     pub(super) fn on_buffer_freed(&self) {
         // Release: pairs with `rings_freed`.
         self.rings_freed.fetch_add(1, Ordering::Release);
     }
 
-    /// Claims an unused ring and returns its ID, or `None` if no ring or no memory is available.
+    /// Obtains an unused ring and returns its ID, or `None` if no ring or no memory is available.
     /// `is_private_ring` is true if the ring is for a single thread. It is false for the ring that
     /// threads share if they cannot get their own.
-    pub(super) fn claim_ring(&self, is_private_ring: bool) -> Option<RingId> {
-        // Relaxed: a count. It is raised first, so that concurrent claims each allocate enough
+    pub(super) fn obtain_ring(&self, is_private_ring: bool) -> Option<RingId> {
+        // Relaxed: a count. It is raised first, so that concurrent calls each allocate enough
         // chunks for all of them.
         let rings = self.rings_held.fetch_add(1, Ordering::Relaxed) + 1;
         let has_memory = !is_private_ring || self.allocator().allocate_for_rings(rings);
-        let ring = has_memory.then(|| self.claim_entry(is_private_ring)).flatten();
+        let ring = has_memory.then(|| self.obtain_entry(is_private_ring)).flatten();
         if ring.is_none() {
             // Relaxed: as above.
             self.rings_held.fetch_sub(1, Ordering::Relaxed);
@@ -651,7 +701,7 @@ impl Arena {
         ring
     }
 
-    fn claim_entry(&self, is_private_ring: bool) -> Option<RingId> {
+    fn obtain_entry(&self, is_private_ring: bool) -> Option<RingId> {
         let (used, ring_count) = (self.rings_used(), self.description.ring_count);
         for index in 0..if is_private_ring { self.private_rings_max() } else { ring_count } {
             if index >= used {

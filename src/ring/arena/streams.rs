@@ -5,6 +5,7 @@
 //! inherit the lock in its locked state.
 
 use crate::primitives::ids::StreamId;
+use crate::record::Severity;
 use crate::ring::layout;
 use crate::ring::position::SingleWriterAtomic;
 use crate::ring::raw::Memory;
@@ -12,7 +13,7 @@ use crate::sys::mutex::Mutex;
 use crate::sys::set_once::SetOnce;
 
 /// A set of streams, with a bit for each.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct StreamSet(pub(super) u64);
 const _: () = assert!(layout::STREAMS_MAX <= u64::BITS as usize);
 
@@ -35,6 +36,42 @@ impl StreamSet {
     }
 }
 
+/// The log calls that are refused because a spool is nearly full.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Admission {
+    pub limited: StreamSet,
+    /// The lowest severity that the `limited` streams accept, or `None` if they accept nothing.
+    pub from: Option<Severity>,
+}
+
+impl Admission {
+    pub(crate) const OPEN: Self = Self::from(StreamSet::NONE, Severity::Warn);
+
+    pub(crate) const fn from(limited: StreamSet, severity: Severity) -> Self {
+        Self { limited, from: Some(severity) }
+    }
+
+    pub(crate) const fn closed(limited: StreamSet) -> Self {
+        Self { limited, from: None }
+    }
+
+    pub(crate) fn is_open(self) -> bool {
+        self.limited == StreamSet::NONE
+    }
+
+    /// Returns an admission that refuses at least what either refuses.
+    pub(crate) fn and(self, other: Self) -> Self {
+        if self.is_open() {
+            return other;
+        }
+        if other.is_open() {
+            return self;
+        }
+        let from = self.from.zip(other.from).map(|(one, other)| one.max(other));
+        Self { limited: self.limited.union(other.limited), from }
+    }
+}
+
 /// The topic of each stream.
 pub struct Streams {
     names: [SetOnce<String>; layout::STREAMS_MAX],
@@ -46,6 +83,10 @@ pub struct Streams {
 impl Streams {
     pub(super) fn new() -> Self {
         Self { names: [const { SetOnce::new() }; layout::STREAMS_MAX], writing: Mutex::default() }
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.names.iter().map_while(SetOnce::get).count()
     }
 
     /// Reads the stream directory of a dead process's arena. A malformed topic name becomes empty.

@@ -6,7 +6,7 @@ use crate::primitives::ids::{InstanceId, StreamId};
 use crate::record::{Record, Severity};
 use crate::ring::arena::streams::Streams;
 use crate::ring::consumer::Limits;
-use crate::ring::{Arena, Consumer, Options, Producer, Refusal, Registry, Slice};
+use crate::ring::{Arena, Consumer, Options, Refusal, Registry, RingWriter, Slice};
 use crate::sys::guard;
 use crate::sys::mapping::Mapping;
 
@@ -26,7 +26,7 @@ fn record(body: &[u8]) -> Record<'_> {
 }
 
 fn log(registry: &Registry, body: &[u8]) -> Result<(), Refusal> {
-    registry.with(|producer| producer.push(&record(body)))
+    registry.with(|writer| writer.push(&record(body)))
 }
 
 fn drain(consumer: &mut Consumer) -> Slice {
@@ -73,7 +73,7 @@ fn a_ring_closed_in_a_lost_arena_resumes_after_its_old_positions() {
     let path = dir.path().join("arena");
     let first = Arc::new(arena_in(|bytes| Mapping::create(&path, bytes)));
     let mut consumer = Consumer::new(first.clone());
-    let mut ended = Producer::claim(first).unwrap();
+    let mut ended = RingWriter::obtain(first).unwrap();
     let mut seal_some = || {
         (0..100).for_each(|_| ended.push(&record(&[1; 500])).unwrap());
         drain(&mut consumer)
@@ -85,7 +85,7 @@ fn a_ring_closed_in_a_lost_arena_resumes_after_its_old_positions() {
     consumer.reclaim_closed();
     consumer.replace_lost_arena(arena());
     let next = consumer.arena().clone();
-    let mut fresh = Producer::claim(next.clone()).unwrap();
+    let mut fresh = RingWriter::obtain(next.clone()).unwrap();
     (0..50).for_each(|_| fresh.push(&record(&[2; 500])).unwrap());
     assert_eq!(drain(&mut Consumer::adopt(next, committed.positions())).records(), 50);
     consumer.release(on_its_way.positions());
@@ -109,7 +109,7 @@ fn a_descriptor_is_copied_again_to_the_next_arena() {
     let mut consumer = Consumer::new(registry.arena().clone());
     for _arena in 0..3 {
         for _ in 0..2 {
-            registry.with(|producer| producer.push_site(&record).map(drop)).unwrap();
+            registry.with(|writer| writer.push_site(&record).map(drop)).unwrap();
         }
         let (slice, table) = (drain(&mut consumer), registry.arena().sites().snapshot());
         let mut reader = crate::record::Reader::new(None).with_sites(Some(table), false);
@@ -124,11 +124,11 @@ fn an_open_claim_keeps_its_thread_in_an_arena_that_was_replaced() {
     let registry = Registry::new(Arc::new(arena()));
     let mut consumer = Consumer::new(registry.arena().clone());
     let mut room = std::ptr::null_mut();
-    let begin = |producer: &mut Producer| producer.begin(&record(b""), 100);
-    registry.with(|producer| begin(producer).map(|body| room = body)).unwrap();
+    let begin = |writer: &mut RingWriter| writer.begin(&record(b""), 100);
+    registry.with(|writer| begin(writer).map(|body| room = body)).unwrap();
     consumer.replace_lost_arena(arena());
     assert_eq!(log(&registry, b"from a formatter"), Err(Refusal::Reentrant));
-    assert_eq!(registry.with(|producer| producer.finish(room, Some(0))), Ok(()));
+    assert_eq!(registry.with(|writer| writer.finish(room, Some(0))), Ok(()));
     log(&registry, b"in the new one").unwrap();
     assert_eq!(drain(&mut consumer).records(), 1);
 }
@@ -147,7 +147,7 @@ fn an_arena_whose_file_was_zeroed_is_lost() {
 #[test]
 fn an_open_claim_keeps_the_arena_of_a_closed_client_in_memory() {
     let [client, other] = [(); 2].map(|()| Registry::new(Arc::new(arena())));
-    client.with(|producer| producer.begin(&record(b""), 100).map(drop)).unwrap();
+    client.with(|writer| writer.begin(&record(b""), 100).map(drop)).unwrap();
     let arena = Arc::downgrade(client.arena());
     client.close();
     drop(client);

@@ -1,27 +1,33 @@
 //! The flight recorder: per-thread buffers that overwrite themselves, at the end of the arena.
 //!
 //! A buffer is a circular sequence of blocks that contain ring frames. Its thread writes with an
-//! ordinary producer. Before it reuses a block, it raises the buffer's *floor*, the position of the
+//! ordinary writer. Before it reuses a block, it raises the buffer's *floor*, the position of the
 //! oldest valid record. A reader copies frames and then checks the floor, as with a seqlock, so it
 //! never keeps a torn record.
 //!
-//! When a thread logs an error, it hands its buffer to the batcher for delivery (a *dump*) and
-//! takes another one. Like a ring, a buffer has a committed position for each destination, so
-//! recovery does not deliver a record twice.
+//! When a thread logs an error outside a request, it hands its buffer to the batcher for delivery
+//! (a *dump*) and takes another one. Like a ring, a buffer has a committed position for each
+//! destination, so recovery does not deliver a record twice. `trail` handles an error in a request.
+
+mod trail;
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering, fence};
 
 use crate::primitives::ids::{DESTINATIONS_MAX, PartId, SourceId, SourcePosition};
+use crate::record::request::Request;
+use crate::record::{self, Severity};
 use crate::ring::arena::Arena;
 use crate::ring::layout;
 use crate::ring::layout::recorder::{
-    ALIVE_AT, BLOCKS_AT, BLOCKS_MIN, BUFFERS_AT, COMMITTED_AT, FLOOR_AT, HANDED_OVER, PID_AT,
-    START_AT, USED_AT,
+    ALIVE_AT, BLOCKS_AT, BLOCKS_MIN, BUFFERS_AT, COMMITTED_AT, FLOOR_AT, HANDED_OVER, NO_SIGNAL,
+    PID_AT, SHIPPED, SIGNAL_AT, START_AT, USED_AT,
 };
 use crate::ring::layout::state::{FREE, LIVE};
 use crate::ring::position::SingleWriterAtomic;
 use crate::ring::raw::{Memory, Room, Words};
-use crate::ring::slice::{Limits, Slice};
+pub(super) use crate::ring::recorder::trail::Trails;
+use crate::ring::recorder::trail::{Queue, Wanted};
+use crate::ring::slice::{self, Limits, Recorded, Slice};
 
 const BLOCK: u64 = layout::CHUNK_PAYLOAD_BYTES as u64;
 /// The minimum number of buffers. Between this and `BUFFERS_MAX`, the number is chosen so that the
@@ -34,6 +40,40 @@ const BUFFERS_MAX: usize = 1024;
 const ERROR_DUMPS_MAX: u32 = 10;
 const _: () = assert!(COMMITTED_AT + DESTINATIONS_MAX * 8 <= layout::RING_STATE_AT);
 
+/// Why all buffers are delivered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DumpCause {
+    Request,
+    Panic,
+    Exception,
+    Exit,
+}
+
+/// The values of the attribute `flight_recorder`, by [`DumpCause`].
+const CAUSE_NAMES: [&str; 4] = ["dump", "panic", "exception", "exit"];
+/// The bits of a position that are always 0, and can hold a [`DumpCause`].
+const CAUSE_BITS: u64 = 3;
+
+/// The end of a process that has not closed its client.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Death {
+    pub(crate) pid: u64,
+    /// The last time at which its batcher ran.
+    pub(crate) ticks: u64,
+    pub(crate) cause: DeathCause,
+}
+
+/// What an arena says about the end of its process.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum DeathCause {
+    /// It got the signal with this number, which means a crash.
+    Signal(u64),
+    /// It got no such signal.
+    NoSignal,
+    /// The writer's version does not note signals.
+    Unrecorded,
+}
+
 /// The part of the flight recorder's state that is kept on the heap instead of in the arena's file:
 /// the offset, number and size of its buffers, and the counters and flags that threads share.
 #[derive(Default)]
@@ -45,9 +85,10 @@ pub(super) struct Buffers {
     dumps_left: AtomicU32,
     /// Set once the process is ending normally.
     has_ended: AtomicBool,
-    /// The number of calls to `Recorder::request_dump` so far. The batchers poll it, and deliver
-    /// the records of all buffers when it changes.
-    requests: AtomicU64,
+    /// For each buffer, the position up to which `Recorder::request_dump` has asked for its
+    /// records, plus the [`DumpCause`]. The batchers poll them.
+    requested: Box<[AtomicU64]>,
+    trails: Queue,
     skipped: AtomicU64,
 }
 
@@ -59,7 +100,15 @@ impl Buffers {
         let (at, blocks) = (description.arena_bytes(), bytes / layout::CHUNK_BYTES);
         let count = (description.chunk_count as usize / 2).checked_div(blocks);
         let count = count.map_or(0, |count| count.clamp(BUFFERS_MIN, BUFFERS_MAX));
-        Self { at, count, blocks, dumps_left: ERROR_DUMPS_MAX.into(), ..Self::default() }
+        Self {
+            at,
+            count,
+            blocks,
+            dumps_left: ERROR_DUMPS_MAX.into(),
+            requested: (0..count).map(|_| AtomicU64::new(0)).collect(),
+            trails: if count > 0 { Queue::new() } else { Queue::default() },
+            ..Self::default()
+        }
     }
 
     /// Reads the number and size of the flight recorder's buffers from an arena's header. `at` is
@@ -130,13 +179,17 @@ impl<'a> Recorder<'a> {
 
     /// Takes a free buffer for the calling thread, and discards what another thread left in it.
     /// Returns the buffer's index, or `None` if no buffer is available.
-    pub(super) fn claim(self) -> Option<usize> {
+    pub(super) fn obtain(self) -> Option<usize> {
         for index in 0..self.buffers.count {
             let buffer = self.buffer(index);
             if index >= self.used() {
                 self.arena.allocator().allocate_more(buffer.at, self.buffer_bytes()).ok()?;
                 // Release: pairs with the load in `used`.
                 self.word(USED_AT).fetch_max(index as u64 + 1, Ordering::Release);
+            }
+            // A thread that ends with a panic leaves records that the batcher still has to read.
+            if !self.is_committed(buffer, self.requested(index).0) {
+                continue;
             }
             // Acquire: pairs with the store that freed it. Relaxed: a failure reads nothing.
             let (won, lost) = (Ordering::Acquire, Ordering::Relaxed);
@@ -164,12 +217,42 @@ impl<'a> Recorder<'a> {
     pub(crate) fn allow_dumps(self) {
         // Relaxed: a counter.
         self.buffers.dumps_left.store(ERROR_DUMPS_MAX, Ordering::Relaxed);
+        self.buffers.trails.allow_more();
     }
 
-    /// Asks the batchers to deliver the records in all flight recorder buffers.
-    pub(crate) fn request_dump(self) {
-        // Relaxed: the batchers poll it.
-        self.buffers.requests.fetch_add(1, Ordering::Relaxed);
+    /// Asks the batchers to deliver the records that are in the buffers now. It neither locks nor
+    /// allocates.
+    pub(crate) fn request_dump(self, cause: DumpCause) {
+        for (index, requested) in self.buffers.requested.iter().enumerate().take(self.used()) {
+            let buffer = self.buffer(index);
+            let tail = if buffer.has_records() { buffer.tail() } else { 0 };
+            let extend = |old: u64| (tail > old).then_some(tail | cause as u64);
+            // Release: pairs with `requested`. Relaxed: a failure reads nothing.
+            let _no_new_records =
+                requested.fetch_update(Ordering::Release, Ordering::Relaxed, extend);
+        }
+        self.arena.wake_consumer();
+    }
+
+    /// Returns the position up to which a buffer's records were requested, and the cause's name.
+    fn requested(self, index: usize) -> (u64, &'static str) {
+        // Acquire: pairs with `request_dump`, which has seen the records below the position.
+        let word = self.buffers.requested.get(index).map_or(0, |it| it.load(Ordering::Acquire));
+        (word & !CAUSE_BITS, CAUSE_NAMES[(word & CAUSE_BITS) as usize])
+    }
+
+    /// Asks the batcher for the records of `request` up to the time `until`. `cause` is the
+    /// severity of the record that triggers this, and `buffer` that of its thread.
+    pub(super) fn request_trail(
+        self,
+        request: &Request,
+        cause: Severity,
+        until: u64,
+        buffer: Option<usize>,
+    ) {
+        if self.buffers.trails.push(&Wanted { request: *request, until, buffer }, cause) {
+            self.arena.wake_consumer();
+        }
     }
 
     /// Counts a record that the flight recorder could not keep, because it was too large (about one
@@ -188,14 +271,17 @@ impl<'a> Recorder<'a> {
     /// destination has committed its records to the spool.
     pub(super) fn reclaim(self) {
         for buffer in (0..self.used()).map(|index| self.buffer(index)) {
-            let is_committed = |index| buffer.committed(index).load_own() >= buffer.tail();
-            if buffer.is_handed_over()
-                && (0..self.arena.destination_infos().len()).all(is_committed)
-            {
+            if buffer.is_handed_over() && self.is_committed(buffer, buffer.tail()) {
                 buffer.state().store_release(FREE);
                 self.arena.on_buffer_freed();
             }
         }
+    }
+
+    /// Returns whether all destinations have committed the records of `buffer` below `position`.
+    fn is_committed(self, buffer: Buffer<'_>, position: u64) -> bool {
+        let mut destinations = 0..self.arena.destination_infos().len();
+        destinations.all(|index| buffer.committed(index).load_acquire() >= position)
     }
 
     /// Takes over from `old`, the flight recorder of the arena that this one replaces. `start`
@@ -219,6 +305,10 @@ impl<'a> Recorder<'a> {
     /// is called.
     pub(crate) fn mark_running(self) {
         if self.buffers.count > 0 {
+            // Relaxed: the store of the ID publishes it.
+            let relaxed = Ordering::Relaxed;
+            let _has_crashed =
+                self.word(SIGNAL_AT).compare_exchange(0, NO_SIGNAL, relaxed, relaxed);
             // SeqCst: either the load sees the flag, or `mark_ended` overwrites this store.
             self.word(PID_AT).store(std::process::id().into(), Ordering::SeqCst);
             if self.buffers.has_ended.load(Ordering::SeqCst) {
@@ -232,6 +322,11 @@ impl<'a> Recorder<'a> {
         self.word(ALIVE_AT).store_release(ticks);
     }
 
+    /// Notes that the process has got a `signal` that means a crash. Async-signal-safe.
+    pub(crate) fn mark_crashed(self, signal: u8) {
+        self.word(SIGNAL_AT).store_release(signal.into());
+    }
+
     /// Notes that the process is closing the client or exiting normally, so that recovery does not
     /// report a crash.
     pub(crate) fn mark_ended(self) {
@@ -240,11 +335,16 @@ impl<'a> Recorder<'a> {
         self.word(PID_AT).store(0, Ordering::SeqCst);
     }
 
-    /// If the owner of this orphaned arena crashed, returns its process ID and the last time, in
-    /// ticks, at which its batcher ran.
-    pub(crate) fn crash(self) -> Option<(u64, u64)> {
-        let pid = self.word(PID_AT).load_acquire();
-        (self.buffers.count > 0 && pid != 0).then(|| (pid, self.word(ALIVE_AT).load_acquire()))
+    /// Returns how the owner of this orphaned arena ended, unless it ended normally.
+    pub(crate) fn death(self) -> Option<Death> {
+        let [pid, ticks, signal] =
+            [PID_AT, ALIVE_AT, SIGNAL_AT].map(|at| self.word(at).load_acquire());
+        let cause = match signal {
+            0 => DeathCause::Unrecorded,
+            NO_SIGNAL => DeathCause::NoSignal,
+            number => DeathCause::Signal(number),
+        };
+        (self.buffers.count > 0 && pid != 0).then_some(Death { pid, ticks, cause })
     }
 
     /// Stores, for each flight recorder buffer in `positions`, how far `destination` has committed
@@ -284,20 +384,45 @@ impl<'a> Buffer<'a> {
         self.state().load_acquire() == HANDED_OVER
     }
 
-    /// Returns whether any record has been written to this buffer since a thread last claimed it.
+    /// Returns whether any record has been written to this buffer since a thread last obtained it.
     pub(super) fn has_records(self) -> bool {
         self.tail() > self.floor()
     }
 
     /// Returns the atomic words of this buffer's header, which hold its positions and state. The
     /// write position is at the same offset as in a ring's header, so that a
-    /// [`Producer`](crate::ring::Producer) can write to either.
+    /// [`RingWriter`](crate::ring::RingWriter) can write to either.
     pub(super) fn entry(self) -> Words {
         self.memory.words(self.at, layout::RING_BYTES)
     }
 
     fn offset_of(self, position: u64) -> usize {
         self.at + layout::RING_BYTES + (position % (self.blocks * BLOCK)) as usize
+    }
+
+    /// Calls `visit` with the position and a copy of each record that is not being overwritten.
+    fn for_each_record(self, visit: &mut dyn FnMut(u64, Recorded<'_>)) {
+        let end = self.tail();
+        let mut block = Vec::new();
+        // The start is bounded, so that a corrupt floor cannot cause a block to be read twice.
+        let oldest = end.saturating_sub(self.blocks * BLOCK).max(self.floor());
+        for start in (oldest.next_multiple_of(BLOCK)..end).step_by(BLOCK as usize) {
+            if self.copy(start, end, &mut block) {
+                for recorded in slice::recorded_in(&block) {
+                    visit(start + recorded.at as u64, recorded);
+                }
+            }
+        }
+    }
+
+    /// Sets [`SHIPPED`] in the record at `position`. If the buffer's thread has overwritten that
+    /// record, its time is no longer `ticks`, and nothing changes.
+    fn flag_as_shipped(self, position: u64, ticks: u64) {
+        let word =
+            self.memory.word(self.offset_of(position) + record::HEAD_BYTES - size_of::<u64>());
+        let (old, new) = (ticks.to_le(), (ticks | SHIPPED).to_le());
+        // Relaxed: the consumer's lock orders the readers of the flag.
+        let _overwritten = word.compare_exchange(old, new, Ordering::Relaxed, Ordering::Relaxed);
     }
 
     /// Starts overwriting the oldest block of this circular buffer. Marks that block's records as
@@ -352,9 +477,6 @@ struct Read {
 #[derive(Clone, Default)]
 pub(super) struct Dumps {
     reads: Vec<Read>,
-    /// The number of explicit requests to deliver the whole flight recorder, as of the last check.
-    /// A new request is pending if the shared counter `Buffers::requests` differs from this.
-    requests: u64,
 }
 
 impl Dumps {
@@ -371,7 +493,7 @@ impl Dumps {
     ) -> Self {
         recorder.release(destination, committed);
         let mut dumps = Self::default();
-        dumps.find(recorder, recorder.crash().map(|_| "crash"));
+        dumps.find(recorder, recorder.death().is_some());
         for (index, read) in dumps.reads.iter_mut().enumerate() {
             read.position = recorder.buffer(index).committed(destination).load_acquire();
             read.sealed = read.position;
@@ -379,26 +501,20 @@ impl Dumps {
         dumps
     }
 
-    /// Finds the flight recorder buffers that threads have passed to the batcher after logging an
-    /// error, and schedules their records for delivery.
-    ///
-    /// If `cause_for_all` is set, all other buffers are scheduled too. It is the reason for that,
-    /// such as "crash", which their records get as an attribute.
-    fn find(&mut self, recorder: Recorder<'_>, cause_for_all: Option<&'static str>) {
+    /// Schedules the records that errors and requests have asked for, or all if `has_crashed`.
+    fn find(&mut self, recorder: Recorder<'_>, has_crashed: bool) {
         self.reads.resize(recorder.used(), Read::default());
         for (index, read) in self.reads.iter_mut().enumerate() {
             let buffer = recorder.buffer(index);
-            if let Some(cause) = buffer.is_handed_over().then_some("error").or(cause_for_all) {
-                (read.end, read.cause) = (buffer.tail(), cause);
+            let (end, cause) = match buffer.is_handed_over() {
+                true => (buffer.tail(), "error"),
+                false if has_crashed => (buffer.tail(), "crash"),
+                false => recorder.requested(index),
+            };
+            if end > read.end {
+                (read.end, read.cause) = (end, cause);
             }
         }
-    }
-
-    fn find_requested(&mut self, recorder: Recorder<'_>) {
-        // Relaxed: see `request_dump`.
-        let requests = recorder.buffers.requests.load(Ordering::Relaxed);
-        let is_requested = std::mem::replace(&mut self.requests, requests) != requests;
-        self.find(recorder, is_requested.then_some("dump"));
     }
 
     /// Appends to `slice` the flight recorder's records whose delivery an error, a crash or a
@@ -411,7 +527,7 @@ impl Dumps {
         slice: &mut Slice,
         limits: Limits,
     ) -> bool {
-        self.find_requested(recorder);
+        self.find(recorder, false);
         // A destination with its own level has already received, through the rings, every record
         // that passes that level.
         let is_wanted = recorder.arena.destination_infos()[destination].level.is_none();
@@ -456,8 +572,13 @@ impl Dumps {
     /// Notes how far each flight recorder buffer must be read to cover all deliveries triggered so
     /// far. A flush calls this when it starts, and then waits until those positions are reached.
     pub(super) fn mark(&mut self, recorder: Recorder<'_>) {
-        self.find_requested(recorder);
+        self.find(recorder, false);
         self.reads.iter_mut().for_each(|read| read.mark = read.end);
+    }
+
+    /// Returns the position up to which the records of a buffer are delivered or scheduled.
+    pub(super) fn end(&self, buffer: usize) -> u64 {
+        self.reads.get(buffer).map_or(0, |read| read.end)
     }
 
     pub(super) fn has_reached_mark(&self) -> bool {

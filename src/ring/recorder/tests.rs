@@ -7,7 +7,7 @@ use super::*;
 use crate::primitives::ids::{InstanceId, StreamId};
 use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw};
 use crate::record::{Reader, Record, Severity};
-use crate::ring::{Consumer, DestinationInfo, Options, Producer};
+use crate::ring::{Consumer, DestinationInfo, Options, RingWriter};
 use crate::sys::mapping::Mapping;
 use crate::{Client, Config, Context};
 
@@ -40,10 +40,10 @@ fn arena(map: impl FnOnce(u64) -> std::io::Result<Mapping>) -> Arena {
 }
 
 /// The body repeats the low byte of `ticks`.
-fn push(producer: &mut Producer, ticks: u64) {
+fn push(writer: &mut RingWriter, ticks: u64) {
     let (severity, stream) = (Severity::Debug, StreamId(StreamId::RECORDED));
     let body = &[ticks as u8; 300][..1 + ticks as usize % 299];
-    producer.push(&Record { severity, stream, ticks, key: None, attributes: &[], body }).unwrap();
+    writer.push(&Record { severity, stream, ticks, key: None, attributes: &[], body }).unwrap();
 }
 
 /// Returns the ticks of the records that are due, and the positions that cover them.
@@ -87,6 +87,98 @@ fn an_error_ships_the_records_of_its_thread_once_marked_and_redacted() {
     assert_eq!(texts(&client), ["next", "error", "error"]);
 }
 
+fn on_another_thread(work: impl FnOnce() + Send) {
+    std::thread::scope(|scope| _ = scope.spawn(work));
+}
+
+#[test]
+fn an_error_ships_the_records_of_its_request_from_all_threads_once() {
+    let client = open("");
+    let request = |id: u64| Context::new().with("request_id", id);
+    client.debug("outside");
+    for id in [1, 2] {
+        let _request = request(id).enter();
+        _ = crate::log!(client, Severity::Debug, "began {}", id);
+    }
+    on_another_thread(|| {
+        for id in [1_u64, 2] {
+            _ = crate::log!(client, Severity::Debug, requestId = id, "queried {}", id);
+            client.with(&request(id)).debug(format!("bound {id}"));
+        }
+    });
+    let entered = request(1).enter();
+    client.error("failed");
+    client.debug("later");
+    drop(entered);
+    let records = client.take_records();
+    let shipped = Vec::from_iter(records.iter().map(|record| record.text.as_str()));
+    assert_eq!(shipped, ["began 1", "queried 1", "bound 1", "failed"]);
+    let attributes = ["flight_recorder", "request_id"].map(|name| records[0].attribute(name));
+    assert_eq!(attributes, [Some("error"), Some("1")]);
+    _ = crate::log!(client, Severity::Error, request_id = 1_u64, "failed again");
+    assert_eq!(texts(&client), ["later", "failed again"]);
+    client.dump();
+    client.debug("after the dump");
+    assert_eq!(texts(&client), ["outside", "began 2", "queried 2", "bound 2"]);
+    client.with(&request(2)).error("too late");
+    assert_eq!(texts(&client), ["too late"]);
+}
+
+#[test]
+fn without_an_id_the_outermost_scope_is_the_request() {
+    let client = open("");
+    let job = |name: &str| Context::new().with("queue", "mail").with("job", name);
+    for name in ["a", "b"] {
+        let _job = job(name).enter();
+        client.debug(format!("began {name}"));
+    }
+    let _job = job("a").enter();
+    let context = Context::current();
+    on_another_thread(|| {
+        let _job = context.enter();
+        client.debug("worker");
+    });
+    let _step = Context::new().with("step", 2).enter();
+    client.error("failed");
+    assert_eq!(texts(&client), ["began a", "worker", "failed"]);
+}
+
+#[test]
+fn an_error_whose_id_no_record_has_ships_its_threads_records_without_one() {
+    let client = open("");
+    client.debug("own");
+    client.log_with(Severity::Debug, "another request", &[("trace_id", b"b")]).unwrap();
+    on_another_thread(|| client.debug("another thread"));
+    client.log_with(Severity::Error, "failed", &[("trace_id", b"a")]).unwrap();
+    assert_eq!(texts(&client), ["own", "failed"]);
+}
+
+#[test]
+fn trails_are_rate_limited_unless_they_are_fatal() {
+    let client = open("");
+    let mut shipped = 0;
+    for id in 0..trail::TRAILS_MAX + 2 {
+        let log = client.with(&Context::new().with("request_id", id));
+        log.debug("detail");
+        let severity = if id > trail::TRAILS_MAX { Severity::Fatal } else { Severity::Error };
+        log.log(severity, "failed").unwrap();
+        if id % 128 == 1 {
+            shipped += texts(&client).iter().filter(|text| *text == "detail").count();
+        }
+    }
+    assert_eq!(shipped, trail::TRAILS_MAX as usize + 1);
+}
+
+#[test]
+fn a_requested_buffer_is_not_reused_before_it_is_read() {
+    let arena = Arc::new(arena(Mapping::anonymous));
+    let mut consumer = Consumer::new(arena.clone());
+    push(&mut RingWriter::obtain_buffer(arena.clone()).unwrap(), 1);
+    arena.recorder().request_dump(DumpCause::Panic);
+    push(&mut RingWriter::obtain_buffer(arena.clone()).unwrap(), 2);
+    assert_eq!(drain(&mut consumer).0, [1]);
+}
+
 #[test]
 fn the_default_keeps_a_thousand_small_records_and_dumps_are_rate_limited() {
     let client = open("");
@@ -109,13 +201,13 @@ fn a_dump_beside_a_writer_has_no_torn_or_repeated_record() {
     let (arena, is_done) = (Arc::new(arena(Mapping::anonymous)), AtomicBool::new(false));
     let (mut consumer, mut last, mut dumps) = (Consumer::new(arena.clone()), None, 0);
     std::thread::scope(|scope| {
-        let mut producer = Producer::claim_buffer(arena.clone()).unwrap();
+        let mut writer = RingWriter::obtain_buffer(arena.clone()).unwrap();
         let is_running = || !is_done.load(Ordering::Relaxed);
         scope.spawn(move || {
-            (0..5_000_000).take_while(|_| is_running()).for_each(|it| push(&mut producer, it));
+            (0..5_000_000).take_while(|_| is_running()).for_each(|it| push(&mut writer, it));
         });
         while dumps < 200 && last != Some(4_999_999) {
-            arena.recorder().request_dump();
+            arena.recorder().request_dump(DumpCause::Request);
             let (ticks, _) = drain(&mut consumer);
             dumps += usize::from(!ticks.is_empty());
             ticks.into_iter().for_each(|it| assert!(last.replace(it) < Some(it)));
@@ -128,16 +220,16 @@ fn a_dump_beside_a_writer_has_no_torn_or_repeated_record() {
 fn buffers_are_reused_only_after_their_commit() {
     let arena = Arc::new(arena(Mapping::anonymous));
     let mut consumer = Consumer::new(arena.clone());
-    let mut all = Vec::from_iter(std::iter::from_fn(|| Producer::claim_buffer(arena.clone())));
+    let mut all = Vec::from_iter(std::iter::from_fn(|| RingWriter::obtain_buffer(arena.clone())));
     assert_eq!(all.len(), BUFFERS_MIN);
     push(&mut all[0], 1);
     assert!(all.remove(0).dump_on_drop(crate::Severity::Error));
     let (ticks, positions) = drain(&mut consumer);
     consumer.reclaim_closed();
-    assert!(ticks == [1] && Producer::claim_buffer(arena.clone()).is_none());
+    assert!(ticks == [1] && RingWriter::obtain_buffer(arena.clone()).is_none());
     consumer.release(&positions);
     consumer.reclaim_closed();
-    assert!(Producer::claim_buffer(arena).is_some());
+    assert!(RingWriter::obtain_buffer(arena).is_some());
 }
 
 #[test]
@@ -145,13 +237,13 @@ fn recovery_ships_only_after_a_crash_also_from_a_replacement() {
     let dir = tempfile::tempdir().unwrap();
     let (first, path) = (Arc::new(arena(Mapping::anonymous)), dir.path().join("arena"));
     let mut consumer = Consumer::new(first.clone());
-    let mut producer = Producer::claim_buffer(first.clone()).unwrap();
-    (0..50).for_each(|ticks| push(&mut producer, ticks));
-    first.recorder().request_dump();
+    let mut writer = RingWriter::obtain_buffer(first.clone()).unwrap();
+    (0..50).for_each(|ticks| push(&mut writer, ticks));
+    first.recorder().request_dump(DumpCause::Request);
     let (_, committed) = drain(&mut consumer);
     consumer.replace_lost_arena(arena(|bytes| Mapping::create(&path, bytes)));
-    let mut producer = Producer::claim_buffer(consumer.arena().clone()).unwrap();
-    push(&mut producer, 77);
+    let mut writer = RingWriter::obtain_buffer(consumer.arena().clone()).unwrap();
+    push(&mut writer, 77);
     let recover = || {
         let orphan = Arena::open(Mapping::open(&path).unwrap(), &OPTIONS).unwrap();
         drain(&mut Consumer::adopt(Arc::new(orphan), &committed)).0

@@ -9,7 +9,7 @@ use crate::record::site::{self, SiteId, Values};
 use crate::record::{Body, Record, Severity};
 use crate::ring::cursor::{self, BINDINGS, Binding, Grant, Written};
 use crate::ring::refusal::Refusal;
-use crate::ring::registry::{enter_next_chunk, with_thread_rings};
+use crate::ring::registry::with_thread_rings;
 
 /// Says which logger makes a call, and what is known of the call's destination.
 #[derive(Clone, Copy)]
@@ -106,8 +106,8 @@ impl Target {
             );
             match written {
                 Written::Published(outcome) => return Some(outcome),
-                Written::ChunkFull(cursor) if enter_next_chunk(cursor) => {}
-                Written::ChunkFull(_) | Written::Declined => return None,
+                Written::Moved => {}
+                Written::Declined => return None,
             }
         }
     }

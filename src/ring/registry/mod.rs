@@ -1,6 +1,6 @@
-//! Assigns rings to threads. A thread claims its ring on first use and closes it when it exits.
+//! Assigns rings to threads. A thread obtains its ring on first use and closes it when it exits.
 //!
-//! A thread-local table holds each thread's producers, which keep their arenas alive. The consumer
+//! A thread-local table holds each thread's writers, which keep their arenas alive. The consumer
 //! drains and frees closed rings later.
 //!
 //! Rings are closed only after the thread's other thread-local destructors have run, so that
@@ -10,6 +10,7 @@
 //! of the registry's ID.
 
 use std::cell::RefCell;
+use std::collections::HashMap;
 use std::mem::ManuallyDrop;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
@@ -19,15 +20,17 @@ use crate::primitives::clock::Clock;
 use crate::primitives::ids::StreamId;
 use crate::record::Severity;
 use crate::record::context::Section;
+use crate::record::request::Request;
 use crate::record::site::SiteId;
-use crate::record::site::label::Label;
+use crate::record::tag::SiteTag;
 use crate::ring::arena::Arena;
-use crate::ring::cursor::{CursorId, Grant, WithCursor};
+use crate::ring::cursor::{Grant, WithCursor};
 use crate::ring::epoch::Epoch;
-use crate::ring::producer::Producer;
 use crate::ring::refusal::Refusal;
+pub(crate) use crate::ring::registry::rate_limit::LimitedSite;
 use crate::ring::registry::rate_limit::RateLimiter;
 use crate::ring::registry::shared_ring::{SharedRing, SharedRingUser};
+use crate::ring::writer::RingWriter;
 use crate::sys::set_once::SetOnce;
 use crate::sys::{cancel, errno, thread_end};
 
@@ -80,20 +83,7 @@ fn with_own_ring<T>(id: u64, body: impl FnOnce(&mut OwnRing) -> Option<T>) -> Op
     })?
 }
 
-/// Gives the full `cursor` a new chunk. Returns `false` if only the slow path can decide.
-#[cold]
-#[inline(never)]
-fn enter_next_chunk(cursor: CursorId) -> bool {
-    let entered = with_thread_rings(|thread_rings| {
-        thread_rings.iter_mut().any(|(_, thread_ring)| match thread_ring {
-            ThreadRing::Own(own) => own.has(cursor) && own.with(Producer::enter_next_chunk),
-            ThreadRing::Shared(_) => false,
-        })
-    });
-    entered == Some(true)
-}
-
-type OwnRing = WithCursor<Producer>;
+type OwnRing = WithCursor<RingWriter>;
 
 /// The ring that a thread writes to.
 enum ThreadRing {
@@ -104,8 +94,8 @@ enum ThreadRing {
 }
 
 impl ThreadRing {
-    fn new(own: Option<Producer>, user: SharedRingUser) -> Self {
-        own.map_or(Self::Shared(user), |producer| Self::Own(WithCursor::new(producer)))
+    fn new(own: Option<RingWriter>, user: SharedRingUser) -> Self {
+        own.map_or(Self::Shared(user), |writer| Self::Own(WithCursor::new(writer)))
     }
 
     fn is_busy(&self) -> bool {
@@ -148,31 +138,31 @@ impl BindRequest<'_> {
             return None;
         }
         let sites = sites.stored();
-        let frame_kind = match own.grant_of(self.key) {
-            Some(earlier) => earlier.frame_kind,
-            None => own.with(|producer| producer.push_context(self.context))?,
-        };
-        let grant = Grant {
-            frame_kind,
-            stream: self.stream.0,
-            sites,
-            statement_bytes_max: own.get().statement_bytes_max(self.context),
-            record_bytes_max: own.get().whole_bytes_max(self.context),
-            severities: self.severities,
-            reads_counter: self.clock.counts_from_boot(),
-        };
-        own.bind(self.key, self.epoch, grant);
-        Some(())
+        own.bind(self.key, self.epoch, |writer, earlier| {
+            let frame_kind = match earlier {
+                Some(earlier) => earlier.frame_kind,
+                None => writer.push_context(self.context)?,
+            };
+            Some(Grant {
+                frame_kind,
+                stream: self.stream.0,
+                sites,
+                statement_bytes_max: writer.statement_bytes_max(self.context),
+                record_bytes_max: writer.whole_bytes_max(self.context),
+                severities: self.severities,
+                reads_counter: self.clock.counts_from_boot(),
+            })
+        })
     }
 }
 
 /// An operation on the calling thread's ring.
-type Call<'a> = &'a mut dyn FnMut(&mut Producer) -> Result<(), Refusal>;
+type Call<'a> = &'a mut dyn FnMut(&mut RingWriter) -> Result<(), Refusal>;
 
 /// Starts the background threads. Returns false if that is not possible now.
 pub(crate) type Starter = Box<dyn Fn() -> bool + Send + Sync + UnwindSafe + RefUnwindSafe>;
 
-/// Assigns one client's rings to threads, and gives each log call the producer of its thread's
+/// Assigns one client's rings to threads, and gives each log call the writer of its thread's
 /// ring.
 pub(crate) struct Registry {
     id: u64,
@@ -217,22 +207,13 @@ impl Registry {
         self.arena.close();
     }
 
-    /// Applies the rate limit per call site to one log call. Returns whether the call is among the
-    /// first `rate_max` from its call site in the current one-second window.
-    ///
-    /// `site` is a hash that identifies the call site. `label` describes the site for the record
-    /// that reports suppressed calls. Once the client is closed this returns `true`, so that the
-    /// call is refused instead of suppressed.
+    /// Counts a log call of `site`, and returns whether it is within the site's rate. Once the
+    /// client is closed this returns `true`, so that the call is refused instead of suppressed.
     #[inline(always)]
-    pub(crate) fn is_within_rate<'a>(
-        &self,
-        (rate_max, clock): (u32, &Clock),
-        site: u64,
-        label: &dyn Fn() -> Label<'a>,
-    ) -> bool {
+    pub(crate) fn is_within_rate(&self, clock: &Clock, site: LimitedSite<'_, '_>) -> bool {
         let limiter = self.rate_limiter.get().or_else(|| self.add_rate_limiter(clock));
         self.arena.is_closed() && self.arena().is_closed()
-            || limiter.is_none_or(|(limiter, _)| limiter.admits(rate_max.into(), site, label))
+            || limiter.is_none_or(|(limiter, _)| limiter.admits(site))
     }
 
     #[cold]
@@ -243,9 +224,9 @@ impl Registry {
         self.rate_limiter.get()
     }
 
-    /// The number of calls that the rate limit has suppressed.
-    pub(crate) fn suppressed(&self) -> u64 {
-        self.rate_limiter.get().map_or(0, |(limiter, _)| limiter.suppressed())
+    /// Returns the number of each site's calls that the rate limit has suppressed.
+    pub(crate) fn suppressed(&self) -> HashMap<SiteTag, u64> {
+        self.rate_limiter.get().map(|(limiter, _)| limiter.suppressed()).unwrap_or_default()
     }
 
     /// Once a second, starts the next window of the rate limit and logs how many calls were
@@ -268,8 +249,8 @@ impl Registry {
         }
         limiter.end_window(clock.ticks(), &mut |summary| {
             let mut pushed = Err(Refusal::RingFull);
-            let called = self.with(|producer| {
-                pushed = producer.push(summary);
+            let called = self.with(|writer| {
+                pushed = writer.push(summary);
                 if is_last { pushed } else { Ok(()) }
             });
             called.and(pushed).is_ok()
@@ -288,17 +269,17 @@ impl Registry {
     #[cold]
     pub(crate) fn forget_claim(&self, room: *const u8) {
         // If `room` is not this ring's claim, the claim stays open.
-        with_own_ring(self.id, |own| own.with(|producer| producer.finish(room, None)).ok());
+        with_own_ring(self.id, |own| own.with(|writer| writer.finish(room, None)).ok());
     }
 
-    /// Runs `use_producer` with the calling thread's producer. If it fails, the refusal is counted.
+    /// Runs `use_writer` with the calling thread's writer. If it fails, the refusal is counted.
     ///
     /// This blocks only on the shared ring's lock, while another thread writes a record. A call
     /// nested in another log call, as from a signal handler, is refused as reentrant.
     #[inline]
     pub(crate) fn with(
         &self,
-        use_producer: impl FnOnce(&mut Producer) -> Result<(), Refusal>,
+        use_writer: impl FnOnce(&mut RingWriter) -> Result<(), Refusal>,
     ) -> Result<(), Refusal> {
         if self.arena.is_closed() {
             self.leave_closed_ring()?;
@@ -315,8 +296,8 @@ impl Registry {
                 *thread_ring = ThreadRing::Own(WithCursor::new(own));
             }
             match thread_ring {
-                ThreadRing::Own(own) => own.with(|producer| run(producer, use_producer)),
-                ThreadRing::Shared(user) => self.run_shared(user, &mut once(use_producer)),
+                ThreadRing::Own(own) => own.with(|writer| run(writer, use_writer)),
+                ThreadRing::Shared(user) => self.run_shared(user, &mut once(use_writer)),
             }
         });
         outcome.unwrap_or_else(|| self.refuse(Refusal::Reentrant))
@@ -325,13 +306,13 @@ impl Registry {
     #[cold]
     fn run_shared(&self, user: &mut SharedRingUser, call: Call<'_>) -> Result<(), Refusal> {
         self.shared_ring
-            .with(self.arena(), user, |producer| run(producer, call))
+            .with(self.arena(), user, |writer| run(writer, call))
             .unwrap_or_else(|| self.refuse(Refusal::TooManyThreads))
     }
 
     /// Handles a log call that found `self.arena` closed, which has two possible causes. If the
     /// client was closed, this fails. If a new arena has taken over because the file was truncated
-    /// or deleted, this drops the thread's old ring, so that the thread claims one in the new
+    /// or deleted, this drops the thread's old ring, so that the thread obtains one in the new
     /// arena.
     #[cold]
     fn leave_closed_ring(&self) -> Result<(), Refusal> {
@@ -358,7 +339,7 @@ impl Registry {
         let _held = cancel::hold_off();
         self.start()?;
         let user = SharedRingUser::of(self.arena());
-        let own = Producer::claim(self.arena().clone());
+        let own = RingWriter::obtain(self.arena().clone());
         Ok(Self::add_thread_ring(thread_rings, (self.id, ThreadRing::new(own, user))))
     }
 
@@ -370,7 +351,7 @@ impl Registry {
         thread_ring: (u64, ThreadRing),
     ) -> usize {
         thread_end::call_at_end(close_thread_rings);
-        // Dropping the producers of closed clients lets their arenas be unmapped. An arena must
+        // Dropping the writers of closed clients lets their arenas be unmapped. An arena must
         // stay mapped while the application holds a pointer into it.
         thread_rings
             .retain(|(_, thread_ring)| !thread_ring.is_closed() || thread_ring.has_open_claim());
@@ -398,7 +379,7 @@ impl Registry {
         Err(reason)
     }
 
-    /// Runs `call` with the producer of the calling thread's flight recorder buffer. Returns
+    /// Runs `call` with the writer of the calling thread's flight recorder buffer. Returns
     /// `false` if the thread cannot get a buffer, or if `call` refuses its record.
     pub(crate) fn record(&self, call: Call<'_>) -> bool {
         let (id, arena) = (!self.id, self.arena());
@@ -414,7 +395,7 @@ impl Registry {
                     return false;
                 }
                 let none = SharedRingUser::of(arena);
-                let own = Producer::claim_buffer(arena.clone());
+                let own = RingWriter::obtain_buffer(arena.clone());
                 Self::add_thread_ring(thread_rings, (id, ThreadRing::new(own, none)));
             }
             match thread_rings.iter_mut().find(|(other, _)| *other == id) {
@@ -427,27 +408,40 @@ impl Registry {
 
     /// Completes a record that the application has written at `room`, in space reserved in the
     /// calling thread's flight recorder buffer. `bytes` is the length of its message, or `None` to
-    /// discard it, as in [`Producer::finish`].
+    /// discard it, as in [`RingWriter::finish`].
     ///
     /// Returns `false` if the buffer has no such reservation or `bytes` exceeds it.
     pub(crate) fn finish_recorded(&self, room: *const u8, bytes: Option<usize>) -> bool {
-        self.with_buffer(&mut |producer| producer.finish(room, bytes).is_ok(), false)
+        self.with_buffer(&mut |writer| writer.finish(room, bytes).is_ok(), false)
     }
 
     /// Hands the calling thread's flight recorder buffer to the batcher for delivery. The thread
     /// takes another buffer when it next needs one.
     #[cold]
     pub(crate) fn dump_thread(&self, cause: Severity) {
-        self.with_buffer(&mut |producer| producer.dump_on_drop(cause), true);
+        self.with_buffer(&mut |writer| writer.dump_on_drop(cause), true);
     }
 
-    /// Runs `call` with the `Producer` that writes to the calling thread's flight recorder buffer.
-    /// Returns the result of `call`, or `false` if the thread has no buffer.
+    /// Asks the batcher for the recorded calls of `request` up to the time `ticks`, from the
+    /// buffers of all threads. `cause` is the severity of the calling thread's record that triggers
+    /// this.
+    #[cold]
+    pub(crate) fn dump_request(&self, request: &Request, cause: Severity, ticks: u64) {
+        self.arena().recorder().request_trail(request, cause, ticks, self.recorder_buffer());
+    }
+
+    /// Returns the index of the calling thread's flight recorder buffer, if it has one.
+    pub(crate) fn recorder_buffer(&self) -> Option<usize> {
+        with_own_ring(!self.id, |own| own.get().recorder_buffer())
+    }
+
+    /// Runs `call` with the `RingWriter` that writes to the calling thread's flight recorder
+    /// buffer. Returns the result of `call`, or `false` if the thread has no buffer.
     ///
     /// If `gives_up_buffer` is set and `call` returns `true`, the thread then gives up the buffer.
     fn with_buffer(
         &self,
-        call: &mut dyn FnMut(&mut Producer) -> bool,
+        call: &mut dyn FnMut(&mut RingWriter) -> bool,
         gives_up_buffer: bool,
     ) -> bool {
         let outcome = with_thread_rings(|thread_rings| {
@@ -467,20 +461,20 @@ impl Registry {
 
 #[inline(always)]
 fn run(
-    producer: &mut Producer,
-    use_producer: impl FnOnce(&mut Producer) -> Result<(), Refusal>,
+    writer: &mut RingWriter,
+    use_writer: impl FnOnce(&mut RingWriter) -> Result<(), Refusal>,
 ) -> Result<(), Refusal> {
-    match use_producer(producer) {
-        Ok(()) => producer.confirm_published(),
-        Err(reason) => Err(producer.count_refused(reason)),
+    match use_writer(writer) {
+        Ok(()) => writer.confirm_published(),
+        Err(reason) => Err(writer.count_refused(reason)),
     }
 }
 
 /// Wraps a `FnOnce` in a `FnMut` that runs it at most once. The result can be passed as a `dyn`
 /// [`Call`], so rarely used paths are compiled once instead of per closure type.
 fn once(
-    call: impl FnOnce(&mut Producer) -> Result<(), Refusal>,
-) -> impl FnMut(&mut Producer) -> Result<(), Refusal> {
+    call: impl FnOnce(&mut RingWriter) -> Result<(), Refusal>,
+) -> impl FnMut(&mut RingWriter) -> Result<(), Refusal> {
     let mut call = Some(call);
-    move |producer| call.take().map_or(Ok(()), |call| call(producer))
+    move |writer| call.take().map_or(Ok(()), |call| call(writer))
 }

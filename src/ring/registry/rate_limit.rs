@@ -1,63 +1,104 @@
-//! `site.rate_max`: a limit on the records of each call site per window of one second.
+//! `site.rate_max`: a limit on the records of each call site per period.
 //!
-//! A call adds 1 to its site's counter and reads no clock. A background thread ends each window: it
-//! resets the counters, and logs how many calls of each site were suppressed.
+//! A call adds 1 to its site's counter and reads no clock. A background thread ends a *window* each
+//! second: it logs how many calls of each site were suppressed, and resets the counters whose
+//! period is over.
 
-use std::io::Write as _;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 
 use crate::primitives::ids::{Moment, StreamId};
+use crate::record::limits::Rate;
 use crate::record::site::label::Label;
+use crate::record::tag::SiteTag;
 use crate::record::value::{FieldsBuf, Value};
 use crate::record::{Record, SUPPRESSED_NAME, Severity, Structured};
-use crate::sys::intern::Interner;
+use crate::sys::mutex::Mutex;
 
 /// The number of buckets in the rate limiter's hash table. Each counts the log calls of one call
-/// site, and is freed after a one-second window without calls. A call site that finds no free
-/// bucket is not rate-limited.
+/// site, and is freed after a period without calls. A call site that finds no free bucket is not
+/// rate-limited.
 const BUCKETS: usize = 8192;
-/// Marks a call site whose name has not been stored, in `Bucket::name`. A name is needed only to
-/// report suppressed calls, so it is stored when the site first exceeds the rate limit. This keeps
-/// messages that occur once from using up the fixed space for names.
-const UNNAMED: u32 = 0;
-/// The value of `Bucket::name` for calls with neither a source location nor a message template.
-/// Their call sites cannot be told apart, so the rate limit never suppresses them.
-const UNLIMITED: u32 = u32::MAX;
 const WINDOW_NANOS: u64 = 1_000_000_000;
 const PROBES_MAX: usize = 32;
-/// The maximum length in bytes of a call site's name in the record that reports its suppressed
-/// calls. Longer names are truncated.
-const NAME_BYTES_MAX: usize = 200;
 
-/// The names of the call sites that have exceeded the rate limit. A name is the site's `file:line`
-/// or, failing that, its message template. The names take at most 512 KiB of static memory, since
-/// log calls must not allocate.
-static NAMES: Interner<16_384> = Interner::new();
+/// A call site as the limiter sees it.
+#[derive(Clone, Copy)]
+pub(crate) struct LimitedSite<'a, 'l> {
+    /// A hash that identifies the site.
+    pub(crate) key: u64,
+    /// Identifies the client's current limits, and is not 0.
+    pub(crate) limits_id: u16,
+    /// Looks up the site's rate. It is called once for each set of limits.
+    pub(crate) rate: &'a dyn Fn() -> Rate,
+    /// Describes the site. It is called when the site first exceeds its rate.
+    pub(crate) label: &'a dyn Fn() -> Label<'l>,
+}
 
 #[derive(Default)]
 struct Bucket {
-    /// The call site's hash, or 0 while the bucket is free. A bucket is freed after a window
-    /// without calls.
+    /// The call site's hash, or 0 while the bucket is free.
     key: AtomicU64,
-    /// The number of calls admitted in the current window. Concurrent calls can raise it slightly
+    /// The site's [`Rate`]: its count in the low half, then its seconds, and then the ID of the
+    /// limits that it comes from.
+    rate: AtomicU64,
+    /// The number of calls admitted in the current period. Concurrent calls can raise it slightly
     /// above the limit.
     calls: AtomicU64,
     /// The number of suppressed calls that no summary record has reported yet.
     unreported: AtomicU64,
-    /// The call site's name for reports of suppressed calls, as its index in [`NAMES`] plus 1. It
-    /// is [`UNNAMED`] until the site first exceeds the limit, and [`UNLIMITED`] if the calls cannot
-    /// be attributed to one site and are therefore never suppressed.
-    name: AtomicU32,
+    /// The number of windows that have ended in the current period.
+    age: AtomicU16,
+    /// The [`SiteTag`]. It is set only when the site exceeds its rate, so that messages which occur
+    /// once do not use up the tags.
+    site: AtomicU16,
+}
+
+impl Bucket {
+    #[cold]
+    fn look_up_rate(&self, site: LimitedSite<'_, '_>) -> u64 {
+        let Rate { count, seconds } = (site.rate)();
+        let rate = u64::from(site.limits_id) << 48 | u64::from(seconds) << 32 | u64::from(count);
+        // Relaxed: the word is self-contained.
+        self.rate.store(rate, Ordering::Relaxed);
+        rate
+    }
+
+    /// Ends a window. Returns the number of calls that the current period has admitted.
+    fn end_window(&self) -> u64 {
+        // Relaxed, all: counters.
+        let seconds = (self.rate.load(Ordering::Relaxed) >> 32) as u16;
+        if self.age.fetch_add(1, Ordering::Relaxed).saturating_add(1) < seconds {
+            return self.calls.load(Ordering::Relaxed);
+        }
+        // Relaxed, both: as above.
+        self.age.store(0, Ordering::Relaxed);
+        self.calls.swap(0, Ordering::Relaxed)
+    }
+
+    /// A call that races with this is admitted, or summarized under another name.
+    fn free(&self) {
+        // Relaxed, all: see `RateLimiter::admits`.
+        self.site.store(0, Ordering::Relaxed);
+        self.age.store(0, Ordering::Relaxed);
+        // Relaxed, both: as above.
+        self.rate.store(0, Ordering::Relaxed);
+        self.key.store(0, Ordering::Relaxed);
+    }
+
+    fn site(&self) -> SiteTag {
+        // Relaxed: see `RateLimiter::admits`.
+        SiteTag(self.site.load(Ordering::Relaxed))
+    }
 }
 
 /// Counts the calls of each call site to enforce `site.rate_max`, for one client in one process.
 pub(crate) struct RateLimiter {
     buckets: Box<[Bucket]>,
-    /// The number of suppressed calls that have already been reported. The limiter reports them by
-    /// logging one warning per call site at the end of each one-second window.
-    reported: AtomicU64,
-    /// The [`Moment`] at which the current one-second window ends and the call counts are due to be
-    /// reset.
+    /// The number of each site's suppressed calls that summary records have reported. Log calls
+    /// never lock it.
+    reported: Mutex<HashMap<SiteTag, u64>>,
+    /// The [`Moment`] at which the current window ends.
     window_end: AtomicU64,
 }
 
@@ -65,7 +106,7 @@ impl RateLimiter {
     pub(crate) fn new(now: Moment) -> Self {
         let buckets = (0..BUCKETS).map(|_| Bucket::default()).collect();
         let window_end = AtomicU64::new(now.0 + WINDOW_NANOS);
-        Self { buckets, reported: AtomicU64::new(0), window_end }
+        Self { buckets, reported: Mutex::default(), window_end }
     }
 
     /// Returns whether the current one-second window has ended, and if so schedules the end of the
@@ -77,43 +118,36 @@ impl RateLimiter {
         self.window_end.fetch_update(Ordering::Relaxed, Ordering::Relaxed, next).is_ok()
     }
 
-    /// Counts a log call from the call site whose hash is `key`. Returns whether it is within the
-    /// limit of `rate_max` calls per site and one-second window. `label` describes the site for the
-    /// report of suppressed calls, and is called only when the site first exceeds the limit.
+    /// Counts a log call of `site`, and returns whether it is within the site's rate.
     #[inline]
-    pub(crate) fn admits<'a>(
-        &self,
-        rate_max: u64,
-        key: u64,
-        label: &dyn Fn() -> Label<'a>,
-    ) -> bool {
-        let (first, key) = (&self.buckets[(key >> 32) as usize % BUCKETS], key | 1);
-        // Relaxed: counters. `NAMES` publishes its own entries.
+    pub(crate) fn admits(&self, site: LimitedSite<'_, '_>) -> bool {
+        let (first, key) = (&self.buckets[(site.key >> 32) as usize % BUCKETS], site.key | 1);
+        // Relaxed: counters. The table of tags publishes its own entries.
         let is_first = first.key.load(Ordering::Relaxed) == key;
         let Some(bucket) = is_first.then_some(first).or_else(|| self.find(key)) else {
             return true;
         };
         // Relaxed: as above.
-        if bucket.calls.load(Ordering::Relaxed) < rate_max
-            && bucket.calls.fetch_add(1, Ordering::Relaxed) < rate_max
-        {
+        let mut rate = bucket.rate.load(Ordering::Relaxed);
+        if (rate >> 48) as u16 != site.limits_id {
+            rate = bucket.look_up_rate(site);
+        }
+        let count = u64::from(rate as u32);
+        // Relaxed: as above.
+        let has_room = || bucket.calls.load(Ordering::Relaxed) < count;
+        if count == 0 || has_room() && bucket.calls.fetch_add(1, Ordering::Relaxed) < count {
             return true;
         }
+        if bucket.site() == SiteTag::default() {
+            // Relaxed: as above.
+            bucket.site.store(SiteTag::of_label(&(site.label)()).0, Ordering::Relaxed);
+        }
         // Relaxed: as above.
-        let mut name = bucket.name.load(Ordering::Relaxed);
-        if name == UNNAMED {
-            name = intern_name(&label());
-            // Relaxed: as above.
-            bucket.name.store(name, Ordering::Relaxed);
-        }
-        if name != UNLIMITED {
-            // Relaxed: as above.
-            bucket.unreported.fetch_add(1, Ordering::Relaxed);
-        }
-        name == UNLIMITED
+        bucket.unreported.fetch_add(1, Ordering::Relaxed);
+        false
     }
 
-    /// Returns the bucket of `key`, claiming a free one if necessary. Returns `None` if all probed
+    /// Returns the bucket of `key`, obtaining a free one if necessary. Returns `None` if all probed
     /// buckets belong to other call sites.
     #[cold]
     fn find(&self, key: u64) -> Option<&Bucket> {
@@ -121,18 +155,23 @@ impl RateLimiter {
         // Relaxed: see `admits`.
         let is_own = |bucket: &&Bucket| bucket.key.load(Ordering::Relaxed) == key;
         let take = |bucket: &&Bucket| {
-            let claim = |old: u64| (old == 0 || old == key).then_some(key);
+            let obtain = |old: u64| (old == 0 || old == key).then_some(key);
             // Relaxed: see `admits`.
-            bucket.key.fetch_update(Ordering::Relaxed, Ordering::Relaxed, claim).is_ok()
+            bucket.key.fetch_update(Ordering::Relaxed, Ordering::Relaxed, obtain).is_ok()
         };
         probes.clone().find(is_own).or_else(|| probes.clone().find(take))
     }
 
-    /// The number of calls that were suppressed so far.
-    pub(crate) fn suppressed(&self) -> u64 {
-        // Relaxed: statistics.
-        let unreported = self.buckets.iter().map(|it| it.unreported.load(Ordering::Relaxed));
-        self.reported.load(Ordering::Relaxed) + unreported.sum::<u64>()
+    /// Returns the number of each site's calls that were suppressed so far.
+    pub(crate) fn suppressed(&self) -> HashMap<SiteTag, u64> {
+        let mut counts = self.reported.lock().clone();
+        for bucket in &self.buckets {
+            // Relaxed: statistics.
+            if let count @ 1.. = bucket.unreported.load(Ordering::Relaxed) {
+                *counts.entry(bucket.site()).or_default() += count;
+            }
+        }
+        counts
     }
 
     /// Starts a new window, and passes a summary record for each call site with suppressed calls to
@@ -143,58 +182,43 @@ impl RateLimiter {
         log: &mut dyn FnMut(&Record<'_, Structured<'_>>) -> bool,
     ) {
         for bucket in &self.buckets {
+            let calls = bucket.end_window();
             // Relaxed: see `admits`.
-            let calls = bucket.calls.swap(0, Ordering::Relaxed);
             let count = bucket.unreported.swap(0, Ordering::Relaxed);
-            if calls == 0 && count == 0 {
-                // A call that races with this is admitted, or summarized under another name.
-                // Relaxed: see `admits`.
-                bucket.name.store(UNNAMED, Ordering::Relaxed);
-                bucket.key.store(0, Ordering::Relaxed);
-            } else if count > 0 {
-                // Relaxed: see `admits`.
-                let index = u16::try_from(bucket.name.load(Ordering::Relaxed).wrapping_sub(1));
-                let name = index.ok().and_then(|it| NAMES.get(it)).unwrap_or(b"an unnamed site");
-                let is_logged = summarize(name, count, ticks, log);
-                let counter = if is_logged { &self.reported } else { &bucket.unreported };
+            if count == 0 {
+                if calls == 0 {
+                    bucket.free();
+                }
+            } else if summarize(bucket.site(), count, ticks, log) {
+                *self.reported.lock().entry(bucket.site()).or_default() += count;
+            } else {
                 // Relaxed: a counter.
-                counter.fetch_add(count, Ordering::Relaxed);
+                bucket.unreported.fetch_add(count, Ordering::Relaxed);
             }
         }
     }
 }
 
-/// Builds a call site's name from `label` and stores it in `NAMES`. Returns its index there plus 1,
-/// to be kept in [`Bucket::name`]. Returns `UNLIMITED` if `label` identifies no call site, and an
-/// index without a name if `NAMES` is full.
-#[cold]
-fn intern_name(label: &Label<'_>) -> u32 {
-    if !label.is_site() {
-        return UNLIMITED;
+/// Returns a site's `file:line`, or else its logger name and template.
+fn name_of(site: SiteTag) -> String {
+    let label = site.label().unwrap_or_default();
+    let [logger, file, template] = label.texts().map(String::from_utf8_lossy);
+    match (logger.is_empty(), template.is_empty()) {
+        _ if label.has_location() => format!("{file}:{}", label.line),
+        (false, false) => format!("{logger}: {template}"),
+        (false, true) => logger.into_owned(),
+        (true, false) => template.into_owned(),
+        (true, true) => "an unnamed site".to_owned(),
     }
-    let mut buffer = [0; NAME_BYTES_MAX];
-    let mut rest = &mut buffer[..];
-    let (file, mut digits) = (label.origin.file, itoa::Buffer::new());
-    let pieces: [&[u8]; 3] = if label.has_location() {
-        let end_of_path = &file[file.len().saturating_sub(NAME_BYTES_MAX - ":4294967295".len())..];
-        [end_of_path, b":", digits.format(label.line).as_bytes()]
-    } else if label.name().is_empty() {
-        [label.template, b"", b""]
-    } else {
-        [label.name(), b": ", label.template]
-    };
-    let _truncated = pieces.iter().try_for_each(|piece| rest.write_all(piece));
-    let length = NAME_BYTES_MAX - rest.len();
-    NAMES.intern(&buffer[..length]).map_or(UNLIMITED - 1, |index| u32::from(index) + 1)
 }
 
 fn summarize(
-    name: &[u8],
+    site: SiteTag,
     count: u64,
     ticks: u64,
     log: &mut dyn FnMut(&Record<'_, Structured<'_>>) -> bool,
 ) -> bool {
-    let (site, plural) = (String::from_utf8_lossy(name), if count == 1 { "" } else { "s" });
+    let (site, plural) = (name_of(site), if count == 1 { "" } else { "s" });
     let text = format!("logdrive: site.rate_max suppressed {count} record{plural} from {site}");
     let mut fields = FieldsBuf::default();
     fields.push_as_string(SUPPRESSED_NAME.as_bytes(), Value::Unsigned(count));
@@ -209,6 +233,28 @@ fn summarize(
 mod tests {
     use super::*;
 
+    fn admits(limiter: &RateLimiter, key: u64, count: u32, seconds: u16) -> bool {
+        let label = &|| Label { template: b"busy", ..Label::default() };
+        limiter.admits(LimitedSite { key, limits_id: 1, rate: &|| Rate { count, seconds }, label })
+    }
+
+    fn suppressed(limiter: &RateLimiter) -> u64 {
+        limiter.suppressed().values().sum()
+    }
+
+    #[test]
+    fn a_rate_per_minute_lasts_sixty_windows() {
+        let limiter = RateLimiter::new(Moment(0));
+        let mut admitted = Vec::new();
+        for window in 0..62 {
+            if admits(&limiter, 7, 2, 60) {
+                admitted.push(window);
+            }
+            limiter.end_window(0, &mut |_| true);
+        }
+        assert_eq!(admitted, [0, 1, 60, 61]);
+    }
+
     #[test]
     fn windows_end_on_a_fixed_schedule() {
         let limiter = RateLimiter::new(Moment(0));
@@ -220,23 +266,21 @@ mod tests {
     #[test]
     fn buckets_of_idle_call_sites_are_freed_for_a_busy_one() {
         let limiter = RateLimiter::new(Moment(0));
-        let label = || Label { template: b"late", ..Label::default() };
         let rng = &mut fastrand::Rng::with_seed(1);
-        assert!((0..8 * BUCKETS).all(|_| limiter.admits(1, rng.u64(..), &label)));
+        assert!((0..8 * BUCKETS).all(|_| admits(&limiter, rng.u64(..), 1, 1)));
         (0..2).for_each(|_| limiter.end_window(0, &mut |_| unreachable!()));
-        assert_eq!([(); 3].map(|()| limiter.admits(1, 7, &label)), [true, false, false]);
+        assert_eq!([(); 3].map(|()| admits(&limiter, 7, 1, 1)), [true, false, false]);
     }
 
     #[test]
     fn concurrent_calls_are_admitted_or_counted_and_a_failed_summary_is_retried() {
         let limiter = RateLimiter::new(Moment(0));
-        let label = || Label { template: b"busy", ..Label::default() };
-        let admitted = || (0..500).filter(|_| limiter.admits(100, 7, &label)).count();
-        assert!(limiter.admits(100, 7, &label));
+        let admitted = || (0..500).filter(|_| admits(&limiter, 7, 100, 1)).count();
+        assert!(admits(&limiter, 7, 100, 1));
         let admitted: usize = std::thread::scope(|scope| {
             [(); 4].map(|()| scope.spawn(admitted)).map(|it| it.join().unwrap()).iter().sum()
         });
-        assert_eq!((admitted, limiter.suppressed()), (99, 1901));
+        assert_eq!((admitted, suppressed(&limiter)), (99, 1901));
         let mut counts = Vec::new();
         for has_room in [false, true, true] {
             limiter.end_window(0, &mut |summary| {
@@ -244,6 +288,6 @@ mod tests {
                 has_room
             });
         }
-        assert_eq!((counts, limiter.suppressed()), (vec![true; 2], 1901));
+        assert_eq!((counts, suppressed(&limiter)), (vec![true; 2], 1901));
     }
 }

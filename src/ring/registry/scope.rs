@@ -195,6 +195,15 @@ pub(crate) fn current() -> ContextBuf {
     copy
 }
 
+/// Calls `then` with the fields of the thread's open scopes, and with those of the outermost one.
+/// Returns `None` in a signal handler that has interrupted an update of them.
+pub(crate) fn with_scopes<T>(then: impl FnOnce(Fields<'_>, Fields<'_>) -> Option<T>) -> Option<T> {
+    CONTEXT.with(|context| {
+        let context = borrow_combined(context)?;
+        then(context.fields(), innermost(&context.scopes[..context.depth.min(1)]))
+    })
+}
+
 /// Frees the thread's context when the thread exits.
 pub(super) fn clear() {
     update(|context| Some(std::mem::replace(context, ThreadContext::new())));

@@ -25,9 +25,9 @@ fn commit_all(consumer: &mut Consumer) -> Vec<Vec<u8>> {
 /// Logs `body`, and returns the ring that it was written to.
 fn log(registry: &Registry, body: &[u8]) -> Result<RingId, Refusal> {
     let mut ring = None;
-    registry.with(|producer| {
-        ring = Some(producer.ring());
-        producer.push(&info(body))
+    registry.with(|writer| {
+        ring = Some(writer.ring());
+        writer.push(&info(body))
     })?;
     Ok(ring.unwrap())
 }
@@ -103,8 +103,8 @@ fn a_thread_leaves_the_shared_ring_once_a_ring_is_free_and_its_records_are_commi
         assert_ne!(shared, own);
         // The shared ring refuses claims, because the application could block while it holds the
         // ring's lock.
-        let claimed = registry.with(|producer| {
-            assert_eq!(producer.begin(&info(b""), 10), Err(Refusal::TooLarge));
+        let claimed = registry.with(|writer| {
+            assert_eq!(writer.begin(&info(b""), 10), Err(Refusal::TooLarge));
             Ok(())
         });
         assert_eq!(claimed, Ok(()));
@@ -131,15 +131,15 @@ fn a_claim_that_ends_after_close_does_not_keep_the_arena_alive() {
     let gone = Arc::downgrade(&lost);
     let closed = Registry::new(lost);
     let mut room = std::ptr::null_mut();
-    let begun = closed.with(|producer| {
-        room = producer.begin(&record(Severity::Info, b""), 10)?;
+    let begun = closed.with(|writer| {
+        room = writer.begin(&record(Severity::Info, b""), 10)?;
         Ok(())
     });
     assert_eq!(begun, Ok(()));
     closed.close();
     let next = Registry::new(fresh());
     log(&next, b"while the application writes to the claim").unwrap();
-    assert_eq!(closed.with(|producer| producer.finish(room, None)), Err(Refusal::Closed));
+    assert_eq!(closed.with(|writer| writer.finish(room, None)), Err(Refusal::Closed));
     closed.forget_claim(room);
     drop(closed);
     assert!(gone.upgrade().is_some(), "the thread still has it");

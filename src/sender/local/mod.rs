@@ -10,12 +10,12 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::{Adopter, Settings};
+use crate::config::{Adopter, Settings, writer_settings};
 use crate::coordination::flush_tracker::OutputState;
-use crate::primitives::ids::Moment;
+use crate::primitives::ids::{InstanceId, Moment};
 use crate::primitives::warning::CLOSED_PIPE;
 use crate::sender::backoff::{Backoff, RETRY};
-use crate::sender::context::Context;
+use crate::sender::context::SenderContext;
 use crate::sender::events::ServerError;
 use crate::sender::selection::{OWN, Selection};
 use crate::spool::{DropReason, Resolution};
@@ -50,6 +50,8 @@ pub(super) struct LocalRouter {
     /// Whether this process is a relay, whose spool holds the batches of other producers.
     is_relay: bool,
     is_pipe_closed: bool,
+    /// The settings of the earlier run whose records were written last.
+    former: Option<(InstanceId, Arc<Settings>)>,
     pub(super) stats: ReceiverStats,
 }
 
@@ -66,6 +68,7 @@ impl LocalRouter {
             retry_at: Moment(0),
             is_relay,
             is_pipe_closed: false,
+            former: None,
             stats: ReceiverStats { address, is_connected: true, ..ReceiverStats::default() },
         }
     }
@@ -76,7 +79,7 @@ impl LocalRouter {
     /// One call never does both. A log file's redo log remembers a written batch so that a crash
     /// does not duplicate it, but the next write may overwrite that entry. The batch's outcome must
     /// therefore be stored in the spool before the next write starts.
-    pub(super) fn dispatch(&mut self, cx: &mut Context) {
+    pub(super) fn dispatch(&mut self, cx: &mut SenderContext) {
         self.collect(cx);
         self.report_warnings(cx);
         if self.is_pipe_closed {
@@ -101,13 +104,13 @@ impl LocalRouter {
     }
 
     /// Stops the writer thread, and reports the records that it has written as delivered.
-    pub(super) fn shut(&mut self, cx: &mut Context) {
+    pub(super) fn shut(&mut self, cx: &mut SenderContext) {
         self.writer.iter_mut().for_each(Writer::stop);
         self.collect(cx);
         self.report_warnings(cx);
     }
 
-    fn submit(&mut self, cx: &mut Context) {
+    fn submit(&mut self, cx: &mut SenderContext) {
         let keys = cx.backlog.keys();
         let offers = keys.iter().filter_map(|key| cx.backlog.peek(key));
         let Some(offer) = offers.min_by_key(|it| it.selection.position()) else { return };
@@ -126,6 +129,7 @@ impl LocalRouter {
                 Err(error) => return self.fail(cx, format!("cannot start a thread: {error}")),
             }
         }
+        let former_settings = self.former_settings(cx, &selection);
         let Some(writer) = &self.writer else { return };
         let source = cx.backlog.source(selection.spool).filter(|_| selection.spool != OWN);
         let left = source.and_then(|source| source.slot.destination());
@@ -141,14 +145,35 @@ impl LocalRouter {
             is_own: selection.spool == OWN && !self.is_relay,
             former_file,
             log: cx.backlog.mailbox().take_log_file(),
+            former_settings,
         });
         cx.retries += u64::from(self.backoff.has_failed());
-        cx.backlog.claim(&selection);
+        cx.backlog.acquire(&selection);
         self.in_flight = Some(InFlight { selection, progressed_at: cx.now });
     }
 
+    /// Returns the format, layout and time zone with which an earlier run would have written
+    /// `selection`. A JSON output converts those records instead, since its reader expects JSON.
+    fn former_settings(
+        &mut self,
+        cx: &mut SenderContext,
+        selection: &Selection,
+    ) -> Option<Arc<Settings>> {
+        if selection.spool == OWN || cx.settings.batch.json_style().is_some() {
+            return None;
+        }
+        let slot = &cx.backlog.source(selection.spool)?.slot;
+        if self.former.as_ref().is_none_or(|(instance, _)| *instance != slot.instance()) {
+            let line =
+                slot.writer_settings().filter(|it| writer_settings::is_of_local_output(it))?;
+            let settings = writer_settings::apply(line, &cx.settings);
+            self.former = Some((slot.instance(), Arc::new(settings)));
+        }
+        self.former.as_ref().map(|(_, settings)| settings.clone())
+    }
+
     /// Passes on the faults that do not stop the output, such as a failed rotation.
-    fn report_warnings(&mut self, cx: &mut Context) {
+    fn report_warnings(&mut self, cx: &mut SenderContext) {
         for reason in self.writer.iter().flat_map(Writer::take_warnings) {
             self.stats.last_failure.clone_from(&reason);
             cx.backlog.mailbox().add_warning(reason.clone());
@@ -157,7 +182,7 @@ impl LocalRouter {
         }
     }
 
-    fn collect(&mut self, cx: &mut Context) {
+    fn collect(&mut self, cx: &mut SenderContext) {
         let Some((writer, flight)) = self.writer.as_ref().zip(self.in_flight.as_mut()) else {
             return;
         };
@@ -199,14 +224,14 @@ impl LocalRouter {
 
     /// Returns whether `error` means that the application's records will never be read. Commands
     /// and relays keep theirs, since they pass on the records of others.
-    fn ends_output(&self, cx: &Context, error: &io::Error) -> bool {
+    fn ends_output(&self, cx: &SenderContext, error: &io::Error) -> bool {
         error.kind() == io::ErrorKind::BrokenPipe
             && !self.is_relay
             && !cx.settings.client.is_command
             && self.pinned.as_ref().is_some_and(|stream| stream.is_anonymous_pipe())
     }
 
-    fn fail(&mut self, cx: &mut Context, reason: String) {
+    fn fail(&mut self, cx: &mut SenderContext, reason: String) {
         self.record_outage(reason);
         self.retry_at = cx.now.after(self.backoff.next_ceiling(RETRY));
         cx.wake_by(self.retry_at);
@@ -219,10 +244,10 @@ impl LocalRouter {
 }
 
 /// Counts all waiting records as rejected. They get no loss report, which nobody could read either.
-fn discard_all(cx: &mut Context) {
+fn discard_all(cx: &mut SenderContext) {
     for key in cx.backlog.keys() {
         while let Some(offer) = cx.backlog.peek(&key) {
-            cx.backlog.claim(&offer.selection);
+            cx.backlog.acquire(&offer.selection);
             cx.backlog.resolve(&offer.selection, Resolution::Dropped(DropReason::Rejected), false);
         }
     }

@@ -44,6 +44,8 @@ pub(super) struct Job {
     pub(super) former_file: Option<PathBuf>,
     /// The log file, if the application's thread has opened it since the previous job.
     pub(super) log: Option<OpenLog>,
+    /// The settings of the earlier run, if its lines are to be rendered with those.
+    pub(super) former_settings: Option<Arc<Settings>>,
 }
 
 /// How the writer thread's attempt to write one spool frame has ended. After a failure, the records
@@ -110,17 +112,21 @@ impl Writer {
         };
         let sink = Sink::new(place, options.clone()).through(pinned);
         let take_warnings = Box::new(sink.warnings());
-        let style = TextStyle {
-            layout: local.compiled_layout.clone(),
-            zone: local.zone.clone(),
-            is_terminal,
-            has_colour,
+        let renderer_for = move |settings: &Settings| {
+            let style = TextStyle {
+                layout: settings.local.compiled_layout.clone(),
+                zone: settings.local.zone.clone(),
+                is_terminal,
+                has_colour,
+            };
+            Renderer::new(settings.batch.json_style(), style)
         };
         let worker = Worker {
             shared: Arc::clone(&shared),
             raw: Vec::new(),
             lines: Vec::new(),
-            renderer: Renderer::new(settings.batch.json_style(), style),
+            renderer: renderer_for(settings),
+            renderer_for: Box::new(renderer_for),
             sink,
             former_options: FileOptions { rotation: Default::default(), ..options },
         };
@@ -169,6 +175,7 @@ struct Worker {
     raw: Vec<u8>,
     lines: Vec<u8>,
     renderer: Renderer,
+    renderer_for: Box<dyn Fn(&Settings) -> Renderer + Send>,
     sink: Sink,
     /// The options for the file of an earlier run, which this one does not rotate.
     former_options: FileOptions,
@@ -209,6 +216,8 @@ impl Worker {
         let former = job.former_file.clone().map(LocalTarget::File).filter(|it| it.check().is_ok());
         let mut former = former.map(|place| Sink::new(place, self.former_options.clone()));
         let sink = former.as_mut().unwrap_or(&mut self.sink);
+        let mut former_renderer = job.former_settings.as_deref().map(&self.renderer_for);
+        let renderer = former_renderer.as_mut().unwrap_or(&mut self.renderer);
         let Ok(header) = Header::decode(&job.header) else { return Ok(Outcome::Unreadable) };
         let mut raw = &job.body;
         if header.codec != Codec::None {
@@ -220,15 +229,17 @@ impl Worker {
         }
         let count = (job.records.end - job.records.start) as usize;
         let records = RecordIter::new(&header, raw);
-        let mut records = records.map_while(Result::ok).skip(job.skipped).take(count);
+        let mut records = records.map_while(Result::ok).skip(job.skipped).take(count).peekable();
         let mut next = job.records.start;
         while next < job.records.end {
             self.lines.clear();
             let mut end = next;
+            let end_ms = records.peek().and_then(|first| sink.begin_lines(first.timestamp_ms));
             while self.lines.len() < CHUNK_BYTES
-                && let Some(record) = records.next()
+                && let Some(record) =
+                    records.next_if(|it| end_ms.is_none_or(|end_ms| it.timestamp_ms < end_ms))
             {
-                self.renderer.append(&mut self.lines, &record, job.is_own);
+                renderer.append(&mut self.lines, &record, job.is_own);
                 end += 1;
             }
             if self.lines.is_empty() {

@@ -11,7 +11,7 @@ use crate::outputs::session::{self, Broker};
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
 use crate::sender::backoff::{Backoff, RETRY};
 use crate::sender::connection::{Connection, ConnectionError};
-use crate::sender::context::Context;
+use crate::sender::context::SenderContext;
 use crate::sender::hosts::{broker_endpoint, is_host};
 use crate::sender::load_balancer::Endpoint;
 
@@ -71,7 +71,7 @@ impl Cluster {
 
     /// Whether to request metadata now. `is_incomplete` means that records are waiting for a
     /// leader.
-    pub(super) fn is_due(&mut self, cx: &mut Context, is_incomplete: bool) -> bool {
+    pub(super) fn is_due(&mut self, cx: &mut SenderContext, is_incomplete: bool) -> bool {
         let age_max = cx.settings.session.metadata_age_max;
         let expires_at = self.received_at.filter(|_| !is_incomplete).map(|at| at.after(age_max));
         if expires_at.is_some_and(|at| at > cx.now && cx.now.since(self.request_at) > RETRY.longest)
@@ -82,7 +82,7 @@ impl Cluster {
             && cx.is_due(expires_at.unwrap_or_default().max(self.request_at))
     }
 
-    pub(super) fn handle_requested(&mut self, cx: &mut Context) {
+    pub(super) fn handle_requested(&mut self, cx: &mut SenderContext) {
         self.request_at = cx.now.after(self.backoff.next_ceiling(RETRY));
         cx.wake_by(self.request_at);
     }
@@ -98,7 +98,7 @@ impl Cluster {
     /// broker list, or closes the connection if it leads to a foreign cluster.
     pub(super) fn identify(
         &mut self,
-        cx: &mut Context,
+        cx: &mut SenderContext,
         lane: LaneId,
         new: &session::Cluster,
     ) -> ClusterMatch {
@@ -134,7 +134,7 @@ impl Cluster {
     /// Widens the search for a broker if none has been reachable for `BOOTSTRAP_INTERVAL`: adds the
     /// bootstrap hosts from the URL and one more known broker to the servers to try. Returns true
     /// if it did, in which case the caller must call `connect`.
-    pub(super) fn must_bootstrap(&mut self, cx: &mut Context) -> bool {
+    pub(super) fn must_bootstrap(&mut self, cx: &mut SenderContext) -> bool {
         if self.brokers.is_empty() || cx.pool.connections().any(|it| it.is_open) {
             self.bootstrap_at = None;
             return false;
@@ -153,7 +153,7 @@ impl Cluster {
 
     /// Connects to `leaders` and the spare brokers, and disconnects from the other brokers. The
     /// URL's hosts remain endpoints while no broker is reachable.
-    pub(super) fn connect(&self, cx: &mut Context, leaders: &BTreeSet<EndpointId>) {
+    pub(super) fn connect(&self, cx: &mut SenderContext, leaders: &BTreeSet<EndpointId>) {
         let (mut chosen, others): (Vec<_>, Vec<_>) =
             self.brokers.iter().cloned().partition(|broker| leaders.contains(&broker.id));
         let first = self.first_spare.checked_rem(others.len()).unwrap_or_default();

@@ -21,13 +21,14 @@ use crate::outputs::session::{
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
 use crate::sender::backoff::RETRY;
 use crate::sender::batch::{Encoding, PendingBatch};
-use crate::sender::context::{Context, Rejection};
+use crate::sender::context::{Rejection, SenderContext};
 use crate::sender::hosts::broker_endpoint;
 use crate::sender::load_balancer::LaneState;
-use crate::sender::payload::{BuildError, Payload, UnpackedFrame, WINDOW_BYTES_MAX};
+use crate::sender::payload::{BuildError, Payload, UnpackedFrame};
 use crate::sender::producer::{Idempotence, ProducerIdManager};
 use crate::sender::retry::{self, DENIED_PAUSE, NO_TIME, Verdict};
 use crate::sender::selection::Selection;
+use crate::sender::window;
 use crate::spool::{DropReason, QueueClass, Resolution};
 use crate::stats::Notice;
 use crate::stats::blocked::{BLOCKED_QUEUES_MAX, BlockedQueue};
@@ -48,13 +49,16 @@ const CREATION_TIME: Duration = Duration::from_secs(1);
 const SILENCE_MAX: Duration = Duration::from_secs(2);
 /// A partition leader counts as slow once its oldest unanswered request is this old.
 ///
-/// All partitions share one buffer for records with keys (`WINDOW_BYTES_MAX`). If that is full and
-/// a faster leader has records to send, the slow leader's records are removed from it, and no more
-/// are added until that leader responds.
+/// All partitions share one buffer for records with keys, the window. If that is full and a faster
+/// leader has records to send, the slow leader's records are removed from it, and no more are added
+/// until that leader responds. The time grows with the window, which takes longer to send and to
+/// read again.
 const SLOW_AFTER: Duration = Duration::from_millis(100);
 /// A connection is replaced after this many "not the leader" responses that contradict the
 /// metadata, because its address may have led to a different broker.
 const NOT_LEADER_MAX: u32 = 3;
+/// How often that number doubles while new connections do not help. Other partitions share them.
+const NOT_LEADER_DOUBLINGS_MAX: u32 = 3;
 /// The maximum number of spool frames, or parts of frames, that are merged into one Kafka batch.
 const RANGES_MAX: usize = 1024;
 /// The longest round-trip time at which one partition can sustain 2 Gbit/s, given five batches of
@@ -67,17 +71,20 @@ const GROWTH_MAX: usize = 4;
 /// The batch size limit in bytes until a connection has shown that it is fast enough for more. Even
 /// a slow link delivers a batch of this size before its acknowledgement deadline.
 const UNPROVEN_BYTES_MAX: usize = 64 << 10;
-/// Once a partition has this many bytes of keyed records queued, it sends them without waiting for
-/// a fuller batch. A batch of this size compresses about as well as a full one.
-const KEYED_BYTES: usize = 64 << 10;
+/// The stored bytes that one dispatch reads into the window, before responses are handled again.
+const READ_BYTES_MAX: usize = 4 << 20;
 /// No service limits its requests to less than this, so a smaller batch is not split because
 /// connections close.
 const REQUEST_LIMIT_BYTES_MIN: usize = 16 << 10;
+/// A single record within `batch.bytes_max` becomes a dead letter after this many closed
+/// connections, and two more for each halving of its size. The largest record in a request thus
+/// goes first, which clears the others.
+const RECORD_CUTS_MIN: u32 = 6;
 const NO_LEADER: &str = "the partition has no leader";
 const LEADER_UNREACHABLE: &str = "the leader of the partition is unreachable";
 const NO_IDEMPOTENCE: &str = "sending without idempotence, so a retry can duplicate records";
-const NEVER_ANSWERED: &str = "the connection closes whenever this record is sent, and it exceeds \
-    batch.bytes_max";
+const NEVER_ANSWERED: &str = "the connection closes whenever this record is sent; it probably \
+    exceeds the broker's limit on requests";
 
 /// A connected broker, and whether it responds and has room for more batches. This is computed anew
 /// each time the router looks for batches to send.
@@ -146,7 +153,7 @@ impl PartitionedRouter {
     }
 
     /// Requests metadata and a producer ID if they are needed.
-    pub(super) fn maintain(&mut self, cx: &mut Context) {
+    pub(super) fn maintain(&mut self, cx: &mut SenderContext) {
         let names: BTreeSet<Arc<str>> =
             cx.backlog.keys().into_iter().map(|key| key.topic).collect();
         self.topics.values_mut().for_each(|topic| topic.has_records = false);
@@ -181,7 +188,7 @@ impl PartitionedRouter {
 
     /// Sends a Metadata request on `lane`, and returns whether the session accepted it. On a new
     /// connection, the response also identifies the cluster.
-    pub(super) fn request_metadata(&mut self, cx: &mut Context, lane: LaneId) -> bool {
+    pub(super) fn request_metadata(&mut self, cx: &mut SenderContext, lane: LaneId) -> bool {
         let wanted = || self.topics.values().filter(|topic| is_wanted(topic, cx.now));
         let names: Vec<&str> = wanted().map(|topic| &*topic.name).collect();
         let may_create = cx.settings.session.topic_auto_create
@@ -197,7 +204,7 @@ impl PartitionedRouter {
 
     pub(super) fn handle_metadata(
         &mut self,
-        cx: &mut Context,
+        cx: &mut SenderContext,
         lane: LaneId,
         new: &session::Cluster,
     ) {
@@ -238,14 +245,14 @@ impl PartitionedRouter {
         self.connect(cx);
     }
 
-    fn connect(&self, cx: &mut Context) {
+    fn connect(&self, cx: &mut SenderContext) {
         let wanted = self.topics.values().filter(|topic| is_wanted(topic, cx.now));
         let leaders = wanted.flat_map(|topic| topic.partitions.values()).filter_map(|it| it.leader);
         self.cluster.connect(cx, &leaders.collect());
     }
 
     /// Returns the topics and partitions that have records and cannot be written.
-    pub(super) fn blocked(&self, cx: &Context) -> Vec<BlockedQueue> {
+    pub(super) fn blocked(&self, cx: &SenderContext) -> Vec<BlockedQueue> {
         let mut blocked = Vec::new();
         for topic in self.topics.values().filter(|topic| topic.has_records) {
             let partitions = topic.partitions.values().filter(|it| it.has_records());
@@ -278,7 +285,7 @@ fn set_failure(failure: &mut Option<(Moment, String)>, now: Moment, cause: &str)
 /// Methods that form batches and send them.
 impl PartitionedRouter {
     /// Sends batches until the lanes are full or nothing is left.
-    pub(super) fn dispatch(&mut self, cx: &mut Context) {
+    pub(super) fn dispatch(&mut self, cx: &mut SenderContext) {
         if !cx.backlog.is_restored() || !cx.backlog.restored.is_empty() {
             return;
         }
@@ -308,7 +315,7 @@ impl PartitionedRouter {
 
     /// Frees the buffered keyed records that are not part of a batch yet. They stay in the spool,
     /// where they can now be evicted to make room.
-    pub(super) fn requeue_buffered(&mut self, cx: &mut Context) {
+    pub(super) fn requeue_buffered(&mut self, cx: &mut SenderContext) {
         for topic in self.topics.values_mut() {
             let keyed = topic.queue(QueueClass::Keyed);
             topic
@@ -318,7 +325,7 @@ impl PartitionedRouter {
         }
     }
 
-    fn find_leaders(&mut self, cx: &mut Context) {
+    fn find_leaders(&mut self, cx: &mut SenderContext) {
         self.leaders.clear();
         for view in
             Vec::from_iter(cx.pool.balancer.lanes().filter(|it| it.state == LaneState::Ready))
@@ -345,7 +352,7 @@ impl PartitionedRouter {
     /// If that buffer is full and a faster broker has records waiting, each broker that has not
     /// responded for `SLOW_AFTER` is added to `self.yielding`. The records of its partitions then
     /// stay in the spool until it responds.
-    fn find_yielding(&mut self, cx: &mut Context) {
+    fn find_yielding(&mut self, cx: &mut SenderContext) {
         let ages: Vec<Duration> =
             self.leaders.iter().map(|it| cx.pool.balancer.oldest_age(cx.now, it.lane)).collect();
         let has_work = |leader: &Leader| {
@@ -354,38 +361,45 @@ impl PartitionedRouter {
                 .flat_map(|it| it.partitions.values())
                 .any(|it| it.leader == Some(leader.endpoint))
         };
-        let is_contended = cx.payloads.window_bytes() >= WINDOW_BYTES_MAX
-            && self.leaders.iter().zip(&ages).any(|(it, age)| *age < SLOW_AFTER && has_work(it));
+        let growth = cx.payloads.window.bytes().div_ceil(window::BYTES_MIN);
+        let slow_after = SLOW_AFTER * growth as u32;
+        let is_contended = cx.payloads.window.is_full()
+            && self.leaders.iter().zip(&ages).any(|(it, age)| *age < slow_after && has_work(it));
         let yielded = std::mem::take(&mut self.yielding);
         for (leader, age) in self.leaders.iter_mut().zip(ages).filter(|(_, age)| !age.is_zero()) {
             leader.is_yielding = yielded.contains(&leader.lane)
-                || is_contended && cx.is_due(cx.now.after(SLOW_AFTER.saturating_sub(age)));
+                || is_contended && cx.is_due(cx.now.after(slow_after.saturating_sub(age)));
             self.yielding.extend(leader.is_yielding.then_some(leader.lane));
         }
     }
 
     /// Updates which of the topic's partitions accept records, and why the others are blocked.
     /// Returns whether the topic may send batches.
-    fn prepare(&mut self, cx: &mut Context, topic: &mut Topic) -> bool {
+    fn prepare(&mut self, cx: &mut SenderContext, topic: &mut Topic) -> bool {
         let keyed = topic.queue(QueueClass::Keyed);
         let is_denied = topic.probe_at.is_some_and(|at| !cx.is_due(at));
-        let (mut is_led, mut is_idle) = (false, true);
+        let mut is_led = false;
         for partition in topic.partitions.values_mut() {
             let leader = self.leaders.iter().find(|it| Some(it.endpoint) == partition.leader);
             let is_reachable = leader.is_some_and(|leader| !leader.is_silent);
             is_led |= is_reachable;
             let is_open = is_reachable && !is_denied && leader.is_some_and(|it| !it.is_yielding);
-            partition.is_accepting = is_open && !partition.is_retrying();
+            if cx.backlog.needs_slot && partition.can_release_spools() {
+                partition.requeue_all(cx, &keyed);
+                // The spools must be idle for a while before they can be parked.
+                partition.retry_at = partition.retry_at.max(cx.now.after(RETRY.longest));
+            }
+            let is_waiting = !cx.is_due(partition.retry_at);
+            partition.is_accepting = is_open && !is_waiting && !partition.is_retrying();
             if !partition.has_records() {
                 continue;
             }
-            is_idle = false;
             if !is_reachable {
                 self.needs_metadata = true;
                 let cause = if partition.leader.is_none() { NO_LEADER } else { LEADER_UNREACHABLE };
                 set_failure(&mut partition.failure, cx.now, cause);
             }
-            if !cx.is_due(partition.retry_at) || !is_open {
+            if is_waiting || !is_open {
                 partition.requeue_buffered(&mut cx.backlog, &keyed);
             }
             // Nothing goes to a new leader while batches are in flight on the old connection.
@@ -399,12 +413,6 @@ impl PartitionedRouter {
             {
                 cx.pool.record_failure(lane, "no response, and the leader has changed".to_owned());
                 cx.pool.close(cx.now, lane, false);
-            }
-        }
-        if is_idle {
-            // Nothing is claimed, so a record that is still unresolved must be sent again.
-            for class in [QueueClass::Plain, QueueClass::Keyed] {
-                cx.backlog.rewind(&topic.queue(class));
             }
         }
         self.needs_metadata |= !is_led || topic.count.is_none();
@@ -435,7 +443,7 @@ impl PartitionedRouter {
     /// partition must wait. `class` is the kind of records that a new batch would have.
     fn next_batch_of(
         &self,
-        cx: &Context,
+        cx: &SenderContext,
         topic: &Topic,
         partition: &Partition,
         class: QueueClass,
@@ -457,7 +465,7 @@ impl PartitionedRouter {
 
     /// Sends at most one batch per partition of the topic: a waiting batch, or a new one of keyed
     /// records. Returns whether any batch was sent.
-    fn send_partitions(&mut self, cx: &mut Context, topic: &mut Topic) -> bool {
+    fn send_partitions(&mut self, cx: &mut SenderContext, topic: &mut Topic) -> bool {
         let first = topic.next_partition;
         let in_turn = topic.partitions.range(first..).chain(topic.partitions.range(..first));
         let with_records = in_turn.filter(|(_, it)| it.has_records()).map(|(index, _)| *index);
@@ -493,7 +501,7 @@ impl PartitionedRouter {
     }
 
     /// Sends one batch without keys to the least loaded partition. Returns whether it did.
-    fn send_unkeyed(&mut self, cx: &mut Context, topic: &mut Topic) -> bool {
+    fn send_unkeyed(&mut self, cx: &mut SenderContext, topic: &mut Topic) -> bool {
         let queue = topic.queue(QueueClass::Plain);
         let Some(queued_bytes) = cx.backlog.queued_bytes(&queue) else { return false };
         let mut best: BTreeMap<usize, ((usize, u64), i32)> = BTreeMap::new();
@@ -533,7 +541,7 @@ impl PartitionedRouter {
             cx.backlog.advance(&next);
             offer = next;
         }
-        cx.backlog.claim(&selection);
+        cx.backlog.acquire(&selection);
         let batch = new_batch(cx, topic, selection, first_ms);
         let batch = topic.partition(index).push(batch);
         self.send(cx, topic, (index, batch), &[], reserved)
@@ -547,7 +555,7 @@ impl PartitionedRouter {
     /// if no connection has room.
     fn reserve(
         &self,
-        cx: &mut Context,
+        cx: &mut SenderContext,
         topic: &Topic,
         places: &[(usize, i32)],
         bytes: usize,
@@ -568,7 +576,7 @@ impl PartitionedRouter {
     /// Returns false, and cancels the reservation, if the batch cannot be sent now.
     fn send(
         &mut self,
-        cx: &mut Context,
+        cx: &mut SenderContext,
         topic: &mut Topic,
         (partition_index, batch_index): (i32, usize),
         unpacked: &[Option<Arc<UnpackedFrame>>],
@@ -602,7 +610,7 @@ impl PartitionedRouter {
             batches_max: usize::MAX,
         };
         let sequence = batch.sequence();
-        cx.transmit((lane, token), &mut batch.batch, payload, sequence, (info, false));
+        cx.transmit((lane, token), &mut batch.batch, payload, sequence, info);
         topic.probe_at = topic.probe_at.map(|_| cx.now.after(DENIED_PAUSE));
         self.in_flight.insert(token, (name, partition_index));
         cx.wake_by(cx.now.after(SILENCE_MAX));
@@ -614,22 +622,31 @@ impl PartitionedRouter {
 /// sends them, since small batches compress poorly. It waits if the spool has more records for the
 /// topic, or if the topic is busy and the partition still has a batch in flight.
 ///
-/// It never waits while the buffer that all partitions share (`WINDOW_BYTES_MAX`) is full, because
-/// only sending frees that buffer.
-fn may_grow(cx: &mut Context, topic: &Topic, partition: &Partition, bytes: usize) -> bool {
-    if bytes >= KEYED_BYTES || cx.payloads.window_bytes() >= WINDOW_BYTES_MAX {
+/// It never waits while the window is full, because only sending frees that.
+fn may_grow(cx: &mut SenderContext, topic: &Topic, partition: &Partition, bytes: usize) -> bool {
+    let full_bytes = cx.settings.batch.bytes as usize;
+    if bytes >= full_bytes || cx.payloads.window.is_full() {
         return false;
     }
     if topic.has_unread {
         cx.wake_by(cx.now);
     }
-    topic.has_unread || topic.is_busy && partition.in_flight() > 0
+    let is_busy = topic.burst_bytes >= full_bytes / 2;
+    topic.has_unread || is_busy && partition.in_flight() > 0
 }
 
 /// Reads keyed records from the spool, decompresses them and queues them at their partitions. The
-/// topics take turns until nothing is left or the decompressed data reaches `WINDOW_BYTES_MAX`.
-fn fill_window(cx: &mut Context, topics: &mut [&mut Topic]) {
-    topics.iter_mut().for_each(|topic| topic.has_unread = false);
+/// topics take turns until nothing is left, the window is full or `READ_BYTES_MAX` are read.
+fn fill_window(cx: &mut SenderContext, topics: &mut [&mut Topic]) {
+    let mut partitions = 0;
+    for topic in topics.iter_mut() {
+        topic.is_burst_over |= !topic.has_unread;
+        topic.has_unread = false;
+        if cx.backlog.queued_bytes(&topic.queue(QueueClass::Keyed)).is_some() {
+            partitions += topic.count.map_or(0, |count| count.get() as usize);
+        }
+    }
+    cx.payloads.window.resize(partitions);
     let accepts = |topic: &Topic| topic.partitions.values().any(|it| it.is_accepting);
     let is_behind = |it: &Partition| it.is_accepting && it.behind.is_some();
     let mut reading: Vec<(bool, &mut Topic)> = (topics.iter_mut())
@@ -639,13 +656,18 @@ fn fill_window(cx: &mut Context, topics: &mut [&mut Topic]) {
         .map(|topic| (topic.partitions.values().any(is_behind), &mut **topic))
         .collect();
     let mut read_bytes = 0;
-    while !reading.is_empty() && cx.payloads.window_bytes() < WINDOW_BYTES_MAX {
-        if read_bytes >= WINDOW_BYTES_MAX {
-            // Most of the records read were skipped. Handle responses before reading more.
-            return cx.wake_by(cx.now);
+    let used_bytes = cx.payloads.window.used_bytes();
+    while !reading.is_empty() && !cx.payloads.window.is_full() {
+        if read_bytes >= READ_BYTES_MAX {
+            cx.wake_by(cx.now);
+            if cx.payloads.window.used_bytes() == used_bytes {
+                // The records were skipped, so no partition should wait for more.
+                return;
+            }
+            break;
         }
         reading.retain_mut(|(may_be_behind, topic)| {
-            if cx.payloads.window_bytes() >= WINDOW_BYTES_MAX {
+            if cx.payloads.window.is_full() {
                 return true;
             }
             let bytes = topic.read_keyed(cx, *may_be_behind);
@@ -657,7 +679,7 @@ fn fill_window(cx: &mut Context, topics: &mut [&mut Topic]) {
 }
 
 /// Returns the target size, in compressed bytes, of a batch of `topic` on `lane`.
-fn batch_bytes(cx: &Context, topic: &Topic, lane: LaneId) -> usize {
+fn batch_bytes(cx: &SenderContext, topic: &Topic, lane: LaneId) -> usize {
     let partitions = topic.count.map_or(1, |count| count.get() as usize);
     let round_trip = cx.pool.balancer.round_trip(lane).unwrap_or_default();
     let growth = round_trip.div_duration_f64(ROUND_TRIP_PER_PARTITION) as usize / partitions;
@@ -666,16 +688,24 @@ fn batch_bytes(cx: &Context, topic: &Topic, lane: LaneId) -> usize {
     wanted.min(proven).min(cx.bytes_max(&topic.name)).saturating_sub(HEADER_BYTES)
 }
 
-fn new_batch(cx: &Context, topic: &Topic, selection: Selection, first_ms: i64) -> PendingBatch {
+fn new_batch(
+    cx: &SenderContext,
+    topic: &Topic,
+    selection: Selection,
+    first_ms: i64,
+) -> PendingBatch {
     let times =
         topic.time_rule.map_or(Times::Kept, |_| topic.times_for(first_ms, cx.pool.wall_ms()));
-    PendingBatch { encoding: Encoding { codec: None, times }, ..PendingBatch::new(selection) }
+    PendingBatch {
+        encoding: Encoding { times, ..Encoding::default() },
+        ..PendingBatch::new(selection)
+    }
 }
 
 /// Forms a batch from a partition's queued keyed records. Returns the batch's index in the
 /// partition, and the decompressed spool frames that hold its records.
 fn form_keyed(
-    cx: &Context,
+    cx: &SenderContext,
     topic: &mut Topic,
     index: i32,
     lane: LaneId,
@@ -708,7 +738,7 @@ fn form_keyed(
 /// result is also `None` if the records cannot be read, in which case they are either tried again
 /// later or dropped.
 fn build(
-    cx: &mut Context,
+    cx: &mut SenderContext,
     partition: &mut Partition,
     index: usize,
     mut unpacked: &[Option<Arc<UnpackedFrame>>],
@@ -775,7 +805,7 @@ enum Fit {
 /// A batch with sequence numbers is exempt from the topic's learned limit, because the broker
 /// recognizes only an exact repeat, and reports if it is too large. A request that is too large
 /// only closes the connection. A batch can grow that far when its codec is refused.
-fn fit(cx: &mut Context, pending: &PartitionBatch, bytes: usize) -> Fit {
+fn fit(cx: &mut SenderContext, pending: &PartitionBatch, bytes: usize) -> Fit {
     let selection = &pending.batch.selection;
     let request_bytes_max = cx.settings.batch.bytes_max as usize;
     let bytes_max = match pending.sequence() {
@@ -786,7 +816,9 @@ fn fit(cx: &mut Context, pending: &PartitionBatch, bytes: usize) -> Fit {
     if bytes <= bytes_max && !is_suspect {
         return Fit::Whole;
     }
-    if is_suspect && selection.record_count() == 1 && bytes > request_bytes_max {
+    let halvings = (request_bytes_max / bytes).checked_ilog2();
+    let is_hopeless = halvings.is_none_or(|count| pending.cuts >= RECORD_CUTS_MIN + 2 * count);
+    if is_suspect && selection.record_count() == 1 && is_hopeless {
         return Fit::Never;
     }
     let is_divisible = selection.ranges.len() == 1 && cx.is_divisible(selection);
@@ -799,7 +831,7 @@ fn fit(cx: &mut Context, pending: &PartitionBatch, bytes: usize) -> Fit {
 }
 
 /// Makes a dead letter of the partition's batch at `index`.
-fn reject_oversized(cx: &mut Context, partition: &mut Partition, index: usize) {
+fn reject_oversized(cx: &mut SenderContext, partition: &mut Partition, index: usize) {
     cx.wake_by(cx.now);
     if partition.mark_delivered_if_appended(cx, index) {
         return;
@@ -830,7 +862,7 @@ impl PartitionedRouter {
 
     pub(super) fn handle_answer(
         &mut self,
-        cx: &mut Context,
+        cx: &mut SenderContext,
         lane: LaneId,
         token: u64,
         answer: Answer,
@@ -872,7 +904,7 @@ impl PartitionedRouter {
 
     fn handle_failure(
         &mut self,
-        cx: &mut Context,
+        cx: &mut SenderContext,
         lane: LaneId,
         (name, index, batch): (&Arc<str>, i32, usize),
         verdict: Verdict,
@@ -890,9 +922,6 @@ impl PartitionedRouter {
         if !partition.was_alone(batch) || partition.mark_delivered_if_appended(cx, batch) {
             return;
         }
-        if let Verdict::Renumber(cause) = verdict {
-            set_failure(&mut partition.failure, cx.now, cause.text());
-        }
         match verdict {
             Verdict::Rewrite(encoding) => {
                 let PendingBatch { sent, encoding: refused, .. } = partition.batch(batch).batch;
@@ -900,12 +929,22 @@ impl PartitionedRouter {
                 if let Times::All(time_ms) = encoding.times
                     && refused.times != encoding.times
                 {
-                    let age_ms = cx.pool.wall_ms().saturating_sub(sent.first_ms);
+                    // Only the oldest record is known to be too old.
+                    let oldest_ms = match refused.times {
+                        Times::All(_) => None,
+                        Times::Kept | Times::AtMost(_) => {
+                            let selection = &partition.batch(batch).batch.selection;
+                            cx.payloads.oldest_ms(&mut cx.backlog, selection)
+                        }
+                    };
+                    let age_ms =
+                        cx.pool.wall_ms().saturating_sub(oldest_ms.unwrap_or(sent.first_ms));
                     topic.time_rule =
                         Some(TimeRule { learned_at: cx.now, age_ms, omits: time_ms == NO_TIME });
                 }
             }
-            Verdict::Split(count) => partition.split(cx, batch, count),
+            // A batch with sequence numbers is always cut in two.
+            Verdict::Split(cuts) => partition.split(cx, batch, cuts[0]),
             Verdict::Reject(reason, records) => {
                 let batch = partition.clear_sequence(cx, batch);
                 let rejected = partition.extract(batch, |record| records.contains_key(&record));
@@ -913,35 +952,48 @@ impl PartitionedRouter {
                 let rejection = Rejection { partition: index, reasons, is_proven: true };
                 cx.reject(rejected, reason, rejection);
             }
-            Verdict::Renumber(SequenceError::OutOfOrder) => {
-                partition.handle_out_of_order(cx, batch)
-            }
-            Verdict::Renumber(cause) => {
-                let producer_id = partition.batch(batch).sequence().map(|it| it.producer_id);
-                partition.abandon_sequences(cx);
-                partition.retry_at = cx.now.after(RETRY.shortest);
-                match cause {
-                    SequenceError::OutOfOrder | SequenceError::Forgotten => {}
-                    SequenceError::Producer => self.producer.replace(producer_id),
-                    SequenceError::Forbidden => {
-                        self.producer.handle_denied(cx.now, cause.text().to_owned())
-                    }
-                    SequenceError::Topic => {
-                        // The codecs may have been refused only because the batch was numbered.
-                        partition.rewrite(cx, batch, Encoding::default());
-                        cx.payloads.refused_codecs.clear();
-                        topic.is_unnumbered = true;
-                    }
-                }
-            }
+            Verdict::Renumber(cause) => self.renumber(cx, (name, index, batch), cause),
             Verdict::Delivered(_) | Verdict::Unconfirmed | Verdict::Retry(..) => {}
+            // Only HTTP servers give these answers.
+            Verdict::Partial(_) | Verdict::Regroup(_) | Verdict::Divide(_) => {}
+        }
+    }
+
+    /// Handles the refusal of a batch's producer ID or sequence numbers.
+    fn renumber(
+        &mut self,
+        cx: &mut SenderContext,
+        (name, index, batch): (&Arc<str>, i32, usize),
+        cause: SequenceError,
+    ) {
+        let Some(topic) = self.topics.get_mut(name) else { return };
+        let partition = topic.partition(index);
+        set_failure(&mut partition.failure, cx.now, cause.text());
+        if cause == SequenceError::OutOfOrder {
+            return partition.handle_out_of_order(cx, batch);
+        }
+        let producer_id = partition.batch(batch).sequence().map(|it| it.producer_id);
+        partition.abandon_sequences(cx);
+        partition.retry_at = cx.now.after(RETRY.shortest);
+        match cause {
+            SequenceError::OutOfOrder | SequenceError::Forgotten => {}
+            SequenceError::Producer => self.producer.replace(producer_id),
+            SequenceError::Forbidden => {
+                self.producer.handle_denied(cx.now, cause.text().to_owned());
+            }
+            SequenceError::Topic => {
+                // The codecs may have been refused only because the batch was numbered.
+                partition.rewrite(cx, batch, Encoding::default());
+                cx.payloads.refused_codecs.clear();
+                topic.is_unnumbered = true;
+            }
         }
     }
 
     /// Schedules a partition's retry after `pause`, or at once if the response names a new leader.
     fn retry(
         &mut self,
-        cx: &mut Context,
+        cx: &mut SenderContext,
         lane: LaneId,
         (name, index): (&Arc<str>, i32),
         pause: Duration,
@@ -970,7 +1022,9 @@ impl PartitionedRouter {
                 let endpoint = cx.pool.connection(lane).map(|it| it.target.endpoint);
                 partition.not_leader_count +=
                     u32::from(partition.lane().is_none() && partition.leader == endpoint);
-                if partition.not_leader_count >= NOT_LEADER_MAX {
+                let doublings = partition.reconnects.min(NOT_LEADER_DOUBLINGS_MAX);
+                if partition.not_leader_count >= NOT_LEADER_MAX << doublings {
+                    partition.reconnects = doublings + 1;
                     // The leader epoch may be wrong too.
                     partition.set_leader(endpoint, -1);
                     partition.not_leader_count = 0;

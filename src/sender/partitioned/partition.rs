@@ -31,10 +31,10 @@ use crate::outputs::session::Producer;
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
 use crate::sender::backlog::Backlog;
 use crate::sender::batch::{Encoding, PendingBatch};
-use crate::sender::context::Context;
+use crate::sender::context::SenderContext;
 use crate::sender::payload::UnpackedFrame;
 use crate::sender::producer::{Idempotence, Sequence};
-use crate::sender::selection::{Position, Selection, SpoolId};
+use crate::sender::selection::{OWN, Position, Selection, SpoolId};
 use crate::spool::send_log::{EntryId, Evidence, SavedBatch};
 use crate::spool::{ClusterTopicId, QueueClass, QueueKey, Resolution};
 
@@ -50,14 +50,17 @@ const RECORD_AGE_MS_MAX: i64 = 10 * 60 * 1000;
 /// suspected: a service does that when a request exceeds its limit. Timeouts do not count, because
 /// the broker may well have the batch then, and recognizes only an exact repeat.
 const CUTS_MAX: u32 = 3;
+/// A lower leader epoch is normally stale metadata. After this many in a row, the cluster's epochs
+/// have gone back, as when it is restored. franz-go has the same limit.
+const EPOCH_REWINDS_MAX: u32 = 5;
 
 /// Consecutive keyed records of one spool frame that belong to the same partition, and are not in a
 /// batch yet.
 pub(super) struct KeyedRun {
     pub(super) spool: SpoolId,
     pub(super) records: Range<u64>,
-    /// The estimated compressed size of the records in bytes: the size of their spool frame, scaled
-    /// by the fraction of its records that they make up.
+    /// The estimated compressed size of the records in bytes: that of their spool frame, scaled by
+    /// the fraction of its records that they make up.
     pub(super) bytes: usize,
     pub(super) frame: Option<Arc<UnpackedFrame>>,
 }
@@ -72,6 +75,16 @@ struct SavedSequence {
     entry: Option<EntryId>,
     offset_min: i64,
     evidence: Evidence,
+}
+
+/// Whether a batch in doubt was split because the peer kept closing the connection.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Division {
+    None,
+    /// It is a part of the batch that began with this sequence number.
+    Part(i32),
+    /// Its parts were out of order, and it is whole again.
+    Rejoined,
 }
 
 pub(super) struct PartitionBatch {
@@ -92,7 +105,8 @@ pub(super) struct PartitionBatch {
     /// Whether the broker's last response to this batch was that it is not the leader.
     was_not_leader: bool,
     /// The number of consecutive attempts during which the peer closed the connection.
-    cuts: u32,
+    pub(super) cuts: u32,
+    division: Division,
 }
 
 impl PartitionBatch {
@@ -105,6 +119,7 @@ impl PartitionBatch {
             is_out_of_order: false,
             was_not_leader: false,
             cuts: 0,
+            division: Division::None,
         }
     }
 
@@ -181,6 +196,8 @@ pub(super) struct Partition {
     pub(super) index: i32,
     pub(super) leader: Option<EndpointId>,
     pub(super) leader_epoch: i32,
+    /// The number of consecutive metadata responses with a lower leader epoch.
+    epoch_rewinds: u32,
     /// When the metadata first listed the topic without this partition.
     pub(super) absent_since: Option<Moment>,
     /// The batches that have no final outcome yet, in the order in which they are sent. Those with
@@ -211,6 +228,8 @@ pub(super) struct Partition {
     pub(super) retry_at: Moment,
     /// The number of consecutive "not the leader" responses.
     pub(super) not_leader_count: u32,
+    /// How often such responses have had the connection replaced since the last acknowledgement.
+    pub(super) reconnects: u32,
     /// When the partition began to fail, and the latest error.
     pub(super) failure: Option<(Moment, String)>,
     /// The ID of this partition's latest send attempt, plus a constant. IDs increase, so the lowest
@@ -229,6 +248,13 @@ impl Partition {
             (self.leader, self.leader_epoch, self.known) = (leader, epoch, None);
             self.not_leader_count = 0;
         }
+    }
+
+    /// Notes the leader epoch of a metadata response, and returns whether the response is stale.
+    pub(super) fn observe_epoch(&mut self, epoch: i32) -> bool {
+        let is_lower = (0..self.leader_epoch).contains(&epoch);
+        self.epoch_rewinds = if is_lower { self.epoch_rewinds + 1 } else { 0 };
+        is_lower && self.epoch_rewinds < EPOCH_REWINDS_MAX
     }
 
     pub(super) fn has_records(&self) -> bool {
@@ -457,7 +483,7 @@ impl Partition {
     /// sign that it has lost data.
     pub(super) fn handle_acknowledged(
         &mut self,
-        cx: &mut Context,
+        cx: &mut SenderContext,
         (index, lane): (usize, LaneId),
         offset: Option<i64>,
         resolution: Resolution,
@@ -474,7 +500,9 @@ impl Partition {
         let is_recent =
             cx.pool.wall_ms().saturating_sub(acknowledged.batch.sent.max_ms) < RECORD_AGE_MS_MAX;
         self.known = (is_own && is_recent).then_some((lane, cx.now));
-        (self.failure, self.not_leader_count) = (None, 0);
+        self.failure = None;
+        self.not_leader_count = 0;
+        self.reconnects = 0;
         if let Some(numbers) = acknowledged.numbers {
             let is_contiguous = offset.is_none_or(|offset| offset >= numbers.offset_min);
             self.infer_earlier_appended(cx, index, numbers.sequence, is_contiguous);
@@ -496,7 +524,7 @@ impl Partition {
     /// it. Or the broker has just refused one of the earlier batches because it was not the leader.
     fn infer_earlier_appended(
         &mut self,
-        cx: &mut Context,
+        cx: &mut SenderContext,
         count: usize,
         acknowledged: Sequence,
         is_contiguous: bool,
@@ -519,7 +547,7 @@ impl Partition {
         self.mark_first_delivered(cx, proven);
     }
 
-    fn mark_first_delivered(&mut self, cx: &mut Context, count: usize) {
+    fn mark_first_delivered(&mut self, cx: &mut SenderContext, count: usize) {
         for PartitionBatch { batch, numbers, .. } in self.batches.drain(..count) {
             cx.settle(batch.selection, numbers.and_then(|it| it.entry), Resolution::Delivered);
         }
@@ -534,7 +562,7 @@ impl Partition {
     /// In that case the batch waits, and the following batches with unknown outcomes are resent.
     /// The broker accepts no gaps, so if it acknowledges one of those, it normally has this batch
     /// too.
-    pub(super) fn handle_out_of_order(&mut self, cx: &mut Context, index: usize) {
+    pub(super) fn handle_out_of_order(&mut self, cx: &mut SenderContext, index: usize) {
         let batch = &self.batches[index];
         let Some((sequence, in_doubt_end)) = batch.sequence().zip(batch.in_doubt_end) else {
             return self.abandon_sequences(cx);
@@ -547,10 +575,49 @@ impl Partition {
         };
         let covered = self.batches.range_mut(index..).take_while(is_covered);
         let next = index + covered.map(|it| it.is_out_of_order = true).count();
+        if self.rejoin(cx, next.max(index + 1) - 1, sequence) {
+            return;
+        }
         let may_tell = |it: &PartitionBatch| it.has_producer_of(sequence) && it.is_in_doubt();
         if !self.batches.get(next).is_some_and(may_tell) && !self.mark_delivered_if_split(cx) {
             self.abandon_sequences(cx);
         }
+    }
+
+    /// Undoes a split that closed connections have caused, if the batch at `last` is its last part.
+    /// Returns whether it did. All parts got OUT_OF_ORDER_SEQUENCE with the producer of `sequence`.
+    ///
+    /// Kafka answers so because it has the whole batch, but some services also do if they have
+    /// forgotten the producer. The whole batch tells which: if the broker has it, it is not too
+    /// large, and its repeat is acknowledged.
+    fn rejoin(&mut self, cx: &mut SenderContext, last: usize, sequence: Sequence) -> bool {
+        let division @ Division::Part(_) = self.batches[last].division else { return false };
+        let is_part = |it: &PartitionBatch| it.division == division && it.has_producer_of(sequence);
+        if self.batches.get(last + 1).is_some_and(is_part) {
+            return false;
+        }
+        let first = last - self.batches.range(..last).rev().take_while(|it| is_part(it)).count();
+        let entries = Vec::from_iter(self.batches.range(first..=last).map(|it| it.numbers?.entry));
+        let others = Vec::from_iter(self.batches.drain(first + 1..=last));
+        let whole = &mut self.batches[first];
+        for part in others {
+            whole.batch.selection.ranges.extend(part.batch.selection.ranges);
+        }
+        if let Some(numbers) = &mut whole.numbers {
+            numbers.entry = None;
+            if numbers.evidence == Evidence::SplitPart {
+                numbers.evidence = Evidence::Inconclusive;
+            }
+        }
+        whole.in_doubt_end = whole.end_sequence();
+        whole.is_out_of_order = false;
+        whole.division = Division::Rejoined;
+        // Recovery prefers a batch to its parts, so it is saved before they are erased.
+        whole.save(self.index, &mut cx.backlog);
+        for entry in entries {
+            whole.erase(entry, &mut cx.backlog);
+        }
+        true
     }
 
     /// Looks at the batches at the front of the partition that got OUT_OF_ORDER_SEQUENCE. If the
@@ -561,7 +628,7 @@ impl Partition {
     /// lacks. It accepted none, so it has at least the first record of the last batch. Every
     /// attempt that carried that record also carried the rest of that batch, and a broker appends
     /// all of an attempt or nothing. So it has appended all of these batches.
-    fn mark_delivered_if_split(&mut self, cx: &mut Context) -> bool {
+    fn mark_delivered_if_split(&mut self, cx: &mut SenderContext) -> bool {
         let count = self.batches.iter().take_while(|it| it.is_out_of_order).count();
         let mut evidence = self.batches.range(..count).map(PartitionBatch::evidence);
         let is_proven = evidence.next_back() == Some(Some(Evidence::SplitPart))
@@ -573,7 +640,11 @@ impl Partition {
     /// Called when the broker refuses a retry of the batch at `index`. If the acknowledgement of a
     /// later batch has already proven that an earlier attempt was appended, marks this batch and
     /// all before it as delivered, and returns true.
-    pub(super) fn mark_delivered_if_appended(&mut self, cx: &mut Context, index: usize) -> bool {
+    pub(super) fn mark_delivered_if_appended(
+        &mut self,
+        cx: &mut SenderContext,
+        index: usize,
+    ) -> bool {
         let is_appended = self.batches[index].evidence() == Some(Evidence::Appended);
         self.mark_first_delivered(cx, if is_appended { index + 1 } else { 0 });
         is_appended
@@ -584,14 +655,16 @@ impl Partition {
     /// to the epoch that is first in line.
     ///
     /// Call this only while the partition has no batch in flight.
-    pub(super) fn abandon_sequences(&mut self, cx: &mut Context) {
+    pub(super) fn abandon_sequences(&mut self, cx: &mut SenderContext) {
         let Some(sequence) = self.batches.iter().find_map(PartitionBatch::sequence) else { return };
         self.has_gap |= self.next.is_some_and(|next| next.has_same_producer(sequence));
         // Newest first, so that the saved batches are always the oldest.
         for it in self.batches.iter_mut().rev().filter(|it| it.has_producer_of(sequence)) {
             let entry = it.numbers.take().and_then(|numbers| numbers.entry);
             it.erase(entry, &mut cx.backlog);
-            (it.in_doubt_end, it.is_out_of_order) = (None, false);
+            it.in_doubt_end = None;
+            it.is_out_of_order = false;
+            it.division = Division::None;
         }
     }
 
@@ -600,7 +673,7 @@ impl Partition {
     ///
     /// Returns the batch's new index, which is lower if earlier batches turned out to be delivered
     /// and were removed.
-    pub(super) fn clear_sequence(&mut self, cx: &mut Context, index: usize) -> usize {
+    pub(super) fn clear_sequence(&mut self, cx: &mut SenderContext, index: usize) -> usize {
         let count = self.batches.len();
         if self.batches[index].numbers.is_some() {
             self.mark_delivered_if_split(cx);
@@ -614,16 +687,26 @@ impl Partition {
     /// If the broker may have appended the batch without acknowledging it, each record keeps its
     /// sequence number, so that the broker does not append it twice. Otherwise both parts get new
     /// numbers when they are sent.
-    pub(super) fn split(&mut self, cx: &mut Context, mut index: usize, count: u32) {
-        if !self.batches[index].is_in_doubt() {
+    pub(super) fn split(&mut self, cx: &mut SenderContext, mut index: usize, count: u32) {
+        let whole = &self.batches[index];
+        let never_arrives = whole.division == Division::Rejoined && whole.is_always_cut();
+        if !whole.is_in_doubt() || never_arrives {
             index = self.clear_sequence(cx, index);
         }
         let head = &mut self.batches[index];
+        head.division = match (head.division, head.sequence()) {
+            (Division::None, Some(sequence)) if head.is_always_cut() => {
+                Division::Part(sequence.next)
+            }
+            (Division::Part(first), _) => Division::Part(first),
+            (Division::None | Division::Rejoined, _) => Division::None,
+        };
         // Each part gets one attempt before it is split again.
         head.cuts = head.cuts.min(CUTS_MAX - 1);
         let mut tail = PartitionBatch {
             in_doubt_end: head.in_doubt_end,
             cuts: head.cuts,
+            division: head.division,
             ..PartitionBatch::new(head.batch.split_off(count))
         };
         if let Some(numbers) = &mut head.numbers {
@@ -646,7 +729,7 @@ impl Partition {
 
     /// Changes the codec or timestamps with which the batch at `index` is sent. This cannot cause a
     /// duplicate, because the broker detects those by sequence numbers, which stay the same.
-    pub(super) fn rewrite(&mut self, cx: &mut Context, index: usize, encoding: Encoding) {
+    pub(super) fn rewrite(&mut self, cx: &mut SenderContext, index: usize, encoding: Encoding) {
         self.batches[index].batch.encoding = encoding;
         self.batches[index].save(self.index, &mut cx.backlog);
     }
@@ -665,9 +748,17 @@ impl Partition {
         self.batches.iter().all(|it| it.flight.is_none() && !it.is_in_doubt())
     }
 
+    /// Whether the partition is failing and keeps adopted spools open, with batches that can return
+    /// to the backlog.
+    pub(super) fn can_release_spools(&self) -> bool {
+        self.failure.is_some()
+            && self.batches.iter().any(|it| it.batch.selection.spool != OWN)
+            && self.can_requeue_all()
+    }
+
     /// Returns all of the partition's records to the backlog. `keyed` identifies the topic's spool
     /// queue for records with keys. Call this only while no batch is in flight.
-    pub(super) fn requeue_all(&mut self, cx: &mut Context, keyed: &QueueKey) {
+    pub(super) fn requeue_all(&mut self, cx: &mut SenderContext, keyed: &QueueKey) {
         while self.batches.iter().any(|it| it.numbers.is_some()) {
             self.abandon_sequences(cx);
         }
@@ -692,7 +783,7 @@ impl Partition {
     }
 
     fn leave_behind(&mut self, backlog: &mut Backlog, selection: &Selection) {
-        backlog.unclaim(selection);
+        backlog.give_back(selection);
         self.fall_behind(selection.position());
     }
 
@@ -704,7 +795,15 @@ impl Partition {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::sender::selection::{ADOPTED, OWN};
+    use crate::sender::selection::ADOPTED;
+
+    #[test]
+    fn a_lower_leader_epoch_counts_once_it_persists() {
+        let mut partition = Partition::new(0, 0);
+        partition.set_leader(None, 7);
+        let stale = [3, 3, 7, 3, 3, 3, 3, 3].map(|epoch| partition.observe_epoch(epoch));
+        assert_eq!(stale, [true, true, false, true, true, true, true, false]);
+    }
 
     #[test]
     fn batches_of_two_spools_are_never_in_flight_together() {

@@ -12,11 +12,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::batch::Times;
-use crate::coordination::topic_metadata::{encode_key_hash, partition_for};
+use crate::coordination::topic_metadata::{ANY, encode_key_hash, partition_for};
 use crate::outputs::session::{self, TopicState};
 use crate::primitives::ids::Moment;
 use crate::sender::backlog::Offer;
-use crate::sender::context::Context;
+use crate::sender::context::SenderContext;
 use crate::sender::hosts::broker_endpoint;
 use crate::sender::partitioned::partition::{KeyedRun, Partition};
 use crate::sender::payload::UnpackedFrame;
@@ -29,8 +29,7 @@ const GONE_AFTER: Duration = Duration::from_secs(10);
 /// The maximum number of single-partition spool frames that wait in a partition's in-memory queue.
 ///
 /// Relays and earlier versions of logdrive write frames whose records all belong to one partition.
-/// These are queued without being decompressed, so the memory limit for decompressed records
-/// (`WINDOW_BYTES_MAX`) does not bound their number.
+/// These are queued without being decompressed, so the window does not bound their number.
 const WHOLE_FRAMES_MAX: usize = 1024;
 
 /// Remembers that the broker has rejected this topic's timestamps, so that the timestamps of later
@@ -38,8 +37,8 @@ const WHOLE_FRAMES_MAX: usize = 1024;
 #[derive(Clone, Copy)]
 pub(super) struct TimeRule {
     pub(super) learned_at: Moment,
-    /// The age in milliseconds of the batch whose timestamps were last rejected. Batches that are
-    /// at least this old are sent with the current time instead.
+    /// The age in milliseconds of the oldest record of the batch that was last rejected. Batches
+    /// that are at least this old are sent with the current time instead.
     pub(super) age_ms: i64,
     /// Whether batches are sent without timestamps. That is the last resort, after the broker has
     /// also rejected a batch whose timestamps were replaced with the current time.
@@ -73,12 +72,13 @@ pub(super) struct Topic {
     pub(super) time_rule: Option<TimeRule>,
     /// The partition at which the next round of sending starts.
     pub(super) next_partition: i32,
-    /// Whether the topic seems to be logging at a high rate. If so, a partition may delay a small
-    /// batch, since more records will soon follow. The sign is that the last keyed batch read from
-    /// the spool was at least half of `batch.bytes`.
-    pub(super) is_busy: bool,
-    /// Whether the spool has more keyed records for this topic, which did not fit in the buffer
-    /// that all partitions share (`WINDOW_BYTES_MAX`).
+    /// The compressed size of the keyed records that the last burst of reads found in the spool. If
+    /// it is large, the topic is *busy*: a partition may delay a small batch, since more records
+    /// will soon follow.
+    pub(super) burst_bytes: usize,
+    /// Whether reading has reached the end of the spool, so that the next read starts a new burst.
+    pub(super) is_burst_over: bool,
+    /// Whether the spool has more keyed records for this topic, which are not in the window yet.
     pub(super) has_unread: bool,
     /// Whether the last read from the spool went back for records that were skipped while their
     /// partition could not take them. Such reads alternate with reads of new records.
@@ -106,7 +106,8 @@ impl Topic {
             is_unnumbered: false,
             time_rule: None,
             next_partition: 0,
-            is_busy: false,
+            burst_bytes: 0,
+            is_burst_over: true,
             has_unread: false,
             was_catching_up: false,
             random: fastrand::Rng::with_seed(seed),
@@ -140,7 +141,7 @@ impl Topic {
     /// topic was recreated.
     pub(super) fn update(
         &mut self,
-        cx: &mut Context,
+        cx: &mut SenderContext,
         cluster: Option<&str>,
         new: &session::Topic,
     ) -> bool {
@@ -168,7 +169,8 @@ impl Topic {
             let has_id = self.id.is_some();
             let partition = self.partition(listed.index);
             partition.absent_since = None;
-            if !(has_id && (0..partition.leader_epoch).contains(&listed.leader_epoch)) {
+            let is_stale = partition.observe_epoch(listed.leader_epoch);
+            if !(has_id && is_stale) {
                 partition.set_leader(listed.leader.map(broker_endpoint), listed.leader_epoch);
             }
         }
@@ -181,7 +183,7 @@ impl Topic {
     /// Updates the partition count from the metadata. A lower count takes effect only once the
     /// extra partitions have been missing for [`GONE_AFTER`], so that stale metadata does not move
     /// keys to other partitions.
-    fn update_count(&mut self, cx: &mut Context, count: NonZeroU32) {
+    fn update_count(&mut self, cx: &mut SenderContext, count: NonZeroU32) {
         let (keyed, mut is_changed) = (self.queue(QueueClass::Keyed), false);
         let mut is_certain = true;
         for (_, partition) in self.partitions.range_mut(count.get().cast_signed()..) {
@@ -205,7 +207,7 @@ impl Topic {
 
     /// Discards the buffered keyed records that are not in a batch yet, and restarts reading from
     /// the oldest pending record. Called when keys may map to different partitions than before.
-    fn redistribute(&mut self, cx: &mut Context) {
+    fn redistribute(&mut self, cx: &mut SenderContext) {
         let keyed = self.queue(QueueClass::Keyed);
         for partition in self.partitions.values_mut() {
             partition.requeue_buffered(&mut cx.backlog, &keyed);
@@ -217,7 +219,7 @@ impl Topic {
     /// Returns all records of a partition to the backlog if it has sequence numbers from another
     /// cluster, or from a deleted topic of the same name. The records are read from the spool again
     /// and get new numbers. Partitions with batches in flight are left for a later call.
-    pub(super) fn requeue_foreign(&mut self, cx: &mut Context) {
+    pub(super) fn requeue_foreign(&mut self, cx: &mut SenderContext) {
         let (keyed, mut is_changed) = (self.queue(QueueClass::Keyed), false);
         for partition in self.partitions.values_mut() {
             if partition.has_foreign_numbers(self.cluster_topic) && partition.lane().is_none() {
@@ -249,7 +251,11 @@ impl Topic {
     /// The records of a partition that cannot take them now are skipped. Set `may_be_behind` if a
     /// partition is ready for records that were skipped earlier. Calls then alternate between going
     /// back for those and reading new ones.
-    pub(super) fn read_keyed(&mut self, cx: &mut Context, may_be_behind: bool) -> Option<usize> {
+    pub(super) fn read_keyed(
+        &mut self,
+        cx: &mut SenderContext,
+        may_be_behind: bool,
+    ) -> Option<usize> {
         let (keyed, count) = (self.queue(QueueClass::Keyed), self.count?);
         let first_catches_up = !self.was_catching_up;
         for is_catching_up in [first_catches_up, !first_catches_up] {
@@ -259,7 +265,9 @@ impl Topic {
             };
             let Some(offer) = offer else { continue };
             self.was_catching_up = is_catching_up;
-            self.is_busy = u64::from(offer.entry.body_bytes) >= cx.settings.batch.bytes / 2;
+            if std::mem::take(&mut self.is_burst_over) {
+                self.burst_bytes = 0;
+            }
             return self.distribute(cx, &offer, count, is_catching_up);
         }
         None
@@ -268,7 +276,7 @@ impl Topic {
     /// Returns the oldest spool frame that must be read again, because a partition missed records
     /// in it and can take them now. `keyed` identifies the topic's spool queue for records with
     /// keys.
-    fn peek_behind(&mut self, cx: &mut Context, keyed: &QueueKey) -> Option<Offer> {
+    fn peek_behind(&mut self, cx: &mut SenderContext, keyed: &QueueKey) -> Option<Offer> {
         let accepting = self.partitions.values().filter(|it| it.is_accepting);
         let offer =
             cx.backlog.peek_passed(keyed, accepting.filter_map(|it| it.behind).min()?).ok()?;
@@ -283,7 +291,7 @@ impl Topic {
 
     fn distribute(
         &mut self,
-        cx: &mut Context,
+        cx: &mut SenderContext,
         offer: &Offer,
         count: NonZeroU32,
         is_catching_up: bool,
@@ -291,10 +299,20 @@ impl Topic {
         let Offer { entry, selection, .. } = offer;
         let (spool, end) = (selection.spool, (selection.spool, entry.records().end));
         let frame = cx.backlog.load(selection, &selection.ranges[0]).ok()?;
-        let mark = frame.as_ref().map(|frame| frame.partition());
-        let mixed = frame.filter(|_| mark == Some(MIXED_KEYS));
-        let unpacked =
-            mixed.and_then(|it| cx.payloads.unpack_for_window(spool, &it, size_of::<KeyedRun>()));
+        // A frame for any partition is in this queue only if it may hold keys.
+        let mark = frame.as_ref().map(|it| it.partition());
+        let mark = mark.map(|mark| if mark == ANY { MIXED_KEYS } else { mark });
+        let mut frame_bytes = 0;
+        let mut unpacked = None;
+        if let Some(frame) = &frame {
+            let codec = cx.payloads.codec_of(&mut cx.backlog, spool, frame);
+            frame_bytes = cx.payloads.compressed_bytes(frame, codec);
+            if mark == Some(MIXED_KEYS) {
+                unpacked =
+                    cx.payloads.unpack_for_window(spool, frame, codec, size_of::<KeyedRun>());
+            }
+        }
+        self.burst_bytes = self.burst_bytes.saturating_add(frame_bytes);
         let runs = match (&unpacked, mark) {
             (Some(frame), _) => runs_by_key(frame, &selection.ranges, count),
             (None, Some(mark)) if mark != MIXED_KEYS => {
@@ -305,7 +323,7 @@ impl Topic {
                 selection.ranges.iter().map(|records| (partition, records.clone())).collect()
             }
             (None, _) => {
-                cx.backlog.claim(selection);
+                cx.backlog.acquire(selection);
                 cx.settle(selection.clone(), None, Resolution::Dropped(DropReason::Unreadable));
                 Vec::new()
             }
@@ -316,7 +334,7 @@ impl Topic {
             let is_its_turn =
                 partition.behind.map_or(!is_catching_up, |it| is_catching_up && it < end);
             if partition.is_accepting && is_its_turn {
-                let share = (records.end - records.start) * u64::from(entry.body_bytes);
+                let share = (records.end - records.start) * frame_bytes as u64;
                 let bytes = (share / u64::from(entry.record_count)) as usize;
                 taken.ranges.push(records.clone());
                 partition.queued.push_back(KeyedRun {
@@ -329,7 +347,7 @@ impl Topic {
                 partition.fall_behind((spool, records.start));
             }
         }
-        cx.backlog.claim(&taken);
+        cx.backlog.acquire(&taken);
         if is_catching_up {
             let served = self.partitions.values_mut().filter(|it| it.is_accepting);
             served.for_each(|it| it.behind = it.behind.map(|behind| behind.max(end)));
@@ -364,7 +382,9 @@ fn runs_by_key(
     let mut runs: Vec<(i32, Range<u64>)> = Vec::new();
     for records in ranges {
         for (record, index) in records.clone().zip(frame.indices(records)) {
-            let key = frame.unpacked.key(index).unwrap_or_default();
+            // Records without a key stay together, in a partition that changes with the frame.
+            let frame_key = frame.records.start.to_le_bytes();
+            let key = frame.unpacked.key(index).unwrap_or(&frame_key);
             let partition = partition_for(encode_key_hash(key), count);
             match runs.last_mut() {
                 Some((last, run)) if (*last, run.end) == (partition, record) => run.end += 1,

@@ -3,6 +3,9 @@
 //! A paused queue sends that server one test batch (a *probe*) at a time, with exponential backoff,
 //! until a request succeeds. Each attempt gets an increasing number, because only the success of an
 //! attempt that started after a failure shows that the server was working then.
+//!
+//! The breakers decide nothing about records. They observe each answer, and the retry policy reads
+//! their [`Observations`].
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,6 +13,7 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use crate::config::Settings;
+use crate::outputs::session::{Retriable, RetryAfter, Scope};
 use crate::primitives::ids::Moment;
 use crate::sender::backoff::Limits;
 use crate::sender::load_balancer::Target;
@@ -58,10 +62,43 @@ pub(crate) struct Attempt {
     number: u64,
 }
 
+/// What the answer to an attempt shows about its server and queue.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Observation {
+    Nothing,
+    Accepted,
+    /// The server has accepted a batch that it had failed before, so that error was transient.
+    Recovered,
+    /// The server has rejected each of this many records, and stored none.
+    Rejected {
+        records: usize,
+    },
+    Failed(FailureKind),
+}
+
+/// What the breakers have observed of one queue on one server.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Observations {
+    /// The number of the latest attempt that the server has accepted, or 0.
+    pub(crate) accepted: u64,
+    /// The number of the latest attempt that has started, of any queue.
+    pub(crate) latest: u64,
+    /// Consecutive failures.
+    pub(crate) failures: u32,
+    /// The number of records that the server has rejected since it last accepted one.
+    pub(crate) rejected: usize,
+    pub(crate) is_paused: bool,
+    /// Whether the queue works on any server.
+    pub(crate) is_flowing: bool,
+    /// Whether errors have recently gone away on a retry. A failure is then weak evidence that a
+    /// record is invalid.
+    pub(crate) is_erratic: bool,
+}
+
 /// The kind of a failed attempt. It determines how soon the circuit breaker stops sending the
 /// batch's queue to the server that has failed.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum FailureKind {
+pub(crate) enum FailureKind {
     /// The server has refused the request regardless of its records. The queue pauses at once.
     Unavailable,
     /// The server has refused individual records for a reason that is not their fault, such as a
@@ -146,8 +183,6 @@ pub(crate) struct Breakers {
     /// whenever a failure goes away on a retry. While it is above zero, more failures are needed
     /// before a record is dropped as invalid.
     transient_penalty: u32,
-    /// Whether the most recently evaluated send attempt, of any queue, has failed.
-    pub(crate) is_failing: bool,
     swept_at: Moment,
     backoff: Limits,
     /// Whether records should arrive in order (`spool.order=strict`). If so, a paused queue tests
@@ -165,7 +200,6 @@ impl Breakers {
             may_be_paused: false,
             attempts: 0,
             transient_penalty: 0,
-            is_failing: false,
             swept_at: Moment(0),
             backoff: Limits {
                 shortest: settings.fleet.backoff_min,
@@ -181,20 +215,22 @@ impl Breakers {
         Attempt { server, number: self.attempts }
     }
 
-    /// Returns the number of send attempts that have started so far, for all queues and servers.
-    /// This is also the `Attempt::number` of the latest one.
-    pub(super) fn attempts(&self) -> u64 {
-        self.attempts
+    pub(crate) fn observations(&self, queue: &QueueKey, server: Target) -> Observations {
+        let unused = Breaker::default();
+        let breaker = self.get(queue, server).unwrap_or(&unused);
+        Observations {
+            accepted: breaker.accepted,
+            latest: self.attempts,
+            failures: breaker.failures,
+            rejected: breaker.rejected,
+            is_paused: breaker.probe_at.is_some(),
+            is_flowing: self.is_flowing(queue),
+            is_erratic: self.transient_penalty > 0,
+        }
     }
 
-    /// Returns the number of the latest send attempt of `queue` that `server` has accepted, or 0 if
-    /// it has accepted none. Attempts are numbered in the order in which they start.
-    pub(super) fn accepted(&self, queue: &QueueKey, server: Target) -> u64 {
-        self.get(queue, server).map_or(0, |breaker| breaker.accepted)
-    }
-
-    pub(super) fn failures(&self, queue: &QueueKey, server: Target) -> u32 {
-        self.get(queue, server).map_or(0, |breaker| breaker.failures)
+    pub(crate) fn backoff_limits(&self) -> Limits {
+        self.backoff
     }
 
     pub(crate) fn is_paused(&self, queue: &QueueKey, server: Target) -> bool {
@@ -229,53 +265,84 @@ impl Breakers {
 
     /// Whether the queue is working on some server: that server has accepted one of its batches,
     /// and the queue is not paused on it.
-    pub(super) fn is_flowing(&self, queue: &QueueKey) -> bool {
+    pub(crate) fn is_flowing(&self, queue: &QueueKey) -> bool {
         let mut all = self.breakers.get(queue).into_iter().flat_map(BTreeMap::values);
         all.any(|breaker| breaker.probe_at.is_none() && breaker.accepted > 0)
     }
 
-    /// Limits the queue to one batch per request. The limit rises as its batches are accepted.
-    pub(super) fn enter_slow_start(&mut self, queue: &QueueKey) {
-        let start = SlowStart { rejected_after: self.attempts, accepted_batches: 0 };
-        self.slow_starts.insert(queue.clone(), start);
+    /// Returns the maximum number of batches in a request that includes a batch of `queue`. A limit
+    /// applies after the server has permanently rejected a request, so that fewer records are
+    /// dropped if it rejects the next request too.
+    pub(crate) fn batches_max(&self, queue: &QueueKey) -> usize {
+        let start = self.slow_starts.get(queue);
+        start.map_or(usize::MAX, |it| 1 + it.accepted_batches / ACCEPTED_PER_EXTRA_BATCH)
     }
 
-    /// Returns the maximum number of batches in a request that includes a batch of `queue`, or
-    /// `None` if there is no limit. A limit applies after the server has permanently rejected a
-    /// request, so that fewer records are dropped if it rejects the next request too.
-    pub(crate) fn batches_max(&self, queue: &QueueKey) -> Option<usize> {
-        self.slow_starts.get(queue).map(|it| 1 + it.accepted_batches / ACCEPTED_PER_EXTRA_BATCH)
+    pub(crate) fn observe(
+        &mut self,
+        now: Moment,
+        queue: &QueueKey,
+        attempt: Attempt,
+        observation: Observation,
+    ) {
+        match observation {
+            Observation::Nothing => {}
+            Observation::Accepted => self.record_success(now, queue, attempt),
+            Observation::Recovered => {
+                self.record_success(now, queue, attempt);
+                self.transient_penalty =
+                    TRANSIENT_PENALTY_MAX.min(self.transient_penalty + TRANSIENT_PENALTY);
+            }
+            Observation::Rejected { records } => {
+                let breaker = self.touch(now, queue, attempt.server);
+                breaker.rejected = breaker.rejected.saturating_add(records);
+            }
+            Observation::Failed(kind) => {
+                // A probe costs no records while another server works.
+                let is_harmless = self.is_paused(queue, attempt.server) && self.is_flowing(queue);
+                if kind == FailureKind::Unretriable && !is_harmless {
+                    let start = SlowStart { rejected_after: self.attempts, accepted_batches: 0 };
+                    self.slow_starts.insert(queue.clone(), start);
+                }
+                self.record_failure(now, queue, attempt, kind);
+            }
+        }
     }
 
-    /// Records that `server` has rejected another `records` individual records of `queue`. Returns
-    /// how many it has rejected since it last accepted a record of that queue.
-    pub(super) fn record_rejected(
+    /// Applies the `Retry-After` of an error, if it has one, for at most `RETRY_AFTER_MAX`. Returns
+    /// the additional waiting time.
+    pub(crate) fn observe_retry_after(
         &mut self,
         now: Moment,
         queue: &QueueKey,
         server: Target,
-        records: usize,
-    ) -> usize {
+        error: &Retriable,
+        wall_ms: i64,
+    ) -> Duration {
+        let delay = match error.retry_after {
+            None => return Duration::ZERO,
+            Some(RetryAfter::Delay(delay)) => delay,
+            Some(RetryAfter::UnixTime(time)) => {
+                time.saturating_sub(Duration::from_millis(wall_ms.unsigned_abs()))
+            }
+        };
+        let delay = delay.min(RETRY_AFTER_MAX);
         let breaker = self.touch(now, queue, server);
-        breaker.rejected = breaker.rejected.saturating_add(records);
-        breaker.rejected
+        // A queue that stays over its own limit must not keep the whole server paused.
+        if error.scope == Scope::Topic
+            && breaker.failures > 1
+            && let Some(probe_at) = &mut breaker.probe_at
+        {
+            *probe_at = now.after(delay).max(*probe_at);
+            return delay;
+        }
+        let until = self.throttled.entry(server).or_insert(now);
+        let added = now.after(delay).since(*until);
+        *until = until.after(added);
+        added
     }
 
-    /// Whether failed records have recently succeeded on a retry. If so, a failure is weak evidence
-    /// that a record is invalid.
-    pub(super) fn is_erratic(&self) -> bool {
-        self.transient_penalty > 0
-    }
-
-    /// Notes a transient failure: the server has accepted the same records on a retry. For a while,
-    /// more failures are then needed before a record is dropped as invalid.
-    pub(super) fn record_transient(&mut self) {
-        self.transient_penalty =
-            TRANSIENT_PENALTY_MAX.min(self.transient_penalty + TRANSIENT_PENALTY);
-    }
-
-    pub(super) fn record_success(&mut self, now: Moment, queue: &QueueKey, attempt: Attempt) {
-        self.is_failing = false;
+    fn record_success(&mut self, now: Moment, queue: &QueueKey, attempt: Attempt) {
         self.transient_penalty = self.transient_penalty.saturating_sub(1);
         if let Some(start) = self.slow_starts.get_mut(queue)
             && attempt.number > start.rejected_after
@@ -287,12 +354,14 @@ impl Breakers {
         breaker.accepted_at = Some(now);
         breaker.rejected = 0;
         if !breaker.is_unretriable || attempt.number > breaker.failed_after {
-            (breaker.failures, breaker.probe_at, breaker.probe) = (0, None, None);
+            breaker.failures = 0;
+            breaker.probe_at = None;
+            breaker.probe = None;
             breaker.is_unretriable = false;
         }
     }
 
-    pub(super) fn record_failure(
+    fn record_failure(
         &mut self,
         now: Moment,
         queue: &QueueKey,
@@ -324,43 +393,16 @@ impl Breakers {
             }
             FailureKind::Unretriable if failures == 1 => Some(Duration::ZERO),
             FailureKind::Unretriable | FailureKind::Unavailable | FailureKind::ItemsUnavailable => {
-                Some(self.backoff(failures))
+                Some(self.backoff.half_jitter(failures - 1, &mut self.random))
             }
         };
         self.may_be_paused |= pause.is_some();
         let attempts = self.attempts;
         let breaker = self.touch(now, queue, attempt.server);
-        (breaker.failures, breaker.failed_after) = (failures, attempts);
+        breaker.failures = failures;
+        breaker.failed_after = attempts;
         breaker.is_unavailable = kind == FailureKind::Unavailable;
         breaker.probe_at = pause.map(|pause| now.after(pause));
-    }
-
-    /// Pauses all requests to `server` for `delay`. Returns the time by which this extends any
-    /// current pause.
-    pub(super) fn throttle(&mut self, now: Moment, server: Target, delay: Duration) -> Duration {
-        let until = self.throttled.entry(server).or_insert(now);
-        let added = now.after(delay.min(RETRY_AFTER_MAX)).since(*until);
-        *until = until.after(added);
-        added
-    }
-
-    /// Waits at least `delay` before testing again whether `server` accepts `queue`, if the circuit
-    /// breaker has paused that queue. Returns the delay, which is capped at `RETRY_AFTER_MAX`.
-    pub(super) fn delay_probe(
-        &mut self,
-        now: Moment,
-        queue: &QueueKey,
-        server: Target,
-        delay: Duration,
-    ) -> Duration {
-        let (breaker, delay) = (self.touch(now, queue, server), delay.min(RETRY_AFTER_MAX));
-        breaker.probe_at = breaker.probe_at.map(|at| at.max(now.after(delay)));
-        delay
-    }
-
-    /// Returns the delay after `failures` consecutive failures.
-    pub(super) fn backoff(&mut self, failures: u32) -> Duration {
-        self.backoff.half_jitter(failures.saturating_sub(1), &mut self.random)
     }
 
     /// Returns the tests (probes) that are due. A queue that its circuit breaker has paused sends

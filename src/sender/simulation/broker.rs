@@ -200,6 +200,9 @@ impl Handler<'_> {
             for &produce::PartitionData { index, records } in &data.partitions {
                 let location = Location { broker: self.broker, topic, partition: index as usize };
                 let outcome = self.produce_batch(location, records.unwrap());
+                if outcome.base_offset >= 0 {
+                    self.cluster.batches.push(records.unwrap().to_vec());
+                }
                 let mut answer = produce::PartitionOutcome::failed(index, outcome.error.into());
                 answer.base_offset = outcome.base_offset;
                 answer.log_start_offset = outcome.log_start_offset;
@@ -251,6 +254,7 @@ impl Handler<'_> {
     fn produce_batch(&mut self, location: Location, bytes: &[u8]) -> Outcome {
         let (codec, batch) = &decode(bytes, self.setup.service.decompresses);
         self.cluster.received += batch.records.len();
+        self.cluster.received_bytes += bytes.len();
         let (outcome, remark) = match self.admit(location, *codec) {
             Ok(()) => self.append(location, batch),
             Err(error) => (Outcome::error(error.number()), ""),
@@ -288,6 +292,9 @@ impl Handler<'_> {
         if !self.setup.service.codecs.contains(&codec) {
             return Err(ErrorCode::UnsupportedForMessageFormat);
         }
+        if self.now < topic.under_replicated_until {
+            return Err(ErrorCode::NotEnoughReplicas);
+        }
         self.injected_error(&ERRORS_BEFORE_APPEND).map_or(Ok(()), Err)
     }
 
@@ -307,6 +314,12 @@ impl Handler<'_> {
         }
         if self.setup.is_shared {
             partition.log.end_offset += self.rng.i64(0..10);
+        }
+        if self.setup.service.requires_known_producer && batch.base_sequence > 0 {
+            let last = partition.log.entries.iter().rfind(|it| it.producer_id == batch.producer_id);
+            if last.is_none_or(|entry| entry.forgotten_at_ms.is_some()) {
+                return (Outcome::error(log::OUT_OF_ORDER_SEQUENCE), "");
+            }
         }
         let entries = partition.log.entries.len();
         let mut outcome = partition.log.append(batch, &topic.limits, wall_ms);

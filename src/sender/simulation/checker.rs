@@ -52,6 +52,7 @@ pub(super) enum Kind {
     Lost,
     Miscounted,
     ForeignCluster,
+    Isolation,
     Stalled,
     BusyLoop,
     Panic,
@@ -277,7 +278,7 @@ fn key_partitions(key: &[u8], topic: &Topic) -> impl Iterator<Item = usize> {
 fn is_blocked(record: &Record, topic: &Topic, now: u64) -> bool {
     let is_leaderless =
         |index: usize| topic.partitions[index % topic.partitions.len()].leader.is_none();
-    now < topic.denied_until.max(topic.missing_until)
+    now < topic.denied_until.max(topic.missing_until).max(topic.under_replicated_until)
         || match &record.key {
             Some(key) => key_partitions(key, topic).any(is_leaderless),
             None => (0..topic.partitions.len()).any(is_leaderless),

@@ -10,18 +10,16 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::broker::HOST;
 use super::checker::{Counts, Record};
 use super::cluster::topic_name;
-use super::network::Network;
-use super::scenario::Setup;
 use crate::config::{Config, Settings, SpoolStore};
 use crate::coordination::mailbox::{Mailbox, SpoolHandle};
 use crate::coordination::notifier::Notifier;
-use crate::pipeline::adoption::Adoption;
 use crate::pipeline::context::DestinationContext;
 use crate::pipeline::encode::{Encoder, Ticket};
-use crate::pipeline::{orphan, prepare};
+use crate::pipeline::prepare;
+use crate::pipeline::recovery::adoption::Adoption;
+use crate::pipeline::recovery::orphan;
 use crate::primitives::clock::{Calibration, Clock};
 use crate::primitives::ids::{InstanceId, LaneId, Moment, StreamId};
 use crate::ring::Slice;
@@ -41,8 +39,33 @@ const ADOPTION_POLL_MS: u64 = 200;
 /// How often the sender is asked for space before a group is refused.
 const COMMIT_ATTEMPTS: usize = 4;
 
+/// The clock and the sockets of a simulated process. Times are milliseconds from the start, and a
+/// connection is identified by its index.
+pub(super) trait Environment: Send {
+    fn now(&self) -> u64;
+    fn client_wall_ms(&self) -> i64;
+    /// Runs until the client has something to do, or until `deadline`. Returns the ready
+    /// connections.
+    fn wait(&mut self, deadline: u64) -> Vec<usize>;
+    fn connect(&mut self, port: u16) -> usize;
+    fn is_connected(&self, id: usize) -> io::Result<bool>;
+    fn send(&mut self, id: usize, bytes: &[u8]) -> io::Result<()>;
+    fn receive(&mut self, id: usize, buffer: &mut [u8]) -> io::Result<Option<usize>>;
+    fn close(&mut self, id: usize);
+}
+
+/// The configuration that all runs of the application share.
+pub(super) struct Application {
+    /// The URL without its query.
+    pub destination: String,
+    /// Options, each preceded by `&`.
+    pub options: String,
+    pub topics: usize,
+    pub has_small_spool: bool,
+}
+
 /// One simulated process. Dropping it simulates a kill, so nothing is flushed.
-pub(super) struct Client {
+pub(super) struct Client<E> {
     sender: Sender,
     writer: spool::Writer,
     encoder: Encoder,
@@ -50,27 +73,27 @@ pub(super) struct Client {
     shared: DestinationContext,
     topics: Vec<String>,
     groups: u64,
-    network: Arc<Mutex<Network>>,
+    network: Arc<Mutex<E>>,
     /// When the sender's current wait ends at the latest; `None` for not waiting at all.
     deadline: Arc<Mutex<Option<u64>>>,
     _poller: Poller,
 }
 
-impl Client {
+impl<E: Environment + 'static> Client<E> {
     /// Starts a process with its files in `dir`. `id` stands for its random instance ID.
     pub(super) fn start(
-        network: &Arc<Mutex<Network>>,
-        setup: &Setup,
+        network: &Arc<Mutex<E>>,
+        application: &Application,
         dir: &Path,
         id: u128,
     ) -> Self {
-        let topics: Vec<_> = (0..setup.topics.len()).map(topic_name).collect();
-        let settings = Arc::new(settings(setup, dir));
+        let topics: Vec<_> = (0..application.topics).map(topic_name).collect();
+        let settings = Arc::new(settings(application, dir));
         let (slot_dirs, instance) = (SlotDirs::of(&settings), InstanceId(id.to_be_bytes()));
         let slot = slot_dirs.create_as(instance);
         let options = spool::Options {
             segment_bytes: SEGMENT_BYTES,
-            bytes_max: SEGMENT_BYTES * if setup.has_small_spool { 4 } else { 1024 },
+            bytes_max: SEGMENT_BYTES * if application.has_small_spool { 4 } else { 1024 },
             store: (settings.spool.store == SpoolStore::File).then_some(spool::StoreKind::File),
             ..spool::Options::default()
         };
@@ -89,16 +112,12 @@ impl Client {
             notifier: Notifier::new(None, counters.clone()),
         };
         let (network, deadline) = (network.clone(), Arc::<Mutex<Option<u64>>>::default());
-        let runtime = SimulatedRuntime {
-            network: network.clone(),
-            deadline: deadline.clone(),
-            lanes: BTreeMap::new(),
-        };
+        let runtime = SimulatedRuntime::new(network.clone(), deadline.clone());
         let mut sender = Sender::new(Parts {
             own: SpoolHandle { reader, writer: None, slot },
             arena: None,
             topic_metadata: shared.topic_metadata.clone(),
-            settings: settings.clone(),
+            settings: without_threads(&settings),
             runtime: Box::new(runtime),
             waker: poller.waker(),
             seed: id as u64,
@@ -143,6 +162,11 @@ impl Client {
                 body: record.value.as_slice(),
             });
         }
+        self.commit(&slice)
+    }
+
+    /// Like [`Client::log`], for encoded records. Tick 1 is the current time.
+    pub(super) fn commit(&mut self, slice: &Slice) -> (bool, bool) {
         let wall_nanos = self.network.lock().client_wall_ms() as u64 * NANOS_PER_MS;
         let ticket = Ticket {
             instance: self.shared.instance,
@@ -152,7 +176,7 @@ impl Client {
             compresses: true,
         };
         self.shared.topic_metadata.update_streams(&self.topics);
-        let group = self.encoder.encode(&slice, ticket).unwrap();
+        let group = self.encoder.encode(slice, ticket).unwrap();
         for attempt in 0..COMMIT_ATTEMPTS {
             match group.commit(&mut self.writer, &self.topics) {
                 Ok(()) => {
@@ -171,7 +195,7 @@ impl Client {
     /// Runs one iteration of the adoption thread and one of the sender. The sender waits for its
     /// next event, but not beyond `deadline`.
     pub(super) fn step(&mut self, deadline: u64) {
-        let (is_busy, now) = (self.adoption.step(), self.network.lock().now);
+        let (is_busy, now) = (self.adoption.step(), self.network.lock().now());
         let pause_ms = if is_busy { 1 } else { ADOPTION_POLL_MS };
         let mailbox = &self.shared.mailbox;
         let is_done = !is_busy && mailbox.adoption_done() && mailbox.parking().parked.is_empty();
@@ -199,6 +223,10 @@ impl Client {
         }
     }
 
+    pub(super) fn stored_bytes(&self) -> u64 {
+        self.shared.counters.sender().stored_bytes
+    }
+
     /// Whether the counters say that no spool holds a record.
     pub(super) fn is_drained(&self) -> bool {
         let stats = self.shared.counters.sender();
@@ -206,25 +234,37 @@ impl Client {
     }
 }
 
-fn settings(setup: &Setup, dir: &Path) -> Settings {
-    let hosts: Vec<_> = Network::bootstrap_ports(setup).map(|it| format!("{HOST}:{it}")).collect();
-    let (hosts, topic, options) = (hosts.join(","), topic_name(0), &setup.options);
+fn settings(application: &Application, dir: &Path) -> Settings {
+    let Application { destination, options, .. } = application;
     // Adoption goes by the real clock, so it must look for spools only at the start.
-    let url = format!("kafka://{hosts}/{topic}?name=app&adoption.interval=1h{options}");
+    let url = format!("{destination}?name=app&adoption.interval=1h{options}");
     let mut settings = Config::from_url(&url).unwrap().settings().unwrap();
     settings.ring.dir = Some(dir.to_owned());
     settings
 }
 
-struct SimulatedRuntime {
-    network: Arc<Mutex<Network>>,
+/// Returns the sender's settings. Virtual time does not wait for threads that encode requests.
+fn without_threads(settings: &Settings) -> Arc<Settings> {
+    let mut settings = settings.clone();
+    settings.batch.workers = 0;
+    Arc::new(settings)
+}
+
+pub(super) struct SimulatedRuntime<E> {
+    network: Arc<Mutex<E>>,
     deadline: Arc<Mutex<Option<u64>>>,
     lanes: BTreeMap<usize, LaneId>,
 }
 
-impl Runtime for SimulatedRuntime {
+impl<E> SimulatedRuntime<E> {
+    pub(super) fn new(network: Arc<Mutex<E>>, deadline: Arc<Mutex<Option<u64>>>) -> Self {
+        Self { network, deadline, lanes: BTreeMap::new() }
+    }
+}
+
+impl<E: Environment + 'static> Runtime for SimulatedRuntime<E> {
     fn now(&self) -> Moment {
-        Moment(self.network.lock().now * NANOS_PER_MS)
+        Moment(self.network.lock().now() * NANOS_PER_MS)
     }
 
     fn wall_ms(&self) -> i64 {
@@ -248,17 +288,17 @@ impl Runtime for SimulatedRuntime {
         let Some(deadline) = *self.deadline.lock() else { return Ok(Vec::new()) };
         let mut network = self.network.lock();
         let timeout_ms = timeout.map(|it| it.as_nanos().div_ceil(NANOS_PER_MS.into()) as u64);
-        let deadline = timeout_ms.map_or(deadline, |ms| deadline.min(network.now + ms));
+        let deadline = timeout_ms.map_or(deadline, |ms| deadline.min(network.now() + ms));
         Ok(network.wait(deadline).iter().map(|id| (self.lanes[id], true)).collect())
     }
 }
 
-struct Socket {
-    network: Arc<Mutex<Network>>,
+struct Socket<E: Environment> {
+    network: Arc<Mutex<E>>,
     id: usize,
 }
 
-impl Stream for Socket {
+impl<E: Environment> Stream for Socket<E> {
     fn encrypt(&mut self, _session: tls::Session) {}
 
     fn connected(&mut self) -> io::Result<bool> {
@@ -289,7 +329,7 @@ impl Stream for Socket {
     fn close(&mut self) {}
 }
 
-impl Drop for Socket {
+impl<E: Environment> Drop for Socket<E> {
     fn drop(&mut self) {
         self.network.lock().close(self.id);
     }

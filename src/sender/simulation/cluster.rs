@@ -11,12 +11,16 @@ pub(super) struct Cluster {
     pub topics: Vec<Topic>,
     /// The IDs of the records that were ever appended.
     pub appended: BTreeSet<usize>,
+    /// The appended batches as they were sent, with their record headers. Retries are included.
+    pub batches: Vec<Vec<u8>>,
     /// The IDs of appended records whose retry the broker rejected as too large or for its
     /// timestamps. The broker checks those before duplicates, so the client did not learn that they
     /// were appended.
     pub rejected_retries: BTreeSet<usize>,
     /// Records that were sent to this cluster, whatever became of them.
     pub received: usize,
+    /// The size on the wire of the batches that were sent to this cluster.
+    pub received_bytes: usize,
     /// How many connections were closed because a request was too large.
     pub oversized_requests: usize,
     pub next_producer_id: i64,
@@ -51,6 +55,7 @@ pub(super) struct Topic {
     pub shrunk_at: Option<usize>,
     pub missing_until: u64,
     pub denied_until: u64,
+    pub under_replicated_until: u64,
 }
 
 #[derive(Default)]
@@ -85,21 +90,24 @@ impl Cluster {
         let ports = (first_port..).take(setup.brokers);
         let topics = setup.topics.iter().map(|topic| Topic {
             limits: topic.limits,
-            smallest_limit: topic.limits.batch_bytes_max,
+            smallest_limit: topic.limits.batch_bytes_max.min(setup.service.request_bytes_max),
             partitions: (0..topic.partitions).map(|_| Partition::default()).collect(),
             deleted: Vec::new(),
             counts: vec![topic.partitions],
             shrunk_at: None,
             missing_until: 0,
             denied_until: 0,
+            under_replicated_until: 0,
         });
         let mut cluster = Self {
             id,
             brokers: ports.map(|port| Broker { port, ..Broker::default() }).collect(),
             topics: topics.collect(),
             appended: BTreeSet::new(),
+            batches: Vec::new(),
             rejected_retries: BTreeSet::new(),
             received: 0,
+            received_bytes: 0,
             oversized_requests: 0,
             next_producer_id: 0,
             expired_at_ms: 0,
@@ -146,6 +154,7 @@ impl Cluster {
                 elections.extend((ms < PERMANENT).then_some(now + ms));
             }
             ClusterFault::Deny { ms } => topic.denied_until = now + ms,
+            ClusterFault::UnderReplicate { ms } => topic.under_replicated_until = now + ms,
             ClusterFault::Recreate { ms, partitions } => {
                 topic.deleted.push(std::mem::take(&mut topic.partitions));
                 topic.resize(partitions);
@@ -167,6 +176,7 @@ impl Cluster {
     pub(super) fn unblock(&mut self, now: u64) {
         for topic in &mut self.topics {
             (topic.missing_until, topic.denied_until) = (0, 0);
+            topic.under_replicated_until = 0;
             topic.partitions.iter_mut().for_each(|partition| partition.leaderless_until = 0);
         }
         self.elect(now);

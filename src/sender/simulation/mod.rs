@@ -1,21 +1,26 @@
 //! Deterministic simulation of delivery to Kafka: the real encoder, spool and sender against a
 //! model of the brokers, in virtual time. `docs/testing.md` tells how to run and replay it.
+//! `balanced` does the same for the other network outputs.
 //!
 //! ```text
 //! scenario -> run -> client <-> network <-> broker -> cluster -> log
 //!              '---> checker <-------------------------------------'
 //! ```
 
+#[cfg(feature = "http")]
+mod balanced;
 mod broker;
 mod checker;
 mod client;
 mod cluster;
+mod deferral_tests;
 mod log;
 mod network;
 mod run;
 mod scenario;
 mod service;
 mod service_tests;
+mod storage;
 mod trace;
 
 use std::collections::BTreeMap;
@@ -32,15 +37,17 @@ const RARE_SEEDS: [u64; 2] = [2_030, 2_113];
 const LISTED_MAX: usize = 12;
 
 /// `SIMULATION_SEEDS` is a range such as `0..5000`, or one seed.
-fn seeds() -> Vec<u64> {
-    let Ok(text) = std::env::var("SIMULATION_SEEDS") else {
-        return SEEDS.chain(RARE_SEEDS).collect();
-    };
+fn seeds_or(default: impl Iterator<Item = u64>) -> Vec<u64> {
+    let Ok(text) = std::env::var("SIMULATION_SEEDS") else { return default.collect() };
     let number = |text: &str| text.parse::<u64>().expect("SIMULATION_SEEDS is N or FIRST..END");
     match text.split_once("..") {
         Some((first, end)) => (number(first)..number(end)).collect(),
         None => vec![number(&text)],
     }
+}
+
+fn seeds() -> Vec<u64> {
+    seeds_or(SEEDS.chain(RARE_SEEDS))
 }
 
 /// The trace of the smallest part of a seed's scenario that still fails, or of all of it if
@@ -74,6 +81,15 @@ fn records_are_delivered_exactly_once_under_random_faults() {
     });
     let summary: String = summary.collect();
     panic!("{}\n{summary}\nreplay one with SIMULATION_SEEDS=N", explain(first[0], *kind));
+}
+
+#[test]
+fn a_blocked_topic_or_partition_does_not_delay_the_spools_of_earlier_runs() {
+    for seed in 0..12 {
+        let scenario = Scenario::with_blocked_topic(seed);
+        let report = run::play(&scenario, false);
+        assert_eq!(report.result, Ok(()), "seed {seed}: {:?}", scenario.setup);
+    }
 }
 
 #[test]

@@ -6,8 +6,9 @@ use std::io::{ErrorKind, Read};
 
 use fastrand::Rng;
 
-use super::broker::Handler;
-use super::cluster::Cluster;
+use super::broker::{HOST, Handler};
+use super::client::{Application, Environment};
+use super::cluster::{Cluster, topic_name};
 use super::scenario::{
     Action, ClientAction, ClusterFault, Location, NetworkFault, Scenario, Setup, Step,
 };
@@ -102,35 +103,21 @@ impl Network {
         network
     }
 
-    /// The ports of the URL.
-    pub(super) fn bootstrap_ports(setup: &Setup) -> impl Iterator<Item = u16> {
+    /// Returns the configuration of an application that sends to this cluster.
+    pub(super) fn application(setup: &Setup) -> Application {
         let first = if setup.has_bootstrap_addresses { BOOTSTRAP_PORT } else { ADVERTISED_PORT };
-        (first..).take(setup.brokers)
-    }
-
-    pub(super) fn client_wall_ms(&self) -> i64 {
-        WALL_START_MS + self.now as i64 + self.setup.clock_skew_ms
+        let ports = (first..).take(setup.brokers);
+        let hosts: Vec<_> = ports.map(|port| format!("{HOST}:{port}")).collect();
+        Application {
+            destination: format!("kafka://{}/{}", hosts.join(","), topic_name(0)),
+            options: setup.options.clone(),
+            topics: setup.topics.len(),
+            has_small_spool: setup.has_small_spool,
+        }
     }
 
     pub(super) fn note(&mut self, text: impl FnOnce() -> String) {
         self.trace.add(self.now, text);
-    }
-
-    /// Runs until the client has something to do, or until `deadline`. Returns the ready
-    /// connections.
-    pub(super) fn wait(&mut self, deadline: u64) -> Vec<usize> {
-        while self.ready.is_empty() && self.client_actions.is_empty() {
-            let Some(next) = self.events.first_entry().filter(|it| it.key().0 <= deadline) else {
-                self.now = self.now.max(deadline);
-                break;
-            };
-            let ((at, _), event) = next.remove_entry();
-            self.now = at;
-            self.handle(event);
-        }
-        let mut ready = std::mem::take(&mut self.ready);
-        ready.retain(|id| !self.connections[*id].is_closed);
-        ready
     }
 
     fn schedule(&mut self, at: u64, event: Event) {
@@ -272,9 +259,31 @@ impl Network {
     }
 }
 
-/// The client's sockets.
-impl Network {
-    pub(super) fn connect(&mut self, port: u16) -> usize {
+impl Environment for Network {
+    fn now(&self) -> u64 {
+        self.now
+    }
+
+    fn client_wall_ms(&self) -> i64 {
+        WALL_START_MS + self.now as i64 + self.setup.clock_skew_ms
+    }
+
+    fn wait(&mut self, deadline: u64) -> Vec<usize> {
+        while self.ready.is_empty() && self.client_actions.is_empty() {
+            let Some(next) = self.events.first_entry().filter(|it| it.key().0 <= deadline) else {
+                self.now = self.now.max(deadline);
+                break;
+            };
+            let ((at, _), event) = next.remove_entry();
+            self.now = at;
+            self.handle(event);
+        }
+        let mut ready = std::mem::take(&mut self.ready);
+        ready.retain(|id| !self.connections[*id].is_closed);
+        ready
+    }
+
+    fn connect(&mut self, port: u16) -> usize {
         let (id, server) = (self.connections.len(), self.route(port));
         self.note(|| match server {
             Some(_) => format!("c{id} connects to port {port}"),
@@ -285,13 +294,13 @@ impl Network {
         id
     }
 
-    pub(super) fn is_connected(&self, id: usize) -> io::Result<bool> {
+    fn is_connected(&self, id: usize) -> io::Result<bool> {
         let connection = &self.connections[id];
         connection.server.ok_or(ErrorKind::ConnectionRefused)?;
         Ok(connection.is_established)
     }
 
-    pub(super) fn send(&mut self, id: usize, bytes: &[u8]) -> io::Result<()> {
+    fn send(&mut self, id: usize, bytes: &[u8]) -> io::Result<()> {
         let (arrival, connection) = (self.now + self.setup.one_way_ms, &mut self.connections[id]);
         connection.server.ok_or(ErrorKind::ConnectionReset)?;
         let partial = &mut connection.partial_request;
@@ -308,7 +317,7 @@ impl Network {
         Ok(())
     }
 
-    pub(super) fn receive(&mut self, id: usize, buffer: &mut [u8]) -> io::Result<Option<usize>> {
+    fn receive(&mut self, id: usize, buffer: &mut [u8]) -> io::Result<Option<usize>> {
         let connection = &mut self.connections[id];
         connection.server.ok_or(ErrorKind::ConnectionReset)?;
         connection.received.make_contiguous();
@@ -317,7 +326,7 @@ impl Network {
 
     /// Closes the client's end of a connection. A random number of the unread requests still reach
     /// the broker, however late it reads them.
-    pub(super) fn close(&mut self, id: usize) {
+    fn close(&mut self, id: usize) {
         let connection = &mut self.connections[id];
         connection.is_closed = true;
         let written = connection.requests.len();

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use fastrand::Rng;
 
 use super::checker::{Checker, Counts, Exception, Kind, Record, Violation, violation};
-use super::client::Client;
+use super::client::{Client, Environment};
 use super::network::Network;
 use super::scenario::{Action, ClientAction, FAULT_MS_MAX, Location, Scenario};
 use super::trace::Trace;
@@ -18,7 +18,7 @@ use crate::sys::mutex::Mutex;
 /// fault has ended. It covers an acknowledgement deadline and a new bootstrap.
 const STALL_TIMEOUT_MS: u64 = 60_000;
 /// More rounds than this in one virtual second are a busy loop.
-const ROUNDS_PER_SECOND_MAX: u32 = 20_000;
+pub(super) const ROUNDS_PER_SECOND_MAX: u32 = 20_000;
 
 /// Bounds the work of shrinking a scenario, to about half a minute in a debug build.
 const SHRINK_ROUNDS_MAX: usize = 100_000;
@@ -28,6 +28,10 @@ pub(super) struct Report {
     pub exceptions: BTreeMap<Exception, usize>,
     /// The history of the run. Empty unless tracing was enabled.
     pub trace: String,
+    /// The size on the wire of the batches that the brokers have read.
+    pub received_bytes: usize,
+    /// The most space that pending records have taken in the spools.
+    pub stored_bytes_max: u64,
     /// How many connections were closed because a request was too large.
     pub oversized_requests: usize,
     /// The number of event loop iterations, as a measure of the work that the run took.
@@ -46,6 +50,7 @@ pub(super) fn play(scenario: &Scenario, is_traced: bool) -> Report {
         },
         killed: Counts::default(),
         rounds: 0,
+        stored_bytes_max: 0,
         rng: Rng::with_seed(scenario.seed.rotate_left(32)),
         dir: tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap(),
     };
@@ -56,6 +61,7 @@ pub(super) fn play(scenario: &Scenario, is_traced: bool) -> Report {
     });
     let network = network.lock();
     let trace = network.trace.to_string();
+    let received_bytes = network.cluster.received_bytes;
     let oversized_requests = network.cluster.oversized_requests;
     // The client's sockets lock the network when they are dropped.
     drop(network);
@@ -63,6 +69,8 @@ pub(super) fn play(scenario: &Scenario, is_traced: bool) -> Report {
         result,
         exceptions: std::mem::take(&mut run.checker.exceptions),
         trace,
+        received_bytes,
+        stored_bytes_max: run.stored_bytes_max,
         oversized_requests,
         rounds: run.rounds,
     }
@@ -71,11 +79,12 @@ pub(super) fn play(scenario: &Scenario, is_traced: bool) -> Report {
 struct Run<'a> {
     scenario: &'a Scenario,
     network: Arc<Mutex<Network>>,
-    client: Option<Client>,
+    client: Option<Client<Network>>,
     checker: Checker,
     /// The sum over all processes that were killed.
     killed: Counts,
     rounds: usize,
+    stored_bytes_max: u64,
     rng: Rng,
     dir: tempfile::TempDir,
 }
@@ -86,6 +95,7 @@ impl Run<'_> {
         self.run_until(last_step_ms + 1_000, |_| false)?;
         self.network.lock().awaiting_append.clear();
         self.start();
+        self.check_isolation()?;
 
         if !self.run_while_progressing(|run| run.is_drained() || run.overdue(1).is_empty())? {
             let ids = Trace::ranges(self.overdue(20));
@@ -110,6 +120,17 @@ impl Run<'_> {
         let now = self.network.lock().now;
         self.run_until(now + FAULT_MS_MAX, |_| false)?;
         self.checker.check_final_state(&self.network.lock().cluster, self.killed)
+    }
+
+    /// Checks that the records which nothing blocks arrive within the scenario's bound.
+    fn check_isolation(&mut self) -> Result<(), Violation> {
+        let Some(lag_ms_max) = self.scenario.setup.lag_ms_max else { return Ok(()) };
+        let deadline = self.network.lock().now + lag_ms_max;
+        if self.run_until(deadline, |run| run.overdue(1).is_empty())? {
+            return Ok(());
+        }
+        let ids = Trace::ranges(self.overdue(20));
+        violation(Kind::Isolation, format!("records {ids} wait for another topic or partition"))
     }
 
     /// Returns whether the condition was met before the client stalled.
@@ -162,6 +183,8 @@ impl Run<'_> {
             Some(client) => client.step(deadline),
             None => drop(self.network.lock().wait(deadline)),
         }
+        let stored_bytes = self.client.as_ref().map_or(0, Client::stored_bytes);
+        self.stored_bytes_max = self.stored_bytes_max.max(stored_bytes);
         let actions = std::mem::take(&mut self.network.lock().client_actions);
         for (action, location) in actions {
             self.act(action, location);
@@ -211,8 +234,8 @@ impl Run<'_> {
         if self.client.is_none() {
             let id = self.rng.u128(..);
             self.network.lock().note(|| format!("START {:08x}", id >> 96));
-            self.client =
-                Some(Client::start(&self.network, &self.scenario.setup, self.dir.path(), id));
+            let application = Network::application(&self.scenario.setup);
+            self.client = Some(Client::start(&self.network, &application, self.dir.path(), id));
         }
     }
 

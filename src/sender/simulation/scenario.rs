@@ -49,6 +49,9 @@ pub(super) struct Setup {
     pub keys: u32,
     pub keyed_percent: u8,
     pub options: String,
+    /// How soon after the last step the records that nothing blocks must be appended. `None` if
+    /// the faults affect whole brokers, and so may delay every topic.
+    pub lag_ms_max: Option<u64>,
 }
 
 #[derive(Clone, Debug)]
@@ -137,6 +140,10 @@ pub(super) enum ClusterFault {
     Deny {
         ms: u64,
     },
+    /// The topic has fewer in-sync replicas than `min.insync.replicas`.
+    UnderReplicate {
+        ms: u64,
+    },
     /// Deletes the topic, and creates it again after `ms`.
     Recreate {
         ms: u64,
@@ -167,6 +174,7 @@ impl Action {
                 | ClusterFault::Errors { ms, .. }
                 | ClusterFault::Leaderless { ms }
                 | ClusterFault::Deny { ms }
+                | ClusterFault::UnderReplicate { ms }
                 | ClusterFault::Recreate { ms, .. },
             ) => ms,
             Self::Client(_) | Self::Network(_) | Self::Cluster(_) => 0,
@@ -193,6 +201,50 @@ impl Scenario {
         }
         let mut steps = generator.steps;
         steps.sort_by_key(|step| step.at_ms);
+        Self { seed, setup, steps }
+    }
+
+    /// More runs than `adoption.slots_max` leave their spools in an outage. When it ends, one of
+    /// their two topics is blocked, or one of its partitions.
+    pub(super) fn with_blocked_topic(seed: u64) -> Self {
+        const RUNS: u64 = 24;
+        let rng = &mut Rng::with_seed(seed);
+        let topic = |partitions| TopicSetup { partitions, limits: Limits::default() };
+        let keyed_percent = pick(rng, &[0, 0, 50, 100]);
+        let setup = Setup {
+            topics: vec![topic(2), topic(pick(rng, &[1, 6, 24]))],
+            one_way_ms: pick(rng, &[1, 15]),
+            service_ms_max: 10,
+            clock_skew_ms: 0,
+            has_small_spool: false,
+            options: format!("&adoption.slots_max={}", pick(rng, &[4, 16])),
+            lag_ms_max: Some(20_000),
+            ..Setup::generate(rng, Service::default())
+        };
+        let ms = PERMANENT;
+        let fault = match seed % 4 {
+            0 => ClusterFault::Deny { ms },
+            1 => ClusterFault::Leaderless { ms },
+            _ => ClusterFault::UnderReplicate { ms },
+        };
+        let mut generator = Generator { rng, setup: &setup, duration_ms: 0, steps: Vec::new() };
+        let location = |topic| Location { broker: 0, topic, partition: 0 };
+        let outage = NetworkFault::Outage { ms: RUNS * 100 };
+        generator.add(0, location(1), vec![Action::Network(outage), Action::Cluster(fault)]);
+        let log = Action::Client(ClientAction::Log {
+            records: 2,
+            keys: 20,
+            keyed_percent,
+            bytes_max: 20,
+            spans_topics: false,
+        });
+        for run in 0..RUNS {
+            generator.add(run * 100 + 1, location(0), vec![log]);
+            generator.add(run * 100 + 2, location(1), vec![log]);
+            generator.add(run * 100 + 50, location(0), vec![Action::Client(ClientAction::Kill)]);
+        }
+        generator.add(RUNS * 100 + 1, location(0), vec![log]);
+        let steps = generator.steps;
         Self { seed, setup, steps }
     }
 }
@@ -231,6 +283,7 @@ impl Setup {
             keys: pick(rng, &[1, 1, 3, 20]),
             keyed_percent: pick(rng, &[0, 50, 95, 100, 100]),
             options: options.concat(),
+            lag_ms_max: None,
         }
     }
 }

@@ -28,6 +28,9 @@ pub(super) struct Service {
     /// Until this time, InitProducerId gets COORDINATOR_LOAD_IN_PROGRESS, because
     /// `RPCProducerIdManager` has no block of IDs from the controller.
     pub lacks_producer_ids_until: u64,
+    /// A producer that the partition has forgotten gets OUT_OF_ORDER_SEQUENCE unless it starts at
+    /// 0, as from Redpanda before version 24.2. No random scenario has this.
+    pub requires_known_producer: bool,
     /// Whether the application's records compress to almost nothing.
     pub has_repetitive_records: bool,
 }
@@ -41,6 +44,7 @@ impl Default for Service {
             delay_ms: 0,
             denies_idempotence: false,
             lacks_producer_ids_until: 0,
+            requires_known_producer: false,
             has_repetitive_records: false,
         }
     }
@@ -63,6 +67,7 @@ impl Service {
             delay_ms: pick(rng, delays),
             denies_idempotence: rng.u8(..4) == 0,
             lacks_producer_ids_until: pick(rng, &[0, 0, 20_000]),
+            requires_known_producer: false,
             has_repetitive_records: rng.bool(),
         }
     }

@@ -10,7 +10,7 @@ use super::service::Service;
 use crate::batch::Codec;
 
 /// One broker with one partition, at a round trip of 30 ms.
-fn scenario(service: Service) -> Scenario {
+pub(super) fn scenario(service: Service) -> Scenario {
     let setup = Setup {
         brokers: 1,
         topics: vec![TopicSetup { partitions: 1, limits: Limits::default() }],
@@ -26,17 +26,17 @@ fn scenario(service: Service) -> Scenario {
     Scenario { seed: 0, setup, steps: Vec::new() }
 }
 
-fn add(scenario: &mut Scenario, at_ms: u64, action: Action) {
+pub(super) fn add(scenario: &mut Scenario, at_ms: u64, action: Action) {
     let location = Location { broker: 0, topic: 0, partition: 0 };
     scenario.steps.push(Step { at_ms, awaits_append: false, location, actions: vec![action] });
 }
 
-fn log(records: usize, keyed_percent: u8, bytes_max: usize) -> Action {
+pub(super) fn log(records: usize, keyed_percent: u8, bytes_max: usize) -> Action {
     let spans_topics = false;
     Action::Client(ClientAction::Log { records, keys: 3, keyed_percent, bytes_max, spans_topics })
 }
 
-fn play(scenario: &Scenario) -> Report {
+pub(super) fn play(scenario: &Scenario) -> Report {
     let report = run::play(scenario, true);
     assert_eq!(report.result, Ok(()), "{}", report.trace);
     report
@@ -65,6 +65,27 @@ fn a_batch_that_keeps_closing_the_connection_is_split() {
     let report = play(&scenario);
     assert!(report.oversized_requests > 0);
     assert!(report.exceptions.is_empty(), "{:?}", report.exceptions);
+}
+
+#[test]
+fn parts_that_are_out_of_order_do_not_prove_that_a_forgotten_producer_has_delivered() {
+    let service =
+        Service { request_bytes_max: 20_000, requires_known_producer: true, ..Service::default() };
+    let mut scenario = scenario(service);
+    scenario.setup.expiration_ms = 2_000;
+    add(&mut scenario, 1, log(5, 0, 20));
+    add(&mut scenario, 30_000, log(30, 0, 2_000));
+    let report = play(&scenario);
+    assert!(report.oversized_requests >= 6, "{}", report.trace);
+    assert!(report.exceptions.is_empty(), "{:?}", report.exceptions);
+}
+
+#[test]
+fn a_record_that_keeps_closing_the_connection_does_not_stop_its_partition() {
+    let mut scenario = scenario(Service { request_bytes_max: 20_000, ..Service::default() });
+    add(&mut scenario, 1, log(2, 0, 150_000));
+    add(&mut scenario, 2, log(5, 0, 20));
+    assert!(play(&scenario).exceptions.contains_key(&Exception::OversizedRecord));
 }
 
 #[test]

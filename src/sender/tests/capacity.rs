@@ -97,7 +97,7 @@ fn records_evicted_for_a_slow_destination_are_accounted_for_after_a_restart() {
         while harness.next_record < 500 || !has_evicted {
             harness.advance(LINGER);
             harness.commit(TOPIC, -1, [line(harness.next_record)]);
-            has_evicted = !harness.sender.cx.backlog.take_losses().is_empty();
+            has_evicted = !harness.sender.cx.backlog.journal_losses().is_empty();
         }
         let total = harness.next_record;
         let before = harness.sender.cx.backlog.own().reader.totals();

@@ -417,3 +417,48 @@ fn one_success_during_an_outage_does_not_cause_a_drop() {
         }
     }
 }
+
+#[cfg(feature = "http")]
+#[test]
+fn requests_are_not_split_while_errors_go_away_on_retry() {
+    let mut harness = Harness::with_fast_link("otlp", "");
+    harness.network.lock().script.status = Some("502 x");
+    harness.network.lock().script.exempt_period = Some(3);
+    for _ in 0..20 {
+        harness.log(TOPIC, ["good"; 30]);
+        // Two backoffs, of 100 and 200 ms, unless the breaker's pause replaces one.
+        assert!(harness.drain() >= SECOND / 10);
+    }
+    assert_eq!(harness.appended().len(), 600);
+    let requests = harness.network.lock().script.requests;
+    assert!((60..100).contains(&requests), "{requests}");
+}
+
+#[test]
+fn one_stale_timestamp_does_not_change_those_of_later_batches() {
+    let mut harness = Harness::with_fast_link("kafka", "");
+    harness.network.lock().script.age_ms_max = Some(20_000);
+    harness.advance(100 * SECOND);
+    let dated = |time_ms| (time_ms, "good".to_owned());
+    harness.commit_dated(TOPIC, -1, [95_000, 40_000, 95_000].map(dated));
+    harness.drain();
+    harness.commit_dated(TOPIC, -1, [dated(90_000)]);
+    harness.drain();
+    assert_eq!(harness.network.lock().script.timestamps[3..], [90_000]);
+}
+
+#[cfg(feature = "http")]
+#[test]
+fn the_batches_that_wait_for_a_retry_can_be_evicted() {
+    let options = "&spool.bytes_max=16MiB&backoff.min=10s";
+    let mut harness = Harness::with_fast_link("elasticsearch", options);
+    harness.network.lock().script.is_blocked = true;
+    let long = format!("{}{BLOCKED}", " ".repeat(100_000));
+    for _ in 0..200 {
+        harness.log(TOPIC, ["good", long.as_str()]);
+        harness.advance(SECOND / 100);
+    }
+    let dropped = harness.sender.counters.sender().dropped.clone();
+    assert!(matches!(dropped[..], [("quota", _)]), "{dropped:?}");
+    assert_eq!(harness.appended().len(), 200);
+}

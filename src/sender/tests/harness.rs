@@ -116,8 +116,19 @@ impl Harness {
         partition: i32,
         lines: impl IntoIterator<Item = String>,
     ) {
-        let (mut builder, timestamp_ms) = (Builder::default(), self.network.wall_ms());
-        for line in lines {
+        let now_ms = self.network.wall_ms();
+        self.commit_dated(topic, partition, lines.into_iter().map(|line| (now_ms, line)));
+    }
+
+    /// Like `commit`, with a timestamp for each line.
+    pub(super) fn commit_dated(
+        &mut self,
+        topic: &str,
+        partition: i32,
+        lines: impl IntoIterator<Item = (i64, String)>,
+    ) {
+        let mut builder = Builder::default();
+        for (timestamp_ms, line) in lines {
             let (value, headers) = (Some(line.as_bytes()), std::iter::empty());
             builder.push(&Record { timestamp_ms, key: None, value, headers });
         }
@@ -143,7 +154,8 @@ impl Harness {
         let is_committed = (0..100).any(|_| {
             self.writer.commit(&group).is_ok() || {
                 self.sender.cx.backlog.refresh(self.network.now());
-                quota::make_space(&mut self.sender.cx.backlog);
+                self.sender.mailbox.request_eviction();
+                self.sender.evict();
                 false
             }
         });

@@ -358,6 +358,13 @@ impl Network {
         if lines.iter().any(|line| line.contains(POISON)) {
             return Err(ErrorCode::InvalidRecord);
         }
+        let times =
+            Vec::from_iter(RecordIter::new(&header, &records).map(|it| it.unwrap().timestamp_ms));
+        let oldest_ms = self.script.age_ms_max.map(|age| (self.now.0 / 1_000_000) as i64 - age);
+        if times.iter().copied().min() < oldest_ms {
+            return Err(ErrorCode::InvalidTimestamp);
+        }
+        self.script.timestamps.extend(times);
         let producer = (topic.to_owned(), partition, header.producer_id, header.producer_epoch);
         let is_new = !receiver.producers.contains_key(&producer);
         let known = receiver.producers.entry(producer).or_default();

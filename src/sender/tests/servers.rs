@@ -21,6 +21,12 @@ pub(super) struct Script {
     pub(super) status: Option<&'static str>,
     /// The number, counted from 1, of one request to which `status` does not apply.
     pub(super) exempt_request: Option<usize>,
+    /// If set, `status` does not apply to requests whose number is a multiple of this.
+    pub(super) exempt_period: Option<usize>,
+    /// Kafka servers reject a batch with an older record.
+    pub(super) age_ms_max: Option<i64>,
+    /// The timestamps of the records that Kafka servers have accepted.
+    pub(super) timestamps: Vec<i64>,
     /// The percentage of requests and bulk items that fail at random.
     pub(super) failing_percent: u64,
     pub(super) records_max: Option<usize>,
@@ -50,8 +56,10 @@ impl Network {
         let has = |word: &str| records.iter().any(|record| record.contains(word));
         let (script, is_bulk) = (&mut self.script, self.scheme == "elasticsearch");
         script.requests += 1;
+        let is_exempt = script.exempt_request == Some(script.requests)
+            || script.exempt_period.is_some_and(|it| script.requests.is_multiple_of(it));
         let status = match script.status {
-            Some(status) if server == 0 && script.exempt_request != Some(script.requests) => status,
+            Some(status) if server == 0 && !is_exempt => status,
             _ if self.rng.below(100) < script.failing_percent => {
                 ["429 x", "500 x", "502 x", "503 x", RESET][self.rng.below(5) as usize]
             }

@@ -21,8 +21,8 @@ use crate::primitives::ids::{Moment, PartId, SourceId, SourcePosition, StreamId}
 use crate::primitives::loss::DropReason;
 use crate::primitives::service;
 use crate::record::{RecordView, Severity};
+use crate::ring::Slice;
 use crate::ring::consumer::Limits;
-use crate::ring::{Slice, StreamSet};
 use crate::sidecar::journal::Checkpoint;
 use crate::slots::{Slot, SourcesDir};
 use crate::stats::Counters;
@@ -350,7 +350,7 @@ impl RecordSource for QueueSource {
         self.queue.state.lock().pushed - self.drained
     }
 
-    fn maintain(&mut self, now: Moment, _limited: StreamSet, _from: Severity) {
+    fn maintain(&mut self, now: Moment) {
         if now >= self.report_at {
             self.report_at = now.after(REPORT_INTERVAL);
             self.report_drops();

@@ -25,8 +25,8 @@ use crate::pipeline::source::{RecordSource, Unread};
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::{InstanceId, Moment, SourcePosition};
 use crate::record::{Record, Severity, Structured};
+use crate::ring::Slice;
 use crate::ring::consumer::Limits;
-use crate::ring::{Slice, StreamSet};
 use crate::sidecar::time::SECOND;
 use crate::slots::{Slot, SourcesDir};
 use crate::sys::uptime;
@@ -213,7 +213,7 @@ impl RecordSource for Files {
         }
     }
 
-    fn maintain(&mut self, moment: Moment, _limited: StreamSet, _from: Severity) {
+    fn maintain(&mut self, moment: Moment) {
         if let Some((dir, instance)) = &self.slot
             && self.tailer.is_none()
             && moment >= self.retry_at

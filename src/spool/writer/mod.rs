@@ -26,7 +26,8 @@ use crate::sys::faults::{Canary, Point, crash_point, is_broken};
 
 mod demand;
 
-use demand::{Demand, FIRST_SEGMENT_BYTES};
+use demand::Demand;
+pub(crate) use demand::FIRST_SEGMENT_BYTES;
 
 /// The initial backoff for retrying a failed disk. It doubles up to `RETRY_PAUSE_MAX`, which is
 /// short enough that the spool returns to the disk within ten seconds of its recovery.
@@ -121,17 +122,15 @@ impl Writer {
         is_half_full && self.spare.is_none() && !self.demand.is_idle()
     }
 
-    /// Returns how many bytes the application's other spools, whose total size is `other_bytes`,
-    /// should evict to make room for this one.
-    ///
-    /// Each spool may use two segments even beyond the quota, so many short-lived processes could
-    /// otherwise exceed it without limit. A spool never asks for more than it uses itself, and its
-    /// first 128 KiB do not count.
-    pub(crate) fn overdraft_bytes(&self, other_bytes: u64) -> u64 {
-        let used_bytes = self.shared.used_bytes();
-        let bytes_max = self.options.bytes_max.saturating_add(2 * self.options.segment_bytes);
-        let grown_bytes = used_bytes.saturating_sub(2 * FIRST_SEGMENT_BYTES);
-        (used_bytes + other_bytes).saturating_sub(bytes_max).min(grown_bytes)
+    /// Returns the total size of the spool's segments in bytes.
+    pub(crate) fn used_bytes(&self) -> u64 {
+        self.shared.used_bytes()
+    }
+
+    /// Returns the part of [`Writer::used_bytes`] that is not available for further commits.
+    pub(crate) fn filled_bytes(&self) -> u64 {
+        let active = self.active.as_ref().map_or(0, |active| active.room() as u64);
+        self.used_bytes().saturating_sub(active + self.unused_bytes())
     }
 
     /// Sets the total size of the application's other spools, which share the quota with this one.
@@ -190,8 +189,8 @@ impl Writer {
     /// After an error, no part of the group is in the spool, and it can be committed again.
     pub fn commit(&mut self, group: &Group<'_>) -> Result<Committed, CommitError> {
         let segment_bytes = self.options.segment_bytes;
-        let plan = PreparedGroup::new(group, &self.next, &self.unpublished, segment_bytes)?;
-        let group_bytes = plan.header.group_bytes as usize;
+        let prepared = PreparedGroup::new(group, &self.next, &self.unpublished, segment_bytes)?;
+        let group_bytes = prepared.header.group_bytes as usize;
         let durable = self.options.sync == Sync::Batch;
         // The loop repeats at most once, because a disk error switches to memory mode.
         let committed = loop {
@@ -199,7 +198,7 @@ impl Writer {
                 self.roll(group_bytes)?;
             }
             let active = self.active.as_mut().expect("just rolled");
-            match active.commit(self.instance, group, &plan, durable) {
+            match active.commit(self.instance, group, &prepared, durable) {
                 Ok(copied) => {
                     let (segment, end_offset) = (active.number, active.end as u64);
                     self.shared.set_newest(segment, copied);
@@ -213,9 +212,9 @@ impl Writer {
         };
         self.demand.add(group_bytes as u64);
         self.next.group += 1;
-        self.next.record += plan.header.record_count;
-        self.next.batches += u64::from(plan.header.batch_count);
-        self.unpublished = plan.positions;
+        self.next.record += prepared.header.record_count;
+        self.next.batches += u64::from(prepared.header.batch_count);
+        self.unpublished = prepared.positions;
         Ok(committed)
     }
 

@@ -34,10 +34,10 @@ fn a_group_whose_sync_failed_is_rolled_back_and_committed_to_another_segment() {
     with_batch(0, b"durable", |group| writer.commit(group)).unwrap();
     // Repeat the steps that `commit` takes when a sync fails.
     with_batch(1, b"lost pages", |group| {
-        let plan = PreparedGroup::new(group, &writer.next, &[], options.segment_bytes).unwrap();
+        let prepared = PreparedGroup::new(group, &writer.next, &[], options.segment_bytes).unwrap();
         let active = writer.active.as_mut().unwrap();
-        active.append(instance, group, &plan).unwrap();
-        active.store_committed(active.end + plan.header.group_bytes as usize).unwrap();
+        active.append(instance, group, &prepared).unwrap();
+        active.store_committed(active.end + prepared.header.group_bytes as usize).unwrap();
         active.roll_back();
     });
     let again = with_batch(1, b"second try", |group| writer.commit(group)).unwrap();

@@ -118,6 +118,19 @@ impl Mapping {
         ReopeningFile::new(file, path).with(|file| Mapping::of_file(file, file.metadata()?.len()))
     }
 
+    /// Like [`Mapping::open`], for a tool that root may run, and that only reads the content.
+    #[cfg(feature = "cli")]
+    pub(crate) fn open_of_any_user(path: &Path) -> io::Result<Mapping> {
+        let file = crate::sys::file::open_private(
+            path,
+            std::fs::OpenOptions::new().read(true).write(true),
+        )?;
+        if !file.metadata()?.is_file() {
+            return Err(io::ErrorKind::InvalidInput.into());
+        }
+        ReopeningFile::new(file, path).with(|file| Mapping::of_file(file, file.metadata()?.len()))
+    }
+
     /// Maps private zero-filled memory, as the fallback if no file can be used.
     ///
     /// # Errors

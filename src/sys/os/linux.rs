@@ -1,8 +1,9 @@
 //! The backend that uses Linux extensions.
 
+use std::ffi::CStr;
 use std::fs::File;
 use std::io;
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsRawFd, FromRawFd};
 use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::time::Duration;
 
@@ -44,6 +45,44 @@ pub(crate) unsafe fn advise(start: *mut u8, bytes: usize, advice: Advice) -> io:
     };
     // SAFETY: populating changes no byte, and the caller vouches for the other requests.
     result(unsafe { libc::madvise(start.cast(), bytes, advice) })
+}
+
+/// Creates an empty file that has no path, and is closed by `exec`. Its descriptor is not that of a
+/// standard stream.
+pub(crate) fn memory_file(name: &CStr) -> io::Result<File> {
+    let flags = libc::MFD_CLOEXEC | libc::MFD_ALLOW_SEALING;
+    // SAFETY: the name ends with a zero. glibc has had a wrapper only since 2.27.
+    let number = unsafe { libc::syscall(libc::SYS_memfd_create, name.as_ptr(), flags) } as c_int;
+    if number < 0 {
+        return Err(io::Error::last_os_error());
+    }
+    // SAFETY: the descriptor is new and has no other owner.
+    let file = unsafe { File::from_raw_fd(number) };
+    // A clone gets a number from 3 on.
+    if number <= libc::STDERR_FILENO { file.try_clone() } else { Ok(file) }
+}
+
+/// Fixes the size of a [`memory_file`], and replaces a range with a private, read-only mapping of
+/// it. Locking all memory would copy a writable one.
+///
+/// # Safety
+/// The caller owns the range, and stores to it only after making it writable.
+pub(crate) unsafe fn map_sealed(start: *mut u8, bytes: usize, file: &File) -> io::Result<()> {
+    let seals = libc::F_SEAL_SHRINK | libc::F_SEAL_GROW | libc::F_SEAL_SEAL;
+    // SAFETY: the descriptor is open for the whole call; no memory is touched.
+    result(unsafe { libc::fcntl(file.as_raw_fd(), libc::F_ADD_SEALS, seals) })?;
+    // SAFETY: the file cannot shrink, and the mapping is accessed only through atomics.
+    let mapping = unsafe { MmapOptions::new().len(bytes).map_copy_read_only(file)? };
+    let flags = libc::c_long::from(libc::MREMAP_MAYMOVE | libc::MREMAP_FIXED);
+    // SAFETY: the source is the mapping above, and the caller vouches for the target. Sanitizers
+    // would take the library's wrapper for a write that races with the readers.
+    let moved =
+        unsafe { libc::syscall(libc::SYS_mremap, mapping.as_ptr(), bytes, bytes, flags, start) };
+    if moved == -1 {
+        return Err(io::Error::last_os_error());
+    }
+    std::mem::forget(mapping);
+    Ok(())
 }
 
 /// Replaces a mapped range with private zero pages. On failure the range stays mapped.

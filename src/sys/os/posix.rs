@@ -1,5 +1,6 @@
 //! The portable backend. `linux` documents each item.
 
+use std::ffi::CStr;
 use std::fs::File;
 use std::io;
 use std::mem::MaybeUninit;
@@ -66,6 +67,16 @@ pub(crate) fn wait_while_equal(_word: &AtomicU32, _expected: u32, timeout: Durat
 
 /// Has no effect, because waiters poll.
 pub(crate) fn wake_all(_word: &AtomicU32) {}
+
+pub(crate) fn memory_file(_name: &CStr) -> io::Result<File> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
+/// # Safety
+/// It does nothing.
+pub(crate) unsafe fn map_sealed(_start: *mut u8, _bytes: usize, _file: &File) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
 
 /// Returns false, because POSIX cannot list threads.
 pub(crate) fn has_at_most_threads(_count: usize) -> bool {

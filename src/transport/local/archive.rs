@@ -141,6 +141,7 @@ fn prune(path: &Path, rotation: &Rotation, now_ms: u64) -> io::Result<()> {
         return Ok(());
     }
     let mut total_bytes = 0;
+    let mut outcome = Ok(());
     for (newer, file) in rotation.list(path, now_ms)?.iter().rev().enumerate() {
         let Some(metadata) = metadata_of(file) else { continue };
         let modified = Duration::from_secs(u64::try_from(metadata.mtime()).unwrap_or(0));
@@ -151,11 +152,14 @@ fn prune(path: &Path, rotation: &Rotation, now_ms: u64) -> io::Result<()> {
             // A program that tails the log may still be reading the newest.
             || rotation.total_bytes.is_some_and(|max| total_bytes > max && newer > 0);
         if is_surplus {
-            remove_if_exists(&file.plain)?;
-            remove_if_exists(&file.compressed())?;
+            // A file that cannot be deleted does not keep the others.
+            for path in [&file.plain, &file.compressed()] {
+                let removed = remove_if_exists(path);
+                outcome = outcome.and(removed);
+            }
         }
     }
-    Ok(())
+    outcome
 }
 
 fn metadata_of(file: &Rotated) -> Option<fs::Metadata> {
@@ -197,11 +201,14 @@ fn compress_all(
     let mut files = rotation.list(path, now_ms)?;
     files.pop();
     // The oldest comes first, so that an interrupted file is the next one again.
+    let mut outcome = Ok(());
     for file in files {
         match compressor.compress(&file, is_cancelled) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            Err(error) if error.kind() == io::ErrorKind::Interrupted => return Err(error),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => outcome = Err(error),
             _compressed_or_gone => {}
         }
     }
-    compressor.remove_partial()
+    compressor.remove_partial()?;
+    outcome
 }

@@ -24,6 +24,10 @@ use crate::transport::local::{
     links, records_within,
 };
 
+/// How long after the end of an interval its lines can still reach its file. Without a limit,
+/// records with old timestamps would prevent rotation.
+const LATE_MS_MAX: u64 = 60_000;
+
 pub(super) struct LogFile {
     options: FileOptions,
     archive: Archive,
@@ -38,6 +42,8 @@ pub(super) struct LogFile {
     /// redo log no longer needs that batch's entry to prevent duplicates, so the next write may
     /// reuse the entry.
     obsolete: Option<RecordId>,
+    /// The last millisecond of the next lines' interval, if that has already ended.
+    late_ms: Option<u64>,
 }
 
 impl LogFile {
@@ -51,12 +57,23 @@ impl LogFile {
             log: None,
             redo_log: None,
             obsolete: None,
+            late_ms: None,
         }
     }
 
     /// Sets the file to continue with if the path cannot be opened.
     pub(super) fn keep(&mut self, log: OpenLog) {
         self.log = Some(log);
+    }
+
+    /// See [`Sink::begin_lines`](super::Sink::begin_lines).
+    pub(super) fn begin_lines(&mut self, first_ms: i64) -> Option<i64> {
+        let now_ms = self.clock.wall_nanos() / 1_000_000;
+        let earliest_ms = now_ms.saturating_sub(LATE_MS_MAX);
+        let first_ms = u64::try_from(first_ms).unwrap_or(0).clamp(earliest_ms, now_ms);
+        let end_ms = self.options.rotation.end_of_period(first_ms).filter(|end| *end <= now_ms);
+        self.late_ms = end_ms.map(|end_ms| end_ms - 1);
+        end_ms.map(u64::cast_signed)
     }
 
     pub(super) fn finish_batch(&mut self, end: RecordId) {
@@ -102,23 +119,21 @@ impl LogFile {
         {
             return Ok(Some(redo_log));
         }
+        match self.open_redo_log() {
+            Ok(redo_log) => Ok(Some(redo_log)),
+            Err(error) => {
+                self.current_log()?;
+                self.warnings.add(Fault::NoRedoLog, &error);
+                Ok(None)
+            }
+        }
+    }
+
+    fn open_redo_log(&self) -> io::Result<RedoLog> {
         create_directory_of(&self.path)?;
         let path = Companion::RedoLog.path(&self.path);
         let opened = RedoLog::open(&path).and_then(|mut it| it.lock().map(|()| it));
-        opened.map(Some).or_else(|error| {
-            let error = failed("open the redo log", &path, &error);
-            let lasting = [
-                ErrorKind::PermissionDenied,
-                ErrorKind::ReadOnlyFilesystem,
-                ErrorKind::InvalidFilename,
-            ];
-            if !lasting.contains(&error.kind()) {
-                return Err(error);
-            }
-            self.current_log()?;
-            self.warnings.add(Fault::NoRedoLog, &error);
-            Ok(None)
-        })
+        opened.map_err(|error| failed("open the redo log", &path, &error))
     }
 
     /// Without the lock, another writer could rotate at the same time, so this does not.
@@ -126,7 +141,7 @@ impl LogFile {
         let path = self.path.clone();
         let syncs = self.options.syncs;
         let log = self.current_log()?;
-        log.reserve(&path, lines.len())?;
+        log.reserve(lines.len())?;
         log.end_line()?;
         log.append(lines)?;
         if syncs {
@@ -149,29 +164,44 @@ impl LogFile {
         if receipt.records.end > first.1 {
             return Ok(first_records(lines, (receipt.records.end - first.1) as usize));
         }
-        receipt.time_ms = now_ms;
+        let written_ms = self.last_write_ms(redo_log)?;
+        // A late line does not take a file back to an interval that it has left.
+        let earliest_ms = written_ms.min(now_ms);
+        receipt.time_ms = self.late_ms.map_or(now_ms, |late_ms| late_ms.max(earliest_ms));
         let first_bytes = first_records(lines, 1);
-        let room = self.rotate_if_due(redo_log, first_bytes as u64, now_ms)?;
+        let room = self.rotate_if_due(first_bytes as u64, written_ms, receipt.time_ms)?;
         let lines = &lines[..records_within(lines, room).max(first_bytes)];
         receipt.records.end += count_records(lines);
         let writer = self.writer();
         let log = self.log.as_mut().expect("the log was opened for the rotation");
-        log.reserve(&path, lines.len())?;
-        let intent = redo_log.stage(lines, index, receipt)?;
+        log.reserve(lines.len())?;
+        let intent = match redo_log.stage(lines, index, receipt) {
+            // The process's limit on file sizes may be below the size of the redo log.
+            Err(error) if error.kind() == ErrorKind::FileTooLarge => {
+                self.warnings
+                    .add(Fault::NoRedoLog, &failed("write the redo log of", &path, &error));
+                return self.write_at_least_once(lines);
+            }
+            staged => staged?,
+        };
         writer.begin(redo_log, intent, log, lines)?;
         Ok(lines.len())
     }
 
-    /// Opens the log file, and rotates it if it is old or has no room for `bytes` more. Returns the
-    /// number of bytes that may be written before the next rotation.
-    fn rotate_if_due(&mut self, redo_log: &RedoLog, bytes: u64, now_ms: u64) -> io::Result<usize> {
-        let rotation = self.options.rotation.clone();
+    /// Opens the log file, and returns the time that decided the interval of its last write.
+    fn last_write_ms(&mut self, redo_log: &mut RedoLog) -> io::Result<u64> {
         let log = self.current_log()?;
         redo_log.copy_access(&log.metadata)?;
-        // The redo log has the time that decided the last write's interval. The modification time
-        // may already lie in the next one.
+        // The modification time may already lie in the next interval.
         let last = redo_log.intent().filter(|intent| intent.file == log.id);
-        let written_ms = last.map_or(log.modified_ms(), |intent| intent.receipt.time_ms);
+        Ok(last.map_or(log.modified_ms(), |intent| intent.receipt.time_ms))
+    }
+
+    /// Rotates the open log file if it is old or has no room for `bytes` more. Returns the number
+    /// of bytes that may be written before the next rotation.
+    fn rotate_if_due(&mut self, bytes: u64, written_ms: u64, now_ms: u64) -> io::Result<usize> {
+        let rotation = self.options.rotation.clone();
+        let log = self.log.as_ref().expect("the log was opened for the time of its last write");
         let is_old = rotation.period_of(written_ms) < rotation.period_of(now_ms);
         let is_full = rotation.bytes.is_some_and(|max| log.size + bytes > max);
         let (mut size, id) = (log.size, log.id);

@@ -29,10 +29,13 @@ use stream::Stream;
 use warnings::FileWarnings;
 
 use crate::primitives::ids::InstanceId;
+use crate::sys::file::create_parents;
 use crate::sys::file_id::FileId;
 use crate::sys::standard_stream::PinnedStream;
 
 const SYMBOLIC_LINKS_MAX: usize = 16;
+/// The mode of a log file's new directory, before the umask is applied.
+const DIRECTORY_MODE: u32 = 0o777;
 /// The widest permissions that a redo log or lock file may have. Other users get none, because
 /// anyone who can read such a file could lock it and block the log file's writers.
 const LOCK_MODE_MAX: u32 = 0o660;
@@ -125,6 +128,12 @@ impl Sink {
     /// Sets the log file to continue with if its path cannot be opened.
     pub(crate) fn keep(&mut self, log: OpenLog) {
         self.file.keep(log);
+    }
+
+    /// Sets the Unix time in milliseconds of the next write's first line. If its rotation interval
+    /// has ended, returns the time from which on lines belong to a later write.
+    pub(crate) fn begin_lines(&mut self, first_ms: i64) -> Option<i64> {
+        self.file.begin_lines(first_ms)
     }
 
     /// Writes one or more whole records from the start of `lines`. The records are numbered
@@ -306,10 +315,7 @@ fn directory(path: &Path) -> &Path {
 
 fn create_directory_of(path: &Path) -> io::Result<()> {
     let dir = directory(path);
-    if dir.is_dir() {
-        return Ok(());
-    }
-    fs::create_dir_all(dir).map_err(|error| failed("create the directory", dir, &error))
+    create_parents(dir, DIRECTORY_MODE).map_err(|error| failed("create the directory", dir, &error))
 }
 
 /// Returns `error` with the failed `operation` and its `path` added to the message.

@@ -9,7 +9,7 @@ use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
 use crate::sys::descriptor::{self, Descriptor};
-use crate::sys::file::FileSystem;
+use crate::sys::file::{FileSystem, give_to_owner_of};
 use crate::sys::file_id::FileId;
 use crate::sys::os;
 use crate::transport::local::{copy_access, create_directory_of, directory, failed};
@@ -26,6 +26,8 @@ pub(crate) struct OpenLog {
     pub(super) metadata: Metadata,
     pub(super) id: FileId,
     pub(super) size: u64,
+    /// The size after the latest append, which has ended a line.
+    line_end: u64,
 }
 
 impl OpenLog {
@@ -49,6 +51,8 @@ impl OpenLog {
 
     /// Opens the file at `path`, or creates it with `mode`. Without that, a new file gets the mode
     /// of its `predecessor`. It never has wider permissions, not even for a moment.
+    ///
+    /// A first file that root creates goes to the directory's owner, whom a server may become.
     pub(super) fn create(
         path: &Path,
         mode: Option<u32>,
@@ -67,8 +71,9 @@ impl OpenLog {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => return Self::open(path),
             created => created?,
         };
-        if let Some(predecessor) = predecessor {
-            copy_access(log.file()?, path, predecessor, mode.unwrap_or(0o777));
+        match predecessor {
+            Some(predecessor) => copy_access(log.file()?, path, predecessor, mode.unwrap_or(0o777)),
+            None => give_to_owner_of(log.file()?, directory(path)),
         }
         if let Some(mode) = mode {
             // The umask has narrowed the mode. Not every file system has permissions.
@@ -89,7 +94,7 @@ impl OpenLog {
     fn over(opened: io::Result<File>, path: &Path) -> io::Result<Self> {
         let file = Descriptor::new(opened.map_err(|error| failed("open", path, &error))?);
         let metadata = file.get()?.metadata()?;
-        Ok(Self { file, id: FileId::of(&metadata), size: metadata.len(), metadata })
+        Ok(Self { file, id: FileId::of(&metadata), size: metadata.len(), line_end: 0, metadata })
     }
 
     /// Reads the size and metadata again. Fails if the application has closed the descriptor.
@@ -122,11 +127,12 @@ impl OpenLog {
 
     /// Reserves disk space for `bytes` more bytes if free space is scarce. Fails only if the disk
     /// is known to have no room for them.
-    pub(super) fn reserve(&self, path: &Path, bytes: usize) -> io::Result<()> {
-        if FileSystem::of(directory(path)).is_ok_and(|it| it.free_bytes >= SCARCE_BYTES) {
+    pub(super) fn reserve(&self, bytes: usize) -> io::Result<()> {
+        let file = self.file()?;
+        if FileSystem::of_file(file).is_ok_and(|it| it.free_bytes >= SCARCE_BYTES) {
             return Ok(());
         }
-        let reserved = os::reserve(self.file()?, self.size as libc::off_t, bytes as libc::off_t);
+        let reserved = os::reserve(file, self.size as libc::off_t, bytes as libc::off_t);
         reserved.or_else(|error| match error.kind() {
             ErrorKind::StorageFull | ErrorKind::QuotaExceeded => Err(error),
             _ => Ok(()),
@@ -135,14 +141,20 @@ impl OpenLog {
 
     /// Adds a newline if the file ends in a partial line.
     pub(super) fn end_line(&mut self) -> io::Result<()> {
-        if self.size > 0 && self.common_prefix(self.size - 1, b"\n")? == 0 {
+        if self.size > 0
+            && self.size != self.line_end
+            && self.common_prefix(self.size - 1, b"\n")? == 0
+        {
             self.append(b"\n")?;
         }
         Ok(())
     }
 
+    /// Appends `bytes`, which must complete a line.
     pub(super) fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.size += bytes.len() as u64;
-        self.file()?.write_all(bytes)
+        self.file()?.write_all(bytes)?;
+        self.line_end = self.size;
+        Ok(())
     }
 }

@@ -8,7 +8,7 @@
 use std::fs::Metadata;
 use std::io;
 use std::ops::Range;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 
 use crate::primitives::checksum::crc32c;
@@ -105,12 +105,14 @@ pub(super) struct RedoLog {
     /// An in-memory copy of the start of the redo log file: the latest `Intent`, followed by the
     /// table of `Receipt` entries (ranges of written records).
     head: Vec<u8>,
+    /// The log file's owner, group and mode when they were last copied.
+    copied_access: Option<[u32; 3]>,
 }
 
 impl RedoLog {
     /// Opens the redo log, and creates it if it is missing. All other methods need its lock.
     pub(super) fn open(path: &Path) -> io::Result<Self> {
-        Ok(Self { lock: LockFile::open(path)?, head: vec![0; LINES_OFFSET] })
+        Ok(Self { lock: LockFile::open(path)?, head: vec![0; LINES_OFFSET], copied_access: None })
     }
 
     /// Waits for the lock, and reads what other writers have changed.
@@ -125,6 +127,8 @@ impl RedoLog {
         if is_unchanged {
             return Ok(());
         }
+        // It may be a new file.
+        self.copied_access = None;
         self.head.fill(0);
         let length = file.metadata()?.len().min(LINES_OFFSET as u64) as usize;
         file.read_exact_at(&mut self.head[..length], 0)?;
@@ -140,8 +144,12 @@ impl RedoLog {
 
     /// Gives this redo log the owner and permissions of the output file, because it holds a copy of
     /// that file's lines. `log` is the output file's metadata.
-    pub(super) fn copy_access(&self, log: &Metadata) -> io::Result<()> {
-        copy_access(self.lock.file()?, self.lock.path(), log, LOCK_MODE_MAX);
+    pub(super) fn copy_access(&mut self, log: &Metadata) -> io::Result<()> {
+        let access = Some([log.uid(), log.gid(), log.mode()]);
+        if self.copied_access != access {
+            copy_access(self.lock.file()?, self.lock.path(), log, LOCK_MODE_MAX);
+            self.copied_access = access;
+        }
         Ok(())
     }
 
@@ -168,14 +176,16 @@ impl RedoLog {
     /// of a range that is no longer needed. That range's entry is preferred, and otherwise the
     /// oldest entry is chosen.
     pub(super) fn receipt(&self, first: RecordId, obsolete: Option<RecordId>) -> (usize, Receipt) {
-        let table = self.head[HEADER_BYTES..].chunks(RECEIPT_BYTES);
-        let (receipts, (instance, number)) = (table.map(Receipt::decode).enumerate(), first);
-        let covers = |(_, it): &(usize, Receipt)| {
-            it.instance == instance && (it.records.start..=it.records.end).contains(&number)
-        };
-        receipts.clone().filter(covers).max_by_key(|(_, it)| it.records.end).unwrap_or_else(|| {
+        let (instance, number) = first;
+        let table = self.head[HEADER_BYTES..].as_chunks::<RECEIPT_BYTES>().0.iter().enumerate();
+        let decode =
+            |(index, bytes): (usize, &[u8; RECEIPT_BYTES])| (index, Receipt::decode(bytes));
+        let own = table.clone().filter(|(_, bytes)| bytes.starts_with(&instance.0)).map(decode);
+        let covering = own.filter(|(_, it)| (it.records.start..=it.records.end).contains(&number));
+        covering.max_by_key(|(_, it)| it.records.end).unwrap_or_else(|| {
             let rank = |it: &Receipt| (Some((it.instance, it.records.end)) != obsolete, it.time_ms);
-            let index = receipts.min_by_key(|(_, it)| rank(it)).map_or(0, |(index, _)| index);
+            let oldest = table.map(decode).min_by_key(|(_, it)| rank(it));
+            let index = oldest.map_or(0, |(index, _)| index);
             (index, Receipt { instance, records: number..number, time_ms: 0 })
         })
     }

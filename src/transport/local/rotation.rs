@@ -58,6 +58,12 @@ impl Rotation {
         Some(local_ms - (local_ms - origin).rem_euclid(interval_ms))
     }
 
+    /// Returns the Unix time in milliseconds at which the interval that contains `unix_ms` ends.
+    pub(super) fn end_of_period(&self, unix_ms: u64) -> Option<u64> {
+        let elapsed_ms = self.zone.local_ms(unix_ms) - self.period_of(unix_ms)?;
+        Some(unix_ms + self.interval?.as_millis() as u64 - elapsed_ms.cast_unsigned())
+    }
+
     /// Returns the rotated files of the log at `path`, oldest first. Ignores files that are not
     /// named exactly as a rotation would name them.
     ///

@@ -158,16 +158,17 @@ fn a_receipt_survives_the_loss_of_its_file_and_many_writes_by_another_process() 
 }
 
 #[test]
-fn a_corrupt_redo_log_is_replaced_and_a_newer_one_is_refused() {
+fn a_corrupt_redo_log_is_replaced_and_a_newer_one_is_left_alone() {
     let site = Site::new();
     let redo_log = Companion::RedoLog.path(&site.path);
     fs::write(&redo_log, [0xff; 70_000]).unwrap();
     site.write(Rotation::default(), (DEAD, 0), LINES);
     fs::write(&redo_log, "LDJ2").unwrap();
     let mut sink = site.sink(FileOptions::default());
-    let error = sink.write((OTHER, 0), b"x\n", &false.into()).unwrap_err();
-    assert!(error.to_string().contains("newer version"), "{error}");
-    assert_eq!(site.contents(), [LINES]);
+    sink.write((OTHER, 0), b"x\n", &false.into()).unwrap();
+    assert!(sink.warnings()()[0].contains("newer version"));
+    assert_eq!(site.contents(), [format!("{LINES}x\n")]);
+    assert_eq!(fs::read_to_string(redo_log).unwrap(), "LDJ2");
 }
 
 #[test]
@@ -266,6 +267,46 @@ fn a_file_is_written_although_it_can_have_no_redo_log_or_cannot_be_rotated() {
         let warnings = sink.warnings()();
         assert!(warnings.len() == 1 && warnings[0].contains(expected), "{warnings:?}");
     }
+}
+
+#[test]
+fn a_file_is_written_although_a_directory_has_the_name_of_its_redo_log() {
+    let site = Site::new();
+    fs::create_dir(Companion::RedoLog.path(&site.path)).unwrap();
+    let mut sink = site.sink(FileOptions::default());
+    sink.write((DEAD, 0), LINES.as_bytes(), &false.into()).unwrap();
+    assert_eq!(fs::read_to_string(&site.path).unwrap(), LINES);
+}
+
+#[test]
+fn a_late_line_reaches_the_file_of_its_interval_unless_that_is_rotated() {
+    let site = Site::new();
+    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
+    let earlier_ms = (now.cast_signed() - 3) * 1000;
+    site.write_at("old\n", now - 3);
+    let rotation = Rotation { interval: Some(Duration::from_secs(1)), ..Rotation::default() };
+    let mut sink = site.sink(FileOptions { rotation, ..FileOptions::default() });
+    let lines = [(400, "late\n"), (1_000, "new\n"), (900, "later\n")];
+    for (number, (offset_ms, line)) in (0..).zip(lines) {
+        let end_ms = earlier_ms + offset_ms / 1000 * 1000 + 1000;
+        assert_eq!(sink.begin_lines(earlier_ms + offset_ms), Some(end_ms));
+        sink.write((DEAD, number), line.as_bytes(), &false.into()).unwrap();
+    }
+    assert_eq!(site.contents(), ["new\nlater\n", "old\nlate\n"]);
+}
+
+#[test]
+fn a_file_that_cannot_be_deleted_does_not_keep_older_ones() {
+    let site = Site::new();
+    site.add_rotated("2020-01-01T00-00-00.000Z", "oldest", 3);
+    fs::create_dir(site.path.with_extension("log.2020-01-02T00-00-00.000Z")).unwrap();
+    site.add_rotated("2020-01-03T00-00-00.000Z", "newest", 1);
+    let rotation = Rotation { keep: Some(1), ..Rotation::default() };
+    let mut sink = site.sink(FileOptions { rotation, ..FileOptions::default() });
+    sink.write((DEAD, 0), b"new\n", &false.into()).unwrap();
+    assert!(sink.warnings()()[0].starts_with("cannot delete old files"));
+    let kept = ["app.log.2020-01-02T00-00-00.000Z", "app.log.2020-01-03T00-00-00.000Z"];
+    assert_eq!(site.names()[2..], kept);
 }
 
 #[test]

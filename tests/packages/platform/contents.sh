@@ -74,7 +74,7 @@ unzip -q "$packages"/logdrive-*-"$wheel"*_"$processor".whl -d wheel
 check_library wheel/logdrive/_native.abi3.so
 check_legal wheel/logdrive-*.dist-info
 
-unzip -q "$packages"/logdrive-*.jar -d jar
+unzip -q "$packages"/logdrive-*[0-9].jar -d jar
 check_library "jar/META-INF/native/$jni/liblogdrive_jni.so"
 check_legal jar/META-INF
 

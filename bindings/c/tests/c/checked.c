@@ -3,6 +3,7 @@
  * nothing but the client. With `fork`, one child exits at once and another logs a record first.
  * PROVE_RACE and PROVE_LEAK add a bug in the callback. */
 #include <pthread.h>
+#include <sched.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -14,13 +15,24 @@ enum { THREADS = 3 };
 
 static logdrive_client *client;
 static int records;
+
+#ifdef PROVE_RACE
 static int unguarded;
+static int has_raced;
+
+/* Synchronizes with nothing until the callback has run, because that could order the two writes. */
+static void race_with_the_callback(void) {
+  ++unguarded;
+  while (!__atomic_load_n(&has_raced, __ATOMIC_RELAXED)) sched_yield();
+}
+#endif
 
 static void on_event(const logdrive_event *event, void *count) {
   (void)event;
   ++*(int *)count;
 #ifdef PROVE_RACE
   ++unguarded;
+  __atomic_store_n(&has_raced, 1, __ATOMIC_RELAXED);
 #endif
 #ifdef PROVE_LEAK
   CHECK(malloc(4321) != NULL);
@@ -76,7 +88,9 @@ int main(int count, char **arguments) {
   CHECK_CODE(logdrive_open(config, &client, NULL, 0), LOGDRIVE_OK);
   CHECK_CODE(logdrive_config_free(config), LOGDRIVE_OK);
   for (int at = 0; at < THREADS; ++at) CHECK(pthread_create(&threads[at], NULL, log_all, NULL) == 0);
-  ++unguarded;
+#ifdef PROVE_RACE
+  race_with_the_callback();
+#endif
   for (int at = 0; at < THREADS; ++at) CHECK(pthread_join(threads[at], NULL) == 0);
   CHECK_CODE(logdrive_flush(client, UINT64_MAX), LOGDRIVE_OK);
   CHECK_CODE(logdrive_get_stats(client, &stats), LOGDRIVE_OK);

@@ -53,5 +53,6 @@ int main() {
     CHECK_CODE(root.info("late {}", round), LOGDRIVE_CLOSED);
     CHECK_CODE(active.info("late"), LOGDRIVE_CLOSED);
   }
+  CHECK_CODE(logdrive::logger().error("unset {}", 1), LOGDRIVE_INVALID_ARGUMENT);
   return failures;
 }

@@ -13,7 +13,16 @@ static std::string split(std::string_view text) {
   return entry.pairs;
 }
 
+static std::optional<std::string_view> after(std::string_view line) {
+  return logdrive::detail::after_default_line(line, "71", "shop.cpp:7", "INFO", "root", "paid");
+}
+
 int main() {
+  CHECK(after("16:54:15.373000111 [71] shop.cpp:7                   LOG_INFO      root         paid") == "");
+  CHECK(!after("16:54:15.373000111 [71] shop.cpp:7                   LOG_INFO      root         paid in main"));
+  CHECK(!after("16:54:15.373 [71] shop.cpp:7                   LOG_INFO      root         paid"));
+  CHECK(!after("16:54:15.373000111 [71] shop.cpp:7"));
+  CHECK(!after("paid"));
   CHECK(split("") == "");
   CHECK(split(" [request_id: 42, user: alice]") == "request_id=42|user=alice|");
   CHECK(split(" [a: , b: ]") == "a=|b=|");

@@ -104,9 +104,11 @@ pub extern "system" fn Java_io_logdrive_Native_flags(
         let Ok(OpenClient { client, .. }) = handles::client(client) else { return 0 };
         jint::from(client.sends_templates())
             | jint::from(client.sends_types()) << 1
+            | jint::from(client.redacted_names().is_some()) << 5
             | jint::from(client.shows_location()) << 2
             | jint::from(client.shows_thread()) << 3
             | jint::from(client.writes_lines()) << 4
+            | jint::from(client.recorder_threshold().number()) << 8
     })
 }
 

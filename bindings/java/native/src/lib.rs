@@ -11,8 +11,10 @@
 
 mod arrays;
 pub mod client;
+pub mod control;
 mod handles;
 pub mod lease;
 pub mod log;
 pub mod reports;
 pub mod stats;
+mod templates;

@@ -2,14 +2,15 @@
 
 use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jlong};
 use logdrive::internals::client::levels::Route;
-use logdrive::internals::record::Structured;
-use logdrive::internals::record::directives::Origin;
+use logdrive::internals::record::directives::{Origin, Threshold};
 use logdrive::internals::record::value::Fields;
+use logdrive::internals::record::{SiteTag, Structured, Tag};
 use logdrive::{Code, Severity};
 use logdrive_bindings::guard;
 
 use crate::arrays::Environment;
 use crate::handles;
+use crate::templates::{Event, Template};
 
 /// A flag in the `severity` argument of `Native.log`. It says that the record has already passed
 /// the level and rate checks of `Native.route`, and that the bits from `STREAM_SHIFT` up hold the
@@ -18,6 +19,29 @@ const ROUTED: jint = 1 << 3;
 const STREAM_SHIFT: jint = 4;
 /// A flag in the same argument, above the stream ID: the record comes from a logging framework.
 const FROM_ADAPTER: jint = 1 << 20;
+/// A flag in the `severity` argument of `Native.route`. See `Logger::route_hidden`.
+const HIDDEN: jint = 1 << 21;
+/// The `logger` argument of `Native.log` has a result of `Native.registerSite` from this bit up.
+const SITE_SHIFT: u32 = 48;
+
+/// The attributes after this one are not sent. They only identify the record's request.
+const CONTEXT_NAME: &[u8] = b"logdrive.context";
+
+/// Returns the `fields` before [`CONTEXT_NAME`], and adds the request of the others to `tag`.
+fn take_context<'a>(fields: Fields<'a>, tag: &mut Tag) -> Fields<'a> {
+    let mut rest = fields;
+    loop {
+        let sent_bytes = fields.as_bytes().len() - rest.as_bytes().len();
+        match rest.next() {
+            Some((CONTEXT_NAME, _)) => {
+                *tag = tag.in_request(rest);
+                return Fields::parse(&fields.as_bytes()[..sent_bytes]).unwrap_or_default();
+            }
+            Some(_) => {}
+            None => return fields,
+        }
+    }
+}
 
 /// Logs one record. Starting at `offset`, `bytes` holds its encoded attributes, its message and its
 /// key, in that order.
@@ -42,28 +66,35 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_log(
 ) -> jint {
     guard::code(|| {
         let is_adapter = severity & FROM_ADAPTER != 0;
-        let stream = (severity & ROUTED != 0).then_some((severity >> STREAM_SHIFT) as u16);
-        let severity = self::severity(severity & (ROUTED - 1))?;
+        let (severity, routed) = severity_and_route(severity)?;
         let length = fields_length
             .checked_add(text_length)
             .and_then(|length| length.checked_add(key_length.max(0)))
             .filter(|_| offset | fields_length | text_length >= 0)
             .ok_or(Code::InvalidArgument)?;
         let time = (epoch_nanos > 0).then_some(epoch_nanos as u64);
-        handles::with_logger(logger, |logger| {
+        let site = SiteTag((logger >> SITE_SHIFT) as u16);
+        handles::with_logger(logger & ((1 << SITE_SHIFT) - 1), |logger| {
+            let has_context = is_adapter && logger.recorder_threshold() != Threshold::OFF;
             let log = |bytes: &[u8]| {
                 let is_text = fields_length == 0 && key_length < 0 && time.is_none();
-                if is_text && stream.is_none() && !is_adapter {
+                if is_text && routed.is_none() && !is_adapter {
                     return logger.log(severity, bytes);
                 }
                 let (fields, rest) = bytes.split_at(fields_length as usize);
                 let (text, key) = rest.split_at(text_length as usize);
-                let Some(fields) = Fields::parse(fields) else { return logger.refuse_as_invalid() };
+                let Some(mut fields) = Fields::parse(fields) else {
+                    return logger.refuse_as_invalid();
+                };
                 let key = (key_length >= 0).then_some(key);
+                let mut tag = Tag::from(site);
+                if has_context {
+                    fields = take_context(fields, &mut tag);
+                }
                 let body = Structured { fields, time, text };
-                match stream.map(|stream| Route::from_parts(severity, stream)) {
-                    Some(route) => logger.log_routed(route, key, body, is_adapter),
-                    None => logger.log_fields(severity, key, body, is_adapter),
+                match routed.or_else(|| logger.route_fields(severity, fields)) {
+                    Some(route) => logger.log_tagged(route, key, body, is_adapter, tag),
+                    None => Ok(()),
                 }
             };
             // SAFETY: promised by the caller.
@@ -72,34 +103,108 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_log(
     })
 }
 
-/// Applies the per-logger levels and the rate limit to a call from the logger `name` with the
-/// format string `template`.
+/// Registers a logger's message template. Returns its index for `Native.logTemplate`, or -1.
+///
+/// # Safety
+/// Called by the JVM.
+#[unsafe(no_mangle)]
+pub unsafe extern "system" fn Java_io_logdrive_Native_registerTemplate(
+    environment: *mut JNIEnv,
+    _class: jclass,
+    name: jbyteArray,
+    format: jbyteArray,
+) -> jint {
+    guard::value(-1, || {
+        // SAFETY: promised by the caller.
+        let bytes = |array| unsafe { Environment::new(environment).bytes(array) };
+        let (Ok(name), Ok(format)) = (bytes(name), bytes(format)) else { return -1 };
+        let Ok(format) = str::from_utf8(&format) else { return -1 };
+        Template::register(&name, format).map_or(-1, |index| index as jint)
+    })
+}
+
+/// Logs a call of a registered template for an adapter. `bytes` starts with the encoded attributes
+/// and then the encoded arguments. `severity` has the flags of `Native.log`.
+///
+/// # Safety
+/// Called by the JVM, for `io.logdrive.Logger`, which has checked that the array has these bytes.
+#[unsafe(no_mangle)]
+pub unsafe extern "system" fn Java_io_logdrive_Native_logTemplate(
+    environment: *mut JNIEnv,
+    _class: jclass,
+    logger: jlong,
+    severity: jint,
+    epoch_nanos: jlong,
+    template: jint,
+    bytes: jbyteArray,
+    fields_length: jint,
+    length: jint,
+) -> jint {
+    guard::code(|| {
+        let (severity, routed) = severity_and_route(severity)?;
+        let template = Template::get(template as usize).ok_or(Code::InvalidArgument)?;
+        handles::with_logger(logger, |logger| {
+            let log = |bytes: &[u8]| {
+                let Some(event) = parse_event(bytes, fields_length as usize, epoch_nanos) else {
+                    return logger.refuse_as_invalid();
+                };
+                let route = routed.or_else(|| template.route(logger, severity));
+                route.map_or(Ok(()), |route| template.log(logger, route, event))
+            };
+            // SAFETY: promised by the caller.
+            unsafe { Environment::new(environment).with_bytes(bytes, 0, length, log) }
+        })
+    })
+}
+
+#[inline(always)]
+fn parse_event(bytes: &[u8], fields_length: usize, epoch_nanos: jlong) -> Option<Event<'_>> {
+    let (attributes, arguments) = bytes.split_at_checked(fields_length)?;
+    Some(Event {
+        nanos: u64::try_from(epoch_nanos).ok()?,
+        arguments: Fields::parse(arguments)?,
+        attributes: Fields::parse(attributes)?,
+    })
+}
+
+/// Applies the per-logger levels and the rate limit to a call. Starting at `offset`, `bytes` holds
+/// its logger name and then its format string.
 ///
 /// Returns -1 if the record is filtered out. Otherwise, returns bits that the caller must combine
 /// with the `severity` argument of `Native.log`, so that the checks are not repeated.
 ///
 /// # Safety
-/// Called by the JVM.
+/// Called by the JVM, for `io.logdrive.Logger`, which has checked that the array has these bytes.
 #[unsafe(no_mangle)]
 pub unsafe extern "system" fn Java_io_logdrive_Native_route(
     environment: *mut JNIEnv,
     _class: jclass,
     logger: jlong,
     severity: jint,
-    name: jbyteArray,
-    template: jbyteArray,
+    bytes: jbyteArray,
+    offset: jint,
+    name_length: jint,
+    length: jint,
 ) -> jint {
     guard::value(0, || {
-        let route = |logger: &logdrive::Logger| {
+        let bits = handles::with_logger(logger, |logger| {
+            let route = |bytes: &[u8]| {
+                let parts = bytes.split_at_checked(name_length as usize);
+                let (name, template) = parts.ok_or(Code::InvalidArgument)?;
+                let origin = Origin { logger: name, ..Origin::default() };
+                let is_hidden = severity & HIDDEN != 0;
+                let severity = self::severity(severity & !HIDDEN)?;
+                let route = match is_hidden {
+                    true => logger.route_hidden(severity, origin, (0, template)),
+                    false => logger.route_from(severity, origin, (0, template)),
+                };
+                Ok(route.map_or(-1, |it| ROUTED | jint::from(it.stream_bits()) << STREAM_SHIFT))
+            };
             // SAFETY: promised by the caller.
-            let bytes = |array| unsafe { Environment::new(environment).bytes(array) };
-            let (name, template) = (bytes(name)?, bytes(template)?);
-            let origin = Origin { logger: &name, ..Origin::default() };
-            let route = logger.route_from(self::severity(severity)?, origin, (0, &template));
-            Ok(route.map_or(-1, |it| ROUTED | jint::from(it.stream_bits()) << STREAM_SHIFT))
-        };
+            unsafe { Environment::new(environment).with_bytes(bytes, offset, length, route) }
+        });
         // The log call reports the error.
-        handles::with_logger(logger, route).unwrap_or(0)
+        bits.unwrap_or(0)
     })
 }
 
@@ -111,6 +216,14 @@ pub extern "system" fn Java_io_logdrive_Native_countInvalid(
     logger: jlong,
 ) -> jint {
     guard::code(|| handles::with_logger(logger, logdrive::Logger::refuse_as_invalid))
+}
+
+/// Splits the `severity` argument of `Native.log`. There is a route if the record has one already.
+#[inline(always)]
+fn severity_and_route(bits: jint) -> Result<(Severity, Option<Route>), Code> {
+    let severity = severity(bits & (ROUTED - 1))?;
+    let route = Route::from_parts(severity, (bits >> STREAM_SHIFT) as u16);
+    Ok((severity, (bits & ROUTED != 0).then_some(route)))
 }
 
 /// Converts a severity number from Java, where 0 is TRACE and 5 is FATAL.

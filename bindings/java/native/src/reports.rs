@@ -83,7 +83,8 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_levels(
             }
             let lowest = Severity::ALL.into_iter().find(|it| client.is_enabled(*it));
             let lowest = lowest.unwrap_or(Severity::Fatal);
-            reply.long(lowest as u64).long(client.needs_origin(lowest).into()).string(&directives);
+            let with_origin = Severity::ALL.into_iter().filter(|it| client.needs_origin(*it));
+            reply.long(lowest as u64).long(with_origin.count() as u64).string(&directives);
         })
     })
 }

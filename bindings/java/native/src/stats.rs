@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use jni_sys::{JNIEnv, jbyteArray, jclass, jlong};
 use logdrive::Snapshot;
-use logdrive::stats::Figure;
+use logdrive::stats::StatValue;
 use logdrive_bindings::guard;
 
 use crate::arrays::Environment;
@@ -47,21 +47,21 @@ pub(crate) fn lines(snapshot: &Snapshot) -> String {
     text
 }
 
-fn line(text: &mut String, name: &str, figure: Figure<'_>) {
+fn line(text: &mut String, name: &str, figure: StatValue<'_>) {
     match figure {
-        Figure::Number(value) => number(text, name, value),
-        Figure::Flag(value) => number(text, name, value.into()),
-        Figure::Text(value) => {
+        StatValue::Number(value) => number(text, name, value),
+        StatValue::Flag(value) => number(text, name, value.into()),
+        StatValue::Text(value) => {
             let value = value.replace(char::is_control, " ");
             // Writing to a string cannot fail.
             let _infallible = writeln!(text, "{name}={value}");
         }
-        Figure::Reasons(reasons) => {
+        StatValue::Reasons(reasons) => {
             for (reason, count) in reasons {
                 number(text, &format!("{name}.{reason}"), *count);
             }
         }
-        Figure::Receivers(receivers) => {
+        StatValue::Receivers(receivers) => {
             for receiver in receivers {
                 for (name, figure) in receiver.figures() {
                     line(text, &format!("receiver.{}.{name}", receiver.address), figure);

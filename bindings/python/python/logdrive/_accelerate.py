@@ -49,7 +49,7 @@ def accelerate() -> None:
     if not _originals.is_original(original):
         return
     bypass = Bypass(
-        of_logger=_originals.methods(logging.Logger, "makeRecord", "handle", "filter", "callHandlers"),
+        of_logger=_originals.methods(logging.Logger, "isEnabledFor", "makeRecord", "handle", "filter", "callHandlers"),
         of_null_handler=_originals.methods(logging.NullHandler, "handle"),
         null_handler_class=logging.NullHandler,
         record_class=logging.LogRecord,

@@ -88,6 +88,8 @@ class Client(_native.Client):
         error: BaseException | None,
         trace: TracebackType | None,
     ) -> None:
+        if isinstance(error, Exception) or (isinstance(error, SystemExit) and error.code):
+            self.dump()
         self.close()
 
     def __copy__(self) -> Client:

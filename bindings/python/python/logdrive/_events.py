@@ -5,6 +5,11 @@ from __future__ import annotations
 import copy
 import logging
 import sys
+from collections.abc import MutableMapping
+from typing import Any
+
+# structlog's own name, and the usual targets of its `EventRenamer`.
+_MESSAGE_NAMES = ("event", "message", "msg")
 
 
 def unpacked(record: logging.LogRecord) -> logging.LogRecord:
@@ -16,20 +21,35 @@ def unpacked(record: logging.LogRecord) -> logging.LogRecord:
         return record
     event = dict(record.msg)
     record = copy.copy(record)
-    record.msg = event.pop("event", "")
+    record.msg = pop_message(event)
+    # `Logger.exception` sets the record's exception even if the call or a processor has removed the event's.
+    exc_info = _exception(event.pop("exc_info", None), record)
+    if not (exc_info and record.exc_info and exc_info[1] is record.exc_info[1]):
+        record.exc_text = None
+    record.exc_info = exc_info
     # A processor that renders the exception, and may mask it, replaces `exc_info` with `exception`.
-    if "exception" in event and "exc_info" not in event:
-        record.exc_info = None
-        if isinstance(event["exception"], str) and "Traceback" in event["exception"]:
-            record.exc_text = event.pop("exception")
-    exc_info = event.pop("exc_info", None)
-    if isinstance(exc_info, BaseException):
-        record.exc_info = (type(exc_info), exc_info, exc_info.__traceback__)
-    elif isinstance(exc_info, tuple):
-        record.exc_info = exc_info
-    elif exc_info and not record.exc_info and sys.exc_info()[0] is not None:
-        record.exc_info = sys.exc_info()
+    rendered = event.get("exception")
+    if exc_info is None and isinstance(rendered, str) and "Traceback" in rendered:
+        record.exc_text = event.pop("exception")
     if event.get("logger") == record.name:
         del event["logger"]
     setattr(record, "extra", event)
     return record
+
+
+def pop_message(event: MutableMapping[str, Any]) -> Any:
+    """Removes and returns an event's message."""
+    for name in _MESSAGE_NAMES:
+        if name in event:
+            return event.pop(name)
+    return ""
+
+
+def _exception(exc_info: object, record: logging.LogRecord) -> Any:
+    """Returns the triple that an event's `exc_info` stands for, or None."""
+    if isinstance(exc_info, BaseException):
+        return type(exc_info), exc_info, exc_info.__traceback__
+    if not exc_info:
+        return None
+    triple = exc_info if isinstance(exc_info, tuple) else record.exc_info or sys.exc_info()
+    return None if triple[0] is None else triple

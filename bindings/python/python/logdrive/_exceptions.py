@@ -42,9 +42,9 @@ def of_argument(argument: Union[bool, BaseException, ExceptionInfo, None], text:
     return of_info(sys.exc_info(), text) if argument else {}
 
 
-def of_record(record: logging.LogRecord, text: str | None) -> dict[str, Any]:
+def of_record(record: logging.LogRecord, text: str | None, is_line: bool) -> dict[str, Any]:
     """The attributes of a record's exception, or of its text where only that was kept, and of its
-    stack; none of what a formatter has put into `text`."""
+    stack; no trace that is already in `text`. A whole line that has it gets no type and message either."""
     attributes: dict[str, Any] = {}
     if record.exc_info:
         attributes.update(of_argument(record.exc_info, record.exc_text))
@@ -54,7 +54,9 @@ def of_record(record: logging.LogRecord, text: str | None) -> dict[str, Any]:
         if attributes.get("exception.message", "") not in record.exc_text:
             del attributes["exception.message"]
     if text and _has(text, record.exc_text or attributes.get("exception.stacktrace")):
-        attributes.clear()
+        del attributes["exception.stacktrace"]
+        if is_line:
+            attributes.clear()
     if record.stack_info and not (text and _has(text, record.stack_info)):
         attributes["code.stacktrace"] = record.stack_info
     return attributes

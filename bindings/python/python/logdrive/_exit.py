@@ -12,9 +12,10 @@ from __future__ import annotations
 import atexit
 import os
 import sys
+import threading
 import weakref
 from collections.abc import Callable
-from types import ModuleType
+from types import ModuleType, TracebackType
 from typing import TYPE_CHECKING
 
 from logdrive import _native, _uvicorn
@@ -28,6 +29,7 @@ _FINALIZER_PRIORITY = -100
 
 _clients: weakref.WeakSet[Client] = weakref.WeakSet()
 _finalized_pid = 0
+_has_exception_hooks = False
 
 
 def watch(client: Client) -> None:
@@ -35,6 +37,32 @@ def watch(client: Client) -> None:
     _clients.add(client)
     _finalize_with_multiprocessing()
     hook_uvicorn()
+    if client._recorder != "off":
+        _hook_exceptions()
+
+
+def _hook_exceptions() -> None:
+    """Ships the flight recorders at an uncaught exception, before the application's hooks run."""
+    global _has_exception_hooks
+    if _has_exception_hooks:
+        return
+    _has_exception_hooks = True
+    of_main, of_threads = sys.excepthook, threading.excepthook
+
+    def in_main(kind: type[BaseException], error: BaseException, trace: TracebackType | None) -> None:
+        _dump_if_failure(error)
+        of_main(kind, error, trace)
+
+    def in_thread(details: threading.ExceptHookArgs) -> None:
+        _dump_if_failure(details.exc_value)
+        of_threads(details)
+
+    sys.excepthook, threading.excepthook = in_main, in_thread
+
+
+def _dump_if_failure(error: BaseException | None) -> None:
+    if isinstance(error, Exception):
+        _native._dump_for_exception()
 
 
 def clients() -> list[Client]:
@@ -48,6 +76,8 @@ def hook_uvicorn() -> None:
 
 
 def _flush_all() -> None:
+    # A child of multiprocessing calls no exception hook.
+    _dump_if_failure(sys.exc_info()[1])
     _native._flush_at_exit()
     for client in clients():
         client._deliver_warnings()

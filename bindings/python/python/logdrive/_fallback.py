@@ -50,7 +50,8 @@ class Logger:
 
     _client: Client
     _topic: str
-    _sends_types = _shows_location = _shows_thread = _is_eager = False
+    _sends_types = _shows_location = _shows_thread = False
+    _recorder = "off"
     _bound: Mapping[str, str] = MappingProxyType({})
 
     def log(self, level: int | str, message: object, /, *arguments: object, **attributes: Any) -> bool:
@@ -128,10 +129,13 @@ class Logger:
         secrets = self._client._secrets
         return secrets.sub(rf"\1 {_formatting.REDACTED}", text) if secrets else text
 
-    def _level_override(self) -> str | None:
+    def _level_override(self, may_start: bool) -> str | None:
         return None
 
-    def _for_adapter(self, find_origin: object = None) -> Logger:
+    def _follow(self) -> None:
+        return None
+
+    def _for_adapter(self, find_origin: object = None, renders: bool = False) -> Logger:
         return self
 
     def _print(self, severity: int, text: str, attributes: dict[str, Any], key: str | None = None) -> None:
@@ -209,6 +213,15 @@ class Client(Logger):
     def set_level(self, level: int | str) -> None:
         self._level = _severity(level)
 
+    def set_levels(self, directives: str) -> None:
+        """Applies only the default level."""
+        for directive in directives.split(","):
+            with contextlib.suppress(ValueError):
+                self.set_level(directive.strip())
+
+    def dump(self) -> None:
+        pass
+
 
 class RecordHandler:
     """The same for the records of the module logging."""
@@ -231,7 +244,7 @@ class RecordHandler:
                 attributes["code.file.path"] = f"{record.pathname}:{record.lineno}"
             if sends_extras:
                 attributes.update(item for item in vars(record).items() if item[0] not in _formatting.STANDARD_FIELDS)
-                attributes.update(_exceptions.of_record(record, text))
+                attributes.update(_exceptions.of_record(record, text, is_line))
             self._logger._print(_severity(record.levelno), text, attributes)
 
     def _write_event(self, fields: dict[str, Any], text: str, extra: dict[Any, Any], is_line: bool) -> None:
@@ -265,6 +278,10 @@ def _warn_once() -> None:
             warnings.warn(DeliveryWarning(text, "configuration"), stacklevel=4)
         except DeliveryWarning:
             print(text, file=sys.stderr)
+
+
+def _dump_for_exception() -> None:
+    pass
 
 
 def _flush_at_exit() -> None:

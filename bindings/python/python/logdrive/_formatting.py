@@ -8,7 +8,10 @@ import re
 from collections.abc import Callable, Mapping
 
 REDACTED = "[REDACTED]"
+# Holds the application's own level, if a record below it may have been passed on only for logdrive.
+OWN_LEVEL_FIELD = "_logdrive_own_level"
 STANDARD_FIELDS = {*vars(logging.LogRecord("", 0, "", 0, "", (), None)), "message", "asctime", "taskName"}
+STANDARD_FIELDS.add(OWN_LEVEL_FIELD)
 
 _PLACEHOLDER = re.compile(r"%%|%\(([^)]*)\)[-#0 +.\d]*[hlL]?[a-zA-Z]")
 

@@ -14,6 +14,7 @@ from logdrive._errors import Error
 from logdrive._interpreter import IS_SUBINTERPRETER
 from logdrive._native import Logger
 from logdrive._reports import Reports
+from logdrive._wanted import OFF
 
 # `logging.shutdown` waits for one handler after the other, and blocks all logging meanwhile.
 _SHUTDOWN_TIMEOUT_SECONDS_MAX = 0.5
@@ -155,8 +156,13 @@ class Handler(_native.RecordHandler, logging.Handler):
         finally:
             self.release()
 
+    def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802
+        """Reports nothing for a call that the application has disabled."""
+        if getattr(record, _formatting.OWN_LEVEL_FIELD, None) != OFF:
+            super().handleError(record)
+
     def _follow_levels(self) -> None:
-        _levels.follow(self)
+        _levels.start_thread()
 
     def _report(self, record: logging.LogRecord, kind: str, error: Exception | str) -> None:
         """Of a record that was refused, or that did not travel as it was given."""

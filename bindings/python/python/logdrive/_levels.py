@@ -1,29 +1,34 @@
-"""Applies the directives of `logdrive level` to the loggers of `logging`.
+"""Applies the directives of `logdrive level` to the logging frameworks.
 
 The first directive wraps `Logger.getEffectiveLevel`. No logger is created or modified, so loggers
 that appear later follow at once, and a revert has nothing to restore.
 
-A handler's first record starts a thread that follows them. Before that, directives may only lower
-levels: nothing would revert a raised one, while a lowered one lets that first record through.
-A subinterpreter gets no thread: it stays in that state, and its records call `poll`.
+A thread polls the directives, from the creation of a handler and in each forked child. Where there
+is none, directives may only lower levels, because nothing would revert a raised one. That is so in
+the master of uWSGI, and in a subinterpreter, whose records call `poll`.
 """
 
 from __future__ import annotations
 
 import _thread
+import contextlib
 import functools
 import logging
 import os
+import re
 import sys
 import time
+import warnings
 import weakref
-from typing import Any
+from collections.abc import Callable
+from typing import Any, final
 
-from logdrive import _exit
+from logdrive import _exit, _loguru_levels, _obstacles, _recording, _requests, _structlog_levels
 from logdrive._interpreter import IS_SUBINTERPRETER
+from logdrive._wanted import NUMBERS, OFF, Wanted, is_path, parse
 
 _INTERVAL_SECONDS = 0.25
-_NUMBERS = {"trace": 1, "debug": 10, "info": 20, "warn": 30, "error": 40, "fatal": 50, "off": 1000}
+_FORK_WARNING = r"This process \(pid=\d+\) is multi-threaded, use of fork"
 
 
 def _unpatched(module: Any, name: str) -> Any:
@@ -32,39 +37,73 @@ def _unpatched(module: Any, name: str) -> Any:
     return monkey.get_original(module.__name__, name) if monkey else getattr(module, name)
 
 
+@final
+class _Temporary(int):
+    """An overridden level. A logger that is set to it has the application's level `own` instead."""
+
+    own: int
+
+
+# Each applies the wanted levels to another framework, and returns what still hides them.
+_FRAMEWORKS = (_structlog_levels.apply, _loguru_levels.apply)
+
 _allocate_lock = _unpatched(_thread, "allocate_lock")
-# Whether each handler follows the directives fully. `logging` holds its locks while it calls us, so
-# nothing here waits for a lock; single dictionary operations are atomic.
-_handlers: dict[weakref.ref[Any], bool] = {}
+# The `Following` of each handler or factory, which has a `target`. `logging` holds its locks while
+# it calls us, so nothing here waits for a lock; single dictionary operations are atomic.
+_sources: dict[weakref.ref[Any], Any] = {}
 # By logger name, "" for the root: the level, and whether it may be higher than the application's.
 # Replaced as a whole, under `_updating`.
 _overrides: dict[str, tuple[int, bool]] = {}
 _is_wrapped = False
+# The process that the locks belong to. A server may fork without running Python's hooks.
+_pid = os.getpid()
 _updating = _allocate_lock()
 # Held while the thread runs.
 _running = _allocate_lock()
 _next_poll = 0.0
+_has_uwsgi_hook = False
 
 
-def register(handler: Any) -> None:
-    _handlers[_reference(handler)] = False
-    if handler.target._is_eager:
-        follow(handler)
-    update()
+def register(source: Any) -> None:
+    def forget(dead: weakref.ref[Any], sources: dict[Any, Any] = _sources) -> None:
+        sources.pop(dead, None)
+
+    # A subinterpreter polls too rarely for the command to wait for it.
+    _sources[weakref.ref(source, forget)] = None if IS_SUBINTERPRETER else source.target._follow()
+    if update():
+        start_thread()
 
 
-def follow(handler: Any) -> None:
-    """Called at a handler's first record in each process."""
-    if IS_SUBINTERPRETER:
+def start_thread() -> None:
+    """Starts the polling thread, unless this process has one or must not have one."""
+    if _pid != os.getpid():
+        _forget_parent()
+    if IS_SUBINTERPRETER or _defers_to_uwsgi_workers() or not _running.acquire(blocking=False):
         return
-    _handlers[_reference(handler)] = True
-    if _running.acquire(blocking=False):
-        try:
-            _unpatched(_thread, "start_new_thread")(_run, ())
-        except RuntimeError:
-            # The interpreter is shutting down, or has no thread to spare.
-            _handlers[_reference(handler)] = False
-            _running.release()
+    try:
+        _unpatched(_thread, "start_new_thread")(_run, ())
+    except RuntimeError:
+        # The interpreter is shutting down, or has no thread to spare.
+        _running.release()
+
+
+def _defers_to_uwsgi_workers() -> bool:
+    """The master of uWSGI forks without the GIL, so that a worker could inherit it locked."""
+    global _has_uwsgi_hook
+    uwsgi: Any = sys.modules.get("uwsgi")
+    if not hasattr(uwsgi, "worker_id") or uwsgi.worker_id() != 0:
+        return False
+    if not _has_uwsgi_hook:
+        _has_uwsgi_hook = True
+        previous = getattr(uwsgi, "post_fork_hook", lambda: None)
+
+        def in_worker() -> None:
+            previous()
+            if uwsgi.worker_id() != 0:
+                start_thread()
+
+        uwsgi.post_fork_hook = in_worker
+    return True
 
 
 def poll() -> None:
@@ -76,59 +115,88 @@ def poll() -> None:
         update()
 
 
-def _reference(handler: Any) -> weakref.ref[Any]:
-    def forget(dead: weakref.ref[Any], handlers: dict[Any, bool] = _handlers) -> None:
-        handlers.pop(dead, None)
-
-    return weakref.ref(handler, forget)
-
-
 def _run() -> None:
     sleep = _unpatched(time, "sleep")
     while True:
-        while update():
-            sleep(_INTERVAL_SECONDS)
-        _running.release()
-        # A handler may have logged just before the release.
-        if not (update() and _running.acquire(blocking=False)):
-            return
+        # A child that only calls `exec` is gone before the first poll.
+        sleep(_INTERVAL_SECONDS)
+        if not update(may_start=True):
+            _running.release()
+            # A handler may have been created just before the release.
+            if not (update() and _running.acquire(blocking=False)):
+                return
 
 
-def update() -> bool:
-    """Applies the current directives. Returns whether the thread is still needed."""
-    if not _updating.acquire(blocking=False):
+def update(may_start: bool = False) -> bool:
+    """Applies the current directives. Returns whether the thread is needed.
+
+    With `may_start`, a directive starts its client's threads.
+    """
+    updating = _updating
+    if not updating.acquire(blocking=False):
         return True
     try:
-        wanted, is_needed = _wanted_levels()
-        if wanted != _overrides:
-            _apply(wanted)
-        return is_needed
+        return _update(may_start)
     finally:
-        _updating.release()
+        updating.release()
 
 
-def _wanted_levels() -> tuple[dict[str, tuple[int, bool]], bool]:
-    """Also returns whether a handler that follows is still open."""
-    wanted: dict[str, tuple[int, bool]] = {}
-    is_needed = False
-    # Handlers that follow come last: the others may have outdated directives.
-    for reference, follows in sorted(_handlers.copy().items(), key=lambda entry: entry[1]):
-        handler = reference()
-        directives = None if handler is None else handler.target._level_override()
-        is_needed |= follows and directives is not None
-        wanted.update((name, (level, follows)) for name, level in _parse(directives or "").items())
-    return wanted, is_needed
-
-
-def _parse(directives: str) -> dict[str, int]:
-    """Of the default level and a rule for `root`, the lower one applies. The core filters the rest."""
+def _update(may_start: bool) -> bool:
+    followers = []
     levels: dict[str, int] = {}
-    for directive in filter(None, directives.split(",")):
-        name, _, level = directive.rpartition("=")
-        if "/" not in name and "*" not in name:
-            name = "" if name == "root" else name
-            levels[name] = min(_NUMBERS[level], levels.get(name, _NUMBERS["off"]))
-    return levels
+    recorder = OFF
+    for reference, following in _sources.copy().items():
+        source = reference()
+        if source is None:
+            continue
+        recorder = min(recorder, NUMBERS[source.target._recorder])
+        directives = source.target._level_override(may_start)
+        if directives is None:
+            # The command must not wait for a closed handler.
+            _sources[reference] = None
+        else:
+            followers.append((source, following, directives))
+            levels.update(parse(directives))
+    overrides = {name: (level, _running.locked()) for name, level in levels.items() if not is_path(name)}
+    if overrides != _overrides:
+        _apply(overrides)
+    paths = min((level for name, level in levels.items() if is_path(name)), default=OFF)
+    wanted = Wanted(levels.get("", OFF), paths, min(levels.values(), default=OFF), recorder)
+    _recording.apply(wanted)
+    if recorder < OFF:
+        _requests.follow_frameworks()
+    obstacles = [_apply_to(framework, wanted) for framework in _FRAMEWORKS]
+    obstacles.append(_obstacles.find([source for source, _, _ in followers], levels, wanted))
+    known = _find_origins(levels)
+    for _, following, directives in followers:
+        if following is not None:
+            for logger, file in known:
+                following.note(logger, file)
+            following.report(directives, next(filter(None, obstacles), None))
+    return bool(followers) or recorder < OFF
+
+
+def _apply_to(framework: Callable[[Wanted], str | None], wanted: Wanted) -> str | None:
+    try:
+        return framework(wanted)
+    except Exception as error:
+        return f"its logging framework cannot be changed: {error!r}"
+
+
+def _find_origins(levels: dict[str, int]) -> list[tuple[str, str]]:
+    """Returns the logger names and source files that these rules may match."""
+    known = [("root", "")] if levels else []
+    for name in filter(None, levels):
+        if is_path(name):
+            # A module that loads lazily must not notice this.
+            modules = [it for it in sys.modules.copy().values() if type(it) is type(sys)]
+            files = [vars(module).get("__file__") for module in modules]
+            part = max(name.split("*"), key=len)
+            known += [("", file) for file in files if isinstance(file, str) and part in file and file.isprintable()]
+        elif name in logging.root.manager.loggerDict or (name in sys.modules and "loguru" in sys.modules):
+            # loguru names its loggers after modules.
+            known.append((name, ""))
+    return known
 
 
 def _apply(wanted: dict[str, tuple[int, bool]]) -> None:
@@ -148,45 +216,66 @@ def _wrap_effective_level() -> None:
     @functools.wraps(original)
     def effective_level(self: logging.Logger) -> int:
         own, overrides = original(self), _overrides
+        if isinstance(own, _Temporary):
+            own = own.own
         override = _find_override(self, overrides) if overrides else None
         if override is None:
             return own
         level, may_raise = override
-        return level if may_raise else min(level, own)
+        temporary = _Temporary(level if may_raise else min(level, own))
+        temporary.own = own
+        return temporary
 
     setattr(logging.Logger, "getEffectiveLevel", effective_level)
 
 
 def _find_override(start: logging.Logger, overrides: dict[str, tuple[int, bool]]) -> tuple[int, bool] | None:
-    """Returns the nearest override, unless a logger below it has a level of its own."""
+    """Returns the nearest override. It only lowers the level of a logger below it that has its own."""
     if start is not logging.root and logging.root.manager.loggerDict.get(start.name) is not start:
         # The revert could not clear the cache of an unregistered logger.
         return None
-    logger = start
-    while logger.parent is not None:
-        name = logger.name
-        if logger.level != logging.NOTSET:
-            return overrides.get(name)
-        # The names between a logger and its parent have no loggers.
-        while name and name != logger.parent.name:
-            if name in overrides:
-                return overrides[name]
-            name = name.rpartition(".")[0]
-        logger = logger.parent
-    return overrides.get("" if logger is logging.root else logger.name)
+    name, has_own = "" if start is logging.root else start.name, False
+    while name not in overrides:
+        if not name:
+            return None
+        own = getattr(logging.root.manager.loggerDict.get(name), "level", logging.NOTSET)
+        if own > logging.CRITICAL and not has_own:
+            # A logger that is off may hold secrets.
+            return None
+        name, has_own = name.rpartition(".")[0], has_own or own != logging.NOTSET
+    level, may_raise = overrides[name]
+    return level, may_raise and not has_own
+
+
+def _before_fork() -> None:
+    """Python 3.12 warns of a fork beside any thread. Ours is safe: it leaves the child no lock held."""
+    entry = ("ignore", re.compile(_FORK_WARNING, re.IGNORECASE), DeprecationWarning, None, 0)
+    with contextlib.suppress(OSError, ValueError):
+        if _running.locked() and len(os.listdir("/proc/self/task")) == 2:
+            warnings.filterwarnings("ignore", _FORK_WARNING, DeprecationWarning)
+        else:
+            getattr(warnings, "filters").remove(entry)
+
+
+def _forget_parent() -> None:
+    global _pid, _updating, _running
+    _pid, _updating, _running = os.getpid(), _allocate_lock(), _allocate_lock()
 
 
 def _after_fork() -> None:
-    global _updating, _running
-    _updating, _running = _allocate_lock(), _allocate_lock()
-    _handlers.update(dict.fromkeys(_handlers.copy(), False))
+    _forget_parent()
     for client in _exit.clients():
-        client._level_override()
+        client._level_override(False)
     if _is_wrapped:
         # The fork may have interrupted `_apply`.
         _apply(_overrides)
-    update()
+    # A `preexec_fn` may need to be alone in its process, for example to enter a namespace.
+    caller = sys._getframe().f_back
+    if update() and (caller is None or caller.f_globals.get("__name__") != "subprocess"):
+        start_thread()
 
 
 if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_after_fork)
+    if sys.version_info >= (3, 12):
+        os.register_at_fork(before=_before_fork)

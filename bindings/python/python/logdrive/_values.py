@@ -12,11 +12,20 @@ import decimal
 import functools
 import itertools
 import numbers
+import sys
 import types
 from collections.abc import Iterable
 
+from logdrive import _formatting
+
 # More members than fit in the largest record.
 _MEMBERS_MAX = 1 << 18
+_CONTAINERS = (dict, list, tuple, set, frozenset, collections.deque)
+_STANDARD_REPRS = [
+    kind.__repr__ for kind in (*_CONTAINERS, collections.OrderedDict, collections.defaultdict, collections.Counter)
+]
+# Each named tuple has its own `__repr__`, with the same code.
+_NAMED_TUPLE_REPR = getattr(collections.namedtuple("_Empty", ()).__repr__, "__code__", object())
 
 
 @functools.singledispatch
@@ -39,13 +48,55 @@ def _datetime(value: datetime.datetime) -> str:
     return value.isoformat()
 
 
-@to_builtin.register(set)
-@to_builtin.register(frozenset)
-@to_builtin.register(collections.deque)
-def _collection(value: Iterable[object]) -> list[object]:
-    return list(itertools.islice(value, _MEMBERS_MAX))
+def _container(value: Iterable[object]) -> object:
+    kind = type(value)
+    if not _has_standard_text(kind):
+        text = str(value)
+        if not _shows_every_member(text, value):
+            return text
+    if isinstance(value, tuple):
+        names = getattr(kind, "_fields", None)
+        # The names let `redact` apply.
+        return dict(zip(names, value)) if isinstance(names, tuple) and len(names) == len(value) else value
+    return value if isinstance(value, (dict, list)) else list(itertools.islice(value, _MEMBERS_MAX))
 
 
+def _has_standard_text(kind: type) -> bool:
+    if getattr(kind, "__str__") is not object.__str__:
+        return False
+    method = getattr(kind, "__repr__")
+    return method in _STANDARD_REPRS or getattr(method, "__code__", None) is _NAMED_TUPLE_REPR
+
+
+def _shows_every_member(text: str, container: Iterable[object]) -> bool:
+    """Each member needs a place of its own in the text, because a hidden one may equal another."""
+    members = itertools.chain.from_iterable(container.items()) if isinstance(container, dict) else container
+    position = 0
+    for member in itertools.islice(members, _MEMBERS_MAX):
+        shown = repr(member)
+        position = text.find(shown, position)
+        if position < 0:
+            return False
+        position += len(shown)
+    return True
+
+
+def without_query(request: object) -> object:
+    """Returns the text of a Django request without its query string, or any other object as it is.
+
+    Django adds the request to its records for 4xx and 5xx responses, but logs only the path.
+    """
+    request_class = getattr(sys.modules.get("django.http.request"), "HttpRequest", None)
+    if request_class is None or not issubclass(type(request), request_class):
+        return request
+    text = _formatting.text(request)
+    start, separator, _ = text.partition("?")
+    # The text ends with a quote and an angle bracket.
+    return start + text[-2:] if separator else text
+
+
+for _kind in _CONTAINERS:
+    to_builtin.register(_kind, _container)
 to_builtin.register(numbers.Integral, int)
 to_builtin.register(numbers.Real, float)
 to_builtin.register(bytearray, bytes)

@@ -14,12 +14,22 @@ from types import FrameType
 from typing import Any
 
 from logdrive import _exceptions, _levels
+from logdrive._formatting import OWN_LEVEL_FIELD
 from logdrive._handler import Handler
 from logdrive._interpreter import IS_SUBINTERPRETER
 from logdrive._native import Logger
+from logdrive._wanted import OFF
 
 # What loguru makes of `format="{message}"`, for a stream and for a function.
 _PLAIN_FORMATS = ("{message}\n{exception}", "{message}{exception}")
+
+
+def _calling_object(module: str) -> object:
+    """Returns `self` of the innermost method of `module` that is running `Sink.write`, or None."""
+    frame: FrameType | None = sys._getframe(3)
+    while frame is not None and frame.f_globals.get("__name__") != module:
+        frame = frame.f_back
+    return frame.f_locals.get("self") if frame else None
 
 
 class Sink:
@@ -31,8 +41,11 @@ class Sink:
 
     def __init__(self, target: Logger | str | None = None, **options: Any) -> None:
         self._handler = Handler(target, **options)
-        # The loguru formatter that was last examined, and whether it is a custom one.
+        # loguru's wrapper of this sink that called last, and whether its handler has a custom format.
         self._known_format: tuple[object, bool] = (None, False)
+        # The level that the application has given the sink, once that has been lowered.
+        self._own_level: int | None = None
+        self._has_written = False
 
     def write(self, message: Any) -> None:
         """Sends a message, which is the formatted text with loguru's record as an attribute."""
@@ -52,8 +65,14 @@ class Sink:
             "funcName": event["function"],
             "created": event["time"].timestamp(),
         }
+        if self._own_level is not None and level.no < self._own_level:
+            fields[OWN_LEVEL_FIELD] = OFF
         if IS_SUBINTERPRETER:
             _levels.poll()
+        elif not self._has_written:
+            # loguru has only now shown that it has added the sink.
+            self._has_written = True
+            _levels.update()
         try:
             problem = handler._write_event(fields, text, extra, is_line)
         except Exception:
@@ -82,14 +101,13 @@ class Sink:
 
         loguru does not tell a sink, and the output of a masking format can equal the message.
         """
-        frame: FrameType | None = sys._getframe(2)
-        while frame is not None and frame.f_globals.get("__name__") != "loguru._handler":
-            frame = frame.f_back
-        formatter = getattr(frame.f_locals.get("self"), "_formatter", None) if frame else None
+        # Each handler has its own wrapper, whose frame has far fewer variables to copy.
+        wrapper = _calling_object("loguru._simple_sinks")
         known, is_custom = self._known_format
-        if formatter is not known:
+        if wrapper is None or wrapper is not known:
+            formatter = getattr(_calling_object("loguru._handler"), "_formatter", None)
             is_custom = formatter is not None and (callable(formatter) or formatter.strip() not in _PLAIN_FORMATS)
-            self._known_format = (formatter, is_custom)
+            self._known_format = (wrapper, is_custom)
         return is_custom
 
     def stop(self) -> None:

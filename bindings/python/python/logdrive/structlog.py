@@ -10,7 +10,8 @@
     )
     structlog.get_logger().info("request served", path="/cart", status=200)
 
-To send rendered output instead, replace `to_attributes` with a renderer such as `JSONRenderer`.
+To send rendered output instead, replace `to_attributes` with a renderer such as `JSONRenderer`. A
+file or stream gets exactly its line.
 """
 
 from __future__ import annotations
@@ -19,8 +20,11 @@ import functools
 import logging
 import sys
 from collections.abc import MutableMapping
+from types import FrameType
 from typing import Any
 
+from logdrive import _events, _levels, _structlog_levels
+from logdrive._formatting import OWN_LEVEL_FIELD
 from logdrive._native import Logger
 
 _CACHED_LOGGERS_MAX = 1024
@@ -36,7 +40,7 @@ class NamedLogger:
     def __init__(self, target: Logger, name: str) -> None:
         self.name = name
         self._target = target
-        writer = target._for_adapter(functools.partial(_find_origin, name))
+        writer = target._for_adapter(functools.partial(_find_origin, name), renders=True)
         self.msg = writer.info
         for method in ("trace", "debug", "info", "warn", "warning", "error", "exception", "fatal", "critical", "log"):
             setattr(self, method, getattr(writer, method))
@@ -60,12 +64,19 @@ class LoggerFactory:
     """Creates structlog loggers that write to a client or stream and truncate oversized records."""
 
     def __init__(self, target: Logger) -> None:
-        self._target = target
+        self.target = target
         self._loggers: dict[str, NamedLogger] = {}
+        _levels.register(self)
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return LoggerFactory, (self.target,)
 
     def __call__(self, *names: Any) -> NamedLogger:
         name = str(names[0]) if names else _UNNAMED
-        logger = self._loggers.get(name) or NamedLogger(self._target, name)
+        if not self._loggers:
+            # structlog is configured by now, and has yet to filter the first call.
+            _levels.update()
+        logger = self._loggers.get(name) or NamedLogger(self.target, name)
         if len(self._loggers) < _CACHED_LOGGERS_MAX:
             self._loggers[name] = logger
         return logger
@@ -75,19 +86,24 @@ def to_attributes(
     logger: Any, method: str, event: MutableMapping[str, Any]
 ) -> tuple[tuple[Any, ...], dict[str, Any]]:
     """Final processor that sends the event as the message, and the logger name and all other keys as attributes."""
-    message = event.pop("event", "")
+    message = _events.pop_message(event)
     attributes = {str(name): value for name, value in event.items()}
     if isinstance(logger, NamedLogger) and logger.name != _UNNAMED:
         attributes.setdefault("logger", logger.name)
+    if isinstance(logger, NamedLogger) and not attributes:
+        # A call without keywords would be a renderer's line.
+        attributes["extra"] = {}
     return (message,), attributes
 
 
 def _find_origin(name: str) -> dict[str, object]:
-    """Returns the logger name and the caller, for level rules and the rate limit."""
-    origin: dict[str, object] = {"name": name}
-    # structlog's own search also finds the caller of `ainfo`, which logs on another thread.
-    find_frame = getattr(sys.modules.get("structlog._frames"), "_find_first_app_frame_and_name", None)
-    if find_frame is not None:
-        frame, _ = find_frame(["logdrive."])
-        origin.update(pathname=frame.f_code.co_filename, lineno=frame.f_lineno)
-    return origin
+    """Returns the logger name and the caller, for level rules, the rate limit and `logdrive sites`."""
+    frame: FrameType | None = sys._getframe().f_back
+    while frame is not None and (module := frame.f_globals.get("__name__", "")).startswith("structlog"):
+        frame = frame.f_back
+    if frame is not None and module == "concurrent.futures.thread":
+        # structlog's own search finds the caller of `ainfo`, which logs on another thread.
+        find_frame = getattr(sys.modules.get("structlog._frames"), "_find_first_app_frame_and_name", None)
+        frame = None if find_frame is None else find_frame(["logdrive."])[0]
+    file, line = ("", 0) if frame is None else (frame.f_code.co_filename, frame.f_lineno)
+    return {"name": name, "pathname": file, "lineno": line, OWN_LEVEL_FIELD: _structlog_levels.own_level}

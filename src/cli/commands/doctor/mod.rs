@@ -355,7 +355,8 @@ fn send(findings: &mut Findings, client: &Client, timeout: Duration, is_stopping
     let stats = client.stats();
     match flushed {
         _ if stats.dropped_total() > 0 => {
-            findings.bad(format!("the test record was rejected: {}", stats.sender.obstacles()));
+            findings
+                .bad(format!("the test record was rejected: {}", stats.sender.delivery_errors()));
         }
         Ok(()) if stats.accepted == 0 => findings.bad("the test record was not logged"),
         Ok(()) => findings.good("the test record was acknowledged"),

@@ -12,7 +12,7 @@ use signal_hook::consts::SIGHUP;
 use super::arguments::Arguments;
 use super::orphans::OrphanRecovery;
 use super::pipeline::Pipeline;
-use super::plan::{self, ClientPlan, Plan};
+use super::setup::{self, ClientSetup, Setup};
 use super::view::{self, PipelineView};
 use crate::cli::{Outcome, delivery, metrics};
 use crate::primitives::service;
@@ -28,14 +28,14 @@ struct Running {
     views: Arc<Mutex<Vec<PipelineView>>>,
 }
 
-/// Runs `plan` until SIGTERM or SIGINT.
-pub(super) fn run(plan: Plan, arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
+/// Runs `setup` until SIGTERM or SIGINT.
+pub(super) fn run(setup: Setup, arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     // Handlers come first, so that a signal during start-up also ends in a clean shutdown.
     let (stop, reload) = (delivery::stop_flag()?, Arc::new(AtomicBool::new(false)));
     signal_hook::flag::register(SIGHUP, reload.clone())?;
     let mut loaded = arguments.config.as_deref().and_then(modified);
     let (mut running, mut orphans) = (Running::default(), OrphanRecovery::new());
-    running.apply(plan)?;
+    running.apply(setup)?;
     if let Some(address) = arguments.metrics {
         let views = running.views.clone();
         metrics::serve_beside(address, move || view::page(&views.lock()))?;
@@ -45,13 +45,13 @@ pub(super) fn run(plan: Plan, arguments: &Arguments) -> Result<Outcome, Box<dyn 
     while !stop.load(Ordering::Relaxed) {
         thread::sleep(POLL_INTERVAL);
         running.pipelines.iter_mut().for_each(Pipeline::poll);
-        let plans: Vec<&ClientPlan> = running.pipelines.iter().map(|one| &one.plan).collect();
-        orphans.poll(&plans);
+        let setups: Vec<&ClientSetup> = running.pipelines.iter().map(|one| &one.setup).collect();
+        orphans.poll(&setups);
         let current = arguments.config.as_deref().and_then(modified);
         // Relaxed: as above.
         if reload.swap(false, Ordering::Relaxed) || current.is_some() && current != loaded {
             loaded = current;
-            match plan::read(arguments).map(|plan| running.apply(plan)) {
+            match setup::read(arguments).map(|setup| running.apply(setup)) {
                 Ok(Ok(())) => service::info("configuration reloaded"),
                 Ok(Err(error)) => {
                     service::error(&format!("configuration only partly applied: {error}"))
@@ -67,14 +67,14 @@ pub(super) fn run(plan: Plan, arguments: &Arguments) -> Result<Outcome, Box<dyn 
 }
 
 impl Running {
-    /// Changes the pipelines to match `plan`. One with unchanged client settings keeps running.
-    fn apply(&mut self, plan: Plan) -> Result<(), Box<dyn Error>> {
+    /// Changes the pipelines to match `setup`. One with unchanged client settings keeps running.
+    fn apply(&mut self, setup: Setup) -> Result<(), Box<dyn Error>> {
         let is_obsolete =
-            |one: &mut Pipeline| plan.get(&one.name).is_none_or(|new| new.client != one.plan);
+            |one: &mut Pipeline| setup.get(&one.name).is_none_or(|new| new.client != one.setup);
         // Stop obsolete pipelines first, because their successors need the checkpoints and the
         // addresses.
         stop_all(self.pipelines.extract_if(.., is_obsolete).collect(), false);
-        let result = plan.into_iter().try_for_each(|(name, destination)| {
+        let result = setup.into_iter().try_for_each(|(name, destination)| {
             match self.pipelines.iter_mut().find(|one| one.name == name) {
                 Some(pipeline) => pipeline.configure(&destination),
                 None => Pipeline::start(name, &destination).map(|new| self.pipelines.push(new)),

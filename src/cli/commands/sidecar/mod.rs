@@ -5,7 +5,7 @@ mod events;
 mod main_loop;
 mod orphans;
 mod pipeline;
-mod plan;
+mod setup;
 mod stranded;
 mod view;
 
@@ -13,7 +13,7 @@ use std::error::Error;
 
 use crate::cli::Outcome;
 pub(crate) use crate::cli::commands::sidecar::arguments::Arguments;
-use crate::cli::commands::sidecar::plan::Plan;
+use crate::cli::commands::sidecar::setup::Setup;
 use crate::primitives::stdio;
 use crate::record::line;
 use crate::sidecar::files::preview;
@@ -21,21 +21,21 @@ use crate::transport::host::authority;
 use crate::transport::local::LocalTarget;
 
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
-    let plan = plan::read(arguments)?;
+    let setup = setup::read(arguments)?;
     if arguments.check {
-        stdio::print(&describe(&plan)?)?;
+        stdio::print(&describe(&setup)?)?;
         return Ok(Outcome::Good);
     }
     // Each followed file uses a descriptor. If the limit cannot be raised, files beyond it are
     // reopened for each read.
     let _best_effort = rlimit::increase_nofile_limit(rlimit::INFINITY);
-    main_loop::run(plan, arguments)
+    main_loop::run(setup, arguments)
 }
 
-/// Describes the plan, for `--check`.
-fn describe(plan: &Plan) -> Result<String, Box<dyn Error>> {
+/// Describes the setup, for `--check`.
+fn describe(setup: &Setup) -> Result<String, Box<dyn Error>> {
     let mut text = String::new();
-    for destination in plan.values() {
+    for destination in setup.values() {
         let settings = destination.client.config()?.settings()?;
         let hosts = settings.target.hosts.iter().map(|(host, port)| authority(host, *port));
         let hosts = hosts.collect::<Vec<_>>().join(",");

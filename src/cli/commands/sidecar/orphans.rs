@@ -16,7 +16,7 @@ use crate::slots::{FoundSlot, Owner};
 use crate::{Client, Config, InstanceId, slots};
 
 use crate::cli::commands::sidecar::events;
-use crate::cli::commands::sidecar::plan::ClientPlan;
+use crate::cli::commands::sidecar::setup::ClientSetup;
 use crate::primitives::service;
 
 /// The interval between scans. An orphan is recovered only if the next scan still finds it, which
@@ -52,7 +52,7 @@ impl OrphanRecovery {
     }
 
     /// Closes finished clients and scans for orphans, at most once per [`INTERVAL`].
-    pub(crate) fn poll(&mut self, plans: &[&ClientPlan]) {
+    pub(crate) fn poll(&mut self, setups: &[&ClientSetup]) {
         let now = self.clock.moment();
         if now.since(self.scanned_at) < INTERVAL {
             return;
@@ -66,13 +66,13 @@ impl OrphanRecovery {
             // A slot adopted since the check is orphaned again, and a later scan finds it.
             let _rest = client.close(CLOSE_DEADLINE);
         }
-        let output = |plan: &&ClientPlan| {
-            // The plans were validated when they were read.
-            let config = plan.config().ok()?;
+        let output = |setup: &&ClientSetup| {
+            // The setups were validated when they were read.
+            let config = setup.config().ok()?;
             let settings = config.settings().ok()?;
             Some((config, settings))
         };
-        let outputs: Vec<(Config, Settings)> = plans.iter().filter_map(output).collect();
+        let outputs: Vec<(Config, Settings)> = setups.iter().filter_map(output).collect();
         let own: Vec<&str> = outputs.iter().map(|(_, one)| one.client.name.as_str()).collect();
         let mut orphaned = BTreeSet::new();
         for (config, settings) in &outputs {

@@ -7,7 +7,7 @@ use std::thread;
 use std::time::Duration;
 
 use super::events;
-use super::plan::{ClientPlan, Destination};
+use super::setup::{ClientSetup, Destination};
 use super::stranded::{StrandedSpool, StrandedSpools};
 use super::view::PipelineView;
 use crate::cli::summary::Summary;
@@ -35,7 +35,7 @@ const FINISH_POLL: Duration = Duration::from_millis(10);
 pub(super) struct Pipeline {
     /// The destination's name in the configuration file, or empty for the default destination.
     pub name: String,
-    pub plan: ClientPlan,
+    pub setup: ClientSetup,
     client: Client,
     events: mpsc::Receiver<Event>,
     spool_dir: Option<PathBuf>,
@@ -75,7 +75,7 @@ impl Pipeline {
         let (clock, limits) = (Clock::start(), RecordLimits::of(&settings));
         let mut pipeline = Self {
             name,
-            plan: destination.client.clone(),
+            setup: destination.client.clone(),
             listeners: Listeners::new(client.clone(), queue.clone(), limits),
             client,
             events,

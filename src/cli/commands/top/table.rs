@@ -8,7 +8,7 @@ use crate::stats::problem::{Problem, ProblemKind};
 
 use crate::cli::commands::top::row::Row;
 use crate::cli::json::number;
-use crate::cli::units;
+use crate::cli::{processes, units};
 
 /// The minimum width of the name column.
 const NAME_WIDTH_MIN: usize = 12;
@@ -89,6 +89,9 @@ pub(crate) fn lines(
     });
     let mut head = totals(rows, now_ms).to_vec();
     head.extend(problems(rows));
+    let changes = processes::temporary_changes(rows.iter().map(|row| &row.process));
+    let changes = changes.iter().take(PROBLEMS_MAX);
+    head.extend(changes.map(|change| format!("TEMPORARY {}", line::plain(change.as_bytes()))));
     head.extend([String::new(), titles]);
     (head, lines.collect())
 }

@@ -12,7 +12,7 @@ use crate::client::facade::tracing::severity;
 /// The subscriber's other layers still receive them.
 #[derive(Debug)]
 pub struct ClientLevel {
-    client: Client,
+    pub(super) client: Client,
 }
 
 impl ClientLevel {

@@ -5,7 +5,8 @@
 //! use tracing_subscriber::util::SubscriberInitExt;
 //!
 //! let client = logdrive::Client::open("receivers://localhost:9092/app-logs")?;
-//! tracing_subscriber::registry().with(logdrive::facade::tracing::layer(&client)).init();
+//! let layer = logdrive::facade::tracing::Layer::new(&client).with_env("RUST_LOG");
+//! tracing_subscriber::registry().with(layer).init();
 //! let _entered = tracing::info_span!("request", path = "/cart").entered();
 //! tracing::info!(status = 200, "served"); // attributes: status, target, span, path
 //! # Ok::<(), Box<dyn std::error::Error>>(())
@@ -17,23 +18,31 @@
 //! records that go where its own level would go. With `level=info&recorder=debug`, a DEBUG span
 //! appears in the flight recorder's records, but not in INFO records.
 
+mod bridged;
 mod fields;
 mod level;
 mod make_writer;
+mod own_levels;
+mod probe;
 
 use std::fmt;
+use std::sync::Arc;
 
 use tracing_core::span::{Attributes, Id, Record};
 use tracing_core::{Event, Interest, Level, Metadata, Subscriber, callsite};
 use tracing_subscriber::filter::Filtered;
-use tracing_subscriber::layer::{Context, Layer as _};
+use tracing_subscriber::layer::{Context, Filter, Layer as _};
 use tracing_subscriber::registry::{LookupSpan, SpanRef};
 
 use crate::client::Client;
 use crate::client::facade::TARGET;
 use crate::client::facade::adapter::{Adapter, Admission, Site};
 use crate::client::facade::scratch::Scratch;
+use crate::client::facade::tracing::bridged::BridgedSite;
 use crate::client::facade::tracing::fields::{Fields, Origin};
+use crate::client::facade::tracing::probe::Probe;
+use crate::client::logger::frameworks::Framework;
+use crate::record::directives::Threshold;
 use crate::record::{Severity, value};
 
 pub use level::ClientLevel;
@@ -70,12 +79,21 @@ pub struct Layer {
     adapter: Adapter,
     span_attribute: &'static str,
     sends_event_names: bool,
+    /// The client asks it for the effect of a temporary level while the layer exists.
+    _probe: Arc<Probe>,
 }
 
 impl Layer {
     /// Creates a layer without a per-layer filter, which can be added or replaced through `reload`.
     pub fn new(client: &Client) -> Self {
-        Self { adapter: Adapter::new(client), span_attribute: "span", sends_event_names: false }
+        let probe = Arc::new(Probe::new(client.recorder_threshold()));
+        client.add_framework(&(probe.clone() as Arc<dyn Framework>));
+        Self {
+            adapter: Adapter::new(client),
+            span_attribute: "span",
+            sends_event_names: false,
+            _probe: probe,
+        }
     }
 
     adapter_options!();
@@ -105,9 +123,93 @@ impl Layer {
         self.with_filter(filter)
     }
 
+    /// Logs the events that pass the application's `filter`, such as an `EnvFilter`. Unlike
+    /// `with_filter`, this lets `logdrive level` and the flight recorder have more events.
+    ///
+    /// ```
+    /// use tracing_subscriber::filter::Targets;
+    /// use tracing_subscriber::prelude::*;
+    ///
+    /// let client = logdrive::Client::open("memory://?recorder=debug")?;
+    /// let filter: Targets = "info,hyper=warn".parse()?;
+    /// let layer = logdrive::facade::tracing::Layer::new(&client).with_levels(filter);
+    /// tracing_subscriber::registry().with(layer).init();
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    pub fn with_levels<S, F>(self, filter: F) -> impl tracing_subscriber::Layer<S>
+    where
+        S: Subscriber + for<'a> LookupSpan<'a>,
+        F: Filter<S> + Send + Sync + 'static,
+    {
+        own_levels::combine(self, Arc::new(filter))
+    }
+
+    /// Like [`Layer::with_levels`], with the targets and levels in the environment `variable`,
+    /// usually `RUST_LOG`.
+    ///
+    /// They mean the same as to an `EnvFilter`. Directives for spans and fields are ignored, with a
+    /// warning. If the variable is unset or empty, the option `level` applies, or else `info`.
+    pub fn with_env<S>(self, variable: &str) -> impl tracing_subscriber::Layer<S> + use<S>
+    where
+        S: Subscriber + for<'a> LookupSpan<'a>,
+    {
+        let text = std::env::var_os(variable).unwrap_or_default();
+        let targets = own_levels::parse(&self.adapter.client, variable, &text.to_string_lossy());
+        self.with_levels(targets)
+    }
+
+    /// Applies the levels and the rate limit to `event`.
+    fn admit(&self, event: &Event<'_>) -> Option<Admission> {
+        let metadata = event.metadata();
+        let severity = severity(*metadata.level());
+        if metadata.name() != BRIDGED {
+            return self.adapter.admit(severity, Some(site(metadata)));
+        }
+        if !self.adapter.logger.is_enabled(severity) {
+            return None;
+        }
+        self.adapter.admit(severity, Some(BridgedSite::of(event).site()))
+    }
+
+    /// Logs `event`, with those of its spans that the application's filter `passes`.
+    fn log<S: Subscriber + for<'a> LookupSpan<'a>>(
+        &self,
+        event: &Event<'_>,
+        admission: Admission,
+        context: &Context<'_, S>,
+        passes: &dyn Fn(&Metadata<'_>) -> bool,
+    ) {
+        let metadata = event.metadata();
+        self.adapter.log(Some(admission), |scratch| {
+            let origin = match metadata.name() {
+                BRIDGED => Origin::Bridged { sends_location: self.adapter.sends_location },
+                _ => Origin::Event,
+            };
+            event.record(&mut Fields { scratch, origin });
+            scratch.add_new(TARGET, metadata.target());
+            if origin == Origin::Event {
+                self.adapter.add_location(scratch, metadata.file(), metadata.line());
+                if self.sends_event_names && !metadata.name().starts_with(UNNAMED_PREFIX) {
+                    scratch.add_new("event.name", metadata.name());
+                }
+            }
+            scratch.is_detached = !event.is_contextual()
+                && (event.is_root() || event.parent() != context.current_span().id());
+            if let Some(innermost) = context.event_span(event) {
+                self.add_spans(scratch, admission, &innermost, passes);
+                if self.adapter.logger.recorder_threshold() != Threshold::OFF
+                    && let Some(request) = request_span(&innermost)
+                {
+                    scratch.tag = scratch.tag.in_span(request.id().into_u64());
+                }
+            }
+        });
+    }
+
     /// Returns whether any record may include `span`.
     fn is_enabled<S: for<'a> LookupSpan<'a>>(&self, span: &SpanRef<'_, S>) -> bool {
-        self.adapter.is_enabled_for(severity(*span.metadata().level()), site(span.metadata()))
+        let metadata = span.metadata();
+        self.adapter.logger.keeps_span(severity(*metadata.level()), site(metadata).origin())
     }
 
     /// Stores `values` in the span's extensions, replacing earlier values of the same name.
@@ -130,10 +232,12 @@ impl Layer {
         scratch: &mut Scratch,
         admission: Admission,
         inner: &SpanRef<'_, S>,
+        passes: &dyn Fn(&Metadata<'_>) -> bool,
     ) {
         let is_visible = |span: &SpanRef<'_, S>| {
             let metadata = span.metadata();
             self.adapter.shows_span(admission, severity(*metadata.level()), site(metadata))
+                && passes(metadata)
         };
         let mut visible = inner.scope().filter(is_visible).peekable();
         if visible.peek().is_some() && !scratch.has(self.span_attribute) {
@@ -172,9 +276,15 @@ impl<S> tracing_subscriber::Layer<S> for Layer
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
 {
-    fn register_callsite(&self, _: &'static Metadata<'static>) -> Interest {
+    fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
+        self.adapter.logger.note_origin(site(metadata).origin());
         // Makes the filters of other layers refresh their verdicts; see `ClientLevel`.
         Interest::sometimes()
+    }
+
+    fn enabled(&self, metadata: &Metadata<'_>, _: Context<'_, S>) -> bool {
+        probe::on_question(metadata);
+        true
     }
 
     fn on_new_span(&self, attributes: &Attributes<'_>, id: &Id, context: Context<'_, S>) {
@@ -186,30 +296,19 @@ where
     }
 
     fn on_event(&self, event: &Event<'_>, context: Context<'_, S>) {
-        let metadata = event.metadata();
-        // The real target of a bridged event is among its fields.
-        let site = (metadata.name() != BRIDGED).then(|| site(metadata));
-        let Some(admission) = self.adapter.admit(severity(*metadata.level()), site) else { return };
-        self.adapter.log(Some(admission), |scratch| {
-            let origin = match metadata.name() {
-                BRIDGED => Origin::Bridged { sends_location: self.adapter.sends_location },
-                _ => Origin::Event,
-            };
-            event.record(&mut Fields { scratch, origin });
-            scratch.add_new(TARGET, metadata.target());
-            if origin == Origin::Event {
-                self.adapter.add_location(scratch, metadata.file(), metadata.line());
-                if self.sends_event_names && !metadata.name().starts_with(UNNAMED_PREFIX) {
-                    scratch.add_new("event.name", metadata.name());
-                }
-            }
-            scratch.is_detached = !event.is_contextual()
-                && (event.is_root() || event.parent() != context.current_span().id());
-            if let Some(innermost) = context.event_span(event) {
-                self.add_spans(scratch, admission, &innermost);
-            }
-        });
+        let Some(admission) = self.admit(event) else { return };
+        self.log(event, admission, &context, &|_| true);
     }
+}
+
+/// Returns the span that stands for a request. The outermost one may be that of a server or a
+/// connection, so one with `request` in its name comes first.
+fn request_span<'a, S: LookupSpan<'a>>(innermost: &SpanRef<'a, S>) -> Option<SpanRef<'a, S>> {
+    const WORD: &[u8] = b"request";
+    let is_request = |span: &SpanRef<'a, S>| {
+        span.name().as_bytes().windows(WORD.len()).any(|part| part.eq_ignore_ascii_case(WORD))
+    };
+    innermost.scope().filter(is_request).last().or_else(|| innermost.scope().last())
 }
 
 fn site<'a>(metadata: &Metadata<'a>) -> Site<'a> {

@@ -52,6 +52,12 @@ impl Context {
         Self::new().with_fields(fields)
     }
 
+    /// For bindings: returns the size of the fields.
+    #[doc(hidden)]
+    pub fn encoded_bytes(&self) -> usize {
+        self.fields().as_bytes().len()
+    }
+
     /// Adds a field, replacing any of the same name.
     #[must_use]
     pub fn with(self, name: &str, value: impl ToValue) -> Self {

@@ -57,8 +57,6 @@ pub(crate) struct Answer {
     pub error: ErrorCode,
     /// Offset of the batch's first record; -1 for unknown.
     pub base_offset: i64,
-    /// The partition's first retained offset; -1 if unknown.
-    pub log_start_offset: i64,
     /// The invalid records, if the broker names them.
     pub record_errors: Vec<RecordFault>,
     /// The broker's error message.
@@ -172,7 +170,6 @@ impl Answer {
         Ok(Self {
             error: outcome.error,
             base_offset: outcome.base_offset,
-            log_start_offset: outcome.log_start_offset,
             record_errors: record_errors.collect::<Option<_>>().ok_or(negative_index)?,
             message: outcome.error_message.map(str::to_owned),
             current_leader: outcome.current_leader.map(|hint| Leader {

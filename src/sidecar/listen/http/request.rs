@@ -191,7 +191,7 @@ fn decode(body: &[u8], payload: Payload, source: &Source) -> Result<Records, Fai
             text,
         })
     };
-    let context = otlp::Context { now, model: source.policy.limits.model };
+    let context = otlp::RequestContext { now, model: source.policy.limits.model };
     match payload {
         Payload::Text => add_text(body)?,
         Payload::Lines => {

@@ -22,7 +22,7 @@ use wire::Field;
 pub(crate) use wire::Malformed;
 
 #[derive(Clone, Copy)]
-pub(crate) struct Context {
+pub(crate) struct RequestContext {
     /// The time for records without one, in nanoseconds since the Unix epoch.
     pub now: u64,
     pub model: Model,
@@ -31,7 +31,7 @@ pub(crate) struct Context {
 /// Passes each log record to `emit`, with the attributes of its resource and scope.
 pub(crate) fn decode<E: From<Malformed>>(
     request: &[u8],
-    context: Context,
+    context: RequestContext,
     mut emit: impl FnMut(&Message<'_>) -> Result<(), E>,
 ) -> Result<(), E> {
     let [mut resource, mut scope, mut own] = [(); 3].map(|()| FieldsBuf::unbounded());
@@ -178,7 +178,7 @@ impl<'a> LogRecord<'a> {
         [self.time, self.observed_time].into_iter().find(|nanos| *nanos > 0)
     }
 
-    fn add_fields(&self, out: &mut FieldsBuf, context: Context) -> Result<(), Malformed> {
+    fn add_fields(&self, out: &mut FieldsBuf, context: RequestContext) -> Result<(), Malformed> {
         add_pairs(out, self.encoded, 6, context.model)?;
         if context.model != Model::Otlp {
             add_unless_empty(out, "trace_id", value::hex(self.trace_id));

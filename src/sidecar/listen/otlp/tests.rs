@@ -22,7 +22,7 @@ const REQUEST: &str = r#"{"resourceLogs":[{
 /// One line per record, as a destination without types gets it.
 fn lines(request: &[u8]) -> Result<Vec<String>, Malformed> {
     let mut lines = Vec::new();
-    decode(request, Context { now: 9, model: Model::Strings }, |message| {
+    decode(request, RequestContext { now: 9, model: Model::Strings }, |message| {
         let mut line = format!(
             "{} {} {}",
             message.wall_nanos,
@@ -78,7 +78,7 @@ fn json_follows_the_proto3_mapping() {
 /// The attributes of the first record, as one JSON object per group.
 fn typed(request: &[u8], model: Model) -> Result<String, Malformed> {
     let mut first = None;
-    decode(request, Context { now: 9, model }, |message| {
+    decode(request, RequestContext { now: 9, model }, |message| {
         first.get_or_insert(format!("{:?}", message.fields));
         Ok(())
     })

@@ -124,6 +124,17 @@ public final class Attributes {
     return this;
   }
 
+  /**
+   * For adapters whose client has a flight recorder: the later attributes are not sent, and only
+   * identify the event's request.
+   */
+  public Attributes beginContext() {
+    if (admits()) {
+      fields.endString(fields.begin("logdrive.context"), "");
+    }
+    return this;
+  }
+
   /** Removes all attributes and the event time. */
   public Attributes clear() {
     if (cache == null) {
@@ -156,6 +167,34 @@ public final class Attributes {
     int keyLength = key == null ? Native.NO_KEY : out.length - textEnd;
     out.length = before;
     return logger.write(severity, epochNanos, out.bytes, 0, fieldsEnd, textEnd - fieldsEnd, keyLength);
+  }
+
+  /** Like {@link #log}, with a template's arguments in place of the message. */
+  Code log(Logger logger, Severity severity, Template template, Object[] arguments) {
+    Fields out = fieldsFor(logger);
+    int before = out.length;
+    appendOmitted(out);
+    int fieldsEnd = out.length;
+    Template.encode(arguments, out);
+    int end = out.length;
+    out.length = before;
+    return logger.write(severity, epochNanos, template, out.bytes, fieldsEnd, end);
+  }
+
+  /** Lends the room behind the fields to a call of {@link Logger#route}. The strings may be null. */
+  int route(Logger logger, Severity severity, String loggerName, String template) {
+    int start = fields.length;
+    fields.append(loggerName == null ? "" : loggerName);
+    int nameLength = fields.length - start;
+    fields.append(template == null ? "" : template);
+    int length = fields.length - start;
+    fields.length = start;
+    return logger.route(severity, fields.bytes, start, nameLength, length);
+  }
+
+  /** Returns whether an event time is set. */
+  boolean hasTime() {
+    return epochNanos > 0;
   }
 
   /** Returns {@code bound} with these attributes added. */

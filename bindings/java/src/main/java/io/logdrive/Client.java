@@ -27,8 +27,11 @@ public final class Client implements AutoCloseable {
    */
   volatile int level;
 
-  /** Whether rules or a rate limit apply. */
-  volatile boolean needsOrigin;
+  /** Rules or a rate limit apply to the severities below it. */
+  volatile int needsOriginBelow;
+
+  /** Whether formatting may be deferred. The core would redact and send a template in its own way. */
+  final boolean defersFormatting;
 
   /**
    * What a log call gives for a record below the level, and every call where there is no library.
@@ -43,6 +46,12 @@ public final class Client implements AutoCloseable {
 
   /** Null if the native library is loaded. */
   final Fallback fallback;
+
+  /** The ordinal of the flight recorder's severity, or a higher number if it is off. */
+  final int recorderLevel;
+
+  /** Which filter of a framework hides the temporary level, or null. */
+  volatile String obstacle;
 
   private final WarningPoller warnings;
   private final AtomicBoolean isClosed = new AtomicBoolean();
@@ -66,27 +75,34 @@ public final class Client implements AutoCloseable {
     whenDisabled = Code.OK;
     fetchLevels();
     int flags = Native.flags(handle);
+    defersFormatting = (flags & (Native.SENDS_TEMPLATES | Native.REDACTS)) == 0;
     sendsTemplates = (flags & Native.SENDS_TEMPLATES) != 0;
     sendsTypes = (flags & Native.SENDS_TYPES) != 0;
     showsLocation = (flags & Native.SHOWS_LOCATION) != 0;
     showsThread = (flags & Native.SHOWS_THREAD) != 0;
     writesLines = (flags & Native.WRITES_LINES) != 0;
+    recorderLevel = flags >> Native.RECORDER_SHIFT;
     nestedBytesMax = Native.nestedBytesMax(handle);
     logger = new Logger(this, opened(Native.stream(handle, null), ""), null);
     fallback = null;
-    warnings = new WarningPoller(handle, () -> overrideListener.accept(fetchLevels()), this::finishIfStopped);
+    warnings = new WarningPoller(handle, this::followLevels, this::finishIfStopped);
     warnings.start();
+    if (hasRecorder()) {
+      UncaughtExceptions.watch();
+    }
   }
 
   /** A client without the native library. {@code failure} is null on platforms that have none. */
   Client(String failure, Map<String, String> options) {
     this.failure = failure;
     handle = 0;
+    defersFormatting = false;
     sendsTemplates = false;
     sendsTypes = false;
     showsLocation = false;
     showsThread = false;
     writesLines = false;
+    recorderLevel = Severity.values().length;
     nestedBytesMax = 0;
     warnings = null;
     whenDisabled = failure == null ? Code.OK : Code.UNAVAILABLE;
@@ -96,6 +112,10 @@ public final class Client implements AutoCloseable {
 
   private boolean hasLibrary() {
     return handle != 0;
+  }
+
+  boolean hasRecorder() {
+    return recorderLevel <= Severity.FATAL.ordinal();
   }
 
   /** Returns whether the {@code template} option is on, so appenders should add that attribute. */
@@ -164,6 +184,32 @@ public final class Client implements AutoCloseable {
   }
 
   /**
+   * Replaces the rules of the option {@code level}, and its default level if there is one, as in
+   * {@code "warn,db=debug"}.
+   *
+   * @throws LogdriveException if the directives are invalid or the client is closed
+   */
+  public void setLevels(String directives) {
+    if (!hasLibrary()) {
+      return;
+    }
+    byte[] error = new byte[512];
+    Code code = Code.of(Native.setLevels(handle, Native.utf8(directives), error));
+    if (code != Code.OK) {
+      throw new LogdriveException(code, error[0] == 0 ? code.text() : new String(error, StandardCharsets.UTF_8).trim());
+    }
+    fetchLevels();
+  }
+
+  /**
+   * Ships the records that are in the flight recorder now, from the buffers of all threads. It does
+   * not wait for them, but a later flush does. Without the option {@code recorder}, it has no effect.
+   */
+  public Code dump() {
+    return hasLibrary() ? Code.of(Native.dump(handle)) : whenDisabled;
+  }
+
+  /**
    * For adapters: sets the listener that a background thread calls twice a second with the
    * directives of {@code logdrive level}. They are empty while there are none.
    */
@@ -171,8 +217,23 @@ public final class Client implements AutoCloseable {
     overrideListener = Objects.requireNonNull(listener);
   }
 
+  private void followLevels() {
+    String directives = fetchLevels();
+    overrideListener.accept(directives);
+    Native.report(handle, Native.utf8(directives), Native.utf8(obstacle));
+  }
+
+  void noteLogger(String name) {
+    if (hasLibrary()) {
+      Native.noteLogger(handle, Native.utf8(name));
+    }
+  }
+
   /** Copies what log calls need of the core's levels, and returns the override. */
-  private String fetchLevels() {
+  String fetchLevels() {
+    if (!hasLibrary()) {
+      return "";
+    }
     synchronized (levelLock) {
       ByteBuffer reply = Native.reply(Native.levels(handle));
       if (!reply.hasRemaining()) {
@@ -180,7 +241,7 @@ public final class Client implements AutoCloseable {
       }
       int lowest = (int) reply.getLong();
       // First, so that a lower level never applies without its rules.
-      needsOrigin = reply.getLong() != 0;
+      needsOriginBelow = (int) reply.getLong();
       level = lowest;
       return Native.string(reply);
     }
@@ -330,6 +391,9 @@ public final class Client implements AutoCloseable {
     healthAtClose = health();
     Native.free(handle);
     Lease.forget(handle);
+    if (hasRecorder()) {
+      UncaughtExceptions.unwatch();
+    }
   }
 
   private static long millis(Duration deadline) {

@@ -50,6 +50,16 @@ final class Fields extends Utf8Buffer {
     return field;
   }
 
+  /** Like {@link #begin} with an empty name. */
+  int beginUnnamed() {
+    reserve(HEAD_BYTES);
+    int field = length;
+    bytes[field] = 0;
+    bytes[field + 1] = 0;
+    length = field + HEAD_BYTES;
+    return field;
+  }
+
   /** Completes a field whose value is everything after its name. */
   void end(int field, int kind) {
     putInt(field + 2, length - valueStart(field) | kind << KIND_SHIFT);

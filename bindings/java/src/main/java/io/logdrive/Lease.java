@@ -22,6 +22,7 @@ public final class Lease {
   private final Consumer<String> warnings;
   private final AtomicBoolean isReleased = new AtomicBoolean();
   private volatile Consumer<String> overrideListener = directives -> {};
+  private volatile String obstacle;
 
   private Lease(long handle, Holders holders, String stream, Consumer<String> warnings) {
     this.handle = handle;
@@ -80,6 +81,26 @@ public final class Lease {
     overrideListener = listener;
   }
 
+  /** Returns the directives of {@code logdrive level}. They are empty while there are none. */
+  public String levelOverride() {
+    return holders.client.fetchLevels();
+  }
+
+  /** Says which filter hides the temporary level from this appender, or null if none does. */
+  public void reportObstacle(String obstacle) {
+    this.obstacle = obstacle;
+  }
+
+  /** Notes that the framework has this logger. {@code logdrive level} reports rules that match none. */
+  public void noteLogger(String name) {
+    holders.client.noteLogger(name);
+  }
+
+  /** Returns the ordinal of the flight recorder's severity, or a higher number if it is off. */
+  public int recorderLevel() {
+    return holders.client.recorderLevel;
+  }
+
   /** Waits for each destination only while it makes progress. */
   public void flush() {
     if (handle != 0) {
@@ -97,11 +118,24 @@ public final class Lease {
     if (handle == 0 || isReleased.getAndSet(true)) {
       return true;
     }
-    Code code = Code.of(Native.release(handle, flushes));
+    // The client stays open, because the exit status decides whether its recorder is shipped.
+    boolean staysOpen = holders.client.hasRecorder() && isShuttingDown();
+    Code code = Code.of(staysOpen ? Native.flushUnlessStalled(handle) : Native.release(handle, flushes));
     // Before the removal, so that the framework gets the final warnings.
     holders.client.finishIfStopped();
     holders.leases.remove(this);
     return code != Code.DEADLINE_EXCEEDED;
+  }
+
+  private static boolean isShuttingDown() {
+    try {
+      Runtime.getRuntime().removeShutdownHook(Thread.currentThread());
+      return false;
+    } catch (IllegalStateException shuttingDown) {
+      return true;
+    } catch (SecurityException unknown) {
+      return false;
+    }
   }
 
   /** The leases of one client, oldest first. */
@@ -117,9 +151,15 @@ public final class Lease {
     }
 
     private void override(String directives) {
+      // One appender may take only errors, as long as another takes the rest.
+      boolean isReached = false;
+      String last = null;
       for (Lease lease : leases) {
         lease.overrideListener.accept(directives);
+        last = lease.obstacle;
+        isReached |= last == null;
       }
+      client.obstacle = isReached ? null : last;
     }
 
     private void warn(Warning warning) {

@@ -2,6 +2,7 @@ package io.logdrive;
 
 import io.logdrive.internal.Texts;
 import java.nio.charset.StandardCharsets;
+import java.util.Arrays;
 
 /**
  * Writes records to one stream (Kafka topic) of a {@link Client}. Thread-safe.
@@ -11,6 +12,8 @@ import java.nio.charset.StandardCharsets;
  * flush_on}, and then also block a virtual thread's carrier.
  */
 public final class Logger {
+  private static final Logger[] NO_LOGGERS = {};
+
   private final Client client;
   private final long handle;
   /** Null for the topic of the URL. */
@@ -20,11 +23,22 @@ public final class Logger {
   /** Bits for the severity of {@link Native#log}: a result of {@link Native#route}, and the caller. */
   private final int flags;
 
+  /** Bits for the logger of {@link Native#log}, which name the call site. */
+  private final long site;
+
+  /** The loggers that {@link #admit} has returned: one for each of the few routes of a stream. */
+  private volatile Logger[] routed = NO_LOGGERS;
+
   Logger(Client client, long handle, String topic) {
     this(client, handle, topic, BoundFields.NONE, 0);
   }
 
   private Logger(Client client, long handle, String topic, BoundFields bound, int flags) {
+    this(client, handle, topic, bound, flags, 0);
+  }
+
+  private Logger(Client client, long handle, String topic, BoundFields bound, int flags, long site) {
+    this.site = site;
     this.flags = flags;
     this.bound = bound;
     this.topic = topic;
@@ -189,7 +203,12 @@ public final class Logger {
 
   /** For adapters: whether a rule or a rate limit makes {@link #admit} look at its strings. */
   public boolean needsOrigin() {
-    return client.needsOrigin;
+    return client.level < client.needsOriginBelow;
+  }
+
+  /** For adapters: like {@link #needsOrigin()}, for one severity. */
+  public boolean needsOrigin(Severity severity) {
+    return isEnabled(severity) && severity.ordinal() < client.needsOriginBelow;
   }
 
   /**
@@ -198,15 +217,77 @@ public final class Logger {
    * @return the logger for that record, or null if it is rejected
    */
   public Logger admit(Severity severity, String loggerName, String template) {
-    if (!isEnabled(severity)) {
-      return null;
+    if (!needsOrigin(severity)) {
+      return isEnabled(severity) ? this : null;
     }
-    int route = client.needsOrigin ? Native.route(handle, severity.ordinal(), utf8(loggerName), utf8(template)) : 0;
-    return route < 0 ? null : route == 0 ? this : new Logger(client, handle, topic, bound, route | flags & Native.FROM_ADAPTER);
+    return admit(severity, loggerName, template, attributes());
   }
 
-  private static byte[] utf8(String text) {
-    return text == null ? new byte[0] : Texts.clip(text).getBytes(StandardCharsets.UTF_8);
+  /**
+   * For adapters: like {@link #admit(Severity, String, String)}, but allocates nothing. It encodes the
+   * strings in the memory of {@code scratch}, whose attributes stay as they are.
+   */
+  public Logger admit(Severity severity, String loggerName, String template, Attributes scratch) {
+    if (!needsOrigin(severity)) {
+      return isEnabled(severity) ? this : null;
+    }
+    int route = scratch.route(this, severity, loggerName, template);
+    return route < 0 ? null : route == 0 ? this : withFlags(route | flags & Native.FROM_ADAPTER);
+  }
+
+  /**
+   * For adapters: like {@link #admit(Severity, String, String, Attributes)}, for an event that the
+   * application's levels would discard. Only a temporary level or the flight recorder takes it.
+   */
+  public Logger admitHidden(Severity severity, String loggerName, String template, Attributes scratch) {
+    boolean isWanted = handle != 0 && isEnabled(severity);
+    int route = isWanted ? scratch.route(withFlags(Native.HIDDEN), severity, loggerName, template) : -1;
+    return route <= 0 ? null : withFlags(route | flags & Native.FROM_ADAPTER);
+  }
+
+  /** For adapters: returns a logger whose records {@code logdrive sites} counts for this statement. */
+  public Logger atSite(String loggerName, String template) {
+    long tag = handle == 0 ? 0 : Native.registerSite(Native.utf8(loggerName), Native.utf8(template));
+    return new Logger(client, handle, topic, bound, flags, tag << Native.SITE_SHIFT);
+  }
+
+  int route(Severity severity, byte[] bytes, int offset, int nameLength, int length) {
+    // Native code relies on this check.
+    boolean isInside = (offset | length) >= 0 && length <= bytes.length - offset;
+    return isInside ? Native.route(handle, severity.ordinal() | flags & Native.HIDDEN, bytes, offset, nameLength, length) : 0;
+  }
+
+  private Logger withFlags(int wanted) {
+    Logger[] known = routed;
+    for (Logger logger : known) {
+      if (logger.flags == wanted) {
+        return logger;
+      }
+    }
+    synchronized (this) {
+      // Another thread may have added it meanwhile.
+      if (routed == known) {
+        Logger[] more = Arrays.copyOf(known, known.length + 1);
+        more[known.length] = new Logger(client, handle, topic, bound, wanted, site);
+        routed = more;
+      }
+    }
+    return withFlags(wanted);
+  }
+
+  /**
+   * For adapters: logs a message in the syntax of SLF4J and Log4j, and leaves its formatting to a
+   * background thread. The attributes must have an event time.
+   *
+   * @return null, without logging, if the framework has to format this message
+   */
+  public Code logDeferred(Severity severity, String loggerName, String format, Object[] arguments, Attributes attributes) {
+    boolean isOfAdapter = (flags & Native.FROM_ADAPTER) != 0 && bound == BoundFields.NONE;
+    if (!client.defersFormatting || !isOfAdapter || !isEnabled(severity) || !attributes.hasTime()) {
+      return null;
+    }
+    Template template = Template.of(loggerName, format, arguments);
+    return template == null ? null : attributes.log(this, severity, template, arguments);
   }
 
   /** For adapters: counts an event that could not be encoded as a refused record. */
@@ -240,6 +321,16 @@ public final class Logger {
     return send(severity, epochNanos, merged, 0, fieldsLength + merged.length - length, textLength, keyLength);
   }
 
+  /** Logs the fields and then the arguments at the start of {@code bytes}. */
+  Code write(Severity severity, long epochNanos, Template template, byte[] bytes, int fieldsLength, int length) {
+    // Native code relies on this check.
+    if (length > bytes.length) {
+      return Code.INVALID_ARGUMENT;
+    }
+    return Code.of(
+        Native.logTemplate(handle, severity.ordinal() | flags, epochNanos, template.index, bytes, fieldsLength, length));
+  }
+
   private Code send(
       Severity severity, long epochNanos, byte[] bytes, int offset, int fieldsLength, int textLength, int keyLength) {
     if (handle == 0) {
@@ -247,6 +338,6 @@ public final class Logger {
       return client.whenDisabled;
     }
     return Code.of(
-        Native.log(handle, severity.ordinal() | flags, epochNanos, bytes, offset, fieldsLength, textLength, keyLength));
+        Native.log(handle | site, severity.ordinal() | flags, epochNanos, bytes, offset, fieldsLength, textLength, keyLength));
   }
 }

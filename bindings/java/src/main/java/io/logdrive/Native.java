@@ -10,6 +10,7 @@ import java.nio.charset.StandardCharsets;
  */
 final class Native {
   static final int SENDS_TEMPLATES = 1;
+  static final int REDACTS = 32;
   static final int SENDS_TYPES = 2;
   static final int SHOWS_LOCATION = 4;
   static final int SHOWS_THREAD = 8;
@@ -17,6 +18,15 @@ final class Native {
 
   /** A bit in the severity of {@link #log}: the record comes from a logging framework. */
   static final int FROM_ADAPTER = 1 << 20;
+
+  /** A bit in the severity of {@link #route}: the application's levels would discard the event. */
+  static final int HIDDEN = 1 << 21;
+
+  /** The logger of {@link #log} has a result of {@link #registerSite} from this bit up. */
+  static final int SITE_SHIFT = 48;
+
+  /** The result of {@link #flags} has the flight recorder's level from this bit up. */
+  static final int RECORDER_SHIFT = 8;
 
   /** The key length of a record without a key. */
   static final int NO_KEY = -1;
@@ -46,13 +56,32 @@ final class Native {
   /** A reply with each destination. See {@link DestinationHealth#read}. */
   static native byte[] health(long client);
 
-  /** A reply with the lowest enabled severity, whether origins matter, and the level override. */
+  /** A reply with the lowest enabled severity, the lowest one that needs no origin, and the level override. */
   static native byte[] levels(long client);
 
   static native int setLevel(long client, int severity);
 
-  /** -1 if the directives or the rate limit reject the record, or bits to add to its severity. */
-  static native int route(long logger, int severity, byte[] loggerName, byte[] template);
+  /** A code; unless it is 0, {@code error} may begin with the reason in UTF-8. */
+  static native int setLevels(long client, byte[] directives, byte[] error);
+
+  /** Notes that the directives are applied. The obstacle is empty, or says which filter hides them. */
+  static native int report(long client, byte[] directives, byte[] obstacle);
+
+  static native int noteLogger(long client, byte[] name);
+
+  /** The tag of a call site, or 0. */
+  static native int registerSite(byte[] loggerName, byte[] template);
+
+  static native int dump(long client);
+
+  /** Ships the flight recorders of all clients. */
+  static native void dumpForException();
+
+  /**
+   * -1 if the directives or the rate limit reject the record, or bits to add to its severity. The
+   * caller must have checked that the array holds the logger name and the template.
+   */
+  static native int route(long logger, int severity, byte[] bytes, int offset, int nameLength, int length);
 
   /** A bit mask of the {@code SENDS} constants. */
   static native int flags(long client);
@@ -68,6 +97,13 @@ final class Native {
   /** The caller must have checked that the array holds the fields, the message and the key. */
   static native int log(
       long logger, int severity, long epochNanos, byte[] bytes, int offset, int fieldsLength, int textLength, int keyLength);
+
+  /** The index for {@link #logTemplate}, or -1. */
+  static native int registerTemplate(byte[] loggerName, byte[] format);
+
+  /** The caller must have checked that the array holds the fields and then the arguments. */
+  static native int logTemplate(
+      long logger, int severity, long epochNanos, int template, byte[] bytes, int fieldsLength, int length);
 
   /** Counts a call with invalid arguments as refused. */
   static native int countInvalid(long logger);
@@ -97,6 +133,10 @@ final class Native {
   /** A reply is a sequence of longs and length-prefixed UTF-8 strings. */
   static ByteBuffer reply(byte[] bytes) {
     return ByteBuffer.wrap(bytes == null ? new byte[0] : bytes);
+  }
+
+  static byte[] utf8(String text) {
+    return text == null ? new byte[0] : text.getBytes(StandardCharsets.UTF_8);
   }
 
   static String string(ByteBuffer from) {

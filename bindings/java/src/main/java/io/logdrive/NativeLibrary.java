@@ -35,6 +35,7 @@ import java.util.zip.CheckedInputStream;
  *       {@code logdrive.library.dir}, or else below {@code java.io.tmpdir}, {@code /dev/shm} or
  *       {@code /var/tmp}, whichever lets code be mapped first. The copy is deleted once it is
  *       loaded; its own name lets each class loader load one.
+ *   <li>Unless {@code logdrive.library.dir} is set, a copy in a {@link MemoryFile}.
  * </ol>
  *
  * <p>Files are read and written with {@code java.io} streams. On Java 8, an interrupt closes those
@@ -115,9 +116,33 @@ final class NativeLibrary {
       System.loadLibrary(NAME);
       return null;
     } catch (UnsatisfiedLinkError notInstalled) {
-      String resource = "/META-INF/native/" + platform() + "/" + FILE;
+      String resource = resource();
       URL bundled = NativeLibrary.class.getResource(resource);
       return bundled == null ? "the jar has no " + resource + "; set -D" + PATH_PROPERTY : extract(bundled);
+    }
+  }
+
+  private static String resource() throws IOException {
+    return "/META-INF/native/" + platform() + "/" + FILE;
+  }
+
+  /** Writes the library in the jar to a directory, and returns the file. */
+  static Path copyTo(Path dir) throws IOException {
+    URL bundled = NativeLibrary.class.getResource(resource());
+    if (bundled == null) {
+      throw new IOException("the jar has no " + resource());
+    }
+    Path file = Files.createDirectories(dir).resolve(FILE);
+    // A running process may have mapped an earlier file, which therefore must not change.
+    Files.deleteIfExists(file);
+    write(bundled, file);
+    return file;
+  }
+
+  private static void write(URL source, Path file) throws IOException {
+    try (InputStream library = openUncached(source);
+        OutputStream copy = new FileOutputStream(file.toFile())) {
+      transfer(library, copy);
     }
   }
 
@@ -139,9 +164,20 @@ final class NativeLibrary {
         }
       }
     }
-    return linkerError != null
-        ? "the dynamic linker refused " + source + ": " + linkerError
-        : "no directory is writable and allows code; set -D" + DIR_PROPERTY + ": " + reasons;
+    if (linkerError != null) {
+      return "the dynamic linker refused " + source + ": " + linkerError;
+    }
+    if (System.getProperty(DIR_PROPERTY) == null) {
+      try (MemoryFile file = MemoryFile.create(directories())) {
+        write(source, file.path);
+        System.load(file.path.toString());
+        return null;
+      } catch (IOException | UnsatisfiedLinkError refused) {
+        reasons.add("a file in memory: " + refused);
+      }
+    }
+    return "no directory is writable and allows code; run 'java -jar logdrive.jar extract /usr/lib' when you build the"
+        + " image, or set -D" + DIR_PROPERTY + ": " + reasons;
   }
 
   private static boolean isNoexec(Path dir) {
@@ -206,7 +242,7 @@ final class NativeLibrary {
     }
   }
 
-  private static void transfer(InputStream from, OutputStream to) throws IOException {
+  static void transfer(InputStream from, OutputStream to) throws IOException {
     byte[] buffer = new byte[8192];
     for (int length = from.read(buffer); length >= 0; length = from.read(buffer)) {
       to.write(buffer, 0, length);
@@ -259,7 +295,7 @@ final class NativeLibrary {
   private static String versionMismatch() throws IOException {
     String library = new String(Native.version(), StandardCharsets.UTF_8);
     // Throws here, and not in a log call, if a build of the same version lacks this method.
-    Native.flags(0);
+    Native.registerTemplate(null, null);
     String classes = version();
     return library.equals(classes)
         ? null

@@ -14,9 +14,8 @@ class CodeTest {
   @Test
   void everyCodeOfTheHeaderHasItsName() throws Exception {
     String header = Files.readString(Path.of("../../include/logdrive.h"));
-    // The codes stand in front of the severities.
     int first = header.indexOf("#define LOGDRIVE_OK");
-    String codes = header.substring(first, header.indexOf("#define LOGDRIVE_SEVERITY_TRACE"));
+    String codes = header.substring(first, header.indexOf("logdrive_strerror(", first));
     var found = Pattern.compile("#define LOGDRIVE_(\\w+) (\\d+)").matcher(codes);
     List<String> expected = new ArrayList<>();
     List<String> actual = new ArrayList<>();

@@ -151,7 +151,7 @@ class ControlTest {
     java.util.logging.Level fine = java.util.logging.Level.FINE;
     java.util.logging.Logger pool = java.util.logging.Logger.getLogger("later.db.Pool");
     java.util.logging.Logger quiet = java.util.logging.Logger.getLogger("later.db.Quiet");
-    quiet.setLevel(java.util.logging.Level.SEVERE);
+    quiet.setLevel(java.util.logging.Level.OFF);
     java.util.logging.Logger custom = new java.util.logging.Logger("later.db", null) {};
     LogdriveHandler handler = new LogdriveHandler(url(), Map.of(), null);
     try {
@@ -164,6 +164,146 @@ class ControlTest {
       handler.close();
     }
     assertFalse(custom.isLoggable(fine) || pool.isLoggable(fine));
+    Receiver.awaitClosers();
+  }
+
+  /** The text and the trigger of each record. */
+  private static List<String> recorded(Client client) {
+    return client.takeRecords().stream().map(it -> it.text() + " " + it.attributes().get("flight_recorder")).sorted().collect(Collectors.toList());
+  }
+
+  @Test
+  void logbackFeedsTheRecorderWithoutAChangeOfLevels() {
+    LoggerContext context = new LoggerContext();
+    context.setMDCAdapter(new LogbackMDCAdapter());
+    ch.qos.logback.core.read.ListAppender<ch.qos.logback.classic.spi.ILoggingEvent> other = new ch.qos.logback.core.read.ListAppender<>();
+    other.start();
+    LogdriveAppender appender = new LogdriveAppender();
+    appender.setContext(context);
+    appender.setUrl("memory://?recorder=debug");
+    appender.start();
+    context.getLogger("ROOT").setLevel(Level.INFO);
+    context.getLogger("ROOT").addAppender(appender);
+    context.getLogger("ROOT").addAppender(other);
+    context.getLogger("noisy").setLevel(Level.WARN);
+    ch.qos.logback.classic.Logger db = context.getLogger("shop.db");
+    for (String request : List.of("a", "b")) {
+      context.getMDCAdapter().put("request_id", request);
+      db.debug("query {}", request);
+      context.getLogger("noisy").debug("hidden");
+    }
+    db.error("failed");
+    assertEquals(List.of("failed null", "query b error"), recorded(appender.client()));
+    assertTrue(other.list.size() == 1 && !db.isDebugEnabled());
+    appender.client().dump();
+    assertEquals(List.of("query a dump"), recorded(appender.client()));
+    appender.stop();
+    assertTrue(context.getTurboFilterList().isEmpty());
+  }
+
+  @Test
+  void anErrorShipsOnlyItsRequestThroughAnEncoderAndAnAsyncAppender() {
+    LoggerContext context = new LoggerContext();
+    context.setMDCAdapter(new LogbackMDCAdapter());
+    ch.qos.logback.classic.encoder.PatternLayoutEncoder encoder = new ch.qos.logback.classic.encoder.PatternLayoutEncoder();
+    encoder.setContext(context);
+    encoder.setPattern("%msg");
+    encoder.start();
+    LogdriveAppender appender = new LogdriveAppender();
+    appender.setContext(context);
+    appender.setUrl("memory://?recorder=debug");
+    appender.setEncoder(encoder);
+    appender.start();
+    ch.qos.logback.classic.AsyncAppender queue = new ch.qos.logback.classic.AsyncAppender();
+    queue.setContext(context);
+    queue.addAppender(appender);
+    queue.start();
+    context.getLogger("ROOT").setLevel(Level.INFO);
+    context.getLogger("ROOT").addAppender(queue);
+    for (String request : List.of("a", "b")) {
+      context.getMDCAdapter().put("traceId", request);
+      context.getLogger("db").debug("query {}", request);
+    }
+    context.getLogger("db").error("failed");
+    List<LoggedRecord> records = new java.util.ArrayList<>();
+    Program.await("the error and its trail arrive", () -> records.addAll(appender.client().takeRecords()) && records.size() >= 2);
+    List<String> found = records.stream().map(it -> it.text() + " " + it.attributes()).sorted().collect(Collectors.toList());
+    assertEquals(List.of("failed {}", "query b {flight_recorder=error}"), found);
+    queue.stop();
+  }
+
+  @Test
+  void theCommandReportsALoggerThatWritesElsewhere() throws Exception {
+    LoggerContext context = new LoggerContext();
+    context.getLogger("apart").setAdditive(false);
+    LogdriveAppender appender = new LogdriveAppender();
+    appender.setContext(context);
+    appender.setUrl(url());
+    appender.start();
+    context.getLogger("ROOT").addAppender(appender);
+    String tool = System.getProperty("logdrive.binary");
+    Process command = new ProcessBuilder(tool, "level", "shop", "apart=debug", "--dir", receiver.dir() + "/ring").start();
+    String output = new String(command.getInputStream().readAllBytes());
+    assertTrue(output.contains("no appender of logdrive gets the events of apart"), output);
+    appender.stop();
+    Receiver.awaitClosers();
+  }
+
+  @Test
+  void dumpReportsAnAppenderThatTheRecordedCallsMiss() throws Exception {
+    String file =
+        "<Configuration status='OFF'><Appenders><Logdrive name='drive' url='" + url().replace("&", "&amp;") + "&amp;recorder=debug'/>"
+            + "<Rewrite name='outer'><AppenderRef ref='drive'/></Rewrite></Appenders>"
+            + "<Loggers><Root level='INFO'><AppenderRef ref='outer'/></Root></Loggers></Configuration>";
+    try (org.apache.logging.log4j.core.LoggerContext context = new org.apache.logging.log4j.core.LoggerContext("behind")) {
+      context.start(new XmlConfiguration(context, new ConfigurationSource(new ByteArrayInputStream(file.getBytes()))));
+      context.getLogger("db").info("started");
+      ProcessBuilder dump = new ProcessBuilder(System.getProperty("logdrive.binary"), "dump", "shop", "--dir", receiver.dir() + "/ring");
+      String output = "";
+      for (int round = 0; round < 10 && !output.contains(" but "); round++) {
+        output = new String(dump.start().getInputStream().readAllBytes());
+      }
+      assertTrue(output.contains("its appender is behind another"), output);
+    }
+    Receiver.awaitClosers();
+  }
+
+  @Test
+  void log4jFeedsTheRecorderAndAnUncaughtExceptionShipsIt() throws Exception {
+    String file =
+        "<Configuration status='OFF'><Appenders><Logdrive name='drive' url='" + url().replace("&", "&amp;") + "&amp;recorder=debug'/></Appenders>"
+            + "<Loggers><Root level='INFO'><AppenderRef ref='drive'/></Root></Loggers></Configuration>";
+    try (org.apache.logging.log4j.core.LoggerContext context = new org.apache.logging.log4j.core.LoggerContext("recorder")) {
+      context.start(new XmlConfiguration(context, new ConfigurationSource(new ByteArrayInputStream(file.getBytes()))));
+      context.getLogger("db").debug("query {}", 1);
+      context.getLogger("db").debug("plain");
+      Thread failing = new Thread(() -> Integer.parseInt("an expected failure"));
+      failing.start();
+      failing.join();
+    }
+    assertEquals(List.of("query 1", "plain"), texts());
+  }
+
+  @Test
+  void theCommandReportsAFilterAndAnUnknownLoggerAndLowersOwnLevels() throws Exception {
+    LoggerContext context = new LoggerContext();
+    context.getLogger("shop.db").setLevel(Level.INFO);
+    ch.qos.logback.classic.filter.ThresholdFilter filter = new ch.qos.logback.classic.filter.ThresholdFilter();
+    filter.setLevel("INFO");
+    filter.start();
+    context.getLogger("ROOT").setLevel(Level.INFO);
+    LogdriveAppender appender = new LogdriveAppender();
+    appender.setContext(context);
+    appender.setUrl(url());
+    appender.addFilter(filter);
+    appender.start();
+    String tool = System.getProperty("logdrive.binary");
+    Process command = new ProcessBuilder(tool, "level", "shop", "shop=debug,nobody=debug", "--dir", receiver.dir() + "/ring").start();
+    String output = new String(command.getInputStream().readAllBytes());
+    assertTrue(output.contains("the ThresholdFilter") && output.contains("matches nobody;"), output);
+    assertEquals(Level.DEBUG, context.getLogger("shop.db").getLevel());
+    appender.stop();
+    assertEquals(Level.INFO, context.getLogger("shop.db").getLevel());
     Receiver.awaitClosers();
   }
 
@@ -181,15 +321,15 @@ class ControlTest {
   @Test
   void directivesApplyByLoggerAndTheRateLimitByTemplate() {
     LogdriveHandler handler = new LogdriveHandler("memory://?level=error,db=info&site.rate_max=2/s", Map.of(), null);
-    for (String call : List.of("db.Pool a", "dbus a", "db.Pool a", "db.Pool a", "db.Pool b")) {
-      java.util.logging.LogRecord record = new java.util.logging.LogRecord(java.util.logging.Level.INFO, call.split(" ")[1]);
+    for (String call : List.of("db.Pool a{0}", "dbus a{0}", "db.Pool a{0}", "db.Pool a{0}", "db.Pool b", "db.Pool c", "db.Pool d")) {
+      java.util.logging.LogRecord record = new java.util.logging.LogRecord(java.util.logging.Level.INFO, call.split(" ")[1].intern());
       record.setLoggerName(call.split(" ")[0]);
       handler.publish(record);
     }
     handler.client().logger().with("logger", "db").info("bound");
     handler.client().logger().info("hidden");
     List<String> texts = handler.client().takeRecords().stream().map(LoggedRecord::text).collect(Collectors.toList());
-    assertEquals(List.of("a", "a", "b", "bound"), texts);
+    assertEquals(List.of("a{0}", "a{0}", "b", "c", "bound"), texts);
     handler.close();
   }
 }

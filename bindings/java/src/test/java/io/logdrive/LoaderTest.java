@@ -162,6 +162,37 @@ class LoaderTest {
   }
 
   @Test
+  void aReadOnlyContainerLoadsFromMemory() throws Exception {
+    assertLogs(sayInReadOnlyContainer());
+  }
+
+  @Test
+  void aReadOnlyContainerLoadsAnExtractedLibrary() throws Exception {
+    Path installed = Files.createTempDirectory(Path.of("target").toAbsolutePath(), "extracted");
+    try {
+      Program.output(Program.java(Extractor.class, List.of(), "extract", installed.toString()));
+      assertLogs(sayInReadOnlyContainer("-Djava.library.path=" + installed, "-Dlogdrive.library.dir=/dev/shm"));
+      assertFallsBack(sayInReadOnlyContainer("-Dlogdrive.library.dir=/dev/shm"), "extract /usr/lib");
+    } finally {
+      Files.deleteIfExists(installed.resolve("liblogdrive_jni.so"));
+      Files.delete(installed);
+    }
+  }
+
+  /** With the temporary directories of {@code docker run --read-only --tmpfs /tmp}. */
+  private static Program.Outcome sayInReadOnlyContainer(String... options) throws IOException {
+    // A bind mount, because the classes may be below /var/tmp.
+    String mounts =
+        "mount -t tmpfs -o noexec none /dev/shm && mount --rbind /var/tmp /var/tmp"
+            + " && mount -o remount,bind,ro /var/tmp && exec \"$@\"";
+    List<String> command = new ArrayList<>(List.of("unshare", "--map-root-user", "--mount", "sh", "-c", mounts, "sh"));
+    List<String> all = new ArrayList<>(List.of(options));
+    all.add("-Djava.io.tmpdir=/dev/shm");
+    command.addAll(Program.java(all, "say", "stdout://"));
+    return Program.run(command);
+  }
+
+  @Test
   void aDirectoryThatCannotBeWrittenIsReported() throws Exception {
     assertFallsBack(say("-Dlogdrive.library.dir=/proc/nowhere"), "/proc/nowhere");
     Path file = Files.writeString(dir.resolve("file"), "");

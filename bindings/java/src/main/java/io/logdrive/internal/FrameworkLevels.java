@@ -1,12 +1,15 @@
 package io.logdrive.internal;
 
+import io.logdrive.Lease;
 import java.util.Arrays;
+import java.util.Collection;
 import java.util.HashMap;
 import java.util.IdentityHashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.function.Supplier;
+import java.util.stream.Collectors;
 
 /** Passes the directives of {@code logdrive level} from an appender to its framework. Not API. */
 public abstract class FrameworkLevels {
@@ -14,6 +17,7 @@ public abstract class FrameworkLevels {
   public static final String ROOT = "";
 
   private static final List<String> LEVELS = Arrays.asList("trace", "debug", "info", "warn", "error", "fatal", "off");
+  private static final String OFF = "off";
 
   /** By framework context, while it has overrides. Shared, so that appenders save no override. */
   private static final Map<Object, Overrides> ACTIVE = new IdentityHashMap<>();
@@ -21,11 +25,17 @@ public abstract class FrameworkLevels {
   private final Supplier<?> contextSource;
   private volatile Object context;
   private volatile boolean isClosed;
+  private volatile Lease lease;
 
   /** The loggers of one framework context. */
   public interface Loggers {
-    /** Replaces the overrides: trace, debug, info, warn, error, fatal or off, by logger name. */
-    void override(Map<String, String> rules);
+    /**
+     * Replaces the overrides: trace, debug, info, warn, error, fatal or off, by logger name. A rule
+     * also lowers the levels that the application has set below that name, unless they are off.
+     *
+     * @param mayRaise false if a flight recorder needs the calls that a rule disables
+     */
+    void override(Map<String, String> rules, boolean mayRaise);
   }
 
   private static final class Overrides {
@@ -45,6 +55,38 @@ public abstract class FrameworkLevels {
   /** Called when a context gets its first override. */
   protected abstract Loggers loggers(Object context);
 
+  /** Returns the names of the loggers that exist. */
+  protected abstract Collection<String> loggerNames(Object context);
+
+  /** Returns which filter of the appender discards events of this level, or null. */
+  protected abstract String obstacle(Object context, String level);
+
+  /** Returns whether the events of an existing logger go to an appender of logdrive, as far as is known. */
+  protected boolean reachesLogdrive(Object context, String name) {
+    return true;
+  }
+
+  /** Returns whether {@link #capture} has an effect. */
+  protected boolean canCapture() {
+    return false;
+  }
+
+  /** Returns whether no logger passes the calls of this level to the appender, even with {@link #capture}. */
+  protected boolean missesCalls(Object context, String level) {
+    return false;
+  }
+
+  /** Passes the disabled calls from this level up to {@link Outlet#capture}. "off" ends that. */
+  protected void capture(Object context, String level) {}
+
+  /** Returns the rule for a logger or its nearest ancestor, or null. */
+  public static String nearestRule(String name, Map<String, String> rules) {
+    while (!rules.containsKey(name) && !name.equals(ROOT)) {
+      name = parent(name);
+    }
+    return rules.get(name);
+  }
+
   /** Returns a monitor that {@link Loggers} needs and that the framework may hold while it stops an appender. */
   protected Object outerLock(Object context) {
     return ACTIVE;
@@ -55,10 +97,62 @@ public abstract class FrameworkLevels {
     return name.substring(0, Math.max(name.lastIndexOf('.'), 0));
   }
 
+  /** The framework is still setting its levels, so the calls before the first poll are captured. */
+  final void begin(Lease given) {
+    lease = given;
+    change("", lower(recorder(), lowest(parse(given.levelOverride()))));
+  }
+
   /** Called periodically, so that overrides outlast a reconfiguration. Empty directives revert. */
   final void apply(String directives) {
+    change(directives, recorder());
     Object owner = context;
-    if (owner == null && !directives.isEmpty()) {
+    if (owner == null || directives.isEmpty()) {
+      boolean isMissed = owner != null && !recorder().equals(OFF) && missesCalls(owner, recorder());
+      lease.reportObstacle(isMissed ? "its appender is behind another; attach it to the root logger" : null);
+      return;
+    }
+    Map<String, String> rules = parse(directives);
+    Collection<String> names = loggerNames(owner);
+    String filter = lowest(rules).equals(OFF) ? null : obstacle(owner, lowest(rules));
+    lease.reportObstacle(filter == null ? unreachable(owner, rules, names) : filter);
+    lease.noteLogger("root");
+    lease.noteLogger("ROOT");
+    for (String rule : rules.keySet()) {
+      names.stream().filter(name -> isWithin(name, rule)).findAny().ifPresent(lease::noteLogger);
+    }
+  }
+
+  /** Describes a rule whose loggers all write elsewhere, or returns null. */
+  private String unreachable(Object owner, Map<String, String> rules, Collection<String> names) {
+    for (String rule : rules.keySet()) {
+      List<String> within = names.stream().filter(name -> isWithin(name, rule)).collect(Collectors.toList());
+      boolean isApart = !rule.equals(ROOT) && !within.isEmpty() && within.stream().noneMatch(name -> reachesLogdrive(owner, name));
+      // If no logger reaches it, the appender is behind one that is not known here.
+      if (isApart && names.stream().anyMatch(name -> reachesLogdrive(owner, name))) {
+        return "no appender of logdrive gets the events of " + rule + "; check its additivity";
+      }
+    }
+    return null;
+  }
+
+  final void close() {
+    isClosed = true;
+    change("", OFF);
+  }
+
+  private String recorder() {
+    return LEVELS.get(lease.recorderLevel());
+  }
+
+  private static boolean isWithin(String name, String ancestor) {
+    return name.startsWith(ancestor) && (name.length() == ancestor.length() || ".$".indexOf(name.charAt(ancestor.length())) >= 0);
+  }
+
+  private void change(String directives, String captured) {
+    boolean isNeeded = !directives.isEmpty() || canCapture() && !captured.equals(OFF);
+    Object owner = context;
+    if (owner == null && isNeeded) {
       // Outside the lock, because a framework may take its own.
       context = owner = contextSource.get();
     }
@@ -66,14 +160,13 @@ public abstract class FrameworkLevels {
       synchronized (outerLock(owner)) {
         synchronized (ACTIVE) {
           update(owner, isClosed ? "" : directives);
+          capture(owner, isClosed ? OFF : captured);
+          if (!isNeeded) {
+            context = null;
+          }
         }
       }
     }
-  }
-
-  final void close() {
-    isClosed = true;
-    apply("");
   }
 
   private void update(Object owner, String directives) {
@@ -85,12 +178,9 @@ public abstract class FrameworkLevels {
     }
     Map<String, String> rules = new HashMap<>();
     overrides.directives.values().forEach(text -> rules.putAll(parse(text)));
-    overrides.loggers.override(rules);
+    overrides.loggers.override(rules, overrides.directives.keySet().stream().allMatch(each -> each.recorder().equals(OFF)));
     if (overrides.directives.isEmpty()) {
       ACTIVE.remove(owner);
-    }
-    if (directives.isEmpty()) {
-      context = null;
     }
   }
 
@@ -103,12 +193,16 @@ public abstract class FrameworkLevels {
     for (String directive : directives.split(",")) {
       int equals = directive.indexOf('=');
       String name = equals < 0 ? ROOT : directive.substring(0, equals);
-      if (!name.contains("/") && !name.contains("*")) {
+      if (!directive.isEmpty() && !name.contains("/") && !name.contains("*")) {
         String logger = name.equalsIgnoreCase("root") ? ROOT : name;
         rules.merge(logger, directive.substring(equals + 1), FrameworkLevels::lower);
       }
     }
     return rules;
+  }
+
+  private static String lowest(Map<String, String> rules) {
+    return rules.values().stream().reduce(OFF, FrameworkLevels::lower);
   }
 
   private static String lower(String first, String second) {

@@ -9,8 +9,6 @@ import io.logdrive.Logdrive;
 import io.logdrive.Logger;
 import io.logdrive.Problem;
 import io.logdrive.Severity;
-import java.io.PrintWriter;
-import java.io.StringWriter;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
@@ -31,8 +29,21 @@ public final class Outlet {
   private final Set<Code> reported;
   /** The levels that {@code logdrive level} changes, or null. */
   private final AtomicReference<FrameworkLevels> controlled;
+  /** The outlets that {@link #admit} has returned: one for each of the few routes of a stream. */
+  private final Map<Logger, Outlet> routed = new ConcurrentHashMap<>();
+  /** An outlet for each statement. Null in those outlets. */
+  private final Sites<Outlet> sites;
+  /** The text that names this outlet's statement, or null. */
+  private final String site;
+  /** Set inside {@link #capture}: true until its event has been admitted. */
+  private final ThreadLocal<Boolean> capturing;
+
+  private volatile boolean hasCaptured;
 
   private Outlet(Lease lease) {
+    sites = new Sites<>(this::atSite);
+    site = null;
+    capturing = new ThreadLocal<>();
     this.lease = lease;
     client = lease.client();
     logger = lease.logger();
@@ -41,7 +52,10 @@ public final class Outlet {
     controlled = new AtomicReference<>();
   }
 
-  private Outlet(Outlet original, Logger logger) {
+  private Outlet(Outlet original, Logger logger, String site) {
+    sites = null;
+    capturing = null;
+    this.site = site;
     this.logger = logger;
     lease = original.lease;
     client = original.client;
@@ -73,9 +87,8 @@ public final class Outlet {
     return client;
   }
 
-  /** Whether {@link #admit} uses the template. */
-  public boolean needsOrigin() {
-    return logger.needsOrigin();
+  private Outlet atSite(String loggerName, String text) {
+    return new Outlet(this, logger.atSite(loggerName, text), text);
   }
 
   /**
@@ -85,16 +98,60 @@ public final class Outlet {
    *     The report of suppressed records then names the call site by the template's hash.
    */
   public Outlet admit(Severity severity, String loggerName, String template, boolean isMasked) {
-    String site = template;
-    if (isMasked && template != null) {
-      site = needsOrigin() ? "#" + Integer.toHexString(template.hashCode()) : null;
+    if (!logger.isEnabled(severity)) {
+      return null;
     }
-    Logger admitted = logger.admit(severity, loggerName, site);
-    return admitted == null ? null : admitted == logger ? this : new Outlet(this, admitted);
+    boolean isHidden = hasCaptured && capturing.get() == Boolean.TRUE;
+    if (isHidden) {
+      capturing.set(Boolean.FALSE);
+    }
+    Outlet outlet = sites.find(loggerName, template, isMasked);
+    return isHidden || logger.needsOrigin(severity) ? outlet.route(severity, loggerName, isHidden) : outlet;
+  }
+
+  /**
+   * Runs {@code append} for an event that the application's levels would discard. Only a temporary
+   * level or the flight recorder takes it.
+   */
+  public void capture(Runnable append) {
+    if (!hasCaptured) {
+      hasCaptured = true;
+    }
+    // The arguments of the event may log.
+    if (capturing.get() != null) {
+      return;
+    }
+    capturing.set(Boolean.TRUE);
+    try {
+      append.run();
+    } catch (Throwable defect) {
+      // Without logdrive, the call would have done nothing.
+      Texts.rethrowIfFatal(defect);
+    } finally {
+      capturing.set(null);
+    }
+  }
+
+  private Outlet route(Severity severity, String loggerName, boolean isHidden) {
+    Logger admitted;
+    try (EventBuffer buffer = buffers.acquire()) {
+      admitted =
+          isHidden
+              ? logger.admitHidden(severity, loggerName, site, buffer.attributes)
+              : logger.admit(severity, loggerName, site, buffer.attributes);
+    }
+    if (admitted == null || admitted == logger) {
+      return admitted == null ? null : this;
+    }
+    Outlet known = routed.get(admitted);
+    return known != null ? known : routed.computeIfAbsent(admitted, absent -> new Outlet(this, absent, site));
   }
 
   /** Makes {@code logdrive level} change these levels, until the outlet is closed or released. */
   public void control(FrameworkLevels levels) {
+    if (levels != null) {
+      levels.begin(lease);
+    }
     lease.onLevelOverride(levels == null ? directives -> {} : levels::apply);
     FrameworkLevels previous = controlled.getAndSet(levels);
     if (previous != null) {
@@ -114,8 +171,22 @@ public final class Outlet {
     return logger.logKeyed(severity, key, text == null ? "null" : text, attributes);
   }
 
-  /** Logs what an encoder or a layout made, without the end of the line that many put there. */
-  public Code log(Severity severity, String key, byte[] encoded, Attributes attributes) {
+  /** See {@link Logger#logDeferred}. */
+  public Code logDeferred(Severity severity, String loggerName, String format, Object[] arguments, Attributes attributes) {
+    return logger.logDeferred(severity, loggerName, format, arguments, attributes);
+  }
+
+  /** Returns whether the client has a flight recorder. */
+  public boolean hasRecorder() {
+    return lease.recorderLevel() < Severity.values().length;
+  }
+
+  /**
+   * Logs what an encoder or a layout made, without the end of the line that many put there.
+   *
+   * @param context the event's MDC, in which the flight recorder finds its request, or null
+   */
+  public Code log(Severity severity, String key, byte[] encoded, Attributes attributes, Map<String, String> context) {
     if (encoded == null) {
       logger.countInvalid();
       return Code.INVALID_ARGUMENT;
@@ -126,6 +197,10 @@ public final class Outlet {
     }
     if (client.writesLines()) {
       attributes.markAsLine();
+    }
+    if (context != null) {
+      attributes.beginContext();
+      context.forEach(attributes::put);
     }
     return logger.logKeyed(severity, key, encoded, 0, length, attributes);
   }
@@ -188,6 +263,11 @@ public final class Outlet {
     return client.sendsTemplates();
   }
 
+  /** Returns a thread's name. Virtual threads have none by default, and get the one that Logback uses. */
+  public static String threadName(String name, long id) {
+    return name != null && name.isEmpty() ? "virtual-" + id : name;
+  }
+
   /** Adds what a text was made of, if it has any arguments. */
   public static void template(Attributes attributes, String template, int arguments) {
     if (template != null && !template.isEmpty() && arguments > 0) {
@@ -243,9 +323,7 @@ public final class Outlet {
    */
   public static void exception(Attributes attributes, Throwable thrown) {
     try {
-      StringWriter trace = new StringWriter();
-      thrown.printStackTrace(new PrintWriter(trace, true));
-      String printed = trace.toString();
+      String printed = StackTraces.of(thrown);
       exception(attributes, thrown.getClass().getName(), printedMessage(thrown, printed), printed);
     } catch (Throwable defect) {
       Texts.rethrowIfFatal(defect);

@@ -50,6 +50,17 @@ public final class SavedLevels<T, L> {
     return saved.containsKey(name) ? saved.get(name).own() : getter.apply(logger);
   }
 
+  /** Returns the level that a logger would have or inherit without an override, or null. */
+  public L inherited(String name, Map<String, T> loggers) {
+    while (true) {
+      L level = loggers.containsKey(name) ? own(name, loggers.get(name)) : null;
+      if (level != null || name.equals(FrameworkLevels.ROOT)) {
+        return level;
+      }
+      name = FrameworkLevels.parent(name);
+    }
+  }
+
   /** Sets these levels and restores all others. No two names may stand for one logger. */
   public void replace(Map<String, L> levels, Function<String, T> loggers) {
     levels.forEach(

@@ -2,9 +2,12 @@ package io.logdrive.jul;
 
 import io.logdrive.internal.FrameworkLevels;
 import io.logdrive.internal.SavedLevels;
+import java.util.Collection;
 import java.util.Collections;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.logging.Handler;
 import java.util.logging.Level;
 import java.util.logging.LogManager;
 import java.util.logging.Logger;
@@ -14,23 +17,55 @@ import java.util.logging.Logger;
  * refuse the application's own, which would have no handlers. Later loggers follow at the next poll.
  */
 final class JulLevels extends FrameworkLevels {
-  JulLevels() {
+  private static final AtomicBoolean HAS_LISTENER = new AtomicBoolean();
+
+  private final Handler handler;
+
+  JulLevels(Handler handler) {
     super(LogManager::getLogManager);
+    this.handler = handler;
+  }
+
+  /** {@code readConfiguration} closes the root's handlers, and only a record would create them again. */
+  static void recreateHandlersAfterReload(LogManager manager) {
+    if (JulLevels.class.getClassLoader() != ClassLoader.getSystemClassLoader() || HAS_LISTENER.getAndSet(true)) {
+      return;
+    }
+    Runnable listener = () -> Logger.getLogger(ROOT).getHandlers();
+    try {
+      LogManager.class.getMethod("addConfigurationListener", Runnable.class).invoke(manager, listener);
+    } catch (ReflectiveOperationException beforeJava9) {
+      // The levels follow again after the next record.
+    }
+  }
+
+  @Override
+  protected Collection<String> loggerNames(Object context) {
+    return Collections.list(((LogManager) context).getLoggerNames());
+  }
+
+  @Override
+  protected String obstacle(Object context, String level) {
+    boolean isHidden = handler.getLevel().intValue() > level(level).intValue();
+    return isHidden ? "its LogdriveHandler has the level " + handler.getLevel() + "; set the level on the logger instead" : null;
   }
 
   @Override
   protected Loggers loggers(Object context) {
     SavedLevels<Logger, Level> saved = new SavedLevels<>(Logger::getLevel, Logger::setLevel);
-    return rules -> {
+    return (rules, mayRaise) -> {
       Map<String, Logger> loggers = rules.isEmpty() ? Collections.emptyMap() : existing((LogManager) context);
       Map<String, Level> levels = new HashMap<>();
       loggers.forEach(
           (name, logger) -> {
             String rule = rules.get(name);
-            if (rule == null && saved.own(name, logger) == null) {
-              rule = ruleOfMissingAncestor(name, rules, loggers);
+            Level own = saved.own(name, logger);
+            boolean isNamed = rule != null || own == null;
+            if (rule == null && !Level.OFF.equals(own)) {
+              rule = own == null ? ruleOfMissingAncestor(name, rules, loggers) : nearestRule(name, rules);
             }
-            if (rule != null) {
+            Level inherited = rule == null ? null : saved.inherited(name, loggers);
+            if (rule != null && (isNamed && mayRaise || inherited == null || level(rule).intValue() < inherited.intValue())) {
               levels.put(name, level(rule));
             }
           });

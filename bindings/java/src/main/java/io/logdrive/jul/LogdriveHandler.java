@@ -80,6 +80,7 @@ public final class LogdriveHandler extends Handler {
       reportRefusal(refused);
     }
     if (url != null || System.getenv("LOGDRIVE_URL") != null) {
+      JulLevels.recreateHandlersAfterReload(manager);
       outlet();
     }
   }
@@ -160,7 +161,7 @@ public final class LogdriveHandler extends Handler {
 
   private void open() {
     outlet = Outlet.open(url, options, stream, this::warn);
-    outlet.control(new JulLevels());
+    outlet.control(new JulLevels(this));
     outlet.client().failure().ifPresent(reason -> reportError(reason, null, ErrorManager.OPEN_FAILURE));
   }
 
@@ -200,7 +201,7 @@ public final class LogdriveHandler extends Handler {
       Code code =
           formatter == null
               ? open.log(severity, null, text(record, jboss), describe(record, jboss, time, open, buffer.attributes))
-              : open.log(severity, null, formatter.format(record).getBytes(StandardCharsets.UTF_8), buffer.attributes);
+              : open.log(severity, null, formatter.format(record).getBytes(StandardCharsets.UTF_8), buffer.attributes, null);
       // Closed meanwhile by the JVM's hook: nobody's error.
       String report = code == Code.CLOSED ? null : open.report(code);
       if (report != null) {

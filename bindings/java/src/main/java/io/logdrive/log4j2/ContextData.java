@@ -2,6 +2,7 @@ package io.logdrive.log4j2;
 
 import io.logdrive.Attributes;
 import io.logdrive.internal.EventBuffer;
+import org.apache.logging.log4j.util.IndexedReadOnlyStringMap;
 import org.apache.logging.log4j.util.ReadOnlyStringMap;
 
 /**
@@ -19,6 +20,10 @@ final class ContextData {
     if (size == 0) {
       return;
     }
+    if (context instanceof IndexedReadOnlyStringMap) {
+      putIndexed((IndexedReadOnlyStringMap) context, buffer.attributes);
+      return;
+    }
     String[] entries = buffer.context;
     if (size != buffer.contextSize || !readValues(context, entries, size)) {
       buffer.contextSize = 0;
@@ -28,6 +33,14 @@ final class ContextData {
     Attributes attributes = buffer.attributes;
     for (int at = 0; at < 2 * size; at += 2) {
       attributes.put(entries[at], entries[at + 1]);
+    }
+  }
+
+  /** The garbage-free map, in which a lookup by key is a binary search. */
+  private static void putIndexed(IndexedReadOnlyStringMap context, Attributes attributes) {
+    for (int at = 0; at < context.size(); at++) {
+      Object value = context.getValueAt(at);
+      attributes.put(context.getKeyAt(at), value);
     }
   }
 

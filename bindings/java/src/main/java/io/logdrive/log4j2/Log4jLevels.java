@@ -1,19 +1,101 @@
 package io.logdrive.log4j2;
 
 import io.logdrive.internal.FrameworkLevels;
+import io.logdrive.internal.Outlet;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.List;
+import org.apache.logging.log4j.Level;
+import org.apache.logging.log4j.core.Filter;
 import org.apache.logging.log4j.core.LoggerContext;
+import org.apache.logging.log4j.core.appender.AbstractAppender;
+import org.apache.logging.log4j.core.appender.AsyncAppender;
+import org.apache.logging.log4j.core.config.AppenderRef;
 import org.apache.logging.log4j.core.config.Configuration;
+import org.apache.logging.log4j.core.config.LoggerConfig;
+import org.apache.logging.log4j.core.filter.ThresholdFilter;
 
 /** The levels of a Log4j configuration. */
 final class Log4jLevels extends FrameworkLevels {
+  private final AbstractAppender appender;
+  private final CaptureFilter filter;
+
   /** An appender that was built in code may have no configuration. */
-  Log4jLevels(Configuration own) {
+  Log4jLevels(Configuration own, AbstractAppender appender, Outlet outlet) {
     super(() -> own == null ? LoggerContext.getContext(false).getConfiguration() : own);
+    this.appender = appender;
+    filter = new CaptureFilter(appender, outlet);
   }
 
   @Override
   protected Loggers loggers(Object context) {
     return new OverrideFilter((Configuration) context);
+  }
+
+  @Override
+  protected Collection<String> loggerNames(Object context) {
+    Configuration configuration = (Configuration) context;
+    List<String> names = new ArrayList<>(configuration.getLoggers().keySet());
+    LoggerContext owner = configuration.getLoggerContext();
+    if (owner != null) {
+      owner.getLoggers().forEach(logger -> names.add(logger.getName()));
+    }
+    return names;
+  }
+
+  @Override
+  protected String obstacle(Object context, String name) {
+    Level level = Level.valueOf(name);
+    if (hides(appender.getFilter(), level)) {
+      return "the ThresholdFilter of its appender '" + appender.getName() + "' hides it; set the level on the logger instead";
+    }
+    boolean isHidden = false;
+    for (LoggerConfig logger : ((Configuration) context).getLoggers().values()) {
+      for (AppenderRef each : logger.getAppenderRefs()) {
+        if (each.getRef().equals(appender.getName())) {
+          if (CaptureFilter.passes(each, level) && !hides(each.getFilter(), level)) {
+            return null;
+          }
+          isHidden = true;
+        }
+      }
+    }
+    return isHidden ? "the level of the AppenderRef '" + appender.getName() + "' hides it; set the level on the logger instead" : null;
+  }
+
+  private static boolean hides(Filter filter, Level level) {
+    boolean isThreshold = filter instanceof ThresholdFilter && filter.getOnMismatch() == Filter.Result.DENY;
+    return isThreshold && !level.isMoreSpecificThan(((ThresholdFilter) filter).getLevel());
+  }
+
+  @Override
+  protected boolean reachesLogdrive(Object context, String name) {
+    LoggerConfig start = ((Configuration) context).getLoggerConfig(name);
+    for (LoggerConfig each = start; each != null; each = each.isAdditive() ? each.getParent() : null) {
+      if (each.getAppenders().values().stream().anyMatch(it -> it instanceof LogdriveAppender || it instanceof AsyncAppender)) {
+        return true;
+      }
+    }
+    return false;
+  }
+
+  @Override
+  protected boolean canCapture() {
+    return true;
+  }
+
+  @Override
+  protected boolean missesCalls(Object context, String level) {
+    Configuration configuration = (Configuration) context;
+    List<LoggerConfig> loggers = new ArrayList<>(configuration.getLoggers().values());
+    loggers.add(configuration.getRootLogger());
+    Level wanted = Level.valueOf(level);
+    return loggers.stream().noneMatch(it -> wanted.isMoreSpecificThan(it.getLevel()) || it.getAppenders().containsValue(appender));
+  }
+
+  @Override
+  protected void capture(Object context, String level) {
+    filter.captureFrom((Configuration) context, Level.valueOf(level));
   }
 
   /** Both {@code addFilter} and {@code removeAppender} lock the configuration. */

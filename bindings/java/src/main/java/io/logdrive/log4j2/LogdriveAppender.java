@@ -28,6 +28,7 @@ import org.apache.logging.log4j.core.time.Instant;
 import org.apache.logging.log4j.message.MapMessage;
 import org.apache.logging.log4j.message.Message;
 import org.apache.logging.log4j.message.ObjectMessage;
+import org.apache.logging.log4j.message.ParameterizedMessage;
 
 /**
  * A Log4j 2 appender. It copies each event on the calling thread, so reusable events are safe.
@@ -79,7 +80,7 @@ public final class LogdriveAppender extends AbstractAppender {
   public void append(LogEvent event) {
     Severity severity = severity(event.getLevel());
     Layout<? extends Serializable> layout = getLayout();
-    String template = manager.outlet.needsOrigin() ? Messages.template(event.getMessage()) : null;
+    String template = Messages.template(event.getMessage());
     boolean isMasked = template != null && (layout != null || Messages.isMasked(event.getMessage()));
     Outlet outlet = manager.outlet.admit(severity, event.getLoggerName(), template, isMasked);
     if (outlet == null) {
@@ -92,10 +93,10 @@ public final class LogdriveAppender extends AbstractAppender {
     Code code;
     try (EventBuffer buffer = outlet.buffer(time)) {
       if (layout == null) {
-        CharSequence text = Messages.text(event.getMessage(), buffer.text);
-        code = outlet.log(severity, key, text, describe(event, time, outlet, buffer));
+        code = log(event, severity, key, describe(event, time, outlet, buffer), outlet, buffer.text);
       } else {
-        code = outlet.log(severity, key, layout.toByteArray(event), buffer.attributes);
+        Map<String, String> context = outlet.hasRecorder() ? event.getContextData().toMap() : null;
+        code = outlet.log(severity, key, layout.toByteArray(event), buffer.attributes, context);
       }
     } catch (RuntimeException | Error defect) {
       // Log4j reports it, according to ignoreExceptions.
@@ -111,9 +112,27 @@ public final class LogdriveAppender extends AbstractAppender {
     }
   }
 
+  private static Code log(
+      LogEvent event, Severity severity, String key, Attributes attributes, Outlet outlet, StringBuilder buffer) {
+    Message message = event.getMessage();
+    // A reusable message is formatted already, when Log4j creates its event. So is one that has passed a
+    // queue, and its caller may have reused the array of arguments since.
+    boolean isUnformatted = message.getClass() == ParameterizedMessage.class && event.getThreadId() == Thread.currentThread().getId();
+    if (key == null && isUnformatted) {
+      String template = Messages.template(message);
+      Code code = outlet.logDeferred(severity, event.getLoggerName(), template, message.getParameters(), attributes);
+      if (code != null) {
+        return code;
+      }
+    }
+    CharSequence text = Messages.text(message, buffer);
+    Messages.putLoggedMap(message, text, attributes);
+    return outlet.log(severity, key, text, attributes);
+  }
+
   @Override
   public void start() {
-    manager.outlet.control(new Log4jLevels(configuration));
+    manager.outlet.control(new Log4jLevels(configuration, this, manager.outlet));
     super.start();
   }
 
@@ -142,7 +161,8 @@ public final class LogdriveAppender extends AbstractAppender {
 
   private Attributes describe(LogEvent event, long time, Outlet outlet, EventBuffer buffer) {
     Attributes attributes = buffer.attributes;
-    attributes.put("logger", event.getLoggerName()).put("thread", event.getThreadName());
+    attributes.put("logger", event.getLoggerName());
+    attributes.put("thread", Outlet.threadName(event.getThreadName(), event.getThreadId()));
     Message message = event.getMessage();
     // Of an object the format is its text, made once more.
     if (outlet.sendsTemplates() && !(message instanceof ObjectMessage) && !Messages.isMasked(message)) {

@@ -1,9 +1,12 @@
 package io.logdrive.log4j2;
 
+import io.logdrive.Attributes;
 import io.logdrive.internal.Texts;
 import java.lang.reflect.Method;
 import java.util.Arrays;
+import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Map;
 import org.apache.logging.log4j.message.Message;
 import org.apache.logging.log4j.message.ParameterizedMessage;
 import org.apache.logging.log4j.message.ReusableMessage;
@@ -98,6 +101,31 @@ final class Messages {
       boolean isOne = parameters != null && parameters.length == 1 && parameters[0] != null;
       return Texts.named(isOne ? parameters[0] : message, thrown);
     }
+  }
+
+  /** Adds the entries of a map that was logged in place of a text, unless that text hides any. */
+  static void putLoggedMap(Message message, CharSequence text, Attributes attributes) {
+    if (text == null || text.length() == 0 || text.charAt(0) != '{') {
+      return;
+    }
+    try {
+      Object[] parameters = parameterCount(message) == 1 ? message.getParameters() : null;
+      if (parameters != null && parameters[0] instanceof Map && !hasTemplate(message, text)) {
+        Map<?, ?> entries = new LinkedHashMap<>((Map<?, ?>) parameters[0]);
+        if (entries.toString().contentEquals(text)) {
+          entries.forEach((name, value) -> attributes.put(Texts.of(name), value));
+        }
+      }
+    } catch (Throwable unreadable) {
+      // The text has the entries.
+      Texts.rethrowIfFatal(unreadable);
+    }
+  }
+
+  /** A logged object has no format, or its text as one. Its class is lost in a reused event. */
+  private static boolean hasTemplate(Message message, CharSequence text) {
+    String format = message.getFormat();
+    return format != null && !format.contentEquals(text);
   }
 
   static int parameterCount(Message message) {

@@ -7,12 +7,10 @@ import java.util.Optional;
 import java.util.concurrent.ConcurrentHashMap;
 import org.apache.logging.log4j.Level;
 import org.apache.logging.log4j.Marker;
-import org.apache.logging.log4j.core.Filter;
 import org.apache.logging.log4j.core.Logger;
 import org.apache.logging.log4j.core.config.Configuration;
 import org.apache.logging.log4j.core.config.LoggerConfig;
 import org.apache.logging.log4j.core.filter.AbstractFilter;
-import org.apache.logging.log4j.core.filter.CompositeFilter;
 import org.apache.logging.log4j.message.Message;
 
 /**
@@ -24,6 +22,7 @@ import org.apache.logging.log4j.message.Message;
 final class OverrideFilter extends AbstractFilter implements FrameworkLevels.Loggers {
   private final Configuration configuration;
   private volatile Map<String, String> rules = Collections.emptyMap();
+  private volatile boolean mayRaise;
   /** By logger name. Replaced at each poll, which bounds it and picks up the application's changes. */
   private volatile Map<String, Optional<Level>> cache = new ConcurrentHashMap<>();
 
@@ -32,12 +31,13 @@ final class OverrideFilter extends AbstractFilter implements FrameworkLevels.Log
   }
 
   @Override
-  public void override(Map<String, String> next) {
+  public void override(Map<String, String> next, boolean mayRaise) {
+    this.mayRaise = mayRaise;
     rules = next;
     cache = new ConcurrentHashMap<>();
     if (next.isEmpty()) {
       configuration.removeFilter(this);
-    } else if (lastFilter() != this) {
+    } else if (!CaptureFilter.isLast(this, configuration)) {
       configuration.removeFilter(this);
       configuration.addFilter(this);
     }
@@ -58,12 +58,6 @@ final class OverrideFilter extends AbstractFilter implements FrameworkLevels.Log
     return decide(logger, level);
   }
 
-  private Filter lastFilter() {
-    Filter filter = configuration.getFilter();
-    Filter[] all = filter instanceof CompositeFilter ? ((CompositeFilter) filter).getFiltersArray() : new Filter[] {filter};
-    return all.length == 0 ? null : all[all.length - 1];
-  }
-
   private Result decide(Logger logger, Level level) {
     if (logger == null || level == null) {
       return Result.NEUTRAL;
@@ -71,7 +65,7 @@ final class OverrideFilter extends AbstractFilter implements FrameworkLevels.Log
     Map<String, Optional<Level>> known = cache;
     Optional<Level> override = known.get(logger.getName());
     if (override == null) {
-      override = Optional.ofNullable(findRule(logger, rules)).map(Level::valueOf);
+      override = Optional.ofNullable(findLevel(logger, rules));
       known.put(logger.getName(), override);
     }
     Level own = logger.getLevel();
@@ -82,14 +76,20 @@ final class OverrideFilter extends AbstractFilter implements FrameworkLevels.Log
     return isEnabled ? Result.ACCEPT : Result.DENY;
   }
 
-  /** Returns the nearest rule, unless a logger below it has a level of its own. */
-  private String findRule(Logger logger, Map<String, String> rules) {
+  /** Returns the level of the nearest rule. It only lowers that of a logger below it that has its own. */
+  private Level findLevel(Logger logger, Map<String, String> rules) {
     String name = logger.getName();
     boolean isSetInCode = logger.getLevel() != configuration.getLoggerConfig(name).getLevel();
     while (!isSetInCode && !rules.containsKey(name) && !name.equals(FrameworkLevels.ROOT) && !hasLevel(name)) {
       name = FrameworkLevels.parent(name);
     }
-    return rules.get(name);
+    String rule = FrameworkLevels.nearestRule(name, rules);
+    if (rule == null) {
+      return null;
+    }
+    boolean isNamed = rules.containsKey(name);
+    boolean isLower = !Level.valueOf(rule).isMoreSpecificThan(logger.getLevel());
+    return isNamed && mayRaise || isLower && (isNamed || logger.getLevel() != Level.OFF) ? Level.valueOf(rule) : null;
   }
 
   private boolean hasLevel(String name) {

@@ -13,7 +13,6 @@ import io.logdrive.Severity;
 import io.logdrive.internal.EventBuffer;
 import io.logdrive.internal.FrameworkLevels;
 import io.logdrive.internal.Outlet;
-import io.logdrive.internal.Texts;
 import java.time.Instant;
 import java.util.Collections;
 import java.util.List;
@@ -56,8 +55,8 @@ public class LogdriveAppender extends LogdriveAppenderBase<ILoggingEvent> {
   }
 
   @Override
-  FrameworkLevels levels() {
-    return getContext() instanceof LoggerContext ? new LogbackLevels((LoggerContext) getContext()) : null;
+  FrameworkLevels levels(Outlet open) {
+    return getContext() instanceof LoggerContext ? new LogbackLevels((LoggerContext) getContext(), this, open) : null;
   }
 
   @Override
@@ -72,9 +71,16 @@ public class LogdriveAppender extends LogdriveAppenderBase<ILoggingEvent> {
     long time = Outlet.nanos(instant == null ? Instant.ofEpochMilli(event.getTimeStamp()) : instant);
     try (EventBuffer buffer = open.buffer(time)) {
       String key = mdcKey == null ? null : event.getMDCPropertyMap().get(mdcKey);
-      return encoder == null
-          ? open.log(severity, key, event.getFormattedMessage(), describe(event, time, open, buffer.attributes))
-          : open.log(severity, key, encoder.encode(event), buffer.attributes);
+      if (encoder != null) {
+        Map<String, String> context = open.hasRecorder() ? event.getMDCPropertyMap() : null;
+        return open.log(severity, key, encoder.encode(event), buffer.attributes, context);
+      }
+      Attributes attributes = describe(event, time, open, buffer.attributes);
+      Code code = null;
+      if (key == null && Unformatted.is(event)) {
+        code = open.logDeferred(severity, event.getLoggerName(), event.getMessage(), event.getArgumentArray(), attributes);
+      }
+      return code != null ? code : open.log(severity, key, event.getFormattedMessage(), attributes);
     }
   }
 
@@ -89,6 +95,13 @@ public class LogdriveAppender extends LogdriveAppenderBase<ILoggingEvent> {
       return event.getMarkerList();
     }
     return event.getMarker() == null ? null : Collections.singletonList(event.getMarker());
+  }
+
+  /** Older versions of Logback leave the name of a virtual thread empty, and keep no thread ID. */
+  private static String threadName(ILoggingEvent event) {
+    String name = event.getThreadName();
+    Thread current = Thread.currentThread();
+    return name != null && name.isEmpty() && current.getName().isEmpty() ? Outlet.threadName(name, current.getId()) : name;
   }
 
   private static Severity severity(Level level) {
@@ -107,7 +120,7 @@ public class LogdriveAppender extends LogdriveAppenderBase<ILoggingEvent> {
   }
 
   private Attributes describe(ILoggingEvent event, long time, Outlet outlet, Attributes attributes) {
-    attributes.put("logger", event.getLoggerName()).put("thread", event.getThreadName());
+    attributes.put("logger", event.getLoggerName()).put("thread", threadName(event));
     if (outlet.sendsTemplates() && event.getArgumentArray() != null && !isOfApplication(event)) {
       Outlet.template(attributes, event.getMessage(), event.getArgumentArray().length);
     }
@@ -122,18 +135,25 @@ public class LogdriveAppender extends LogdriveAppenderBase<ILoggingEvent> {
     if (thrown != null) {
       Outlet.exception(attributes, thrown.getClassName(), thrown.getMessage(), ThrowableProxyUtil.asString(thrown));
     }
-    for (Map.Entry<String, String> entry : event.getMDCPropertyMap().entrySet()) {
-      attributes.put(entry.getKey(), entry.getValue());
-    }
+    // The iterator of this unmodifiable map would wrap each entry.
+    event.getMDCPropertyMap().forEach(attributes::put);
     List<KeyValuePair> pairs = IS_BEFORE_1_3 ? null : event.getKeyValuePairs();
     if (pairs != null) {
       for (KeyValuePair pair : pairs) {
         attributes.put(pair.key, pair.value);
       }
     }
+    Object[] arguments = isOfApplication(event) ? null : event.getArgumentArray();
+    for (int at = 0; arguments != null && at < arguments.length; at++) {
+      // The class test is much faster than one for an interface that fails.
+      boolean isValue = arguments[at] instanceof String || arguments[at] instanceof Number;
+      if (!isValue) {
+        LogstashMarkers.putArgument(arguments[at], attributes);
+      }
+    }
     List<Marker> markers = markers(event);
     if (markers != null && !markers.isEmpty()) {
-      attributes.put("markers", Texts.of(markers.size() == 1 ? markers.get(0) : markers));
+      LogstashMarkers.putMarkers(markers, attributes);
     }
     return attributes;
   }

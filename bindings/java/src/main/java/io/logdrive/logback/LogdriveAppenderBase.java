@@ -132,12 +132,12 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
     outlet.client().failure()
         .map(reason -> "appender '" + getName() + "' writes to standard error: " + reason)
         .ifPresent(failFast ? this::addError : this::addWarn);
-    outlet.control(levels());
+    outlet.control(levels(outlet));
     super.start();
   }
 
   /** The levels that {@code logdrive level} changes, or null. */
-  FrameworkLevels levels() {
+  FrameworkLevels levels(Outlet open) {
     return null;
   }
 

@@ -14,6 +14,7 @@ import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.lang.management.ManagementFactory;
 import java.nio.charset.StandardCharsets;
+import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -27,17 +28,23 @@ import org.apache.logging.log4j.core.LoggerContext;
 import org.apache.logging.log4j.core.appender.AppenderLoggingException;
 import org.apache.logging.log4j.core.config.ConfigurationSource;
 import org.apache.logging.log4j.core.config.xml.XmlConfiguration;
+import org.apache.logging.log4j.core.impl.JdkMapAdapterStringMap;
 import org.apache.logging.log4j.core.impl.Log4jLogEvent;
 import org.apache.logging.log4j.core.impl.MutableLogEvent;
 import org.apache.logging.log4j.message.MapMessage;
 import org.apache.logging.log4j.message.Message;
 import org.apache.logging.log4j.message.ObjectMessage;
+import org.apache.logging.log4j.message.ParameterizedMessage;
 import org.apache.logging.log4j.message.ReusableMessageFactory;
 import org.apache.logging.log4j.message.StringMapMessage;
 import org.apache.logging.log4j.util.SortedArrayStringMap;
+import org.apache.logging.log4j.util.StringMap;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 class LogdriveAppenderTest {
   private Receiver receiver;
@@ -160,23 +167,72 @@ class LogdriveAppenderTest {
   }
 
   @Test
-  void appendingAllocatesNothing() throws Exception {
-    LogdriveAppender appender = configure("memory://?template=text", "mdcKey='user'", "");
+  void aLoggedMapBecomesAttributesUnlessItsTextHidesThem() throws Exception {
+    LogdriveAppender appender = configure("memory://", "", "");
+    @SuppressWarnings("serial")
+    Map<String, Object> masking =
+        new HashMap<>(Map.of("card", 4111)) {
+          @Override
+          public String toString() {
+            return "{card=****}";
+          }
+        };
+    logger.info(Map.of("order", 7));
+    logger.info((Message) new ObjectMessage(Map.of("order", 8)));
+    logger.info(masking);
+    assertEquals(
+        List.of("{order=7} 7 null", "{order=8} 8 null", "{card=****} null null"),
+        appender.client().takeRecords().stream()
+            .map(it -> it.text() + " " + it.attributes().get("order") + " " + it.attributes().get("card"))
+            .toList());
+  }
+
+  @Test
+  void aMapThatIsAnArgumentSetsNoAttributes() throws Exception {
+    LogdriveAppender appender = configure("memory://", "", "");
+    Map<String, String> parameters = Map.of("service", "theirs");
+    logger.info("{}", parameters);
+    logger.info((Message) new ParameterizedMessage("{}", parameters));
+    logger.printf(Level.INFO, "%s", parameters);
+    assertEquals(
+        List.of("{service=theirs} null", "{service=theirs} null", "{service=theirs} null"),
+        appender.client().takeRecords().stream().map(it -> it.text() + " " + it.attributes().get("service")).toList());
+  }
+
+  @Test
+  @Tag("virtual-threads")
+  void aVirtualThreadIsIdentified() throws Exception {
+    LogdriveAppender appender = configure("memory://", "", "");
+    Runnable work = () -> logger.info("hello");
+    Thread thread = (Thread) Thread.class.getMethod("startVirtualThread", Runnable.class).invoke(null, work);
+    thread.join();
+    assertEquals("virtual-" + thread.getId(), appender.client().takeRecords().get(0).attributes().get("thread"));
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"template=text", "level=info,db=debug", "level=warn,shop=info", "site.rate_max=1000/s"})
+  void appendingAllocatesNothing(String options) throws Exception {
+    LogdriveAppender appender = configure("memory://?" + options, "mdcKey='user'", "");
     MutableLogEvent event = new MutableLogEvent();
+    event.setLoggerName("shop.Cart");
     event.setLevel(Level.INFO);
-    event.setContextData(new SortedArrayStringMap(Map.of("user", "Zoë", "path", "/cart".repeat(20))));
     Message message = ReusableMessageFactory.INSTANCE.newMessage("{} of {}", "größe".repeat(50), 2);
     event.setMessage(message);
     ReusableMessageFactory.release(message);
     var threads = (com.sun.management.ThreadMXBean) ManagementFactory.getThreadMXBean();
-    long least = Long.MAX_VALUE;
-    for (int call = 0; call < 100; call++) {
-      long before = threads.getCurrentThreadAllocatedBytes();
-      appender.append(event);
-      least = Math.min(least, threads.getCurrentThreadAllocatedBytes() - before);
+    Map<String, String> entries = Map.of("user", "Zoë", "path", "/cart".repeat(20));
+    // The garbage-free thread context, and the default one.
+    for (StringMap contextData : List.of(new SortedArrayStringMap(entries), new JdkMapAdapterStringMap(entries, true))) {
+      event.setContextData(contextData);
+      long least = Long.MAX_VALUE;
+      for (int call = 0; call < 50; call++) {
+        long before = threads.getCurrentThreadAllocatedBytes();
+        appender.append(event);
+        least = Math.min(least, threads.getCurrentThreadAllocatedBytes() - before);
+      }
+      assertEquals(0, least);
+      assertEquals(50, appender.client().takeRecords().stream().filter(it -> it.attributes().entrySet().containsAll(entries.entrySet())).count());
     }
-    assertEquals(0, least);
-    assertEquals(100, appender.client().takeRecords().size());
   }
 
   @Test

@@ -12,6 +12,7 @@ import ch.qos.logback.classic.joran.JoranConfigurator;
 import ch.qos.logback.core.joran.spi.JoranException;
 import ch.qos.logback.core.layout.EchoLayout;
 import ch.qos.logback.core.status.Status;
+import com.fasterxml.jackson.annotation.JsonIgnore;
 import io.logdrive.Client;
 import io.logdrive.Logdrive;
 import io.logdrive.support.Endless;
@@ -25,17 +26,23 @@ import java.nio.file.StandardCopyOption;
 import java.nio.file.attribute.FileTime;
 import java.time.Duration;
 import java.time.Instant;
+import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
+import java.util.Optional;
 import java.util.TimeZone;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicLong;
+import net.logstash.logback.argument.StructuredArguments;
+import net.logstash.logback.marker.Markers;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
+import org.slf4j.Marker;
 import org.slf4j.MarkerFactory;
 
 class LogdriveAppenderTest {
@@ -71,6 +78,74 @@ class LogdriveAppenderTest {
     return context.getStatusManager().getCopyOfStatusList().stream()
         .filter(status -> status.getLevel() == level)
         .toList();
+  }
+
+  @Test
+  void logstashMarkersAndArgumentsBecomeAttributes() throws Exception {
+    LogdriveAppender appender = configure("memory://", "");
+    logger.info(Markers.append("order", 7).and(Markers.appendEntries(Map.of("user", "ada"))), "paid");
+    logger.info(Markers.aggregate(Markers.append("order", 8), MarkerFactory.getMarker("AUDIT")), "paid");
+    logger.info("paid {}", StructuredArguments.keyValue("order", 9));
+    assertEquals(
+        List.of("paid 7 ada false", "paid 8 null true", "paid order=9 9 null false"),
+        appender.client().takeRecords().stream()
+            .map(it -> it.text() + " " + it.attributes().get("order") + " " + it.attributes().get("user") + " "
+                + it.attributes().containsKey("markers"))
+            .toList());
+  }
+
+  record User(String name, @JsonIgnore String password) {}
+
+  /** The attributes of each record, without those that all have. */
+  private static List<Map<String, String>> takeFields(LogdriveAppender appender) {
+    List<Map<String, String>> fields = appender.client().takeRecords().stream().map(it -> it.attributes()).toList();
+    for (Map<String, String> attributes : fields) {
+      attributes.keySet().removeAll(List.of("logger", "thread", "event.time_ns"));
+    }
+    return fields;
+  }
+
+  @Test
+  void logstashFieldsNeverShowTheTextOfAnApplicationsObject() throws Exception {
+    LogdriveAppender appender = configure("memory://", "");
+    User user = new User("ada", "sesame");
+    logger.info(Markers.append("user", user), "login");
+    logger.info("login", StructuredArguments.keyValue("user", Optional.of(user)));
+    logger.info(Markers.appendEntries(Map.of("users", Map.of("all", List.of(user, 7)))), "login");
+    logger.info(Markers.appendArray("users", user), "login");
+    logger.info(Markers.appendFields(user), "login");
+    String hidden = "(" + User.class.getName() + " needs an encoder)";
+    assertEquals(
+        List.of(
+            Map.of("user", hidden),
+            Map.of("user", hidden),
+            Map.of("users", "{all=[" + hidden + ", 7]}"),
+            Map.of("users", "[" + hidden + "]"),
+            Map.of("markers", "LS_OBJECT_FIELDS")),
+        takeFields(appender));
+  }
+
+  @Test
+  void deferredAndNestedLogstashFieldsArrive() throws Exception {
+    LogdriveAppender appender = configure("memory://", "");
+    Marker parent = MarkerFactory.getDetachedMarker("AUDIT");
+    parent.add(Markers.append("order", 7));
+    logger.info("paid", StructuredArguments.defer(() -> StructuredArguments.keyValue("order", 7)));
+    logger.info(Markers.defer(() -> Markers.append("order", Optional.of(7))), "paid");
+    logger.info(parent, "paid");
+    logger.info(Markers.append("order", 7).and(MarkerFactory.getMarker("AUDIT")), "paid");
+    Map<String, String> order = Map.of("order", "7");
+    Map<String, String> audited = Map.of("order", "7", "markers", "AUDIT");
+    assertEquals(List.of(order, order, audited, audited), takeFields(appender));
+  }
+
+  @Test
+  void aCircularLogstashValueIsTruncated() throws Exception {
+    LogdriveAppender appender = configure("memory://", "");
+    List<Object> circular = new ArrayList<>();
+    circular.addAll(List.of(circular, circular, circular, circular));
+    logger.info(Markers.append("value", circular), "paid");
+    assertTrue(takeFields(appender).get(0).get("value").contains("[truncated]"));
   }
 
   @Test

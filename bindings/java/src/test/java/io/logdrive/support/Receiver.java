@@ -60,6 +60,21 @@ public final class Receiver implements AutoCloseable {
   /** Starts a stall: connections are accepted, but nothing is answered. */
   public void pause() throws IOException {
     Program.output(List.of("sh", "-c", "kill -STOP " + process.pid()));
+    // The other threads keep running until one has taken the signal.
+    Program.await("the receiver's stop", this::isStopped);
+  }
+
+  private boolean isStopped() {
+    try (Stream<Path> threads = Files.list(Path.of("/proc", Long.toString(process.pid()), "task"))) {
+      for (Path thread : threads.toList()) {
+        if (!Files.readString(thread.resolve("status")).contains("State:\tT")) {
+          return false;
+        }
+      }
+      return true;
+    } catch (IOException threadHasEnded) {
+      return false;
+    }
   }
 
   public void resume() throws IOException {

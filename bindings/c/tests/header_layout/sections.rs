@@ -1,0 +1,89 @@
+//! The introduction and the sections of `logdrive.h`. A new declaration must be listed here.
+
+pub const INTRODUCTION: &str = r#"/*
+ * logdrive: a logging library that keeps your records through outages and kill -9. The C API.
+ *
+ *     #include <logdrive.h>
+ *     #include <stdio.h>
+ *
+ *     int main(void) {
+ *       char error[512];
+ *       logdrive_client *client;
+ *       logdrive_logger *logger;
+ *       if (logdrive_open_url("stdout://?name=shop", &client, error, sizeof error) != LOGDRIVE_OK) {
+ *         fprintf(stderr, "%s\n", error);
+ *         return 1;
+ *       }
+ *       logdrive_stream(client, NULL, &logger);
+ *       logdrive_log(logger, LOGDRIVE_SEVERITY_INFO, "started", 7);
+ *       return logdrive_close(client, 5000);
+ *     }
+ *
+ * Link with -llogdrive. For formatted messages, as in LOGDRIVE_INFO(logger, "took %d ms", ms),
+ * include logdrive_macros.h instead. For C++, include logdrive.hpp.
+ *
+ * All functions are thread-safe, preserve errno, and return a LOGDRIVE_* result code unless noted.
+ * A NULL, closed or invalid handle returns LOGDRIVE_CLOSED or LOGDRIVE_INVALID_ARGUMENT.
+ *
+ * This file is generated from bindings/c by `make header-generate`. Its sections are:
+ *
+"#;
+
+/// Each section's title, and the names that it declares, in order. A final `*` matches any rest,
+/// and a name belongs to the first pattern that matches it.
+#[rustfmt::skip]
+pub const SECTIONS: &[(&str, &[&str])] = &[
+    ("Opening a client", &[
+        "logdrive_client", "logdrive_logger", "logdrive_open_url", "logdrive_stream",
+    ]),
+    ("Logging", &[
+        "LOGDRIVE_SEVERITY_*", "logdrive_log", "logdrive_attribute", "LOGDRIVE_ATTRIBUTES_MAX",
+        "LOGDRIVE_KIND_*", "logdrive_callsite", "logdrive_log_with", "logdrive_log_keyed",
+    ]),
+    ("Flushing and closing", &[
+        "logdrive_flush", "logdrive_flush_checked", "logdrive_close*", "logdrive_renew_identity",
+    ]),
+    ("Result codes", &[
+        "LOGDRIVE_OK", "LOGDRIVE_RING_FULL", "LOGDRIVE_RECORD_TOO_LARGE", "LOGDRIVE_CLOSED",
+        "LOGDRIVE_REENTRANT", "LOGDRIVE_INVALID_ARGUMENT", "LOGDRIVE_CONFIGURATION",
+        "LOGDRIVE_DEADLINE_EXCEEDED", "LOGDRIVE_IO", "LOGDRIVE_TOO_MANY_*", "LOGDRIVE_INTERNAL",
+        "LOGDRIVE_DAMAGED", "LOGDRIVE_STARTING", "LOGDRIVE_SPOOL_FULL", "logdrive_strerror",
+    ]),
+    ("Opening with a configuration", &[
+        "logdrive_config", "logdrive_config_new", "logdrive_config_set", "logdrive_config_load_*",
+        "logdrive_open", "logdrive_config_free",
+    ]),
+    ("Levels, throttling and the flight recorder", &[
+        "logdrive_set_level*", "logdrive_is_enabled", "logdrive_enabled", "LOGDRIVE_ONCE",
+        "logdrive_dump",
+    ]),
+    ("Child loggers and scopes", &[
+        "logdrive_logger_*", "LOGDRIVE_CHILD_LOGGERS_MAX", "logdrive_scope_*",
+    ]),
+    ("Statistics and health", &[
+        "logdrive_stats", "logdrive_get_stats*", "logdrive_problem", "logdrive_destination*",
+        "logdrive_get_health",
+    ]),
+    ("Warnings and events", &[
+        "logdrive_free_user_data", "logdrive_warning*", "logdrive_config_on_warning",
+        "LOGDRIVE_EVENT_*", "logdrive_event*", "logdrive_config_on_event",
+    ]),
+    ("Testing an application", &["logdrive_record*", "logdrive_take_records"]),
+    ("Versions", &["logdrive_version", "LOGDRIVE_ABI_VERSION", "logdrive_abi_version"]),
+    ("Sinks for logging frameworks", &[
+        "logdrive_open_shared", "logdrive_log_at", "logdrive_writes_lines", "logdrive_flush_local",
+        "logdrive_flush_before_abort", "logdrive_ignore_leak", "LOGDRIVE_WANTED_NONE",
+        "logdrive_wanted*", "logdrive_follow_callback", "logdrive_add_framework",
+        "logdrive_remove_framework",
+    ]),
+    ("Writing a message in place", &["logdrive_claim", "logdrive_commit", "logdrive_discard"]),
+    ("Called only by the macros and the C++ headers", &[
+        "LOGDRIVE_FORMAT_*", "logdrive_value", "logdrive_log_format", "logdrive_field",
+        "LOGDRIVE_FIELDS_MAX", "LOGDRIVE_TYPED_LOCATION", "logdrive_descriptor",
+        "logdrive_register", "logdrive_raw", "logdrive_log_registered", "logdrive_log_described",
+        "LOGDRIVE_HAS_TIME", "LOGDRIVE_IS_HIDDEN", "logdrive_envelope", "logdrive_log_enveloped",
+        "LOGDRIVE_STATEMENT_*", "logdrive_statement", "LOGDRIVE_HAS_STATEMENTS_",
+        "logdrive_log_and_bind", "logdrive_confirm", "logdrive_make_room", "logdrive_every_*",
+        "LOGDRIVE_THROTTLE_", "LOGDRIVE_LEVELS_*", "logdrive_levels",
+    ]),
+];

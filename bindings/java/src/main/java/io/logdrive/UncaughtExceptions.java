@@ -1,0 +1,46 @@
+package io.logdrive;
+
+/** Ships the flight recorders at an uncaught exception, and then does what the JVM would have done. */
+final class UncaughtExceptions implements Thread.UncaughtExceptionHandler {
+  /** The number of open clients with a recorder. The class guards both fields. */
+  private static int clients;
+
+  private static UncaughtExceptions installed;
+
+  private final Thread.UncaughtExceptionHandler previous = Thread.getDefaultUncaughtExceptionHandler();
+
+  private UncaughtExceptions() {}
+
+  static synchronized void watch() {
+    if (clients++ == 0) {
+      installed = new UncaughtExceptions();
+      install(installed);
+    }
+  }
+
+  /** The handler would keep the classes of an undeployed application loaded. */
+  static synchronized void unwatch() {
+    if (--clients == 0 && Thread.getDefaultUncaughtExceptionHandler() == installed) {
+      install(installed.previous);
+    }
+  }
+
+  private static void install(Thread.UncaughtExceptionHandler handler) {
+    try {
+      Thread.setDefaultUncaughtExceptionHandler(handler);
+    } catch (SecurityException denied) {
+      // An exit with an error still ships the recorders.
+    }
+  }
+
+  @Override
+  public void uncaughtException(Thread thread, Throwable thrown) {
+    Native.dumpForException();
+    if (previous != null) {
+      previous.uncaughtException(thread, thrown);
+    } else {
+      System.err.print("Exception in thread \"" + thread.getName() + "\" ");
+      thrown.printStackTrace(System.err);
+    }
+  }
+}

@@ -1,0 +1,79 @@
+package io.logdrive.internal;
+
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.BiFunction;
+
+/**
+ * The statements that an appender has seen, by logger and template.
+ *
+ * <p>A text that is built at run time names no statement, so all those of a logger count as one. A
+ * constant shows itself by arriving twice as the same object, or by its placeholders.
+ *
+ * @param <T> what is kept for a statement
+ */
+final class Sites<T> {
+  private static final String ANY_MESSAGE = "(any message)";
+  private static final int COUNT_MAX = 8192;
+  private static final int CHARS_MAX = 1024;
+  /** A logger with this many statements may be building its templates too. */
+  private static final int TRUSTED_MAX = 64;
+  private static final int RECENT = 16;
+
+  private final Map<String, OfLogger> loggers = new ConcurrentHashMap<>();
+  private final AtomicInteger count = new AtomicInteger();
+  private final BiFunction<String, String, T> factory;
+  private volatile T other;
+
+  private final class OfLogger {
+    final Map<String, T> byTemplate = new ConcurrentHashMap<>();
+    /** Written without a lock: a lost entry only delays a statement's own site. */
+    final String[] recent = new String[RECENT];
+    final T any;
+
+    OfLogger(String name) {
+      count.incrementAndGet();
+      any = factory.apply(name, ANY_MESSAGE);
+    }
+  }
+
+  /** The factory gets a logger name, and the text that names the statement. */
+  Sites(BiFunction<String, String, T> factory) {
+    this.factory = factory;
+  }
+
+  /** See {@link Outlet#admit}. The strings may be null. */
+  T find(String loggerName, String template, boolean isMasked) {
+    String name = loggerName == null ? "" : loggerName;
+    OfLogger logger = loggers.get(name);
+    if (logger == null) {
+      if (count.get() >= COUNT_MAX) {
+        return other == null ? other = factory.apply("", ANY_MESSAGE) : other;
+      }
+      logger = loggers.computeIfAbsent(name, OfLogger::new);
+    }
+    if (template == null || template.isEmpty() || template.length() > CHARS_MAX) {
+      return logger.any;
+    }
+    T known = logger.byTemplate.get(template);
+    return known != null ? known : add(logger, name, template, isMasked);
+  }
+
+  private T add(OfLogger logger, String name, String template, boolean isMasked) {
+    int slot = template.hashCode() & RECENT - 1;
+    boolean isConstant = logger.recent[slot] == template || logger.byTemplate.size() < TRUSTED_MAX && hasPlaceholder(template);
+    if (!isConstant || count.get() >= COUNT_MAX) {
+      logger.recent[slot] = template;
+      return logger.any;
+    }
+    count.incrementAndGet();
+    T site = factory.apply(name, isMasked ? "#" + Integer.toHexString(template.hashCode()) : template);
+    logger.byTemplate.put(template, site);
+    return site;
+  }
+
+  private static boolean hasPlaceholder(String template) {
+    return template.indexOf('{') >= 0 && (template.contains("{}") || template.contains("{0"));
+  }
+}

@@ -1,0 +1,15 @@
+// .ci/java-frameworks appends the README's recipe.
+plugins {
+    application
+    id("com.gradleup.shadow") version "9.2.2"
+}
+
+repositories { mavenCentral() }
+
+dependencies {
+    implementation(files("logdrive.jar"))
+    implementation("org.apache.logging.log4j:log4j-core:2.26.1")
+}
+
+application { mainClass = "Main" }
+

@@ -1,0 +1,35 @@
+"""What the clients want from the logging frameworks, as level numbers of `logging`."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+OFF = 1000
+NUMBERS = {"trace": 1, "debug": 10, "info": 20, "warn": 30, "error": 40, "fatal": 50, "off": OFF}
+
+
+class Wanted(NamedTuple):
+    """The lowest levels that are wanted. `OFF` stands for none."""
+
+    # What `logdrive level` has set for all loggers, for source files, and at all.
+    default: int = OFF
+    paths: int = OFF
+    lowest: int = OFF
+    recorder: int = OFF
+
+
+def is_path(name: str) -> bool:
+    return "/" in name or "*" in name or name.endswith(".py")
+
+
+def parse(directives: str) -> dict[str, int]:
+    """Returns the levels by name, with "" for the root.
+
+    Of the default level and a rule for `root`, the lower one applies. The core filters the rest.
+    """
+    levels: dict[str, int] = {}
+    for directive in filter(None, directives.split(",")):
+        name, _, level = directive.rpartition("=")
+        name = "" if name == "root" else name
+        levels[name] = min(NUMBERS[level], levels.get(name, OFF))
+    return levels

@@ -1,0 +1,406 @@
+//! Decides whether a call that is not on the fast path is logged, and to which stream.
+//!
+//! Each call is routed once, before it is formatted: first by the level for its *origin* (logger
+//! name, module and source file), and then by the rate limit of its call site. A flag in the stream
+//! ID marks a call that only a more verbose destination or the flight recorder wants.
+
+use crate::client::logger::route::Route;
+use crate::client::logger::writer::RecordWriter;
+use crate::client::site::Site;
+use crate::primitives::ids::StreamId;
+use crate::record::Severity;
+use crate::record::directives::Origin;
+use crate::record::site::SiteId;
+use crate::record::site::label::{self, Label};
+use crate::ring::registry::LimitedSite;
+
+/// Applies the levels and the rate limit to the calls of one logger. It decides whether a call is
+/// discarded, logged for all or some destinations, or kept only in the flight recorder.
+#[derive(Clone, Copy)]
+pub(super) struct CallFilter<'l> {
+    /// The state of the logger whose calls are checked: its client, its stream and its name.
+    pub(super) writer: &'l RecordWriter,
+}
+
+impl<'l> CallFilter<'l> {
+    /// Returns `origin` with this logger's name, unless it has one.
+    fn named<'a>(self, origin: Origin<'a>) -> Origin<'a>
+    where
+        'l: 'a,
+    {
+        if origin.logger.is_empty() {
+            Origin { logger: self.writer.name(), ..origin }
+        } else {
+            origin
+        }
+    }
+
+    /// Applies the level directives and the rate limit to a call of the registered call site `id`.
+    /// Returns `None` if the call is discarded.
+    #[inline(always)]
+    pub(super) fn route_site(self, severity: Severity, id: SiteId) -> Option<Route> {
+        let hash = label::mix(0, id.to_bits());
+        let enables = |severity| {
+            self.writer.core.levels.always_enables(severity)
+                || self.enables(severity, hash, &|| Label::of_id(id).origin)
+        };
+        self.route_by_level(severity, enables)
+            .filter(|route| self.is_within_rate(*route, hash, &|| Label::of_id(id)))
+    }
+
+    /// Applies the levels and the rate limit to a macro call whose call site has no registered ID.
+    /// Returns `None` if the call is discarded.
+    pub(super) fn route_described(self, severity: Severity, site: &Site) -> Option<Route> {
+        self.route(severity, &|| Label::of_descriptor(&site.descriptor, site.module.as_bytes()))
+    }
+
+    /// Applies the level directives and the rate limit to a call without a registered call site.
+    /// Returns `None` if the call is discarded. `label` describes where the call comes from, and is
+    /// called only if that affects the decision.
+    #[inline]
+    pub(super) fn route<'a>(
+        self,
+        severity: Severity,
+        label: &dyn Fn() -> Label<'a>,
+    ) -> Option<Route> {
+        match self.needs_origin(severity) {
+            true => self.route_labelled(severity, label()),
+            false => Some(Route { severity, stream: self.writer.stream }),
+        }
+    }
+
+    /// Routes an event that the application's levels in its framework would discard. The framework
+    /// passes it on only for a temporary level, or for the flight recorder.
+    #[inline(never)]
+    pub(super) fn route_hidden(self, severity: Severity, label: Label<'_>) -> Option<Route> {
+        let levels = &self.writer.core.levels;
+        if levels.override_enables(severity, self.named(label.origin)) {
+            return self.route_labelled(severity, label);
+        }
+        let is_recorded = levels.recorder.allows(severity)
+            && self.directives_enable(Severity::Fatal, label.origin);
+        is_recorded.then_some(Route {
+            severity,
+            stream: StreamId(self.writer.stream.0 | StreamId::RECORDED),
+        })
+    }
+
+    /// Returns whether the decision to log a call of this severity depends on where it comes from
+    /// (its logger name, module, file or line). That is so if some level directive disables the
+    /// severity, or if call sites are rate limited.
+    #[inline(always)]
+    pub(super) fn needs_origin(self, severity: Severity) -> bool {
+        !self.writer.core.levels.always_enables(severity) || self.writer.core.levels.limits.is_on()
+    }
+
+    #[inline(never)]
+    fn route_labelled(self, severity: Severity, label: Label<'_>) -> Option<Route> {
+        let route = self.route_by_level(severity, |it| self.directives_enable(it, label.origin))?;
+        if !self.writer.core.levels.limits.is_on() {
+            return Some(route);
+        }
+        let name_hash = if label.is_site() { 0 } else { self.writer.name_hash() };
+        self.is_within_rate(route, label.site_hash() ^ name_hash, &|| label).then_some(route)
+    }
+
+    /// Decides by severity where a call goes: to all destinations that use the client's level, only
+    /// to those with a more verbose level of their own, or only to the flight recorder. Returns
+    /// `None` to discard it.
+    ///
+    /// `enables` says whether the level directives enable a given severity for this call's logger
+    /// name, module and source file.
+    #[inline(always)]
+    fn route_by_level(
+        self,
+        severity: Severity,
+        enables: impl Fn(Severity) -> bool,
+    ) -> Option<Route> {
+        let stream = match enables(severity) {
+            true => self.writer.stream,
+            // A logger that a directive turns `off` reaches neither a more verbose destination nor
+            // the flight recorder.
+            false if !enables(Severity::Fatal) => return None,
+            false if self.writer.core.levels.floor.allows(severity) => {
+                StreamId(self.writer.stream.0 | StreamId::BELOW_LEVEL)
+            }
+            false if self.writer.core.levels.recorder.allows(severity) => {
+                StreamId(self.writer.stream.0 | StreamId::RECORDED)
+            }
+            false => return None,
+        };
+        Some(Route { severity, stream })
+    }
+
+    /// Returns whether the record of a call that takes `route` may include a span of this
+    /// `severity` from `origin`. It may if a call like the span would reach the same readers.
+    #[cfg(feature = "tracing")]
+    pub(super) fn shows_span(self, route: Route, severity: Severity, origin: Origin<'_>) -> bool {
+        // Errors need their request's fields also while an operator has raised the level.
+        let enables = |it| {
+            self.directives_enable(it, origin)
+                || self.writer.core.levels.enables_without_override(it, origin)
+        };
+        let Some(span) = self.route_by_level(severity, enables) else {
+            return false;
+        };
+        if route.stream.is_recorded() {
+            return true;
+        }
+        if span.stream != self.writer.stream && span.stream != route.stream {
+            return false;
+        }
+        // All destinations share one record. One that takes only errors must not strip the
+        // request's context from those of the others, so it hides only DEBUG and TRACE spans.
+        if severity >= Severity::Info {
+            return true;
+        }
+        let destinations = &self.writer.core.fork_chain().settings().destinations;
+        let mut levels = destinations.iter().filter_map(|it| it.role.as_ref()?.level);
+        !levels.any(|level| severity < level && level <= route.severity)
+    }
+
+    pub(super) fn directives_enable(self, severity: Severity, origin: Origin<'_>) -> bool {
+        let hash = || [origin.logger, origin.module, origin.file].into_iter().fold(1, label::hash);
+        self.writer.core.levels.always_enables(severity)
+            || self.writer.passes_gate(severity) && self.enables(severity, hash(), &|| origin)
+    }
+
+    /// Returns whether the level directives enable `severity` for a call from `origin`: its logger
+    /// name, module and source file. If the name is empty, this logger's is used. `hash` must
+    /// identify `origin`, and is the key for caching the result.
+    #[inline(never)]
+    fn enables<'a>(self, severity: Severity, hash: u64, origin: &dyn Fn() -> Origin<'a>) -> bool {
+        let hash = label::mix(hash, self.writer.name_hash());
+        let origin = || self.named(origin());
+        let levels = &self.writer.core.levels;
+        if levels.enables(severity, hash, &origin) {
+            return true;
+        }
+        levels.checks_for_change(severity)
+            && self.writer.core.check_for_change()
+            && levels.enables(severity, hash, &origin)
+    }
+
+    /// Counts a call of the site with this `hash`, and returns whether it is within the rate limit.
+    ///
+    /// Each severity is counted apart, because one site, such as a wrapper function, can log at
+    /// several. FATAL is exempt: the process may end before a summary could report it.
+    #[inline(always)]
+    fn is_within_rate<'a>(self, route: Route, hash: u64, label: &dyn Fn() -> Label<'a>) -> bool {
+        let Some((limits_id, set)) = self.writer.core.levels.limits.current() else { return true };
+        if route.stream.is_recorded() || route.severity == Severity::Fatal {
+            return true;
+        }
+        // If this process has no pipeline yet, the call is not limited.
+        let Some(process) = self.writer.core.fork_chain().process() else { return true };
+        let clock = self.writer.core.fork_chain().clock();
+        let label = &|| {
+            let label = label();
+            Label { origin: self.named(label.origin), ..label }
+        };
+        let mut key = label::mix(hash, route.severity as u64);
+        if set.limits.has_rules() {
+            // The loggers that share a site may have different rates.
+            key = label::hash(key, label().origin.logger);
+        }
+        let rate = &|| {
+            set.note(&label());
+            set.limits.rate(&label())
+        };
+        process.registry().is_within_rate(clock, LimitedSite { key, limits_id, rate, label })
+    }
+}
+
+#[cfg(test)]
+#[cfg(not(any(loom, miri)))]
+mod tests {
+    use std::sync::Arc;
+    use std::time::Duration;
+
+    use super::*;
+    use crate::client::logger::handle::Handle;
+    use crate::primitives::error::Code;
+    use crate::sys::mutex::Mutex;
+    use crate::{Client, Config, Logger};
+
+    fn open(options: &str) -> Client {
+        Client::start(&Config::from_url(&format!("memory://?{options}")).unwrap()).unwrap()
+    }
+
+    fn texts(client: &Client) -> Vec<String> {
+        client.take_records().into_iter().map(|record| record.text).collect()
+    }
+
+    fn end_window(client: &Client) {
+        client.writer.core.fork_chain().process().unwrap().registry().summarize_suppressed(false);
+    }
+
+    #[test]
+    fn recorded_calls_take_the_fast_path_until_the_level_includes_them() {
+        let client = open("level=info&recorder=debug");
+        // It tries repeatedly, because other tests advance the epoch.
+        let becomes_fast = |severity: Severity| {
+            (0..1000).any(|_| {
+                client.log(severity, "binds").unwrap();
+                Handle(client.writer.key).log(severity, severity.name().as_bytes()).is_some()
+            })
+        };
+        let fast_texts = || Vec::from_iter(texts(&client).into_iter().filter(|it| it != "binds"));
+        let [trace, debug, info, warn, error, _] = Severity::ALL;
+        assert_eq!([trace, debug, info, warn].map(becomes_fast), [false, true, true, true]);
+        assert_eq!(fast_texts(), ["INFO", "WARN"]);
+        assert!(!becomes_fast(error));
+        assert_eq!(fast_texts(), ["DEBUG"], "the error has delivered the recorder's buffer");
+        client.set_level(debug);
+        assert!(becomes_fast(debug));
+        assert_eq!(fast_texts(), ["DEBUG"]);
+    }
+
+    #[test]
+    fn directives_apply_by_name_module_and_path_and_can_change() {
+        let client = open("level=info");
+        let loggers =
+            [Logger::clone(&client), client.named("db"), client.named("db").named("pool")];
+        let enabled = |directives: &str| {
+            assert!(client.set_directives(&directives.parse().unwrap()));
+            let passes = [(); 3].map(|()| {
+                for (n, log) in loggers.iter().enumerate() {
+                    crate::log!(log, Severity::Debug, "site{}", n).unwrap();
+                    crate::log!(log, Severity::Debug, "fmt{:?}", n).unwrap();
+                    crate::log!(log, Severity::Debug, "other{}", char::from(b'0' + n as u8))
+                        .unwrap();
+                    log.debug(format!("text{n}"));
+                    log.write(Severity::Debug, format_args!("write{n}")).unwrap();
+                }
+                texts(&client).join(" ")
+            });
+            assert!(passes.iter().all(|pass| *pass == passes[0]), "{passes:?}");
+            passes[0].clone()
+        };
+        let sites = "site0 fmt0 other0 site1 fmt1 other1 site2 fmt2 other2";
+        assert_eq!(enabled("info,db=debug,db.pool=info"), "site1 fmt1 other1 text1 write1");
+        assert_eq!(enabled("info,logdrive::client=debug"), sites);
+        assert_eq!(enabled("info,db=off,logger/call_filter.rs=debug"), sites);
+        assert_eq!(enabled("debug,db=off,call_filter.rs=warn"), "text0 write0");
+        assert_eq!(enabled("info,logdrive::ring=trace,web=trace"), "");
+        assert_eq!(enabled("debug").split(' ').count(), 15);
+        assert_eq!(enabled("info"), "");
+    }
+
+    #[test]
+    fn a_record_without_a_descriptor_is_matched_by_its_attributes() {
+        let client = open("level=error,db=info,net/pool.cc=info");
+        for (name, value) in
+            [("logger", "db"), ("target", "db::x"), ("code.file.path", "/net/pool.cc"), ("a", "db")]
+        {
+            client.log_with(Severity::Info, name, &[(name, value.as_bytes())]).unwrap();
+            client.log_values(Severity::Info, name, &[(name, &value)]).unwrap();
+            let room = client.claim(Severity::Info, &[(name, value.as_bytes())], 0).unwrap();
+            assert_eq!(room.is_null(), name == "a");
+            let _none_if_null = client.discard(room);
+            assert_eq!(texts(&client).len(), if name == "a" { 0 } else { 2 }, "{name}");
+        }
+    }
+
+    #[test]
+    fn set_level_keeps_the_rules_and_watchers_see_each_change() {
+        let (client, seen) = (open("level=warn,db=debug"), Arc::new(Mutex::new(Vec::new())));
+        let changes = seen.clone();
+        client.watch_levels(Box::new(move |it| {
+            changes.lock().push(it.lowest.name());
+        }));
+        client.set_level(Severity::Trace);
+        assert_eq!(client.directives().to_string(), "trace,db=debug");
+        assert_eq!(*seen.lock(), ["debug", "trace"]);
+    }
+
+    #[test]
+    fn rule_sets_are_bounded_and_reused() {
+        let client = open("level=info");
+        let set = |n: usize| client.set_directives(&format!("m{n}=debug").parse().unwrap());
+        assert!((1..1024).all(set) && !set(1024) && set(7));
+        assert_eq!(client.directives().to_string(), "info,m7=debug");
+    }
+
+    #[test]
+    fn each_site_has_its_own_rate_and_suppressed_records_are_summarized() {
+        let client = open("site.rate_max=2/s");
+        let burst = |count: u32| {
+            for n in 0..count {
+                _ = crate::log!(client, Severity::Error, "a{}", n);
+                _ = crate::log!(client, Severity::Info, "b{:?}", n);
+            }
+            line!() - 3
+        };
+        let line = burst(5);
+        assert_eq!(texts(&client), ["a0", "b0", "a1", "b1"]);
+        assert_eq!(client.suppressed_records(), 6);
+        let check_summaries = |count: &str| {
+            let mut records = client.take_records();
+            records.sort_by(|a, b| a.text.cmp(&b.text));
+            let sites = [line, line + 1].map(|line| format!("{}:{line}", file!()));
+            let expected = |site| format!("logdrive: site.rate_max suppressed {count} from {site}");
+            assert_eq!(
+                Vec::from_iter(records.iter().map(|it| it.text.clone())),
+                sites.map(expected)
+            );
+            assert_eq!(records[0].attribute("suppressed"), count.split(' ').next());
+        };
+        end_window(&client);
+        check_summaries("3 records");
+        end_window(&client);
+        burst(3);
+        assert_eq!(texts(&client), ["a0", "b0", "a1", "b1"]);
+        client.clone().close(Duration::ZERO).unwrap();
+        check_summaries("1 record");
+        burst(3);
+        assert_eq!(client.suppressed_records(), 8, "calls after closing are refused instead");
+    }
+
+    #[test]
+    fn severities_are_limited_apart_and_fatal_is_not_limited() {
+        let client = open("site.rate_max=1/s");
+        let calls = [Severity::Info, Severity::Error, Severity::Fatal].map(|it| [it; 2]);
+        for severity in calls.as_flattened() {
+            crate::log!(client, *severity, "macro {}", severity.name()).unwrap();
+        }
+        assert_eq!(texts(&client), ["macro INFO", "macro ERROR", "macro FATAL", "macro FATAL"]);
+        for severity in calls.as_flattened() {
+            client.log_with(*severity, severity.name(), &[("template", b"{}")]).unwrap();
+        }
+        assert_eq!(texts(&client), ["INFO", "ERROR", "FATAL", "FATAL"]);
+        assert_eq!(client.suppressed_records(), 4);
+    }
+
+    #[test]
+    fn rules_limit_one_logger_or_line_and_exempt_another() {
+        let line = line!() + 5;
+        let client = open(&format!("site.rate_max=2/s,audit=off,db=1/s,call_filter.rs:{line}=3/s"));
+        for _ in 0..4 {
+            for name in ["web", "audit", "db"] {
+                _ = crate::log!(client.named(name), Severity::Info, "{}", name);
+                _ = crate::log!(client, Severity::Info, "line");
+            }
+            client.named("db").info("plain");
+        }
+        let texts = texts(&client);
+        let count = |text: &str| texts.iter().filter(|it| *it == text).count();
+        assert_eq!(["web", "audit", "db", "line", "plain"].map(count), [2, 4, 1, 3, 1]);
+    }
+
+    #[test]
+    fn only_records_that_name_their_site_are_limited() {
+        let client = open("site.rate_max=1/s");
+        for _ in 0..3 {
+            client.named("db").info("plain");
+            for logger in ["a", "b"] {
+                let site = [("logger", logger.as_bytes()), ("template", b"took {}")];
+                assert_eq!(client.log_with(Severity::Info, logger, &site), Ok::<(), Code>(()));
+            }
+        }
+        assert_eq!(texts(&client), ["plain", "a", "b", "plain", "plain"]);
+        end_window(&client);
+        let summary = "logdrive: site.rate_max suppressed 2 records from a: took {}";
+        assert!(texts(&client).iter().any(|text| text == summary));
+    }
+}

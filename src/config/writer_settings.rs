@@ -1,0 +1,123 @@
+//! The settings that decide what a record looks like, as one line of text.
+//!
+//! A slot stores them, so that a process that recovers its records encodes them as their writer
+//! would have. The line is a URL query with the names of the options. `redact` is in the arena.
+
+use std::fmt::Write;
+
+use crate::config::choices::{Format, Template, Timestamps};
+use crate::config::percent::decode;
+use crate::config::settings::Settings;
+use crate::config::value::{Kind, Value};
+
+/// Returns the line for `settings`, which is printable ASCII.
+pub(crate) fn encode(settings: &Settings) -> String {
+    let Settings { batch, local, .. } = settings;
+    let mut line = format!("format={}", batch.format.name());
+    let mut push = |name: &str, value: &str| {
+        line += &format!("&{name}={}", escape(value));
+    };
+    push("passthrough", &batch.passthrough.to_string());
+    push("aliases", &batch.aliases.to_string());
+    push("timestamps", batch.timestamps.name());
+    push("template", batch.template.name());
+    push("attributes", batch.attributes.as_deref().unwrap_or_default());
+    for (name, value) in &batch.resource {
+        push(&format!("resource.{}", escape(name)), value);
+    }
+    if local.place.is_some() {
+        push("layout", local.layout.as_deref().unwrap_or_default());
+        push("time_zone", local.time_zone.as_deref().unwrap_or_default());
+    }
+    line
+}
+
+/// Returns `own` with the settings in `line`. Unknown names and invalid values are skipped.
+pub(crate) fn apply(line: &str, own: &Settings) -> Settings {
+    let mut settings = own.clone();
+    settings.batch.resource.clear();
+    for (name, value) in line.split('&').filter_map(|pair| pair.split_once('=')) {
+        if let (Ok(name), Ok(value)) = (decode(name), decode(value)) {
+            set(&mut settings, &name, value);
+        }
+    }
+    if own.target.scheme.makes_documents {
+        // This output builds its documents when it sends, so the spool holds the text form.
+        settings.batch.format = Format::Text;
+    }
+    settings.local.compiled_layout = None;
+    settings.local.zone = Default::default();
+    // The writer's zone may be missing on this host. If both name the same one, ours may come from
+    // the language's runtime, which knows best what `local` means.
+    if settings.local.compile().is_err() || settings.local.time_zone == own.local.time_zone {
+        settings.local.zone = own.local.zone.clone();
+    }
+    settings
+}
+
+/// Returns whether `line` belongs to a file or a standard stream, and so describes its lines.
+pub(crate) fn is_of_local_output(line: &str) -> bool {
+    line.contains("&layout=")
+}
+
+fn set(settings: &mut Settings, name: &str, value: String) {
+    let Settings { batch, local, .. } = settings;
+    let text = Some(value.clone()).filter(|value| !value.is_empty());
+    match name {
+        "format" => set_word::<Format>(&mut batch.format, &value),
+        "timestamps" => set_word::<Timestamps>(&mut batch.timestamps, &value),
+        "template" => set_word::<Template>(&mut batch.template, &value),
+        "passthrough" => batch.passthrough = value == "true",
+        "aliases" => batch.aliases = value == "true",
+        "attributes" => batch.attributes = text,
+        "layout" => local.layout = text,
+        "time_zone" => local.time_zone = text,
+        _ => {
+            if let Some(name) = name.strip_prefix("resource.") {
+                batch.resource.push((name.to_owned(), value));
+            }
+        }
+    }
+}
+
+fn set_word<T: Value>(setting: &mut T, word: &str) {
+    if let Some(value) = T::parse(word, &Kind::Flag) {
+        *setting = value;
+    }
+}
+
+fn escape(text: &str) -> String {
+    let mut escaped = String::new();
+    for byte in text.bytes() {
+        if byte.is_ascii_graphic() && !b"%&=+".contains(&byte) {
+            escaped.push(char::from(byte));
+        } else {
+            let _infallible = write!(escaped, "%{byte:02X}");
+        }
+    }
+    escaped
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+
+    fn settings(url: &str) -> Settings {
+        Config::from_url(url).unwrap().settings().unwrap()
+    }
+
+    #[test]
+    fn golden_line_replaces_the_settings_of_the_reader() {
+        let mut writer = settings("stdout://?layout={time:%H} {message}&attributes=version:2.0");
+        writer.batch.resource.push(("a=b".to_owned(), "é&\n".to_owned()));
+        let line = "format=text&passthrough=false&aliases=true&timestamps=ms&template=none\
+            &attributes=version:2.0&resource.a%3Db=%C3%A9%26%0A&layout={time:%25H}%20{message}\
+            &time_zone=";
+        assert_eq!(encode(&writer), line);
+        let reader = settings("stdout://?format=ecs&attributes=version:1.9&timestamps=ns");
+        let applied = apply(&format!("{line}&later=1&format=later"), &reader);
+        assert_eq!(encode(&applied), line);
+        assert!(applied.local.compiled_layout.is_some());
+    }
+}

@@ -1,0 +1,91 @@
+//! A set of record numbers, stored as disjoint ranges.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// Maps the start of each range to its end. No two ranges touch.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct RangeSet(BTreeMap<u64, u64>);
+
+impl RangeSet {
+    pub(super) fn insert(&mut self, mut range: Range<u64>) {
+        if range.is_empty() {
+            return;
+        }
+        while let Some((&start, &end)) = self.0.range(..=range.end).next_back()
+            && end >= range.start
+        {
+            self.0.remove(&start);
+            range = range.start.min(start)..range.end.max(end);
+        }
+        self.0.insert(range.start, range.end);
+    }
+
+    /// Returns how many numbers were removed.
+    pub(super) fn remove(&mut self, range: &Range<u64>) -> u64 {
+        let mut removed = 0;
+        while let Some((&start, &end)) = self.0.range(..range.end).next_back()
+            && end > range.start
+        {
+            self.0.remove(&start);
+            removed += end.min(range.end) - start.max(range.start);
+            if end > range.end {
+                self.0.insert(range.end, end);
+            }
+            if start < range.start {
+                self.0.insert(start, range.start);
+            }
+        }
+        removed
+    }
+
+    /// Removes the lowest `count` ranges.
+    pub(super) fn remove_first(&mut self, count: usize) {
+        for _ in 0..count {
+            self.0.pop_first();
+        }
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = Range<u64>> {
+        self.0.iter().map(|(start, end)| *start..*end)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn range_count(&self) -> usize {
+        self.0.len()
+    }
+
+    pub(super) fn record_count(&self) -> u64 {
+        self.iter().map(|range| range.end - range.start).sum()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    #[test]
+    fn it_behaves_like_a_set_of_numbers() {
+        let mut rng = fastrand::Rng::with_seed(1);
+        let mut set = RangeSet::default();
+        let mut model = BTreeSet::new();
+        for _ in 0..2_000 {
+            let start = rng.u64(..100);
+            let range = start..start + rng.u64(1..9);
+            if rng.bool() {
+                set.insert(range.clone());
+                model.extend(range);
+            } else {
+                let removed = range.clone().filter(|number| model.remove(number)).count();
+                assert_eq!(set.remove(&range), removed as u64);
+            }
+            assert!(set.iter().flatten().eq(model.iter().copied()));
+            assert!(set.iter().zip(set.iter().skip(1)).all(|(one, next)| one.end < next.start));
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! Keeps the records of different days in separate batches, for outputs with daily indices.
+//!
+//! The sender queues a batch under one day. If a late record shared a batch with current ones, a
+//! read-only index of its day would block the current day's queue.
+
+use std::collections::BTreeMap;
+
+use crate::config::Settings;
+use crate::pipeline::mapping::wall_nanos;
+use crate::primitives::clock::Calibration;
+use crate::record;
+
+const NANOS_PER_DAY: u64 = 86_400_000_000_000;
+/// The number of other days that get their own batches in one group, which must fit in a segment.
+const DAYS_MAX: usize = 4;
+
+/// The records of one slice that are not from the current day.
+pub(super) struct OtherDays<'a> {
+    calibration: Calibration,
+    by_day: BTreeMap<u64, Vec<&'a [u8]>>,
+}
+
+impl<'a> OtherDays<'a> {
+    /// Returns `None` unless the destination names its indices after dates.
+    pub(super) fn new(settings: &Settings, calibration: Calibration) -> Option<Self> {
+        let (option, _) = settings.target.scheme.dated?;
+        let is_dated = settings.by_name.iter().any(|(name, it)| *name == option && it != "topic");
+        is_dated.then(|| Self { calibration, by_day: BTreeMap::new() })
+    }
+
+    /// Keeps an encoded record if it is from another day, and returns whether it did.
+    #[inline(never)]
+    pub(super) fn take(&mut self, encoded: &'a [u8]) -> bool {
+        let Some(time) = record::time_of(encoded) else { return false };
+        let day = wall_nanos(time, &self.calibration) / NANOS_PER_DAY;
+        let has_room = self.by_day.len() < DAYS_MAX || self.by_day.contains_key(&day);
+        if day == self.calibration.wall_nanos / NANOS_PER_DAY || !has_room {
+            return false;
+        }
+        self.by_day.entry(day).or_default().push(encoded);
+        true
+    }
+
+    /// Returns the records of each day, oldest day first.
+    pub(super) fn into_days(self) -> impl Iterator<Item = Vec<&'a [u8]>> {
+        self.by_day.into_values()
+    }
+}

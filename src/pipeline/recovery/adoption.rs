@@ -1,0 +1,368 @@
+//! Decides which orphans to adopt and when. Scans run at startup and then periodically, since
+//! another process with the same name can die at any time.
+//!
+//! * Every `adoption.interval`, one of the processes lists the slots (see
+//!   `slots/scan_throttle.rs`). An orphan's lock is free, and the kernel grants it to only one of
+//!   the processes that try.
+//! * Orphans that still have an arena come first. Their rings are committed even if no further
+//!   spool may be opened.
+//! * At most `adoption.slots_max` adopted spools are open at a time. If more are waiting, the
+//!   sender parks one that it does not need yet and recalls it later.
+//! * The work is done in small steps between the batcher's rounds, so that a large orphan does not
+//!   delay the client's own rings.
+//!
+//! Committing an orphan's rings needs space in its spool. If the disk has none, the arena moves to
+//! a slot on tmpfs, and from a full tmpfs to one on disk, so both locations are searched. Orphans
+//! of other destinations are reported and left alone.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
+use std::{mem, thread};
+
+use crate::pipeline::context::DestinationContext;
+use crate::pipeline::recovery::orphan::{AdoptError, OpenOrphan, Options};
+use crate::primitives::event::Event;
+use crate::primitives::ids::{InstanceId, Moment};
+use crate::slots::{ScanThrottle, SlotDirs};
+use crate::stats::{OTHER_DESTINATION, UNREADABLE_RINGS};
+
+/// The delay before a failed adoption is retried. The cause, such as low memory, may be temporary.
+const RETRY_AFTER: Duration = Duration::from_secs(60);
+/// The polling interval of a thread that does nothing but adoption.
+const IDLE_PAUSE: Duration = Duration::from_millis(50);
+
+/// Finds the orphans of one destination, commits their ring records to their spools, and passes
+/// those spools to the sender.
+pub(crate) struct Adoption {
+    shared: DestinationContext,
+    slot_dirs: SlotDirs,
+    options: Options,
+    /// The locations to scan, from [`SlotDirs::searched`].
+    searched: Vec<SlotDirs>,
+    scan_throttle: ScanThrottle,
+    listed_at: Option<Moment>,
+    /// Whether an adoption has failed since the last scan for orphans. If so, this process does not
+    /// tell the others to skip their next scan, so that one of them can try the orphan.
+    has_failed: bool,
+    /// How many scans for orphans had been requested when the latest scan began. That scan
+    /// satisfies all of them, so only a later request from another thread forces a new scan.
+    scans: u64,
+    /// Orphans that still have an arena. They wait for their ring records to be committed to their
+    /// spools.
+    with_arena: Vec<Candidate>,
+    /// Orphans that wait until fewer than `adoption.slots_max` spools are open.
+    waiting: VecDeque<Candidate>,
+    current: Option<(Candidate, Box<OpenOrphan>)>,
+    /// Orphans that failed to be adopted or were empty, with the time of the attempt. Scans skip
+    /// them for `RETRY_AFTER`.
+    postponed: BTreeMap<InstanceId, Moment>,
+    /// Orphans that belong to another destination.
+    others: BTreeSet<InstanceId>,
+    /// Orphans found so far whose arena this version cannot read.
+    unreadable: BTreeSet<InstanceId>,
+}
+
+impl Adoption {
+    pub(crate) fn new(shared: DestinationContext, slot_dirs: SlotDirs, options: Options) -> Self {
+        Self {
+            shared,
+            options,
+            searched: slot_dirs.searched(),
+            scan_throttle: ScanThrottle::new(&slot_dirs),
+            slot_dirs,
+            listed_at: None,
+            has_failed: false,
+            scans: 0,
+            with_arena: Vec::new(),
+            waiting: VecDeque::new(),
+            current: None,
+            postponed: BTreeMap::new(),
+            others: BTreeSet::new(),
+            unreadable: BTreeSet::new(),
+        }
+    }
+
+    /// Scans `slot_dirs` from now on, and forgets the orphans queued from the previous directories.
+    pub(crate) fn move_to(&mut self, slot_dirs: SlotDirs) {
+        self.searched = slot_dirs.searched();
+        self.scan_throttle = ScanThrottle::new(&slot_dirs);
+        self.slot_dirs = slot_dirs;
+        self.with_arena.clear();
+        self.waiting.clear();
+        self.listed_at = None;
+    }
+
+    /// Runs adoption until the thread is told to stop. A relay, which has no batcher, uses this.
+    pub(crate) fn run(&mut self) {
+        while !self.shared.mailbox.batcher_stops() {
+            if !self.step() {
+                thread::park_timeout(IDLE_PAUSE);
+            }
+        }
+    }
+
+    /// Does a bounded amount of adoption work, which may block on the disk. Returns true if more
+    /// work is ready.
+    pub(crate) fn step(&mut self) -> bool {
+        if self.current.is_some() {
+            self.advance();
+            return true;
+        }
+        self.shared.mailbox.set_adopter();
+        if self.with_arena.is_empty() {
+            self.list_if_due();
+        }
+        if let Some(candidate) = self.with_arena.pop() {
+            self.begin(candidate);
+            return true;
+        }
+        let recalled = mem::take(&mut self.shared.mailbox.parking().recalled);
+        for instance in recalled {
+            let is_there = |slot_dirs: &SlotDirs| slot_dirs.spool_dir(instance).is_dir();
+            let slot_dirs = self.searched.iter().position(is_there).unwrap_or(0);
+            self.waiting.insert(self.recalled_waiting(), Candidate::new(slot_dirs, instance));
+        }
+        let has_room = self.has_room();
+        let wants_slot = !has_room && !self.waiting.is_empty();
+        if !mem::replace(&mut self.shared.mailbox.parking().wants_slot, wants_slot) && wants_slot {
+            self.shared.sender.wake();
+        }
+        if has_room && let Some(candidate) = self.waiting.pop_front() {
+            self.begin(candidate);
+            return true;
+        }
+        if self.waiting.is_empty() {
+            self.shared.mailbox.finish_scans(self.scans);
+            if !self.shared.mailbox.adoption_done() {
+                self.shared.mailbox.finish_adoption();
+                self.shared.sender.wake();
+            }
+        }
+        false
+    }
+
+    fn has_room(&self) -> bool {
+        let slots_max = self.shared.settings.spool.adoption_slots_max as usize;
+        self.shared.mailbox.adopted_slots() < slots_max
+    }
+
+    /// Returns how many entries at the front of `waiting` are spools that the sender closed earlier
+    /// and now needs again. They are reopened before other orphans are adopted.
+    fn recalled_waiting(&self) -> usize {
+        let parking = self.shared.mailbox.parking();
+        self.waiting.iter().take_while(|it| parking.parked.contains(&it.instance)).count()
+    }
+
+    /// Handles a failure to reopen the spool of `instance`. If the sender had closed that spool
+    /// temporarily, it is told not to wait for it any longer. Otherwise this does nothing.
+    fn give_up(&self, instance: InstanceId) {
+        let mut parking = self.shared.mailbox.parking();
+        if parking.parked.remove(&instance) {
+            parking.gone.push(instance);
+            self.shared.sender.wake();
+        }
+    }
+
+    fn list_if_due(&mut self) {
+        let now = self.shared.clock.moment();
+        let interval = self.shared.settings.spool.adoption_interval;
+        let scans = self.shared.mailbox.scans_requested();
+        let is_requested = mem::replace(&mut self.scans, scans) != scans;
+        if !is_requested && self.listed_at.is_some_and(|at| now.since(at) < interval) {
+            return;
+        }
+        // The first scan is never skipped, so that the statistics include all orphans.
+        let is_extra = self.listed_at.replace(now).is_none() || is_requested;
+        if !self.scan_throttle.should_scan() && !is_extra {
+            return;
+        }
+        self.list(now);
+        // Other processes may skip their scan only if this scan found nothing. A process that has
+        // found work, has just started or is exiting may be gone before it finishes.
+        if !is_extra && self.with_arena.is_empty() && self.waiting.is_empty() && !self.has_failed {
+            self.scan_throttle.record_scan();
+        }
+        self.has_failed = false;
+    }
+
+    fn list(&mut self, now: Moment) {
+        self.slot_dirs.make_slots_of_lost_rings();
+        let mut candidates = Vec::new();
+        for (index, slot_dirs) in self.searched.iter().enumerate() {
+            slot_dirs.remove_unfinished();
+            let orphans = slot_dirs.orphans().into_iter();
+            candidates.extend(orphans.map(|instance| Candidate::new(index, instance)));
+        }
+        let is_there = |instance: &InstanceId| candidates.iter().any(|c| c.instance == *instance);
+        self.postponed.retain(|instance, at| is_there(instance) && now.since(*at) < RETRY_AFTER);
+        candidates.retain(|candidate| !self.postponed.contains_key(&candidate.instance));
+        let parking = self.shared.mailbox.parking();
+        candidates.retain(|candidate| !parking.parked.contains(&candidate.instance));
+        // Recalled spools keep their place in the queue.
+        self.waiting.retain(|candidate| parking.parked.contains(&candidate.instance));
+        drop(parking);
+        let (ours, others) = candidates.into_iter().partition::<Vec<_>, _>(|c| self.is_ours(c));
+        let has_arena = |it: &Candidate| self.searched[it.slot_dirs].has_arena(it.instance);
+        let (with_arena, without_arena) = ours.into_iter().partition::<Vec<_>, _>(has_arena);
+        self.with_arena = with_arena;
+        self.waiting.extend(without_arena);
+        self.report_foreign(others);
+    }
+
+    fn is_ours(&self, candidate: &Candidate) -> bool {
+        self.searched[candidate.slot_dirs].is_ours(candidate.instance)
+    }
+
+    /// Reports the orphans in `others`, which are not adopted because their records are meant for
+    /// another destination. Sets the `slots_elsewhere` counter to their number, and emits an event
+    /// for each one that the previous scan did not find.
+    fn report_foreign(&mut self, others: Vec<Candidate>) {
+        let others: BTreeSet<InstanceId> = others.iter().map(|other| other.instance).collect();
+        for instance in others.difference(&self.others) {
+            let (instance, reason) = (*instance, OTHER_DESTINATION);
+            self.shared.notifier.notify(Event::SlotLeft { instance, reason });
+        }
+        self.shared.counters.batch.slots_elsewhere.set(others.len() as u64);
+        self.others = others;
+    }
+
+    fn begin(&mut self, candidate: Candidate) {
+        let Some(slot) = self.searched[candidate.slot_dirs].adopt(candidate.instance) else {
+            return self.give_up(candidate.instance);
+        };
+        let rings_to = self.arena_location(candidate);
+        let (clock, slot_dirs) = (&self.shared.clock, &self.searched[rings_to]);
+        match caught(|| {
+            OpenOrphan::begin(slot, &self.options, clock, slot_dirs, candidate.moves_rings)
+        }) {
+            Ok(adopting) => {
+                if adopting.has_unreadable_rings() {
+                    self.report_unreadable(candidate.instance);
+                }
+                let moved = adopting.rings_moved_to();
+                self.with_arena.extend(moved.map(|instance| Candidate::new(rings_to, instance)));
+                self.current = Some((candidate, Box::new(adopting)));
+            }
+            Err(failure) => self.on_failure(candidate, failure),
+        }
+    }
+
+    fn report_unreadable(&mut self, instance: InstanceId) {
+        if self.unreadable.insert(instance) {
+            let reason = UNREADABLE_RINGS;
+            self.shared.notifier.notify(Event::SlotLeft { instance, reason });
+            self.shared.counters.batch.slots_unreadable.add(1);
+        }
+    }
+
+    /// Chooses where to create a new slot if the orphan's arena has to move to one, and returns
+    /// that location as an index into `self.searched`. Normally it is where the orphan was found.
+    /// On a retry after a failure, it is the other one of `spool.dir` and `ring.dir`.
+    ///
+    /// `self.searched` lists each of these directories twice: with the current layout at an even
+    /// index, and then with the layout of logdrive's first release. New slots use the current one.
+    fn arena_location(&self, candidate: Candidate) -> usize {
+        let here = candidate.slot_dirs / 2 * 2;
+        if candidate.moves_rings { self.searched.len() - 2 - here } else { here }
+    }
+
+    /// Commits the next slice of the orphan that is being recovered. After the last slice, hands
+    /// the orphan's spool to the sender, or queues it if too many spools are open.
+    fn advance(&mut self) {
+        let Some((candidate, mut adopting)) = self.current.take() else { return };
+        let counters = &self.shared.counters.batch;
+        let finished = match caught(|| adopting.commit_next()) {
+            Ok(true) => {
+                self.current = Some((candidate, adopting));
+                return;
+            }
+            Ok(false) => {
+                let (refused, is_damaged) = (adopting.refused(), adopting.has_damaged_rings());
+                let unreported = adopting.unreported_refusals();
+                self.shared.mailbox.losses().journal.absorb(&adopting.take_journal());
+                caught(|| adopting.finish()).inspect(|_finished| {
+                    counters.adopted_refused.add(refused);
+                    counters.adopted_unreported.add(unreported);
+                    counters.spool_damages.add(u64::from(is_damaged));
+                })
+            }
+            Err(failure) => Err(failure),
+        };
+        match finished {
+            // Unknown files may keep the directory in place, so it is not reopened at every scan.
+            Ok(None) => self.postpone(candidate.instance),
+            // The rings are committed, so the spool is closed until there is room. Any process may
+            // take it.
+            Ok(Some(_closed)) if !self.has_room() => self.waiting.push_back(candidate),
+            Ok(Some(source)) => {
+                let (instance, stored) =
+                    (candidate.instance, source.reader.totals().stored_records);
+                if !self.shared.mailbox.parking().parked.remove(&instance) {
+                    self.shared.notifier.notify(Event::SlotAdopted { instance, stored });
+                }
+                self.shared.mailbox.give(source);
+                self.shared.sender.wake();
+            }
+            Err(failure) => self.on_failure(candidate, failure),
+        }
+    }
+
+    /// Counts a failed adoption and decides when to retry it.
+    ///
+    /// The orphan's file system may be full. So if `spool.dir` and `ring.dir` differ, the first
+    /// error leads to an immediate retry that commits the ring records to a new spool in the other
+    /// directory. In all other cases, including a panic, scans skip the slot for [`RETRY_AFTER`].
+    fn on_failure(&mut self, candidate: Candidate, failure: Failure) {
+        self.has_failed = true;
+        let counters = &self.shared.counters.batch;
+        match failure {
+            Failure::Error(_kept) => {
+                counters.spool_errors.add(1);
+                if !candidate.moves_rings && self.searched.len() > 2 {
+                    return self.with_arena.push(Candidate { moves_rings: true, ..candidate });
+                }
+            }
+            Failure::Panic => counters.panics.add(1),
+        }
+        counters.recovery_failures.add(1);
+        self.postpone(candidate.instance);
+    }
+
+    fn postpone(&mut self, instance: InstanceId) {
+        self.give_up(instance);
+        self.postponed.insert(instance, self.shared.clock.moment());
+    }
+}
+
+/// A slot that looked like an orphan during a scan.
+#[derive(Clone, Copy)]
+struct Candidate {
+    /// Where the slot was found, as an index into the scanned directories (`Adoption::searched`).
+    slot_dirs: usize,
+    instance: InstanceId,
+    /// Whether to commit the ring records to a new slot on the other file system (tmpfs instead of
+    /// the disk, or the reverse). It is set for the retry after a failed adoption, because the
+    /// orphan's own spool may have had no room for them.
+    moves_rings: bool,
+}
+
+impl Candidate {
+    fn new(slot_dirs: usize, instance: InstanceId) -> Self {
+        Self { slot_dirs, instance, moves_rings: false }
+    }
+}
+
+enum Failure {
+    Error(AdoptError),
+    Panic,
+}
+
+/// Runs `step` and catches a panic, so that one bad slot does not stop the adoption of others.
+fn caught<T>(step: impl FnOnce() -> Result<T, AdoptError>) -> Result<T, Failure> {
+    // Unwind safety: the slot and all state derived from it are dropped by the panic.
+    match catch_unwind(AssertUnwindSafe(step)) {
+        Ok(outcome) => outcome.map_err(Failure::Error),
+        Err(_panic) => Err(Failure::Panic),
+    }
+}

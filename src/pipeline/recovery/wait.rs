@@ -1,0 +1,41 @@
+//! Waits for the delivery of orphaned spools, at close and at exit.
+//!
+//! The recovery itself is elsewhere: `adoption` finds orphans, `orphan` commits their ring records,
+//! and `spool::recovery` checks their files.
+
+use std::time::Duration;
+
+use crate::pipeline::context::DestinationContext;
+
+/// Closing or exiting stops waiting for the delivery of orphaned spools after this long without
+/// progress.
+const STALL_TIMEOUT: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
+
+/// Waits until a destination with running threads has delivered its orphaned spools, as long as it
+/// makes progress and at most for `deadline`. Returns whether no orphan remains.
+///
+/// Without this wait, a short-lived program would never deliver orphans.
+pub(in crate::pipeline) fn for_orphans(shared: &DestinationContext, deadline: Duration) -> bool {
+    let DestinationContext { counters, clock, mailbox, .. } = shared;
+    let start = clock.moment();
+    let mut last = None;
+    let mut moved_at = start;
+    loop {
+        // The order matters: a scan hands over its spools before it counts as finished.
+        let is_handed_over = !mailbox.is_scan_pending() && mailbox.adopted_slots() == 0;
+        let stats = counters.sender().clone();
+        if is_handed_over && stats.adoption_done && stats.adopted_slots == 0 {
+            return true;
+        }
+        let now = clock.moment();
+        let progress = (stats.adopted_delivered, stats.adopted_dropped, stats.adopted_slots);
+        if last.replace(progress) != Some(progress) {
+            moved_at = now;
+        }
+        if now.since(start) >= deadline || now.since(moved_at) >= STALL_TIMEOUT {
+            return false;
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}

@@ -1,0 +1,107 @@
+//! A batch of the balanced router: some or all records of one spool frame.
+
+use crate::batch::HEADER_BYTES;
+use crate::sender::backlog::{Backlog, Offer};
+use crate::sender::batch::PendingBatch;
+use crate::sender::context::SenderContext;
+use crate::sender::producer::Sequence;
+use crate::sender::selection::{OWN, Position, Selection};
+use crate::spool::{Entry, QueueKey, Unavailable};
+
+pub(super) struct BalancedBatch {
+    pub(super) batch: PendingBatch,
+    /// The spool frame that holds the records.
+    pub(super) entry: Entry,
+    pub(super) sequence: Option<Sequence>,
+    /// The maximum number of batches in a request that includes this one. It is lowered to find the
+    /// cause of a failed request.
+    pub(super) batches_max: usize,
+    /// How often the batch has backed off on its own, rather than for an outage or an overload.
+    pub(super) backoffs: u32,
+    /// Whether the server may have stored an earlier attempt.
+    pub(super) is_in_doubt: bool,
+    is_suspended: bool,
+    is_divisible: Option<bool>,
+}
+
+impl BalancedBatch {
+    /// Acquires the offered records.
+    pub(super) fn acquire(backlog: &mut Backlog, offer: &Offer) -> Self {
+        backlog.acquire(&offer.selection);
+        Self {
+            batch: PendingBatch::new(offer.selection.clone()),
+            entry: offer.entry,
+            sequence: None,
+            batches_max: usize::MAX,
+            backoffs: 0,
+            is_in_doubt: false,
+            is_suspended: false,
+            is_divisible: None,
+        }
+    }
+
+    pub(super) fn queue(&self) -> &QueueKey {
+        &self.batch.selection.queue
+    }
+
+    pub(super) fn position(&self) -> Position {
+        self.batch.selection.position()
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.batch.selection.ranges.is_empty()
+    }
+
+    /// Estimates the stored size from the batch's share of its frame's records.
+    pub(super) fn bytes(&self) -> usize {
+        let share =
+            u64::from(self.entry.body_bytes) * u64::from(self.batch.selection.record_count());
+        HEADER_BYTES + (share / u64::from(self.entry.record_count)) as usize
+    }
+
+    pub(super) fn is_divisible(&mut self, cx: &mut SenderContext) -> bool {
+        *self.is_divisible.get_or_insert_with(|| cx.is_divisible(&self.batch.selection))
+    }
+
+    /// Keeps the first `count` records, and returns the others. Each keeps its sequence number.
+    pub(super) fn split_off(&mut self, count: u32) -> Self {
+        let selection = self.batch.selection.split_off(count);
+        let sequence = self.sequence.and_then(|it| it.after(count));
+        Self { sequence, ..self.with(selection) }
+    }
+
+    /// Removes and returns the records with these ascending numbers.
+    pub(super) fn extract(&mut self, records: &[u64]) -> Self {
+        let selection = self.batch.selection.extract(|it| records.binary_search(&it).is_ok());
+        self.with(selection)
+    }
+
+    fn with(&self, selection: Selection) -> Self {
+        let batch = PendingBatch { selection, retry: self.batch.retry.clone(), ..self.batch };
+        Self { batch, sequence: None, ..*self }
+    }
+
+    /// Lets the records be evicted, and their spool be parked, while the batch waits.
+    ///
+    /// A batch in doubt stays acquired in this process's spool, whose evictions count as unsent.
+    pub(super) fn suspend(&mut self, backlog: &mut Backlog) {
+        if !self.is_suspended && (self.batch.selection.spool != OWN || !self.is_in_doubt) {
+            self.is_suspended = true;
+            backlog.suspend(&self.batch.selection);
+        }
+    }
+
+    /// Acquires the records again, and forgets those that were resolved meanwhile.
+    pub(super) fn resume(&mut self, backlog: &mut Backlog) -> Result<(), Unavailable> {
+        if !self.is_suspended {
+            return Ok(());
+        }
+        let pending = backlog.resume(&self.batch.selection)?;
+        if pending.record_count() != self.batch.selection.record_count() {
+            self.sequence = None;
+        }
+        self.batch.selection = pending;
+        self.is_suspended = false;
+        Ok(())
+    }
+}

@@ -1,0 +1,73 @@
+//! Keeps the file of the loss journal current, and decides which drained orphans it replaces.
+
+use std::time::Duration;
+
+use crate::coordination::losses::file;
+use crate::coordination::mailbox::{Mailbox, SpoolHandle};
+use crate::primitives::ids::Moment;
+use crate::sender::context::SenderContext;
+use crate::sender::selection::OWN;
+use crate::spool::Sync;
+
+/// The least time between two saves, unless an orphan waits for one. A crash in between costs the
+/// numbers of some lost records, but not their count, which the spools have.
+const INTERVAL: Duration = Duration::from_millis(100);
+
+#[derive(Default)]
+pub(super) struct LossKeeper {
+    next_at: Moment,
+    has_failed: bool,
+}
+
+impl LossKeeper {
+    /// Saves the journal if it has changed and a save is due.
+    pub(super) fn maintain(&mut self, cx: &mut SenderContext, mailbox: &Mailbox) {
+        if mailbox.losses().unsaved_version().is_none() {
+            return;
+        }
+        let is_awaited = !self.has_failed && cx.backlog.has_drained();
+        // A crash after the last acknowledgement should not repeat its report.
+        let is_obsolete = !mailbox.losses().journal.has_unreported();
+        if is_awaited || is_obsolete || cx.now >= self.next_at {
+            self.next_at = cx.now.after(INTERVAL);
+            self.save(cx, mailbox);
+        }
+        if mailbox.losses().unsaved_version().is_some() {
+            cx.wake_by(self.next_at);
+        }
+    }
+
+    /// Saves the journal in this process's slot, if it has changed. It includes the journals of the
+    /// open orphans, which are then removed.
+    pub(super) fn save(&mut self, cx: &mut SenderContext, mailbox: &Mailbox) {
+        let losses = mailbox.losses();
+        let Some(version) = losses.unsaved_version() else { return };
+        let bytes = losses.journal.has_unreported().then(|| file::encode(&losses.journal));
+        drop(losses);
+        let is_durable = cx.settings.spool.sync != Sync::None;
+        let slot = &cx.backlog.own().slot;
+        let saved = match &bytes {
+            Some(bytes) => slot.save_loss_journal(bytes, is_durable),
+            None => slot.remove_loss_files(),
+        };
+        // An outdated file only causes a repeated report.
+        self.has_failed = saved.is_err() && bytes.is_some();
+        if self.has_failed {
+            return;
+        }
+        mailbox.losses().on_saved(version);
+        for id in cx.backlog.open_spools().into_iter().filter(|id| *id != OWN) {
+            if let Some(source) = cx.backlog.source(id) {
+                let _reported_twice = source.slot.remove_loss_files();
+            }
+        }
+    }
+}
+
+/// Returns whether the files of a drained orphan are the only record of some loss.
+pub(super) fn is_needed(orphan: &SpoolHandle, mailbox: &Mailbox) -> bool {
+    let losses = mailbox.losses();
+    !losses.is_safe()
+        && (losses.journal.has_unreported_of(orphan.slot.instance())
+            || orphan.slot.has_loss_files())
+}

@@ -1,0 +1,206 @@
+//! The structure of `docs/configuration.md`. A new option must be listed in one of the sections.
+
+pub const INTRODUCTION: &str = r#"# Configuration
+
+<!-- Generated from src/config/table.rs by `make docs-generate`. -->
+
+A URL names the output and sets its options, which have the same names in every language:
+
+```text
+kafka://broker:9092/app?name=shop&level=info&spool.dir=/var/lib/shop/spool
+```
+
+Most applications need only these ten options. See docs/getting-started.md for recipes.
+"#;
+
+/// The options that most applications need: the name, what it sets, and the default in short.
+pub const ESSENTIAL: [(&str, &str, &str); 10] = [
+    ("name", "The application's name, under which its records are recovered", "`default`"),
+    ("level", "The minimum severity", "`trace`"),
+    ("format", "Text or JSON", "`text`"),
+    ("attributes", "Fields for every record", "none"),
+    ("redact", "Fields whose values are hidden", "none"),
+    ("spool.dir", "Where records wait for delivery", "shared memory"),
+    ("spool.bytes_max", "How much may wait", "up to 64 MiB in memory, 1 GiB on disk"),
+    ("spool.sync", "Whether waiting records survive a power failure", "`none`"),
+    ("spool.full", "Which records are given up when the spool is full", "`drop_oldest`"),
+    ("ring.full", "Whether a log call waits for room", "`refuse`"),
+];
+
+pub const SYNTAX: &str = r#"
+## Setting options
+
+An option can come from any of these sources. Later ones in the table override earlier ones.
+
+| Source | Example |
+|---|---|
+| OpenTelemetry variables; see docs/stores.md | `OTEL_SERVICE_NAME=shop` |
+| TOML file, up to 1 MiB | `spool.bytes_max = "4GiB"` |
+| Environment | `LOGDRIVE_SPOOL_BYTES_MAX=4GiB` |
+| URL | `kafka://broker/app?spool.bytes_max=4GiB` |
+| Setter or `--set` | `config.set("spool.bytes_max", "4GiB")` |
+
+A file is read only on request: by `Config::load_file` in Rust, `logdrive_config_load_file` in C and
+`load_file` in C++. Python, Java and the commands do not read such a file.
+
+`destination.NAME` and `destination.NAME.OPTION` add destinations; see docs/destinations.md.
+
+Values are validated when they are set, and conflicts between options when the client opens.
+Variables that Kubernetes creates for a Service named `logdrive*` are ignored.
+
+### URL
+
+`scheme://host:port,host:port/topic?name=value&name=value`
+
+The schemes and default ports are `kafka` and `receivers` (9092), `elasticsearch` (9200), `otlp`
+(4318), `syslog` (514, TLS 6514) and `http` (80, TLS 443). Append `+tls` for TLS. The local outputs
+are `file:///PATH`, `stdout://` and `stderr://`.
+
+A network URL needs a topic and 1 to 256 hosts, with IPv6 addresses in brackets. The HTTP outputs
+also accept endpoint URLs without a topic; see docs/stores.md. The path and parameters are
+percent-decoded, and `+` is literal. Credentials are not allowed.
+
+The URL can also come from `LOGDRIVE_URL`, or from `url` in a file. The other entries of that source
+then override its parameters.
+
+### Values
+
+* Sizes are bytes, or use `KiB` to `TiB` (also `Ki` to `Ti`) or the decimal `KB` to `TB`.
+* Durations use `us`, `ms`, `s`, `m`, `h`, `d` or `w`, as in `1h30m`. Only `0` needs no unit.
+* Units, choices and booleans are case-insensitive. Fractions such as `1.5MiB` are allowed.
+* In TOML, quote `"codec.level"` and `"lanes.max"` if you also set `codec` or `lanes`.
+"#;
+
+/// The options for one task.
+pub struct Section {
+    pub title: &'static str,
+    pub introduction: &'static str,
+    pub common: &'static [&'static str],
+    /// The options whose defaults suit almost every application.
+    pub tuning: &'static [&'static str],
+}
+
+#[rustfmt::skip]
+pub const SECTIONS: &[Section] = &[
+    Section {
+        title: "Choosing what to log",
+        introduction: "See docs/control.md for changing these while the application runs.",
+        common: &["name", "level", "topic", "site.rate_max", "recorder", "console"],
+        tuning: &["control", "recorder.bytes"],
+    },
+    Section {
+        title: "Contents of a record",
+        introduction: "See docs/records.md for examples of each format.",
+        common: &[
+            "format", "attributes", "redact", "record.thread", "template", "passthrough",
+            "timestamps",
+        ],
+        tuning: &["aliases", "record.bytes_max", "record.truncate"],
+    },
+    Section {
+        title: "Files and standard streams",
+        introduction: "See docs/local-outputs.md for examples.",
+        common: &[
+            "layout", "time_zone", "rotate.interval", "rotate.bytes", "rotate.name", "rotate.keep",
+            "rotate.age", "rotate.total_bytes", "rotate.compress", "file.mode",
+        ],
+        tuning: &[],
+    },
+    Section {
+        title: "Outages and bursts",
+        introduction: "A log call writes to its thread's ring, which absorbs bursts. Records then \
+            wait in the spool, which absorbs outages. See docs/guarantees.md for what happens when \
+            either is full.",
+        common: &[
+            "spool.dir", "spool.bytes_max", "spool.sync", "spool.full", "ring.full",
+            "ring.full_deadline", "spool.order",
+        ],
+        tuning: &[
+            "ring.bytes_max", "ring.dir", "ring.reserve", "ring.threads_max", "spool.backlog_share",
+            "spool.segment_bytes", "spool.store", "spool.memory_bytes_max", "spool.sigbus_guard",
+            "dead_letters.bytes_max",
+        ],
+    },
+    Section {
+        title: "Exit, crashes and recovery",
+        introduction: "See docs/sdk.md for what a close and an exit wait for.",
+        common: &[
+            "close.deadline", "flush_on", "flush_on_signal", "warnings", "adoption.former_hosts",
+        ],
+        tuning: &[
+            "report_invalid_calls", "adoption.insecure_cleartext", "adoption.interval",
+            "adoption.slots_max",
+        ],
+    },
+    Section {
+        title: "Kafka",
+        introduction: "These options also apply to `receivers://`. See docs/kafka.md for examples.",
+        common: &["client_id", "topic.auto_create"],
+        tuning: &[
+            "acks", "idempotence", "request.timeout", "metadata.age_max", "batch.window_bytes_max",
+        ],
+    },
+    Section {
+        title: "HTTP, OTLP and Elasticsearch",
+        introduction: "See docs/stores.md for the URLs of common log stores.",
+        common: &["http.headers", "http.path", "http.query", "elasticsearch.index"],
+        tuning: &[],
+    },
+    Section {
+        title: "Syslog",
+        introduction: "See docs/outputs.md for the settings that each server needs.",
+        common: &["syslog.format", "syslog.framing", "syslog.facility"],
+        tuning: &["syslog.message_bytes_max"],
+    },
+    Section {
+        title: "TLS",
+        introduction: "Append `+tls` to the scheme to enable TLS. See docs/security.md for examples.",
+        common: &[
+            "tls.ca_file", "tls.certificate_file", "tls.key_file", "tls.server_name",
+            "tls.insecure_skip_verification",
+        ],
+        tuning: &["credentials.reload_interval"],
+    },
+    Section {
+        title: "Authentication",
+        introduction: "No option holds a secret. Secrets come from a file, an environment variable \
+            or a command.",
+        common: &[
+            "sasl.mechanism", "sasl.username", "sasl.password_file", "sasl.password_variable",
+            "sasl.token_file", "sasl.token_command", "sasl.extensions", "sasl.insecure_cleartext",
+        ],
+        tuning: &[],
+    },
+    Section {
+        title: "Proxy",
+        introduction: "The proxy must allow CONNECT to the destination's port.",
+        common: &["proxy.url", "proxy.username", "proxy.password_file", "proxy.password_variable"],
+        tuning: &[],
+    },
+    Section {
+        title: "Discovery and failover",
+        introduction: "See docs/receivers.md for examples.",
+        common: &["standby", "discovery", "discovery.file", "discovery.path"],
+        tuning: &["discovery.interval", "resolve.interval"],
+    },
+    Section {
+        title: "Throughput and latency",
+        introduction: "See docs/batching.md for when to change these.",
+        common: &["codec", "linger"],
+        tuning: &[
+            "codec.level", "workers", "batch.bytes", "batch.bytes_max", "batch.records_max",
+            "poll.busy", "poll.idle",
+        ],
+    },
+    Section {
+        title: "Connections and timeouts",
+        introduction: "A *lane* is a connection, and a *rebind* is a planned reconnect. See \
+            docs/receivers.md for load balancers and large fleets.",
+        common: &["lanes", "rebind.interval"],
+        tuning: &[
+            "lanes.max", "lane.batches_in_flight_max", "lane.bytes_in_flight_max", "rebind.bytes",
+            "rebind.records", "connect.timeout", "acknowledgement.deadline", "tcp.user_timeout",
+            "heartbeat.interval", "backoff.min", "backoff.max", "connects.concurrent_max",
+        ],
+    },
+];
