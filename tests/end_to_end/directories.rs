@@ -15,6 +15,14 @@ use crate::support::{ReceiverProcess, reserved_address, wait};
 
 const LINES: usize = 1_500;
 
+/// Removes a running client's ring directory in one step. The client creates files again as soon as
+/// it misses one, which would fail a recursive removal in place.
+fn remove_ring_dir(env: &TestEnv) {
+    let removed = env.memory_file("removed");
+    fs::rename(env.ring_dir(), &removed).unwrap();
+    wait::until("the directory is removed", || fs::remove_dir_all(&removed).is_ok());
+}
+
 /// systemd-logind removes such directories when the service's user logs out.
 #[test]
 fn removed_state_directory_is_recreated_with_pending_records() {
@@ -32,7 +40,7 @@ fn removed_state_directory_is_recreated_with_pending_records() {
             String::from_utf8(shown).unwrap().contains(&format!("\"records\":{sent},"))
         });
         if sent < LINES {
-            fs::remove_dir_all(&ring_dir).unwrap();
+            remove_ring_dir(&env);
         }
     }
     wait::until("there are rings again", || {
@@ -54,7 +62,7 @@ fn records_in_removed_rings_are_committed_without_waiting_for_the_linger() {
     let clock = Clock::start();
     let start = clock.moment();
     client.info("only in the rings");
-    fs::remove_dir_all(env.ring_dir()).unwrap();
+    remove_ring_dir(&env);
     wait::until("the record is in a file", || {
         let (_, shown) = run("spool", &[env.ring_dir()], &["--json"]);
         String::from_utf8(shown).unwrap().contains("\"records\":1,")
@@ -100,7 +108,7 @@ fn removed_directory_raises_an_event_and_stats_show_recovery() {
     let client = Client::start(&config).unwrap();
     client.info("one");
     wait::until("it is in a file", || client.stats().sender.stored_bytes > 0);
-    fs::remove_dir_all(env.ring_dir()).unwrap();
+    remove_ring_dir(&env);
     let text = messages.recv_timeout(wait::TIMEOUT).unwrap();
     assert!(text.contains("kill -9") && text.contains("was removed"), "{text}");
     wait::until("files are made again", || {
