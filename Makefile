@@ -21,7 +21,7 @@ help: ## list the targets
 
 demo: ## log to three receivers, kill one, verify delivery (FILES="..." to use your own logs)
 	@echo "Eight threads log for 16 seconds to three receivers, one of which is killed and restarted."
-	@echo "Then each line is read back and compared. The first time this is built, which takes a minute or two."
+	@echo "Then each line is read back and compared. The first time this is built, which takes a few minutes."
 	@cargo run --profile demo -p logdrive-demo -- $(FILES)
 
 demo-control: ## find a noisy statement, limit it and change levels in a running service
