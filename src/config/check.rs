@@ -9,6 +9,7 @@ use crate::config::endpoint::Api;
 use crate::config::error::ConfigError;
 use crate::config::headers;
 use crate::config::settings::Settings;
+use crate::config::table::Groups;
 use crate::config::value::{display_bytes, display_duration};
 use crate::outputs::kafka::client::Acks;
 use crate::outputs::session::Routing;
@@ -33,6 +34,20 @@ pub(super) fn check(settings: &Settings) -> Result<(), ConfigError> {
     check_proxy(settings)?;
     check_lanes(settings)?;
     check_discovery(settings)
+}
+
+/// Returns false if `option` is meant for another kind of output: a file, a stream or a server.
+pub(super) fn is_usable(option: &str, groups: &Groups) -> bool {
+    let place = groups.local.place.as_ref();
+    let (family, _) = option.split_once('.').unwrap_or((option, ""));
+    match family {
+        "rotate" | "file" => {
+            !matches!(place, None | Some(LocalTarget::Stdout | LocalTarget::Stderr))
+        }
+        "layout" => place.is_some() || groups.client.is_in_memory,
+        "tls" | "sasl" | "proxy" | "http" | "discovery" | "standby" => place.is_none(),
+        _ => option != "spool.order" || place.is_none(),
+    }
 }
 
 fn check_local(settings: &Settings) -> Result<(), ConfigError> {

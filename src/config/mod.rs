@@ -40,7 +40,7 @@ mod url;
 mod value;
 pub(crate) mod writer_settings;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
 use std::path::Path;
 use std::sync::Arc;
@@ -105,6 +105,8 @@ pub struct Config {
     /// [`URL`] stands for the scheme and hosts. Options that have their default value have no
     /// entry.
     sources: BTreeMap<&'static str, ConfigSource>,
+    /// The options whose value comes from the query string of a URL.
+    from_query: BTreeSet<String>,
     /// The destinations that `destination.NAME` has added.
     additional: Vec<(String, Config)>,
     /// The options that an additional destination sets itself instead of inheriting them from the
@@ -370,6 +372,7 @@ impl Config {
                 url.target
             }
         };
+        config.forget_replaced_output()?;
         config.groups.http.resolve(&target)?;
         self.otel.apply(&mut config, &target)?;
         let default_topic = Api::of(target.scheme).and_then(Api::default_topic);
@@ -436,7 +439,27 @@ impl Config {
         if !url.topic.is_empty() {
             self.assign(source, "topic", &url.topic)?;
         }
-        url.parameters.iter().try_for_each(|(name, value)| self.assign(source, name, value))
+        for (name, value) in &url.parameters {
+            self.assign(source, name, value)?;
+            if self.sources.get(name.as_str()) == Some(&source) {
+                self.from_query.insert(name.clone());
+            }
+        }
+        Ok(())
+    }
+
+    /// Resets the options of a replaced URL that the output in effect cannot use. They describe the
+    /// output of that URL, so they are no mistake to report.
+    fn forget_replaced_output(&mut self) -> Result<(), ConfigError> {
+        let url_source = self.sources.get(URL);
+        for spec in OPTIONS {
+            let is_replaced =
+                self.from_query.contains(spec.name) && self.sources.get(spec.name) < url_source;
+            if is_replaced && !check::is_usable(spec.name, &self.groups) {
+                self.groups.set(spec, spec.default)?;
+            }
+        }
+        Ok(())
     }
 
     /// Validates the value, and stores it unless a source with higher precedence has set the
@@ -451,6 +474,9 @@ impl Config {
         };
         let wins = self.try_claim(spec.name, source);
         self.record_override(spec, value, wins)?;
+        if wins {
+            self.from_query.remove(spec.name);
+        }
         // These have another meaning at their default.
         self.groups.client.is_level_set.0 |= spec.name == "level" && !value.trim().is_empty();
         self.groups.client.is_close_deadline_set.0 |= spec.name == "close.deadline";

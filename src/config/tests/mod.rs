@@ -35,6 +35,46 @@ fn with(url: &str, options: &[(&str, &str)]) -> Result<Settings, ConfigError> {
 }
 
 #[test]
+fn a_replaced_url_keeps_only_the_options_that_the_new_output_can_use() {
+    const FILE: &str = "file:///logs/app.log?rotate.bytes=1MiB&file.mode=640&layout={message}";
+    const SECURE: &str = "kafka+tls://h1/logs?tls.ca_file=/ca.pem&sasl.mechanism=plain\
+        &sasl.username=u&sasl.password_variable=P&spool.order=fresh_first";
+    let replaced = |old: &str, new: &str, is_environment_first: bool| {
+        let environment = [("LOGDRIVE_URL", format!("{old}&linger=7ms"))];
+        let mut config = Config::new();
+        if is_environment_first {
+            config.load_environment(environment).unwrap();
+            config.set(URL, new).unwrap();
+        } else {
+            config.set(URL, new).unwrap();
+            config.load_environment(environment).unwrap();
+        }
+        config.settings().unwrap()
+    };
+    for is_environment_first in [true, false] {
+        let kafka = replaced(FILE, KAFKA, is_environment_first);
+        assert_eq!(kafka, with(KAFKA, &[("linger", "7ms")]).unwrap());
+        let stream = replaced(FILE, "stdout://", is_environment_first);
+        assert_eq!(stream.local.layout.as_deref(), Some("{message}"));
+        assert_eq!(stream.local.mode, None);
+        let other_file = replaced(FILE, "file:///logs/other.log", is_environment_first);
+        assert_eq!(other_file.local.rotation().bytes, Some(1 << 20));
+        let local = replaced(SECURE, "stdout://", is_environment_first);
+        assert_eq!(local.sasl.mechanism, SaslMechanism::None);
+    }
+}
+
+#[test]
+fn an_unusable_option_is_an_error_unless_its_url_was_replaced() {
+    let mut config = Config::from_url(KAFKA).unwrap();
+    let url = ("LOGDRIVE_URL", "file:///logs/app.log?rotate.bytes=1MiB");
+    config.load_environment([url, ("LOGDRIVE_ROTATE_BYTES", "2MiB")]).unwrap();
+    assert!(config.check().unwrap_err().to_string().contains("rotate.*"));
+    let own = with(&format!("{KAFKA}?rotate.bytes=1MiB"), &[]);
+    assert!(own.unwrap_err().to_string().contains("rotate.*"));
+}
+
+#[test]
 fn defaults_are_valid_individually_and_together() {
     let defaults = Groups::default();
     for spec in OPTIONS {
