@@ -2,7 +2,7 @@
 
 use crate::config::Settings;
 use crate::coordination::flush_tracker::OutputState;
-use crate::outputs::session::{Event, Routing};
+use crate::outputs::session::{Answer, Event, Routing};
 use crate::primitives::ids::{LaneId, Moment};
 use crate::sender::balanced::BalancedRouter;
 use crate::sender::context::SenderContext;
@@ -93,6 +93,9 @@ impl Router {
             }
             (Event::Answered { token, answer, throttle }, router) => {
                 cx.throttled_ms += throttle.as_millis() as u64;
+                if matches!(answer, Answer::Delivered(_)) {
+                    cx.pool.credentials.handle_accepted();
+                }
                 match router {
                     Self::Balanced(router) => router.handle_answer(cx, token, answer),
                     Self::Partitioned(router) => router.handle_answer(cx, lane, token, answer),

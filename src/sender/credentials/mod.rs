@@ -155,7 +155,7 @@ pub(crate) struct CredentialReloader {
     reload_at: Option<Moment>,
     /// When a reload is due because of a failure, if that is wanted.
     early_reload_at: Option<Moment>,
-    /// Counts the early reloads since the last periodic one.
+    /// Counts the early reloads since the last periodic one, or since a server accepted records.
     early_backoff: Backoff,
     /// When the latest reload was started.
     reloaded_at: Moment,
@@ -248,6 +248,11 @@ impl CredentialReloader {
             let pause = self.early_backoff.next_ceiling(EARLY_RELOAD);
             self.early_reload_at = Some(self.reloaded_at.after(pause));
         }
+    }
+
+    /// Notes that a server has accepted the credentials, so that a later refusal means expiry.
+    pub(crate) fn handle_accepted(&mut self) {
+        self.early_backoff.reset();
     }
 
     /// Returns when [`CredentialReloader::poll`] must be called to start the next reload.

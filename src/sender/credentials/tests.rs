@@ -95,6 +95,27 @@ fn a_token_command_runs_again_after_it_fails_and_after_its_token_is_refused() {
 }
 
 #[test]
+fn short_lived_tokens_are_renewed_without_a_growing_delay() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("token");
+    fs::write(&path, "first").unwrap();
+    let (mut poller, watch) = watch(&format!(
+        "sasl.mechanism=OAUTHBEARER&credentials.reload_interval=1h&sasl.token_command=cat {}",
+        path.display()
+    ));
+    let mut watch = watch.unwrap();
+    assert!(reload(&mut poller, &mut watch, Moment(0)));
+    for round in 1..8 {
+        let expired_at = Moment(0).after(Duration::from_secs(2 * round));
+        watch.handle_accepted();
+        fs::write(&path, round.to_string()).unwrap();
+        watch.reload_soon();
+        assert!(watch.poll_timeout().unwrap() <= expired_at, "round {round}");
+        assert!(reload(&mut poller, &mut watch, expired_at));
+    }
+}
+
+#[test]
 fn an_invalid_secret_is_an_error_at_startup() {
     let dir = tempfile::tempdir().unwrap();
     for (text, expected) in [
