@@ -47,6 +47,11 @@ impl EventEmitter {
         Self { notifier, known: BTreeMap::new(), errors: BTreeMap::new(), errors_since: Moment(0) }
     }
 
+    /// Returns whether the application has a callback for events.
+    pub(super) fn is_wanted(&self) -> bool {
+        self.notifier.has_callback()
+    }
+
     /// Emits an event that a server has refused records of `topic`. Within each [`ERROR_INTERVAL`],
     /// a topic emits the same error only once, and at most `ERRORS_MAX` different ones.
     pub(super) fn emit_error(&mut self, now: Moment, topic: String, error: ServerError) {
@@ -68,9 +73,6 @@ impl EventEmitter {
 
     /// Emits an event for each receiver that has gone up or down since the last call.
     pub(crate) fn emit_receiver_changes(&mut self, receivers: &[ReceiverStats]) {
-        if !self.notifier.has_callback() {
-            return;
-        }
         let mut gone = std::mem::take(&mut self.known);
         for receiver in receivers {
             let address = receiver.address.clone();

@@ -96,13 +96,13 @@ use crate::coordination::notifier::Notifier;
 use crate::coordination::space::{self, Compaction, Decision, Eviction, Loads, Occasion};
 use crate::coordination::topic_metadata::TopicMetadata;
 use crate::primitives::ids::{LaneId, Moment};
-use crate::primitives::loss;
+use crate::primitives::loss::{self, Loss};
 use crate::ring::Arena;
 use crate::slots::SlotDirs;
 use crate::spool::{DropReason, Resolution, ResolvedWatermark};
 use crate::stats::blocked::{BlockedQueue, SenderSnapshot};
 use crate::stats::delivery::Delivery;
-use crate::stats::{Counters, SenderStats};
+use crate::stats::{Counters, ReceiverStats, SenderStats};
 use crate::sys::file;
 use crate::transport::Waker;
 use backlog::Backlog;
@@ -183,6 +183,8 @@ pub(crate) struct Sender {
     mailbox: Arc<Mailbox>,
     counters: Arc<Counters>,
     events: EventEmitter,
+    /// The losses of this iteration, whose events wait for its statistics.
+    new_losses: Vec<Loss>,
     /// Whether all orphaned spools that existed at startup have been handed to the sender.
     is_adoption_done: bool,
     /// Whether sending is suspended until the spools of earlier runs are adopted. This is set only
@@ -247,6 +249,7 @@ impl Sender {
             mailbox,
             counters,
             events: EventEmitter::new(notifier),
+            new_losses: Vec::new(),
             is_adoption_done: false,
             awaits_adoption: options::keeps_order(&settings),
             key_hold: None,
@@ -435,17 +438,19 @@ impl Sender {
         }
     }
 
-    /// Emits events for the errors and losses since the last call.
-    fn emit_events(&mut self) {
+    fn journal_losses(&mut self) {
+        self.new_losses.extend(self.cx.backlog.journal_losses());
+    }
+
+    /// Emits events for the errors, losses and changes of `receivers` since the last call.
+    fn emit_events(&mut self, receivers: &[ReceiverStats]) {
         for (topic, error) in std::mem::take(&mut self.cx.errors) {
             self.events.emit_error(self.cx.now, topic, error);
         }
-        for (notice, message) in std::mem::take(&mut self.cx.notices) {
-            self.counters.record_notice(notice, message);
-        }
-        for loss in self.cx.backlog.journal_losses() {
+        for loss in std::mem::take(&mut self.new_losses) {
             self.events.emit_loss(loss);
         }
+        self.events.emit_receiver_changes(receivers);
     }
 
     /// Returns whether any connection is open, or a local output takes records.
@@ -479,11 +484,14 @@ impl Sender {
         }
     }
 
-    /// Publishes the statistics, and then tells waiting flush calls which batches have a final
-    /// outcome. Because of this order, the statistics already include a flush's records when it
-    /// returns.
+    /// Publishes the statistics, then emits events, and then tells waiting flush calls which
+    /// batches have a final outcome. Because of this order, the statistics already explain an event
+    /// when its callback runs, and include a flush's records when it returns.
     fn report(&mut self) {
-        self.emit_events();
+        for (notice, message) in std::mem::take(&mut self.cx.notices) {
+            self.counters.record_notice(notice, message);
+        }
+        self.journal_losses();
         if let Some((arena, destination)) = &self.arena {
             // After a crash, this shows which records of in-memory segments were not lost.
             let ResolvedWatermark { before, doubtful } =
@@ -501,7 +509,6 @@ impl Sender {
         let oldest_ms = flowing_lag.map(|lag| wall_ms.saturating_sub(lag.as_millis() as i64));
         self.mailbox.set_oldest_flowing_ms(oldest_ms.map_or(0, |it| it.try_into().unwrap_or(0)));
         self.update_loads(&blocked);
-        self.events.emit_receiver_changes(&stats.receivers);
         let delivered = stats.delivered + stats.unconfirmed + stats.adopted_delivered;
         let output_state = self.router.output_state(&stats.receivers);
         self.flush_tracker.set_progress(delivered, output_state);
@@ -511,7 +518,9 @@ impl Sender {
             is_on_standby: self.cx.pool.hosts.is_on_standby(),
             lag: self.cx.backlog.lag(wall_ms, |_| true),
         };
+        let receivers = if self.events.is_wanted() { stats.receivers.clone() } else { Vec::new() };
         self.counters.publish(SenderSnapshot { stats, blocked, delivery, taken_at: self.cx.now });
+        self.emit_events(&receivers);
         let own = &mut self.cx.backlog.own().reader;
         let (resolved, indexed) = own.batch_watermarks();
         self.flush_tracker.resolve(resolved, indexed, own.take_batch_changes().into_iter());
@@ -561,7 +570,7 @@ impl Sender {
     fn maintain_spools(&mut self) {
         let now = self.cx.now;
         deferral::maintain(&mut self.cx);
-        self.emit_events();
+        self.journal_losses();
         if let Some(keeper) = &mut self.loss_keeper {
             keeper.maintain(&mut self.cx, &self.mailbox);
         }
