@@ -35,10 +35,6 @@ macro_rules! words {
                 })+
                 None
             }
-
-            fn by_name(&self) -> Option<&str> {
-                Some(self.name())
-            }
         }
     };
 }

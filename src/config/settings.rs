@@ -94,6 +94,7 @@ impl Settings {
         batch.codec = batch.compression.codec();
         if target.scheme.makes_documents {
             // This output builds its documents when it sends, so the spool holds the text form.
+            batch.documents = Some(batch.format);
             batch.format = Format::Text;
         }
         Some(Self {

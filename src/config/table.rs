@@ -216,6 +216,8 @@ options! {
     and {
         /// The codec of batches that are compressed.
         codec: Codec = Codec::Lz4;
+        /// What `format` was set to, if the output builds documents when it sends.
+        documents: Option<Format> = None;
         /// Attributes from `OTEL_*` variables that `attributes` does not set.
         resource: Vec<(String, String)> = Vec::new();
     }
@@ -555,6 +557,13 @@ impl BatchSettings {
         };
         let Self { aliases, passthrough, .. } = *self;
         Some(Style { schema, aliases, passthrough, needs_timestamp: false })
+    }
+
+    /// The style of the documents that an output builds when it sends.
+    pub(crate) fn document_style(&self) -> Style {
+        let schema = if self.documents == Some(Format::Otel) { Schema::Otel } else { Schema::Ecs };
+        let Self { aliases, passthrough, .. } = *self;
+        Style { schema, aliases, passthrough, needs_timestamp: false }
     }
 
     /// The names and values of the attributes that every record has.

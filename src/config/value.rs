@@ -200,10 +200,6 @@ impl Value for Duration {
 }
 
 impl Value for bool {
-    fn by_name(&self) -> Option<&str> {
-        Some(if *self { "true" } else { "false" })
-    }
-
     fn parse(text: &str, _: &Kind) -> Option<Self> {
         [true, false].into_iter().find(|flag| is_word(text, if *flag { "true" } else { "false" }))
     }

@@ -8,7 +8,9 @@ use std::fmt::Write;
 use crate::config::choices::{Format, Template, Timestamps};
 use crate::config::percent::decode;
 use crate::config::settings::Settings;
+use crate::config::table::BatchSettings;
 use crate::config::value::{Kind, Value};
+use crate::record::json::Style;
 
 /// Returns the line for `settings`, which is printable ASCII.
 pub(crate) fn encode(settings: &Settings) -> String {
@@ -25,6 +27,9 @@ pub(crate) fn encode(settings: &Settings) -> String {
     for (name, value) in &batch.resource {
         push(&format!("resource.{}", escape(name)), value);
     }
+    if let Some(format) = batch.documents {
+        push("documents", format.name());
+    }
     if local.place.is_some() {
         push("layout", local.layout.as_deref().unwrap_or_default());
         push("time_zone", local.time_zone.as_deref().unwrap_or_default());
@@ -36,9 +41,12 @@ pub(crate) fn encode(settings: &Settings) -> String {
 pub(crate) fn apply(line: &str, own: &Settings) -> Settings {
     let mut settings = own.clone();
     settings.batch.resource.clear();
-    for (name, value) in line.split('&').filter_map(|pair| pair.split_once('=')) {
-        if let (Ok(name), Ok(value)) = (decode(name), decode(value)) {
-            set(&mut settings, &name, value);
+    for (name, value) in pairs(line) {
+        let text = Some(value.clone()).filter(|value| !value.is_empty());
+        match name.as_str() {
+            "layout" => settings.local.layout = text,
+            "time_zone" => settings.local.time_zone = text,
+            _ => set(&mut settings.batch, &name, value),
         }
     }
     if own.target.scheme.makes_documents {
@@ -60,18 +68,29 @@ pub(crate) fn is_of_local_output(line: &str) -> bool {
     line.contains("&layout=")
 }
 
-fn set(settings: &mut Settings, name: &str, value: String) {
-    let Settings { batch, local, .. } = settings;
-    let text = Some(value.clone()).filter(|value| !value.is_empty());
+/// Returns the style of the writer's documents, if its output built them when it sent.
+pub(crate) fn document_style(line: &str) -> Option<Style> {
+    let mut batch = BatchSettings::default();
+    for (name, value) in pairs(line) {
+        set(&mut batch, &name, value);
+    }
+    batch.documents.map(|_| batch.document_style())
+}
+
+fn pairs(line: &str) -> impl Iterator<Item = (String, String)> {
+    let encoded = line.split('&').filter_map(|pair| pair.split_once('='));
+    encoded.filter_map(|(name, value)| decode(name).ok().zip(decode(value).ok()))
+}
+
+fn set(batch: &mut BatchSettings, name: &str, value: String) {
     match name {
         "format" => set_word::<Format>(&mut batch.format, &value),
         "timestamps" => set_word::<Timestamps>(&mut batch.timestamps, &value),
         "template" => set_word::<Template>(&mut batch.template, &value),
         "passthrough" => batch.passthrough = value == "true",
         "aliases" => batch.aliases = value == "true",
-        "attributes" => batch.attributes = text,
-        "layout" => local.layout = text,
-        "time_zone" => local.time_zone = text,
+        "attributes" => batch.attributes = Some(value).filter(|value| !value.is_empty()),
+        "documents" => batch.documents = Format::parse(&value, &Kind::Flag),
         _ => {
             if let Some(name) = name.strip_prefix("resource.") {
                 batch.resource.push((name.to_owned(), value));

@@ -1,13 +1,11 @@
-//! The IDs of stored records, and the style of their JSON documents.
+//! The IDs under which records are stored as documents.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use crate::batch;
 use crate::batch::RecordView;
-use crate::outputs::session::Options;
 use crate::primitives::ids::InstanceId;
-use crate::record::json::{Schema, Style};
 
 /// The unique ID of a record: its instance ID and record number, in URL-safe base64.
 pub(crate) type Id = [u8; 32];
@@ -42,16 +40,6 @@ impl Ids {
         bytes[..16].copy_from_slice(&instance.0);
         bytes[16..].copy_from_slice(&number.to_be_bytes());
         URL_SAFE_NO_PAD.encode_slice(bytes, &mut id).ok().map(|_| id)
-    }
-}
-
-/// Returns the JSON document style that the `format`, `aliases` and `passthrough` options select.
-pub(crate) fn style(options: &Options) -> Style {
-    Style {
-        schema: if options.by_name("format") == "otel" { Schema::Otel } else { Schema::Ecs },
-        aliases: options.by_name("aliases") != "false",
-        passthrough: options.by_name("passthrough") == "true",
-        needs_timestamp: false,
     }
 }
 

@@ -89,6 +89,7 @@ fn awaiting_response(scheme: &Scheme) -> Box<dyn Session> {
             body_bytes,
             batches_max: 1,
             flattens: false,
+            style: Default::default(),
         },
     );
     let batch = session.poll_transmit().and_then(|transmit| transmit.batch).expect("one batch");

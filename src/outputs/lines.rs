@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use crate::batch::{Header, RecordIter};
 use crate::outputs::decoder::Decoder;
-use crate::outputs::http::{Reply, Service};
+use crate::outputs::http::{self, Form, Reply, Service};
 use crate::outputs::session::{Answer, Routing, Scheme};
-use crate::outputs::{documents, http};
 use crate::primitives::warning::WEB_PAGE_WARNING;
-use crate::record::json::{Encoder, Style};
+use crate::record::json::Encoder;
 
 /// A response body counts as a web page if it has one of these tags within its first
 /// [`PAGE_START_BYTES`].
@@ -27,13 +26,11 @@ pub(crate) const HTTP: Scheme = Scheme {
     is_serial: true,
     makes_documents: true,
     dated: None,
-    connect: |options| http::connect(&options, Lines { style: documents::style(&options) }),
+    connect: |options| http::connect(&options, Lines),
 };
 
 /// Encodes each record as one line of JSON.
-struct Lines {
-    style: Style,
-}
+struct Lines;
 
 impl Service for Lines {
     fn path(&self, topic: &str) -> String {
@@ -44,9 +41,9 @@ impl Service for Lines {
         "application/x-ndjson"
     }
 
-    fn encode(&self, _topic: &str, header: &Header, records: &[u8]) -> Option<Vec<u8>> {
+    fn encode(&self, form: Form<'_>, header: &Header, records: &[u8]) -> Option<Vec<u8>> {
         let mut out = Vec::with_capacity(2 * records.len());
-        let (mut decoder, mut encoder) = (Decoder::default(), Encoder::new(self.style));
+        let (mut decoder, mut encoder) = (Decoder::default(), Encoder::new(form.style));
         for record in RecordIter::new(header, records) {
             let record = record.ok()?;
             let entry = decoder.decode(&record);

@@ -19,6 +19,7 @@ use crate::outputs::request::{CustomHeader, HttpOptions};
 use crate::outputs::sasl::{Credentials, NONCE_BYTES};
 use crate::outputs::transmit::{Job, Transmit, TransmitBatch};
 use crate::primitives::ids::Moment;
+use crate::record::json::Style;
 
 /// A URL scheme and the properties of its protocol.
 pub struct Scheme {
@@ -131,6 +132,9 @@ pub struct Outgoing<'a> {
     /// Whether to put each record's attributes into one string field. It is set to retry records
     /// whose fields did not fit the Elasticsearch index mapping ([`ItemFault::Mapping`]).
     pub flattens: bool,
+    /// The style of the records, for an output that builds documents.
+    #[cfg_attr(not(feature = "http"), expect(dead_code))]
+    pub(crate) style: Style,
 }
 
 /// Describes a batch that is ready to send, so that a session can say whether it has room for it.

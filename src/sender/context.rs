@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::batch::{self, Header};
-use crate::config::Settings;
+use crate::config::{Settings, writer_settings};
 use crate::coordination::topic_metadata::TopicMetadata;
 use crate::outputs::session::{Answer, BatchInfo, Outgoing, Retriable, RetryHint};
 use crate::primitives::ids::{LaneId, Moment};
+use crate::record::json::Style;
 use crate::sender::backlog::Backlog;
 use crate::sender::batch::{PendingBatch, Sent};
 use crate::sender::events::ServerError;
@@ -205,8 +206,20 @@ impl SenderContext {
         }
         let BatchInfo { topic, partition, batches_max, .. } = info;
         let flattens = batch.encoding.flattens;
-        let batch = Outgoing { topic, partition, token, header, body_bytes, batches_max, flattens };
+        let style = self.document_style(&batch.selection);
+        let batch =
+            Outgoing { topic, partition, token, header, body_bytes, batches_max, flattens, style };
         self.pool.send(self.now, lane, batch, payload);
+    }
+
+    /// Returns the style in which the process that logged `selection` would have sent it.
+    fn document_style(&mut self, selection: &Selection) -> Style {
+        let own = self.settings.batch.document_style();
+        if selection.spool == OWN || !self.settings.target.scheme.makes_documents {
+            return own;
+        }
+        let line = self.backlog.source(selection.spool).and_then(|it| it.slot.writer_settings());
+        line.and_then(writer_settings::document_style).unwrap_or(own)
     }
 
     /// Decides what to do with a batch for Kafka after the broker's `answer`.

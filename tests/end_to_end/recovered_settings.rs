@@ -1,10 +1,14 @@
 //! Records that another process recovers keep the settings of the process that logged them.
 
 use std::fs;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use logdrive::Client;
 
 use crate::support::application::Application;
+use crate::support::endpoint::Endpoint;
 use crate::support::test_env::{TestEnv, cat_lines};
 use crate::support::{ReceiverProcess, reserved_address, wait};
 
@@ -29,6 +33,31 @@ fn a_rollback_keeps_the_format_and_attributes_of_the_crashed_version() {
     for line in lines.iter().map(|line| String::from_utf8_lossy(line)) {
         assert!(line.starts_with('{') && line.contains(r#""version":"2.0""#), "{line}");
     }
+}
+
+#[test]
+fn recovered_documents_keep_the_schema_of_their_writer() {
+    let env = TestEnv::new();
+    let is_up = Arc::new(AtomicBool::new(false));
+    let answers = Arc::clone(&is_up);
+    let endpoint = Endpoint::start(move |_| {
+        (if answers.load(Ordering::Relaxed) { 200 } else { 503 }, String::new())
+    });
+    let url = |format: &str| {
+        let options = format!("format={format}&codec=none&warnings=false");
+        env.url_with_scheme("http", &[endpoint.address], &options)
+    };
+    let earlier = Client::open(&format!("{}&linger=10s", url("otel"))).unwrap();
+    earlier.info("earlier");
+    earlier.close(Duration::ZERO).unwrap_err();
+    let later = Client::open(&url("ecs")).unwrap();
+    later.info("later");
+    is_up.store(true, Ordering::Relaxed);
+    assert_eq!(later.close(wait::TIMEOUT).unwrap().sender.adopted_delivered, 1);
+    let requests = endpoint.requests().join("\n");
+    let last = |text: &str| requests.lines().rfind(|line| line.contains(text)).unwrap();
+    assert!(last("earlier").contains(r#""body":"earlier""#), "{requests}");
+    assert!(last("later").contains(r#""message":"later""#), "{requests}");
 }
 
 #[test]

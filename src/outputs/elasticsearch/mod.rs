@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use crate::batch::{Header, RecordIter};
 use crate::outputs::decoder::Decoder;
-use crate::outputs::http::{Reply, Service};
+use crate::outputs::http::{Form, Reply, Service};
 use crate::outputs::lines::HTTP;
 use crate::outputs::session::{Answer, Connect, Options, Scheme};
 use crate::outputs::{documents, http};
@@ -49,7 +49,6 @@ struct Bulk {
     /// The number of characters of the record's date that are appended to the index name: 10 for
     /// daily indices, 7 for monthly ones, and 0 for no date.
     date_chars: usize,
-    style: Style,
 }
 
 fn connect(options: Options) -> Connect {
@@ -58,8 +57,7 @@ fn connect(options: Options) -> Connect {
         "monthly" => MONTH_CHARS,
         _topic => 0,
     };
-    let style = Style { needs_timestamp: true, ..documents::style(&options) };
-    http::connect(&options, Bulk { target: target(&options), date_chars, style })
+    http::connect(&options, Bulk { target: target(&options), date_chars })
 }
 
 /// Returns the request target, with a `timeout` unless the URL has one.
@@ -84,30 +82,15 @@ impl Service for Bulk {
         "ApiKey"
     }
 
-    fn encode(&self, topic: &str, header: &Header, records: &[u8]) -> Option<Vec<u8>> {
-        self.write(topic, header, records, false)
-    }
-
-    fn encode_flat(&self, topic: &str, header: &Header, records: &[u8]) -> Option<Vec<u8>> {
-        self.write(topic, header, records, true)
-    }
-
     fn classify(&self, reply: &Reply<'_>) -> Vec<Answer> {
         response::classify(reply)
     }
-}
 
-impl Bulk {
-    fn write(
-        &self,
-        topic: &str,
-        header: &Header,
-        records: &[u8],
-        flattens: bool,
-    ) -> Option<Vec<u8>> {
+    fn encode(&self, form: Form<'_>, header: &Header, records: &[u8]) -> Option<Vec<u8>> {
+        let style = Style { needs_timestamp: true, ..form.style };
         let mut out = Vec::with_capacity(2 * records.len());
-        let (mut decoder, mut encoder) = (Decoder::default(), Encoder::new(self.style));
-        let index = topic.to_ascii_lowercase();
+        let (mut decoder, mut encoder) = (Decoder::default(), Encoder::new(style));
+        let index = form.topic.to_ascii_lowercase();
         let (mut ids, mut day, mut suffix) = (documents::Ids::default(), None, String::new());
         for record in RecordIter::new(header, records) {
             let record = record.ok()?;
@@ -125,7 +108,7 @@ impl Bulk {
                 out.extend_from_slice(&id);
             }
             out.extend_from_slice(b"\"}}\n");
-            match flattens {
+            match form.flattens {
                 true => encoder.write_flat(&mut out, &entry),
                 false => encoder.write(&mut out, &entry),
             }

@@ -6,9 +6,10 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 
 use crate::batch::Codec;
-use crate::outputs::http::Service;
+use crate::outputs::http::{Form, Service};
 use crate::outputs::records;
 use crate::outputs::transmit::{Encoded, TransmitBatch};
+use crate::record::json::Style;
 
 /// Limit on the uncompressed body of a request with several batches. Hosted services commonly
 /// accept 5 MB.
@@ -20,6 +21,7 @@ pub(super) struct Batch {
     pub(super) transmit: TransmitBatch,
     pub(super) topic: String,
     pub(super) flattens: bool,
+    pub(super) style: Style,
 }
 
 /// Encodes as many of `batches` as fit into one request body. Each batch is paired with its stored,
@@ -28,8 +30,8 @@ pub(super) fn encode(service: &dyn Service, batches: Vec<(Batch, Vec<u8>)>) -> E
     let (mut body, mut body_bytes, mut counts) = (None, 0, Vec::new());
     for (batch, stored) in batches {
         let encoded = records::unpack(&batch.transmit, &stored).and_then(|(header, records)| {
-            let encode = if batch.flattens { Service::encode_flat } else { Service::encode };
-            Some((header, encode(service, &batch.topic, &header, &records)?))
+            let form = Form { topic: &batch.topic, style: batch.style, flattens: batch.flattens };
+            Some((header, service.encode(form, &header, &records)?))
         });
         let Some((header, bytes)) = encoded else {
             counts.push(None);

@@ -24,6 +24,7 @@ use crate::outputs::session::{
 };
 use crate::outputs::transmit::{Job, Transmit, TransmitBatch};
 use crate::primitives::ids::Moment;
+use crate::record::json::Style;
 
 /// A request whose batches take at most this many bytes in the spool is encoded on the calling
 /// thread, which avoids the latency of a handover. A larger request is encoded by a `Job`.
@@ -34,6 +35,16 @@ const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// The time that a new connection must stay open before the server may close it as idle. If the
 /// server closes it earlier, without ever having responded, that counts as a connection failure.
 const IDLE_MIN: Duration = Duration::from_secs(1);
+
+/// What decides how the records of a batch are encoded.
+#[derive(Clone, Copy)]
+pub(crate) struct Form<'a> {
+    pub(crate) topic: &'a str,
+    pub(crate) style: Style,
+    /// Whether to put each record's attributes into one string field. It is used to retry records
+    /// whose fields conflict with the index mapping ([`ItemFault::Mapping`]).
+    pub(crate) flattens: bool,
+}
 
 /// The parts of an HTTP output that depend on the server's API.
 pub(crate) trait Service: Send + Sync {
@@ -49,13 +60,7 @@ pub(crate) trait Service: Send + Sync {
 
     /// Encodes the records of a batch, or returns `None` if one is malformed. The body of a request
     /// is the concatenation of its encoded batches.
-    fn encode(&self, topic: &str, header: &Header, records: &[u8]) -> Option<Vec<u8>>;
-
-    /// Like [`Service::encode`], but may put each record's attributes into one string field. It is
-    /// used to retry records whose fields conflict with the index mapping ([`ItemFault::Mapping`]).
-    fn encode_flat(&self, topic: &str, header: &Header, records: &[u8]) -> Option<Vec<u8>> {
-        self.encode(topic, header, records)
-    }
+    fn encode(&self, form: Form<'_>, header: &Header, records: &[u8]) -> Option<Vec<u8>>;
 
     /// Returns one answer for each batch of the request.
     fn classify(&self, reply: &Reply<'_>) -> Vec<Answer> {
@@ -245,6 +250,7 @@ impl Session for HttpSession {
             transmit,
             topic: topic.to_owned(),
             flattens: batch.flattens,
+            style: batch.style,
         });
         true
     }
@@ -370,7 +376,7 @@ mod tests {
             "text/plain"
         }
 
-        fn encode(&self, _topic: &str, _header: &Header, records: &[u8]) -> Option<Vec<u8>> {
+        fn encode(&self, _form: Form<'_>, _header: &Header, records: &[u8]) -> Option<Vec<u8>> {
             Some(records.to_vec())
         }
     }
@@ -433,6 +439,7 @@ mod tests {
                 body_bytes: 10,
                 batches_max,
                 flattens: false,
+                style: Default::default(),
             },
         );
     }

@@ -12,9 +12,9 @@ mod tests;
 
 use crate::batch::{Header, RecordIter};
 use crate::outputs::decoder::Decoder;
-use crate::outputs::documents::{self, Ids};
+use crate::outputs::documents::Ids;
 use crate::outputs::http;
-use crate::outputs::http::{Reply, Service};
+use crate::outputs::http::{Form, Reply, Service};
 use crate::outputs::lines::HTTP;
 use crate::outputs::otlp::request::Request;
 use crate::outputs::session::{Answer, Scheme};
@@ -25,15 +25,11 @@ pub(crate) const OTLP: Scheme = Scheme {
     name: "otlp",
     protocol: "OTLP/HTTP",
     ports: [4318, 4318],
-    connect: |options| {
-        http::connect(&options, Logs { aliases: documents::style(&options).aliases })
-    },
+    connect: |options| http::connect(&options, Logs),
     ..HTTP
 };
 
-struct Logs {
-    aliases: bool,
-}
+struct Logs;
 
 impl Service for Logs {
     fn path(&self, _topic: &str) -> String {
@@ -44,8 +40,8 @@ impl Service for Logs {
         "application/x-protobuf"
     }
 
-    fn encode(&self, topic: &str, header: &Header, records: &[u8]) -> Option<Vec<u8>> {
-        let mut request = Request::new(topic, self.aliases, records.len() * 3 / 2);
+    fn encode(&self, form: Form<'_>, header: &Header, records: &[u8]) -> Option<Vec<u8>> {
+        let mut request = Request::new(form.topic, form.style.aliases, records.len() * 3 / 2);
         let (mut decoder, mut ids) = (Decoder::default(), Ids::default());
         for record in RecordIter::new(header, records) {
             let record = record.ok()?;

@@ -13,6 +13,7 @@ use super::*;
 use crate::batch::{Builder, Compressor, Record};
 use crate::primitives::ids::{BatchIdentity, InstanceId};
 use crate::record::Entry;
+use crate::record::json::Style;
 use crate::record::value::tests::{encoded_fields, fields};
 use crate::record::value::{Fields, Value};
 
@@ -221,7 +222,9 @@ fn a_batch_that_lists_its_typed_attributes_gets_types_and_a_resource() {
     let identity = BatchIdentity { instance, batch: 0, first_record: 0, record_count: 1 };
     let sealed = builder.seal(&identity, &mut Compressor::none(), &mut body).unwrap();
     let header = Header::decode(&sealed.header).unwrap();
-    let request = Logs { aliases: true }.encode("shop", &header, &body).unwrap();
+    let style = Style { aliases: true, ..Style::default() };
+    let form = Form { topic: "shop", style, flattens: false };
+    let request = Logs.encode(form, &header, &body).unwrap();
     assert_eq!(
         summary(ExportLogsServiceRequest::decode(&request[..]).unwrap().resource_logs),
         "service.name=shop host.name=web1 process.pid:42 | logdrive | n:5 s=5 m:other | /"

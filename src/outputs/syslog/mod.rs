@@ -357,6 +357,7 @@ mod tests {
             body_bytes: 1,
             batches_max: usize::MAX,
             flattens: false,
+            style: Default::default(),
         };
         assert!(session.send(now, batch));
     }
