@@ -10,6 +10,7 @@ use crate::config::error::ConfigError;
 use crate::config::headers;
 use crate::config::settings::Settings;
 use crate::config::table::Groups;
+use crate::config::target::Target;
 use crate::config::value::{display_bytes, display_duration};
 use crate::outputs::kafka::client::Acks;
 use crate::outputs::session::Routing;
@@ -36,8 +37,9 @@ pub(super) fn check(settings: &Settings) -> Result<(), ConfigError> {
     check_discovery(settings)
 }
 
-/// Returns false if `option` is meant for another kind of output: a file, a stream or a server.
-pub(super) fn is_usable(option: &str, groups: &Groups) -> bool {
+/// Returns false if `option` is meant for another kind of output: a file, a stream, an HTTP server
+/// or any server.
+pub(super) fn is_usable(option: &str, groups: &Groups, target: &Target) -> bool {
     let place = groups.local.place.as_ref();
     let (family, _) = option.split_once('.').unwrap_or((option, ""));
     match family {
@@ -45,7 +47,8 @@ pub(super) fn is_usable(option: &str, groups: &Groups) -> bool {
             !matches!(place, None | Some(LocalTarget::Stdout | LocalTarget::Stderr))
         }
         "layout" => place.is_some() || groups.client.is_in_memory,
-        "tls" | "sasl" | "proxy" | "http" | "discovery" | "standby" => place.is_none(),
+        "http" => Api::of(target.scheme).is_some(),
+        "tls" | "sasl" | "proxy" | "discovery" | "standby" => place.is_none(),
         _ => option != "spool.order" || place.is_none(),
     }
 }

@@ -40,7 +40,7 @@ mod url;
 mod value;
 pub(crate) mod writer_settings;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::Path;
 use std::sync::Arc;
@@ -105,8 +105,8 @@ pub struct Config {
     /// [`URL`] stands for the scheme and hosts. Options that have their default value have no
     /// entry.
     sources: BTreeMap<&'static str, ConfigSource>,
-    /// The options whose value comes from the query string of a URL.
-    from_query: BTreeSet<String>,
+    /// The options whose value comes from the query string of a URL, with that URL's target.
+    from_query: BTreeMap<String, Target>,
     /// The destinations that `destination.NAME` has added.
     additional: Vec<(String, Config)>,
     /// The options that an additional destination sets itself instead of inheriting them from the
@@ -372,7 +372,7 @@ impl Config {
                 url.target
             }
         };
-        config.forget_replaced_output()?;
+        config.forget_replaced_output(&target)?;
         config.groups.http.resolve(&target)?;
         self.otel.apply(&mut config, &target)?;
         let default_topic = Api::of(target.scheme).and_then(Api::default_topic);
@@ -432,7 +432,7 @@ impl Config {
         let url = url::parse(in_memory.as_deref().unwrap_or(text))?;
         if self.try_claim(URL, source) {
             self.groups.client.is_in_memory = in_memory.is_some();
-            self.target = Some(url.target);
+            self.target = Some(url.target.clone());
             self.groups.local.place = url.place;
             self.groups.http.request = url.request;
         }
@@ -442,24 +442,37 @@ impl Config {
         for (name, value) in &url.parameters {
             self.assign(source, name, value)?;
             if self.sources.get(name.as_str()) == Some(&source) {
-                self.from_query.insert(name.clone());
+                self.from_query.insert(name.clone(), url.target.clone());
             }
         }
         Ok(())
     }
 
-    /// Resets the options of a replaced URL that the output in effect cannot use. They describe the
-    /// output of that URL, so they are no mistake to report.
-    fn forget_replaced_output(&mut self) -> Result<(), ConfigError> {
-        let url_source = self.sources.get(URL);
+    /// Resets the options of a replaced URL that do not apply to `target`. They describe the output
+    /// of that URL, so they are no mistake to report.
+    fn forget_replaced_output(&mut self, target: &Target) -> Result<(), ConfigError> {
+        let has_replaced_host_list = self.groups.transport.discovery == Discovery::File
+            && self.replaced_target("discovery").is_some()
+            && self.replaced_target("discovery.file").is_some();
         for spec in OPTIONS {
-            let is_replaced =
-                self.from_query.contains(spec.name) && self.sources.get(spec.name) < url_source;
-            if is_replaced && !check::is_usable(spec.name, &self.groups) {
+            let Some(replaced) = self.replaced_target(spec.name) else { continue };
+            let names_servers = match spec.name {
+                "standby" => true,
+                "discovery" | "discovery.file" => has_replaced_host_list,
+                _ => false,
+            };
+            let redirects = names_servers && replaced != target;
+            if redirects || !check::is_usable(spec.name, &self.groups, target) {
                 self.groups.set(spec, spec.default)?;
             }
         }
         Ok(())
+    }
+
+    /// Returns the target of the URL that has set `option`, if another URL has replaced that one.
+    fn replaced_target(&self, option: &str) -> Option<&Target> {
+        let is_replaced = self.sources.get(option) < self.sources.get(URL);
+        self.from_query.get(option).filter(|_| is_replaced)
     }
 
     /// Validates the value, and stores it unless a source with higher precedence has set the

@@ -46,7 +46,8 @@ A file is read only on request: by `Config::load_file` in Rust, `logdrive_config
 `destination.NAME` and `destination.NAME.OPTION` add destinations; see docs/destinations.md.
 
 A URL that overrides another keeps that one's options, except those that its own output cannot use,
-such as `rotate.bytes` for Kafka or `sasl.mechanism` for a file.
+such as `rotate.bytes` for Kafka or `sasl.mechanism` for a file. If it names other servers, it also
+drops that URL's `standby` and `discovery.file`. `tls.*` remains an error for a server without TLS.
 
 Values are validated when they are set, and conflicts between options when the client opens.
 Variables that Kubernetes creates for a Service named `logdrive*` are ignored.

@@ -65,6 +65,34 @@ fn a_replaced_url_keeps_only_the_options_that_the_new_output_can_use() {
 }
 
 #[test]
+fn a_replaced_url_does_not_send_records_to_its_own_servers() {
+    let replaced = |old: &str, new: &str| {
+        let mut config = Config::from_url(new).unwrap();
+        config.load_environment([("LOGDRIVE_URL", old)]).unwrap();
+        config.settings().unwrap()
+    };
+    for query in ["discovery=file&discovery.file=/hosts", "standby=h3"] {
+        let old = format!("receivers://h1/logs?{query}");
+        for new in ["receivers://h2/logs", KAFKA] {
+            assert_eq!(replaced(&old, new), with(new, &[]).unwrap(), "{query}");
+        }
+        assert_eq!(replaced(&old, "receivers://h1/logs"), with(&old, &[]).unwrap(), "{query}");
+    }
+}
+
+#[test]
+#[cfg(feature = "http")]
+fn a_replaced_url_keeps_its_http_options_only_for_http() {
+    let old = "http://h1/logs?http.path=/bulk";
+    let mut config = Config::from_url(KAFKA).unwrap();
+    config.load_environment([("LOGDRIVE_URL", old)]).unwrap();
+    assert_eq!(config.settings().unwrap(), with(KAFKA, &[]).unwrap());
+    config.set(URL, "http://h2/logs").unwrap();
+    let expected = with("http://h2/logs?http.path=/bulk", &[]).unwrap();
+    assert_eq!(config.settings().unwrap(), expected);
+}
+
+#[test]
 fn an_unusable_option_is_an_error_unless_its_url_was_replaced() {
     let mut config = Config::from_url(KAFKA).unwrap();
     let url = ("LOGDRIVE_URL", "file:///logs/app.log?rotate.bytes=1MiB");
