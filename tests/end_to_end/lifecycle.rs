@@ -109,7 +109,7 @@ fn equal_configurations_share_a_client_until_the_last_lease_ends() {
 fn a_client_with_a_backlog_lingers_for_the_next_lease_and_then_closes() {
     let env = TestEnv::new();
     let address = reserved_address();
-    let options = "close.deadline=1h&warnings=false";
+    let options = "close.deadline=90s&warnings=false";
     let config = Config::from_url(&env.url(&[address], options)).unwrap();
     let first = Client::lease(&config, Start::Now, None).unwrap();
     let client = first.client().clone();
@@ -138,14 +138,21 @@ fn a_client_without_room_for_a_stream_is_not_shared() {
 fn a_frameworks_flush_waits_for_the_file_but_not_for_a_destination_that_is_down() {
     let env = TestEnv::new();
     let down = format!("destination.central=kafka://{}/app", reserved_address());
-    let options = format!("linger=10s&close.deadline=1h&warnings=false&{down}");
+    let options = format!("linger=10s&close.deadline=90s&warnings=false&{down}");
     let client = Client::start(&file_config(&env, &options)).unwrap();
+    let clock = Clock::start();
+    let start = clock.moment();
     for count in 1..=3 {
         client.info("hello");
         assert!(!client.flush_unless_stalled(|| true));
         assert_eq!(line_count(&env), count);
     }
-    wait::until("the outage is a problem", || !client.health()[1].problems.is_empty());
+    assert!(clock.moment().since(start) < TIMEOUT);
+    // The flush does not wait for the stalled destination's batcher or sender.
+    wait::until("the outage and its backlog are known", || {
+        let central = &client.health()[1];
+        !central.problems.is_empty() && central.stats.sender.stored == 3
+    });
     let [main, central] = client.health().try_into().unwrap();
     assert_eq!((&*main.name, main.stats.sender.delivered, main.problems), ("main", 3, vec![]));
     assert_eq!((&*central.name, central.problems[0].kind), ("central", "offline"));

@@ -77,7 +77,11 @@ fn recovery_needs_no_free_disk_space() {
         let delivered = Delivered::read(&dirs, "full");
         // The killed recovering processes lost the records that they held only in memory.
         let reported_lost = delivered.reported_lost();
-        let verdict = delivered.check(&accepted, reported_lost);
+        let mut verdict = delivered.check(&accepted, reported_lost);
+        // A kill after a commit to memory, but before the rings release its records, leaves those
+        // records both in the loss report and in the rings.
+        let of_adopters: u64 = accepted[1..].iter().flat_map(|adopter| &adopter.by_thread).sum();
+        verdict.reported_lost -= reported_lost.saturating_sub(verdict.missing).min(of_adopters);
         let remaining = env.remaining_slots(&dir);
         verdict.assert_clean(&format!("{} run {run}, left behind: {remaining:?}", mount.name()));
         assert!(remaining.is_empty(), "left behind on {}: {remaining:?}", mount.name());
