@@ -107,7 +107,10 @@ fn full_spool_reserves_space_for_warn_and_full_arena_refuses_all() {
         "90 % of 16 MiB, but for heads and the ends of segments: {below_warn}"
     );
     assert!((all - below_warn) * text_bytes > 1 << 20, "the rest, and the arena: {all}");
-    wait::until("what is in the rings is counted", || client.stats().accepted == all);
+    wait::until("what is in the rings is counted", || {
+        let stats = client.stats();
+        stats.accepted == all && stats.sender.stored >= all
+    });
     let stats = client.stats();
     assert_eq!((stats.sender.stored, stats.sender.delivered), (all, 0), "{stats:?}");
     assert!(stats.refused.iter().any(|(reason, _)| *reason == "spool_full"), "{stats:?}");

@@ -272,7 +272,7 @@ fn unsupported_format_without_a_fallback_is_reported() {
         let receivers = client.stats().sender.receivers;
         receivers.iter().any(|it| it.last_failure.contains("UNSUPPORTED_FOR_MESSAGE_FORMAT"))
     });
-    assert_eq!(client.stats().sender.stored, RECORDS);
+    wait::until("all records are kept", || client.stats().sender.stored == RECORDS);
 }
 
 /// If the client's clock is ahead of the broker's, records are sent without a timestamp and keep

@@ -390,15 +390,17 @@ impl Batcher {
         self.sources.iter_mut().for_each(|source| source.on_numbers_assigned(&mut group.numbers()));
         self.sources.iter_mut().for_each(|source| source.release(group.positions(), next_record));
         crash_point(Point::RingsReleased);
-        self.writer.publish();
-        crash_point(Point::GroupPublished);
-        self.shared.sender.wake();
+        // Counted before the sender sees the group. Otherwise its records could be delivered while
+        // the statistics still show them as waiting in the rings.
         let counters = &self.shared.counters.batch;
         counters.groups.add(1);
         counters.committed.add(group.records - refusal_reports);
         counters.bytes_in.add(group.bytes_in);
         counters.bytes_out.add(group.bytes_out);
         counters.malformed.add(group.malformed);
+        self.writer.publish();
+        crash_point(Point::GroupPublished);
+        self.shared.sender.wake();
         self.last_batch = group.last_batch().or(self.last_batch);
         self.workers.recycle(group);
         true
