@@ -112,6 +112,9 @@ class Network(Output):
 
     def repair(self) -> None:
         if self.listener:
+            # Closing is not enough while a child that another thread has just forked has a copy.
+            with contextlib.suppress(OSError):
+                self.listener.shutdown(socket.SHUT_RDWR)
             self.listener.close()
         if not self.receiver:
             self.receiver = self.resources.enter_context(Receiver(builds.BINARY, self.directory, listen=self.address))
