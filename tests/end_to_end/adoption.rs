@@ -2,6 +2,7 @@
 //! within a shared quota, and with evictions reported.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -18,6 +19,12 @@ fn create_orphan(env: &TestEnv, options: &str, log: impl Fn(&Client)) {
     let client = Client::open(&url).unwrap();
     log(&client);
     assert!(client.close(Duration::from_millis(50)).is_err(), "the close must time out");
+}
+
+/// Returns whether this process has a file of `slot` open, such as its lock.
+fn is_open(slot: &Path) -> bool {
+    let descriptors = std::fs::read_dir("/proc/self/fd").unwrap().flatten();
+    descriptors.flat_map(|it| std::fs::read_link(it.path())).any(|file| file.starts_with(slot))
 }
 
 /// Of three processes with one name, one is killed. One of the others delivers its records, each
@@ -225,14 +232,19 @@ fn adoption_respects_slots_max() {
     let dead = env.slots(&env.ring_dir());
     let adopters = env.ring_dir().join("adopter/@slots");
     std::fs::create_dir_all(&adopters).unwrap();
+    let mut orphans = Vec::new();
     for slot in dead {
-        std::fs::rename(&slot, adopters.join(slot.file_name().unwrap())).unwrap();
+        let orphan = adopters.join(slot.file_name().unwrap());
+        std::fs::rename(&slot, &orphan).unwrap();
+        orphans.push(orphan);
     }
     let offline = env.client(&["127.0.0.1:1"], "name=adopter&adoption.slots_max=2");
-    wait::until("two slots are open", || offline.stats().sender.adopted_slots == 2);
+    wait::until("all are indexed", || {
+        let sender = offline.stats().sender;
+        sender.adoption_done && sender.adopted_slots == 6
+    });
+    wait::until("only two are open", || orphans.iter().filter(|it| is_open(it)).count() == 2);
     offline.flush(wait::TIMEOUT).unwrap();
-    assert_eq!(offline.stats().sender.adopted_slots, 2, "the others wait");
-    assert!(!offline.adoption_done());
     offline.close(wait::TIMEOUT).unwrap();
     let url = env.url(&[receiver.address], "name=adopter&adoption.slots_max=2");
     assert_eq!(env.drain(&url).sender.adopted_delivered, 6);
