@@ -257,7 +257,7 @@ fn corrupt_files_are_kept_and_a_new_slot_is_used() {
                 sender.adoption_done && sender.stored == 0
             });
             let context = format!("{} {how}", path.display());
-            let stats = client.stats();
+            let stats = client.close(wait::TIMEOUT).unwrap();
             // The damage may add a loss report.
             let expected = 1 + stats.loss_reports;
             assert_eq!(
@@ -265,7 +265,7 @@ fn corrupt_files_are_kept_and_a_new_slot_is_used() {
                 (expected, expected, 0),
                 "{context}"
             );
-            let is_reported = client.close(wait::TIMEOUT).unwrap().loss_reports > 0;
+            let is_reported = stats.loss_reports > 0;
             // The truncated part of a segment cannot be kept.
             let is_cut = *how == "truncated" && path.extension().is_some_and(|it| it == "seg");
             let kept = files_with_bytes(&env.ring_dir());
