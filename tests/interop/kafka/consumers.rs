@@ -112,7 +112,10 @@ fn spark_reads_several_receivers_and_accounts_for_every_record() {
     let printed = String::from_utf8(output.stdout).unwrap();
     let errors = String::from_utf8_lossy(&output.stderr);
     assert!(printed.contains("20000 records, 0 missing"), "{printed}{errors}");
-    assert!(printed.contains("|INFO    |20000|"), "{printed}");
+    // The table has a row for each minute.
+    let counts = printed.lines().filter_map(|row| row.split_once("|INFO    |"));
+    let counts = counts.map(|(_, count)| count.trim_end_matches([' ', '|']).parse::<u32>());
+    assert_eq!(counts.sum::<Result<u32, _>>(), Ok(20_000), "{printed}");
 }
 
 #[test]
