@@ -109,6 +109,45 @@ print(logged + handled - stats["accepted"] - sum(stats["refused"].values()), sta
     assert "from the handler" in receiver.messages()
 
 
+def test_a_handler_may_be_collected_while_another_is_created(programs):
+    source = OPEN + """
+import gc
+gc.disable()
+kept = [logdrive.Handler(client) for _ in range(10)]
+garbage = logdrive.Handler(client)
+garbage.cycle = garbage
+del garbage
+unused = []
+def collect_in_a_copy(frame, event, function):
+    if event == "c_call" and function.__name__ == "copy":
+        # A dictionary from the free list would not start a collection.
+        unused.extend({} for _ in range(100))
+        gc.enable()
+gc.set_threshold(1)
+sys.setprofile(collect_in_a_copy)
+handler = logdrive.Handler(client)
+sys.setprofile(None)
+print(handler.target is client)
+"""
+    assert programs.run(source, "memory://") == "True\n"
+
+
+def test_a_client_may_be_opened_at_any_point_of_the_exit_flush(programs):
+    source = OPEN + """
+import atexit
+opened = []
+def open_as_another_thread_might(frame, event, argument):
+    if event == "line" and len(opened) < 30:
+        opened.append(logdrive.Client("memory://"))
+    return open_as_another_thread_might
+sys.settrace(open_as_another_thread_might)
+atexit._run_exitfuncs()
+sys.settrace(None)
+print(len(opened))
+"""
+    assert programs.run(source, "memory://") == "30\n"
+
+
 def test_a_wait_can_be_interrupted(programs, rings):
     source = """
 import logdrive, os, signal, threading, time

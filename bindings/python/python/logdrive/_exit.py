@@ -27,14 +27,15 @@ if TYPE_CHECKING:
 # Behind the application's own finalizers, whose default is above 0.
 _FINALIZER_PRIORITY = -100
 
-_clients: weakref.WeakSet[Client] = weakref.WeakSet()
+# A `WeakSet` cannot be listed while another thread adds to it.
+_clients: set[weakref.ref[Client]] = set()
 _finalized_pid = 0
 _has_exception_hooks = False
 
 
 def watch(client: Client) -> None:
     """Flushes the client at the end of this process, and of children that multiprocessing makes."""
-    _clients.add(client)
+    _clients.add(weakref.ref(client, _clients.discard))
     _finalize_with_multiprocessing()
     hook_uvicorn()
     if client._recorder != "off":
@@ -67,7 +68,8 @@ def _dump_if_failure(error: BaseException | None) -> None:
 
 def clients() -> list[Client]:
     """The clients of this process that somebody still holds."""
-    return list(_clients)
+    referents = [reference() for reference in list(_clients)]
+    return [client for client in referents if client is not None]
 
 
 def hook_uvicorn() -> None:
@@ -99,7 +101,8 @@ def _keep_globals() -> None:
     Finalization sets the globals of the modules in `sys.modules` to None, the newest first, and that
     runs finalizers which may log. So it gets copies of ours to clear.
     """
-    for name, module in sys.modules.copy().items():
+    for name in list(sys.modules):
+        module = sys.modules.get(name)
         if name.startswith("logdrive.") and module is not None:
             copy = ModuleType(name)
             vars(copy).update(vars(module))

@@ -49,7 +49,8 @@ _FRAMEWORKS = (_structlog_levels.apply, _loguru_levels.apply)
 
 _allocate_lock = _unpatched(_thread, "allocate_lock")
 # The `Following` of each handler or factory, which has a `target`. `logging` holds its locks while
-# it calls us, so nothing here waits for a lock; single dictionary operations are atomic.
+# it calls us, so nothing here waits for a lock. Single operations and `list` are atomic, but before
+# Python 3.12 `copy` is not: it can start a garbage collection, which removes entries.
 _sources: dict[weakref.ref[Any], Any] = {}
 # By logger name, "" for the root: the level, and whether it may be higher than the application's.
 # Replaced as a whole, under `_updating`.
@@ -145,10 +146,11 @@ def _update(may_start: bool) -> bool:
     followers = []
     levels: dict[str, int] = {}
     recorder = OFF
-    for reference, following in _sources.copy().items():
+    for reference in list(_sources):
         source = reference()
         if source is None:
             continue
+        following = _sources.get(reference)
         recorder = min(recorder, NUMBERS[source.target._recorder])
         directives = source.target._level_override(may_start)
         if directives is None:
@@ -189,7 +191,7 @@ def _find_origins(levels: dict[str, int]) -> list[tuple[str, str]]:
     for name in filter(None, levels):
         if is_path(name):
             # A module that loads lazily must not notice this.
-            modules = [it for it in sys.modules.copy().values() if type(it) is type(sys)]
+            modules = [it for it in list(sys.modules.values()) if type(it) is type(sys)]
             files = [vars(module).get("__file__") for module in modules]
             part = max(name.split("*"), key=len)
             known += [("", file) for file in files if isinstance(file, str) and part in file and file.isprintable()]

@@ -23,7 +23,7 @@ def find(sources: list[Any], levels: dict[str, int], wanted: Wanted) -> str | No
         return "logging.disable hides it"
     if not all(isinstance(source, logging.Handler) for source in sources) or _loguru_levels.feeds(sources):
         return None
-    loggers = [it for it in logging.root.manager.loggerDict.copy().values() if isinstance(it, logging.Logger)]
+    loggers = [it for it in list(logging.root.manager.loggerDict.values()) if isinstance(it, logging.Logger)]
     loggers.append(logging.root)
     attached = [source for source in sources if any(source in logger.handlers for logger in loggers)]
     if levels:
