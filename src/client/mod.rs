@@ -596,7 +596,7 @@ impl Client {
     ///
     /// Loggers stay valid and the statistics restart. Earlier records are flushed for up to
     /// `close.deadline`, and the rest are recovered as after a crash. A log call that overlaps the
-    /// change may be refused as `Closed`.
+    /// change may be delivered under both IDs.
     ///
     /// # Errors
     ///

@@ -27,12 +27,11 @@ use crate::ring::arena::Arena;
 use crate::ring::epoch::{self, Epoch};
 use crate::ring::layout;
 use crate::ring::position::SingleWriterAtomic;
-use crate::ring::refusal::Refusal;
 use crate::sys::faults::{self, Canary};
 use crate::sys::{local, prefetch, tsc};
 
 /// The version of [`Cursor`], [`Binding`], their table and the encoding of a statement.
-pub const VERSION: u32 = 1;
+pub const VERSION: u32 = 2;
 /// The number of bindings in a table. A key may be in either entry of one pair.
 pub const BINDINGS: usize = 32;
 /// The number of a thread's rings and recorder buffers that can have a cursor.
@@ -129,7 +128,8 @@ impl Cursor {
         Busy(self)
     }
 
-    /// Decides the result of a call that found the epoch changed after it had published.
+    /// Returns whether a record is accepted although the epoch changed during its call. If it is
+    /// not, the slow path must decide.
     ///
     /// # Safety
     /// The calling thread has marked this cursor busy, and has written through it since.
@@ -492,11 +492,10 @@ pub(super) fn copy_bindings(key: u64, to: &[Cell<Binding>; BINDINGS]) {
 
 /// The result of [`write`].
 pub(super) enum Written {
-    /// The record is published. It counts as refused if the client was closed during the call.
-    Published(Result<(), Refusal>),
+    Published,
     /// Nothing is written, but the cursor has moved to a new chunk.
     Moved,
-    /// Nothing is written, and the slow path must decide.
+    /// Nothing is written, or the arena was closed during the call. The slow path must decide.
     Declined,
 }
 
@@ -542,11 +541,11 @@ pub(super) fn write(
             // SeqCst: the epoch is read again after the record is published.
             compiler_fence(Ordering::SeqCst);
             // Relaxed: `confirm` reads the state itself.
-            let is_refused = matches!(written, Written::Published(_))
+            let is_closed = matches!(written, Written::Published)
                 && epoch_word.load(Ordering::Relaxed) != epoch
                 // SAFETY: the cursor is still busy.
                 && !unsafe { cursor.confirm() };
-            Some(if is_refused { Written::Published(Err(Refusal::Closed)) } else { written })
+            Some(if is_closed { Written::Declined } else { written })
         },
     );
     written.unwrap_or(Written::Declined)
@@ -601,5 +600,5 @@ unsafe fn write_frame(
         // SAFETY: promised by the caller.
         unsafe { cursor.make_room(0) };
     }
-    Written::Published(Ok(()))
+    Written::Published
 }

@@ -38,8 +38,8 @@ pub unsafe extern "C" fn logdrive_log_and_bind(
     })
 }
 
-/// For logdrive_cursor.h: returns the result of a call during which something changed, such as
-/// LOGDRIVE_CLOSED if that was a close of its client.
+/// For logdrive_cursor.h: checks a call during which something changed. Returns LOGDRIVE_CLOSED if
+/// its ring was closed. The caller must then leave the record to logdrive_log_and_bind.
 ///
 /// # Safety
 /// The calling thread has just published a record through `cursor`, which is still busy.

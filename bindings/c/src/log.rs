@@ -33,9 +33,9 @@ pub unsafe extern "C" fn logdrive_log(
         let text = unsafe { arguments::bytes(text, length) };
         if let Ok(text) = text
             && let Ok(severity) = codes::severity(severity)
-            && let Some(outcome) = handles::fast(logger).log(severity, text)
+            && handles::fast(logger).log(severity, text)
         {
-            return outcome;
+            return Ok(());
         }
         log_slowly(logger, severity, text)
     })

@@ -166,9 +166,9 @@ pub unsafe extern "C" fn logdrive_log_registered(
             && id.is_registered()
             && (!id.has_decimal_point() || format::has_default_decimal_point())
             && let Ok(severity) = codes::severity(severity)
-            && let Some(outcome) = handles::fast(logger).log_registered(severity, id, values)
+            && handles::fast(logger).log_registered(severity, id, values)
         {
-            return outcome;
+            return Ok(());
         }
         std::hint::cold_path();
         log_routed(logger, severity, call, core_site::Envelope::default())
@@ -231,10 +231,9 @@ pub unsafe extern "C" fn logdrive_log_enveloped(
                         && id.is_registered()
                         && !id.has_decimal_point()
                         && let Ok(severity) = codes::severity(severity)
-                        && let Some(outcome) =
-                            handles::fast(logger).log_enveloped(severity, id, values, envelope)
+                        && handles::fast(logger).log_enveloped(severity, id, values, envelope)
                     {
-                        return outcome;
+                        return Ok(());
                     }
                     log_routed(logger, severity, call, envelope)
                 }

@@ -118,9 +118,9 @@ pub unsafe extern "C" fn logdrive_log_statement(
             && (!id.has_decimal_point() || format::has_default_decimal_point())
             && let Ok(severity) = codes::severity(severity)
             && let arguments = (Arguments { registers: &registers, places, count: id.count() })
-            && let Some(outcome) = handles::fast(logger).log_registered(severity, id, arguments)
+            && handles::fast(logger).log_registered(severity, id, arguments)
         {
-            return outcome;
+            return Ok(());
         }
         log_slowly(statement, &registers)
     })

@@ -69,6 +69,19 @@ fn the_library_writes_the_records_of_a_header_whose_version_it_does_not_have() {
 }
 
 #[test]
+fn a_call_whose_pipeline_ends_continues_in_the_next() {
+    let dir = tempfile::tempdir().unwrap();
+    let options = ["-O2", "-Wl,--wrap=logdrive_make_room"];
+    let program = support::compile("cpp/overtaken.cpp", &options, dir.path());
+    let at = dir.path().display();
+    let url = format!("file://{at}/log?ring.dir={at}/rings&layout={{message}}");
+    let count = support::succeed(Command::new(program).arg(url));
+    let expected =
+        String::from_iter((0..count.trim().parse().unwrap()).map(|it| format!("{it}\n")));
+    assert_eq!(std::fs::read_to_string(dir.path().join("log")).unwrap(), expected);
+}
+
+#[test]
 fn modules_do_not_share_the_ids_and_bindings_of_an_inline_function() {
     let dir = tempfile::tempdir().unwrap();
     let module =

@@ -315,7 +315,7 @@ impl ForkChain {
 
     /// Stops this process's pipeline and removes its files, but leaves the client open. A later
     /// record starts another pipeline.
-    pub(super) fn end_at_exit(&self, deadline: Duration) {
+    pub(crate) fn end_at_exit(&self, deadline: Duration) {
         if let Ok(node) = self.find_running() {
             node.set_owner(fork::generation() | ENDED);
             node.process.stop_at_exit(deadline);

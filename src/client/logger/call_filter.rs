@@ -242,7 +242,7 @@ mod tests {
         let becomes_fast = |severity: Severity| {
             (0..1000).any(|_| {
                 client.log(severity, "binds").unwrap();
-                Handle(client.writer.key).log(severity, severity.name().as_bytes()).is_some()
+                Handle(client.writer.key).log(severity, severity.name().as_bytes())
             })
         };
         let fast_texts = || Vec::from_iter(texts(&client).into_iter().filter(|it| it != "binds"));

@@ -2,9 +2,7 @@
 
 use std::cell::Cell;
 
-use crate::client::logger::shared::code_of;
 use crate::client::logger::site_writer::Envelope;
-use crate::primitives::error::Code;
 use crate::record::Severity;
 use crate::record::site::{SiteBody, SiteId, Values};
 use crate::ring::cursor::{BINDINGS, Binding};
@@ -12,7 +10,7 @@ use crate::ring::registry::fast_path::{self, Target};
 
 /// The number that a binding has given a logger with `Logger::with_handle`.
 ///
-/// The methods return `None` without logging if the call must go through the `Logger`.
+/// The methods return whether the record is logged. If not, the call must go through the `Logger`.
 #[derive(Clone, Copy, Debug)]
 pub struct Handle(pub u64);
 
@@ -24,38 +22,33 @@ impl Handle {
 
     /// Logs `text` as a record without a key or attributes.
     #[inline(always)]
-    pub fn log(self, severity: Severity, text: &[u8]) -> Option<Result<(), Code>> {
-        let outcome = self.target(severity).push_record(None, &[], text)?;
-        Some(outcome.map_err(code_of))
+    #[must_use]
+    pub fn log(self, severity: Severity, text: &[u8]) -> bool {
+        self.target(severity).push_record(None, &[], text)
     }
 
     /// Logs the unformatted `values` of the call site `id`, which must be registered.
     #[inline(always)]
-    pub fn log_registered(
-        self,
-        severity: Severity,
-        id: SiteId,
-        values: impl Values,
-    ) -> Option<Result<(), Code>> {
-        let outcome = self.target(severity).push_statement(id, values)?;
-        Some(outcome.map_err(code_of))
+    #[must_use]
+    pub fn log_registered(self, severity: Severity, id: SiteId, values: impl Values) -> bool {
+        self.target(severity).push_statement(id, values)
     }
 
     /// Like [`Handle::log_registered`], with the key and the event time of `envelope`.
     #[inline(always)]
+    #[must_use]
     pub fn log_enveloped(
         self,
         severity: Severity,
         id: SiteId,
         values: impl Values,
         envelope: Envelope<'_>,
-    ) -> Option<Result<(), Code>> {
+    ) -> bool {
         if envelope.is_hidden {
-            return None;
+            return false;
         }
-        let body = SiteBody::new(id, values)?.with_time(envelope.time);
-        let outcome = self.target(severity).push_record(envelope.key, &[], body)?;
-        Some(outcome.map_err(code_of))
+        let Some(body) = SiteBody::new(id, values) else { return false };
+        self.target(severity).push_record(envelope.key, &[], body.with_time(envelope.time))
     }
 
     /// Lets the C header that owns `table` write this logger's records on the calling thread.

@@ -334,10 +334,10 @@ impl Logger {
         id: SiteId,
         words: &[u64; N],
     ) -> Result<(), Code> {
-        match Handle(self.writer.key).log_registered(severity, id, words) {
-            Some(outcome) => outcome,
-            None => self.log_registered(severity, id, &words.map(Raw::Word)),
+        if Handle(self.writer.key).log_registered(severity, id, words) {
+            return Ok(());
         }
+        self.log_registered(severity, id, &words.map(Raw::Word))
     }
 
     /// Writes the `values` of the registered call site `id`. It is never inlined, so that all call
@@ -349,10 +349,10 @@ impl Logger {
         id: SiteId,
         values: &[Raw<'_>; N],
     ) -> Result<(), Code> {
-        match Handle(self.writer.key).log_registered(severity, id, &values[..]) {
-            Some(outcome) => outcome,
-            None => self.log_registered(severity, id, values),
+        if Handle(self.writer.key).log_registered(severity, id, &values[..]) {
+            return Ok(());
         }
+        self.log_registered(severity, id, values)
     }
 
     /// Takes the raw values, so that the call site need not also keep its arguments in memory.
@@ -438,10 +438,9 @@ impl Logger {
             && let Some(id) = descriptor.register_dynamic(split.kinds())
         {
             if decimal_point == POINT
-                && let Some(outcome) =
-                    Handle(self.writer.key).log_registered(severity, id, split.raw())
+                && Handle(self.writer.key).log_registered(severity, id, split.raw())
             {
-                return outcome;
+                return Ok(());
             }
             return self.site_writer(envelope).log_registered(severity, id, split.raw());
         }

@@ -194,7 +194,8 @@ impl LoggerCore {
     }
 
     /// Calls `write` with the ring writer of this thread's ring, and counts the refusal if it
-    /// fails. A write that finds no room is retried as `ring.full` says.
+    /// fails. A write that finds no room is retried as `ring.full` says. One whose pipeline ends
+    /// meanwhile is repeated in the next pipeline.
     #[inline(always)]
     pub(super) fn offer(
         &self,
@@ -203,7 +204,7 @@ impl LoggerCore {
     ) -> Result<(), Code> {
         let process = self.fork_chain.process_for_record()?;
         let mut is_waiting = false;
-        let outcome = process.registry().with(|ring_writer| match write(ring_writer) {
+        let mut outcome = process.registry().with(|ring_writer| match write(ring_writer) {
             // The call will be retried, so it is not counted as refused yet.
             Err(refusal) if self.when_full(caller).waits_for(refusal) => {
                 is_waiting = true;
@@ -211,13 +212,34 @@ impl LoggerCore {
             }
             outcome => outcome,
         });
+        if outcome.is_ok() && is_waiting {
+            outcome = self.write_when_there_is_room(process, self.when_full(caller), &mut write);
+        }
         match outcome {
-            Ok(()) if is_waiting => {
-                self.write_when_there_is_room(process, self.when_full(caller), &mut write)
-            }
             Ok(()) => Ok(()),
+            Err(Refusal::Closed) => self.offer_to_successor(process, caller, &mut write),
             Err(refusal) => Err(code_of(refusal)),
         }
+    }
+
+    /// Continues a call that found the rings of `closed` closed. It is refused only if the client
+    /// is closed too.
+    ///
+    /// The call cannot tell whether the last drain of those rings has read its record, and prefers
+    /// a duplicate to a loss.
+    #[cold]
+    fn offer_to_successor(
+        &self,
+        closed: &ProcessState,
+        caller: Caller,
+        write: &mut dyn FnMut(&mut RingWriter) -> Result<(), Refusal>,
+    ) -> Result<(), Code> {
+        // A pipeline that makes way for another stops running before its rings are closed.
+        if self.fork_chain.running().is_some_and(|running| std::ptr::eq(running, closed)) {
+            closed.registry().arena().count_refused_without_ring(Refusal::Closed);
+            return Err(Code::Closed);
+        }
+        self.offer(caller, write)
     }
 
     fn when_full(&self, caller: Caller) -> WhenFull {
@@ -264,7 +286,7 @@ impl LoggerCore {
         process: &ProcessState,
         when_full: WhenFull,
         write: &mut dyn FnMut(&mut RingWriter) -> Result<(), Refusal>,
-    ) -> Result<(), Code> {
+    ) -> Result<(), Refusal> {
         let _held = cancel::hold_off();
         let clock = self.fork_chain.clock();
         let start = clock.moment();
@@ -289,7 +311,7 @@ impl LoggerCore {
                 outcome => outcome,
             });
             if outcome.is_err() || !is_waiting {
-                return outcome.map_err(code_of);
+                return outcome;
             }
         }
     }
@@ -497,7 +519,7 @@ impl Controlled for LoggerCore {
     }
 }
 
-pub(super) fn code_of(refusal: Refusal) -> Code {
+fn code_of(refusal: Refusal) -> Code {
     match refusal {
         Refusal::RingFull => Code::RingFull,
         Refusal::TooLarge => Code::RecordTooLarge,
@@ -510,12 +532,18 @@ pub(super) fn code_of(refusal: Refusal) -> Code {
     }
 }
 
-#[cfg(all(test, not(loom)))]
+#[cfg(test)]
+#[cfg(not(any(loom, miri)))]
 mod tests {
+    use std::cell::Cell;
+    use std::path::Path;
     use std::sync::Arc;
 
     use super::*;
+    use crate::client::Client;
+    use crate::client::logger::handle::Handle;
     use crate::config::Config;
+    use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw, Values};
 
     #[test]
     fn a_blocked_call_counts_only_the_refusal_that_it_returns() {
@@ -531,5 +559,111 @@ mod tests {
         assert_eq!(outcome, Err(Code::RecordTooLarge));
         let pipeline = core.fork_chain().process().unwrap().pipeline().unwrap();
         assert_eq!(pipeline.snapshot().refused, [("record_too_large", 1)]);
+    }
+
+    fn open_file(dir: &Path) -> Client {
+        let dir = dir.display();
+        let url = format!("file://{dir}/log?ring.dir={dir}/rings&layout={{message}}");
+        Client::start(&Config::from_url(&url).unwrap()).unwrap()
+    }
+
+    fn end_pipeline(client: &Client) {
+        client.writer.core.fork_chain().end_at_exit(Duration::from_secs(60));
+    }
+
+    /// Closes the client, and checks that it has refused nothing.
+    fn final_lines(client: Client, dir: &Path) -> Vec<String> {
+        for process in client.writer.core.fork_chain().processes() {
+            assert_eq!(process.registry().arena().refused(Refusal::Closed), 0);
+        }
+        client.close(Duration::from_secs(60)).unwrap();
+        std::fs::read_to_string(dir.join("log")).unwrap().lines().map(String::from).collect()
+    }
+
+    #[test]
+    fn a_slow_call_whose_pipeline_ends_continues_in_the_next() {
+        for is_ring_full in [false, true] {
+            let dir = tempfile::tempdir().unwrap();
+            let client = open_file(dir.path());
+            client.log(Severity::Info, "early").unwrap();
+            let (severity, stream) = (Severity::Info, StreamId(0));
+            let ticks = client.writer.core.fork_chain().clock().ticks();
+            let body = &b"late"[..];
+            let record = Record { severity, stream, ticks, key: None, attributes: &[], body };
+            let mut tries = 0;
+            let outcome = client.writer.core.offer(Caller::Adapter, |ring_writer| {
+                tries += 1;
+                if is_ring_full && tries == 1 {
+                    return Err(Refusal::RingFull);
+                }
+                if tries == 1 + u32::from(is_ring_full) {
+                    end_pipeline(&client);
+                }
+                ring_writer.push(&record)
+            });
+            assert_eq!(outcome, Ok(()));
+            assert_eq!(final_lines(client, dir.path()), ["early", "late"]);
+        }
+    }
+
+    /// A number that ends the pipeline when it is first read.
+    #[derive(Clone, Copy)]
+    struct Ending<'a> {
+        client: &'a Client,
+        was_read: &'a Cell<bool>,
+    }
+
+    impl Values for Ending<'_> {
+        fn words(&self) -> impl ExactSizeIterator<Item = u64> {
+            [7].into_iter().inspect(|_| {
+                if !self.was_read.replace(true) {
+                    end_pipeline(self.client);
+                }
+            })
+        }
+
+        fn bytes(&self, _: usize) -> Option<&[u8]> {
+            None
+        }
+    }
+
+    #[test]
+    fn a_fast_call_whose_pipeline_ends_is_left_to_the_slow_path() {
+        let dir = tempfile::tempdir().unwrap();
+        let client = open_file(dir.path());
+        let descriptor = Descriptor {
+            dialect: Dialect::Rust,
+            format: b"number {}",
+            arguments: 1,
+            names: &[""],
+            location: Location::NONE,
+            flags: 0,
+        };
+        let id = descriptor.register(&[Kind::Unsigned]).unwrap();
+        let was_read = Cell::new(false);
+        // Other tests advance the epoch, which makes a call decline before it reads its values.
+        while !was_read.get() {
+            client.log_registered(Severity::Info, id, &[Raw::Word(1)]).unwrap();
+            let values = Ending { client: &client, was_read: &was_read };
+            assert!(!Handle(client.writer.key).log_registered(Severity::Info, id, values));
+        }
+        client.log_registered(Severity::Info, id, &[Raw::Word(7)]).unwrap();
+        let mut lines = final_lines(client, dir.path());
+        lines.retain(|line| line != "number 1");
+        assert_eq!(lines, ["number 7"]);
+    }
+
+    #[test]
+    fn a_call_that_a_close_overtakes_is_refused_and_counted_once() {
+        let dir = tempfile::tempdir().unwrap();
+        let client = open_file(dir.path());
+        let core = &client.writer.core;
+        let outcome = core.offer(Caller::Application, |_| {
+            core.fork_chain().stop(None);
+            Ok(())
+        });
+        assert_eq!(outcome, Err(Code::Closed));
+        let arena = core.fork_chain().process().unwrap().registry().arena();
+        assert_eq!(arena.refused(Refusal::Closed), 1);
     }
 }

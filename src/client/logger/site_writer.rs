@@ -153,14 +153,14 @@ impl SiteWriter<'_> {
         });
         let body = body.with_time(self.envelope.time);
         if self.envelope.decimal_point == POINT
-            && let Some(outcome) = self.writer.attempt(
+            && self.writer.attempt(
                 route,
                 Some(id),
                 #[inline(always)]
                 |target| target.push_record(self.envelope.key, &[], body),
             )
         {
-            return outcome;
+            return Ok(());
         }
         self.copy_and_push(route, id, values)
     }
@@ -405,7 +405,7 @@ mod tests {
         let values = &[Raw::Word(7), Raw::Bytes(b"ada")][..];
         (0..1000).any(|_| {
             logger.log_registered(severity, id, values).unwrap();
-            Handle(logger.writer.key).log_registered(severity, id, values) == Some(Ok(()))
+            Handle(logger.writer.key).log_registered(severity, id, values)
         })
     }
 

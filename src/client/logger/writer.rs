@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use crate::client::logger::borrowed::Borrowed;
 use crate::client::logger::context::Context;
 use crate::client::logger::route::Route;
-use crate::client::logger::shared::{Caller, LoggerCore, code_of, new_keys};
+use crate::client::logger::shared::{Caller, LoggerCore, new_keys};
 use crate::client::logger::trail;
 use crate::primitives::error::Code;
 use crate::primitives::ids::StreamId;
@@ -91,7 +91,7 @@ impl RecordWriter {
     }
 
     /// Makes the fast attempt, which `push` does for the given target. If it declines, binds this
-    /// logger to the thread's cursor and tries once more. Returns `None` if nothing was logged.
+    /// logger to the thread's cursor and tries once more. Returns whether it has logged.
     ///
     /// `site` is the call site of a statement.
     #[inline(always)]
@@ -99,19 +99,18 @@ impl RecordWriter {
         &self,
         route: Route,
         site: Option<SiteId>,
-        push: impl Fn(Target) -> Option<Result<(), Refusal>>,
-    ) -> Option<Result<(), Code>> {
+        push: impl Fn(Target) -> bool,
+    ) -> bool {
         let target = Target { key: self.key, severity: route.severity, routed: Some(route.stream) };
         let mut is_bound = false;
-        let outcome = loop {
-            match push(target) {
-                Some(outcome) => break outcome,
-                None if !is_bound && self.bind(route, site) => is_bound = true,
-                None => return None,
+        while !push(target) {
+            if is_bound || !self.bind(route, site) {
+                return false;
             }
-        };
+            is_bound = true;
+        }
         self.core.finish_call(route);
-        Some(outcome.map_err(code_of))
+        true
     }
 
     /// Lets this logger's calls on the calling thread take the fast path to where `route` leads.
@@ -153,13 +152,13 @@ impl RecordWriter {
             ids.extend(as_values(attributes).chain(body.fields))
         });
         let body = Tagged { body, tag };
-        let pushed = self.attempt(
+        let is_logged = self.attempt(
             route,
             None,
             #[inline(always)]
             |target| target.push_record(key, attributes, body),
         );
-        pushed.unwrap_or_else(|| self.push_slowly(route, key, attributes, body, caller))
+        if is_logged { Ok(()) } else { self.push_slowly(route, key, attributes, body, caller) }
     }
 
     #[cold]
@@ -198,10 +197,8 @@ impl RecordWriter {
         trail::ship_if_error(self, route, Tag::default(), |ids| {
             ids.extend(body.attributes.iter().map(|(name, value)| (name.as_bytes(), *value)));
         });
-        if let Some(outcome) =
-            self.attempt(route, None, |target| target.push_record(key, &[], body))
-        {
-            return outcome;
+        if self.attempt(route, None, |target| target.push_record(key, &[], body)) {
+            return Ok(());
         }
         let Borrowed { attributes, time, text, .. } = body;
         let caller = if time.is_some() { Caller::Adapter } else { Caller::Application };
@@ -236,7 +233,7 @@ impl RecordWriter {
                     Ok(body) => room = Ok(body),
                     // This is not counted as a refusal, since the caller can log the record another
                     // way.
-                    Err(Refusal::TooLarge) => {}
+                    Err(Refusal::TooLarge) => room = Err(Code::RecordTooLarge),
                     Err(other) => return Err(other),
                 }
                 Ok(())

@@ -838,15 +838,14 @@ impl Arena {
     /// Returns the result of a log call that has published its record.
     ///
     /// Closing sets the flag and later drains the rings one last time. A record published after
-    /// that drain must not count as accepted, so a call that sees the flag is refused. Its record
-    /// may still be delivered.
+    /// that drain must not count as accepted, so a call that sees the flag fails. Its record
+    /// may still be delivered. The caller counts the refusal, unless it logs the record elsewhere.
     pub(super) fn confirm_published(&self) -> Result<(), Refusal> {
         // If the arena was replaced, the record is treated like the earlier ones in it. Refusing it
         // could make the caller log a duplicate.
         if !self.is_closed() || self.is_replaced() {
             return Ok(());
         }
-        self.count_refused_without_ring(Refusal::Closed);
         Err(Refusal::Closed)
     }
 

@@ -1,6 +1,6 @@
 //! The fast path of every log call: one attempt to write through the thread's cursor.
 //!
-//! The functions return `None` if nothing was logged and the caller must take the slow path.
+//! The functions return whether the record is logged. If not, the caller must take the slow path.
 
 use std::cell::Cell;
 
@@ -8,7 +8,6 @@ use crate::primitives::ids::StreamId;
 use crate::record::site::{self, SiteId, Values};
 use crate::record::{Body, Record, Severity};
 use crate::ring::cursor::{self, BINDINGS, Binding, Grant, Written};
-use crate::ring::refusal::Refusal;
 use crate::ring::registry::with_thread_rings;
 
 /// Says which logger makes a call, and what is known of the call's destination.
@@ -38,11 +37,7 @@ impl Target {
 
     /// Writes the unformatted `values` of the registered call site `id`.
     #[inline(always)]
-    pub(crate) fn push_statement(
-        self,
-        id: SiteId,
-        values: impl Values,
-    ) -> Option<Result<(), Refusal>> {
+    pub(crate) fn push_statement(self, id: SiteId, values: impl Values) -> bool {
         self.push(
             #[inline(always)]
             |grant| (id.index() < grant.sites).then_some(grant.statement_bytes_max.into()),
@@ -60,7 +55,7 @@ impl Target {
         key: Option<&[u8]>,
         attributes: &[(&str, &[u8])],
         body: B,
-    ) -> Option<Result<(), Refusal>> {
+    ) -> bool {
         let severity = self.severity;
         let record = Record { severity, stream: StreamId(0), ticks: 0, key, attributes, body };
         let bytes = record.encoded_bytes();
@@ -92,7 +87,7 @@ impl Target {
         self,
         bytes_max: impl Fn(&Grant) -> Option<usize>,
         encode: impl Fn(&Grant, u64, &mut [u8]) -> Option<usize>,
-    ) -> Option<Result<(), Refusal>> {
+    ) -> bool {
         // A new chunk has room for any record that a binding allows, so this repeats once at most.
         loop {
             let written = cursor::write(
@@ -105,9 +100,9 @@ impl Target {
                 |grant, ticks, out| encode(grant, ticks, out),
             );
             match written {
-                Written::Published(outcome) => return Some(outcome),
+                Written::Published => return true,
                 Written::Moved => {}
-                Written::Declined => return None,
+                Written::Declined => return false,
             }
         }
     }

@@ -272,7 +272,8 @@ impl Registry {
         with_own_ring(self.id, |own| own.with(|writer| writer.finish(room, None)).ok());
     }
 
-    /// Runs `use_writer` with the calling thread's writer. If it fails, the refusal is counted.
+    /// Runs `use_writer` with the calling thread's writer. If it fails, the refusal is counted,
+    /// except for `Closed`: the caller may have another registry for the record.
     ///
     /// This blocks only on the shared ring's lock, while another thread writes a record. A call
     /// nested in another log call, as from a signal handler, is refused as reentrant.
@@ -317,7 +318,7 @@ impl Registry {
     #[cold]
     fn leave_closed_ring(&self) -> Result<(), Refusal> {
         if self.arena().is_closed() {
-            return self.refuse(Refusal::Closed);
+            return Err(Refusal::Closed);
         }
         // The ring is kept during a nested call, and while the application writes to a claim.
         let is_left = |(id, thread_ring): &(u64, ThreadRing)| {
