@@ -21,6 +21,14 @@ int32_t __wrap_logdrive_make_room(const void *cursor, uint64_t bytes) {
 }
 }
 
+// The header moves on only to a chunk that the batcher has freed. The library takes any other.
+static void recycle_chunks(uint64_t number) {
+  CHECK(number < 20000);
+  if (number % 200 == 0) {
+    CHECK_CODE(logdrive_flush(client, 60000), LOGDRIVE_OK);
+  }
+}
+
 int main(int, char **arguments) {
   static const logdrive_field field = {nullptr, 0, LOGDRIVE_KIND_UNSIGNED};
   static const logdrive_descriptor descriptor = {
@@ -31,11 +39,11 @@ int main(int, char **arguments) {
   CHECK_CODE(logdrive_stream(client, nullptr, &logger), LOGDRIVE_OK);
   uint64_t number = 0;
   for (is_renewal_due = true; is_renewal_due; ++number) {
-    CHECK(number < 20000);
+    recycle_chunks(number);
     CHECK_CODE(logdrive_write_(logger, LOGDRIVE_SEVERITY_INFO, id, number), LOGDRIVE_OK);
   }
   for (is_renewal_due = true; is_renewal_due; ++number) {
-    CHECK(number < 20000);
+    recycle_chunks(number);
     const logdrive_raw value = {number, nullptr};
     CHECK_CODE(logdrive_write_array_(logger, LOGDRIVE_SEVERITY_INFO, id, &value, 1), LOGDRIVE_OK);
   }
