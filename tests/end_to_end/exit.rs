@@ -42,9 +42,7 @@ fn child_process() {
         }
         "lines" | "drop" => {
             let client = Client::from_env().unwrap();
-            for line in 0..number {
-                logdrive::info!(client, "item {} is done {}", line, "x".repeat(100));
-            }
+            log_items(&client, number);
             if name == "lines" {
                 std::process::exit(0);
             }
@@ -56,6 +54,8 @@ fn child_process() {
             log().info("working");
             start_idle_threads(number);
         }
+        "short-threads" => exit_among_short_threads(),
+        "renewing" => exit_during_renewal(number),
         "signal" | "handled" => {
             if name == "handled" {
                 let handler: extern "C" fn(libc::c_int) = exit_at_once;
@@ -82,6 +82,39 @@ fn child_process() {
         }
         unknown => panic!("{unknown} is not a scenario"),
     }
+}
+
+fn log_items(client: &Client, count: i32) {
+    for line in 0..count {
+        logdrive::info!(client, "item {} is done {}", line, "x".repeat(100));
+    }
+}
+
+/// Exits like a server that has a thread for each request, and still gets requests.
+fn exit_among_short_threads() {
+    log().info("working");
+    let serve = || {
+        loop {
+            std::thread::Builder::new().spawn(|| log().info("request")).unwrap().join().unwrap();
+        }
+    };
+    for _ in 0..2 {
+        std::thread::Builder::new().spawn(serve).unwrap();
+    }
+    // SAFETY: only ends a process that would otherwise never end.
+    unsafe { libc::alarm(40) };
+    std::process::exit(0);
+}
+
+/// Exits while another thread flushes `count` records of the old identity.
+fn exit_during_renewal(count: i32) {
+    log_items(log(), count);
+    let old = log().stats().instance;
+    std::thread::Builder::new().spawn(|| log().renew_identity()).unwrap();
+    while log().stats().instance == old {
+        std::thread::yield_now();
+    }
+    std::process::exit(0);
 }
 
 fn recurse(depth: u64) -> u64 {
@@ -235,6 +268,31 @@ fn late_records_reach_a_server_and_leave_no_files() {
         );
         env.assert_no_slots(&env.spool_dir());
     }
+}
+
+#[test]
+fn short_threads_that_keep_logging_do_not_prolong_the_exit_for_ever() {
+    let env = TestEnv::new();
+    let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+    for address in [receiver.address, reserved_address()] {
+        let output = run(&env, "short-threads", &env.url(&[address], ""));
+        assert!(output.status.success(), "{output:?}");
+    }
+}
+
+#[test]
+fn the_exit_waits_for_the_records_of_an_identity_that_is_being_replaced() {
+    let env = TestEnv::new();
+    let mut command = program(&env, "renewing 3000", "stdout://?close.deadline=1m");
+    let mut child = command.stdout(Stdio::piped()).spawn().unwrap();
+    let mut count = 0;
+    for line in BufReader::new(child.stdout.take().unwrap()).lines() {
+        count += items(line.unwrap().as_bytes());
+        // A slow reader keeps the renewal in progress.
+        std::thread::sleep(Duration::from_micros(500));
+    }
+    assert!(child.wait().unwrap().success());
+    assert_eq!(count, 3000);
 }
 
 #[test]

@@ -11,8 +11,12 @@
 //!   after the code that logged. Any other thread does so when it ends, as a framework's backend
 //!   thread does after emptying its queue.
 //!
-//! Invariant: once libraries are being finalized, the exit waits only if the application has no
-//! other thread. Pipelines are ended then, or else right after their flush.
+//! Invariants:
+//!
+//! * Once libraries are being finalized, the exit waits only if the application has no other
+//!   thread. Pipelines are ended then, or else right after their flush.
+//! * The number of flushes depends on the application's exit handlers, and not on how many threads
+//!   end meanwhile.
 
 use std::cell::Cell;
 use std::panic::catch_unwind;
@@ -20,6 +24,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use crate::client::lifecycle::process::ProcessState;
 use crate::client::lifecycle::{control_watch, failure, lease};
 use crate::client::logger::shared::LoggerCore;
 use crate::pipeline::flush::{ExitOutcome, FlushRequest, Occasion};
@@ -36,6 +41,9 @@ const LATE_WAITS_MAX: u32 = 1_000;
 /// The total time after which a thread stops waiting for its late records. The exit may be waiting
 /// for that thread, and on a busy machine each wait is long.
 const LATE_WAIT_TIME_MAX: Duration = Duration::from_secs(1);
+/// How often the exit handler is repeated for threads that have ended while it ran. The application
+/// does not wait for those, and may start new ones for ever.
+const REPEATS_MAX: u32 = 4;
 /// The time that a flushed pipeline gets to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 const LATE_RECORDS_WARNING: &str = "logdrive: records that were logged during exit may remain in \
@@ -63,15 +71,42 @@ struct State {
     signal_handlers: AtomicU32,
     /// The number of threads, besides the exiting one, that have logged late and are still running.
     late_threads: AtomicU32,
+    /// Whether such a thread has ended and registered the exit handler, which has yet to run.
+    is_handler_queued: AtomicBool,
+    is_handler_running: AtomicBool,
+    repeats: AtomicU32,
 }
 
 impl State {
     /// Returns whether another late record may wait, and counts it.
     fn take_late_wait(&self) -> bool {
-        let count = |waits| (waits < LATE_WAITS_MAX).then_some(waits + 1);
-        // Relaxed: see `State`.
-        self.late_waits.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count).is_ok()
+        increment_up_to(&self.late_waits, LATE_WAITS_MAX)
     }
+
+    /// Has the exit handler run again for the late records of a thread that ends. One run serves
+    /// all threads that have ended before it.
+    fn queue_handler(&self) {
+        // Relaxed, here and below: see `State`.
+        if self.is_handler_queued.load(Ordering::Relaxed) {
+            return;
+        }
+        // Relaxed: as above.
+        let is_repeat = self.is_handler_running.load(Ordering::Relaxed);
+        if is_repeat && !increment_up_to(&self.repeats, REPEATS_MAX) {
+            return;
+        }
+        // Relaxed: as above.
+        if !self.is_handler_queued.swap(true, Ordering::Relaxed) {
+            exit::register(at_exit);
+        }
+    }
+}
+
+/// Increments `counter` unless it has reached `max`, and returns whether it has done so.
+fn increment_up_to(counter: &AtomicU32, max: u32) -> bool {
+    let increment = |count| (count < max).then_some(count + 1);
+    // Relaxed: see `State`.
+    counter.fetch_update(Ordering::Relaxed, Ordering::Relaxed, increment).is_ok()
 }
 
 /// The calling thread's part in the exit.
@@ -106,7 +141,7 @@ impl Drop for LateThread {
     fn drop(&mut self) {
         // Relaxed: see `State`.
         state().late_threads.fetch_sub(1, Ordering::Relaxed);
-        exit::register(at_exit);
+        state().queue_handler();
     }
 }
 
@@ -199,8 +234,8 @@ pub(crate) fn flush_all(go_on: &mut dyn FnMut() -> bool) {
     flush(&clients(), go_on);
 }
 
-/// Flushes `clients` concurrently. Returns the outcome of each, or `None` if it has no running
-/// pipeline.
+/// Flushes `clients` concurrently, including the pipelines that another thread is replacing.
+/// Returns the outcome of each client's running pipeline, or `None` if it has none.
 fn flush(clients: &[Arc<LoggerCore>], go_on: &mut dyn FnMut() -> bool) -> Vec<Option<ExitOutcome>> {
     let state = state();
     // SeqCst: a client that registers meanwhile is either in `clients` or sees the flag.
@@ -212,10 +247,15 @@ fn flush(clients: &[Arc<LoggerCore>], go_on: &mut dyn FnMut() -> bool) -> Vec<Op
     state.has_late_records.store(false, Ordering::Relaxed);
     state.has_unawaited_records.store(false, Ordering::Relaxed);
     let requests = Vec::from_iter(clients.iter().map(|client| request_flush(client)));
+    let retiring = clients.iter().flat_map(|client| client.fork_chain().retiring());
+    let retiring_requests = Vec::from_iter(retiring.filter_map(|it| Some(it.flusher()?.request())));
     let mut outcomes = Vec::new();
     for (client, request) in clients.iter().zip(requests) {
         let has_heir = client.fork_chain().is_opener_parent();
         outcomes.push(request.map(|request| request.wait_at_exit(has_heir, go_on)));
+    }
+    for request in retiring_requests {
+        request.wait_at_exit(false, go_on);
     }
     // Relaxed: as above.
     state.flushes.fetch_sub(1, Ordering::Relaxed);
@@ -238,7 +278,13 @@ fn request_flush(client: &LoggerCore) -> Option<FlushRequest> {
 
 extern "C" fn at_exit() {
     let _held = cancel::hold_off();
+    let state = state();
+    // Relaxed, here and below: see `State`.
+    state.is_handler_running.store(true, Ordering::Relaxed);
+    state.is_handler_queued.store(false, Ordering::Relaxed);
     let _reported_by_the_panic_hook = catch_unwind(flush_and_end);
+    // Relaxed: as above.
+    state.is_handler_running.store(false, Ordering::Relaxed);
 }
 
 fn flush_and_end() {
@@ -254,8 +300,9 @@ fn flush_and_end() {
     if is_finalizing && !is_alone && has_begun() {
         return warn_of_late_records(&clients);
     }
-    for process in clients.iter().filter_map(|client| client.fork_chain().running()) {
-        if let Some(pipeline) = process.pipeline() {
+    for chain in clients.iter().map(|client| client.fork_chain()) {
+        let processes = chain.retiring().chain(chain.running());
+        for pipeline in processes.filter_map(ProcessState::pipeline) {
             pipeline.telemetry().warnings.use_stderr();
         }
     }

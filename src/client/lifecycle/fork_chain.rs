@@ -42,16 +42,15 @@ const START_POLL_INTERVAL: Duration = Duration::from_micros(200);
 /// The least time that a close gets after the local outputs have used up `close.deadline`.
 const STOP_TIME_MIN: Duration = Duration::from_secs(1);
 
-/// The owner of a node that was replaced when the client took a new instance ID. No process has
-/// this fork generation.
-const RETIRED: u64 = 0;
+/// A flag in the owner of a node that was replaced when the client took a new instance ID.
+const RETIRED: u64 = 1 << 62;
 /// A flag in the owner of a node that the exit handler has ended. Such a node takes no records, but
 /// its statistics still count.
 const ENDED: u64 = 1 << 63;
 
 struct Node {
-    /// The fork generation of the process that uses this node, [`RETIRED`], or that generation with
-    /// the flag [`ENDED`].
+    /// The fork generation of the process that uses this node, and possibly the flag [`RETIRED`] or
+    /// [`ENDED`].
     owner: AtomicU64,
     process: ProcessState,
     next: Link,
@@ -230,8 +229,21 @@ impl ForkChain {
     /// more than one only during exit.
     pub(crate) fn processes(&self) -> impl Iterator<Item = &ProcessState> {
         let generation = fork::generation();
-        let nodes = std::iter::successors(self.first.node.get(), |node| node.next.node.get());
-        nodes.filter(move |node| node.owner() & !ENDED == generation).map(|node| &node.process)
+        let nodes = self.nodes().filter(move |node| node.owner() & !ENDED == generation);
+        nodes.map(|node| &node.process)
+    }
+
+    /// Returns the pipelines that [`ForkChain::renew`] has replaced here, but not yet stopped.
+    pub(super) fn retiring(&self) -> impl Iterator<Item = &ProcessState> {
+        let owner = fork::generation() | RETIRED;
+        let retired = self.nodes().filter(move |node| node.owner() == owner);
+        retired
+            .map(|node| &node.process)
+            .filter(|it| it.flusher().is_some_and(|it| !it.is_stopped()))
+    }
+
+    fn nodes(&self) -> impl Iterator<Item = &Node> {
+        std::iter::successors(self.first.node.get(), |node| node.next.node.get())
     }
 
     /// Returns this process's pipeline, unless it has none or the exit handler has ended it.
@@ -333,7 +345,7 @@ impl ForkChain {
         };
         let _held = cancel::hold_off();
         let new = self.start_at(&old.next).map_err(|_| Code::Starting)?;
-        old.set_owner(RETIRED);
+        old.set_owner(fork::generation() | RETIRED);
         // Streams may have been added to the old pipeline meanwhile.
         new.add_streams(&self.topics);
         let deadline = self.settings.client.close_deadline;
