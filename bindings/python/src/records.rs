@@ -374,10 +374,14 @@ fn created(fields: &Bound<'_, PyDict>) -> Option<u64> {
     nanos(fields.get_item(intern!(fields.py(), "created")).ok()??.extract().ok()?)
 }
 
-/// Converts a Unix time. It is rounded to microseconds, because a float is no more precise.
+/// Converts a Unix time. It is rounded to microseconds as by `datetime`, because a float is no more
+/// precise.
 #[inline]
 pub(crate) fn nanos(seconds: f64) -> Option<u64> {
-    let nanos = ((seconds * 1e6).round() as i64).checked_mul(1000)?;
+    // The product of the whole time would be rounded twice.
+    let whole = seconds as i64;
+    let fraction = ((seconds - whole as f64) * 1e6).round_ties_even() as i64;
+    let nanos = whole.checked_mul(1_000_000)?.checked_add(fraction)?.checked_mul(1000)?;
     u64::try_from(nanos).ok().filter(|nanos| *nanos > 0)
 }
 

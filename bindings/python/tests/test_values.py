@@ -217,6 +217,20 @@ def test_a_queued_record_keeps_its_time_and_span(receiver):
     assert "_logdrive" not in repr(documents)
 
 
+def test_a_time_is_rounded_to_the_same_microsecond_as_by_datetime(receiver):
+    generator = random.Random(1)
+    ties = [1 / 128, 3 / 128]
+    carried = 0.9999998
+    fractions_of_a_second = [*ties, carried, *(generator.random() for _ in range(200))]
+    times = sorted(1_800_000_000 + fraction for fraction in fractions_of_a_second)
+    with logdrive.Client(receiver.url(format="otel")) as client:
+        handler = logdrive.Handler(client)
+        for time in times:
+            handler.handle(logging.makeLogRecord({"levelno": logging.INFO, "created": time}))
+    expected = [f"{datetime.datetime.fromtimestamp(time, datetime.timezone.utc):%Y-%m-%dT%H:%M:%S.%f}000Z" for time in times]
+    assert [json.loads(message)["timestamp"] for message in receiver.messages()] == expected
+
+
 @pytest.mark.parametrize(("format", "name"), [("ecs", "NOTICE"), ("text", None)])
 def test_typed_formats_keep_the_name_of_a_custom_level(format, name):
     log = logdrive.Client("memory://", format=format)
