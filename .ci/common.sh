@@ -30,10 +30,12 @@ slow_models=(
     sender::simulation::
 )
 failed_steps=()
+failed_command=
 
 # A check with its own EXIT trap passes the exit status as $1.
 finish() {
     local status=${1:-$?} outcome=passed step
+    if [ "$status" -ne 0 ] && [ -n "$failed_command" ]; then echo "FAILED $failed_command"; fi
     for step in "${failed_steps[@]}"; do
         echo "FAILED $step"
         status=1
@@ -43,6 +45,9 @@ finish() {
     exit "$status"
 }
 trap finish EXIT
+# Many commands fail without a message.
+set -o errtrace
+trap 'failed_command="${BASH_SOURCE[0]}:$LINENO: $BASH_COMMAND"' ERR
 trap 'exit 143' TERM
 trap 'exit 130' INT
 
@@ -61,6 +66,16 @@ require() {
     for program in "$@"; do
         command -v "$program" >/dev/null || fail "$program is not installed; run \`make setup\`"
     done
+}
+
+# Prints the address that a server announces in the file $1, which may not exist yet.
+announced_address() {
+    for _ in $(seq 600); do
+        if grep --no-messages --only-matching --perl-regexp '^listening on \K.+' "$1"; then return; fi
+        sleep 0.1
+    done
+    echo "$check: $1 announces no address" >&2
+    return 1
 }
 
 # Builds the binary and the libraries. `--examples` enables the dev-dependencies' features, as
