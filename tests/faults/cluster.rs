@@ -11,7 +11,8 @@ use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::{fs, io};
+use std::time::Duration;
+use std::{fs, io, thread};
 
 use logdrive::batch::Header;
 use logdrive::internals::log_files::layout;
@@ -35,6 +36,7 @@ struct Incarnation {
     name: String,
     producer_ids: AtomicI64,
     is_silent: AtomicBool,
+    response_delay: Mutex<Duration>,
     hanging: AtomicU64,
     log: Mutex<Log>,
     connections: Mutex<Vec<TcpStream>>,
@@ -82,6 +84,11 @@ impl Cluster {
         self.current.lock().unwrap().is_silent.store(true, Ordering::Release);
     }
 
+    /// Delays each response, until the cluster is recreated.
+    pub fn delay_responses(&self, delay: Duration) {
+        *self.current.lock().unwrap().response_delay.lock().unwrap() = delay;
+    }
+
     /// Replaces the cluster with an empty one that has no producer state.
     pub fn recreate(&self, dir: &Path, topic: &str) {
         let mut current = self.current.lock().unwrap();
@@ -95,6 +102,11 @@ impl Cluster {
     /// Returns the number of connections that are waiting for a withheld response.
     pub fn hanging(&self) -> u64 {
         self.current.lock().unwrap().hanging.load(Ordering::Acquire)
+    }
+
+    /// Returns the number of records appended since the cluster was last recreated.
+    pub fn appended(&self) -> u64 {
+        self.current.lock().unwrap().log.lock().unwrap().next_offset
     }
 
     /// Returns the number of batches rejected as out of order.
@@ -118,6 +130,7 @@ impl Incarnation {
             name: dir.display().to_string(),
             producer_ids: AtomicI64::new(0),
             is_silent: AtomicBool::new(false),
+            response_delay: Mutex::default(),
             hanging: AtomicU64::new(0),
             log: Mutex::new(log),
             connections: Mutex::default(),
@@ -147,6 +160,8 @@ impl Incarnation {
                 return io::copy(&mut stream, &mut io::sink()).map(drop);
             }
             set_response_cluster_id(&frame, &mut out, &self.name);
+            let delay = *self.response_delay.lock().unwrap();
+            thread::sleep(delay);
             stream.write_all(&out)?;
         }
     }

@@ -1,6 +1,8 @@
 //! A cluster is repeatedly replaced by an empty one at its address. One process keeps running, and
 //! another is killed each time with batches in doubt.
 
+use std::time::Duration;
+
 use crate::cluster::Cluster;
 use crate::delivered;
 use crate::delivered::Delivered;
@@ -57,4 +59,32 @@ fn recreated_cluster_causes_no_loss_or_sequence_errors() {
         env.assert_no_slots(&env.ring_dir());
     }
     row.finish("no sequence errors", &counts);
+}
+
+#[test]
+fn a_spool_adopted_with_batches_in_flight_loses_its_former_sequence_numbers() {
+    let env = TestEnv::new();
+    let dirs = [env.receiver_dir(0), env.receiver_dir(1)];
+    let cluster = Cluster::start(&dirs[0], TOPIC);
+    let options = format!("{OPTIONS}&adoption.interval=100ms");
+    let url = env.url_with_scheme("kafka", &[cluster.address], &options);
+    let former = Application::start(0, &url, &env.memory_file("counters-0"), None);
+    wait::until("the first producer sends", || cluster.appended() > 0);
+    cluster.stop_responding();
+    wait::until("its batch is in doubt", || cluster.hanging() > 0);
+    former.signal("STOP");
+
+    // The new cluster issues the same producer ID, and is slow enough to keep a batch in flight.
+    cluster.recreate(&dirs[1], TOPIC);
+    cluster.delay_responses(Duration::from_millis(10));
+    let adopter = Application::start(1, &url, &env.memory_file("counters-1"), None);
+    wait::until("the second producer sends", || cluster.appended() > 0);
+    let killed = former.kill();
+    wait::until("the orphan is delivered", || env.slots(&env.ring_dir()).len() == 1);
+
+    cluster.delay_responses(Duration::ZERO);
+    let accepted = [killed, adopter.stop()];
+    env.drain(&url);
+    assert_eq!(cluster.out_of_order(), 0, "a producer got a sequence error");
+    Delivered::read(&dirs, TOPIC).check(&accepted, 0);
 }

@@ -294,7 +294,10 @@ impl PartitionedRouter {
         // Taken out, so that a topic can be borrowed beside the rest of the router.
         let mut topics = std::mem::take(&mut self.topics);
         if std::mem::take(&mut self.checks_origins) {
-            topics.values_mut().for_each(|topic| topic.requeue_foreign(cx));
+            for topic in topics.values_mut() {
+                topic.requeue_foreign(cx);
+                self.checks_origins |= topic.has_foreign_numbers();
+            }
         }
         let mut active: Vec<&mut Topic> = topics.values_mut().filter(|it| it.has_records).collect();
         let needed_metadata = std::mem::take(&mut self.needs_metadata);

@@ -216,6 +216,11 @@ impl Topic {
         cx.backlog.rewind(&keyed);
     }
 
+    /// Whether any partition has sequence numbers from another cluster or a deleted topic.
+    pub(super) fn has_foreign_numbers(&self) -> bool {
+        self.partitions.values().any(|it| it.has_foreign_numbers(self.cluster_topic))
+    }
+
     /// Returns all records of a partition to the backlog if it has sequence numbers from another
     /// cluster, or from a deleted topic of the same name. The records are read from the spool again
     /// and get new numbers. Partitions with batches in flight are left for a later call.
