@@ -133,7 +133,10 @@ fn small_topic_loses_nothing(policy: &str) {
     first.close(Duration::ZERO).unwrap_err();
     let (second, healthy, blocked) = run((healthy, blocked));
     fixture.unblock();
-    wait::until("both runs' records are delivered", || second.stats().sender.stored == 0);
+    wait::until("both runs' records are delivered", || {
+        let sender = second.stats().sender;
+        sender.adoption_done && sender.stored == 0
+    });
     let stats = second.close(TIMEOUT).unwrap();
     assert_eq!((losses(&stats), stats.sender.adopted_dropped), ((0, 0), 0));
     assert_eq!(fixture.stored(BLOCKED), Vec::from_iter(0..blocked));

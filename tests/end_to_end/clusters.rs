@@ -127,8 +127,9 @@ fn batch_in_doubt_is_resent_if_the_next_offset_shows_it_is_missing() {
         let before = cluster.set_script(&[OUT_OF_ORDER_SEQUENCE], 0);
         wait::until("all are delivered", || {
             let sender = client.stats().sender;
-            sender.stored + sender.adopted_stored == 0 && client.adoption_done()
+            sender.adoption_done && sender.stored == 0
         });
+        client.flush(wait::TIMEOUT).unwrap();
         let seen = &cluster.seen()[before..];
         let codes: Vec<_> = seen.iter().map(|seen| seen.code).collect();
         assert!(

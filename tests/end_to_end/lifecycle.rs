@@ -149,11 +149,12 @@ fn a_frameworks_flush_waits_for_the_file_but_not_for_a_destination_that_is_down(
     }
     assert!(clock.moment().since(start) < TIMEOUT);
     // The flush does not wait for the stalled destination's batcher or sender.
+    let mut health = Vec::new();
     wait::until("the outage and its backlog are known", || {
-        let central = &client.health()[1];
-        !central.problems.is_empty() && central.stats.sender.stored == 3
+        health = client.health();
+        !health[1].problems.is_empty() && health[1].stats.sender.stored == 3
     });
-    let [main, central] = client.health().try_into().unwrap();
+    let [main, central] = health.try_into().unwrap();
     assert_eq!((&*main.name, main.stats.sender.delivered, main.problems), ("main", 3, vec![]));
     assert_eq!((&*central.name, central.problems[0].kind), ("central", "offline"));
     let json: serde_json::Value = serde_json::from_str(&central.to_json()).unwrap();

@@ -126,6 +126,7 @@ fn a_stored_batch_is_not_duplicated_when_its_retry_fails_validation() {
             let stats = client.stats().sender;
             stats.adoption_done && stats.stored == 0
         });
+        client.flush(TIMEOUT).unwrap();
         let violation = Arrived::new(&consume(&kafka.bootstrap, &topic)).violation(WRITER, 210);
         violations.extend(violation.map(|violation| format!("{topic}: {violation}")));
     }

@@ -44,7 +44,8 @@ fn a_frozen_broker_gets_nothing_new_and_the_others_take_the_load() {
     eprintln!("{stored} of 10000 records wait for the frozen broker, in at most {batches} batches");
     let accepted = log(2_000);
     wait_until(|| {
-        client.stats().sender.stored <= stored.max(500) && client.stats().accepted == accepted
+        let stats = client.stats();
+        stats.sender.stored <= stored.max(500) && stats.accepted == accepted
     });
     kafka.execute("thaw 2");
     client.flush(DEADLINE).unwrap();

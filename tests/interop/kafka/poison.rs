@@ -174,7 +174,8 @@ fn broker_rejections_for_size_timestamp_and_missing_key_are_handled() {
     Arrived::new(&consume(&kafka.bootstrap, "compacted")).check("good", count);
     // The loss report has no key either, so it is rejected too, without a further report.
     wait_until(|| {
-        client.stats().sender.dropped == [("rejected", count + client.stats().loss_reports)]
+        let stats = client.stats();
+        stats.loss_reports > 0 && stats.sender.dropped == [("rejected", count + stats.loss_reports)]
     });
     let keyless: BTreeSet<_> = (0..count).map(|number| text("keyless", number)).collect();
     assert_eq!(dead_letters(dir.path()), keyless);
