@@ -9,8 +9,8 @@ use crate::arguments::TextBuffer;
 use crate::handles::ClientHandle;
 use crate::{arguments, handles};
 
-/// A client's main metrics. After a successful flush of an idle client, accepted + adopted_stored =
-/// delivered + unconfirmed + dropped + damaged + stored. logdrive_get_stats_json also has the
+/// A snapshot of a client's main metrics. At any moment, even under load, accepted + adopted_stored
+/// = delivered + unconfirmed + dropped + damaged + stored. logdrive_get_stats_json also has the
 /// adopted_* metrics of recovered records, and the instance ID for `logdrive verify --expect`.
 #[repr(C)]
 #[derive(Clone, Copy, Default)]

@@ -532,6 +532,9 @@ impl Logger {
     }
 
     /// Returns a snapshot of the client's metrics.
+    ///
+    /// At any moment, `accepted + adopted_stored` is the sum of `delivered`, `unconfirmed`, all
+    /// `dropped` counts, `damaged`, `stored` and `lost_at_close`.
     fn stats<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyDict>> {
         forced_unwind::park_instead();
         stats::dictionary(py, &self.client.core.stats().figures())

@@ -107,8 +107,9 @@ class Logger:
     _flush_unless_stalled = flush
 
     def stats(self) -> dict[str, Any]:
-        accepted = self._client._count if self._client._failure is None else 0
-        refused = {"unavailable": self._client._count} if self._client._count > accepted else {}
+        calls = self._client._count
+        accepted = calls if self._client._failure is None else 0
+        refused = {"unavailable": calls} if calls > accepted else {}
         counts = {"accepted": accepted, "delivered": 0, "unconfirmed": accepted, "stored": 0}
         return {"instance": "", **counts, "refused": refused, "dropped": {}, "receivers": []}
 

@@ -9,7 +9,7 @@ import java.util.Map;
  * A snapshot of a client's metrics. Empty for a closed client. Without the native library, it has
  * only the refused records.
  *
- * <p>After a successful flush of an idle client, {@code accepted + adopted_stored = delivered +
+ * <p>In every snapshot, even under load, {@code accepted + adopted_stored = delivered +
  * unconfirmed + dropped + damaged + stored}. The {@code adopted_*} metrics count records recovered
  * from earlier processes.
  */
