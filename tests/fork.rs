@@ -262,6 +262,44 @@ fn a_start_that_fails_leaves_nothing_behind() {
     }));
 }
 
+#[test]
+fn a_childs_refusal_is_still_counted_after_an_explicit_start() {
+    let dir = tempfile::tempdir().unwrap();
+    let receiver = ReceiverProcess::start(&dir.path().join("store"), &[]);
+    let client = client(&receiver, dir.path());
+    wait_for(fork(|| {
+        set_limit(libc::RLIMIT_NOFILE, 0);
+        assert_eq!(client.log(Severity::Info, "too early"), Err(logdrive::Code::Starting));
+        set_limit(libc::RLIMIT_NOFILE, u64::MAX);
+        client.start_now().unwrap();
+        assert_eq!(client.stats().refused, [("starting", 1)]);
+        client.flush_checked(DEADLINE).unwrap().refused == 1
+    }));
+}
+
+#[test]
+fn records_in_private_rings_are_lost_only_once_the_close_has_given_up() {
+    let dir = tempfile::tempdir().unwrap();
+    let (address, rings) = (support::reserved_address(), dir.path().display());
+    let url = format!("receivers://{address}/t?ring.dir={rings}/ring&linger=10s&warnings=false");
+    wait_for(fork(|| {
+        set_limit(libc::RLIMIT_FSIZE, 0);
+        let client = Client::open(&url).unwrap();
+        log(&client, "private");
+        let mut lost = 0;
+        std::thread::scope(|scope| {
+            let close = scope.spawn(|| client.clone().close(Duration::ZERO).unwrap_err());
+            while !close.is_finished() {
+                let stats = client.stats();
+                assert_eq!(stats.accepted, stats.sender.stored + stats.lost_at_close, "{stats:?}");
+                assert!(stats.lost_at_close >= lost, "{lost}, then {stats:?}");
+                lost = stats.lost_at_close;
+            }
+        });
+        client.stats().lost_at_close == u64::from(RECORDS)
+    }));
+}
+
 /// This happens in a container whose shared memory is full.
 #[test]
 fn lack_of_space_for_rings_raises_an_event() {
@@ -271,6 +309,7 @@ fn lack_of_space_for_rings_raises_an_event() {
         set_limit(libc::RLIMIT_FSIZE, 0);
         let (sender, messages) = std::sync::mpsc::channel();
         let mut config = Config::from_url(&url).unwrap();
+        config.set("close.deadline", "0s").unwrap();
         config.on_event(move |event| {
             if let Event::PromiseWeaker { text } = event {
                 sender.send(text.clone()).unwrap();
@@ -624,7 +663,7 @@ fn children_have_all_destinations_and_a_flight_recorder_of_their_own() {
 }
 
 #[test]
-fn a_childs_exit_leaves_a_failing_destination_to_its_parent() {
+fn timed_a_childs_exit_leaves_a_failing_destination_to_its_parent() {
     let dir = tempfile::tempdir().unwrap();
     let address = support::reserved_address();
     let url = format!("receivers://{address}/forked?ring.dir={}/ring", dir.path().display());
@@ -637,7 +676,9 @@ fn a_childs_exit_leaves_a_failing_destination_to_its_parent() {
         let clock = logdrive::clock::Clock::start();
         let start = clock.moment();
         Client::flush_all_at_exit(|| true);
-        clock.moment().since(start) < Duration::from_secs(2)
+        let took = clock.moment().since(start);
+        support::timing::assert_limit(took < Duration::from_secs(2), &format!("waited {took:?}"));
+        true
     }));
     let store = tempfile::tempdir().unwrap();
     let _receiver = ReceiverProcess::start_at(address, store.path(), &[]);

@@ -165,6 +165,7 @@ mod tests {
         let (sender, blocked) = (SenderStats::default(), blocked.to_vec());
         counters.publish(SenderSnapshot {
             stats: sender,
+            counts: Default::default(),
             blocked,
             delivery: Default::default(),
             taken_at: Moment(0),

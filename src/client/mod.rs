@@ -45,7 +45,7 @@ use crate::record::Severity;
 use crate::ring::{Consumer, DumpCause};
 use crate::stats::health::records;
 use crate::stats::monitor::Check;
-use crate::stats::{Health, Snapshot};
+use crate::stats::{Health, Snapshot, add_count};
 use crate::sys::exit::is_finalizing;
 
 /// The stream of the URL's topic.
@@ -83,15 +83,6 @@ pub enum Start {
     /// At its first record. A server that opens a client and then only forks workers thus has no
     /// files or threads itself. Opening still checks the options and directories.
     Lazy,
-}
-
-/// Adds `count` to the entry for `reason` in a list that omits zero counts.
-fn add_count(counts: &mut Vec<(&'static str, u64)>, reason: &'static str, count: u64) {
-    match counts.iter_mut().find(|(known, _)| *known == reason) {
-        Some((_, known)) => *known += count,
-        None if count > 0 => counts.push((reason, count)),
-        None => {}
-    }
 }
 
 fn start_error(error: StartError) -> Error {
@@ -382,7 +373,7 @@ impl Client {
     #[doc(hidden)]
     pub fn report_losses_since(&self, before: FlushReport) -> FlushReport {
         let mut dropped = 0;
-        let mut refused = self.fork_chain().refused_without_pipeline().iter().map(|it| it.1).sum();
+        let mut refused = self.fork_chain().refused_without_pipeline();
         for telemetry in self.fork_chain().processes().flat_map(ProcessState::all_telemetry) {
             let stats = telemetry.read();
             dropped += flush::dropped(&stats);
@@ -406,14 +397,9 @@ impl Client {
     }
 
     /// Returns a snapshot of the metrics for the destination in the client's URL. Takes a lock and
-    /// allocates.
+    /// allocates. Its record counts [add up](Snapshot), even while other threads log.
     pub fn stats(&self) -> Snapshot {
-        let snapshot = self.process().and_then(|process| Some(process.pipeline()?.snapshot()));
-        let mut snapshot = snapshot.unwrap_or_default();
-        for (reason, count) in self.fork_chain().refused_without_pipeline() {
-            add_count(&mut snapshot.refused, reason.name(), count);
-        }
-        snapshot
+        self.fork_chain().stats()
     }
 
     /// Returns the statistics and problems of each destination, the one in the client's URL first.
@@ -473,7 +459,8 @@ impl Client {
     /// Stops accepting records on all clones, flushes, and releases threads and shared memory.
     ///
     /// Returns the final statistics of the main destination. Their `dropped` and `damaged` counts
-    /// cover all destinations, so check them to learn whether anything was lost.
+    /// cover all destinations, so check them to learn whether anything was lost. For the counts of
+    /// each destination by itself, call [`Client::health`] on a clone.
     ///
     /// A thread that is stuck on an unresponsive disk is abandoned about ten seconds after the
     /// deadline. Its spool then stays locked until the process exits.

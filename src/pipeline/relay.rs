@@ -152,12 +152,9 @@ impl RelayObserver {
     /// Returns the statistics of the spool and the sender.
     pub(crate) fn stats(&self) -> Snapshot {
         Snapshot {
-            accepted: self.counters.batch.committed.value(),
-            spool_errors: self.counters.batch.spool_errors.value(),
             spool_bytes_max: self.spool_bytes_max,
             spool_memory_mode: self.disk.is_memory_mode(),
-            sender: self.counters.sender().clone(),
-            ..Snapshot::default()
+            ..self.counters.snapshot()
         }
     }
 
@@ -238,10 +235,13 @@ impl Relay {
         let group = spool::Group { first_record: number, positions: &[], batches: &[frame] };
         match self.writer.commit(&group) {
             Ok(_committed) => {
+                let mut counts = self.shared.counters.records();
+                counts.on_drained(frame.record_count.into(), true);
+                counts.on_committed(frame.record_count.into());
+                drop(counts);
                 self.writer.publish();
                 self.last_stored = Some(number);
                 self.shared.sender.wake();
-                self.shared.counters.batch.committed.add(u64::from(frame.record_count));
                 Ok(number)
             }
             Err(CommitError::TooLarge { .. }) => Err(IngestError::TooLarge),

@@ -140,6 +140,7 @@ impl StoppingDestination {
         let (runs, shared) = (self.runs(), &self.telemetry.shared);
         let ended = self.batcher.join_within(rest() + GRACE).and_then(|thread| thread.batcher);
         let ended = ended.map(|parts| (last_writer(parts.0), parts.1));
+        shared.counters.records().on_batcher_stopped();
         shared.mailbox.stop_sender();
         shared.sender.wake();
         let (writer, mut publisher) = ended?;

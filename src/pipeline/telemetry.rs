@@ -116,42 +116,28 @@ impl Telemetry {
     /// Returns the current statistics.
     pub(crate) fn read(&self) -> Snapshot {
         let arena = self.arena.current();
-        let batch = &self.shared.counters.batch;
-        // `committed` is read first, so that records committed meanwhile briefly count twice
-        // instead of not at all.
-        let committed = batch.committed.value();
-        let accepted = batch.drained.value() + batch.waiting.value();
-        let mut sender = self.shared.counters.sender().clone();
-        let uncommitted = accepted.saturating_sub(committed);
+        let counters = &self.shared.counters;
+        // The rings are read first, so that the counts include every record that has left them.
+        let arena_used_percent = (arena.used_share() * 100.0) as u8;
+        let arena_is_private = arena.is_private() || counters.batch.arena_unlinked.value() > 0;
         // Records that recovery could not find count as lost, not as stored.
-        let arena_is_private = arena.is_private() || batch.arena_unlinked.value() > 0;
-        let is_over = arena.is_closed() && arena_is_private;
-        let lost_at_close = self.spool.1.lost_at_close() + if is_over { uncommitted } else { 0 };
-        sender.stored = (sender.stored + uncommitted).saturating_sub(lost_at_close);
+        let lost_in_rings = if arena_is_private { counters.records().left_in_rings() } else { 0 };
+        let unrecoverable = self.spool.1.lost_at_close() + lost_in_rings;
+        let mut counted = counters.snapshot();
+        // The spool's number includes refusal reports, which `stored` leaves out.
+        let own_stored = counted.sender.stored.saturating_sub(counted.sender.adopted_stored);
+        let lost_at_close = unrecoverable.min(own_stored);
+        counted.sender.stored -= lost_at_close;
         let snapshot = Snapshot {
             instance: self.shared.instance.to_string(),
-            accepted,
-            loss_reports: batch.loss_reports.value(),
             refused: Refusal::ALL
                 .into_iter()
                 .map(|reason| (reason.name(), arena.refused(reason)))
                 // A refused call is counted once, by the main destination.
                 .filter(|(_, count)| *count > 0 && self.shared.destination == 0)
                 .collect(),
-            adopted_refused: batch.adopted_refused.value(),
-            slots_left: batch.slots_left(),
-            bytes_in: batch.bytes_in.value(),
-            bytes_sealed: batch.bytes_out.value(),
-            malformed: batch.malformed.value(),
-            panics: batch.panics.value(),
-            events_lost: self.shared.counters.events.lost.value(),
-            callback_panics: self.shared.counters.events.panics.value(),
-            spool_full: batch.spool_full.value(),
-            spool_errors: batch.spool_errors.value(),
-            spool_damages: batch.spool_damages.value(),
-            dead_letters_lost: batch.dead_letters_lost.value(),
             arena_bytes: arena.bytes() as u64,
-            arena_used_percent: (arena.used_share() * 100.0) as u8,
+            arena_used_percent,
             arena_is_private,
             arena_is_lost: self.arena.is_lost(),
             place_is_passing: self.place_is_passing,
@@ -162,10 +148,10 @@ impl Telemetry {
             spool_memory_bytes: self.spool.1.memory_bytes(),
             spool_segments_rehomed: self.spool.1.segments_relocated(),
             lost_at_close,
-            sender,
+            ..counted
         };
         #[cfg(feature = "cli")]
-        let snapshot = self.shared.counters.inputs.add_to(snapshot);
+        let snapshot = counters.inputs.add_to(snapshot);
         snapshot
     }
 }

@@ -856,7 +856,7 @@ impl Backlog {
             losses.on_delivered();
         }
         for records in resolved.into_iter().filter(|_| selection.spool == OWN) {
-            self.counters.count_lost_refusal_reports(losses.resolve(records, Some(outcome)));
+            losses.resolve(records, Some(outcome));
         }
     }
 
@@ -911,8 +911,7 @@ impl Backlog {
                 }
             }
             for loss in found.iter().filter(|_| *id == OWN) {
-                self.counters
-                    .count_lost_refusal_reports(losses.resolve(loss.records.clone(), None));
+                losses.resolve(loss.records.clone(), None);
             }
             self.losses.extend(found);
         }

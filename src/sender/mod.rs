@@ -102,6 +102,7 @@ use crate::slots::SlotDirs;
 use crate::spool::{DropReason, Resolution, ResolvedWatermark};
 use crate::stats::blocked::{BlockedQueue, SenderSnapshot};
 use crate::stats::delivery::Delivery;
+use crate::stats::records::SenderCounts;
 use crate::stats::{Counters, ReceiverStats, SenderStats};
 use crate::sys::file;
 use crate::transport::Waker;
@@ -178,6 +179,8 @@ pub(crate) struct Sender {
     /// Whether the batcher could write loss reports at the last check, and whether any were due.
     report_state: [bool; 2],
     dead_letters: DeadLetters,
+    /// The number of rejected records that could not be saved as dead letters.
+    dead_letters_lost: u64,
     arena: Option<(Arc<Arena>, usize)>,
     flush_tracker: Arc<FlushTracker>,
     mailbox: Arc<Mailbox>,
@@ -244,6 +247,7 @@ impl Sender {
             loss_keeper: arena.is_some().then(LossKeeper::default),
             report_state: [false; 2],
             dead_letters,
+            dead_letters_lost: 0,
             arena,
             flush_tracker,
             mailbox,
@@ -432,7 +436,7 @@ impl Sender {
             return self.cx.backlog.requeue(selection);
         }
         let kept = letters.iter().filter(|_| is_kept).map(Payload::record_count).sum::<u32>();
-        self.counters.batch.dead_letters_lost.add((selection.record_count() - kept).into());
+        self.dead_letters_lost += u64::from(selection.record_count() - kept);
         for (run, is_reported) in runs {
             self.cx.backlog.resolve(&run, resolution, is_reported);
         }
@@ -471,10 +475,7 @@ impl Sender {
         let has_topic_backlog = backlog.queues().any(|(key, _)| *key.topic == *settings.topic);
         let is_idle =
             self.is_backlog_complete() && !has_topic_backlog && (!has_backlog || self.is_online());
-        let resolved_end = self.cx.backlog.own().reader.resolved_end();
         let mut losses = self.mailbox.losses();
-        // A report that cannot be read back gets no outcome until its segment is released.
-        self.counters.count_lost_refusal_reports(losses.resolve(0..resolved_end, None));
         losses.observe(output_state != OutputState::Failing, is_idle);
         let state = [losses.can_report(), losses.journal.has_unreported()];
         drop(losses);
@@ -498,7 +499,11 @@ impl Sender {
                 self.cx.backlog.own().reader.resolved_watermark();
             arena.current().progress(*destination).store_resolved_watermark(before, doubtful);
         }
-        let (stats, blocked) = (self.stats(), self.router.blocked(&self.cx));
+        // A report that cannot be read back gets no outcome until its segment is released.
+        let resolved_end = self.cx.backlog.own().reader.resolved_end();
+        self.mailbox.losses().resolve(0..resolved_end, None);
+        let (stats, counts) = self.stats();
+        let blocked = self.router.blocked(&self.cx);
         let is_outage = !self.is_online();
         let is_blocked = |topic: &str| {
             !is_outage
@@ -519,7 +524,8 @@ impl Sender {
             lag: self.cx.backlog.lag(wall_ms, |_| true),
         };
         let receivers = if self.events.is_wanted() { stats.receivers.clone() } else { Vec::new() };
-        self.counters.publish(SenderSnapshot { stats, blocked, delivery, taken_at: self.cx.now });
+        let taken_at = self.cx.now;
+        self.counters.publish(SenderSnapshot { stats, counts, blocked, delivery, taken_at });
         self.emit_events(&receivers);
         let own = &mut self.cx.backlog.own().reader;
         let (resolved, indexed) = own.batch_watermarks();
@@ -528,7 +534,7 @@ impl Sender {
 
     /// Builds the sender's statistics. Record counts come from the spools, and the other counters,
     /// such as retries, from memory.
-    fn stats(&self) -> SenderStats {
+    fn stats(&self) -> (SenderStats, SenderCounts) {
         let SenderContext { backlog, settings, .. } = &self.cx;
         let oldest_ms = backlog.queues().map(|(_, queue)| queue.oldest.first_ms).min();
         let mut stats = SenderStats {
@@ -546,6 +552,8 @@ impl Sender {
         if let Some(local) = self.router.local_stats() {
             (stats.bytes_wire, stats.receivers) = (local.bytes, vec![local.clone()]);
         }
+        let mut counts =
+            SenderCounts { dead_letters_lost: self.dead_letters_lost, ..SenderCounts::default() };
         for (id, totals) in backlog.totals() {
             stats.stored += totals.stored_records;
             stats.stored_bytes += totals.stored_bytes;
@@ -555,13 +563,15 @@ impl Sender {
                 stats.delivered = totals.delivered;
                 stats.unconfirmed = totals.unconfirmed;
                 stats.damaged = totals.damaged;
-                self.mailbox.losses().exclude_refusal_reports(&mut stats, totals.records);
+                let losses = self.mailbox.losses();
+                counts.covered = losses.exclude_refusal_reports(&mut stats, totals.records);
+                counts.lost_refusal_reports = losses.lost_refusal_reports();
             } else {
                 stats.adopted_slots += 1;
                 stats.adopted_stored += totals.stored_records;
             }
         }
-        stats
+        (stats, counts)
     }
 }
 

@@ -691,7 +691,7 @@ impl ConnectionPool {
             credentials_reloads: u64::from(self.credentials.generation),
             credentials_failures: self.credentials.failures,
             credentials_failure: self.credentials.last_failure.clone(),
-            bytes_wire: receivers.iter().map(|receiver| receiver.bytes).sum(),
+            bytes_wire: self.balancer.acknowledged_bytes(),
             receivers,
             ..SenderStats::default()
         }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use crate::primitives::ids::Moment;
 use crate::stats::SenderStats;
 use crate::stats::delivery::Delivery;
+use crate::stats::records::SenderCounts;
 
 /// The number of blocked queues that are reported. Those blocked longest are kept.
 pub(crate) const BLOCKED_QUEUES_MAX: usize = 16;
@@ -37,6 +38,7 @@ impl fmt::Display for BlockedQueue {
 #[derive(Debug)]
 pub(crate) struct SenderSnapshot {
     pub stats: SenderStats,
+    pub counts: SenderCounts,
     /// All blocked queues, in any order. Only the [`BLOCKED_QUEUES_MAX`] that have been blocked
     /// longest are reported.
     pub blocked: Vec<BlockedQueue>,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::Snapshot;
+use super::{Snapshot, add_count};
 use crate::sys::mutex::Mutex;
 
 /// The numbers of records that a sidecar's sources refused or dropped, by reason.
@@ -27,10 +27,7 @@ impl InputCounters {
         snapshot.refused.extend(self.refused.lock().clone());
         for (&reason, &count) in self.dropped.lock().iter() {
             snapshot.accepted += count;
-            match snapshot.sender.dropped.iter_mut().find(|(known, _)| *known == reason) {
-                Some((_, total)) => *total += count,
-                None => snapshot.sender.dropped.push((reason, count)),
-            }
+            add_count(&mut snapshot.sender.dropped, reason, count);
         }
         snapshot
     }

@@ -14,6 +14,7 @@ use crate::stats::blocked::{BlockedQueue, BlockedQueues, SenderSnapshot};
 use crate::stats::delivery::Delivery;
 use crate::stats::health::{HealthCheck, Observation};
 use crate::stats::problem::Problem;
+use crate::stats::records::RecordCounts;
 use crate::sys::mutex::Mutex;
 
 pub(crate) mod blocked;
@@ -25,6 +26,7 @@ mod inputs;
 pub(crate) mod json;
 pub(crate) mod monitor;
 pub(crate) mod problem;
+pub(crate) mod records;
 
 /// A counter that any thread may update.
 #[doc(hidden)]
@@ -55,12 +57,6 @@ impl Counter {
 #[doc(hidden)]
 #[derive(Debug, Default)]
 pub struct BatchCounters {
-    /// Records drained from the rings.
-    pub drained: Counter,
-    /// Records that wait in the rings because the spool is full or all workers are busy.
-    pub waiting: Counter,
-    /// Records committed to the spool.
-    pub committed: Counter,
     /// Commits to the spool. Each commit writes one or more batches atomically.
     pub groups: Counter,
     /// Uncompressed message bytes.
@@ -73,8 +69,6 @@ pub struct BatchCounters {
     pub spool_full: Counter,
     /// Spool writes that failed with an I/O error.
     pub spool_errors: Counter,
-    /// Loss reports that logdrive generated. They are also included in `drained` and `committed`.
-    pub loss_reports: Counter,
     /// Log calls that dead processes had refused, according to their adopted arenas.
     pub adopted_refused: Counter,
     /// The part of `adopted_refused` that the dead processes had not yet reported when they ended.
@@ -91,8 +85,6 @@ pub struct BatchCounters {
     /// Corrupt byte ranges found in spools, which are saved in `quarantine/`, plus corrupt arenas
     /// of adopted spools.
     pub spool_damages: Counter,
-    /// Rejected records not saved as dead letters, because of the quota or a write error.
-    pub dead_letters_lost: Counter,
     /// Panics caught in background threads.
     pub panics: Counter,
     /// 1 while this destination's slot lacks its hard link to the arena, which all destinations of
@@ -116,12 +108,6 @@ impl BatchCounters {
             (UNREADABLE_RINGS, self.slots_unreadable.value()),
         ];
         reasons.into_iter().filter(|(_, count)| *count > 0).collect()
-    }
-
-    /// Counts `reports` generated loss reports, in both `loss_reports` and `drained`.
-    pub fn record_reports(&self, reports: u32) {
-        self.drained.add(reports.into());
-        self.loss_reports.add(reports.into());
     }
 }
 
@@ -169,7 +155,7 @@ pub struct SenderStats {
     pub unconfirmed: u64,
     /// Accepted records that were dropped, by reason. Zero counts are omitted.
     pub dropped: Vec<(&'static str, u64)>,
-    /// Records lost to spool corruption.
+    /// Records lost to corruption of the spool or the rings.
     pub damaged: u64,
     /// Records awaiting delivery, including recovered ones.
     pub stored: u64,
@@ -269,6 +255,8 @@ pub struct Counters {
     /// Counters of the event callback.
     pub events: EventCounters,
     sender: Mutex<SenderStats>,
+    /// A thread that needs both locks takes that of `sender` first.
+    records: Mutex<RecordCounts>,
     blocked: Mutex<BlockedQueues>,
     /// The sender's latest view of its servers and its lag, and when it was taken.
     delivery: Mutex<(Delivery, Moment)>,
@@ -287,12 +275,43 @@ impl Counters {
         self.sender.lock()
     }
 
+    /// Locks the record counts. The batcher does so per round, and a log call never.
+    pub(crate) fn records(&self) -> MutexGuard<'_, RecordCounts> {
+        self.records.lock()
+    }
+
+    /// Returns the statistics, without those that come from the arena or the spool's disk status.
+    pub(crate) fn snapshot(&self) -> Snapshot {
+        let published = self.sender();
+        let records = *self.records();
+        let snapshot = records.snapshot(published.clone());
+        drop(published);
+        // These are read last, so that they include the records that the sender has seen.
+        let batch = &self.batch;
+        Snapshot {
+            adopted_refused: batch.adopted_refused.value(),
+            slots_left: batch.slots_left(),
+            bytes_in: batch.bytes_in.value(),
+            bytes_sealed: batch.bytes_out.value(),
+            malformed: batch.malformed.value(),
+            panics: batch.panics.value(),
+            events_lost: self.events.lost.value(),
+            callback_panics: self.events.panics.value(),
+            spool_full: batch.spool_full.value(),
+            spool_errors: batch.spool_errors.value(),
+            spool_damages: batch.spool_damages.value(),
+            ..snapshot
+        }
+    }
+
     /// Replaces the sender's statistics and blocked queues.
     pub(crate) fn publish(&self, snapshot: SenderSnapshot) {
-        let SenderSnapshot { stats, blocked, delivery, taken_at } = snapshot;
+        let SenderSnapshot { stats, counts, blocked, delivery, taken_at } = snapshot;
         *self.delivery.lock() = (delivery, taken_at);
         *self.blocked.lock() = BlockedQueues::new(blocked, taken_at);
-        *self.sender() = stats;
+        let mut published = self.sender();
+        *published = stats;
+        self.records().sender = counts;
     }
 
     /// Returns the queues that the sender cannot send from.
@@ -312,14 +331,6 @@ impl Counters {
 
     pub(crate) fn record_notice(&self, notice: Notice, message: String) {
         self.notices.lock().insert(notice, message);
-    }
-
-    /// Counts refusal reports that were dropped or damaged. The statistics leave the others out.
-    pub(crate) fn count_lost_refusal_reports(&self, count: u32) {
-        if count > 0 {
-            self.batch.record_reports(count);
-            self.batch.committed.add(count.into());
-        }
     }
 
     /// Runs the client's health check on `stats`.
@@ -396,8 +407,13 @@ impl Health {
 
 /// A snapshot of a client's statistics.
 ///
-/// When the client is idle, for example after a successful flush,
-/// `accepted + adopted_stored = delivered + unconfirmed + dropped + damaged + stored`.
+/// The record counts of [`Client::stats`](crate::Client::stats) add up at any moment:
+///
+/// ```text
+/// accepted + adopted_stored = delivered + unconfirmed + dropped + damaged + stored + lost_at_close
+/// ```
+///
+/// Except for `stored` and `adopted_stored`, they never decrease while `instance` stays the same.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Snapshot {
     /// The instance ID that `logdrive verify` prints: 32 hex digits. Empty until the client has
@@ -492,6 +508,15 @@ impl Snapshot {
     /// `receivers` is an array.
     pub fn to_json(&self) -> String {
         json::object(&self.figures())
+    }
+}
+
+/// Adds `count` to the entry for `reason` in a list that omits zero counts.
+pub(crate) fn add_count(counts: &mut Vec<(&'static str, u64)>, reason: &'static str, count: u64) {
+    match counts.iter_mut().find(|(known, _)| *known == reason) {
+        Some((_, known)) => *known += count,
+        None if count > 0 => counts.push((reason, count)),
+        None => {}
     }
 }
 

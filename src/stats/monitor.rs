@@ -242,6 +242,7 @@ mod tests {
             let (stats, blocked) = (self.stats.sender.clone(), self.blocked.clone());
             self.counters.publish(SenderSnapshot {
                 stats,
+                counts: Default::default(),
                 blocked,
                 delivery: Default::default(),
                 taken_at: now,

@@ -34,5 +34,6 @@ mod shared_name;
 mod ship;
 mod ship_stalled;
 mod signals;
+mod snapshots;
 mod threads;
 mod topics;

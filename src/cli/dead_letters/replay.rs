@@ -233,16 +233,7 @@ fn remove_resolved(catalogue: &Catalogue, sent: &Sent, outcomes: &Discarded) -> 
 }
 
 fn snapshot(counters: &Counters, (accepted, bytes_in): (u64, u64)) -> Snapshot {
-    let sender = counters.sender().clone();
-    Snapshot {
-        accepted,
-        bytes_in,
-        spool_errors: counters.batch.spool_errors.value(),
-        spool_damages: counters.batch.spool_damages.value(),
-        dead_letters_lost: counters.batch.dead_letters_lost.value(),
-        sender,
-        ..Snapshot::default()
-    }
+    Snapshot { accepted, bytes_in, ..counters.snapshot() }
 }
 
 /// Returns whether the replay lost records, that is, neither delivered them nor saved them as new

@@ -29,6 +29,7 @@ use crate::primitives::error::{Code, Error};
 use crate::primitives::ids::StreamId;
 use crate::ring::{Arena, Refusal};
 use crate::slots::SlotDirs;
+use crate::stats::{Snapshot, add_count};
 use crate::sys::mutex::Mutex;
 use crate::sys::set_once::SetOnce;
 use crate::sys::{cancel, fork, signals, stderr};
@@ -70,8 +71,35 @@ struct Link {
     /// The number of calls that were refused because the node could not be created. Once it exists,
     /// they are added to the refusal counters in its arena.
     refused_as_starting: AtomicU64,
+    /// How many of those calls a thread has begun to add to the arena.
+    moved_refusals: AtomicU64,
     /// The number of calls that were refused because the client was closed before it had a node.
     refused_as_closed: AtomicU64,
+}
+
+impl Link {
+    /// Counts `refused` calls. If the node exists, moves them and all earlier ones to its arena.
+    fn count_as_starting(&self, refused: u64) {
+        // AcqRel: whichever comes later of this addition and the starting thread's sees the other's
+        // effects, so every refusal is moved to the arena.
+        let earlier = self.refused_as_starting.fetch_add(refused, Ordering::AcqRel);
+        if let Some(node) = self.node.get() {
+            let total = earlier + refused;
+            // Relaxed: it only divides the refusals among the threads.
+            let moved = self.moved_refusals.fetch_max(total, Ordering::Relaxed);
+            for _ in moved..total {
+                node.process.registry().arena().count_refused_without_ring(Refusal::Starting);
+            }
+        }
+    }
+
+    /// Returns the numbers of calls that were refused while this link had no node, by reason.
+    fn refusals(&self) -> [(Refusal, u64); 2] {
+        // Relaxed, both: statistics.
+        let starting = self.refused_as_starting.load(Ordering::Relaxed);
+        let closed = self.refused_as_closed.load(Ordering::Relaxed);
+        [(Refusal::Starting, starting), (Refusal::Closed, closed)]
+    }
 }
 
 /// A client's pipelines in this process and in the ancestors that it was forked from.
@@ -255,7 +283,9 @@ impl ForkChain {
     pub(crate) fn start_now(&self) -> Result<(), Error> {
         let Err(end) = self.find_running() else { return Ok(()) };
         let _held = cancel::hold_off();
-        self.start_at(end).map(drop)
+        self.start_at(end)?;
+        end.count_as_starting(0);
+        Ok(())
     }
 
     /// Starts a pipeline if the process that opened the client has none, but other processes have
@@ -357,13 +387,37 @@ impl ForkChain {
         Ok(())
     }
 
-    /// Returns the numbers of records that were refused because no pipeline was running, by reason.
-    pub(crate) fn refused_without_pipeline(&self) -> [(Refusal, u64); 2] {
-        let end = self.find_running().err();
-        // Relaxed, both: statistics.
-        let starting = end.map_or(0, |end| end.refused_as_starting.load(Ordering::Relaxed));
-        let closed = end.map_or(0, |end| end.refused_as_closed.load(Ordering::Relaxed));
-        [(Refusal::Starting, starting), (Refusal::Closed, closed)]
+    /// Returns the main destination's statistics, with the calls that no pipeline has counted.
+    pub(crate) fn stats(&self) -> Snapshot {
+        // The chain is walked once, so that a pipeline that starts meanwhile changes no count.
+        let generation = fork::generation();
+        let mut latest = None;
+        let mut end = &self.first;
+        while let Some(node) = end.node.get() {
+            if node.owner() & !ENDED == generation {
+                latest = Some((end, node));
+            }
+            end = &node.next;
+        }
+        let snapshot = latest.and_then(|(_, node)| Some(node.process.pipeline()?.snapshot()));
+        let mut snapshot = snapshot.unwrap_or_default();
+        if let Some((link, _)) = latest {
+            // The refusals from before the start may not have reached the arena yet.
+            let [(reason, count), _] = link.refusals();
+            let known = snapshot.refused.iter().find(|(name, _)| *name == reason.name());
+            let missing = count.saturating_sub(known.map_or(0, |(_, count)| *count));
+            add_count(&mut snapshot.refused, reason.name(), missing);
+        }
+        for (reason, count) in end.refusals() {
+            add_count(&mut snapshot.refused, reason.name(), count);
+        }
+        snapshot
+    }
+
+    /// Returns the number of records that were refused because no pipeline was running.
+    pub(crate) fn refused_without_pipeline(&self) -> u64 {
+        let Err(end) = self.find_running() else { return 0 };
+        end.refusals().iter().map(|(_, count)| count).sum()
     }
 
     /// Finds the running node of this process. If there is none, returns the end of the chain.
@@ -391,15 +445,7 @@ impl ForkChain {
             end.refused_as_closed.fetch_add(1, Ordering::Relaxed);
             return Err(Code::Closed);
         }
-        // AcqRel: whichever comes later of this addition and the starting thread's swap sees the
-        // other's effects, so every refusal is moved to the arena.
-        end.refused_as_starting.fetch_add(started.is_none().into(), Ordering::AcqRel);
-        if let Some(node) = end.node.get() {
-            // AcqRel: as above.
-            for _ in 0..end.refused_as_starting.swap(0, Ordering::AcqRel) {
-                node.process.registry().arena().count_refused_without_ring(Refusal::Starting);
-            }
-        }
+        end.count_as_starting(started.is_none().into());
         started.ok_or(Code::Starting)
     }
 

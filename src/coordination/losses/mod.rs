@@ -65,6 +65,7 @@ pub(crate) struct Losses {
     is_idle: bool,
     delivered_refusals: u64,
     unconfirmed_refusals: u64,
+    lost_refusals: u64,
 }
 
 impl Losses {
@@ -80,6 +81,7 @@ impl Losses {
             is_idle: false,
             delivered_refusals: 0,
             unconfirmed_refusals: 0,
+            lost_refusals: 0,
         }
     }
 
@@ -153,21 +155,20 @@ impl Losses {
     }
 
     /// Notes the outcome of the client's own `records`, some of which may be reports. `None` means
-    /// that they were damaged. Returns how many refusal reports were among the dropped or damaged.
-    pub(crate) fn resolve(&mut self, records: Range<u64>, outcome: Option<Resolution>) -> u32 {
-        let Some(round) = &mut self.round else { return 0 };
+    /// that they were damaged.
+    pub(crate) fn resolve(&mut self, records: Range<u64>, outcome: Option<Resolution>) {
+        let Some(round) = &mut self.round else { return };
         let resolved = Vec::from_iter(round.pending.extract_if(records, |_, _| true));
-        let refusals = resolved.iter().filter(|(_, subject)| is_refusal(subject)).count() as u32;
-        let mut dropped_refusals = 0;
+        let refusals = resolved.iter().filter(|(_, subject)| is_refusal(subject)).count() as u64;
         match outcome {
-            Some(Resolution::Delivered) => self.delivered_refusals += u64::from(refusals),
-            Some(Resolution::Unconfirmed) => self.unconfirmed_refusals += u64::from(refusals),
+            Some(Resolution::Delivered) => self.delivered_refusals += refusals,
+            Some(Resolution::Unconfirmed) => self.unconfirmed_refusals += refusals,
             // A rejected report is not repeated, since it would be rejected again.
             Some(Resolution::Dropped(DropReason::Rejected | DropReason::TooLarge)) => {
-                dropped_refusals = refusals;
+                self.lost_refusals += refusals;
             }
             Some(Resolution::Dropped(_)) | None => {
-                dropped_refusals = refusals;
+                self.lost_refusals += refusals;
                 round.has_lost_report |= !resolved.is_empty();
             }
         }
@@ -178,17 +179,22 @@ impl Losses {
                 self.journal.acknowledge(&round.contents);
             }
         }
-        dropped_refusals
+    }
+
+    /// Returns the number of refusal reports that were dropped or damaged.
+    pub(crate) fn lost_refusal_reports(&self) -> u64 {
+        self.lost_refusals
     }
 
     /// Subtracts the refusal reports from the record counts in `stats`, which covers the client's
-    /// own records below the number `end`.
-    pub(crate) fn exclude_refusal_reports(&self, stats: &mut SenderStats, end: u64) {
+    /// own records below the number `end`. Returns how many records it covers then.
+    pub(crate) fn exclude_refusal_reports(&self, stats: &mut SenderStats, end: u64) -> u64 {
         let pending = self.round.iter().flat_map(|round| round.pending.range(..end));
         let stored = pending.filter(|(_, subject)| is_refusal(subject)).count() as u64;
         stats.stored = stats.stored.saturating_sub(stored);
         stats.delivered = stats.delivered.saturating_sub(self.delivered_refusals);
         stats.unconfirmed = stats.unconfirmed.saturating_sub(self.unconfirmed_refusals);
+        end.saturating_sub(stored + self.delivered_refusals + self.unconfirmed_refusals)
     }
 }
 
@@ -249,11 +255,14 @@ mod tests {
     fn a_round_is_repeated_if_a_report_is_lost_but_not_if_it_is_rejected() {
         let mut losses = losses();
         let first = write(&mut losses);
-        assert_eq!(losses.resolve(0..1_000, EVICTED), 0);
-        assert_eq!(losses.resolve(1_000..1_002, Some(Resolution::Delivered)), 0);
-        assert_eq!(losses.resolve(1_002..1_003, EVICTED), 1);
+        losses.resolve(0..1_000, EVICTED);
+        losses.resolve(1_000..1_002, Some(Resolution::Delivered));
+        assert_eq!(losses.lost_refusal_reports(), 0);
+        losses.resolve(1_002..1_003, EVICTED);
+        assert_eq!(losses.lost_refusal_reports(), 1);
         assert_eq!(write(&mut losses), first);
-        assert_eq!(losses.resolve(0..2_000, Some(Resolution::Dropped(DropReason::Rejected))), 1);
+        losses.resolve(0..2_000, Some(Resolution::Dropped(DropReason::Rejected)));
+        assert_eq!(losses.lost_refusal_reports(), 2);
         assert!(!losses.journal.has_unreported());
     }
 }

@@ -136,6 +136,7 @@ pub struct LoadBalancer {
     actions: VecDeque<Action>,
     is_shutting_down: bool,
     answers: AckHistogram,
+    acknowledged_bytes: u64,
     /// The number of lanes that were added because of high load, and when they were last needed or
     /// last reduced. They are reduced `SCALE_IN_AFTER` after that time.
     extra_lanes: (usize, Moment),
@@ -160,6 +161,7 @@ impl LoadBalancer {
             actions: VecDeque::new(),
             is_shutting_down: false,
             answers: AckHistogram::default(),
+            acknowledged_bytes: 0,
             extra_lanes: (0, now),
             scales_out_at: now,
             spare_lanes: 0,
@@ -277,6 +279,7 @@ impl LoadBalancer {
             self.adjust_lane_count();
         }
         self.answers.add(now.since(since));
+        self.acknowledged_bytes += u64::from(batch.bytes);
         let deadline = self.options.acknowledgement_deadline;
         if let Some(server) = self.server_of(index) {
             server.acknowledge(now, batch.records, batch.bytes, since, deadline);
@@ -688,6 +691,11 @@ impl LoadBalancer {
     pub(crate) fn has_working_lane(&self, target: Target) -> bool {
         let mut lanes = self.lanes.iter().filter(|lane| lane.target == Some(target));
         lanes.any(|it| it.is_usable() && it.acknowledged_at.is_some() && it.failure.is_none())
+    }
+
+    /// Returns the bytes that all servers have acknowledged, including forgotten ones.
+    pub fn acknowledged_bytes(&self) -> u64 {
+        self.acknowledged_bytes
     }
 
     /// Returns the histogram of acknowledgement latencies.

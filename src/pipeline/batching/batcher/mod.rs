@@ -254,9 +254,12 @@ impl Batcher {
         let before = self.slice.records();
         let limits = Limits { bytes: self.workers.slice_bytes(), records: batch.records_max };
         let mut more = false;
+        let mut has_skipped = false;
         for source in &mut self.sources {
             if source.refuses_records() || !self.backpressure.is_closed() {
                 more |= source.drain(&mut self.slice, limits);
+            } else {
+                has_skipped = true;
             }
         }
         if more {
@@ -265,8 +268,8 @@ impl Batcher {
         }
         self.auto_codec.on_drained(more);
         let drained = self.slice.records() - before;
+        self.shared.counters.records().on_drained(drained.into(), !more && !has_skipped);
         if drained > 0 {
-            self.shared.counters.batch.drained.add(u64::from(drained));
             // Each poll of a ring costs its ring writer a cache miss, so a few polls per linger
             // suffice while there is room. A ring writer wakes the batcher if the arena fills
             // sooner.
@@ -390,11 +393,10 @@ impl Batcher {
         self.sources.iter_mut().for_each(|source| source.on_numbers_assigned(&mut group.numbers()));
         self.sources.iter_mut().for_each(|source| source.release(group.positions(), next_record));
         crash_point(Point::RingsReleased);
-        // Counted before the sender sees the group. Otherwise its records could be delivered while
-        // the statistics still show them as waiting in the rings.
+        // Counted before the sender sees the group, so that the counts include delivered records.
+        self.shared.counters.records().on_committed(group.records - refusal_reports);
         let counters = &self.shared.counters.batch;
         counters.groups.add(1);
-        counters.committed.add(group.records - refusal_reports);
         counters.bytes_in.add(group.bytes_in);
         counters.bytes_out.add(group.bytes_out);
         counters.malformed.add(group.malformed);
@@ -501,7 +503,7 @@ impl Batcher {
         let mut losses = self.shared.mailbox.losses();
         let written = losses.write_reports(&mut self.slice, self.next_record, clock.ticks());
         drop(losses);
-        self.shared.counters.batch.record_reports(written.losses);
+        self.shared.counters.records().on_loss_reports(written.losses.into());
         self.reports = Some(Reports { ticket: self.next_ticket, refusals: written.refusals });
         self.reported_at = Some(now);
         if let Some(flush) = &mut self.flush {
@@ -576,14 +578,13 @@ impl Batcher {
         }
     }
 
-    /// Updates the `waiting` counter: the number of accepted records that are still in the rings or
-    /// other sources because the batcher cannot take more. It is 0 while the batcher can drain.
+    /// Counts the accepted records that are still in the rings or other sources because the batcher
+    /// cannot take more.
     fn count_waiting(&mut self) {
-        let mut waiting = 0;
         if !self.can_drain() || self.backpressure.is_closed() {
-            waiting = self.sources.iter_mut().map(|source| source.waiting_records()).sum();
+            let waiting = self.sources.iter_mut().map(|source| source.waiting_records()).sum();
+            self.shared.counters.records().on_waiting(waiting);
         }
-        self.shared.counters.batch.waiting.set(waiting);
     }
 
     /// Sleeps until there may be something to do.

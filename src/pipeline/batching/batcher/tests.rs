@@ -166,7 +166,7 @@ fn codec_auto_compresses_unless_only_the_batcher_is_behind() {
         let mut process = Process::start(&slot_dirs, Lines { file, next: 0 }, options);
         process.batcher.shared.counters.sender().stored_bytes = stored_bytes;
         let counters = process.batcher.shared.counters.clone();
-        while counters.batch.committed.value() < u64::from(end) {
+        while process.batcher.writer.next_record() < u64::from(end) {
             process.batcher.step(true);
         }
         counters.batch.bytes_out.value() < counters.batch.bytes_in.value() / 2

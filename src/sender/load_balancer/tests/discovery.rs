@@ -44,6 +44,21 @@ fn a_hundred_dns_changes_cause_no_loss_and_no_stall() {
 }
 
 #[test]
+fn acknowledged_bytes_include_forgotten_servers() {
+    let mut network = Network::new(SEEDS[0], 80);
+    network.endpoints_by_id.insert(EndpointId(0), vec![0]);
+    let options = Options { rebind_interval: Some(seconds(4)), ..Options::default() };
+    network.add_host(options, milliseconds(100));
+    for receiver in 0..80 {
+        network.endpoints_by_id.insert(EndpointId(0), vec![receiver]);
+        network.run(seconds(10));
+    }
+    let balancer = &network.hosts[0].balancer;
+    let of_known: u64 = balancer.servers().map(|server| server.acknowledged.bytes).sum();
+    assert!(balancer.acknowledged_bytes() > of_known);
+}
+
+#[test]
 fn a_hanging_resolver_delays_only_the_rebinding_lane_by_one_second() {
     let mut network = Network::new(SEEDS[0], 4);
     let options = Options { rebind_interval: Some(seconds(4)), ..Options::default() };
