@@ -57,8 +57,8 @@ pub(crate) enum Evidence {
     #[default]
     Inconclusive = 0,
     /// The batch is one part of a larger batch that was split after it got its sequence numbers.
-    /// The broker recognizes only the whole batch as a duplicate. If it has appended that batch, it
-    /// answers this part with OUT_OF_ORDER_SEQUENCE, so the error need not mean missing records.
+    /// The broker recognizes only the whole batch as a duplicate, so parts that are out of order
+    /// are joined again. This says nothing about delivery.
     SplitPart = 1,
     /// The broker has appended the batch. This is known because it has acknowledged a later batch
     /// of the same producer, and it accepts no gaps in the sequence numbers.

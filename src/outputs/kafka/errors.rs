@@ -225,7 +225,7 @@ impl ErrorCode {
         const SAME: Action = RetrySame { refresh_metadata: false };
         const SAME_REFRESHED: Action = RetrySame { refresh_metadata: true };
         let (fate, action) = match self {
-            ErrorCode::None | ErrorCode::DuplicateSequenceNumber => (Appended, Acknowledge),
+            ErrorCode::None => (Appended, Acknowledge),
             // With acks=all, the leader appends a batch and then waits for its replicas. If it
             // loses the partition meanwhile, it returns one of these errors, and the next leader
             // may have the batch.
@@ -256,6 +256,8 @@ impl ErrorCode {
                 (NotAppended, self.refused_format(context))
             }
             ErrorCode::OutOfOrderSequenceNumber => (NotAppended, ResolveOutOfOrder),
+            // Like every error, this one does not say that the replicas have the batch.
+            ErrorCode::DuplicateSequenceNumber => (NotAppended, ResolveOutOfOrder),
             ErrorCode::UnknownProducerId => (NotAppended, BumpEpoch),
             ErrorCode::InvalidProducerEpoch
             | ErrorCode::InvalidProducerIdMapping
@@ -335,7 +337,7 @@ mod tests {
         (43, NotAppended, ReencodeCodec),
         (44, NotAppended, Throttle),
         (45, NotAppended, ResolveOutOfOrder),
-        (46, Appended, Acknowledge),
+        (46, NotAppended, ResolveOutOfOrder),
         (47, NotAppended, NewProducerId),
         (49, NotAppended, NewProducerId),
         (54, NotAppended, StopTarget),

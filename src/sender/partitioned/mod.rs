@@ -61,6 +61,8 @@ const NOT_LEADER_MAX: u32 = 3;
 const NOT_LEADER_DOUBLINGS_MAX: u32 = 3;
 /// The maximum number of spool frames, or parts of frames, that are merged into one Kafka batch.
 const RANGES_MAX: usize = 1024;
+/// The highest `batch.bytes_max` with which an earlier process can have sent a batch.
+const REJOINED_BYTES_MAX: usize = 1_000_000;
 /// The longest round-trip time at which one partition can sustain 2 Gbit/s, given five batches of
 /// the default size in flight.
 ///
@@ -807,11 +809,13 @@ enum Fit {
 ///
 /// A batch with sequence numbers is exempt from the topic's learned limit, because the broker
 /// recognizes only an exact repeat, and reports if it is too large. A request that is too large
-/// only closes the connection. A batch can grow that far when its codec is refused.
+/// only closes the connection. A batch can grow that far when its codec is refused. A rejoined
+/// batch may exceed `batch.bytes_max`, because the broker has probably taken it in that size.
 fn fit(cx: &mut SenderContext, pending: &PartitionBatch, bytes: usize) -> Fit {
     let selection = &pending.batch.selection;
     let request_bytes_max = cx.settings.batch.bytes_max as usize;
     let bytes_max = match pending.sequence() {
+        Some(_) if pending.is_rejoined() => REJOINED_BYTES_MAX,
         Some(_) => request_bytes_max,
         None => cx.bytes_max(&selection.queue.topic),
     };
@@ -839,7 +843,7 @@ fn reject_oversized(cx: &mut SenderContext, partition: &mut Partition, index: us
     if partition.mark_delivered_if_appended(cx, index) {
         return;
     }
-    let index = partition.clear_sequence(cx, index);
+    partition.clear_sequence(cx, index);
     let rejected = partition.extract(index, |_| true);
     let reasons = vec![NEVER_ANSWERED.to_owned()];
     let rejection = Rejection { partition: partition.index, reasons, is_proven: true };
@@ -949,7 +953,7 @@ impl PartitionedRouter {
             // A batch with sequence numbers is always cut in two.
             Verdict::Split(cuts) => partition.split(cx, batch, cuts[0]),
             Verdict::Reject(reason, records) => {
-                let batch = partition.clear_sequence(cx, batch);
+                partition.clear_sequence(cx, batch);
                 let rejected = partition.extract(batch, |record| records.contains_key(&record));
                 let reasons = records.into_values().collect();
                 let rejection = Rejection { partition: index, reasons, is_proven: true };

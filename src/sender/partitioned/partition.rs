@@ -16,9 +16,10 @@
 //!    other is in flight, and after it has failed or no longer fits in a request. It also loses its
 //!    numbers if it can no longer be read from the spool, or if its partition, topic or cluster is
 //!    gone.
-//! 4. A batch counts as delivered only if the broker acknowledges it or its responses prove that it
-//!    is appended; see [`Evidence`]. Otherwise its records are sent again under new numbers, which
-//!    duplicates them if the batch was appended after all.
+//! 4. A batch counts as delivered only if the broker acknowledges it, or a later batch that can
+//!    only follow it; see [`Evidence`]. An error proves nothing, because a leader answers from its
+//!    own log, without waiting for its replicas. If no acknowledgement can be had, the records are
+//!    sent again under new numbers, which duplicates them if the batch was appended after all.
 //! 5. Without sequence numbers nothing keeps a batch from overtaking a refused one, so only one
 //!    batch of keyed records is in flight. Retries are sent alone, as with numbers.
 
@@ -77,14 +78,18 @@ struct SavedSequence {
     evidence: Evidence,
 }
 
-/// Whether a batch in doubt was split because the peer kept closing the connection.
+/// Whether a batch in doubt was split. The broker does not recognize the parts of a batch that it
+/// has, so the whole batch gets one more chance of an acknowledgement.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Division {
     None,
-    /// It is a part of the batch that began with this sequence number.
-    Part(i32),
+    /// It is a part of the batch that began with this sequence number, which is unknown after a
+    /// crash.
+    Part(Option<i32>),
     /// Its parts were out of order, and it is whole again.
     Rejoined,
+    /// It is a part of a rejoined batch that was refused.
+    Final,
 }
 
 pub(super) struct PartitionBatch {
@@ -134,6 +139,20 @@ impl PartitionBatch {
     /// Whether the peer keeps closing the connection while this batch is in flight.
     pub(super) fn is_always_cut(&self) -> bool {
         self.cuts >= CUTS_MAX
+    }
+
+    pub(super) fn is_rejoined(&self) -> bool {
+        self.division == Division::Rejoined
+    }
+
+    /// Whether this part of a split batch can be joined with `next`.
+    fn is_continued_by(&self, next: &Self) -> bool {
+        let (own, other) = (&self.batch.selection, &next.batch.selection);
+        let (spool, first_record) = other.position();
+        self.division == next.division
+            && self.sequence().and_then(|it| it.after(own.record_count())) == next.sequence()
+            && (own.spool, &own.queue) == (spool, &other.queue)
+            && own.ranges.last().is_some_and(|last| last.end <= first_record)
     }
 
     fn is_keyed(&self) -> bool {
@@ -247,6 +266,16 @@ impl Partition {
         if (leader, epoch) != (self.leader, self.leader_epoch) {
             (self.leader, self.leader_epoch, self.known) = (leader, epoch, None);
             self.not_leader_count = 0;
+            self.forget_out_of_order();
+        }
+    }
+
+    /// Makes the retries start from the first batch again, because the leader may have changed. A
+    /// new leader may lack the batches that were out of order, and their producer too. It would
+    /// then accept a later batch despite the gap.
+    fn forget_out_of_order(&mut self) {
+        for batch in &mut self.batches {
+            batch.is_out_of_order = false;
         }
     }
 
@@ -421,6 +450,9 @@ impl Partition {
             evidence,
         });
         batch.in_doubt_end = batch.end_sequence();
+        if evidence == Evidence::SplitPart {
+            batch.division = Division::Part(None);
+        }
         self.batches.insert(index.unwrap_or(self.batches.len()), batch);
     }
 
@@ -474,6 +506,9 @@ impl Partition {
             if may_be_appended { batch.end_sequence() } else { batch.in_doubt_end };
         batch.was_not_leader = is_not_leader;
         self.known = None;
+        if may_be_appended || is_not_leader {
+            self.forget_out_of_order();
+        }
     }
 
     /// Removes the acknowledged batch at `index`, and reports `resolution` as its final outcome:
@@ -559,9 +594,9 @@ impl Partition {
     /// Otherwise the broker may have the batch without recognizing the retry. It only recognizes
     /// exact repeats of a producer's last five batches, or of the last one after a restart.
     ///
-    /// In that case the batch waits, and the following batches with unknown outcomes are resent.
-    /// The broker accepts no gaps, so if it acknowledges one of those, it normally has this batch
-    /// too.
+    /// In that case the batch waits, and the following batches of its producer are resent. The
+    /// broker accepts no gaps and replicates in order, so if it acknowledges one of those, its
+    /// replicas normally have this batch too.
     pub(super) fn handle_out_of_order(&mut self, cx: &mut SenderContext, index: usize) {
         let batch = &self.batches[index];
         let Some((sequence, in_doubt_end)) = batch.sequence().zip(batch.in_doubt_end) else {
@@ -575,28 +610,29 @@ impl Partition {
         };
         let covered = self.batches.range_mut(index..).take_while(is_covered);
         let next = index + covered.map(|it| it.is_out_of_order = true).count();
-        if self.rejoin(cx, next.max(index + 1) - 1, sequence) {
+        if self.rejoin(cx, next.max(index + 1) - 1) {
             return;
         }
-        let may_tell = |it: &PartitionBatch| it.has_producer_of(sequence) && it.is_in_doubt();
-        if !self.batches.get(next).is_some_and(may_tell) && !self.mark_delivered_if_split(cx) {
+        if !self.batches.get(next).is_some_and(|it| it.has_producer_of(sequence)) {
             self.abandon_sequences(cx);
         }
     }
 
-    /// Undoes a split that closed connections have caused, if the batch at `last` is its last part.
-    /// Returns whether it did. All parts got OUT_OF_ORDER_SEQUENCE with the producer of `sequence`.
+    /// Undoes a split, if the batch at `last` is its last part. Returns whether it did. All parts
+    /// got OUT_OF_ORDER_SEQUENCE.
     ///
-    /// Kafka answers so because it has the whole batch, but some services also do if they have
-    /// forgotten the producer. The whole batch tells which: if the broker has it, it is not too
-    /// large, and its repeat is acknowledged.
-    fn rejoin(&mut self, cx: &mut SenderContext, last: usize, sequence: Sequence) -> bool {
-        let division @ Division::Part(_) = self.batches[last].division else { return false };
-        let is_part = |it: &PartitionBatch| it.division == division && it.has_producer_of(sequence);
-        if self.batches.get(last + 1).is_some_and(is_part) {
+    /// Kafka answers so if the leader has the whole batch, and some services if they have forgotten
+    /// the producer. A leader that has the batch acknowledges its repeat once it is replicated,
+    /// unless the topic's limits now forbid it.
+    fn rejoin(&mut self, cx: &mut SenderContext, last: usize) -> bool {
+        let is_continued = |index: usize| {
+            let next = self.batches.get(index + 1);
+            next.is_some_and(|next| self.batches[index].is_continued_by(next))
+        };
+        if !matches!(self.batches[last].division, Division::Part(_)) || is_continued(last) {
             return false;
         }
-        let first = last - self.batches.range(..last).rev().take_while(|it| is_part(it)).count();
+        let first = last - (0..last).rev().take_while(|index| is_continued(*index)).count();
         let entries = Vec::from_iter(self.batches.range(first..=last).map(|it| it.numbers?.entry));
         let others = Vec::from_iter(self.batches.drain(first + 1..=last));
         let whole = &mut self.batches[first];
@@ -618,23 +654,6 @@ impl Partition {
             whole.erase(entry, &mut cx.backlog);
         }
         true
-    }
-
-    /// Looks at the batches at the front of the partition that got OUT_OF_ORDER_SEQUENCE. If the
-    /// last of them is a part of a batch that was split, marks them all as delivered and returns
-    /// true.
-    ///
-    /// The batches were retried in order, and the broker would have accepted the first one that it
-    /// lacks. It accepted none, so it has at least the first record of the last batch. Every
-    /// attempt that carried that record also carried the rest of that batch, and a broker appends
-    /// all of an attempt or nothing. So it has appended all of these batches.
-    fn mark_delivered_if_split(&mut self, cx: &mut SenderContext) -> bool {
-        let count = self.batches.iter().take_while(|it| it.is_out_of_order).count();
-        let mut evidence = self.batches.range(..count).map(PartitionBatch::evidence);
-        let is_proven = evidence.next_back() == Some(Some(Evidence::SplitPart))
-            && evidence.all(|it| it.is_some_and(|it| it != Evidence::Overtaken));
-        self.mark_first_delivered(cx, if is_proven { count } else { 0 });
-        is_proven
     }
 
     /// Called when the broker refuses a retry of the batch at `index`. If the acknowledgement of a
@@ -670,16 +689,10 @@ impl Partition {
 
     /// Removes the sequence numbers from the batch at `index`, and from the other batches of its
     /// producer epoch, so that it can be split or have records removed. No batch may be in flight.
-    ///
-    /// Returns the batch's new index, which is lower if earlier batches turned out to be delivered
-    /// and were removed.
-    pub(super) fn clear_sequence(&mut self, cx: &mut SenderContext, index: usize) -> usize {
-        let count = self.batches.len();
+    pub(super) fn clear_sequence(&mut self, cx: &mut SenderContext, index: usize) {
         if self.batches[index].numbers.is_some() {
-            self.mark_delivered_if_split(cx);
             self.abandon_sequences(cx);
         }
-        index - (count - self.batches.len())
     }
 
     /// Splits the batch at `index` in two after `count` records.
@@ -687,19 +700,18 @@ impl Partition {
     /// If the broker may have appended the batch without acknowledging it, each record keeps its
     /// sequence number, so that the broker does not append it twice. Otherwise both parts get new
     /// numbers when they are sent.
-    pub(super) fn split(&mut self, cx: &mut SenderContext, mut index: usize, count: u32) {
+    pub(super) fn split(&mut self, cx: &mut SenderContext, index: usize, count: u32) {
         let whole = &self.batches[index];
-        let never_arrives = whole.division == Division::Rejoined && whole.is_always_cut();
+        let never_arrives = whole.is_rejoined() && whole.is_always_cut();
         if !whole.is_in_doubt() || never_arrives {
-            index = self.clear_sequence(cx, index);
+            self.clear_sequence(cx, index);
         }
         let head = &mut self.batches[index];
         head.division = match (head.division, head.sequence()) {
-            (Division::None, Some(sequence)) if head.is_always_cut() => {
-                Division::Part(sequence.next)
-            }
-            (Division::Part(first), _) => Division::Part(first),
-            (Division::None | Division::Rejoined, _) => Division::None,
+            (_, None) => Division::None,
+            (Division::None, Some(sequence)) => Division::Part(Some(sequence.next)),
+            (Division::Part(first), Some(_)) => Division::Part(first),
+            (Division::Rejoined | Division::Final, Some(_)) => Division::Final,
         };
         // Each part gets one attempt before it is split again.
         head.cuts = head.cuts.min(CUTS_MAX - 1);

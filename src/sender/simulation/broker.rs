@@ -242,7 +242,9 @@ impl Handler<'_> {
         let checked_at_ms = self.wall_ms() / EXPIRY_INTERVAL_MS * EXPIRY_INTERVAL_MS;
         if std::mem::replace(&mut self.cluster.expired_at_ms, checked_at_ms) < checked_at_ms {
             for partition in self.cluster.topics.iter_mut().flat_map(|it| &mut it.partitions) {
-                partition.log.expire_producers(checked_at_ms, self.setup.expiration_ms);
+                for log in partition.unreplicated.iter_mut().chain([&mut partition.log]) {
+                    log.expire_producers(checked_at_ms, self.setup.expiration_ms);
+                }
             }
         }
     }
@@ -305,43 +307,62 @@ impl Handler<'_> {
     }
 
     /// Returns the outcome, and a remark for the trace.
+    ///
+    /// `ProducerAppendInfo.checkSequence` uses the leader's own log, and by
+    /// `ReplicaManager.delayedProduceRequestRequired` only a success waits for the followers. Here
+    /// that wait times out at once if they are stalled.
     fn append(&mut self, location: Location, batch: &log::Batch) -> (Outcome, &'static str) {
         let wall_ms = self.wall_ms();
         let topic = &mut self.cluster.topics[location.topic];
         let partition = &mut topic.partitions[location.partition];
+        let high_watermark = partition.unreplicated.as_ref().map(|_| partition.log.end_offset);
+        let log = partition.unreplicated.as_mut().unwrap_or(&mut partition.log);
         if partition.restarted.contains(&self.broker) {
-            partition.log.reload_snapshot();
+            log.reload_snapshot();
         }
         if self.setup.is_shared {
-            partition.log.end_offset += self.rng.i64(0..10);
+            log.end_offset += self.rng.i64(0..10);
         }
         if self.setup.service.requires_known_producer && batch.base_sequence > 0 {
-            let last = partition.log.entries.iter().rfind(|it| it.producer_id == batch.producer_id);
+            let last = log.entries.iter().rfind(|it| it.producer_id == batch.producer_id);
             if last.is_none_or(|entry| entry.forgotten_at_ms.is_some()) {
                 return (Outcome::error(log::OUT_OF_ORDER_SEQUENCE), "");
             }
         }
-        let entries = partition.log.entries.len();
-        let mut outcome = partition.log.append(batch, &topic.limits, wall_ms);
-        if [log::MESSAGE_TOO_LARGE, log::INVALID_TIMESTAMP].contains(&outcome.error) {
-            let ids = batch.records.iter().filter_map(record_id);
-            self.cluster
-                .rejected_retries
-                .extend(ids.filter(|id| self.cluster.appended.contains(id)));
+        let entries = log.entries.len();
+        let mut outcome = log.append(batch, &topic.limits, wall_ms);
+        if outcome.error == log::MESSAGE_TOO_LARGE {
+            self.cluster.oversized_retries.extend(records_up_to_retry(log, batch));
         }
-        let remark = match partition.log.entries.get(entries) {
-            _ if outcome.error != 0 => return (outcome, ""),
+        if outcome.error != 0 {
+            return (outcome, "");
+        }
+        let remark = match log.entries.get(entries) {
             None => " (duplicate)",
             Some(entry) => {
                 partition.restarted.clear();
-                self.cluster.appended.extend(batch.records.iter().filter_map(record_id));
                 self.appended = Some(location);
                 if entry.is_unchecked { " (APPENDED, producer was unknown)" } else { " (APPENDED)" }
             }
         };
+        if high_watermark.is_some_and(|offset| outcome.base_offset >= offset) {
+            return (Outcome::error(ErrorCode::RequestTimedOut.number()), " (not replicated)");
+        }
+        let new = log.entries[entries..].iter();
+        self.cluster.appended.extend(new.filter_map(|entry| record_id(&entry.record)));
         outcome.error = self.injected_error(&ERRORS_AFTER_APPEND).map_or(0, ErrorCode::number);
         (outcome, remark)
     }
+}
+
+/// If `log` has `batch`, returns the IDs of its producer's records up to the end of that batch.
+fn records_up_to_retry(log: &log::Log, batch: &log::Batch) -> Vec<usize> {
+    let own = log.entries.iter().filter(|entry| entry.producer_id == batch.producer_id);
+    let mut ids = Vec::from_iter(own.filter_map(|entry| record_id(&entry.record)));
+    let last = batch.records.last().and_then(record_id);
+    let end = ids.iter().rposition(|id| Some(*id) == last).map_or(0, |index| index + 1);
+    ids.truncate(end);
+    ids
 }
 
 /// Panics on a malformed batch, since the network corrupts nothing. If the broker `decompresses`,

@@ -2,7 +2,7 @@
 //!
 //! * Every accepted record is appended once and unchanged, or is counted as dropped.
 //! * A key's records are in its partition, in the order in which they were logged.
-//! * `delivered` never exceeds the number of appended records.
+//! * `delivered` never exceeds the number of appended and replicated records.
 //! * No record is sent to another cluster.
 //! * Once the cluster would accept records in some form, no minute passes without a delivery.
 //!
@@ -76,6 +76,8 @@ pub(super) enum Exception {
     /// A duplicate, if the previous copy was deleted with its topic, or reached the new topic under
     /// the producer ID that the recreation then ended.
     DuplicateAfterRecreation,
+    /// A duplicate, if a lowered size limit kept the broker from acknowledging the previous copy.
+    DuplicateAfterLoweredLimit,
     /// A duplicate, if a full spool may have dropped other records of its batch in flight.
     DuplicateAfterEviction,
     /// A duplicate, if the cluster has denied the client a producer ID.
@@ -218,14 +220,14 @@ impl Checker {
                 Some(Exception::DuplicateAfterRecreation)
             } else if first.2.forgotten_at_ms.is_some_and(|at| at <= entry.appended_at_ms) {
                 Some(Exception::DuplicateAfterExpiry)
+            } else if cluster.oversized_retries.contains(&id) {
+                Some(Exception::DuplicateAfterLoweredLimit)
             } else {
                 (id < self.evictable).then_some(Exception::DuplicateAfterEviction)
             };
             self.allow_if_documented(exception, Kind::Duplicate, || {
-                let was_rejected = cluster.rejected_retries.contains(&id);
-                let remark = if was_rejected { ", after its retry failed validation" } else { "" };
                 let (first, second) = (place(first.1, first.2), place(index, entry));
-                format!("record {id} is at {first} and {second}{remark}")
+                format!("record {id} is at {first} and {second}")
             })?;
         }
         Ok(())

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::checker::record_id;
 use super::log::{Limits, Log};
 use super::scenario::{ClusterFault, Location, PERMANENT, Setup};
 
@@ -9,14 +10,13 @@ pub(super) struct Cluster {
     pub id: &'static str,
     pub brokers: Vec<Broker>,
     pub topics: Vec<Topic>,
-    /// The IDs of the records that were ever appended.
+    /// The IDs of the records that were ever appended and replicated.
     pub appended: BTreeSet<usize>,
     /// The appended batches as they were sent, with their record headers. Retries are included.
     pub batches: Vec<Vec<u8>>,
-    /// The IDs of appended records whose retry the broker rejected as too large or for its
-    /// timestamps. The broker checks those before duplicates, so the client did not learn that they
-    /// were appended.
-    pub rejected_retries: BTreeSet<usize>,
+    /// The IDs of a producer's records up to an appended batch whose retry was too large. The
+    /// broker checks the size before it looks for a duplicate, so it did not acknowledge them.
+    pub oversized_retries: BTreeSet<usize>,
     /// Records that were sent to this cluster, whatever became of them.
     pub received: usize,
     /// The size on the wire of the batches that were sent to this cluster.
@@ -60,7 +60,11 @@ pub(super) struct Topic {
 
 #[derive(Default)]
 pub(super) struct Partition {
+    /// The log up to the high watermark, which every replica has.
     pub log: Log,
+    /// The leader's longer log, while its followers are stalled.
+    pub unreplicated: Option<Log>,
+    stalled_until: u64,
     pub leader: Option<usize>,
     pub leader_epoch: i32,
     pub leaderless_until: u64,
@@ -105,7 +109,7 @@ impl Cluster {
             topics: topics.collect(),
             appended: BTreeSet::new(),
             batches: Vec::new(),
-            rejected_retries: BTreeSet::new(),
+            oversized_retries: BTreeSet::new(),
             received: 0,
             received_bytes: 0,
             oversized_requests: 0,
@@ -155,6 +159,12 @@ impl Cluster {
             }
             ClusterFault::Deny { ms } => topic.denied_until = now + ms,
             ClusterFault::UnderReplicate { ms } => topic.under_replicated_until = now + ms,
+            ClusterFault::StallFollowers { ms } => {
+                let partition = &mut topic.partitions[index];
+                partition.unreplicated.get_or_insert_with(|| partition.log.clone());
+                partition.stalled_until = now + ms;
+                elections.push(now + ms);
+            }
             ClusterFault::Recreate { ms, partitions } => {
                 topic.deleted.push(std::mem::take(&mut topic.partitions));
                 topic.resize(partitions);
@@ -183,10 +193,16 @@ impl Cluster {
     }
 
     /// `ReplicationControlManager` replaces fenced leaders. Elections are clean: every replica has
-    /// the whole log.
+    /// the log up to the high watermark. Followers whose stall has ended catch up first.
     pub(super) fn elect(&mut self, now: u64) {
         for (offset, topic) in self.topics.iter_mut().enumerate() {
             for (index, partition) in topic.partitions.iter_mut().enumerate() {
+                if let Some(log) =
+                    partition.unreplicated.take_if(|_| now >= partition.stalled_until)
+                {
+                    self.appended.extend(log.entries.iter().filter_map(|it| record_id(&it.record)));
+                    partition.log = log;
+                }
                 let preferred = partition.leader.unwrap_or(offset + index);
                 let leader = first_live(&self.brokers, now, preferred);
                 partition.set_leader(leader.filter(|_| now >= partition.leaderless_until));
@@ -244,9 +260,13 @@ impl Topic {
 }
 
 impl Partition {
-    /// `PartitionChangeBuilder` raises the leader epoch with each change of leader.
+    /// `PartitionChangeBuilder` raises the leader epoch with each change of leader. What only the
+    /// old leader had is lost, with the producer state that came from it.
     fn set_leader(&mut self, leader: Option<usize>) {
-        self.leader_epoch += i32::from(leader != self.leader);
+        if leader != self.leader {
+            self.leader_epoch += 1;
+            self.unreplicated = None;
+        }
         self.leader = leader;
     }
 }

@@ -88,14 +88,14 @@ pub(super) struct Entry {
     pub is_unchecked: bool,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct CachedBatch {
     sequences: (i32, i32),
     base_offset: i64,
 }
 
 /// `ProducerStateEntry`.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Producer {
     epoch: i16,
     /// Never empty; oldest first.
@@ -105,7 +105,7 @@ struct Producer {
     unchecked_batches: usize,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Log {
     /// Retention does not remove entries, since consumers could have read them.
     pub entries: Vec<Entry>,

@@ -16,6 +16,7 @@ mod cluster;
 mod deferral_tests;
 mod log;
 mod network;
+mod replication_tests;
 mod run;
 mod scenario;
 mod service;

@@ -144,6 +144,10 @@ pub(super) enum ClusterFault {
     UnderReplicate {
         ms: u64,
     },
+    /// The partition's followers stop fetching, but still count as in sync.
+    StallFollowers {
+        ms: u64,
+    },
     /// Deletes the topic, and creates it again after `ms`.
     Recreate {
         ms: u64,
@@ -175,6 +179,7 @@ impl Action {
                 | ClusterFault::Leaderless { ms }
                 | ClusterFault::Deny { ms }
                 | ClusterFault::UnderReplicate { ms }
+                | ClusterFault::StallFollowers { ms }
                 | ClusterFault::Recreate { ms, .. },
             ) => ms,
             Self::Client(_) | Self::Network(_) | Self::Cluster(_) => 0,
@@ -198,6 +203,9 @@ impl Scenario {
         generator.faults();
         if generator.rng.u8(..24) == 0 {
             generator.short_runs();
+        }
+        if seed.is_multiple_of(4) {
+            generator.stalled_followers();
         }
         let mut steps = generator.steps;
         steps.sort_by_key(|step| step.at_ms);
@@ -403,6 +411,24 @@ impl Generator<'_> {
             _ => ClusterFault::DeleteRecords,
         };
         vec![Action::Cluster(fault)]
+    }
+
+    /// Stalls a partition's followers just before some records, and may replace its leader.
+    fn stalled_followers(&mut self) {
+        let Step { at_ms, location, .. } = self.steps[self.rng.usize(..self.steps.len())];
+        let ms = self.duration();
+        self.add(at_ms, location, vec![Action::Cluster(ClusterFault::StallFollowers { ms })]);
+        self.burst(at_ms + 1, location, 3);
+        for action in [
+            Action::Cluster(ClusterFault::LimitSize { bytes: BATCH_LIMITS[0] }),
+            Action::Client(ClientAction::Kill),
+            Action::Cluster(ClusterFault::MoveLeader),
+        ] {
+            if self.rng.bool() {
+                let delay_ms = self.rng.u64(..ms);
+                self.add(at_ms + delay_ms, location, vec![action]);
+            }
+        }
     }
 
     /// Up to 100 short runs, each of which leaves a spool that it could not deliver.

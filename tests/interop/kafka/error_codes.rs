@@ -11,70 +11,60 @@ use crate::kafka::records::{Arrived, text};
 
 const RECORDS: u64 = 1_000;
 
-/// The outcome of batches whose first response has the error code.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Effect {
-    /// They are sent again, and arrive once.
-    Delivered,
-    /// The response claims that they are already stored, which is false here.
-    AssumedStored,
-}
-use Effect::*;
-
-/// Code, how often it is answered, effect.
-const TABLE: &[(i16, u32, Effect)] = &[
-    (-1, 4, Delivered),
-    (2, 1, Delivered),
+/// Each code, and how often it is answered. The records are sent again, and arrive once.
+const TABLE: &[(i16, u32)] = &[
+    (-1, 4),
+    (2, 1),
     // Divided from then on; both halves arrive.
-    (2, 2, Delivered),
-    (3, 2, Delivered),
-    (5, 2, Delivered),
-    (6, 2, Delivered),
-    (7, 2, Delivered),
-    (10, 1, Delivered),
+    (2, 2),
+    (3, 2),
+    (5, 2),
+    (6, 2),
+    (7, 2),
+    (10, 1),
     // Each refusal halves the size limit. A few more would reach a single record, and drop it.
-    (10, 2, Delivered),
-    (13, 2, Delivered),
-    (14, 3, Delivered),
-    (15, 4, Delivered),
-    (17, 1, Delivered),
-    (18, 3, Delivered),
-    (19, 2, Delivered),
-    (20, 2, Delivered),
-    (21, 1, Delivered),
-    (29, 1, Delivered),
-    (31, 1, Delivered),
+    (10, 2),
+    (13, 2),
+    (14, 3),
+    (15, 4),
+    (17, 1),
+    (18, 3),
+    (19, 2),
+    (20, 2),
+    (21, 1),
+    (29, 1),
+    (31, 1),
     // Retried with other timestamps, then without, then bisected.
-    (32, 1, Delivered),
-    (32, 2, Delivered),
-    (32, 4, Delivered),
-    (34, 1, Delivered),
-    (35, 1, Delivered),
-    (42, 4, Delivered),
+    (32, 1),
+    (32, 2),
+    (32, 4),
+    (34, 1),
+    (35, 1),
+    (42, 4),
     // Retried with gzip, then uncompressed, then without idempotence.
-    (43, 1, Delivered),
-    (43, 3, Delivered),
-    (44, 1, Delivered),
-    (45, 2, Delivered),
-    (46, 1, AssumedStored),
-    (47, 2, Delivered),
-    (49, 1, Delivered),
-    (54, 1, Delivered),
-    (56, 2, Delivered),
-    (59, 2, Delivered),
-    (72, 2, Delivered),
-    (74, 2, Delivered),
-    (75, 2, Delivered),
+    (43, 1),
+    (43, 3),
+    (44, 1),
+    (45, 2),
+    (46, 1),
+    (47, 2),
+    (49, 1),
+    (54, 1),
+    (56, 2),
+    (59, 2),
+    (72, 2),
+    (74, 2),
+    (75, 2),
     // gzip, then no compression, then after a pause.
-    (76, 1, Delivered),
-    (76, 2, Delivered),
-    (76, 3, Delivered),
-    (87, 1, Delivered),
-    (87, 5, Delivered),
-    (89, 2, Delivered),
-    (90, 1, Delivered),
-    (100, 2, Delivered),
-    (120, 1, Delivered),
+    (76, 1),
+    (76, 2),
+    (76, 3),
+    (87, 1),
+    (87, 5),
+    (89, 2),
+    (90, 1),
+    (100, 2),
+    (120, 1),
 ];
 
 #[test]
@@ -88,7 +78,7 @@ fn every_error_code_has_its_expected_effect() {
     }
     fs::write(&lines, input).unwrap();
     let (mut hits, mut failures, mut shipped) = (0, Vec::new(), Vec::new());
-    for (code, times, _) in TABLE {
+    for (code, times) in TABLE {
         let topic = format!("code{code}x{times}");
         kfake.execute(&format!("create {topic} 1"));
         kfake.execute(&format!("fault {code} {times}"));
@@ -101,21 +91,14 @@ fn every_error_code_has_its_expected_effect() {
     }
     let topics: Vec<&str> = shipped.iter().map(|(topic, _)| topic.as_str()).collect();
     let consumed = consume_all(&kfake.bootstrap, &topics);
-    for (((code, times, effect), (_, outcome)), consumed) in
-        TABLE.iter().zip(&shipped).zip(&consumed)
-    {
+    for (((code, times), (_, outcome)), consumed) in TABLE.iter().zip(&shipped).zip(&consumed) {
         let [delivered, dropped, stored, reports] = *outcome;
         let arrived = Arrived::new(consumed);
-        let is_right = match effect {
-            Delivered => {
-                failures.extend(arrived.violation("ship", RECORDS));
-                delivered == RECORDS && dropped == 0 && arrived.count() == delivered
-            }
-            AssumedStored => delivered == RECORDS && arrived.count() < delivered,
-        };
+        failures.extend(arrived.violation("ship", RECORDS));
+        let is_right = delivered == RECORDS && dropped == 0 && arrived.count() == delivered;
         if !is_right || delivered + dropped != RECORDS + reports || stored != 0 {
             failures.push(format!(
-                "{code} x {times} ({effect:?}): delivered {delivered}, dropped {dropped}, \
+                "{code} x {times}: delivered {delivered}, dropped {dropped}, \
                  stored {stored}, arrived {}",
                 arrived.count()
             ));
