@@ -32,6 +32,7 @@ mod local;
 mod option;
 mod otel;
 mod percent;
+mod replaced;
 mod route;
 mod settings;
 mod table;
@@ -78,7 +79,9 @@ use crate::record::Severity;
 pub(crate) use crate::config::additional::MAIN as MAIN_DESTINATION;
 pub(crate) use crate::config::endpoint::Api;
 pub(crate) use crate::config::headers::{HeaderTemplate, SecretSource};
+use crate::config::replaced::{Assignment, Origin};
 use crate::config::table::Groups;
+use crate::config::value::Confidential;
 pub use crate::outputs::kafka::client::Acks;
 use crate::primitives::event::{Callback, Event, EventCallback};
 use crate::primitives::warning::{Warning, WarningSink};
@@ -105,8 +108,10 @@ pub struct Config {
     /// [`URL`] stands for the scheme and hosts. Options that have their default value have no
     /// entry.
     sources: BTreeMap<&'static str, ConfigSource>,
-    /// The options whose value comes from the query string of a URL, with that URL's target.
-    from_query: BTreeMap<String, Target>,
+    /// The URL that has set `target`.
+    origin: Option<Arc<Origin>>,
+    /// The last value of each option from each source and URL, oldest first.
+    assignments: Vec<Assignment>,
     /// The destinations that `destination.NAME` has added.
     additional: Vec<(String, Config)>,
     /// The options that an additional destination sets itself instead of inheriting them from the
@@ -336,7 +341,8 @@ impl Config {
     /// Returns a copy that sends only to `host`.
     #[cfg(feature = "cli")]
     pub(crate) fn for_host(&self, host: (String, u16)) -> Result<Self, ConfigError> {
-        let (mut config, settings) = (self.clone(), self.settings()?);
+        let settings = self.settings()?;
+        let mut config = replaced::resolve(self, &settings.target)?;
         config.target = Some(Target { hosts: vec![host], ..settings.target });
         // The effective request already includes `http.query`.
         (config.groups.http.request, config.groups.http.query) = (settings.http.request, None);
@@ -361,18 +367,14 @@ impl Config {
     /// As for [`Config::check`].
     #[doc(hidden)]
     pub fn settings(&self) -> Result<Settings, ConfigError> {
-        let mut config = self.clone();
         let is_local = self.groups.local.place.is_some();
-        let target = match self.target.clone().filter(|target| is_local || !target.hosts.is_empty())
-        {
-            Some(target) => target,
-            None => {
-                let url = self.otel.destination()?;
-                config.groups.http.request = url.request;
-                url.target
-            }
+        let named = self.target.clone().filter(|target| is_local || !target.hosts.is_empty());
+        let (target, request) = match named {
+            Some(target) => (target, self.groups.http.request.clone()),
+            None => self.otel.destination().map(|url| (url.target, url.request))?,
         };
-        config.forget_replaced_output(&target)?;
+        let mut config = replaced::resolve(self, &target)?;
+        config.groups.http.request = request;
         config.groups.http.resolve(&target)?;
         self.otel.apply(&mut config, &target)?;
         let default_topic = Api::of(target.scheme).and_then(Api::default_topic);
@@ -430,9 +432,11 @@ impl Config {
             format!("receivers://memory.invalid/{topic}{rest}")
         });
         let url = url::parse(in_memory.as_deref().unwrap_or(text))?;
+        let origin = Origin::new(text, url.target.clone());
         if self.try_claim(URL, source) {
+            self.origin = Some(Arc::clone(&origin));
             self.groups.client.is_in_memory = in_memory.is_some();
-            self.target = Some(url.target.clone());
+            self.target = Some(url.target);
             self.groups.local.place = url.place;
             self.groups.http.request = url.request;
         }
@@ -440,46 +444,31 @@ impl Config {
             self.assign(source, "topic", &url.topic)?;
         }
         for (name, value) in &url.parameters {
-            self.assign(source, name, value)?;
-            if self.sources.get(name.as_str()) == Some(&source) {
-                self.from_query.insert(name.clone(), url.target.clone());
-            }
-        }
-        Ok(())
-    }
-
-    /// Resets the options of a replaced URL that do not apply to `target`. They describe the output
-    /// of that URL, so they are no mistake to report.
-    fn forget_replaced_output(&mut self, target: &Target) -> Result<(), ConfigError> {
-        let has_replaced_host_list = self.groups.transport.discovery == Discovery::File
-            && self.replaced_target("discovery").is_some()
-            && self.replaced_target("discovery.file").is_some();
-        for spec in OPTIONS {
-            let Some(replaced) = self.replaced_target(spec.name) else { continue };
-            let names_servers = match spec.name {
-                "standby" => true,
-                "discovery" | "discovery.file" => has_replaced_host_list,
-                _ => false,
+            let origin = match additional::split(name) {
+                Some((destination, _)) => Origin::of_destination(destination, &url.parameters),
+                None => Some(Arc::clone(&origin)),
             };
-            let redirects = names_servers && replaced != target;
-            if redirects || !check::is_usable(spec.name, &self.groups, target) {
-                self.groups.set(spec, spec.default)?;
-            }
+            self.assign_from(source, origin, name, value)?;
         }
         Ok(())
     }
 
-    /// Returns the target of the URL that has set `option`, if another URL has replaced that one.
-    fn replaced_target(&self, option: &str) -> Option<&Target> {
-        let is_replaced = self.sources.get(option) < self.sources.get(URL);
-        self.from_query.get(option).filter(|_| is_replaced)
+    /// Sets an option that is not part of a URL.
+    fn assign(&mut self, source: ConfigSource, name: &str, value: &str) -> Result<(), ConfigError> {
+        self.assign_from(source, None, name, value)
     }
 
     /// Validates the value, and stores it unless a source with higher precedence has set the
     /// option.
-    fn assign(&mut self, source: ConfigSource, name: &str, value: &str) -> Result<(), ConfigError> {
+    fn assign_from(
+        &mut self,
+        source: ConfigSource,
+        origin: Option<Arc<Origin>>,
+        name: &str,
+        value: &str,
+    ) -> Result<(), ConfigError> {
         if let Some(names) = additional::split(name) {
-            return self.assign_additional(source, names, value);
+            return self.assign_additional(source, origin, names, value);
         }
         let Some(spec) = OPTIONS.iter().find(|spec| spec.name == name) else {
             let known = OPTIONS.iter().map(|spec| spec.name).chain([URL]);
@@ -487,9 +476,14 @@ impl Config {
         };
         let wins = self.try_claim(spec.name, source);
         self.record_override(spec, value, wins)?;
-        if wins {
-            self.from_query.remove(spec.name);
-        }
+        self.assignments
+            .retain(|it| (it.spec.name, it.source, &it.origin) != (name, source, &origin));
+        self.assignments.push(Assignment {
+            spec,
+            source,
+            value: Confidential(value.into()),
+            origin,
+        });
         // These have another meaning at their default.
         self.groups.client.is_level_set.0 |= spec.name == "level" && !value.trim().is_empty();
         self.groups.client.is_close_deadline_set.0 |= spec.name == "close.deadline";
@@ -512,6 +506,7 @@ impl Config {
     fn assign_additional(
         &mut self,
         source: ConfigSource,
+        origin: Option<Arc<Origin>>,
         (name, option): (&str, &str),
         value: &str,
     ) -> Result<(), ConfigError> {
@@ -555,7 +550,7 @@ impl Config {
                 Ok(())
             }
             URL => config.assign_url(url_source, value),
-            _ => config.assign(source, option, value),
+            _ => config.assign_from(source, origin, option, value),
         };
         assigned.map_err(|error| error.at(format!("{DESTINATION_PREFIX}{name}")))
     }

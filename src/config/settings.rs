@@ -225,9 +225,7 @@ impl Settings {
 
     /// The standby hosts, in priority order.
     pub(crate) fn standby(&self) -> Vec<(String, u16)> {
-        let port = self.target.hosts.first().map_or(self.target.port(), |(_, port)| *port);
-        let hosts = self.transport.standby.iter().flat_map(|text| text.split(','));
-        hosts.filter_map(|text| host::parse_host(text.trim(), port).ok()).collect()
+        self.target.standby(self.transport.standby.as_deref())
     }
 
     /// Returns the factory that creates the protocol state for each new connection of the output.

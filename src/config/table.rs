@@ -86,7 +86,7 @@ options! {
         is_level_set: IsSet = IsSet(false);
         /// Where warnings go.
         warning_sink: WarningSink = WarningSink::Stderr;
-        /// One message for each environment variable that was ignored.
+        /// One message for each environment variable, or replaced URL, that was ignored.
         ignored_variables: Vec<String> = Vec::new();
         /// Leases share a client only if this number is equal, like all the options.
         sharing_key: u64 = 0;

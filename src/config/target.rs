@@ -49,6 +49,13 @@ impl Target {
     pub fn port(&self) -> u16 {
         self.scheme.port(self.tls)
     }
+
+    /// Parses a value of the `standby` option, whose default port is that of the first host.
+    pub(super) fn standby(&self, list: Option<&str>) -> Vec<(String, u16)> {
+        let port = self.hosts.first().map_or(self.port(), |(_, port)| *port);
+        let hosts = list.iter().flat_map(|text| text.split(','));
+        hosts.filter_map(|text| parse_host(text.trim(), port).ok()).collect()
+    }
 }
 
 pub(super) fn parse_hosts(authority: &str, port: u16) -> Result<Vec<(String, u16)>, ConfigError> {

@@ -67,6 +67,10 @@ percent-decoded, and `+` is literal. Credentials are not allowed.
 The URL can also come from `LOGDRIVE_URL`, or from `url` in a file. The other entries of that source
 then override its parameters.
 
+A URL that replaces another inherits the parameters that its output can use. It inherits
+credentials, `http.*`, `standby` and `discovery.file` only if the two URLs share a host and port;
+otherwise a warning names them. Options that are set outside a URL apply to any URL.
+
 ### Values
 
 * Sizes are bytes, or use `KiB` to `TiB` (also `Ki` to `Ti`) or the decimal `KB` to `TB`.

@@ -11,6 +11,8 @@ use crate::primitives::error::{Code, Error};
 
 #[cfg(feature = "http")]
 mod endpoints;
+#[cfg(feature = "http")]
+mod replaced;
 
 const RECEIVERS: &str = "receivers://h1/logs";
 const KAFKA: &str = "kafka://h1/logs";
@@ -69,9 +71,11 @@ fn a_replaced_url_does_not_send_records_to_its_own_servers() {
     let replaced = |old: &str, new: &str| {
         let mut config = Config::from_url(new).unwrap();
         config.load_environment([("LOGDRIVE_URL", old)]).unwrap();
-        config.settings().unwrap()
+        let mut settings = config.settings().unwrap();
+        settings.client.ignored_variables.clear();
+        settings
     };
-    for query in ["discovery=file&discovery.file=/hosts", "standby=h3"] {
+    for query in ["discovery=file&discovery.file=/hosts", "standby=h3:9092"] {
         let old = format!("receivers://h1/logs?{query}");
         for new in ["receivers://h2/logs", KAFKA] {
             assert_eq!(replaced(&old, new), with(new, &[]).unwrap(), "{query}");
@@ -87,8 +91,8 @@ fn a_replaced_url_keeps_its_http_options_only_for_http() {
     let mut config = Config::from_url(KAFKA).unwrap();
     config.load_environment([("LOGDRIVE_URL", old)]).unwrap();
     assert_eq!(config.settings().unwrap(), with(KAFKA, &[]).unwrap());
-    config.set(URL, "http://h2/logs").unwrap();
-    let expected = with("http://h2/logs?http.path=/bulk", &[]).unwrap();
+    config.set(URL, "http://h1/audit").unwrap();
+    let expected = with("http://h1/audit?http.path=/bulk", &[]).unwrap();
     assert_eq!(config.settings().unwrap(), expected);
 }
 
