@@ -28,8 +28,10 @@ fn records_logged_before_and_after_setuid_survive_a_kill() {
     let dir = tempfile::tempdir().unwrap();
     std::os::unix::fs::chown(dir.path(), Some(USER), Some(USER)).expect("this test needs root");
     let (path, address) = (dir.path(), support::reserved_address());
-    let url =
-        format!("receivers://{address}/forked?ring.full=block&ring.dir={}/ring", path.display());
+    let url = format!(
+        "receivers://{address}/forked?ring.full=block&ring.full_deadline=1m&ring.dir={}/ring",
+        path.display()
+    );
     let start = || Client::start(&Config::from_url(&url).unwrap()).unwrap();
     let become_user = || {
         // SAFETY: changes this child's user, nothing else.

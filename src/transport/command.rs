@@ -131,7 +131,7 @@ mod tests {
             let status = std::fs::read_to_string(format!("/proc/{number}/status"));
             status.map_or(true, |status| status.contains("State:\tZ"))
         };
-        assert!((0..500).any(|_| is_over() || {
+        assert!((0..3_000).any(|_| is_over() || {
             std::thread::sleep(POLL_INTERVAL);
             false
         }));

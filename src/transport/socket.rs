@@ -257,13 +257,13 @@ mod tests {
 
     /// Calls `ready` until it returns a value, and fails the test after a deadline.
     fn wait_for<T>(mut ready: impl FnMut() -> Option<T>) -> T {
-        for _ in 0..10_000 {
+        for _ in 0..60_000 {
             if let Some(value) = ready() {
                 return value;
             }
             std::thread::sleep(Duration::from_millis(1));
         }
-        panic!("the condition did not come true within 10 s");
+        panic!("the condition did not come true within a minute");
     }
 
     #[test]

@@ -10,7 +10,7 @@ use logdrive::{Client, Config, Severity};
 use serde_json::{Value, json};
 
 use crate::support::test_env::TestEnv;
-use crate::support::{logdrive, process, wait};
+use crate::support::{logdrive, process, timing, wait};
 
 /// An application named `shop` that logs to a file.
 struct Shop {
@@ -119,7 +119,7 @@ fn the_environment_names_the_ring_directory_of_a_command() {
 }
 
 #[test]
-fn level_change_expires_in_a_silenced_forked_child() {
+fn timed_level_change_expires_in_a_silenced_forked_child() {
     let shop = Shop::forking();
     let client = shop.open("level=info&control=eager");
     wait::until("it publishes", || shop.run("level", &[]).1.contains("level=info"));
@@ -134,7 +134,7 @@ fn level_change_expires_in_a_silenced_forked_child() {
     });
     process::wait_for(child);
     wait::until("the parent reverts", || shop.log().contains("reverted level; now level=info"));
-    assert!(!shop.log().contains("hidden"));
+    timing::assert_limit(!shop.log().contains("hidden"), "the change did not hide the next record");
 }
 
 #[test]
@@ -234,6 +234,21 @@ fn sites_are_merged_over_clients_and_escaped() {
     assert!(!metrics.contains('\x1b'));
     drop(clients);
     assert_eq!(shop.run("sites", &[]).0, 1);
+}
+
+#[test]
+fn the_attributes_template_and_target_do_not_name_a_site() {
+    let shop = Shop::new();
+    let client = shop.open("");
+    client.log_with(Severity::Info, "sent", &[("target", b"made-up")]).unwrap();
+    client
+        .log_with(Severity::Info, "sent", &[("logger", b"db"), ("template", b"made-up")])
+        .unwrap();
+    wait::until("both have a row", || shop.run("sites", &[]).1.lines().count() == 3);
+    for command in ["sites", "metrics"] {
+        let output = shop.run(command, &[]).1;
+        assert!(output.contains("(any message)") && !output.contains("made-up"), "{output}");
+    }
 }
 
 #[test]

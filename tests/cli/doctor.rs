@@ -11,7 +11,9 @@ fn check(scheme: &str, hosts: &[SocketAddr], arguments: &[&str], code: i32, expe
     let env = TestEnv::new();
     let spool = env.file("new");
     let url = env.url_with_scheme(scheme, hosts, &format!("spool.dir={}/spool", spool.display()));
-    let output = logdrive(&[&["doctor", &url], arguments].concat());
+    let has_timeout = arguments.iter().any(|it| it.starts_with("--within"));
+    let timeout: &[&str] = if has_timeout { &[] } else { &["--within=1m"] };
+    let output = logdrive(&[&["doctor", &url], arguments, timeout].concat());
     let text = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.code() == Some(code) && text.contains(expected), "{url}: {output:?}");
     assert!(!spool.exists());

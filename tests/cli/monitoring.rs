@@ -189,7 +189,8 @@ fn top_rejects_a_missing_directory() {
 fn retention_by_size_holds_with_the_default_segment_size() {
     let env = TestEnv::new();
     let receiver = ReceiverProcess::start(&env.receiver_dir(0), &["--keep-bytes", "2MiB"]);
-    let client = env.client(&[receiver.address], "codec=none&ring.full=block");
+    let client =
+        env.client(&[receiver.address], "codec=none&ring.full=block&ring.full_deadline=1m");
     (0..40).for_each(|_| client.info("x".repeat(100_000)));
     client.close(wait::TIMEOUT).unwrap();
     wait::until("only the newest segments are left", || {
@@ -287,7 +288,7 @@ fn doctor_reports_connection_status_and_sends_a_test_record() {
     let stored = crate::support::cat(&[path(&env.receiver_dir(0))]);
     assert_eq!(stored.len(), 1, "without --send none is logged: {stored:?}");
     // An empty label fails without a DNS query.
-    let (code, text) = doctor("receivers://no..host/app", &["--within", "1s"]);
+    let (code, text) = doctor("receivers://no..host/app", &["--within", "1m"]);
     assert!(code == Some(1) && text.contains("cannot resolve no..host"), "{text}");
 }
 

@@ -9,10 +9,10 @@ use std::time::Duration;
 use logdrive::{Client, Config, Event, WarningKind};
 
 use crate::support::endpoint::Endpoint;
-use crate::support::logdrive;
 use crate::support::process::Running;
 use crate::support::test_env::TestEnv;
 use crate::support::wait::{self, TIMEOUT};
+use crate::support::{logdrive, timing};
 
 #[test]
 fn the_reason_reaches_events_top_and_each_dead_letter() {
@@ -48,7 +48,7 @@ fn the_reason_reaches_events_top_and_each_dead_letter() {
 }
 
 #[test]
-fn ship_outlasts_its_deadline_while_a_slow_http_1_0_server_responds() {
+fn timed_ship_outlasts_its_deadline_while_a_slow_http_1_0_server_responds() {
     const LINES: usize = 70;
     let (env, listener) = (TestEnv::new(), TcpListener::bind("127.0.0.1:0").unwrap());
     let options = "codec=none&lanes=1&batch.records_max=1";
@@ -71,7 +71,8 @@ fn ship_outlasts_its_deadline_while_a_slow_http_1_0_server_responds() {
     std::thread::Builder::new().spawn(serve).unwrap();
     let input = env.file("input.log");
     std::fs::write(&input, "line\n".repeat(LINES)).unwrap();
-    let ship = ["ship", "--to", &url, "--deadline", "5s", input.to_str().unwrap()];
+    let deadline = if timing::is_enforced() { "5s" } else { "30s" };
+    let ship = ["ship", "--to", &url, "--deadline", deadline, input.to_str().unwrap()];
     // A backoff after any close would exceed the deadline.
     let backoff = ["--set", "backoff.min=1m", "--set", "backoff.max=1m"];
     let output = logdrive(&[&ship[..], &backoff].concat());

@@ -78,7 +78,7 @@ fn spool(dir: &Path) -> Output {
 
 fn drain(dir: &Path, url: &str) -> Output {
     let rings = rings_of(dir);
-    let deadline = ["--deadline", "10s", "--json"];
+    let deadline = ["--deadline", "1m", "--json"];
     logdrive(&[&["drain", path(dir), "--to", url, "--set", &rings][..], &deadline].concat())
 }
 

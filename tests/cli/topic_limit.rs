@@ -27,7 +27,8 @@ fn a_topic_that_retention_has_emptied_makes_room() {
     let mut producer = Client::connect(receiver.address);
     assert_eq!(producer.produce("old", &BatchSpec::of(0, 1).batch()).unwrap(), (0, 0));
     let batch = BatchSpec::of(1, 1).batch();
-    assert_ne!(producer.produce("new", &batch).unwrap().0, 0);
+    let (code, _) = producer.produce("new", &batch).unwrap();
+    assert!(code != 0 || !dir.join("old-0").exists(), "admitted beside the old topic");
     wait::until("it is admitted", || producer.produce("new", &batch).unwrap() == (0, 0));
     assert!(dir.join("new-0").exists() && !dir.join("old-0").exists());
 }

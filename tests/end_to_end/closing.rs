@@ -81,7 +81,8 @@ fn deadlines_are_honoured_and_pending_records_are_delivered_once() {
     let deadline = Duration::from_millis(100);
     // Three clients run in turn without a receiver. Each adopts the spools of its predecessors.
     for number in 0..3 {
-        let client = env.client(&[address], "");
+        let options = if number < 2 { "close.deadline=1h" } else { "close.deadline=100ms" };
+        let client = env.client(&[address], options);
         for line in lines(number * 50, number * 50 + 50) {
             client.log(Severity::Info, line).unwrap();
         }
@@ -159,7 +160,10 @@ fn records_keep_their_order_with_every_codec_and_several_workers() {
     for (codec, workers) in codecs {
         let env = TestEnv::new();
         let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
-        let options = format!("codec={codec}&workers={workers}&batch.bytes=16KiB&ring.full=block");
+        let options = format!(
+            "codec={codec}&workers={workers}&batch.bytes=16KiB&ring.full=block\
+             &ring.full_deadline=1m"
+        );
         let client = env.client(&[receiver.address], &options);
         std::thread::scope(|scope| {
             for thread in 0..THREADS {

@@ -11,7 +11,7 @@ use logdrive::{Client, Code, Severity, Warning, WarningKind};
 
 use crate::support::scripted::ScriptedReceiver;
 use crate::support::test_env::{self, TestEnv};
-use crate::support::{ReceiverProcess, reserved_address};
+use crate::support::{ReceiverProcess, reserved_address, timing};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const CHILD: &str = "CONTRACT_CHILD";
@@ -98,13 +98,15 @@ fn close_unmaps_the_arena_while_a_logger_is_still_held() {
 }
 
 #[test]
-fn a_static_client_delivers_at_exit_or_warns() {
+fn timed_a_static_client_delivers_at_exit_or_warns() {
     static LOG: LazyLock<Client> = LazyLock::new(|| Client::from_env().unwrap());
     if std::env::var_os(CHILD).is_some() {
         return LOG.info("last");
     }
     let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[], 0));
-    run_child(&env.url(&[receiver.address], "linger=10s"));
+    // By default, the exit waits two seconds.
+    let options = if timing::is_enforced() { "linger=10s" } else { "linger=10s&close.deadline=1m" };
+    run_child(&env.url(&[receiver.address], options));
     assert_eq!(receiver.stored(), [b"last"]);
     let stderr = run_child(&env.url(&[reserved_address()], "close.deadline=1s"));
     assert!(stderr.contains("logdrive: left 1 record in the spool"), "{stderr}");

@@ -149,7 +149,7 @@ fn failing_index(word: &'static str, status: u16, error: &'static str) -> Endpoi
 fn the_acknowledged_records_of_an_unfinished_batch_are_removed() {
     let env = TestEnv::new();
     let url = |index: &Endpoint| {
-        env.url_with_scheme("elasticsearch", &[index.address], "codec=none&linger=1s")
+        env.url_with_scheme("elasticsearch", &[index.address], "codec=none&linger=10s")
     };
     let strict = failing_index("bad ", 400, "mapper_parsing_exception");
     let mut shipping = ShipProcess::start(&url(&strict), &[], &[]);

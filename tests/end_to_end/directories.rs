@@ -11,7 +11,7 @@ use logdrive::{Client, Config, Event};
 
 use crate::ship::ShipProcess;
 use crate::support::test_env::{TestEnv, assert_same_lines, cat_lines, run};
-use crate::support::{ReceiverProcess, reserved_address, wait};
+use crate::support::{ReceiverProcess, reserved_address, timing, wait};
 
 const LINES: usize = 1_500;
 
@@ -54,7 +54,7 @@ fn removed_state_directory_is_recreated_with_pending_records() {
 }
 
 #[test]
-fn records_in_removed_rings_are_committed_without_waiting_for_the_linger() {
+fn timed_records_in_removed_rings_are_committed_without_waiting_for_the_linger() {
     const LINGER: Duration = Duration::from_secs(10);
     let env = TestEnv::new();
     let options = format!("linger={}s&warnings=false&close.deadline=0s", LINGER.as_secs());
@@ -67,7 +67,8 @@ fn records_in_removed_rings_are_committed_without_waiting_for_the_linger() {
         let (_, shown) = run("spool", &[env.ring_dir()], &["--json"]);
         String::from_utf8(shown).unwrap().contains("\"records\":1,")
     });
-    assert!(clock.moment().since(start) < LINGER);
+    let took = clock.moment().since(start);
+    timing::assert_limit(took < LINGER, &format!("committed after {took:?}"));
 }
 
 #[test]

@@ -383,7 +383,10 @@ fn duplicate_or_reordered_response_closes_the_connection() {
         for fault in [Fault::Twice, Fault::Late] {
             let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[], 0));
             receiver.inject_faults(&[fault]);
-            let client = open(&env, scheme, &receiver);
+            // Until a partition has accepted a batch, only this deadline ends the wait for it.
+            let options = "linger=10s&acknowledgement.deadline=2s";
+            let client =
+                Client::open(&env.url_with_scheme(scheme, &[receiver.address], options)).unwrap();
             let mut lines = log_ten(&client, 0);
             wait::until("the first batch is there", || !receiver.seen().is_empty());
             lines.extend(log_ten(&client, RECORDS));

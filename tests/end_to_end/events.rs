@@ -170,7 +170,7 @@ fn callback_may_log_panic_and_close_the_client() {
 #[test]
 fn evicted_batch_sent_by_a_dead_process_is_reported_as_in_doubt() {
     const OPTIONS: &str = "spool.bytes_max=16MiB&codec=none&ring.bytes_max=1MiB&ring.full=block\
-        &ring.full_deadline=1m";
+        &ring.full_deadline=1m&close.deadline=0s";
     let env = TestEnv::new();
     let log = |client: &Client| {
         let text = "z".repeat(1_000);

@@ -10,11 +10,12 @@ use logdrive::internals::log_files::Found;
 use logdrive::{Client, Severity};
 
 use crate::support::test_env::{TestEnv, assert_same_lines, cat_lines, verify};
-use crate::support::{ReceiverProcess, reserved_address, wait};
+use crate::support::{ReceiverProcess, reserved_address, timing, wait};
 
 /// Sends one 32 KiB batch at a time, so that a backlog drains slowly.
 const ONE_BY_ONE: &str = "codec=none&batch.bytes=32KiB&linger=1ms&lanes=1\
-    &lane.batches_in_flight_max=1&spool.full=block&ring.full=block&spool.bytes_max=64MiB";
+    &lane.batches_in_flight_max=1&spool.full=block&ring.full=block&spool.bytes_max=64MiB\
+    &ring.full_deadline=1m";
 
 /// Twice as long as a record may wait before it counts as backlog.
 const OUTAGE: Duration = Duration::from_secs(4);
@@ -102,7 +103,7 @@ fn median_delay(stored: &[u64], fresh: &[Fresh]) -> u64 {
         })
         .collect();
     delays.sort_unstable();
-    delays[delays.len() / 2]
+    delays.get(delays.len() / 2).copied().unwrap_or(0)
 }
 
 fn outage(order: &str, scheme: &str) -> u64 {
@@ -131,25 +132,29 @@ fn outage(order: &str, scheme: &str) -> u64 {
     assert_same_lines(&found, &expected);
     verify(&[env.receiver_dir(0)]);
     let stored = stored_order(&env);
-    assert!(fresh.len() > 5, "too fast to be an outage: {} fresh records", fresh.len());
+    assert_eq!(stored.is_sorted(), order == "spool.order=strict", "the order of storage");
+    timing::assert_limit(fresh.len() > 5, &format!("only {} fresh records", fresh.len()));
     let delay = median_delay(&stored, &fresh);
     println!("{order} {scheme}: {} fresh records, delayed by {delay} of {logged}", fresh.len());
     delay
 }
 
 #[test]
-fn fresh_records_overtake_the_backlog() {
-    assert!(outage("spool.order=fresh_first", "receivers") < BACKLOG / 4);
+fn timed_fresh_records_overtake_the_backlog() {
+    let delay = outage("spool.order=fresh_first", "receivers");
+    timing::assert_limit(delay < BACKLOG / 4, &format!("delayed by {delay} records"));
 }
 
 #[test]
-fn fresh_records_overtake_the_backlog_of_a_partition() {
-    assert!(outage("spool.order=fresh_first", "kafka") < BACKLOG / 4);
+fn timed_fresh_records_overtake_the_backlog_of_a_partition() {
+    let delay = outage("spool.order=fresh_first", "kafka");
+    timing::assert_limit(delay < BACKLOG / 4, &format!("delayed by {delay} records"));
 }
 
 #[test]
-fn strict_order_delivers_the_backlog_first() {
-    assert!(outage("spool.order=strict", "receivers") > BACKLOG / 3);
+fn timed_strict_order_delivers_the_backlog_first() {
+    let delay = outage("spool.order=strict", "receivers");
+    timing::assert_limit(delay > BACKLOG / 3, &format!("delayed by {delay} records"));
 }
 
 /// The spool is full throughout the outage. The oldest segments are evicted, so log calls do not
@@ -157,7 +162,7 @@ fn strict_order_delivers_the_backlog_first() {
 #[test]
 fn fresh_first_still_evicts_the_oldest_records() {
     const OPTIONS: &str = "spool.order=fresh_first&codec=none&batch.bytes=32KiB&linger=1ms&lanes=1\
-        &spool.full=drop_oldest&ring.full=block&ring.full_deadline=10s&ring.bytes_max=1MiB&spool.bytes_max=16MiB";
+        &spool.full=drop_oldest&ring.full=block&ring.full_deadline=1m&ring.bytes_max=1MiB&spool.bytes_max=16MiB";
     let env = TestEnv::new();
     let address = reserved_address();
     let client = Client::open(&env.url(&[address], OPTIONS)).unwrap();

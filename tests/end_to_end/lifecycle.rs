@@ -10,7 +10,7 @@ use logdrive::{Client, Code, Config, Severity};
 
 use crate::support::test_env::{TestEnv, cat_lines};
 use crate::support::wait::{self, TIMEOUT};
-use crate::support::{ReceiverProcess, reserved_address};
+use crate::support::{ReceiverProcess, reserved_address, timing};
 
 fn file_config(env: &TestEnv, options: &str) -> Config {
     let file = env.file("app.log");
@@ -200,7 +200,7 @@ fn an_adapters_burst_to_a_file_loses_nothing_unless_ring_full_is_set() {
 }
 
 #[test]
-fn an_adapter_does_not_wait_for_a_spool_that_only_the_network_can_empty() {
+fn timed_an_adapter_does_not_wait_for_a_spool_that_only_the_network_can_empty() {
     let env = TestEnv::new();
     let options = "ring.bytes_max=1MiB&spool.bytes_max=16MiB&spool.full=drop_newest&codec=none\
         &warnings=false&close.deadline=0s";
@@ -210,5 +210,6 @@ fn an_adapter_does_not_wait_for_a_spool_that_only_the_network_can_empty() {
     let clock = Clock::start();
     let start = clock.moment();
     assert!(log_as_adapter(&client, 1_000, text.as_bytes()) > 900);
-    assert!(clock.moment().since(start) < Duration::from_secs(4));
+    let took = clock.moment().since(start);
+    timing::assert_limit(took < Duration::from_secs(4), &format!("refused in {took:?}"));
 }

@@ -65,6 +65,7 @@ fn process_keeps_logging_when_a_sibling_fills_the_quota() {
         logged > 12 << 10
     });
     delivering.close(wait::TIMEOUT).unwrap();
+    offline.close(Duration::ZERO).unwrap_err();
 }
 
 /// One program uses two URLs and no name. Records for one destination are reported but not

@@ -66,6 +66,16 @@ pub fn field(summary: &str, name: &str) -> u64 {
     digits.parse().unwrap_or_else(|_| panic!("no {name} in {summary}"))
 }
 
+/// Waits until the running `ship` reports that its spool has refused or delayed a record.
+pub fn wait_for_full_spool(env: &TestEnv) {
+    let rings = env.ring_dir();
+    wait::until("the spool is full", || {
+        let (_, json) = run("top", &[], &["--json", "--dir", rings.to_str().unwrap()]);
+        let json = String::from_utf8(json).unwrap();
+        json.split("\"spool_full\":").skip(1).any(|count| !count.starts_with('0'))
+    });
+}
+
 pub fn named_pipe(path: &Path) {
     assert!(Command::new("mkfifo").arg(path).status().unwrap().success());
 }
@@ -271,10 +281,7 @@ fn next_run_delivers_the_spool_of_a_terminated_ship() {
     fs::write(&files[0], lines.join("\n")).unwrap();
     let mut shipping = ShipProcess::start(&url, &[], &files);
     let spool = env.ring_dir();
-    wait::until("the spool is full", || {
-        let segments = env.slots(&spool);
-        segments.iter().map(|slot| bytes_below(slot)).sum::<u64>() >= 16 << 20
-    });
+    wait_for_full_spool(&env);
     assert!(shipping.is_running());
     shipping.terminate();
     let (code, summary) = shipping.wait();

@@ -3,9 +3,8 @@
 
 use std::fs::File;
 use std::io::{Read, Write};
-use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::ship::{ShipProcess, field, named_pipe};
+use crate::ship::{ShipProcess, field, named_pipe, wait_for_full_spool};
 use crate::support::scripted::ScriptedReceiver;
 use crate::support::test_env::{TestEnv, assert_same_lines, cat_lines, run};
 use crate::support::{LOSS_REPORT, ReceiverProcess, reserved_address, wait};
@@ -51,18 +50,6 @@ impl Drop for Unread<'_> {
     }
 }
 
-/// Waits until the pipe has not been read for many retries.
-fn wait_until_stuck(written: &AtomicU64) {
-    const IDLE_POLLS: u32 = 100;
-    let (mut last, mut same) = (0, 0);
-    wait::until("the pipe is stuck", || {
-        let now = written.load(Ordering::Relaxed);
-        same = if now == last && now > 0 { same + 1 } else { 0 };
-        last = now;
-        same >= IDLE_POLLS
-    });
-}
-
 /// Above 90 % of the spool, INFO calls are refused with a different code than for a full ring. They
 /// must be retried too.
 #[test]
@@ -74,15 +61,13 @@ fn a_nearly_full_spool_drops_nothing() {
     let mut shipping = ShipProcess::start(&url, &["--set", "ring.full_deadline=1ms"], &[]);
     let lines: Vec<_> = (0..INPUT_BYTES / LONG).map(|n| line_of(n, LONG)).collect();
     let mut input = shipping.0.stdin.take().unwrap();
-    let written = AtomicU64::new(0);
     let _receiver = std::thread::scope(|scope| {
         scope.spawn(|| {
             for line in &lines {
                 input.write_all(line).unwrap();
-                written.fetch_add(1, Ordering::Relaxed);
             }
         });
-        wait_until_stuck(&written);
+        wait_for_full_spool(&env);
         ReceiverProcess::start_at(address, &env.receiver_dir(0), &[])
     });
     drop(input);
@@ -107,17 +92,15 @@ fn a_terminated_ship_counts_what_it_read_and_could_not_log() {
     // did not.
     let pipe = File::options().read(true).write(true).open(&pipe_path).unwrap();
     let lines: Vec<_> = (0..INPUT_BYTES / LINE_BYTES).map(|n| line_of(n, LINE_BYTES)).collect();
-    let written = AtomicU64::new(0);
     let (code, summary, unread) = std::thread::scope(|scope| {
         scope.spawn(|| {
             for lines in lines.chunks(32) {
                 (&pipe).write_all(&lines.concat()).unwrap();
-                written.fetch_add(1, Ordering::Relaxed);
             }
             (&pipe).write_all(&[0]).unwrap();
         });
         let mut unread = Unread { pipe: &pipe, is_done: false };
-        wait_until_stuck(&written);
+        wait_for_full_spool(&env);
         shipping.terminate();
         let (code, summary) = shipping.wait();
         let unread = unread.count();

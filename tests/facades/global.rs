@@ -34,6 +34,7 @@ fn run(scenario: &str, options: &str) -> (Vec<String>, String) {
         .args(["global::child_process", "--exact", "--nocapture"])
         .env(URL, env.url(&[receiver.address], options))
         .env(SCENARIO, scenario)
+        .env("LOGDRIVE_CLOSE_DEADLINE", "1m")
         .output()
         .unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr);

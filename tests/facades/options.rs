@@ -11,9 +11,10 @@ use tracing_subscriber::layer::SubscriberExt;
 use crate::contents::logged_with;
 use crate::differential::checkout_error;
 use crate::support::test_env::TestEnv;
+use crate::support::timing;
 
 #[test]
-fn log_flush_returns_early_in_a_stall_unless_it_has_a_deadline() {
+fn timed_log_flush_returns_early_in_a_stall_unless_it_has_a_deadline() {
     let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let env = TestEnv::new();
     let client = env.client(&[silent.local_addr().unwrap()], "");
@@ -27,7 +28,8 @@ fn log_flush_returns_early_in_a_stall_unless_it_has_a_deadline() {
     let bridge = facade::log::Bridge::new(&client);
     assert!(flush_time(&bridge) >= Duration::from_millis(450));
     let repeated: Duration = (0..10).map(|_| flush_time(&bridge)).sum();
-    assert!(repeated < Duration::from_secs(5), "a known stall is not awaited: {repeated:?}");
+    let measured = format!("waited {repeated:?} for a known stall");
+    timing::assert_limit(repeated < Duration::from_secs(5), &measured);
     let patient = bridge.with_flush_deadline(Duration::from_secs(1));
     assert!(flush_time(&patient) >= Duration::from_millis(900));
     assert!(client.close(Duration::ZERO).is_err(), "the records stay stored");

@@ -15,7 +15,7 @@ use crate::support::counters::SharedCounters;
 use crate::support::oracle::OutcomeCounts;
 use crate::support::scale::scaled;
 use crate::support::test_env::TestEnv;
-use crate::support::{ReceiverProcess, reserved_address, test_env, wait};
+use crate::support::{ReceiverProcess, reserved_address, test_env, timing, wait};
 use crate::{delivered, host};
 
 const MIB: u64 = 1 << 20;
@@ -31,7 +31,7 @@ const RESIDENT: usize = READY_MICROS + 1;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(100);
 
 #[test]
-fn restart_on_a_large_backlog_is_fast_and_uses_bounded_memory() {
+fn timed_restart_on_a_large_backlog_is_fast_and_uses_bounded_memory() {
     let megabytes = scaled(1_024, 10 * 1_024);
     let row = Row::begin("18", "restart on a backlog", 1, 5);
     let (mut counts, mut ready_max, mut resident_max) = (OutcomeCounts::default(), 0, 0);
@@ -47,7 +47,7 @@ fn restart_on_a_large_backlog_is_fast_and_uses_bounded_memory() {
         resident_max / 1024
     );
     row.finish(&summary, &counts);
-    assert!(ready_max < READY_MICROS_MAX, "ready after {ready_max} us");
+    timing::assert_limit(ready_max < READY_MICROS_MAX, &summary);
     assert!(resident_max <= RESIDENT_BYTES_MAX, "{resident_max} bytes resident");
 }
 

@@ -16,13 +16,13 @@ fn detected_by(canary: Canary) -> (&'static str, &'static [&'static str]) {
     match canary {
         // A record published too early is corrupt, in its payload or in its header.
         Canary::ReleaseStore => (
-            "kill::kill_9_of_the_application",
+            "kill::timed_kill_9_of_the_application",
             &[ORACLE, "arena.damaged", "nothing is ever dropped"],
         ),
         // A child shares its parent's rings, and waits for threads that it does not have until it
         // or the host is killed.
         Canary::ForkCheck => (
-            "fork::fork_while_logging_loses_nothing",
+            "fork::timed_fork_while_logging_loses_nothing",
             &["unix_wait_status(9)", "status 0x", ORACLE],
         ),
         Canary::Checksum => (
@@ -52,6 +52,7 @@ fn the_suite_fails_for_each_canary() {
         command.args([test, "--exact"]).env(host::SECONDS_MAX, "10");
         // A fixed seed makes the test fail with the same symptom every time.
         command.env("FAULTS_SEED", "1").env("RUST_BACKTRACE", "0");
+        // A row stops at its first failure, and with fewer runs it could miss the bug.
         command.env_remove("FAULTS_REPORT").env_remove("TEST_FACTOR");
         let output = command.env("LOGDRIVE_CANARY", canary.name()).output().unwrap();
         let text = String::from_utf8_lossy(&output.stdout);

@@ -54,6 +54,10 @@ fn wall_clock_jumps_lose_nothing() {
         ];
         let counters = env.memory_file("counters");
         let mut application = Application::start_with(1, &url, &counters, None, &environment);
+        // The random jumps may all be small, or be replaced before a record has their time.
+        wait::until("a record has the real time", || !times(&dirs).is_empty());
+        set(&clock, "+10y");
+        wait::until("a record has the false time", || years_between_times(&dirs) >= 5);
         let last = row.runs().min((group + 1) * JUMPS_PER_ENV);
         while jumps < last {
             // Logging and delivery must progress under each clock.
@@ -74,7 +78,7 @@ fn wall_clock_jumps_lose_nothing() {
         years = years.max(years_between_times(&dirs));
         counts += verdict;
     }
-    assert!(years >= 5, "the clock did not jump: {years} years between records");
+
     let summary = format!("records arrive under each clock, times up to {years} years apart");
     row.finish(&summary, &counts);
 }
@@ -92,8 +96,8 @@ fn set(clock: &Path, time: &str) {
     fs::rename(fresh, clock).unwrap();
 }
 
-/// Returns the span of all timestamps in years. Fails if one is before 1970 or after [`LATEST_MS`].
-fn years_between_times(dirs: &[PathBuf]) -> i64 {
+/// Returns the first and the last timestamp of each batch.
+fn times(dirs: &[PathBuf]) -> Vec<i64> {
     let mut times = Vec::new();
     for file in source::files(dirs, None).unwrap() {
         let walked = source::walk(&file, |found| {
@@ -102,6 +106,12 @@ fn years_between_times(dirs: &[PathBuf]) -> i64 {
         });
         walked.unwrap();
     }
+    times
+}
+
+/// Returns the span of all timestamps in years. Fails if one is before 1970 or after [`LATEST_MS`].
+fn years_between_times(dirs: &[PathBuf]) -> i64 {
+    let times = times(dirs);
     let (first, last) = (times.iter().min().unwrap(), times.iter().max().unwrap());
     assert!(*first >= 0 && *last < LATEST_MS, "times from {first} to {last}");
     (last - first) / (365 * 86_400_000)

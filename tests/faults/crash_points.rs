@@ -200,7 +200,7 @@ impl<'a> BlockedDir<'a> {
 
 #[test]
 fn sequence_is_stored_before_its_batch_is_sent() {
-    let row = Row::begin("5", "a sequence is stored before its batch is sent", 4, 20);
+    let row = Row::begin_cases("5", "a sequence is stored before its batch is sent", 4, 20, 2);
     let mut counts = OutcomeCounts::default();
     for run in 0..row.runs() {
         let env = TestEnv::new();

@@ -73,7 +73,7 @@ fn recover(url: &str, name: Option<&str>) -> Client {
 #[test]
 fn both_destinations_get_every_record_after_an_outage_and_kills() {
     const POINTS: [Point; 3] = [Point::GroupCommitted, Point::RingsReleased, Point::GroupPublished];
-    let row = Row::begin("38", "two destinations with one down, killed", 6, 1_000);
+    let row = Row::begin_cases("38", "two destinations with one down, killed", 6, 1_000, 2);
     let mut counts = OutcomeCounts::default();
     for run in 0..row.runs() {
         let (env, mut random, address) = (TestEnv::new(), row.random(run), reserved_address());

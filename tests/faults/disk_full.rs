@@ -14,18 +14,18 @@ use crate::support::application::Application;
 use crate::support::oracle::OutcomeCounts;
 use crate::support::random::Random;
 use crate::support::test_env::{TestEnv, slots_below};
-use crate::support::{ReceiverProcess, reserved_address, wait};
+use crate::support::{ReceiverProcess, reserved_address, timing, wait};
 
 const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.bytes_max=4MiB&codec=none\
-    &poll.idle=5ms";
+    &poll.idle=5ms&ring.full_deadline=200ms";
 const QUOTA: &str = "spool.bytes_max=1GiB";
 const KINDS: [Kind; 4] = [Kind::Tmpfs, Kind::Ext4, Kind::Xfs, Kind::Btrfs];
 /// The documented limit, plus a margin for a busy machine.
 const RESUMES_WITHIN: Duration = Duration::from_secs(10);
 
 #[test]
-fn logging_resumes_after_a_full_disk() {
-    let row = Row::begin("2", "disk full", 20, 350);
+fn timed_logging_resumes_after_a_full_disk() {
+    let row = Row::begin_cases("2", "disk full", 20, 350, KINDS.len());
     let (mut counts, mut resumed_max, mut fills) = (OutcomeCounts::default(), Duration::ZERO, 0);
     for run in 0..row.runs() {
         let mount = Mount::new(KINDS[run as usize % KINDS.len()]);
@@ -38,7 +38,7 @@ fn logging_resumes_after_a_full_disk() {
     let summary =
         format!("{fills} fills, 0 signals, resumed within {} ms", resumed_max.as_millis());
     row.finish(&summary, &counts);
-    assert!(resumed_max <= RESUMES_WITHIN, "resumed after {resumed_max:?}");
+    timing::assert_limit(resumed_max <= RESUMES_WITHIN, &summary);
 }
 
 /// Recovering an orphan's rings needs spool space, but the disk is full. btrfs is excluded because
@@ -47,7 +47,7 @@ fn logging_resumes_after_a_full_disk() {
 fn recovery_needs_no_free_disk_space() {
     const KINDS: [Kind; 3] = [Kind::Tmpfs, Kind::Ext4, Kind::Xfs];
     const SMALL_QUOTA: &str = "spool.bytes_max=16MiB";
-    let row = Row::begin("2", "disk full during recovery", 9, 200);
+    let row = Row::begin_cases("2", "disk full during recovery", 9, 200, KINDS.len());
     let mut counts = OutcomeCounts::default();
     for run in 0..row.runs() {
         let mount = Mount::new(KINDS[run as usize % KINDS.len()]);
@@ -59,7 +59,7 @@ fn recovery_needs_no_free_disk_space() {
         let url = env.url_of_topic("full", &[address], &options);
         let mut application = Application::start(0, &url, &env.memory_file("counters"), None);
         // Wait until no segment can be reused and the rings are full.
-        wait_until_blocked(&mut application);
+        application.wait_until_blocked();
         let mut accepted = vec![application.kill()];
         fill(&mount.dir().join("filler"));
         // These processes log, and are killed during recovery. The orphan fills the first quota.
@@ -159,7 +159,7 @@ fn fill_once(mount: &Mount, random: &mut Random, number: u64) -> (OutcomeCounts,
         fill(&filler);
     }
     // Without a receiver, the spool, memory and rings fill in turn, and then log calls block.
-    wait_until_blocked(&mut application);
+    application.wait_until_blocked();
     let blocked_at = application.accepted();
     // An allocation attempt may be in progress.
     wait::until("no half file is left", || !has_partial_segments(&dir));
@@ -189,21 +189,6 @@ pub fn fill(path: &Path) {
         let bytes = vec![0x55; piece];
         while file.write_all(&bytes).and_then(|()| file.sync_data()).is_ok() {}
     }
-}
-
-/// Waits until nothing was accepted for a while.
-fn wait_until_blocked(application: &mut Application) {
-    application.wait_for(1);
-    let clock = Clock::start();
-    let mut last = (0, clock.moment());
-    wait::until("rings and spool are full", || {
-        assert!(application.is_running(), "the application has ended");
-        let accepted = application.accepted();
-        if accepted != last.0 {
-            last = (accepted, clock.moment());
-        }
-        clock.moment().since(last.1) > Duration::from_millis(400)
-    });
 }
 
 /// Returns whether a failed allocation has left a partial segment.

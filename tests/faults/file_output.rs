@@ -86,7 +86,7 @@ fn killing_writers_of_a_shared_file_loses_nothing() {
 #[test]
 fn full_disk_leaves_whole_lines_and_writing_resumes() {
     const RECORDS: u64 = 100;
-    let row = Row::begin("37", "file output on a full disk", 2, 50);
+    let row = Row::begin_cases("37", "file output on a full disk", 2, 50, 2);
     let mut counts = OutcomeCounts::default();
     for run in 0..row.runs() {
         let mount = Mount::new([Kind::Tmpfs, Kind::Ext4][run as usize % 2]);

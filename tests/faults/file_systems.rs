@@ -27,7 +27,7 @@ const KINDS: [(Kind, &str); 6] = [
 
 #[test]
 fn records_survive_kills_on_every_file_system() {
-    let row = Row::begin("30", "kill -9 on odd file systems", 6, 300);
+    let row = Row::begin_cases("30", "kill -9 on odd file systems", 6, 300, KINDS.len());
     let (mut counts, mut names) = (OutcomeCounts::default(), Vec::new());
     for run in 0..row.runs() {
         let (kind, store) = KINDS[run as usize % KINDS.len()];

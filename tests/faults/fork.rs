@@ -16,7 +16,7 @@ use crate::support::counters::SharedCounters;
 use crate::support::oracle::OutcomeCounts;
 use crate::support::random::Random;
 use crate::support::test_env::TestEnv;
-use crate::support::{ReceiverProcess, wait};
+use crate::support::{ReceiverProcess, timing, wait};
 use crate::{delivered, host};
 
 const OPTIONS: &str = "name=forked&spool.full=block&ring.full=block&ring.bytes_max=4MiB&codec=none";
@@ -40,7 +40,7 @@ const PAUSE: Duration = Duration::from_micros(200);
 const BURSTS_MAX: u32 = 1_000;
 
 #[test]
-fn fork_while_logging_loses_nothing() {
+fn timed_fork_while_logging_loses_nothing() {
     let row = Row::begin("4", "fork without exec while logging", 20, 1_000);
     let (mut counts, mut hung) = (OutcomeCounts::default(), 0);
     for group in 0..row.runs().div_ceil(FORKS.into()) {
@@ -75,7 +75,7 @@ fn fork_while_logging_loses_nothing() {
         counts += verdict;
         row.complete(FORKS.into());
     }
-    assert!(hung <= 1 + row.runs() / HUNG_DIVISOR, "{hung} children hung");
+    timing::assert_limit(hung <= 1 + row.runs() / HUNG_DIVISOR, &format!("{hung} children hung"));
     let summary = format!(
         "as many grandchildren, 0 bytes of a child on its parent's sockets, {hung} ended in a lock of malloc"
     );

@@ -48,7 +48,7 @@ fn concurrent_starts_get_distinct_instances() {
 
 #[test]
 fn restored_state_directory_loses_nothing_and_reuses_no_numbers() {
-    let row = Row::begin("29", "a copied state directory comes back", 20, 1_000);
+    let row = Row::begin_cases("29", "a copied state directory comes back", 20, 1_000, 2);
     let (mut counts, mut duplicates, mut again) = (OutcomeCounts::default(), 0, 0);
     for run in 0..row.runs() {
         let mut random = row.random(run);

@@ -11,7 +11,7 @@ use crate::support::application::Application;
 use crate::support::oracle::{Accepted, OutcomeCounts};
 use crate::support::random::Random;
 use crate::support::test_env::TestEnv;
-use crate::support::{ReceiverProcess, reserved_address};
+use crate::support::{ReceiverProcess, reserved_address, timing};
 
 /// The number of kills before the directories are replaced, which bounds their size.
 const KILLS_PER_ENV: u64 = 25;
@@ -109,15 +109,17 @@ fn topic(run: u32) -> String {
 }
 
 #[test]
-fn kill_9_of_the_application() {
-    let row = Row::begin("1+14", "kill -9 of the application", 300, 10_000);
+fn timed_kill_9_of_the_application() {
+    let row = Row::begin_cases("1+14", "kill -9 of the application", 300, 10_000, OPTIONS.len());
     let (mut counts, mut torn, mut settled) = (OutcomeCounts::default(), 0, 0);
     let mut kills = 0u32;
-    for group in 0..row.runs().div_ceil(KILLS_PER_ENV) {
+    // Smaller groups let a low count use all options.
+    let group_kills = KILLS_PER_ENV.min(row.runs() / OPTIONS.len() as u64);
+    for group in 0..row.runs().div_ceil(group_kills) {
         let mut random = row.random(group);
         let options = OPTIONS[group as usize % OPTIONS.len()];
         let mut fixture = Fixture::new(options);
-        let last = row.runs().min((group + 1) * KILLS_PER_ENV) as u32;
+        let last = row.runs().min((group + 1) * group_kills) as u32;
         while kills < last {
             fixture.kill_once(kills, &mut random);
             kills += 1;
@@ -134,5 +136,5 @@ fn kill_9_of_the_application() {
     let percent = 100 * torn / u64::from(kills);
     let summary = format!("{percent} % with a torn record, {settled} restarts to the end");
     row.finish(&summary, &counts);
-    assert!(kills < 100 || percent >= 30, "only {torn} of {kills} kills tore a record");
+    timing::assert_limit(kills < 100 || percent >= 30, &summary);
 }

@@ -20,13 +20,13 @@ use crate::support::counters::SharedCounters;
 use crate::support::oracle::OutcomeCounts;
 use crate::support::random::Random;
 use crate::support::test_env::TestEnv;
-use crate::support::{ReceiverProcess, process, reserved_address, wait};
+use crate::support::{ReceiverProcess, process, reserved_address, timing, wait};
 
 const TOPIC: &str = "lifetimes";
 const OPTIONS: &str = "name=lifetimes&close.deadline=50ms";
 const MIB: u64 = 1 << 20;
-/// The number of processes in each phase, with or without an outage.
-const PHASE_RUNS: u32 = 40;
+/// The most processes in each phase, with or without an outage.
+const PHASE_RUNS_MAX: u64 = 40;
 const BULK_RECORDS: u64 = 22;
 
 /// A container's shared memory, and a receiver that starts and stops.
@@ -80,15 +80,16 @@ impl Container {
 fn mixed_lifetimes_lose_nothing_and_stay_within_the_quota() {
     let row = Row::begin("34", "mixed lifetimes in 64 MiB", 160, 16_000);
     let (mut counts, mut peak) = (OutcomeCounts::default(), 0);
-    for group in 0..row.runs().div_ceil(4 * u64::from(PHASE_RUNS)) {
-        let (mut random, runs) = (row.random(group), 1 + 4 * PHASE_RUNS);
+    let phase_runs = row.runs().div_ceil(4).next_multiple_of(10).min(PHASE_RUNS_MAX) as u32;
+    for group in 0..row.runs().div_ceil(4 * u64::from(phase_runs)) {
+        let (mut random, runs) = (row.random(group), 1 + 4 * phase_runs);
         let container = Container::new(runs, OPTIONS);
         let survivor = host::client(&container.url);
         let mut logger = PayloadLogger::new(&container.counters, 0, 0);
         let first_outage = random.below(2) as u32;
         for phase in 0..4 {
             let _receiver = (phase % 2 != first_outage).then(|| container.receiver());
-            for first in (1 + phase * PHASE_RUNS..).step_by(10).take(PHASE_RUNS as usize / 10) {
+            for first in (1 + phase * phase_runs..).step_by(10).take(phase_runs as usize / 10) {
                 logger.log(&survivor).unwrap();
                 container.run(random.next(), &format!("mixed {first} {}", first + 10));
                 peak = peak.max(container.used_bytes());
@@ -99,7 +100,7 @@ fn mixed_lifetimes_lose_nothing_and_stay_within_the_quota() {
         container.env.drain(&container.url);
         container.env.assert_no_slots(&container.env.ring_dir());
         counts += container.check(runs);
-        row.complete(4 * u64::from(PHASE_RUNS));
+        row.complete(4 * u64::from(phase_runs));
     }
     // This is the default limit for all processes of one user.
     assert!(peak <= 48 * MIB, "{peak} bytes");
@@ -144,7 +145,8 @@ fn short_jobs_share_one_quota_and_report_their_losses() {
 #[test]
 fn losses_outlive_the_eviction_of_their_reports() {
     const RUNS: u64 = 8;
-    let options = "name=lifetimes&codec=none&ring.full=block&spool.bytes_max=16MiB&warnings=false";
+    let options = "name=lifetimes&codec=none&ring.full=block&ring.full_deadline=1m\
+                   &spool.bytes_max=16MiB&warnings=false";
     let container = Container::new(1, options);
     (0..RUNS).for_each(|_| drop(container.run(0, "evicting 0 0")));
     let _receiver = container.receiver();
@@ -159,7 +161,7 @@ fn losses_outlive_the_eviction_of_their_reports() {
 fn a_parent_delivers_for_a_fork_per_job() {
     let row = Row::begin("34", "a fork per job", 100, 1_000);
     let runs = 1 + row.runs() as u32;
-    let container = Container::new(runs, "name=lifetimes");
+    let container = Container::new(runs, "name=lifetimes&close.deadline=1m");
     let _receiver = container.receiver();
     assert_eq!(container.run(0, &format!("jobs 0 {runs}")), "");
     container.env.assert_no_slots(&container.env.ring_dir());
@@ -169,7 +171,7 @@ fn a_parent_delivers_for_a_fork_per_job() {
 
 #[test]
 fn normal_exit_delivers_orphaned_spools_and_removes_all_files() {
-    let container = Container::new(4, "name=lifetimes&adoption.slots_max=2");
+    let container = Container::new(4, "name=lifetimes&adoption.slots_max=2&close.deadline=1m");
     container.run(0, "crashes 0 3");
     let stderr = container.run(0, "quiet 0 0");
     assert!(stderr.contains("logdrive: left 3 records in the spool"), "{stderr}");
@@ -183,9 +185,9 @@ fn normal_exit_delivers_orphaned_spools_and_removes_all_files() {
 }
 
 #[test]
-fn orphaned_spools_are_evicted_before_live_records() {
+fn timed_orphaned_spools_are_evicted_before_live_records() {
     let options = "name=lifetimes&codec=none&ring.full=block&spool.bytes_max=16MiB\
-        &adoption.slots_max=4&warnings=false";
+        &ring.full_deadline=1m&adoption.slots_max=4&warnings=false";
     let (env, address) = (TestEnv::new(), reserved_address());
     let run = |topic: &str, records: u64| {
         let client = host::client(&env.url_of_topic(topic, &[address], options));
@@ -201,7 +203,8 @@ fn orphaned_spools_are_evicted_before_live_records() {
     let used = crate::support::test_env::bytes_below(&env.ring_dir().join("lifetimes"));
     let arena_bytes = arena_bytes(&env.remaining_files());
     // The quota, two segments beyond it, and what the last runs had no time to evict.
-    assert!(used - arena_bytes <= (16 + 8 + 12) * MIB, "{used} bytes, {arena_bytes} in arenas");
+    let measured = format!("{used} bytes, {arena_bytes} in arenas");
+    timing::assert_limit(used - arena_bytes <= (16 + 8 + 12) * MIB, &measured);
     let stats = run("live", 9_000);
     assert_eq!(stats.sender.dropped, [], "{stats:?}");
     assert!(stats.sender.adopted_dropped > 0, "{stats:?}");

@@ -4,11 +4,11 @@
 use std::process::Command;
 
 use crate::row::Row;
-use crate::support::ReceiverProcess;
 use crate::support::oracle::OutcomeCounts;
 use crate::support::proxy::Proxy;
 use crate::support::test_env::TestEnv;
-use crate::{c_program, delivered, host};
+use crate::support::{ReceiverProcess, c_program};
+use crate::{delivered, host};
 
 const MODES: [&str; 9] = [
     "resets",
@@ -26,7 +26,7 @@ const OPTIONS: &str = "linger=1ms&ring.bytes_max=2MiB&codec=none";
 
 #[test]
 fn c_host_survives_connection_resets_and_resource_limits() {
-    let row = Row::begin("11", "signals and limits of a C host", 50, 1_000);
+    let row = Row::begin_cases("11", "signals and limits of a C host", 50, 1_000, MODES.len());
     let place = TestEnv::new();
     let program = c_program::compile("tests/faults/c/limits.c", place.disk());
     let (mut counts, mut resets) = (OutcomeCounts::default(), 0);

@@ -16,7 +16,7 @@ const RECORDS_OF_OTHERS: u64 = 20;
 
 #[test]
 fn stopped_owner_keeps_its_slot_and_an_orphan_is_adopted_once() {
-    let row = Row::begin("9", "SIGSTOP of the owner, 8 others start", 20, 1_000);
+    let row = Row::begin_cases("9", "SIGSTOP of the owner, 8 others start", 20, 1_000, 2);
     let (mut counts, mut deaths) = (OutcomeCounts::default(), 0);
     for run in 0..row.runs() {
         let mut random = row.random(run);

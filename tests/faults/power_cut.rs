@@ -42,8 +42,8 @@ fn is_delivered(number: u64) -> bool {
 
 #[test]
 fn synced_batches_survive_a_power_cut() {
-    // Each `spool.sync` mode gets 10 runs in CI and 500 in a soak.
-    let row = Row::begin("6", "power cut", 30, 1_500);
+    // Each `spool.sync` mode runs with and without compaction.
+    let row = Row::begin_cases("6", "power cut", 30, 1_500, 2 * MODES.len());
     let outer = Mount::new(Kind::Xfs);
     let (mut counts, mut invalid, mut lost) = (OutcomeCounts::default(), 0, 0);
     for cut in 0..row.runs() {

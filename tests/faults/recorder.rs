@@ -120,7 +120,8 @@ fn last_records_survive_a_kill_during_an_overwrite() {
 #[test]
 fn kills_during_dump_and_recovery_cause_no_duplicates() {
     const POINTS: [Point; 3] = [Point::GroupCopied, Point::GroupCommitted, Point::RingsReleased];
-    let row = Row::begin("40", "flight recorder killed while it ships", 6, 1_000);
+    let row =
+        Row::begin_cases("40", "flight recorder killed while it ships", 6, 1_000, POINTS.len());
     let mut counts = OutcomeCounts::default();
     for number in 0..row.runs() {
         let (run, mut random) = (Run::new(), row.random(number));

@@ -23,7 +23,7 @@ const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.by
 
 #[test]
 fn records_in_removed_or_truncated_files_are_reported() {
-    let row = Row::begin("28", "files vanish or shrink", 20, 200);
+    let row = Row::begin_cases("28", "files vanish or shrink", 20, 200, 4);
     let (mut counts, mut events, mut overreported) = (OutcomeCounts::default(), 0, 0);
     for run in 0..row.runs() {
         let mut random = row.random(run);

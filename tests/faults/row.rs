@@ -21,9 +21,20 @@ pub struct Row {
 }
 
 impl Row {
-    /// A row that runs `test` times in CI and `soak` times in `make soak`.
+    /// A row that runs `test` times in the full run and `soak` times in `make soak`.
     pub fn begin(number: &'static str, name: &'static str, test: u64, soak: u64) -> Self {
         Self::begin_unscaled(number, name, scaled(test, soak))
+    }
+
+    /// A row whose runs take `cases` cases in turn. Each case runs, however low `TEST_FACTOR` is.
+    pub fn begin_cases(
+        number: &'static str,
+        name: &'static str,
+        test: u64,
+        soak: u64,
+        cases: usize,
+    ) -> Self {
+        Self::begin_unscaled(number, name, scaled(test, soak).max(cases as u64))
     }
 
     /// A row whose number of runs does not depend on `TEST_FACTOR`.

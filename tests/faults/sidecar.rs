@@ -123,7 +123,7 @@ impl Fixture {
     }
 
     fn sidecar(&self) -> Child {
-        let url = self.env.url_of_topic("files", &[self.address], "");
+        let url = self.env.url_of_topic("files", &[self.address], "close.deadline=1m");
         Command::new(env!("CARGO_BIN_EXE_logdrive"))
             .args(["sidecar", "--start", "beginning", "--to", &url])
             .arg("--tail")

@@ -24,7 +24,8 @@ use crate::support::test_env::{TestEnv, refusal_reports};
 use crate::support::{ReceiverProcess, reserved_address, wait};
 use crate::{delivered, host};
 
-const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&codec=none&poll.idle=5ms";
+const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.full_deadline=1m\
+                       &codec=none&poll.idle=5ms";
 /// Sizes of a chunk payload, a frame header and a record header (docs/file-formats.md).
 const CHUNK_BYTES: u64 = 16_320;
 const HEAD_BYTES: u64 = 8 + 16;
@@ -82,7 +83,7 @@ fn text(sequence: u64, bytes: u64) -> Vec<u8> {
 
 #[test]
 fn sizes_at_and_above_each_limit_are_accounted_for() {
-    let row = Row::begin("22", "exact fits and one byte more", 40, 10_000);
+    let row = Row::begin_cases("22", "exact fits and one byte more", 40, 10_000, 5);
     let (mut counts, mut refused) = (OutcomeCounts::default(), 0);
     for run in 0..row.runs() {
         let limits = limits(run, &mut row.random(run));
@@ -93,10 +94,7 @@ fn sizes_at_and_above_each_limit_are_accounted_for() {
         row.complete(1);
     }
     let summary = format!("{refused} refused, {} too large for the receiver", counts.reported_lost);
-    assert!(
-        refused > 0 && (row.runs() < 5 || counts.reported_lost > 0),
-        "no limit was met: {summary}"
-    );
+    assert!(refused > 0 && counts.reported_lost > 0, "no limit was met: {summary}");
     row.finish(&summary, &counts);
 }
 
@@ -168,7 +166,7 @@ fn check(dirs: &[PathBuf], accepted: &[Vec<u8>], numbered: u64) -> OutcomeCounts
 
 /// Each control character becomes six bytes of JSON, so that one group exceeds a segment.
 const LARGE_OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.bytes_max=8MiB&codec=none\
-    &format=json&batch.bytes=1000000&linger=1s";
+    &format=json&batch.bytes=1000000&linger=10s&ring.full_deadline=1m";
 const LARGE_RECORDS: u64 = 150;
 const SEGMENT_BYTES: u64 = 4 << 20;
 const STEPS: [Point; 4] =
@@ -180,7 +178,13 @@ fn control_characters(sequence: u64) -> u64 {
 
 #[test]
 fn a_group_larger_than_a_segment_is_whole_or_absent() {
-    let row = Row::begin("22", "a group larger than a segment, killed in its commit", 8, 200);
+    let row = Row::begin_cases(
+        "22",
+        "a group larger than a segment, killed in its commit",
+        8,
+        200,
+        STEPS.len(),
+    );
     let (mut counts, mut larger) = (OutcomeCounts::default(), 0);
     for run in 0..row.runs() {
         let mut random = row.random(run);

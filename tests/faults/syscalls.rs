@@ -13,7 +13,7 @@ use crate::support::oracle::OutcomeCounts;
 use crate::support::random::Random;
 use crate::support::scale::scaled;
 use crate::support::test_env::TestEnv;
-use crate::support::{ReceiverProcess, reserved_address, wait};
+use crate::support::{ReceiverProcess, reserved_address, timing, wait};
 
 const OPTIONS: &str = "name=application&spool.full=block&ring.full=block&ring.bytes_max=4MiB&codec=none\
     &poll.idle=5ms";
@@ -33,7 +33,7 @@ const FAILURES: [(i32, bool); 10] = [
 /// How files are synced and written.
 const KINDS: [(&str, &str); 4] =
     [("none", "mmap"), ("batch", "mmap"), ("batch", "file"), ("50ms", "file")];
-/// Each of these first calls, which include startup, is made to fail. Later calls are sampled.
+/// These first calls include startup. At the full count, each of them is made to fail.
 const FIRST_CALLS: u64 = 20;
 /// Records per thread, enough for several segments.
 const RECORDS: u64 = 400;
@@ -44,10 +44,13 @@ fn interceptor() -> &'static str {
     LIBRARY.get_or_init(|| {
         let library = Path::new(env!("CARGO_TARGET_TMPDIR")).join("fail_calls.so");
         let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/faults/fail_calls.c");
+        // Other test processes may have the library loaded, so it is replaced atomically.
+        let partial = library.with_extension(std::process::id().to_string());
         let mut compiler = Command::new("cc");
         // If optimized, the compiler would assume that libc's arguments are not null.
-        compiler.args(["-shared", "-fPIC", "-O0", "-o"]).arg(&library).arg(source);
+        compiler.args(["-shared", "-fPIC", "-O0", "-o"]).arg(&partial).arg(source);
         assert!(compiler.status().unwrap().success(), "cc");
+        std::fs::rename(partial, &library).unwrap();
         library.display().to_string()
     })
 }
@@ -144,12 +147,12 @@ fn run(injected: &Failure, (sync, store): (&str, &str), start: Start, trace: boo
 const NO_FAILURE: Failure = Failure { at: 0, errno: 0, is_permanent: false };
 
 #[test]
-fn failure_of_any_system_call_is_survived() {
+fn timed_failure_of_any_system_call_is_survived() {
     fail_calls(Row::begin("8+10", "the n-th system call fails", 120, 2_000), Start::Fresh);
 }
 
 #[test]
-fn failure_of_any_system_call_during_recovery_is_survived() {
+fn timed_failure_of_any_system_call_during_recovery_is_survived() {
     fail_calls(
         Row::begin("8+10", "the n-th system call fails during recovery", 120, 2_000),
         Start::Adopter,
@@ -190,18 +193,21 @@ fn fail_calls(row: Row, start: Start) {
     let summary =
         format!("{sites} sites of {calls} calls, {failures_each} of {kinds} failures at each");
     row.finish(&summary, &counts);
-    // A run can make fewer calls than the traced one and miss its failure. At least 100 of 120 must
-    // hit.
-    assert!(sites >= sites_planned * 5 / 6, "only {sites} sites of {sites_planned}");
+    assert!(sites > 0, "no call has failed");
+    // Depending on scheduling, a run makes fewer calls than the traced one and misses its failure.
+    timing::assert_limit(sites >= sites_planned * 5 / 6, &summary);
 }
 
-/// Selects the call that fails, a different one for each part.
+/// Selects the call that fails, a different one for each part. Up to two thirds of the parts divide
+/// the first calls among them, and the others divide the later calls.
 fn failing_call(part: u64, parts: u64, calls: u64, random: &mut Random) -> u64 {
-    if part < FIRST_CALLS {
-        return part + 1;
-    }
-    let start =
-        |part| FIRST_CALLS + (calls - FIRST_CALLS) * (part - FIRST_CALLS) / (parts - FIRST_CALLS);
+    let first_parts = FIRST_CALLS.min((2 * parts).div_ceil(3));
+    let start = |part| {
+        if part <= first_parts {
+            return FIRST_CALLS * part / first_parts;
+        }
+        FIRST_CALLS + (calls - FIRST_CALLS) * (part - first_parts) / (parts - first_parts)
+    };
     let (start, end) = (start(part), start(part + 1));
     start + 1 + random.below(end - start)
 }

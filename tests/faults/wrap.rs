@@ -28,13 +28,18 @@ const LIMITS: Limits = Limits { bytes: 1 << 20, records: u32::MAX };
 #[test]
 fn ring_positions_and_sequences_cross_their_limits() {
     // Start a few chunks below each limit, since a ring always begins at a chunk boundary.
-    let starts: Vec<u64> = [1u64 << 31, 1 << 32, 1 << 63]
+    let limits = [1u64 << 31, 1 << 32, 1 << 63];
+    let starts: Vec<u64> = [1, 2, 3, 10, 100]
         .iter()
-        .flat_map(|limit| {
-            [1, 2, 3, 10, 100].map(|chunks| (limit / CHUNK_BYTES - chunks) * CHUNK_BYTES)
-        })
+        .flat_map(|chunks| limits.map(|limit| (limit / CHUNK_BYTES - chunks) * CHUNK_BYTES))
         .collect();
-    let row = Row::begin("23", "counters at their limits", starts.len() as u64, 1_000);
+    let row = Row::begin_cases(
+        "23",
+        "counters at their limits",
+        starts.len() as u64,
+        1_000,
+        limits.len(),
+    );
     let mut counts = OutcomeCounts::default();
     for run in 0..row.runs() {
         let start = starts[run as usize % starts.len()];

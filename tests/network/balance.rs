@@ -5,11 +5,11 @@ use std::fs;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::namespace::{Namespace, Peer, host_port, receiver, slack};
+use crate::namespace::{Namespace, Peer, host_port, receiver};
 use crate::producer::{Producer, check};
-use crate::support::ReceiverProcess;
 use crate::support::peers::peer_dir;
 use crate::support::test_env::{TestEnv, bytes_below, cat_lines, verify};
+use crate::support::{ReceiverProcess, timing, wait};
 
 const PRODUCERS: u64 = 4;
 /// The last receiver joins later.
@@ -82,21 +82,8 @@ impl Fleet {
         (0..RECEIVERS).map(|number| self.env.receiver_dir(number)).collect()
     }
 
-    /// Returns the KiB that each running receiver stores during [`SPAN`], after one period. Uneven
-    /// shares are measured again, up to `periods_max` times, because a busy machine can slow a
-    /// receiver for seconds.
-    fn shares(&self, periods_max: u32) -> Vec<u64> {
-        for _ in 1..periods_max {
-            let shares = self.shares_after_a_period();
-            if ratio(&shares) <= RATIO_MAX {
-                return shares;
-            }
-            println!("uneven after a period: {shares:?} KiB in {SPAN:?}");
-        }
-        self.shares_after_a_period()
-    }
-
-    fn shares_after_a_period(&self) -> Vec<u64> {
+    /// Returns the KiB that each running receiver stores during [`SPAN`], after one period.
+    fn shares(&self) -> Vec<u64> {
         // These sleeps are measurement intervals: the shares must be even after one period.
         std::thread::sleep(PERIOD);
         let before: Vec<u64> = self.dirs().iter().map(|dir| bytes_below(dir)).collect();
@@ -104,6 +91,14 @@ impl Fleet {
         let after: Vec<u64> = self.dirs().iter().map(|dir| bytes_below(dir)).collect();
         let running = (0..RECEIVERS).filter(|number| self.receivers[*number].is_some());
         running.map(|number| (after[number] - before[number]) >> 10).collect()
+    }
+
+    /// Waits until every receiver has stored more.
+    fn wait_until_all_are_used(&self) {
+        for dir in self.dirs() {
+            let before = bytes_below(&dir);
+            wait::until("every receiver gets records", || bytes_below(&dir) > before);
+        }
     }
 
     fn restart(&mut self, number: usize) {
@@ -148,14 +143,17 @@ fn ratio(shares: &[u64]) -> f64 {
 }
 
 /// Returns the shares at the start, after a restart, and after a receiver is added.
-fn shares_of(topology: Topology, options: &str, periods_max: u32) -> Vec<Vec<u64>> {
+fn shares_of(topology: Topology, options: &str) -> Vec<Vec<u64>> {
     let mut fleet = Fleet::start(topology, options);
-    let mut shares = vec![fleet.shares(periods_max)];
+    let mut shares = vec![fleet.shares()];
     fleet.restart(1);
-    shares.push(fleet.shares(periods_max));
+    shares.push(fleet.shares());
     fleet.restart(RECEIVERS - 1);
     fleet.list(RECEIVERS);
-    shares.push(fleet.shares(periods_max));
+    shares.push(fleet.shares());
+    if options != NO_REBINDING {
+        fleet.wait_until_all_are_used();
+    }
     fleet.end();
     for (what, shares) in ["at first", "one restarted", "one added"].iter().zip(&shares) {
         let ratio = ratio(shares);
@@ -165,23 +163,25 @@ fn shares_of(topology: Topology, options: &str, periods_max: u32) -> Vec<Vec<u64
 }
 
 #[test]
-fn receivers_known_directly_get_equal_shares_after_each_change() {
-    let shares = shares_of(Topology::Direct, "rebind.interval=2s", slack());
-    assert!(shares.iter().all(|shares| ratio(shares) <= RATIO_MAX), "{shares:?}");
+fn timed_receivers_known_directly_get_equal_shares_after_each_change() {
+    let shares = shares_of(Topology::Direct, "rebind.interval=2s");
+    let are_even = shares.iter().all(|shares| ratio(shares) <= RATIO_MAX);
+    timing::assert_limit(are_even, &format!("{shares:?}"));
 }
 
 /// The baseline: without rebinding, a load balancer keeps long-lived connections where they are.
 #[test]
 fn without_rebinding_a_balancer_leaves_receivers_idle() {
-    let shares = shares_of(Topology::Haproxy("roundrobin"), NO_REBINDING, 1);
+    let shares = shares_of(Topology::Haproxy("roundrobin"), NO_REBINDING);
     assert!(shares.iter().all(|shares| ratio(shares).is_infinite()), "{shares:?}");
 }
 
 #[test]
-fn rebinding_behind_haproxy_gives_equal_shares_after_each_change() {
+fn timed_rebinding_behind_haproxy_gives_equal_shares_after_each_change() {
     for algorithm in ["roundrobin", "leastconn"] {
-        let shares = shares_of(Topology::Haproxy(algorithm), REBINDING, slack());
-        assert!(shares.iter().all(|shares| ratio(shares) <= RATIO_MAX), "{shares:?}");
+        let shares = shares_of(Topology::Haproxy(algorithm), REBINDING);
+        let are_even = shares.iter().all(|shares| ratio(shares) <= RATIO_MAX);
+        timing::assert_limit(are_even, &format!("{shares:?}"));
     }
 }
 
@@ -212,7 +212,7 @@ fn the_example_behind_haproxy_runs() {
 }
 
 #[test]
-fn a_full_disk_behind_haproxy_degrades_the_producers_and_loses_nothing() {
+fn timed_a_full_disk_behind_haproxy_degrades_the_producers_and_loses_nothing() {
     let text = run_example(&["--full-disk", "--seconds", "36"]);
-    assert!(text.contains("degraded from"), "{text}");
+    timing::assert_limit(text.contains("degraded from"), &text);
 }

@@ -11,7 +11,7 @@ use crate::support::peers::peer_dir;
 use crate::support::random::Random;
 use crate::support::scale::scaled;
 use crate::support::test_env::{TestEnv, cat_lines, verify};
-use crate::support::{ReceiverProcess, wait};
+use crate::support::{ReceiverProcess, timing, wait};
 
 const RECEIVERS: usize = 3;
 const RATE: u64 = 5_000;
@@ -47,14 +47,22 @@ impl Fleet {
 
     /// Asserts that only the `listed` receivers get records within one period.
     fn follows(&self, producer: &mut Producer, listed: &[usize]) {
+        let clock = logdrive::clock::Clock::start();
+        let start = clock.moment();
+        self.wait_until_only(producer, listed);
+        let took = clock.moment().since(start);
+        println!("records go to {listed:?} alone after {took:?}, period {PERIOD:?}");
+        timing::assert_limit(took <= limit(PERIOD), &format!("the change took {took:?}"));
+    }
+
+    /// Waits until the `listed` receivers get records and the others do not.
+    fn wait_until_only(&self, producer: &mut Producer, listed: &[usize]) {
         let bytes = |producer: &mut Producer| {
             let report = producer.report();
             (0..RECEIVERS).map(|number| report.bytes(&host_port(number))).collect::<Vec<_>>()
         };
         let mut before = bytes(producer);
         let is_listed = |number: usize| listed.contains(&number);
-        let clock = logdrive::clock::Clock::start();
-        let start = clock.moment();
         wait::until(&format!("records go to {listed:?} alone"), || {
             // The interval is long enough for every active receiver to get a batch.
             std::thread::sleep(Duration::from_millis(500));
@@ -63,9 +71,6 @@ impl Fleet {
             before = now;
             (0..RECEIVERS).all(|number| got[number] == is_listed(number))
         });
-        let took = clock.moment().since(start);
-        println!("records go to {listed:?} alone after {took:?}, period {PERIOD:?}");
-        assert!(took <= limit(PERIOD), "the change took effect after {took:?}");
     }
 
     fn end(self, producer: Producer) {
@@ -98,7 +103,7 @@ fn addresses(numbers: &[usize]) -> String {
 }
 
 #[test]
-fn dns_changes_and_a_hung_name_server_do_not_stall_delivery() {
+fn timed_dns_changes_and_a_hung_name_server_do_not_stall_delivery() {
     let mut random = Random::seeded("dns_changes");
     let fleet = Fleet::start();
     let zone = fleet.env.file("zone");
@@ -116,7 +121,7 @@ fn dns_changes_and_a_hung_name_server_do_not_stall_delivery() {
     }
     let stall = Duration::from_millis(producer.report().value("stall_ms"));
     println!("{CHANGES} changed answers: longest stall of all lanes {stall:?}");
-    assert!(stall <= limit(STALL_MAX), "{stall:?}");
+    timing::assert_limit(stall <= limit(STALL_MAX), &format!("stalled for {stall:?}"));
     replace(&zone, &addresses(&[2]));
     fleet.follows(&mut producer, &[2]);
     replace(&zone, &addresses(&[0, 1]));
@@ -129,13 +134,13 @@ fn dns_changes_and_a_hung_name_server_do_not_stall_delivery() {
     let report = producer.report();
     let stall = Duration::from_millis(report.value("stall_ms"));
     println!("name server hangs for {seconds} s: longest stall of all lanes {stall:?}");
-    assert!(stall <= limit(STALL_MAX), "{stall:?}");
+    timing::assert_limit(stall <= limit(STALL_MAX), &format!("stalled for {stall:?}"));
     fleet.namespace.heal();
     fleet.end(producer);
 }
 
 #[test]
-fn srv_records_are_followed() {
+fn timed_srv_records_are_followed() {
     let fleet = Fleet::start();
     let zone = fleet.env.file("zone");
     let hosts: String =
@@ -165,7 +170,7 @@ fn srv_records_are_followed() {
 }
 
 #[test]
-fn a_file_is_watched() {
+fn timed_a_file_is_watched() {
     let fleet = Fleet::start();
     let file = fleet.env.file("receivers");
     let list = |numbers: &[usize]| {
@@ -184,7 +189,7 @@ fn a_file_is_watched() {
 
 #[cfg(feature = "zookeeper")]
 #[test]
-fn nodes_of_zookeeper_are_followed() {
+fn timed_nodes_of_zookeeper_are_followed() {
     let fleet = Fleet::start();
     let mut server = zookeeper::Server::start(&fleet.namespace, &fleet.env.file("zookeeper"));
     let node = |number: usize| format!("/logdrive/receivers/{}", host_port(number));
@@ -206,11 +211,7 @@ fn nodes_of_zookeeper_are_followed() {
     fleet.follows(&mut producer, &[0, 2]);
     server.execute("start");
     server.execute(&format!("delete {}", node(0)));
-    wait::until("a change is seen again", || {
-        let before = producer.report().bytes(&host_port(0));
-        std::thread::sleep(Duration::from_millis(500));
-        producer.report().bytes(&host_port(0)) == before
-    });
+    fleet.wait_until_only(&mut producer, &[2]);
     fleet.end(producer);
 }
 

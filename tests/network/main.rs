@@ -2,8 +2,9 @@
 //! ZooKeeper, HAProxy and syslog servers.
 //!
 //! They need root, `ip`, `nft` and the peers from tests/peers/setup.sh. Each test prints its
-//! measurements. Time limits are multiplied by `NETWORK_SLACK` (default 10; use 1 on an idle
-//! machine), and counts by `TEST_FACTOR` (see tests/support/scale.rs).
+//! measurements. Limits apply only with `TEST_TIMING=1` (see tests/support/timing.rs). Those on
+//! time are multiplied by `NETWORK_SLACK` (default 10; use 1 on an idle machine), and counts by
+//! `TEST_FACTOR` (see tests/support/scale.rs).
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 

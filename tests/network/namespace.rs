@@ -158,7 +158,7 @@ pub fn receiver(namespace: &Namespace, number: usize, dir: &std::path::Path) -> 
 }
 
 /// Returns the factor by which time limits are extended on this machine.
-pub fn slack() -> u32 {
+fn slack() -> u32 {
     std::env::var("NETWORK_SLACK").ok().and_then(|text| text.parse().ok()).unwrap_or(10)
 }
 

@@ -9,7 +9,7 @@ use logdrive::clock::Clock;
 use crate::namespace::{Namespace, address, host_port, receiver};
 use crate::producer::{Producer, check};
 use crate::support::test_env::{TestEnv, cat_lines, verify};
-use crate::support::wait;
+use crate::support::{timing, wait};
 
 const CLIENTS: usize = 200;
 const RECEIVERS: usize = 3;
@@ -31,7 +31,7 @@ fn connects_max(second: usize) -> u64 {
 }
 
 #[test]
-fn reconnecting_producers_back_off_and_rebalance() {
+fn timed_reconnecting_producers_back_off_and_rebalance() {
     let (env, namespace) = (TestEnv::new(), Namespace::new());
     let dirs: Vec<PathBuf> = (0..RECEIVERS).map(|number| env.receiver_dir(number)).collect();
     let start = || -> Vec<_> {
@@ -65,7 +65,7 @@ fn reconnecting_producers_back_off_and_rebalance() {
         let most = (most as f64 / clock.moment().since(before_at).as_secs_f64()) as u64;
         by_second.push(most);
         (before_at, before) = (now_at, now);
-        assert!(most <= connects_max(second), "second {second}: {by_second:?}");
+        timing::assert_limit(most <= connects_max(second), &format!("connects: {by_second:?}"));
     }
     println!(
         "{CLIENTS} producers, connects per second to the busiest of {RECEIVERS}: {by_second:?}"
@@ -79,23 +79,15 @@ fn reconnecting_producers_back_off_and_rebalance() {
         let report = producer.report();
         host_ports.iter().map(|host_port| report.bytes(host_port)).collect::<Vec<_>>()
     };
-    // Measure over three rebind periods of ten seconds. On a busy machine a receiver can be slow
-    // for a whole period, and correctly gets less.
-    let mut history = vec![shares(&mut producer)];
-    let mut ratio = f64::INFINITY;
-    for period in 1usize..=6 {
-        std::thread::sleep(10 * SECOND);
-        history.push(shares(&mut producer));
-        let then = &history[period.saturating_sub(3)];
-        let shares: Vec<u64> =
-            history[period].iter().zip(then).map(|(now, then)| now - then).collect();
-        ratio = *shares.iter().max().unwrap() as f64 / *shares.iter().min().unwrap() as f64;
-        println!("bytes by receiver {period}0 s on: {shares:?}, max/min {ratio:.2}");
-        if ratio <= RATIO_MAX {
-            break;
-        }
-    }
-    assert!(ratio <= RATIO_MAX, "after 60 s: {ratio:.2}");
+    // After the longest backoff and one rebind period, the shares of three periods must be even.
+    std::thread::sleep(20 * SECOND);
+    let before = shares(&mut producer);
+    std::thread::sleep(30 * SECOND);
+    let after = shares(&mut producer);
+    let shares: Vec<u64> = after.iter().zip(before).map(|(now, then)| now - then).collect();
+    let ratio = *shares.iter().max().unwrap() as f64 / *shares.iter().min().unwrap() as f64;
+    println!("bytes by receiver: {shares:?}, max/min {ratio:.2}");
+    timing::assert_limit(ratio <= RATIO_MAX, &format!("max/min {ratio:.2}"));
     let count = producer.finish().value("logged");
     verify(&dirs);
     check(&[(1, count)], &cat_lines(&dirs));

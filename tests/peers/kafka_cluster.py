@@ -12,6 +12,7 @@ with `ok ...` or `error ...`:
     create TOPIC PARTITIONS REPLICAS [NAME=VALUE ...]
     delete TOPIC                  and waits until no broker lists it
     empty TOPIC                   waits until nothing is in it, also of a former topic of its name
+    expired TOPIC                 waits until partition 0 has forgotten all producers
     config TOPIC NAME=VALUE ...   changes a topic's settings
     move TOPIC N ...              assigns partition 0 to these brokers, and waits until the first leads it
     truncate TOPIC                deletes the records of partition 0
@@ -331,6 +332,17 @@ class Cluster:
     def wait_until_empty(self, topic):
         self.wait(lambda: set(self.end_offsets(topic)) == {0}, f"{topic} is not empty")
 
+    def wait_until_expired(self, topic: str) -> None:
+        partition = kafka.TopicPartition(topic, 0)
+        admin = kafka.KafkaAdminClient(bootstrap_servers=self.bootstrap.split(","))
+        try:
+            self.wait(
+                lambda: not admin.describe_producers([partition])[partition].active_producers,
+                f"{topic} still has producers",
+            )
+        finally:
+            admin.close()
+
     def quota(self, bytes_per_second):
         change = self.java(
             1, "kafka.admin.ConfigCommand", "--bootstrap-server", self.bootstrap, "--alter",
@@ -381,6 +393,8 @@ class Cluster:
                 self.delete(*arguments)
             case "empty":
                 self.wait_until_empty(*arguments)
+            case "expired":
+                self.wait_until_expired(*arguments)
             case "config":
                 self.config(*arguments)
             case "move":

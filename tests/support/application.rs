@@ -34,7 +34,11 @@ const STOP_SLOT: usize = THREADS + 1;
 const ADOPTED_SLOT: usize = THREADS + 2;
 /// The slot that counts panics in any thread, caught or not, however the process ends.
 const PANICS_SLOT: usize = THREADS + 3;
-const SLOTS: usize = THREADS + 4;
+/// The slot that the test sets to make the threads fill in [`BLOCKED_SLOTS`].
+const NOTE_BLOCKED_SLOT: usize = THREADS + 4;
+/// The first of one slot per thread: the last record that a full spool refused, counted from 1.
+const BLOCKED_SLOTS: usize = THREADS + 5;
+const SLOTS: usize = BLOCKED_SLOTS + THREADS;
 
 /// A running application; killed when dropped.
 pub struct Application {
@@ -99,6 +103,16 @@ impl Application {
         wait::until("the application logs", || {
             assert!(self.is_running(), "the application has ended");
             self.accepted() >= count
+        });
+    }
+
+    /// Waits until the spool is full, and the current record of every thread has been refused.
+    pub fn wait_until_blocked(&mut self) {
+        self.counters.store(NOTE_BLOCKED_SLOT, 1);
+        wait::until("a full spool blocks every thread", || {
+            assert!(self.is_running(), "the application has ended");
+            let read = |slot| self.counters.read(slot);
+            (0..THREADS).all(|thread| read(BLOCKED_SLOTS + thread) > read(thread))
         });
     }
 
@@ -194,6 +208,11 @@ fn count_panics(counters: SharedCounters) {
     }));
 }
 
+/// Returns whether the spool has caused a refusal. Rings also fill while the batcher is preempted.
+fn is_spool_full(client: &Client, refusal: Code) -> bool {
+    refusal == Code::SpoolFull || client.stats().spool_full > 0
+}
+
 fn log_all(client: &Client, counters: &SharedCounters, run: u32, thread: usize, records: u64) {
     let mut texts = Payloads::new(run, thread as u16);
     let side = std::env::var(SIDE_TOPIC).ok().map(|topic| client.stream(&topic).unwrap());
@@ -205,8 +224,11 @@ fn log_all(client: &Client, counters: &SharedCounters, run: u32, thread: usize, 
         loop {
             match client.log(Severity::Info, text) {
                 Ok(()) => break,
-                Err(Code::RingFull | Code::SpoolFull) => {
+                Err(code @ (Code::RingFull | Code::SpoolFull)) => {
                     counters.add(REFUSED_SLOT, 1);
+                    if counters.read(NOTE_BLOCKED_SLOT) != 0 && is_spool_full(client, code) {
+                        counters.store(BLOCKED_SLOTS + thread, sequence + 1);
+                    }
                 }
                 Err(Code::Starting) => std::thread::yield_now(),
                 Err(code) => panic!("{code}"),

@@ -17,6 +17,7 @@ use logdrive::internals::outputs::kafka::wire::{Reader, header, produce};
 
 pub mod application;
 pub mod build;
+pub mod c_program;
 pub mod certificates;
 pub mod counters;
 pub mod endpoint;
@@ -32,6 +33,7 @@ pub mod scale;
 pub mod scripted;
 pub mod sidecar;
 pub mod test_env;
+pub mod timing;
 pub mod tls;
 pub mod wait;
 

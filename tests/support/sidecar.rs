@@ -36,6 +36,10 @@ impl Host {
         let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
         command.args(["sidecar", "--to", &self.url(), "--spool"]).arg(self.env.spool_dir());
         command.args(arguments);
+        // The variable would override a configuration file.
+        if !arguments.contains(&"--config") {
+            command.env("LOGDRIVE_CLOSE_DEADLINE", "1m");
+        }
         command
     }
 

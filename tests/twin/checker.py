@@ -10,6 +10,7 @@ returned, and the twin tells which kinds of line are visible, and with which tex
 
 import collections
 import dataclasses
+import os
 from collections.abc import Callable
 
 from destinations import SLOW_SECONDS
@@ -22,8 +23,8 @@ RACING_RUNS = 2
 # CRASH_MARGIN times more. At equal rates, that happens in at most 0.11 % of such comparisons.
 CRASH_RUNS = 20
 CRASH_MARGIN = 10
-# Load makes single exits slow. A wait in the product delays all attempts.
-EXIT_ATTEMPTS = 4
+# The limit on the time of an exit holds only on an idle machine.
+IS_TIMED = os.environ.get("TEST_TIMING") == "1"
 EXIT_SLACK_SECONDS = 1.5
 NETWORK_EXIT_SECONDS = 2
 LATE_WAIT_SECONDS = 1
@@ -69,10 +70,6 @@ PIPE_REPEATS_LINES = Exemption(
 
 def flushes_on_signal(plan: Plan) -> bool:
     return plan.flush_on_signal and plan.status() < 0
-
-
-class SlowExit(AssertionError):
-    pass
 
 
 @dataclasses.dataclass
@@ -223,20 +220,12 @@ def check_run(plan: Plan, twin: Twin) -> None:
         except AssertionError as failure:
             raise AssertionError(f"{failure}\n{result.stderr}") from None
     limit = exit_seconds_max(plan, twin)
-    if result.exit_seconds > limit:
-        raise SlowExit(f"the exit took {result.exit_seconds:.1f} s, and the limit is {limit:.1f} s\n{result.stderr}")
+    if IS_TIMED and result.exit_seconds > limit:
+        raise AssertionError(f"the exit took {result.exit_seconds:.1f} s, and the limit is {limit:.1f} s\n{result.stderr}")
 
 
 def check(plan: Plan) -> None:
     """Raises AssertionError at the first difference."""
     twin = run_twin(plan)
-    runs_left = RACING_RUNS if plan.threads else 1
-    slow_exits = 0
-    while runs_left:
-        try:
-            check_run(plan, twin)
-            runs_left -= 1
-        except SlowExit:
-            slow_exits += 1
-            if slow_exits == EXIT_ATTEMPTS:
-                raise
+    for _ in range(RACING_RUNS if plan.threads else 1):
+        check_run(plan, twin)

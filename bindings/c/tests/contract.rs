@@ -56,7 +56,7 @@ fn each_destination_has_its_own_statistics_and_problems() {
     let (down, _sockets) = closed_port(&receiver);
     let (down, _options) = down.split_once('?').unwrap();
     let program = support::compile("cpp/health.cpp", &[], receiver.path());
-    let url = format!("{}&close.deadline=100ms", receiver.url());
+    let url = receiver.url().replace(support::LONG_CLOSE, "&close.deadline=100ms");
     let report = support::succeed(Command::new(program).args([&url, down]));
     assert_eq!(report, "main 1 healthy\nbackup 0 offline\n");
 }

@@ -127,7 +127,7 @@ fn valgrind_reports_only_a_deliberate_leak() {
 
 /// Returns the receiver's URL with its address replaced by a local port on which nothing listens.
 fn unreachable(receiver: &Receiver) -> String {
-    let url = receiver.url();
+    let url = receiver.url().replace(support::LONG_CLOSE, "");
     let (_, rest) = url.split_once("/c-tests").unwrap();
     format!("receivers://127.0.0.1:1/c-tests{rest}")
 }
@@ -221,7 +221,7 @@ fn forked_children_do_not_deadlock_on_inherited_locks() {
     let receiver = Receiver::start();
     let program = support::compile("c/fork_storm.c", &[], receiver.path());
     let mut storm = Command::new(program);
-    storm.arg(receiver.url() + "&close.deadline=40s&ring.bytes_max=1MiB&poll.idle=5ms");
+    storm.arg(receiver.url() + "&ring.bytes_max=1MiB&poll.idle=5ms");
     let accepted = support::succeed(storm.args([CHILDREN.to_string(), RECORDS.to_string()]));
     assert_eq!(accepted.trim().parse(), Ok(2 * CHILDREN * RECORDS));
     receiver.verified();
@@ -332,7 +332,9 @@ fn cpp_statements_are_registered_once_and_never_confused() {
     let dir = tempfile::tempdir().unwrap();
     let wrap = "-Wl,--wrap=logdrive_register";
     let merge = "-fmerge-all-constants";
-    for (compiler, level) in [("g++", "-O0"), ("g++", "-Os"), ("clang++", "-O2")] {
+    for (compiler, level) in
+        support::by_compiler([("g++", "-O0"), ("g++", "-Os"), ("clang++", "-O2")])
+    {
         let options = [level, "-g0", wrap, merge];
         let program = support::compile_with(compiler, "cpp/statements.cpp", &options, dir.path());
         support::succeed(&mut Command::new(program));
@@ -343,11 +345,11 @@ fn cpp_statements_are_registered_once_and_never_confused() {
 fn a_formatter_of_the_application_always_wins() {
     let dir = tempfile::tempdir().unwrap();
     let newest = support::newest(&["-DLOGDRIVE_USE_FMT", "-lfmt"]);
-    for (compiler, options) in [
+    for (compiler, options) in support::by_compiler([
         ("g++", newest.iter().map(String::as_str).collect()),
         ("g++", vec!["-lfmt"]),
         ("clang++-19", vec!["-std=c++2b", "-stdlib=libc++", "-DWITH_STD"]),
-    ] {
+    ]) {
         let options = [options, vec!["-O0", "-g0"]].concat();
         let program = support::compile_with(compiler, "cpp/formatters.cpp", &options, dir.path());
         support::succeed(&mut Command::new(program));
@@ -364,7 +366,7 @@ fn every_cpp_log_call_is_delivered_exactly_once() {
         // Clang 19 with libc++ is the oldest toolchain in Debian 12 that has <format>.
         ("clang++-19", &["-std=c++20", "-stdlib=libc++", "-DNEEDS_FORMAT"]),
     ];
-    for (compiler, options) in variants {
+    for (compiler, options) in support::by_compiler(variants) {
         let receiver = Receiver::start();
         let source = "cpp/everything.cpp";
         let program = support::compile_with(compiler, source, options, receiver.path());
@@ -418,10 +420,10 @@ fn cpp_tells_formats_from_messages_with_names_and_values() {
 
 #[test]
 fn cpp_formats_produce_the_same_text_as_fmt_and_std_format() {
-    for (compiler, options) in [
+    for (compiler, options) in support::by_compiler([
         ("g++", ["-DLOGDRIVE_USE_FMT", "-lfmt", "-O1"]),
         ("clang++-19", ["-std=c++20", "-stdlib=libc++", "-O0"]),
-    ] {
+    ]) {
         let receiver = Receiver::start();
         let program = support::compile_with(compiler, "cpp/dialect.cpp", &options, receiver.path());
         support::succeed(Command::new(program).arg(receiver.url()));

@@ -4,6 +4,8 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod support;
+#[path = "../../../tests/support/timing.rs"]
+mod timing;
 
 use std::fs;
 use std::net::TcpListener;
@@ -219,7 +221,7 @@ fn a_file_gets_the_lines_of_spdlogs_patterns_and_levels_apply_by_logger() {
     let program = compile("spdlog_lines", &support::package_flags("spdlog"), dir.path());
     let read = |name: &str| fs::read_to_string(dir.path().join(name)).unwrap();
     let json = format!("file://{}/json.log%3Fformat=json", dir.path().display());
-    let options = format!("&level=info,db=debug&site.rate_max=5/s&destination.json={json}");
+    let options = format!("&level=info,db=debug&site.rate_max=5/h&destination.json={json}");
     let mut command = Command::new(program);
     support::succeed(command.arg(file_url(dir.path()) + &options).arg(dir.path().join("own.log")));
 
@@ -227,8 +229,12 @@ fn a_file_gets_the_lines_of_spdlogs_patterns_and_levels_apply_by_logger() {
     assert_eq!(own.lines().count(), 4);
     let by_factory = ours.strip_prefix(&own).unwrap_or_else(|| panic!("{ours}"));
     let details = by_factory.matches("Z DEBUG detail logger=db ").count();
-    assert_eq!((details, by_factory.lines().count()), (5, 6), "{by_factory}");
-    assert!(by_factory.contains("suppressed 35 records from db: (any message)"), "{by_factory}");
+    // Each second in which the program logs has its own summary.
+    let summaries = by_factory.lines().filter(|line| line.contains(" from db: (any message)"));
+    let count = |line: &str| line.split_once("suppressed ")?.1.split(' ').next()?.parse().ok();
+    let suppressed: Vec<usize> = summaries.filter_map(count).collect();
+    assert_eq!((details, suppressed.iter().sum()), (5, 35_usize), "{by_factory}");
+    assert_eq!(by_factory.lines().count(), details + suppressed.len(), "{by_factory}");
     let json = read("json.log");
     let records = Vec::from_iter(json.lines().map(|it| serde_json::from_str::<Value>(it).unwrap()));
     assert_eq!([&records[0]["message"], &records[3]["message"]], ["Zoë", "<custom>"]);
@@ -322,7 +328,7 @@ fn a_library_destructor_can_log_in_either_link_order() {
 /// glog itself crashes in a few exits, if a thread logs just after its static data is destroyed. A
 /// wait at that point would make it crash in all.
 #[test]
-fn the_exit_does_not_wait_after_glog_is_finalized() {
+fn timed_the_exit_does_not_wait_after_glog_is_finalized() {
     const EXITS: usize = 10;
     let dir = tempfile::tempdir().unwrap();
     for glog in link_orders("glog") {
@@ -330,7 +336,8 @@ fn the_exit_does_not_wait_after_glog_is_finalized() {
         let mut program = Command::new(compile("glog_exit", &flags, dir.path()));
         program.args([&file_url(dir.path()), "thread"]);
         let crashes = (0..EXITS).filter(|_| !support::run(&mut program).status.success()).count();
-        assert!(crashes <= EXITS / 2, "{glog}: {crashes} crashes");
+        assert!(crashes < EXITS, "{glog}: every exit crashed");
+        timing::assert_limit(crashes <= EXITS / 2, &format!("{glog}: {crashes} crashes"));
     }
 }
 

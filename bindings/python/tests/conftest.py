@@ -7,6 +7,7 @@ spools in a directory of its own.
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import pathlib
@@ -36,12 +37,33 @@ def wait_until(condition: Callable[[], object], what: str) -> None:
         time.sleep(0.02)
 
 
+def assert_limit(is_met: bool, measured: str) -> None:
+    """Checks a limit on time, rate or share, which holds only on an idle machine. `.ci/timing` runs
+    the `test_timed_` tests one at a time with TEST_TIMING=1, which enforces their limits.
+    """
+    assert "::test_timed_" in os.environ["PYTEST_CURRENT_TEST"], "start the test's name with test_timed_"
+    if os.environ.get("TEST_TIMING") == "1":
+        assert is_met, f"a limit is not met: {measured}"
+
+
+def closing_threads() -> set[str]:
+    """The IDs of the threads that deliver what closed handlers have left."""
+    found = set()
+    for task in pathlib.Path("/proc/self/task").iterdir():
+        # A thread can end after the listing.
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            if (task / "comm").read_text() == "logdrive-close\n":
+                found.add(task.name)
+    return found
+
+
 class Receiver:
     """`logdrive receive` with its directory."""
 
     def __init__(self, folder: pathlib.Path, port: int) -> None:
         self.folder = folder
         self.address = f"127.0.0.1:{port}"
+        self.earlier_closing_threads = closing_threads()
         self.start()
 
     def start(self) -> None:
@@ -59,11 +81,15 @@ class Receiver:
         self.process.stdout.close()
 
     def url(self, topic: str = "app-logs", **options: object) -> str:
-        parameters = "".join(f"&{name}={value}" for name, value in options.items())
+        """A close or an exit gets enough time for a busy machine. None selects an option's default."""
+        options = {"close.deadline": "50s", **options}
+        parameters = "".join(f"&{name}={value}" for name, value in options.items() if value is not None)
         return f"receivers://{self.address}/{topic}?linger=1ms{parameters}"
 
     def lines(self, topic: str = "app-logs") -> list[str]:
         """The records as `logdrive cat` writes them, without reports of refused calls."""
+        # Closing a handler waits only half a second for an acknowledgement.
+        wait_until(lambda: closing_threads() <= self.earlier_closing_threads, "closed handlers have delivered")
         output = subprocess.run(
             [BINARY, "cat", "--format", "json", "--topic", topic, str(self.folder)],
             capture_output=True,
@@ -157,16 +183,10 @@ class Programs:
         command = [sys.executable, str(self.write(source)), *arguments]
         return subprocess.Popen(command, text=True, stdout=subprocess.PIPE, **keywords)
 
-    def run(self, source: str, *arguments: str, flags: tuple[str, ...] = (), crashes: int = 0) -> str:
-        """What it printed; it must end by itself, with status 0 and nothing on standard error.
-
-        Up to `crashes` times it is run once more, since Python itself had crashed.
-        """
+    def run(self, source: str, *arguments: str, flags: tuple[str, ...] = ()) -> str:
+        """What it printed; it must end by itself, with status 0 and nothing on standard error."""
         command = [sys.executable, *flags, str(self.write(source)), *arguments]
-        for _ in range(crashes + 1):
-            ended = subprocess.run(command, capture_output=True, text=True, timeout=2 * PATIENCE_SECONDS)
-            if ended.returncode != -signal.SIGSEGV:
-                break
+        ended = subprocess.run(command, capture_output=True, text=True, timeout=2 * PATIENCE_SECONDS)
         assert ended.returncode == 0, f"status {ended.returncode}: {ended.stderr}"
         assert not ended.stderr, ended.stderr
         return ended.stdout

@@ -12,7 +12,7 @@ import types
 import warnings
 
 import pytest
-from conftest import wait_until
+from conftest import assert_limit, wait_until
 
 import logdrive
 
@@ -329,7 +329,7 @@ def test_waiting_in_vain_says_for_whom(rings):
     with pytest.warns(RuntimeWarning, match="127.0.0.1:1 .*refused") as said:
         with logdrive.Client("receivers://127.0.0.1:1/t", close_deadline="1s") as client:
             client.info("nobody takes it")
-            client.flush(1)
+            wait_until(lambda: client.flush(0.1) or len(said), "the outage is reported")
     assert [warning.message.kind for warning in said] == ["outage", "undelivered"]
 
 
@@ -405,7 +405,7 @@ def test_a_stream_can_be_pickled():
     assert [record.topic for record in client.take_records()] == ["audit"]
 
 
-def test_waiting_lets_other_threads_run(rings):
+def test_timed_waiting_lets_other_threads_run(rings):
     """The interpreter is free during a flush: one thread waits, another one does the counting."""
     client = logdrive.Client("receivers://127.0.0.1:1/t")
     client.info("nobody takes it")
@@ -415,7 +415,7 @@ def test_waiting_lets_other_threads_run(rings):
     while not done.is_set():
         counted += 1
     waiter.join()
-    assert counted > 1000
+    assert_limit(counted > 1000, f"counted to {counted}")
     assert client.flush(0) is False and client.close(0) is False
 
 
@@ -432,7 +432,7 @@ def test_a_client_that_is_collected_waits_for_no_receiver_that_is_away(rings, pr
     )
 
 
-def test_a_full_ring_under_the_waiting_policy_lets_other_threads_run(rings):
+def test_timed_a_full_ring_under_the_waiting_policy_lets_other_threads_run(rings):
     client = logdrive.Client(
         "receivers://127.0.0.1:1/t",
         ring_bytes_max="1MiB", ring_full="block", ring_full_deadline="500ms",
@@ -452,7 +452,7 @@ def test_a_full_ring_under_the_waiting_policy_lets_other_threads_run(rings):
     filler.join()
     refused = client.stats()["refused"]
     assert sum(refused.values()) == 1 and set(refused) <= {"ring_full", "spool_full"}, refused
-    assert counted > 1000
+    assert_limit(counted > 1000, f"counted to {counted}")
     client.close(0)
 
 

@@ -12,7 +12,7 @@ from conftest import PATIENCE_SECONDS, wait_until
 WITNESS = """
 import logdrive, logging, os, sys, threading
 url, folder, run, count = sys.argv[1], sys.argv[2], sys.argv[3], int(sys.argv[4])
-client = logdrive.Client(url)
+client = logdrive.Client(url, ring_full="block", ring_full_deadline="1m")
 handler = logdrive.Handler(client.stream("by-handler"))
 
 def write(thread):

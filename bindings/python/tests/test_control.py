@@ -57,7 +57,9 @@ def test_directives_apply_by_logger_and_path_and_the_rate_limit_by_line(shop):
     shop.handle(shop.makeRecord(shop.name, logging.INFO, "/app/other.py", 1, "by path", (), None))
     assert client.bind(logger="control.db").debug("bound")
     assert [client.debug("direct", logger=name) for name in ("web", "web", "control.db")] == [False, False, True]
-    assert [record.text for record in client.take_records()] == ["query 0", "query 1", "by path", "bound", "direct"]
+    # A summary follows if a second has passed.
+    texts = [record.text for record in client.take_records() if "suppressed" not in record.attributes]
+    assert texts == ["query 0", "query 1", "by path", "bound", "direct"]
 
 
 def test_a_change_sets_the_levels_of_logging_and_the_reset_restores_them(shop, receiver):
@@ -164,6 +166,31 @@ def test_the_command_reports_a_handler_level_and_sites_names_the_line():
         deadline = time.monotonic() + 20
         while "<string>:" not in tool("sites"):
             assert time.monotonic() < deadline
+    """)
+
+
+def test_run_time_text_names_no_site() -> None:
+    run("""
+        import loguru, structlog, logdrive.loguru, logdrive.structlog
+        secret = "-".join(["made", "up"])
+        client = logdrive.Client(URL, template="text")
+        logging.basicConfig(level=logging.INFO, handlers=[logdrive.Handler(client)])
+        logging.getLogger("plain").info(f"{secret} took %d ms", 5)
+        loguru.logger.configure(handlers=[{"sink": logdrive.loguru.Sink(client)}])
+        loguru.logger.info(secret + " took {} ms", 5)
+        factory = logdrive.structlog.LoggerFactory(client)
+        structlog.configure([logdrive.structlog.to_attributes], logger_factory=factory)
+        structlog.get_logger().info(f"{secret} took %d ms", 5)
+        client.info(secret, target=secret)
+        logdrive.accelerate()
+        for _ in range(3):
+            logging.getLogger("accelerated").info(f"{secret} took %d ms", 5)
+        client.flush()
+        logging.getLogger("marker").info("the others are counted")
+        deadline = time.monotonic() + 60
+        while "marker" not in (sites := tool("sites")):
+            assert time.monotonic() < deadline
+        assert "accelerated" in sites and secret not in sites, sites
     """)
 
 

@@ -13,7 +13,7 @@ import threading
 import time
 
 import pytest
-from conftest import PATIENCE_SECONDS, wait_until
+from conftest import PATIENCE_SECONDS, assert_limit, wait_until
 
 SCENARIO = pathlib.Path(__file__).with_name("framework_scenario.py")
 EVENTS = 25
@@ -45,7 +45,8 @@ def run(framework, folder, receiver=None, is_troubled=False):
             if is_troubled:
                 receiver.kill()
             proceed("stopped\n")
-            assert time.monotonic() - start < ROUNDS_SECONDS_MAX
+            seconds = time.monotonic() - start
+            assert_limit(seconds < ROUNDS_SECONDS_MAX, f"the rounds took {seconds:.1f} s")
             if is_troubled:
                 receiver.start()
             _, errors = process.communicate("\n", PATIENCE_SECONDS)
@@ -79,7 +80,7 @@ def with_millis(entry):
 
 @pytest.mark.parametrize("is_troubled", [False, True], ids=["healthy", "stall_and_outage"])
 @pytest.mark.parametrize("framework", ["logging", "loguru", "structlog"])
-def test_files_are_unchanged_and_their_content_arrives(framework, is_troubled, receiver, tmp_path):
+def test_timed_files_are_unchanged_and_their_content_arrives(framework, is_troubled, receiver, tmp_path):
     alone, both = tmp_path / "alone", tmp_path / "both"
     assert run(framework, alone) == ""
     assert len(entries(alone / "full.log")) == EVENTS and "root cause" in entries(alone / "full.log")[-1]

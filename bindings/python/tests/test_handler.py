@@ -14,6 +14,7 @@ import traceback
 from unittest import mock
 
 import pytest
+from conftest import assert_limit
 
 import logdrive
 
@@ -394,13 +395,13 @@ def test_the_lock_is_there_and_is_not_taken(client, receiver, log, handler):
     assert [text for _, text, _ in arrived(client, receiver)] == ["while locked"]
 
 
-def test_flush_and_close(receiver, log):
+def test_timed_flush_and_close(receiver, log):
     handler = logdrive.Handler(receiver.url(), level="INFO", codec="lz4")
     log.addHandler(handler)
     log.debug("below")
     log.info("first")
     handler.flush()
-    assert receiver.messages() == ["first"]
+    assert_limit(receiver.messages() == ["first"], "the flush has returned before the delivery")
     log.info("second")
     handler.close()
     handler.close()
@@ -416,6 +417,8 @@ def test_what_was_closed_is_opened_anew_at_the_next_record(receiver, log):
     log.addHandler(handler)
     handler.target.set_level("info")
     log.info("before")
+    # A client that is closed with a backlog would be reused.
+    assert handler.target.flush(60)
     logging.config.dictConfig({"version": 1, "disable_existing_loggers": False, "incremental": False})
     assert handler.target.closed
     threads = [threading.Thread(target=log.info, args=(f"after {number}",)) for number in range(4)]
@@ -424,6 +427,7 @@ def test_what_was_closed_is_opened_anew_at_the_next_record(receiver, log):
     for thread in threads:
         thread.join()
     handler.setFormatter(logging.Formatter("formatted %(message)s"))
+    assert handler.target.flush(60)
     handler.close()
     log.info("again")
     log.debug("below the level that was set")
@@ -442,7 +446,7 @@ def test_reconfiguring_during_an_outage_does_not_wait_for_the_flush_timeout(prog
         logging.config.dictConfig({"version": 1})
         logging.error("nor does the exit wait for it")
     """
-    programs.run(source, receiver.url(warnings="false"))
+    programs.run(source, receiver.url(warnings="false", **{"close.deadline": None}))
 
 
 def test_a_close_during_a_stall_continues_until_exit(receiver, programs):

@@ -82,9 +82,7 @@ for _ in range(4): threading.Thread(target=forever, daemon=True).start()
 time.sleep(0.1)
 """
     for _ in range(2):
-        # Python 3.10 may crash when daemon threads wait for its lock at the end: a program that only
-        # writes to /dev/null did once in 2,500 runs.
-        programs.run(source, receiver.url() + "&ring.bytes_max=1MiB&warnings=false", crashes=1)
+        programs.run(source, receiver.url(**{"close.deadline": None}) + "&ring.bytes_max=1MiB&warnings=false")
 
 
 def test_a_signal_handler_may_log_whatever_it_interrupts(programs, receiver):
@@ -105,7 +103,7 @@ assert client.flush(30)
 stats = client.stats()
 print(logged + handled - stats["accepted"] - sum(stats["refused"].values()), stats["panics"])
 """
-    assert programs.run(source, receiver.url()).split() == ["0", "0"]
+    assert programs.run(source, receiver.url() + "&ring.full=block&ring.full_deadline=1m").split() == ["0", "0"]
     assert "from the handler" in receiver.messages()
 
 
@@ -156,8 +154,8 @@ signal.signal(signal.SIGINT, signal.default_int_handler)
 client = logdrive.Client("receivers://127.0.0.1:1/t")
 client.info("nobody takes it")
 for wait in (client.flush, client.close):
-    threading.Timer(0.3, os.kill, (os.getpid(), signal.SIGINT)).start()
     try:
+        threading.Timer(0.3, os.kill, (os.getpid(), signal.SIGINT)).start()
         wait(100_000)
     except KeyboardInterrupt:
         print("interrupted")
@@ -249,7 +247,7 @@ def work():
     for number in range(5):
         logging.error("job %d", number)
 
-logging.getLogger().addHandler(logdrive.Handler(sys.argv[1] + "&site.rate_max=1/s"))
+logging.getLogger().addHandler(logdrive.Handler(sys.argv[1] + "&site.rate_max=1/h"))
 child = multiprocessing.get_context("fork").Process(target=work)
 child.start()
 child.join()
@@ -355,7 +353,7 @@ for number in range(2):
     def test_a_subinterpreter_ends_after_a_close_during_an_outage(programs, receiver):
         receiver.kill()
         source = SUBINTERPRETER + """run("logging.error('stored'); handler.close()")"""
-        programs.run(source, receiver.url() + "&close.deadline=500ms&warnings=false")
+        programs.run(source, receiver.url(**{"close.deadline": "500ms"}) + "&warnings=false")
 
     def test_a_subinterpreter_follows_level_changes_when_it_logs(programs, receiver):
         source = SUBINTERPRETER + """

@@ -51,7 +51,8 @@ impl<'l> CallFilter<'l> {
     /// Applies the levels and the rate limit to a macro call whose call site has no registered ID.
     /// Returns `None` if the call is discarded.
     pub(super) fn route_described(self, severity: Severity, site: &Site) -> Option<Route> {
-        self.route(severity, &|| Label::of_descriptor(&site.descriptor, site.module.as_bytes()))
+        let label = || Label::of_descriptor(&site.descriptor, site.module.as_bytes()).constant();
+        self.route(severity, &label)
     }
 
     /// Applies the level directives and the rate limit to a call without a registered call site.
@@ -227,8 +228,10 @@ mod tests {
         Client::start(&Config::from_url(&format!("memory://?{options}")).unwrap()).unwrap()
     }
 
+    /// Unlike `take_records`, this ends no window of the rate limit when a second has passed.
     fn texts(client: &Client) -> Vec<String> {
-        client.take_records().into_iter().map(|record| record.text).collect()
+        let capture = client.shared.capture.as_ref().unwrap();
+        capture.take(None, client.sends_types()).into_iter().map(|record| record.text).collect()
     }
 
     fn end_window(client: &Client) {
@@ -400,7 +403,7 @@ mod tests {
         }
         assert_eq!(texts(&client), ["plain", "a", "b", "plain", "plain"]);
         end_window(&client);
-        let summary = "logdrive: site.rate_max suppressed 2 records from a: took {}";
+        let summary = "logdrive: site.rate_max suppressed 2 records from a: (any message)";
         assert!(texts(&client).iter().any(|text| text == summary));
     }
 }

@@ -49,8 +49,8 @@ fn all_threads_can_log_when_they_outnumber_the_chunks() {
                     let mut body = [b'x'; 200];
                     body[..4].copy_from_slice(&thread.to_le_bytes());
                     body[4..8].copy_from_slice(&number.to_le_bytes());
-                    // Retries for up to ten seconds, until the consumer has freed space.
-                    let is_logged = (0..10_000).any(|_| {
+                    // Retries for up to a minute, until the consumer has freed space.
+                    let is_logged = (0..60_000).any(|_| {
                         let refused = log(registry, &body).is_err();
                         if refused {
                             thread::sleep(Duration::from_millis(1));

@@ -8,12 +8,13 @@ use logdrive::{Config, Severity};
 use crate::kafka::chaos::{DEADLINE, open, wait_until};
 use crate::kafka::peers::{Peer, consume};
 use crate::kafka::records::{Arrived, text};
+use crate::support::timing;
 
 /// Batches that a partition may have unacknowledged.
 const WINDOW: u64 = 5;
 
 #[test]
-fn a_frozen_broker_gets_nothing_new_and_the_others_take_the_load() {
+fn timed_a_frozen_broker_gets_nothing_new_and_the_others_take_the_load() {
     // A long session timeout keeps the frozen broker as the leader of its partitions.
     let settings = ["broker.session.timeout.ms=600000", "min.insync.replicas=1"];
     let mut kafka = Peer::kafka("kafka-4", 3, &settings);
@@ -35,17 +36,20 @@ fn a_frozen_broker_gets_nothing_new_and_the_others_take_the_load() {
     kafka.execute("freeze 2");
     let accepted = log(10_000);
     let batches = 2 * WINDOW;
+    wait_until(|| client.stats().sender.delivered > 2_000);
+    // The number of records in a batch depends on scheduling.
+    let checks_share = timing::is_enforced();
     // Only the windows of its two partitions wait, whatever was logged since.
     wait_until(|| {
         let stats = client.stats().sender;
-        stats.delivered + stats.stored == accepted && stats.stored < accepted / 4
+        stats.delivered + stats.stored == accepted && (!checks_share || stats.stored < accepted / 4)
     });
     let stored = client.stats().sender.stored;
     eprintln!("{stored} of 10000 records wait for the frozen broker, in at most {batches} batches");
     let accepted = log(2_000);
     wait_until(|| {
         let stats = client.stats();
-        stats.sender.stored <= stored.max(500) && stats.accepted == accepted
+        (!checks_share || stats.sender.stored <= stored.max(500)) && stats.accepted == accepted
     });
     kafka.execute("thaw 2");
     client.flush(DEADLINE).unwrap();

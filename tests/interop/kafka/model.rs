@@ -13,7 +13,7 @@ use logdrive::internals::outputs::kafka::wire::{
 use logdrive::{batch, checksum};
 
 use self::Step::*;
-use crate::kafka::peers::Peer;
+use crate::kafka::peers::{LONG_SESSION, Peer};
 use crate::support::{BatchSpec, Client, wait};
 
 const VERSION: i16 = 12;
@@ -147,7 +147,7 @@ fn send(broker: &str, topic: &str, batch: &[u8]) -> (log::Outcome, Option<produc
         correlation_id: 0,
         client_id: "test",
         acks: -1,
-        timeout_ms: 9_000,
+        timeout_ms: 50_000,
         batches,
     }
     .encode(VERSION, &mut request)
@@ -308,7 +308,7 @@ fn missing_recreated_and_forbidden_topics_are_reported_as_in_the_model() {
 
 #[test]
 fn leaders_change_as_in_the_model() {
-    let mut kafka = Peer::kafka("kafka-4", 3, &[]);
+    let mut kafka = Peer::kafka("kafka-4", 3, &[LONG_SESSION]);
     let brokers: Vec<_> = kafka.bootstrap.split(',').map(str::to_owned).collect();
     let await_leader = |leader_id| {
         let partition = || describe(&brokers[0], "led", false).2.unwrap();

@@ -6,6 +6,9 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 
 use crate::support::peers::{peer_dir, python, scripts_dir};
 
+/// A setting with which a broker that is short of CPU time keeps leading its partitions.
+pub const LONG_SESSION: &str = "broker.session.timeout.ms=600000";
+
 /// A peer that serves until it is dropped, or this process ends.
 pub struct Peer {
     child: Child,

@@ -20,7 +20,10 @@ fn relay(bootstrap: &str, dir: &Path) -> (Receiver, String) {
         ..Options::new("127.0.0.1:0".parse().unwrap(), dir.join("relay"))
     })
     .unwrap();
-    let options = format!("ring.full=block&ring.dir={}", dir.join("producer").display());
+    let options = format!(
+        "ring.full=block&ring.full_deadline=1m&ring.dir={}",
+        dir.join("producer").display()
+    );
     (relay, options)
 }
 

@@ -48,8 +48,8 @@ void standard_types(const std::string &url) {
   CHECK(client.logger(std::string("cpp")).handle() == client.logger("cpp").handle());
   CHECK(client.logger(NULL).handle() == client.logger().handle());
   const auto flush = &logdrive::client::flush;
-  std::atomic<std::uint64_t> ms{10000};
-  CHECK(client.flush(10s) == LOGDRIVE_OK && (client.*flush)(ms) == LOGDRIVE_OK);
+  std::atomic<std::uint64_t> ms{50000};
+  CHECK(client.flush(50s) == LOGDRIVE_OK && (client.*flush)(ms) == LOGDRIVE_OK);
   CHECK(client.close(0.5min) == LOGDRIVE_OK);
   using logdrive::detail::timeout;
   CHECK(timeout(0.5s).ms == 500 && timeout(1ns).ms == 1 && timeout(-1s).ms == 0);

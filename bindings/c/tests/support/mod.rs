@@ -1,4 +1,4 @@
-//! Helpers that build the library, compile and run C and C++ programs, and start a receiver.
+//! Helpers that locate the library, compile and run C and C++ programs, and start a receiver.
 
 #![allow(dead_code, reason = "each test file uses a part of it")]
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
@@ -6,12 +6,11 @@
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use std::sync::OnceLock;
 
 #[path = "../../../../tests/support/build.rs"]
 mod build;
 
-use build::{build, profile_dir};
+use build::{artifact, is_current, profile_dir};
 
 /// Returns the path of `bindings/c`.
 pub fn package() -> &'static Path {
@@ -23,24 +22,40 @@ pub fn root() -> &'static Path {
     package().ancestors().nth(2).unwrap()
 }
 
-/// Builds `liblogdrive.so` once, and returns its path. Benchmarks and other release builds get the
-/// `dist` profile, with which the library is shipped.
+/// Returns the path of `liblogdrive.so`.
 pub fn library() -> PathBuf {
-    static BUILT: OnceLock<PathBuf> = OnceLock::new();
-    let built = BUILT.get_or_init(|| {
-        let own = profile_dir();
-        let profile = if own.ends_with("release") { own.with_file_name("dist") } else { own };
-        build(&profile, &["--lib"]);
-        profile.join("liblogdrive.so")
-    });
-    built.clone()
+    built("liblogdrive.so", "-p logdrive-c")
 }
 
-/// Builds the `logdrive` binary once, and returns its path.
+/// Returns the path of the `logdrive` binary. `BIN` selects a prebuilt one.
 pub fn tool() -> PathBuf {
-    static BUILT: OnceLock<()> = OnceLock::new();
-    BUILT.get_or_init(|| build(&profile_dir(), &["--bin", "logdrive"]));
-    profile_dir().join("logdrive")
+    std::env::var_os("BIN").map_or_else(|| built("logdrive", "--features cli"), PathBuf::from)
+}
+
+/// Returns the artifact that cargo builds with `arguments`. In place of `release`, benchmarks get
+/// the `dist` profile, with which the library is shipped.
+fn built(name: &str, arguments: &str) -> PathBuf {
+    let own = profile_dir();
+    let profile = match own.file_name().unwrap().to_str().unwrap() {
+        "debug" => return artifact(name),
+        "release" => "dist",
+        other => other,
+    };
+    let path = own.with_file_name(profile).join(name);
+    assert!(is_current(&path), "run `cargo build --profile {profile} {arguments}` first");
+    path
+}
+
+/// Keeps the cases whose compiler this run uses: only GCC in the gate, and otherwise all.
+pub fn by_compiler<T>(
+    cases: impl IntoIterator<Item = (&'static str, T)>,
+) -> Vec<(&'static str, T)> {
+    let mut cases = Vec::from_iter(cases);
+    if std::env::var("TEST_TIER").is_ok_and(|tier| tier == "gate") {
+        cases.retain(|(compiler, _)| matches!(*compiler, "gcc" | "g++"));
+    }
+    assert!(!cases.is_empty(), "the test has no case for GCC");
+    cases
 }
 
 /// The warning flags for every test program. Any warning is an error.
@@ -187,6 +202,9 @@ impl Checker {
     }
 }
 
+/// The option of [`Receiver::url`] that lets a close or an exit finish on a busy machine.
+pub const LONG_CLOSE: &str = "&close.deadline=50s";
+
 /// A `logdrive receive` process with a temporary directory. Dropping it kills the process.
 pub struct Receiver {
     child: Child,
@@ -226,7 +244,8 @@ impl Receiver {
     /// temporary directory, which isolates them from other tests.
     pub fn url(&self) -> String {
         let dir = self.dir.path().display();
-        format!("receivers://{}/c-tests?ring.dir={dir}/ring&spool.dir={dir}/spool", self.address)
+        let options = format!("ring.dir={dir}/ring&spool.dir={dir}/spool{LONG_CLOSE}");
+        format!("receivers://{}/c-tests?{options}", self.address)
     }
 
     pub fn address(&self) -> &str {

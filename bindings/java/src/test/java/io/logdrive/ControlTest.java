@@ -329,6 +329,8 @@ class ControlTest {
     handler.client().logger().with("logger", "db").info("bound");
     handler.client().logger().info("hidden");
     List<String> texts = handler.client().takeRecords().stream().map(LoggedRecord::text).collect(Collectors.toList());
+    // A summary follows if a second has passed.
+    texts.removeIf(text -> text.startsWith("logdrive: site.rate_max suppressed"));
     assertEquals(List.of("a{0}", "a{0}", "b", "c", "bound"), texts);
     handler.close();
   }

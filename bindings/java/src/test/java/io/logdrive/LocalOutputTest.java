@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import io.logdrive.jul.LogdriveHandler;
 import io.logdrive.micrometer.LogdriveMetrics;
 import io.logdrive.support.Program;
+import io.logdrive.support.Timing;
 import io.micrometer.core.instrument.simple.SimpleMeterRegistry;
 import java.net.InetSocketAddress;
 import java.net.Socket;
@@ -22,6 +23,7 @@ import java.util.stream.Stream;
 import org.apache.logging.log4j.core.LoggerContext;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
@@ -84,6 +86,7 @@ class LocalOutputTest {
   }
 
   @Test
+  @Tag("timed")
   void eachFlushWaitsForTheFileButNotForAnOutage() throws Exception {
     LogdriveHandler handler = new LogdriveHandler(file(), kafka(), null);
     Duration quickest = Duration.ofDays(1);
@@ -95,8 +98,8 @@ class LocalOutputTest {
       quickest = taken.compareTo(quickest) < 0 ? taken : quickest;
       assertEquals(count, lines());
     }
-    // A wait for the outage takes 100 ms every time. A busy machine delays only some calls.
-    assertTrue(quickest.toMillis() < 50, quickest::toString);
+    // A wait for the outage takes 100 ms every time.
+    Timing.assertBelow(Duration.ofMillis(50), quickest, "the quickest flush");
     handler.client().close(Duration.ZERO);
     handler.close();
   }

@@ -8,6 +8,7 @@ import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import io.logdrive.support.Program;
 import io.logdrive.support.Receiver;
+import io.logdrive.support.Timing;
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.UncheckedIOException;
@@ -61,6 +62,7 @@ class FrameworkContractTest {
 
   @ParameterizedTest
   @EnumSource
+  @Tag("timed")
   void filesAreUnchangedAndTheirContentArrives(Framework framework, @TempDir Path alone) throws Exception {
     String output = run(framework, alone, null, false);
     assertEquals(EVENTS, entries(alone, "full.log").size(), output);
@@ -153,7 +155,7 @@ class FrameworkContractTest {
       proceed(process);
       awaitLine(process, output, "stopped");
       Duration taken = Duration.ofNanos(System.nanoTime() - start);
-      assertTrue(taken.compareTo(ROUNDS_MAX) < 0, "the application waited: " + taken);
+      Timing.assertBelow(ROUNDS_MAX, taken, "both rounds");
       if (isTroubled) {
         receiver.restart();
       }

@@ -2,6 +2,7 @@ package io.logdrive.logback;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertNull;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -18,6 +19,7 @@ import io.logdrive.Logdrive;
 import io.logdrive.support.Endless;
 import io.logdrive.support.Program;
 import io.logdrive.support.Receiver;
+import io.logdrive.support.Timing;
 import java.io.ByteArrayInputStream;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
@@ -40,6 +42,7 @@ import net.logstash.logback.argument.StructuredArguments;
 import net.logstash.logback.marker.Markers;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.slf4j.Marker;
@@ -315,34 +318,31 @@ class LogdriveAppenderTest {
     }
   }
 
-  /** Detecting the stall would take 500 ms in every attempt; a busy machine delays only some. */
+  /** Detecting the stall would take 500 ms. */
   @Test
+  @Tag("timed")
   void aScanDoesNotWaitToDetectAStall() throws Exception {
     receiver.pause();
-    for (int attempt = 0; ; attempt++) {
-      assertTrue(attempt < 10, "every reload waited");
-      Path file = receiver.dir().resolve(attempt + ".xml");
-      Files.writeString(
-          file,
-          "<configuration scan='true' scanPeriod='20 milliseconds'><appender name='drive' class='" + Timed.class.getName()
-              + "'><url>" + receiver.url().replace("&", "&amp;") + "</url><option>name=n" + attempt + "</option></appender>"
-              + "<root><appender-ref ref='drive'/></root></configuration>");
-      LoggerContext scanning = new LoggerContext();
-      scanning.setMDCAdapter(context.getMDCAdapter());
-      JoranConfigurator configurator = new JoranConfigurator();
-      configurator.setContext(scanning);
-      configurator.doConfigure(file.toFile());
-      scanning.getLogger("app").info("waits");
-      Timed.STOPS.clear();
-      Path empty = Files.writeString(file.resolveSibling("empty.xml"), "<configuration/>");
-      Files.setLastModifiedTime(empty, FileTime.from(Instant.now().plusSeconds(60)));
-      Files.move(empty, file, StandardCopyOption.ATOMIC_MOVE);
-      Duration stop = Timed.STOPS.poll(Program.PATIENCE_SECONDS, TimeUnit.SECONDS);
-      scanning.stop();
-      if (stop.toMillis() < 400) {
-        break;
-      }
-    }
+    Path file = receiver.dir().resolve("scanned.xml");
+    Files.writeString(
+        file,
+        "<configuration scan='true' scanPeriod='20 milliseconds'><appender name='drive' class='" + Timed.class.getName()
+            + "'><url>" + receiver.url().replace("&", "&amp;") + "</url></appender>"
+            + "<root><appender-ref ref='drive'/></root></configuration>");
+    LoggerContext scanning = new LoggerContext();
+    scanning.setMDCAdapter(context.getMDCAdapter());
+    JoranConfigurator configurator = new JoranConfigurator();
+    configurator.setContext(scanning);
+    configurator.doConfigure(file.toFile());
+    scanning.getLogger("app").info("waits");
+    Timed.STOPS.clear();
+    Path empty = Files.writeString(file.resolveSibling("empty.xml"), "<configuration/>");
+    Files.setLastModifiedTime(empty, FileTime.from(Instant.now().plusSeconds(60)));
+    Files.move(empty, file, StandardCopyOption.ATOMIC_MOVE);
+    Duration stop = Timed.STOPS.poll(Program.PATIENCE_SECONDS, TimeUnit.SECONDS);
+    scanning.stop();
+    assertNotNull(stop, "the scan has not stopped the appender");
+    Timing.assertBelow(Duration.ofMillis(400), stop, "the stop");
     receiver.resume();
     assertTrue(receiver.texts().contains("waits"));
   }
