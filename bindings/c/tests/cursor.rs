@@ -4,6 +4,7 @@
 mod support;
 
 use std::os::unix::process::ExitStatusExt;
+use std::path::Path;
 use std::process::Command;
 
 use serde_json::Value;
@@ -55,7 +56,7 @@ fn library_calls(compiler: &str, options: &[&str]) -> Vec<usize> {
 
 #[test]
 fn the_header_writes_nearly_all_records_and_they_survive_fork_and_kill_9() {
-    for (compiler, level) in [("g++", "-O2"), ("clang++", "-O0")] {
+    for (compiler, level) in support::by_compiler([("g++", "-O2"), ("clang++", "-O0")]) {
         let calls = library_calls(compiler, &[level, COUNTING]);
         assert_eq!(calls.len(), 7);
         assert!(calls.iter().all(|count| (1..RECORDS / 20).contains(count)), "{calls:?}");
@@ -104,4 +105,52 @@ fn macros_can_take_a_key() {
 fn the_arguments_of_a_macro_may_point_into_temporaries() {
     let dir = tempfile::tempdir().unwrap();
     support::succeed(&mut Command::new(support::compile("cpp/temporaries.cpp", &[], dir.path())));
+}
+
+/// Returns the size of a module's thread-local segment.
+fn thread_local_bytes(module: &Path) -> usize {
+    let segments = support::succeed(Command::new("readelf").arg("-lW").arg(module));
+    let line = segments.lines().find(|line| line.trim_start().starts_with("TLS")).unwrap();
+    let size = line.split_whitespace().nth(5).unwrap();
+    usize::from_str_radix(size.trim_start_matches("0x"), 16).unwrap()
+}
+
+#[test]
+fn a_module_has_one_table_however_many_files_include_the_header() {
+    const TABLE_BYTES: usize = 2048;
+    const SOURCE: &str = "c/one_table.c";
+    let released = support::root().join("tests/compat/programs/02ecb96/include");
+    let released = format!("-iquote{}", released.display());
+    for (compiler, lto) in support::by_compiler([
+        ("gcc", "-fno-lto"),
+        ("gcc", "-flto"),
+        ("clang", "-fno-lto"),
+        ("clang", "-flto"),
+        ("clang", "-flto=thin"),
+    ]) {
+        let dir = tempfile::tempdir().unwrap();
+        let at = dir.path().display();
+        let object = |name: &str, compiler: &str, options: &[&str]| {
+            let path = format!("{at}/{name}.o");
+            let mut command = support::compiler(compiler);
+            command.args(["-fPIC", "-c", "-o", &path]).args(options);
+            support::succeed(command.arg(support::package().join("tests").join(SOURCE)));
+            path
+        };
+        let c = object("c", "gcc", &[]);
+        let cpp = object("cpp", compiler, &[lto, "-xc++", "-fno-exceptions"]);
+        let old = object("old", compiler, &[lto, &released]);
+        let link = |last: &str| {
+            let options = ["-DMAIN", "-O0", "-fPIC", lto, &cpp, &c, &c, last];
+            support::compile_with(compiler, SOURCE, &options, dir.path())
+        };
+        assert_eq!(thread_local_bytes(&link("-shared")), TABLE_BYTES, "{compiler} {lto}");
+
+        // An object from the released header keeps its own storage.
+        let program = link(&old);
+        assert!(thread_local_bytes(&program) <= 2 * TABLE_BYTES, "{compiler} {lto}");
+        let url = format!("file://{at}/log?ring.dir={at}/rings&layout={{message}}");
+        support::succeed(Command::new(program).env("URL", url));
+        assert_eq!(std::fs::read_to_string(dir.path().join("log")).unwrap(), "0\n1\n2\n".repeat(5));
+    }
 }
