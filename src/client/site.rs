@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::record::site::{Descriptor, Kind, SiteId, VALUES_MAX};
+use crate::record::site::{Descriptor, Kind, SiteId, VALUES_MAX, captions};
 
 const KINDS_PER_WORD: usize = 16;
 
@@ -50,6 +50,7 @@ impl Site {
     /// `kinds`, the caller must therefore always pass the same `descriptor`.
     pub(super) fn register(&self, descriptor: &Descriptor<'_>, kinds: &[Kind]) -> Option<SiteId> {
         let id = descriptor.register_in_module(kinds, self.module.as_bytes())?;
+        captions::mark_constant(id.index());
         let is_first = self.kinds.iter().zip(kinds.chunks(KINDS_PER_WORD)).all(|(word, kinds)| {
             let set = |old| (old == 0 || old == pack(kinds)).then(|| pack(kinds));
             // Relaxed: published by the ID.

@@ -164,7 +164,7 @@ mod tests {
 
     fn rate(limits: &Limits, logger: &str, file: &str, line: u32) -> String {
         let origin = Origin { logger: logger.as_bytes(), module: b"", file: file.as_bytes() };
-        limits.rate(&Label { origin, line, template: b"" }).to_string()
+        limits.rate(&Label::of_call(origin, line, b"")).to_string()
     }
 
     #[test]

@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::record::directives::Origin;
 use crate::record::request::Ids;
+use crate::record::site::captions;
 use crate::record::site::label::{self, Label};
 use crate::record::value::Fields;
 use crate::record::{Body, FLAG_TAG, HEAD_BYTES};
@@ -34,7 +35,7 @@ impl SiteTag {
     /// locks nor allocates. Pass an empty string or 0 for anything unknown.
     #[inline]
     pub fn new(origin: Origin<'_>, line: u32, template: &[u8]) -> Self {
-        let label = Label { origin, line, template };
+        let label = Label::of_call(origin, line, template);
         let key = label::hash(label.site_hash(), label.name()) & !SITE_BITS;
         let entry = &CACHE[(key >> 32) as usize % CACHE_ENTRIES];
         // Relaxed, both: an entry is self-contained, and `LABELS` publishes its own content.
@@ -46,6 +47,15 @@ impl SiteTag {
         // Relaxed: as above.
         entry.store(key | u64::from(tag.0), Ordering::Relaxed);
         tag
+    }
+
+    /// Like [`SiteTag::new`], for a call without a location. From now on, reports show `caption`
+    /// for all calls with this origin and template. It must hold no run-time text.
+    pub fn with_caption(origin: Origin<'_>, template: &[u8], caption: &[u8]) -> Self {
+        let label = Label::of_call(origin, 0, template);
+        let shown = Label::of_call(origin, 0, caption).constant();
+        captions::insert(label.site_hash(), Self::of_label(&shown));
+        Self::of_label(&label)
     }
 
     /// Like [`SiteTag::new`], without the cache.
@@ -69,7 +79,7 @@ impl SiteTag {
         let (logger, rest) = rest.split_at_checked(logger_bytes.into())?;
         let (file, template) = rest.split_at_checked(file_bytes.into())?;
         let origin = Origin { logger, module: b"", file };
-        Some(Label { origin, line: u32::from_le_bytes(*line), template })
+        Some(Label::of_call(origin, u32::from_le_bytes(*line), template).constant())
     }
 
     /// Iterates over the labels of all tagged sites.

@@ -53,7 +53,7 @@ impl SiteCount {
     pub(crate) fn label(&self) -> Label<'_> {
         let origin =
             Origin { logger: self.logger.as_bytes(), module: b"", file: self.file.as_bytes() };
-        Label { origin, line: self.line, template: self.template.as_bytes() }
+        Label::of_call(origin, self.line, self.template.as_bytes()).constant()
     }
 }
 
@@ -281,6 +281,7 @@ mod tests {
         let (dialect, format) = (Dialect::Literal, b"counted");
         let site = Descriptor { dialect, format, arguments: 0, names: &[], location, flags: 0 };
         let index = site.register_in_module(&[], b"shop::db").unwrap().to_bits() as u16;
+        site::captions::mark_constant(index);
         let counts = Arc::new(SiteCounts::default());
         for mut site_counter in [(); 2].map(|()| SiteCounter::new(counts.clone())) {
             for _slice in 0..2 {
@@ -294,7 +295,8 @@ mod tests {
         let describe = |SiteCount { logger, file, line, template, records, bytes }| {
             format!("{logger} {file}:{line} {template}: {records} {bytes}")
         };
-        let expected = ["web :0 took {}: 4 200", "shop::db a.rs:7 counted: 12 120", " :0 : 8 8"];
+        let expected =
+            ["web :0 (any message): 4 200", "shop::db a.rs:7 counted: 12 120", " :0 : 8 8"];
         assert_eq!(Vec::from_iter(by_bytes(&counts).into_iter().map(describe)), expected);
     }
 

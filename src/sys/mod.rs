@@ -7,6 +7,7 @@
 pub(crate) mod allocate;
 pub(crate) mod append;
 pub(crate) mod cancel;
+pub(crate) mod constants;
 pub(crate) mod descriptor;
 #[cfg(feature = "cli")]
 pub(crate) mod directory;

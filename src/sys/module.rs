@@ -12,11 +12,14 @@ static IS_PINNED: AtomicBool = AtomicBool::new(false);
 /// Threads, the SIGBUS handler and thread-exit destructors point into this code. Our own shared
 /// libraries are linked with `-z nodelete`, but a plugin that embeds the crate or the static
 /// library is not.
+///
+/// It also makes the look-up that log calls need, because they must not take that lock.
 pub(crate) fn pin() {
     // Relaxed: only elects one thread, and the host cannot unload code that this thread is running.
     if cfg!(any(miri, target_feature = "crt-static")) || IS_PINNED.swap(true, Ordering::Relaxed) {
         return;
     }
+    super::constants::prepare();
     let mut info = MaybeUninit::<libc::Dl_info>::uninit();
     // SAFETY: the address is only looked up, and `info` has room for the result.
     if unsafe { libc::dladdr(pin as *const libc::c_void, info.as_mut_ptr()) } == 0 {

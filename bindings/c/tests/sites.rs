@@ -5,7 +5,7 @@ mod support;
 
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
-use std::process::Command;
+use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 use support::Receiver;
@@ -130,9 +130,57 @@ fn names_and_types_may_change_between_calls_and_invalid_calls_are_counted() {
 #[cfg(target_arch = "x86_64")]
 fn the_c_header_writes_registered_statements_itself() {
     let dir = tempfile::tempdir().unwrap();
-    for (compiler, options) in [("gcc", ["-std=c99", "-O0"]), ("clang", ["-std=c11", "-O2"])] {
+    for (compiler, options) in
+        support::by_compiler([("gcc", ["-std=c99", "-O0"]), ("clang", ["-std=c11", "-O2"])])
+    {
         let options = [options[0], options[1], "-Wl,--wrap=logdrive_log_and_bind"];
         let program = support::compile_with(compiler, "c/statements.c", &options, dir.path());
         support::succeed(&mut Command::new(program));
     }
+}
+
+/// Runs `cpp/site_names.cpp`, checks that no report has its run-time text, and returns its sites.
+fn site_names(program: &Path) -> String {
+    let dir = tempfile::tempdir().unwrap();
+    let at = dir.path().display();
+    let options = format!("name=names&ring.dir={at}/rings&template=text&site.rate_max=1/h");
+    let url = format!("file://{at}/log?{options}{}", support::LONG_CLOSE);
+    let mut child = Command::new(program).arg(url).stdin(Stdio::piped()).spawn().unwrap();
+    let mut command = Command::new(support::tool());
+    command.args(["sites", "names", "--json", "--dir", &format!("{at}/rings")]);
+    let mut report = Value::Null;
+    support::wait_until("all calls are counted", || {
+        report = serde_json::from_slice(&support::run(&mut command).stdout).unwrap_or_default();
+        let sites = report["sites"].as_array().into_iter().flatten();
+        let named = sites.filter(|site| site["file"] != "" || site["format"] != "");
+        let counts = named.flat_map(|site| [&site["records"], &site["suppressed"]]);
+        counts.filter_map(Value::as_u64).sum::<u64>() == 18
+    });
+    assert!(child.wait().unwrap().success());
+    let log = std::fs::read_to_string(dir.path().join("log")).unwrap();
+    let summaries = String::from_iter(log.lines().filter(|line| line.contains("suppressed")));
+    let sites = report["sites"].to_string();
+    for text in [&sites, &summaries] {
+        assert!(text.contains("site_names.cpp") && !text.contains("made-up"), "{text}");
+    }
+    sites
+}
+
+#[test]
+fn only_a_literal_format_names_a_site() {
+    let dir = tempfile::tempdir().unwrap();
+    let sites = site_names(&support::compile("cpp/site_names.cpp", &["-O0"], dir.path()));
+    assert_eq!(sites.matches("literal of a").count(), 3, "{sites}");
+}
+
+#[test]
+fn only_a_literal_format_names_a_site_in_a_shared_object() {
+    let dir = tempfile::tempdir().unwrap();
+    let module = support::compile("cpp/site_names.cpp", &["-O0", "-shared", "-fPIC"], dir.path());
+    let program = dir.path().join("program");
+    support::succeed(Command::new("g++").arg(module).arg("-o").arg(&program));
+    let sites = site_names(&program);
+    let glibc = support::succeed(Command::new("getconf").arg("GNU_LIBC_VERSION"));
+    let literals = if glibc.trim() >= "glibc 2.35" { 3 } else { 0 };
+    assert_eq!(sites.matches("literal of a").count(), literals, "{sites}");
 }

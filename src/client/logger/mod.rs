@@ -577,7 +577,7 @@ impl Logger {
         origin: Origin<'_>,
         (line, template): (u32, &[u8]),
     ) -> Option<Route> {
-        self.call_filter().route(severity, &|| Label { origin, line, template })
+        self.call_filter().route(severity, &|| Label::of_call(origin, line, template))
     }
 
     /// Like [`Logger::route_from`], for a *hidden* event: one that the application's levels in its
@@ -589,7 +589,7 @@ impl Logger {
         origin: Origin<'_>,
         (line, template): (u32, &[u8]),
     ) -> Option<Route> {
-        self.call_filter().route_hidden(severity, Label { origin, line, template })
+        self.call_filter().route_hidden(severity, Label::of_call(origin, line, template))
     }
 
     /// Logs a message with typed attributes that has already passed the per-logger levels and the

@@ -6,15 +6,15 @@ use crate::record::alias;
 use crate::record::argument::Argument;
 use crate::record::directives::Origin;
 use crate::record::json::last_word;
-use crate::record::site::{self, Descriptor, Kind, SiteId, Values};
+use crate::record::site::{self, Descriptor, Kind, SiteId, Values, captions};
 use crate::record::tag::{SiteTag, TEXT_BYTES_MAX};
 use crate::record::value::Value;
 use crate::sys::intern::Interner;
 
 /// The name of the attribute that holds a logger's name.
 pub(crate) const LOGGER_NAME: &str = "logger";
-/// Takes the place of the template in another framework's events that do not show their call site.
-/// Those of one logger count as one site.
+/// Takes the place of the template in calls that have neither a location nor a constant template.
+/// Reports show those of one logger as one site.
 const ANY_MESSAGE: &[u8] = b"(any message)";
 /// The multiplier that mixes the bits of a hash: 2^64 divided by the golden ratio.
 const HASH_FACTOR: u64 = 0x9e37_79b9_7f4a_7c15;
@@ -59,7 +59,21 @@ pub(crate) fn visit_attributes(
 pub(crate) struct Label<'a> {
     pub(crate) origin: Origin<'a>,
     pub(crate) line: u32,
+    /// Tells sites apart, but may hold any data. Reports must use [`Label::texts`].
     pub(crate) template: &'a [u8],
+    pub(crate) source: Source,
+}
+
+/// Where the texts of a label come from, which decides whether reports may show them.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Source {
+    /// The program's code.
+    Constant,
+    /// A call, which may have built its template at run time.
+    #[default]
+    Call,
+    /// A record's attributes, where `template` and `target` may be the application's own data.
+    Attributes,
 }
 
 impl<'a> Label<'a> {
@@ -67,9 +81,23 @@ impl<'a> Label<'a> {
         Self { origin, ..Self::default() }
     }
 
+    pub(crate) fn of_call(origin: Origin<'a>, line: u32, template: &'a [u8]) -> Self {
+        Self { origin, line, template, source: Source::Call }
+    }
+
+    /// Declares that the template holds no run-time text.
+    pub(crate) fn constant(self) -> Self {
+        Self { source: Source::Constant, ..self }
+    }
+
+    fn of_registered(index: u16, origin: Origin<'a>, encoded: &site::Encoded<'a>) -> Self {
+        let label = Self::of_call(origin, encoded.location.line, encoded.format);
+        if captions::is_constant(index) { label.constant() } else { label }
+    }
+
     pub(crate) fn of_descriptor(descriptor: &Descriptor<'a>, module: &'a [u8]) -> Self {
         let origin = Origin { logger: b"", module, file: descriptor.location.file };
-        Self { origin, line: descriptor.location.line, template: descriptor.format }
+        Self::of_call(origin, descriptor.location.line, descriptor.format)
     }
 
     /// Returns the label of another framework's event, whose logger name is one of its `values`.
@@ -95,7 +123,7 @@ impl<'a> Label<'a> {
                 origin.logger = text_at(at).unwrap_or_default();
             }
         }
-        Self { origin, line: encoded.location.line, template: encoded.format }.or_any_message()
+        Self::of_registered(id.index(), origin, &encoded).or_any_message()
     }
 
     fn or_any_message(self) -> Self {
@@ -105,7 +133,7 @@ impl<'a> Label<'a> {
     /// Identifies a record's call site from the attributes that bindings and framework adapters
     /// add, such as `logger` and `code.file.path`.
     pub(crate) fn of_attributes(attributes: impl Iterator<Item = (&'a [u8], Value<'a>)>) -> Self {
-        let mut label = Self::default();
+        let mut label = Self { source: Source::Attributes, ..Self::default() };
         for (name, value) in attributes {
             label.add_attribute(name, value);
         }
@@ -131,12 +159,26 @@ impl<'a> Label<'a> {
         if self.origin.logger.is_empty() { self.origin.module } else { self.origin.logger }
     }
 
-    /// Returns the name, the path and the template, shortened for display. The end of a path says
-    /// more than its start.
+    /// Returns the name, the path and the template as reports show them: shortened, and without
+    /// run-time text. The end of a path says more than its start.
     pub(crate) fn texts(&self) -> [&'a [u8]; 3] {
         let start = |text: &'a [u8]| &text[..text.len().min(TEXT_BYTES_MAX)];
         let file = &self.origin.file[self.origin.file.len().saturating_sub(TEXT_BYTES_MAX)..];
-        [start(self.name()), file, start(self.template)]
+        let name = match self.source {
+            Source::Constant | Source::Call => self.name(),
+            Source::Attributes => self.origin.logger,
+        };
+        [start(name), file, start(self.shown_template())]
+    }
+
+    fn shown_template(&self) -> &'a [u8] {
+        if self.source == Source::Constant || self.template.is_empty() {
+            self.template
+        } else if self.has_location() {
+            b""
+        } else {
+            captions::get(self.site_hash()).unwrap_or(ANY_MESSAGE)
+        }
     }
 
     pub(crate) fn has_location(&self) -> bool {
@@ -164,19 +206,19 @@ impl Label<'static> {
     /// Returns the label of the call site whose descriptor is at `index` in the process-wide table,
     /// or an empty label if there is no such descriptor.
     pub(crate) fn of_index(index: u16) -> Self {
-        site::REGISTERED.get(index).and_then(Self::of_encoded).unwrap_or_default()
+        Self::decode(index).unwrap_or_default()
     }
 
     pub(crate) fn of_id(id: SiteId) -> Self {
         Self::of_index(id.index())
     }
 
-    fn of_encoded(bytes: &'static [u8]) -> Option<Self> {
-        let mut encoded = site::Encoded::parse(bytes)?;
+    fn decode(index: u16) -> Option<Self> {
+        let mut encoded = site::Encoded::parse(site::REGISTERED.get(index)?)?;
         while encoded.next_value().is_some() {}
         let module = site::take_string(&mut encoded.rest).unwrap_or_default();
         let origin = Origin { logger: b"", module, file: encoded.location.file };
-        Some(Self { origin, line: encoded.location.line, template: encoded.format })
+        Some(Self::of_registered(index, origin, &encoded))
     }
 }
 

@@ -10,6 +10,7 @@
 //!        then, for a Rust call site, its module
 //! ```
 
+pub(crate) mod captions;
 mod dynamic;
 pub(crate) mod label;
 mod location;
@@ -37,6 +38,7 @@ use crate::record::site::dynamic::DynamicSites;
 use crate::record::text::Text;
 use crate::record::value::{FieldsBuf, Value};
 use crate::record::{printf, rust_format};
+use crate::sys::constants;
 use crate::sys::intern::{Interner, UNIT_BYTES};
 
 /// The maximum number of values (format arguments and attributes) of a registered descriptor.
@@ -130,7 +132,9 @@ impl<'a> Descriptor<'a> {
     /// level directives such as `shop::db=debug` can match it.
     pub fn register_in_module(&self, kinds: &[Kind], module: &[u8]) -> Option<SiteId> {
         let intern = |bytes: &[u8]| REGISTERED.intern(bytes);
-        self.register_with(kinds, module, &mut [0; DESCRIPTOR_BYTES_MAX], &intern)
+        let id = self.register_with(kinds, module, &mut [0; DESCRIPTOR_BYTES_MAX], &intern)?;
+        self.mark_if_constant(id);
+        Some(id)
     }
 
     /// Registers the descriptor for a caller that has nowhere to keep the ID, and so calls this on
@@ -163,7 +167,16 @@ impl<'a> Descriptor<'a> {
     #[cold]
     fn intern_dynamic(&self, kinds: &[Kind]) -> Option<SiteId> {
         let intern = |bytes: &[u8]| DYNAMIC.intern(bytes);
-        self.register_with(kinds, b"", &mut [0; dynamic::DESCRIPTOR_BYTES_MAX], &intern)
+        let id =
+            self.register_with(kinds, b"", &mut [0; dynamic::DESCRIPTOR_BYTES_MAX], &intern)?;
+        self.mark_if_constant(id);
+        Some(id)
+    }
+
+    fn mark_if_constant(&self, id: SiteId) {
+        if !captions::is_constant(id.index()) && constants::contains(self.format) {
+            captions::mark_constant(id.index());
+        }
     }
 
     fn register_with(

@@ -80,22 +80,25 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_noteLogger(
     })
 }
 
-/// Returns the tag of a call site, or 0 if there is no room for it.
+/// Returns the tag of a call site, or 0 if there is no room for it. Reports show its `caption`.
 ///
 /// # Safety
 /// Called by the JVM.
 #[unsafe(no_mangle)]
-pub unsafe extern "system" fn Java_io_logdrive_Native_registerSite(
+pub unsafe extern "system" fn Java_io_logdrive_Native_registerCaption(
     environment: *mut JNIEnv,
     _class: jclass,
     name: jbyteArray,
     template: jbyteArray,
+    caption: jbyteArray,
 ) -> jint {
     guard::value(0, || {
         // SAFETY: promised by the caller.
         let bytes = |array| unsafe { Environment::new(environment).bytes(array) };
         let (Ok(name), Ok(template)) = (bytes(name), bytes(template)) else { return 0 };
-        SiteTag::new(Origin { logger: &name, ..Origin::default() }, 0, &template).0.into()
+        let Ok(caption) = bytes(caption) else { return 0 };
+        let origin = Origin { logger: &name, ..Origin::default() };
+        SiteTag::with_caption(origin, &template, &caption).0.into()
     })
 }
 

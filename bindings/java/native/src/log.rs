@@ -21,7 +21,7 @@ const STREAM_SHIFT: jint = 4;
 const FROM_ADAPTER: jint = 1 << 20;
 /// A flag in the `severity` argument of `Native.route`. See `Logger::route_hidden`.
 const HIDDEN: jint = 1 << 21;
-/// The `logger` argument of `Native.log` has a result of `Native.registerSite` from this bit up.
+/// The `logger` argument of `Native.log` has a result of `Native.registerCaption` from this bit up.
 const SITE_SHIFT: u32 = 48;
 
 /// The attributes after this one are not sent. They only identify the record's request.

@@ -1,5 +1,6 @@
 package io.logdrive;
 
+import io.logdrive.internal.Captions;
 import io.logdrive.internal.Texts;
 import java.nio.charset.StandardCharsets;
 import java.util.Arrays;
@@ -245,9 +246,16 @@ public final class Logger {
     return route <= 0 ? null : withFlags(route | flags & Native.FROM_ADAPTER);
   }
 
-  /** For adapters: returns a logger whose records {@code logdrive sites} counts for this statement. */
+  /**
+   * For adapters: returns a logger whose records {@code logdrive sites} counts for this statement.
+   * It walks the stack to name the statement, so keep the result.
+   */
   public Logger atSite(String loggerName, String template) {
-    long tag = handle == 0 ? 0 : Native.registerSite(Native.utf8(loggerName), Native.utf8(template));
+    long tag = 0;
+    if (handle != 0) {
+      byte[] caption = Native.utf8(Captions.of(template));
+      tag = Native.registerCaption(Native.utf8(loggerName), Native.utf8(template), caption);
+    }
     return new Logger(client, handle, topic, bound, flags, tag << Native.SITE_SHIFT);
   }
 

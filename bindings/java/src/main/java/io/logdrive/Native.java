@@ -22,7 +22,7 @@ final class Native {
   /** A bit in the severity of {@link #route}: the application's levels would discard the event. */
   static final int HIDDEN = 1 << 21;
 
-  /** The logger of {@link #log} has a result of {@link #registerSite} from this bit up. */
+  /** The logger of {@link #log} has a result of {@link #registerCaption} from this bit up. */
   static final int SITE_SHIFT = 48;
 
   /** The result of {@link #flags} has the flight recorder's level from this bit up. */
@@ -70,7 +70,7 @@ final class Native {
   static native int noteLogger(long client, byte[] name);
 
   /** The tag of a call site, or 0. */
-  static native int registerSite(byte[] loggerName, byte[] template);
+  static native int registerCaption(byte[] loggerName, byte[] template, byte[] caption);
 
   static native int dump(long client);
 

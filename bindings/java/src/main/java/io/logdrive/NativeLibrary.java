@@ -295,7 +295,7 @@ final class NativeLibrary {
   private static String versionMismatch() throws IOException {
     String library = new String(Native.version(), StandardCharsets.UTF_8);
     // Throws here, and not in a log call, if a build of the same version lacks this method.
-    Native.registerTemplate(null, null);
+    Native.registerCaption(null, null, null);
     String classes = version();
     return library.equals(classes)
         ? null

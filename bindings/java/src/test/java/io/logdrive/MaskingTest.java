@@ -35,7 +35,7 @@ class MaskingTest {
   private static final String CARD = "4111111111111111";
   private static final String TEXT = "card " + CARD;
   private static final String MASKED = "card ****";
-  /** The report of suppressed records names their call site, usually by its template. */
+  /** The report of suppressed records names their call site. */
   private static final String URL = "memory://?template=text&site.rate_max=1/s";
 
   /** Repeats a call until the rate limit suppresses it, and checks all records. */

@@ -33,7 +33,7 @@ public final class Outlet {
   private final Map<Logger, Outlet> routed = new ConcurrentHashMap<>();
   /** An outlet for each statement. Null in those outlets. */
   private final Sites<Outlet> sites;
-  /** The text that names this outlet's statement, or null. */
+  /** The text that identifies this outlet's statement, or null. */
   private final String site;
   /** Set inside {@link #capture}: true until its event has been admitted. */
   private final ThreadLocal<Boolean> capturing;
@@ -95,7 +95,7 @@ public final class Outlet {
    * Applies the directives and the rate limit. Returns the outlet for this one event, or null.
    *
    * @param isMasked whether the template may hold data that the application removes from the text.
-   *     The report of suppressed records then names the call site by the template's hash.
+   *     Reports then do not show it, even if it is a literal.
    */
   public Outlet admit(Severity severity, String loggerName, String template, boolean isMasked) {
     if (!logger.isEnabled(severity)) {

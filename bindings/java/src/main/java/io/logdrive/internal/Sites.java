@@ -9,12 +9,12 @@ import java.util.function.BiFunction;
  * The statements that an appender has seen, by logger and template.
  *
  * <p>A text that is built at run time names no statement, so all those of a logger count as one. A
- * constant shows itself by arriving twice as the same object, or by its placeholders.
+ * text is taken for a constant if it arrives twice as the same object, or has placeholders. That
+ * guess only groups calls: {@link Captions} decides what reports show.
  *
  * @param <T> what is kept for a statement
  */
 final class Sites<T> {
-  private static final String ANY_MESSAGE = "(any message)";
   private static final int COUNT_MAX = 8192;
   private static final int CHARS_MAX = 1024;
   /** A logger with this many statements may be building its templates too. */
@@ -34,11 +34,11 @@ final class Sites<T> {
 
     OfLogger(String name) {
       count.incrementAndGet();
-      any = factory.apply(name, ANY_MESSAGE);
+      any = factory.apply(name, Captions.ANY_MESSAGE);
     }
   }
 
-  /** The factory gets a logger name, and the text that names the statement. */
+  /** The factory gets a logger name, and the text that identifies the statement. */
   Sites(BiFunction<String, String, T> factory) {
     this.factory = factory;
   }
@@ -49,7 +49,7 @@ final class Sites<T> {
     OfLogger logger = loggers.get(name);
     if (logger == null) {
       if (count.get() >= COUNT_MAX) {
-        return other == null ? other = factory.apply("", ANY_MESSAGE) : other;
+        return other == null ? other = factory.apply("", Captions.ANY_MESSAGE) : other;
       }
       logger = loggers.computeIfAbsent(name, OfLogger::new);
     }
@@ -68,9 +68,15 @@ final class Sites<T> {
       return logger.any;
     }
     count.incrementAndGet();
-    T site = factory.apply(name, isMasked ? "#" + Integer.toHexString(template.hashCode()) : template);
+    T site = factory.apply(name, isMasked ? masked(template) : template);
     logger.byTemplate.put(template, site);
     return site;
+  }
+
+  /** The hash counts as a literal only if the template is one: it could give away a short value. */
+  private static String masked(String template) {
+    String hash = Integer.toHexString(template.hashCode());
+    return Captions.isLiteral(template) ? ("#" + hash).intern() : "#" + hash;
   }
 
   private static boolean hasPlaceholder(String template) {
