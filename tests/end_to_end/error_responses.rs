@@ -383,8 +383,8 @@ fn duplicate_or_reordered_response_closes_the_connection() {
         for fault in [Fault::Twice, Fault::Late] {
             let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[], 0));
             receiver.inject_faults(&[fault]);
-            // A first batch is sent alone, so only the response to a heartbeat can overtake it.
-            let options = "linger=10s&heartbeat.interval=500ms";
+            // If no second request follows, only a timeout ends the wait for a late response.
+            let options = "linger=10s&request.timeout=2s&acknowledgement.deadline=2s";
             let client =
                 Client::open(&env.url_with_scheme(scheme, &[receiver.address], options)).unwrap();
             let mut lines = log_ten(&client, 0);
