@@ -5,7 +5,7 @@ use std::time::Duration;
 use crate::config::target::{is_place, parse_hosts, parse_proxy};
 use crate::config::value::{Accepts, Kind};
 use crate::config::{endpoint, headers};
-use crate::primitives::names;
+use crate::primitives::{names, sort};
 use crate::record::directives::Directives;
 use crate::record::limits::Limits;
 use crate::record::redact;
@@ -109,7 +109,7 @@ pub(super) fn are_attributes<'a>(pairs: impl Iterator<Item = (&'a str, &'a str)>
     let mut names: Vec<_> = pairs.map(|(name, _)| name).collect();
     let are_legal =
         names.iter().all(|name| !name.is_empty() && !name.starts_with(names::RESERVED_PREFIX));
-    names.sort();
+    sort::ascending(&mut names);
     let is_each_once = names.windows(2).all(|pair| pair[0] != pair[1]);
     are_legal && is_each_once && text.len() <= 512 && names.len() <= 32 && !text.contains(is_unfit)
 }

@@ -41,7 +41,6 @@ mod url;
 mod value;
 pub(crate) mod writer_settings;
 
-use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::path::Path;
 use std::sync::Arc;
@@ -73,6 +72,7 @@ pub use crate::config::value::parse_duration;
 pub use crate::config::value::{Accepts, Kind, OptionValue};
 use crate::outputs::local::Layout;
 use crate::primitives::ids::DESTINATIONS_MAX;
+use crate::primitives::vec_map::VecMap;
 use crate::primitives::zone::RuntimeZone;
 use crate::record::Severity;
 
@@ -107,7 +107,7 @@ pub struct Config {
     /// Which source (file, environment, URL and so on) set each option, by option name. The key
     /// [`URL`] stands for the scheme and hosts. Options that have their default value have no
     /// entry.
-    sources: BTreeMap<&'static str, ConfigSource>,
+    sources: VecMap<&'static str, ConfigSource>,
     /// The URL that has set `target`.
     origin: Option<Arc<Origin>>,
     /// The last value of each option from each source and URL, oldest first.
@@ -198,7 +198,7 @@ impl Config {
         K: AsRef<OsStr>,
         V: AsRef<OsStr>,
     {
-        let names: BTreeMap<String, &str> =
+        let names: VecMap<String, &str> =
             OPTIONS.iter().map(|spec| (spec.environment_variable(), spec.name)).collect();
         let url_variable = format!("{}{}", option::VARIABLE_PREFIX, URL.to_ascii_uppercase());
         let mut changed = self.clone();
@@ -494,7 +494,7 @@ impl Config {
     /// Returns whether `source` may set the option `name`, which it may unless a source with higher
     /// precedence has set it. If so, records `source` as the option's source.
     fn try_claim(&mut self, name: &'static str, source: ConfigSource) -> bool {
-        let holder = self.sources.entry(name).or_insert(source);
+        let holder = self.sources.get_or_insert(name, source);
         let try_claim = *holder <= source;
         if try_claim {
             *holder = source;

@@ -4,7 +4,6 @@
 //! They may be meant for another SDK in the process. So they are interpreted only once the
 //! destination is known, and the exporter's variables apply only to the exporter's endpoint.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::config::choices::{Discovery, Format, SaslMechanism};
@@ -17,6 +16,8 @@ use crate::config::url::{self, Url};
 use crate::config::value::Confidential;
 use crate::config::{Config, ConfigSource, accepted};
 use crate::primitives::names::{SERVICE_NAME, is_topic};
+use crate::primitives::sort;
+use crate::primitives::vec_map::VecMap;
 
 pub(super) const PREFIX: &str = "OTEL_";
 /// The endpoint that the specification assumes if none is set.
@@ -24,7 +25,7 @@ const DEFAULT_ENDPOINT: &str = "http://localhost:4318";
 
 /// The `OTEL_*` variables.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Otel(BTreeMap<String, Confidential>);
+pub(super) struct Otel(VecMap<String, Confidential>);
 
 impl Otel {
     pub(super) fn insert(&mut self, variable: &str, value: &str) {
@@ -172,8 +173,8 @@ impl Otel {
         let service = self.get("OTEL_SERVICE_NAME");
         resource.extend(service.map(|name| (SERVICE_NAME.to_owned(), name.to_owned())));
         // The last value of a name wins. The service comes first, in case not all fit.
-        let mut resource = Vec::from_iter(BTreeMap::from_iter(resource));
-        resource.sort_by_key(|(name, _)| !name.starts_with("service."));
+        let mut resource = Vec::from_iter(VecMap::from_iter(resource));
+        sort::by_key(&mut resource, |(name, _)| !name.starts_with("service."));
         for (name, value) in resource {
             let topic = &mut config.groups.stream.topic;
             if is_otlp && name == SERVICE_NAME && (topic.is_some() || is_topic(&value)) {

@@ -9,6 +9,7 @@ use crate::config::headers::{HeaderTemplate, SecretSource, is_credential};
 use crate::config::percent::decode;
 use crate::config::settings::Settings;
 use crate::config::table::HttpSettings;
+use crate::primitives::sort;
 
 /// Returns a hash of the parts of an HTTP request that select the tenant, table or pipeline on a
 /// server: its path, query and some headers. It is stored in each slot, so that records are not
@@ -37,7 +38,7 @@ pub(super) fn route(settings: &Settings) -> Option<String> {
         let principal = sasl.username.clone().or(token_file);
         parts.extend(principal.map(|principal| format!("@{principal}").into_bytes()));
     }
-    parts.sort();
+    sort::ascending(&mut parts);
     let text = parts.join(&b'\n');
     Some(format!("{:08x}{:08x}", XxHash32::oneshot(0, &text), XxHash32::oneshot(1, &text)))
 }

@@ -9,7 +9,7 @@
 //! A relay instead waits for individual batches, so that one blocked batch does not delay the
 //! responses to other producers. It registers a watcher, which is called only on progress.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{HashSet, VecDeque};
 use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
@@ -70,7 +70,7 @@ struct State {
     /// number is either still pending, and then listed in the `unresolved` field, or it is
     /// acknowledged or counted as lost. This is tracked only for a relay.
     taken: Option<u64>,
-    unresolved: BTreeSet<u64>,
+    unresolved: HashSet<u64>,
 }
 
 impl FlushTracker {

@@ -2,7 +2,7 @@
 //!
 //! Everything here is an atomic or is behind a briefly held lock. Threads poll it in their loops.
 
-use std::collections::BTreeSet;
+use std::collections::HashSet;
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering, fence};
@@ -142,7 +142,7 @@ pub(crate) struct Mailbox {
 pub(crate) struct Parking {
     /// The adopted spools that the sender has closed to stay within `adoption.slots_max`. They must
     /// not be reopened until the sender asks for that, by adding them to the `recalled` field.
-    pub(crate) parked: BTreeSet<InstanceId>,
+    pub(crate) parked: HashSet<InstanceId>,
     /// Adopted spools that the sender has closed and now needs reopened, most urgent first.
     pub(crate) recalled: Vec<InstanceId>,
     /// The temporarily closed spools that could not be reopened when the sender needed them again.

@@ -4,12 +4,12 @@
 //! All are hints. The sender partitions keyed records itself and can split any batch, but that is
 //! cheaper if the encoder has sorted the records by partition and kept to the limit.
 
-use std::collections::BTreeMap;
 use std::num::NonZeroU32;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use crate::outputs::kafka::murmur2::murmur2;
 use crate::primitives::ids::{STREAMS_MAX, StreamId};
+use crate::primitives::vec_map::VecMap;
 use crate::sys::mutex::Mutex;
 
 /// The partition value of a batch that may go to any partition.
@@ -24,7 +24,7 @@ const TOPICS_MAX: usize = 1024;
 pub(crate) struct TopicMetadata {
     /// Whether records are partitioned by key, which is the case for Kafka.
     partitions_by_key: bool,
-    by_topic: Mutex<BTreeMap<String, TopicEntry>>,
+    by_topic: Mutex<VecMap<String, TopicEntry>>,
     /// The partition count of each stream, or 0 if unknown.
     by_stream: [AtomicU32; STREAMS_MAX],
     /// The batch size limit of each stream.
@@ -49,7 +49,7 @@ impl TopicMetadata {
     pub(crate) fn new(partitions_by_key: bool) -> Self {
         Self {
             partitions_by_key,
-            by_topic: Mutex::new(BTreeMap::new()),
+            by_topic: Mutex::new(VecMap::new()),
             by_stream: [const { AtomicU32::new(0) }; STREAMS_MAX],
             bytes_by_stream: [const { AtomicU32::new(u32::MAX) }; STREAMS_MAX],
             has_changed: AtomicBool::new(false),

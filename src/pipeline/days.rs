@@ -3,11 +3,10 @@
 //! The sender queues a batch under one day. If a late record shared a batch with current ones, a
 //! read-only index of its day would block the current day's queue.
 
-use std::collections::BTreeMap;
-
 use crate::config::Settings;
 use crate::pipeline::mapping::wall_nanos;
 use crate::primitives::clock::Calibration;
+use crate::primitives::vec_map::VecMap;
 use crate::record;
 
 const NANOS_PER_DAY: u64 = 86_400_000_000_000;
@@ -17,7 +16,7 @@ const DAYS_MAX: usize = 4;
 /// The records of one slice that are not from the current day.
 pub(super) struct OtherDays<'a> {
     calibration: Calibration,
-    by_day: BTreeMap<u64, Vec<&'a [u8]>>,
+    by_day: VecMap<u64, Vec<&'a [u8]>>,
 }
 
 impl<'a> OtherDays<'a> {
@@ -25,7 +24,7 @@ impl<'a> OtherDays<'a> {
     pub(super) fn new(settings: &Settings, calibration: Calibration) -> Option<Self> {
         let (option, _) = settings.target.scheme.dated?;
         let is_dated = settings.by_name.iter().any(|(name, it)| *name == option && it != "topic");
-        is_dated.then(|| Self { calibration, by_day: BTreeMap::new() })
+        is_dated.then(|| Self { calibration, by_day: VecMap::new() })
     }
 
     /// Keeps an encoded record if it is from another day, and returns whether it did.
@@ -37,7 +36,7 @@ impl<'a> OtherDays<'a> {
         if day == self.calibration.wall_nanos / NANOS_PER_DAY || !has_room {
             return false;
         }
-        self.by_day.entry(day).or_default().push(encoded);
+        self.by_day.get_or_insert_default(day).push(encoded);
         true
     }
 

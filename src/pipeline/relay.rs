@@ -10,7 +10,6 @@
 //! * A full spool refuses new batches, so an accepted batch is never evicted.
 //! * If a relay is killed, the next one with the same name adopts its spool.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,6 +28,7 @@ use crate::primitives::checksum;
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::Moment;
 use crate::primitives::loss::Cause;
+use crate::primitives::vec_map::VecSet;
 pub(crate) use crate::sender::RejectionMode;
 use crate::sender::Sender;
 use crate::slots::SlotDirs;
@@ -129,7 +129,7 @@ pub(crate) struct Discarded {
     flush_tracker: Arc<FlushTracker>,
     /// The numbers of the delivered or dropped records in batches that were only partly resolved. A
     /// batch can be left in that state if the sender splits it and sends the parts separately.
-    resolved_in_part: BTreeSet<u64>,
+    resolved_in_part: VecSet<u64>,
 }
 
 impl Discarded {

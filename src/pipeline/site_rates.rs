@@ -5,6 +5,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use crate::primitives::ids::Moment;
+use crate::primitives::sort;
 use crate::record::site::label::{self, Label};
 use crate::record::tag::SiteTag;
 use crate::record::volume::SiteCount;
@@ -66,11 +67,12 @@ impl SiteRates {
             site.suppressed_rate = site.suppressed.saturating_sub(suppressed) as f64 / seconds;
             busiest.push(site);
         }
-        busiest.sort_by_key(|site| Reverse(site.count.bytes));
-        busiest
-            .sort_by(|a, b| (b.rate + b.suppressed_rate).total_cmp(&(a.rate + a.suppressed_rate)));
+        sort::by_key(&mut busiest, |site| Reverse(site.count.bytes));
+        sort::by(&mut busiest, |a, b| {
+            (b.rate + b.suppressed_rate).total_cmp(&(a.rate + a.suppressed_rate))
+        });
         if let Some(rest) = busiest.get_mut(FASTEST_MAX..) {
-            rest.sort_by_key(|site| Reverse(site.count.bytes));
+            sort::by_key(rest, |site| Reverse(site.count.bytes));
         }
         busiest.truncate(FASTEST_MAX + LARGEST_MAX);
         busiest

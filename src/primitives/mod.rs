@@ -21,9 +21,11 @@ pub(crate) mod refused;
 pub(crate) mod service;
 #[cfg(all(test, feature = "receiver"))]
 pub(crate) mod simulated;
+pub(crate) mod sort;
 #[cfg(feature = "cli")]
 pub(crate) mod stdio;
 pub(crate) mod sync;
 pub(crate) mod time_format;
+pub(crate) mod vec_map;
 pub(crate) mod warning;
 pub(crate) mod zone;

@@ -9,7 +9,7 @@
 //! Only `adoption.slots_max` adopted spools are open at a time. The others are *parked* (closed),
 //! and are *recalled* (reopened) when their records are needed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,6 +21,8 @@ use crate::outputs::session::Routing;
 use crate::primitives::ids::{InstanceId, Moment};
 use crate::primitives::loss::{Cause, Loss};
 use crate::primitives::lost_total::LostTotal;
+use crate::primitives::sort;
+use crate::primitives::vec_map::{VecMap, VecSet};
 use crate::sender::arrivals::Arrivals;
 use crate::sender::number_ranges::NumberRanges;
 use crate::sender::selection::{OWN, Position, Selection, SpoolId};
@@ -76,7 +78,7 @@ enum State {
     /// `queues` keeps the size and the oldest and newest batch of each queue, so that records are
     /// still sent in order. `is_recalled` is true if reopening has already been requested.
     Parked {
-        queues: BTreeMap<QueueKey, QueueInfo>,
+        queues: VecMap<QueueKey, QueueInfo>,
         totals: Box<Totals>,
         is_recalled: bool,
     },
@@ -240,12 +242,10 @@ impl Backlog {
         let (share, now) = (i64::from(settings.spool.backlog_share), Moment(0));
         let fresh_first =
             FreshFirst { share, old_credit: 0, record_counts: [0; 2], interval_started_at: now };
+        let mut spools = BTreeMap::new();
+        spools.insert(OWN, Spool { is_restored: true, is_journaled: true, ..Spool::new(own, now) });
         Self {
-            spools: [(
-                OWN,
-                Spool { is_restored: true, is_journaled: true, ..Spool::new(own, now) },
-            )]
-            .into(),
+            spools,
             mailbox,
             counters,
             queueing,
@@ -566,7 +566,7 @@ impl Backlog {
     }
 
     /// Returns the keys of the queues that have pending records in any spool.
-    pub(super) fn keys(&self) -> BTreeSet<QueueKey> {
+    pub(super) fn keys(&self) -> VecSet<QueueKey> {
         self.queues().map(|(key, _)| key.clone()).collect()
     }
 }
@@ -915,7 +915,7 @@ impl Backlog {
             }
             self.losses.extend(found);
         }
-        self.losses.sort_by_key(|loss| (loss.instance, loss.records.start));
+        sort::by_key(&mut self.losses, |loss| (loss.instance, loss.records.start));
         self.losses.dedup_by(|next, previous| previous.merge(next));
         for loss in &self.losses {
             losses.add(loss);

@@ -9,6 +9,7 @@ use crate::config::{Settings, writer_settings};
 use crate::coordination::topic_metadata::TopicMetadata;
 use crate::outputs::session::{Answer, BatchInfo, Outgoing, Retriable, RetryHint};
 use crate::primitives::ids::{LaneId, Moment};
+use crate::primitives::vec_map::VecMap;
 use crate::record::json::Style;
 use crate::sender::backlog::Backlog;
 use crate::sender::batch::{PendingBatch, Sent};
@@ -75,7 +76,7 @@ pub(super) struct SenderContext {
     /// The latest error of each topic, until the event loop emits it as an event.
     pub(super) errors: BTreeMap<String, ServerError>,
     /// Messages for warnings, until the event loop adds them to the statistics.
-    pub(super) notices: BTreeMap<Notice, String>,
+    pub(super) notices: VecMap<Notice, String>,
     /// When a server first rejected a batch as too large, which lowered a topic's size limit. All
     /// such limits are forgotten `metadata.age_max` later. `None` if no limit is lowered.
     pub(super) limited_at: Option<Moment>,

@@ -2,13 +2,14 @@
 //!
 //! Connection events are derived by comparing consecutive statistics snapshots.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
 use std::time::Duration;
 
 use crate::coordination::notifier::Notifier;
 use crate::primitives::event::Event;
 use crate::primitives::ids::Moment;
 use crate::primitives::loss::Loss;
+use crate::primitives::vec_map::VecMap;
 use crate::stats::ReceiverStats;
 
 /// Within this interval, a topic emits at most [`ERRORS_MAX`] distinct errors, each once.
@@ -25,10 +26,10 @@ pub(crate) struct ServerError {
 /// events.
 pub(crate) struct EventEmitter {
     notifier: Notifier,
-    known: BTreeMap<String, ReceiverState>,
+    known: VecMap<String, ReceiverState>,
     /// The error messages that each topic has emitted as events in the current `ERROR_INTERVAL`.
     /// They are remembered in order to suppress repeats.
-    errors: BTreeMap<String, Vec<String>>,
+    errors: HashMap<String, Vec<String>>,
     errors_since: Moment,
 }
 
@@ -44,7 +45,7 @@ struct ReceiverState {
 
 impl EventEmitter {
     pub(crate) fn new(notifier: Notifier) -> Self {
-        Self { notifier, known: BTreeMap::new(), errors: BTreeMap::new(), errors_since: Moment(0) }
+        Self { notifier, known: VecMap::new(), errors: HashMap::new(), errors_since: Moment(0) }
     }
 
     /// Returns whether the application has a callback for events.

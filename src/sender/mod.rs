@@ -97,6 +97,7 @@ use crate::coordination::space::{self, Compaction, Decision, Eviction, Loads, Oc
 use crate::coordination::topic_metadata::TopicMetadata;
 use crate::primitives::ids::{LaneId, Moment};
 use crate::primitives::loss::{self, Loss};
+use crate::primitives::vec_map::VecMap;
 use crate::ring::Arena;
 use crate::slots::SlotDirs;
 use crate::spool::{DropReason, Resolution, ResolvedWatermark};
@@ -233,7 +234,7 @@ impl Sender {
             rejection_mode,
             settlements: Vec::new(),
             errors: BTreeMap::new(),
-            notices: BTreeMap::new(),
+            notices: VecMap::new(),
             limited_at: None,
             wake_at: None,
             last_token: 0,

@@ -4,7 +4,7 @@
 //! balancer. When a connection closes, the tokens of its unanswered attempts wait in
 //! [`ConnectionPool::take_lost`].
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +14,7 @@ use crate::outputs::session::{
     BatchInfo, ClusterSession, Connect, Event, Outgoing, Room, Routing, Session,
 };
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
+use crate::primitives::vec_map::{VecMap, VecSet};
 use crate::sender::connection::{Connection, ConnectionError};
 use crate::sender::credentials::CredentialReloader;
 use crate::sender::encoders::Encoders;
@@ -82,7 +83,7 @@ pub(crate) struct ConnectionPool {
     /// server cannot block them all.
     turn: usize,
     /// The last error of each server, by address, or by `host:port` if the name did not resolve.
-    pub(super) failures: BTreeMap<String, String>,
+    pub(super) failures: VecMap<String, String>,
     pub(super) rebinds: u64,
     /// The buffer for socket reads. It is reused, so that it need not be zeroed for each read.
     read_buffer: Vec<u8>,
@@ -119,7 +120,7 @@ impl ConnectionPool {
             lost: None,
             was_cut: false,
             turn: 0,
-            failures: BTreeMap::new(),
+            failures: VecMap::new(),
             rebinds: 0,
             read_buffer: vec![0; READ_BYTES],
         }
@@ -762,7 +763,7 @@ impl ConnectionPool {
 
     /// Returns the statistics of endpoints whose names did not resolve.
     fn unresolved_endpoints(&self) -> impl Iterator<Item = ReceiverStats> {
-        let found: BTreeSet<_> = self.balancer.servers().map(|it| it.target.endpoint).collect();
+        let found: VecSet<_> = self.balancer.servers().map(|it| it.target.endpoint).collect();
         let names = self.endpoints.iter().filter(move |endpoint| !found.contains(&endpoint.id));
         names.filter_map(|endpoint| {
             let address = authority(&endpoint.host, endpoint.port);

@@ -242,7 +242,7 @@ fn drop_segment(backlog: &mut Backlog, spool: SpoolId, segment: u64, records: Ra
         return;
     }
     let keys = backlog.keys();
-    for key in &keys {
+    for key in keys.iter() {
         let victim = Victim { queue: key.clone(), spares_errors: false };
         backlog.evict(spool, &victim, records.clone());
     }

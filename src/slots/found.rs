@@ -6,6 +6,7 @@ use std::{fs, io};
 
 use crate::config::Destination;
 use crate::primitives::ids::InstanceId;
+use crate::primitives::sort;
 use crate::slots::SlotDirs;
 use crate::slots::files::{
     ARENA_FILE, SLOT_FILE, SLOTS_DIR, SPOOL_DIR_FILE, UNREADABLE_ARENA_FILE, application_dir,
@@ -77,7 +78,7 @@ pub(crate) fn find(root: &Path) -> io::Result<Vec<FoundSlot>> {
             );
         }
     }
-    found.sort_by(|a, b| (&a.name, a.instance).cmp(&(&b.name, b.instance)));
+    sort::by(&mut found, |a, b| (&a.name, a.instance).cmp(&(&b.name, b.instance)));
     Ok(found)
 }
 

@@ -11,6 +11,7 @@ use std::{fs, io};
 
 use crate::config::{Adopter, Destination, Settings, writer_settings};
 use crate::primitives::ids::InstanceId;
+use crate::primitives::sort;
 use crate::slots::cleanup::{remove_emptied, remove_unused};
 use crate::slots::control::CONTROL_FILE;
 use crate::slots::files::{
@@ -321,7 +322,7 @@ impl SlotDirs {
         let created = |it: &InstanceId| {
             self.spool_dir(*it).join(DESTINATION_FILE).metadata().and_then(|it| it.modified()).ok()
         };
-        instances.sort_by_cached_key(created);
+        sort::by_cached_key(&mut instances, created);
         instances.into_iter().map(|it| (it, spool::occupied_bytes(&self.spool_dir(it)))).collect()
     }
 
@@ -360,7 +361,7 @@ impl SlotDirs {
             is_wanted(&dir) && !is_ring_directory_only(&dir)
         });
         instances.extend(self.lost_rings());
-        instances.sort();
+        sort::ascending(&mut instances);
         instances
     }
 

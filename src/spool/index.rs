@@ -39,7 +39,7 @@ pub(crate) enum Queueing {
 }
 
 /// Distinguishes the queues of one topic, when its batches are divided by key or by day.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum QueueClass {
     /// The batches without keys, or all batches if the topic has only one queue.
     Plain,
@@ -49,7 +49,7 @@ pub(crate) enum QueueClass {
 }
 
 /// Identifies a queue of stored batches within a spool.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct QueueKey {
     pub(crate) topic: Arc<str>,
     pub(crate) class: QueueClass,

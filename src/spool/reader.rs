@@ -12,6 +12,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::primitives::loss::{Cause, Loss};
+use crate::primitives::sort;
 use crate::spool::compact::{self, CompactedFile, ThinnedFrame};
 use crate::spool::contents::Scan;
 use crate::spool::disk::{is_transient_error, retry_read};
@@ -895,7 +896,9 @@ impl Reader {
         }
         // A crash during a split can leave both a batch and its parts. Larger batches are sorted
         // first, so that the whole batch is used and its parts are discarded.
-        self.saved.sort_by_key(|(_, batch)| (batch.outcome.is_none(), !batch.record_count()));
+        sort::by_key(&mut self.saved, |(_, batch)| {
+            (batch.outcome.is_none(), !batch.record_count())
+        });
         let saved = self.saved.iter().map(|(id, batch)| (Some(*id), batch.clone()));
         let converted = SavedBatch::from_send_states(&self.legacy_send_states).into_iter();
         let all: Vec<_> = saved.chain(converted.map(|batch| (None, batch))).collect();
@@ -1067,7 +1070,7 @@ impl Reader {
                 next = entry.records().end;
             }
         }
-        entries.sort_by_key(|(_, entry)| entry.first_record);
+        sort::by_key(&mut entries, |(_, entry)| entry.first_record);
         let file = self.log.directory.disk.create(path)?;
         let mut file = CompactedFile::new(file, self.log.address(segments.start), records.start);
         for (key, entry) in entries {

@@ -20,6 +20,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use crate::primitives::ids::InstanceId;
+use crate::primitives::sort;
 use crate::spool::compact::Summary;
 use crate::spool::disk::{Directory, Disk, is_transient_error, retry_read};
 use crate::spool::format::{
@@ -89,7 +90,7 @@ impl OrphanedFiles {
                 Err(_) => unreadable.push(path),
             }
         }
-        files.sort_by(|left, right| left.0.cmp(&right.0));
+        sort::by(&mut files, |left, right| left.0.cmp(&right.0));
         crash_point(Point::RecoveryRead);
         Ok(OrphanedFiles { directory: directory.clone(), files, unreadable })
     }

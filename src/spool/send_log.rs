@@ -16,6 +16,7 @@ use std::io;
 use std::ops::Range;
 
 use crate::primitives::checksum;
+use crate::primitives::vec_map::VecMap;
 use crate::spool::disk::DiskFile;
 use crate::spool::format::{
     self, ALIGNMENT, COUNT_MAX, STATE_DELIVERED, STATE_STORED, array_at, u32_at, u64_at,
@@ -227,7 +228,7 @@ pub(crate) struct SendLog {
     entries: BTreeMap<EntryId, Vec<u8>>,
     /// The entries that can be reused, keyed by the bytes that they take in the file. That size is
     /// a power of two and never changes.
-    free: BTreeMap<usize, Vec<EntryId>>,
+    free: VecMap<usize, Vec<EntryId>>,
     /// The number of bytes of the file that have been allocated to entries so far, including
     /// entries that are now free for reuse. The next new entry goes after them.
     used_bytes: usize,
@@ -313,7 +314,7 @@ impl SendLog {
         is_delivered: bool,
     ) -> io::Result<()> {
         let Some(entry) = self.entries.remove(&id) else { return Ok(()) };
-        self.free.entry(entry.len().next_power_of_two()).or_default().push(id);
+        self.free.get_or_insert_default(entry.len().next_power_of_two()).push(id);
         let (at, word) =
             if is_delivered { (STATE, format::state_word(STATE_DELIVERED)) } else { (0, 0) };
         file.map_or(Ok(()), |file| file.write_all_at(&word.to_le_bytes(), (id.0 + at) as u64))

@@ -4,6 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use crate::primitives::ids::Moment;
+use crate::primitives::sort;
 use crate::stats::SenderStats;
 use crate::stats::delivery::Delivery;
 use crate::stats::records::SenderCounts;
@@ -57,7 +58,7 @@ pub(super) struct BlockedQueues {
 
 impl BlockedQueues {
     pub(super) fn new(mut queues: Vec<BlockedQueue>, taken_at: Moment) -> Self {
-        queues.sort_by_key(|queue| std::cmp::Reverse(queue.blocked_for));
+        sort::by_key(&mut queues, |queue| std::cmp::Reverse(queue.blocked_for));
         queues.truncate(BLOCKED_QUEUES_MAX);
         for BlockedQueue { cause, .. } in &mut queues {
             cause.truncate(cause.floor_char_boundary(CAUSE_BYTES_MAX));

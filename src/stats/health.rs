@@ -3,10 +3,11 @@
 //! [`HealthCheck::assess`] is the only place that does. Warnings, `top`, the status page, `doctor`
 //! and the metrics present its result, so they cannot disagree.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::primitives::ids::Moment;
+use crate::primitives::sort;
+use crate::primitives::vec_map::VecMap;
 use crate::primitives::warning::{CLOSED_PIPE, WarningKind};
 use crate::stats::blocked::BlockedQueue;
 use crate::stats::degradation::Degradation;
@@ -79,11 +80,11 @@ struct Oldest {
 
 /// Tracks when each named counter last increased, to tell whether that was within [`LOSS_WINDOW`].
 #[derive(Debug, Default)]
-pub(crate) struct RecentCounts(BTreeMap<&'static str, (u64, Moment)>);
+pub(crate) struct RecentCounts(VecMap<&'static str, (u64, Moment)>);
 
 impl RecentCounts {
     pub(crate) fn has_risen(&mut self, name: &'static str, total: u64, now: Moment) -> bool {
-        let (known, risen_at) = self.0.entry(name).or_insert((0, now));
+        let (known, risen_at) = self.0.get_or_insert(name, (0, now));
         if total > *known {
             (*known, *risen_at) = (total, now);
         }
@@ -113,7 +114,7 @@ impl HealthCheck {
         problems.extend(web_page.map(|message| Problem::new(ProblemKind::Errors, message)));
         let sources = observed.failed_sources.iter();
         problems.extend(sources.map(|message| Problem::new(ProblemKind::Source, message)));
-        problems.sort_by_key(|problem| problem.kind);
+        sort::by_key(&mut problems, |problem| problem.kind);
         problems
     }
 

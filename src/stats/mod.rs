@@ -3,12 +3,12 @@
 //! Counts that must survive a crash are not kept here. They are derived from ring positions and
 //! the states of the batches in the spool, so they cannot disagree with the stored data.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::primitives::ids::Moment;
+use crate::primitives::vec_map::VecMap;
 use crate::primitives::warning::WEB_PAGE_WARNING;
 use crate::stats::blocked::{BlockedQueue, BlockedQueues, SenderSnapshot};
 use crate::stats::delivery::Delivery;
@@ -261,7 +261,7 @@ pub struct Counters {
     /// The sender's latest view of its servers and its lag, and when it was taken.
     delivery: Mutex<(Delivery, Moment)>,
     health_check: Mutex<HealthCheck>,
-    notices: Mutex<BTreeMap<Notice, String>>,
+    notices: Mutex<VecMap<Notice, String>>,
     /// A sidecar's sources that cannot work, each with its cause.
     pub(crate) failed_sources: Mutex<Vec<String>>,
     /// Input that a sidecar refused or dropped.
@@ -380,7 +380,7 @@ pub(crate) struct Health {
     pub blocked: Vec<BlockedQueue>,
     pub delivery: Delivery,
     /// The latest message of each kind.
-    pub notices: BTreeMap<Notice, String>,
+    pub notices: VecMap<Notice, String>,
     /// Log calls that were refused in dead processes whose spools this client adopted, and that
     /// those processes had not yet reported.
     pub adopted_unreported: u64,

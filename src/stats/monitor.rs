@@ -2,10 +2,10 @@
 //!
 //! Losses come from cumulative counters, so the counts in the warnings add up to the totals.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::primitives::ids::Moment;
+use crate::primitives::vec_map::VecMap;
 use crate::primitives::warning::{Warning, WarningKind};
 use crate::stats::blocked::{BLOCKED_QUEUES_MAX, BlockedQueue};
 use crate::stats::health::{self, Onset, records};
@@ -36,12 +36,12 @@ pub(crate) enum Check {
 pub(crate) struct Monitor {
     /// For each cause of a warning: when the last warning was issued, and the value of the cause's
     /// counter at that time.
-    reported: BTreeMap<&'static str, (Moment, u64)>,
+    reported: VecMap<&'static str, (Moment, u64)>,
     /// The topics for which a warning about blocked delivery was issued, at most
     /// [`BLOCKED_QUEUES_MAX`].
-    topics: BTreeMap<String, WarnedTopic>,
+    topics: VecMap<String, WarnedTopic>,
     /// The message of the last warning about each notice, kept so that it is not repeated.
-    notices: BTreeMap<Notice, String>,
+    notices: VecMap<Notice, String>,
     degraded: Onset,
 }
 
@@ -64,7 +64,7 @@ impl Monitor {
         {
             warn(WarningKind::Configuration, 0, message);
         }
-        for (notice, message) in &health.notices {
+        for (notice, message) in health.notices.iter() {
             if self.notices.get(notice) != Some(message) {
                 self.notices.insert(*notice, message.clone());
                 warn(WarningKind::Configuration, 0, message.clone());
@@ -194,7 +194,7 @@ impl Monitor {
             return Vec::new();
         }
         let mut warnings = Vec::new();
-        for (name, topic) in &mut self.topics {
+        for (name, topic) in self.topics.iter_mut() {
             if !topic.has_resumed && health.blocked.iter().all(|queue| queue.topic != *name) {
                 topic.has_resumed = true;
                 let message = format!("topic {name} is no longer blocked");

@@ -10,6 +10,7 @@ use crate::coordination::losses::range_set::RangeSet;
 use crate::primitives::ids::InstanceId;
 use crate::primitives::loss::{Cause, Loss};
 use crate::primitives::lost_total::LostTotal;
+use crate::primitives::sort;
 use crate::ring::Refusal;
 
 /// The maximum number of ranges, which take 512 KiB in the file. Beyond it, the oldest ranges of an
@@ -229,7 +230,7 @@ impl Journal {
         let mut smallest = Vec::from_iter(
             single.map(|(key, entry)| (entry.spool_total > 0, entry.tally.total, *key)),
         );
-        smallest.sort_unstable();
+        sort::ascending(&mut smallest);
         for (_, _, key) in smallest.into_iter().take(excess) {
             self.add_to_sum(key);
         }

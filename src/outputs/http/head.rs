@@ -9,6 +9,7 @@ use zeroize::Zeroizing;
 use crate::outputs::request::HttpOptions;
 use crate::outputs::sasl::{Credentials, Secret, joined};
 use crate::outputs::session::{Broken, ConnectionInfo};
+use crate::primitives::sort;
 
 /// The minimum length of a secret that is redacted. Shorter ones would match ordinary words and
 /// status codes.
@@ -49,7 +50,7 @@ impl Head {
         let runs = Vec::from_iter(runs.filter(|it| it.len() >= RUN_BYTES_MIN).map(Secret::copy_of));
         secrets.extend(runs);
         secrets.retain(|secret| secret.expose().len() >= REDACTED_BYTES_MIN);
-        secrets.sort_by_key(|secret| Reverse(secret.expose().len()));
+        sort::by_key(&mut secrets, |secret| Reverse(secret.expose().len()));
 
         let host = host(info.host, info.port, options.is_tls);
         let pieces: Vec<&[u8]> = [("Host", host.as_bytes()), ("User-Agent", b"logdrive")]

@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 
 use super::parameters::{self, Parameter};
+use crate::primitives::sort;
 
 /// The maximum number of structured data parameters in a message. syslog-ng reads only the first
 /// 255 parameters. The other 15 are left for the parameters that number the parts of a split
@@ -41,7 +42,7 @@ pub(super) fn split<'a>(whole: &'a Part<'_>, room: usize) -> Vec<Part<'a>> {
         |one: &Parameter<'_>| overhead(one) + size(one.value.as_bytes(), value_size) > room / 2;
     let mut pending: VecDeque<_> =
         whole.parameters.iter().map(|one| (one, &*one.value, is_long(one))).collect();
-    pending.make_contiguous().sort_by_key(|(.., is_long)| *is_long);
+    sort::by_key(pending.make_contiguous(), |(.., is_long)| *is_long);
     let (mut parts, mut rest) = (Vec::new(), whole.text);
     while !(pending.is_empty() && rest.is_empty()) {
         let reserved = size(&rest[..rest.len().min(room)], text_size).min(room / 2);

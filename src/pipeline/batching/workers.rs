@@ -6,7 +6,6 @@
 //!
 //! At most two slices per worker are in progress.
 
-use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -18,6 +17,7 @@ use crate::batch::Codec;
 use crate::config::{BatchSettings, Format};
 use crate::coordination::supervise;
 use crate::pipeline::encode::{Encoder, SealedGroup, Ticket};
+use crate::primitives::vec_map::VecMap;
 use crate::record::volume::SiteCounts;
 use crate::ring::Slice;
 use crate::stats::Counters;
@@ -55,7 +55,7 @@ pub(crate) struct Done {
 
 struct WorkQueue {
     jobs: ArrayQueue<Job>,
-    done: Mutex<BTreeMap<u64, Done>>,
+    done: Mutex<VecMap<u64, Done>>,
     spare_groups: ArrayQueue<SealedGroup>,
     is_stopping: AtomicBool,
     batcher: OnceLock<std::thread::Thread>,

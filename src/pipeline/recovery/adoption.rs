@@ -15,7 +15,7 @@
 //! a slot on tmpfs, and from a full tmpfs to one on disk, so both locations are searched. Orphans
 //! of other destinations are reported and left alone.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 use std::{mem, thread};
@@ -24,6 +24,7 @@ use crate::pipeline::context::DestinationContext;
 use crate::pipeline::recovery::orphan::{AdoptError, OpenOrphan, Options};
 use crate::primitives::event::Event;
 use crate::primitives::ids::{InstanceId, Moment};
+use crate::primitives::vec_map::VecSet;
 use crate::slots::{ScanThrottle, SlotDirs};
 use crate::stats::{OTHER_DESTINATION, UNREADABLE_RINGS};
 
@@ -56,11 +57,11 @@ pub(crate) struct Adoption {
     current: Option<(Candidate, Box<OpenOrphan>)>,
     /// Orphans that failed to be adopted or were empty, with the time of the attempt. Scans skip
     /// them for `RETRY_AFTER`.
-    postponed: BTreeMap<InstanceId, Moment>,
+    postponed: HashMap<InstanceId, Moment>,
     /// Orphans that belong to another destination.
-    others: BTreeSet<InstanceId>,
+    others: VecSet<InstanceId>,
     /// Orphans found so far whose arena this version cannot read.
-    unreadable: BTreeSet<InstanceId>,
+    unreadable: HashSet<InstanceId>,
 }
 
 impl Adoption {
@@ -77,9 +78,9 @@ impl Adoption {
             with_arena: Vec::new(),
             waiting: VecDeque::new(),
             current: None,
-            postponed: BTreeMap::new(),
-            others: BTreeSet::new(),
-            unreadable: BTreeSet::new(),
+            postponed: HashMap::new(),
+            others: VecSet::new(),
+            unreadable: HashSet::new(),
         }
     }
 
@@ -218,8 +219,8 @@ impl Adoption {
     /// another destination. Sets the `slots_elsewhere` counter to their number, and emits an event
     /// for each one that the previous scan did not find.
     fn report_foreign(&mut self, others: Vec<Candidate>) {
-        let others: BTreeSet<InstanceId> = others.iter().map(|other| other.instance).collect();
-        for instance in others.difference(&self.others) {
+        let others: VecSet<InstanceId> = others.iter().map(|other| other.instance).collect();
+        for instance in others.iter().filter(|other| !self.others.contains(other)) {
             let (instance, reason) = (*instance, OTHER_DESTINATION);
             self.shared.notifier.notify(Event::SlotLeft { instance, reason });
         }

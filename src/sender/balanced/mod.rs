@@ -20,6 +20,7 @@ use crate::outputs::session::{
     Answer, BatchInfo, Retriable, RetryHint, Room, Scope, SequenceError,
 };
 use crate::primitives::ids::LaneId;
+use crate::primitives::sort;
 use crate::sender::backlog::Offer;
 use crate::sender::backoff::RETRY;
 use crate::sender::batch::Encoding;
@@ -141,7 +142,7 @@ impl BalancedRouter {
         self.probes = self.breakers.poll_probes(cx.now, |it| self.in_flight.contains_key(&it));
         let mut keys = Vec::from_iter(self.queues.keys().cloned());
         // Of a topic's days, the newest is the least likely to be blocked.
-        keys.sort_by_key(|key| {
+        sort::by_key(&mut keys, |key| {
             (self.queues[key].last_token, key.topic.clone(), Reverse(key.class))
         });
         let yielding = self.take_turns(cx, keys.into(), false);
@@ -810,7 +811,7 @@ impl BalancedRouter {
     /// Handles attempts whose connections closed without a response.
     pub(super) fn handle_lost(&mut self, cx: &mut SenderContext, tokens: &[u64]) {
         let flights = Vec::from_iter(tokens.iter().filter_map(|it| self.finish_attempt(*it)));
-        let mut batches: BTreeMap<LaneId, usize> = BTreeMap::new();
+        let mut batches: HashMap<LaneId, usize> = HashMap::new();
         for flight in &flights {
             *batches.entry(flight.lane).or_default() += 1;
         }

@@ -3,9 +3,8 @@
 //! An HTTP connection carries one request at a time, which ends with its slowest record. So only
 //! queues that are known to work share a request, and the others leave one connection free.
 
-use std::collections::BTreeMap;
-
 use crate::primitives::ids::LaneId;
+use crate::primitives::vec_map::VecMap;
 use crate::sender::load_balancer::Target;
 use crate::spool::QueueKey;
 
@@ -28,7 +27,7 @@ struct Request {
 
 /// The request in flight on each lane.
 #[derive(Default)]
-pub(super) struct Requests(BTreeMap<LaneId, Request>);
+pub(super) struct Requests(VecMap<LaneId, Request>);
 
 impl Requests {
     /// Whether a batch of `queue` may use `lane`, which is one of `lanes` open connections.
@@ -71,7 +70,7 @@ impl Requests {
         standing: Standing,
     ) {
         let new = || Request { queue: queue.clone(), server, standing, batches: 0 };
-        self.0.entry(lane).or_insert_with(new).batches += 1;
+        self.0.get_or_insert_with(lane, new).batches += 1;
     }
 
     pub(super) fn remove(&mut self, lane: LaneId) {

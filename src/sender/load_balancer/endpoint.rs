@@ -4,12 +4,12 @@
 //! (librdkafka's `broker.address.ttl`), and with a backoff after failures. Each endpoint has at
 //! most one pending lookup. A result for a host that the endpoint no longer has is ignored.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use fastrand::Rng;
 
 use crate::primitives::ids::{EndpointId, Moment};
+use crate::primitives::vec_map::VecSet;
 use crate::sender::backoff::{Backoff, Limits};
 
 pub(crate) const ENDPOINTS_MAX: usize = 1024;
@@ -43,7 +43,7 @@ pub(super) fn check(endpoints: &[Endpoint]) -> Result<(), EndpointsError> {
     if endpoints.len() > ENDPOINTS_MAX {
         return Err(EndpointsError::TooMany { given: endpoints.len() });
     }
-    let mut seen = BTreeSet::new();
+    let mut seen = VecSet::new();
     match endpoints.iter().find(|endpoint| !seen.insert(endpoint.id)) {
         Some(second) => Err(EndpointsError::Duplicate(second.id)),
         None => Ok(()),

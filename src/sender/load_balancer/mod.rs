@@ -51,13 +51,15 @@
 //! * Memory is bounded by [`endpoint::ENDPOINTS_MAX`], [`SERVERS_MAX`] and the windows.
 
 use std::cmp::Ordering;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::net::SocketAddr;
 use std::time::Duration;
 
 use fastrand::Rng;
 
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
+use crate::primitives::sort;
+use crate::primitives::vec_map::{VecMap, VecSet};
 use crate::sender::backoff::Limits;
 use crate::sender::load_balancer::endpoint::EndpointState;
 use crate::sender::load_balancer::lane::{Failure, InFlight, Lane, Phase};
@@ -130,8 +132,8 @@ pub struct LoadBalancer {
     options: Options,
     now: Moment,
     random: Rng,
-    endpoints_by_id: BTreeMap<EndpointId, EndpointState>,
-    servers: BTreeMap<Target, Server>,
+    endpoints_by_id: VecMap<EndpointId, EndpointState>,
+    servers: VecMap<Target, Server>,
     lanes: Vec<Lane>,
     actions: VecDeque<Action>,
     is_shutting_down: bool,
@@ -155,8 +157,8 @@ impl LoadBalancer {
             options: options.bounded(),
             now,
             random: Rng::with_seed(seed),
-            endpoints_by_id: BTreeMap::new(),
-            servers: BTreeMap::new(),
+            endpoints_by_id: VecMap::new(),
+            servers: VecMap::new(),
             lanes: Vec::new(),
             actions: VecDeque::new(),
             is_shutting_down: false,
@@ -753,20 +755,19 @@ impl LoadBalancer {
     ) -> Result<(), EndpointsError> {
         endpoint::check(endpoints)?;
         self.observe(now);
-        let kept: BTreeSet<EndpointId> = endpoints.iter().map(|endpoint| endpoint.id).collect();
+        let kept: VecSet<EndpointId> = endpoints.iter().map(|endpoint| endpoint.id).collect();
         let gone: Vec<EndpointId> =
             self.endpoints_by_id.keys().copied().filter(|id| !kept.contains(id)).collect();
         for id in gone {
             self.endpoints_by_id.remove(&id);
-            self.keep_addresses(id, &BTreeSet::new());
+            self.keep_addresses(id, &VecSet::new());
         }
         for endpoint in endpoints {
             let name = self
                 .endpoints_by_id
-                .entry(endpoint.id)
-                .or_insert_with(|| EndpointState::new(self.now, endpoint));
+                .get_or_insert_with(endpoint.id, || EndpointState::new(self.now, endpoint));
             if name.update(self.now, endpoint) {
-                self.keep_addresses(endpoint.id, &BTreeSet::new());
+                self.keep_addresses(endpoint.id, &VecSet::new());
             }
         }
         self.adjust_lane_count();
@@ -791,7 +792,7 @@ impl LoadBalancer {
         {
             let endpoint = asked.id;
             name.succeeded(self.now);
-            let addresses: BTreeSet<SocketAddr> =
+            let addresses: VecSet<SocketAddr> =
                 addresses.iter().copied().take(SERVERS_MAX).collect();
             self.keep_addresses(endpoint, &addresses);
             self.add_addresses(endpoint, &addresses);
@@ -827,8 +828,8 @@ impl LoadBalancer {
     }
 
     /// Marks the endpoint's servers as removed, except those whose address is in `kept`.
-    fn keep_addresses(&mut self, endpoint: EndpointId, kept: &BTreeSet<SocketAddr>) {
-        for (target, server) in &mut self.servers {
+    fn keep_addresses(&mut self, endpoint: EndpointId, kept: &VecSet<SocketAddr>) {
+        for (target, server) in self.servers.iter_mut() {
             if target.endpoint == endpoint && !kept.contains(&target.address) {
                 server.removed_at.get_or_insert(self.now);
             }
@@ -837,11 +838,11 @@ impl LoadBalancer {
         self.forget_removed();
     }
 
-    fn add_addresses(&mut self, endpoint: EndpointId, addresses: &BTreeSet<SocketAddr>) {
-        for address in addresses {
+    fn add_addresses(&mut self, endpoint: EndpointId, addresses: &VecSet<SocketAddr>) {
+        for address in addresses.iter() {
             let target = Target { endpoint, address: *address };
             if self.servers.len() < SERVERS_MAX || self.servers.contains_key(&target) {
-                let server = self.servers.entry(target).or_insert_with(|| Server::new(self.now));
+                let server = self.servers.get_or_insert_with(target, || Server::new(self.now));
                 server.removed_at = None;
             }
         }
@@ -870,7 +871,7 @@ impl LoadBalancer {
             .filter(|(target, _)| !is_used(**target))
             .filter_map(|(target, server)| Some((server.removed_at?, *target)))
             .collect();
-        removed.sort();
+        sort::ascending(&mut removed);
         for (_, target) in removed.iter().rev().skip(REMOVED_KEPT_MAX) {
             self.servers.remove(target);
         }
@@ -971,9 +972,9 @@ impl LoadBalancer {
     }
 
     fn adjust_pinned(&mut self) {
-        let mut missing: BTreeSet<EndpointId> = BTreeSet::new();
+        let mut missing: VecSet<EndpointId> = VecSet::new();
         if !self.is_shutting_down {
-            missing.extend(self.endpoints_by_id.keys());
+            missing = self.endpoints_by_id.keys().copied().collect();
         }
         for index in 0..self.lanes.len() {
             let lane = &self.lanes[index];
@@ -1071,7 +1072,7 @@ impl LoadBalancer {
     /// Requests a name lookup for the endpoint `pinned`, or for all endpoints if it is `None`.
     /// Skips those whose lookup is pending or rate-limited.
     fn request_lookups(&mut self, pinned: Option<EndpointId>) {
-        for (id, name) in &mut self.endpoints_by_id {
+        for (id, name) in self.endpoints_by_id.iter_mut() {
             if pinned.is_none_or(|endpoint| endpoint == *id) && name.start_lookup(self.now) {
                 self.actions.push_back(Action::Resolve(*id));
             }
@@ -1098,7 +1099,7 @@ impl LoadBalancer {
         if self.is_shutting_down {
             return;
         }
-        for (id, name) in &mut self.endpoints_by_id {
+        for (id, name) in self.endpoints_by_id.iter_mut() {
             if name.addresses == 0 && name.start_lookup(self.now) {
                 self.actions.push_back(Action::Resolve(*id));
             }

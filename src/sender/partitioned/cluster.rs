@@ -4,11 +4,12 @@
 //! any cluster. So a connection takes batches only after its broker has reported its cluster ID,
 //! and only a host from the URL can change that ID.
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::outputs::session::{self, Broker};
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
+use crate::primitives::sort;
+use crate::primitives::vec_map::VecSet;
 use crate::sender::backoff::{Backoff, RETRY};
 use crate::sender::connection::{Connection, ConnectionError};
 use crate::sender::context::SenderContext;
@@ -116,7 +117,7 @@ impl Cluster {
         (self.received_at, self.bootstrap_at) = (Some(cx.now), None);
         if !new.brokers.is_empty() {
             self.brokers = new.brokers.iter().map(endpoint).collect();
-            self.brokers.sort_by_key(|broker| broker.id);
+            sort::by_key(&mut self.brokers, |broker| broker.id);
             // Keep the latest spare, which may be the only broker that responds.
             self.first_spare = self.first_spare.wrapping_add(self.spares.saturating_sub(1));
             self.spares = 1;
@@ -153,7 +154,7 @@ impl Cluster {
 
     /// Connects to `leaders` and the spare brokers, and disconnects from the other brokers. The
     /// URL's hosts remain endpoints while no broker is reachable.
-    pub(super) fn connect(&self, cx: &mut SenderContext, leaders: &BTreeSet<EndpointId>) {
+    pub(super) fn connect(&self, cx: &mut SenderContext, leaders: &VecSet<EndpointId>) {
         let (mut chosen, others): (Vec<_>, Vec<_>) =
             self.brokers.iter().cloned().partition(|broker| leaders.contains(&broker.id));
         let first = self.first_spare.checked_rem(others.len()).unwrap_or_default();

@@ -9,7 +9,7 @@ mod cluster;
 mod partition;
 mod topic;
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -19,6 +19,8 @@ use crate::outputs::session::{
     self, Answer, BatchInfo, Retriable, RetryHint, SequenceError, TopicState,
 };
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
+use crate::primitives::sort;
+use crate::primitives::vec_map::{VecMap, VecSet};
 use crate::sender::backoff::RETRY;
 use crate::sender::batch::{Encoding, PendingBatch};
 use crate::sender::context::{Rejection, SenderContext};
@@ -111,11 +113,11 @@ pub(super) struct PartitionedRouter {
     in_flight: HashMap<u64, (Arc<str>, i32)>,
     leaders: Vec<Leader>,
     /// When each lane last responded to a batch.
-    responded_at: BTreeMap<LaneId, Moment>,
+    responded_at: VecMap<LaneId, Moment>,
     /// The connections to brokers that have not responded for `SLOW_AFTER`. Until they respond, the
     /// keyed records of their partitions stay in the spool, which leaves the shared memory buffer
     /// to faster brokers.
-    yielding: BTreeSet<LaneId>,
+    yielding: VecSet<LaneId>,
     /// Whether the last dispatch found records whose partition has no reachable leader.
     needs_metadata: bool,
     /// Whether the next dispatch must look for batches whose sequence numbers were assigned for
@@ -138,8 +140,8 @@ impl PartitionedRouter {
             producer: ProducerIdManager::new(settings),
             in_flight: HashMap::new(),
             leaders: Vec::new(),
-            responded_at: BTreeMap::new(),
-            yielding: BTreeSet::new(),
+            responded_at: VecMap::new(),
+            yielding: VecSet::new(),
             needs_metadata: false,
             checks_origins: false,
             regressions: 0,
@@ -156,8 +158,7 @@ impl PartitionedRouter {
 
     /// Requests metadata and a producer ID if they are needed.
     pub(super) fn maintain(&mut self, cx: &mut SenderContext) {
-        let names: BTreeSet<Arc<str>> =
-            cx.backlog.keys().into_iter().map(|key| key.topic).collect();
+        let names: VecSet<Arc<str>> = cx.backlog.keys().into_iter().map(|key| key.topic).collect();
         self.topics.values_mut().for_each(|topic| topic.has_records = false);
         for name in names {
             let topic = self.topic(&name);
@@ -183,7 +184,9 @@ impl PartitionedRouter {
             // Prefer responsive brokers.
             let mut lanes: Vec<LaneId> = cx.pool.in_turn().collect();
             lanes.retain(|lane| cx.pool.connection(*lane).is_some_and(|it| it.is_open));
-            lanes.sort_by_key(|lane| cx.pool.balancer.oldest_age(cx.now, *lane) >= SILENCE_MAX);
+            sort::by_key(&mut lanes, |lane| {
+                cx.pool.balancer.oldest_age(cx.now, *lane) >= SILENCE_MAX
+            });
             lanes.into_iter().any(|lane| self.request_metadata(cx, lane));
         }
     }
@@ -374,7 +377,9 @@ impl PartitionedRouter {
         for (leader, age) in self.leaders.iter_mut().zip(ages).filter(|(_, age)| !age.is_zero()) {
             leader.is_yielding = yielded.contains(&leader.lane)
                 || is_contended && cx.is_due(cx.now.after(slow_after.saturating_sub(age)));
-            self.yielding.extend(leader.is_yielding.then_some(leader.lane));
+            if leader.is_yielding {
+                self.yielding.insert(leader.lane);
+            }
         }
     }
 
@@ -509,14 +514,15 @@ impl PartitionedRouter {
     fn send_unkeyed(&mut self, cx: &mut SenderContext, topic: &mut Topic) -> bool {
         let queue = topic.queue(QueueClass::Plain);
         let Some(queued_bytes) = cx.backlog.queued_bytes(&queue) else { return false };
-        let mut best: BTreeMap<usize, ((usize, u64), i32)> = BTreeMap::new();
+        let mut best: VecMap<usize, ((usize, u64), i32)> = VecMap::new();
         for partition in topic.partitions.values() {
             if let Some((leader, NextBatch::New)) =
                 self.next_batch_of(cx, topic, partition, queue.class)
             {
                 let candidate =
                     ((partition.unacknowledged_bytes(), partition.used_at), partition.index);
-                best.entry(leader).and_modify(|it| *it = candidate.min(*it)).or_insert(candidate);
+                let least = best.get_or_insert(leader, candidate);
+                *least = candidate.min(*least);
             }
         }
         let places: Vec<(usize, i32)> =

@@ -7,7 +7,7 @@
 //! The breakers decide nothing about records. They observe each answer, and the retry policy reads
 //! their [`Observations`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::Duration;
 
 use fastrand::Rng;
@@ -15,6 +15,7 @@ use fastrand::Rng;
 use crate::config::Settings;
 use crate::outputs::session::{Retriable, RetryAfter, Scope};
 use crate::primitives::ids::Moment;
+use crate::primitives::vec_map::VecMap;
 use crate::sender::backoff::Limits;
 use crate::sender::load_balancer::Target;
 use crate::spool::QueueKey;
@@ -169,13 +170,13 @@ pub(crate) struct Probe {
 }
 
 pub(crate) struct Breakers {
-    breakers: BTreeMap<QueueKey, BTreeMap<Target, Breaker>>,
+    breakers: BTreeMap<QueueKey, VecMap<Target, Breaker>>,
     /// The queues whose requests are limited to a few batches, because a non-retriable rejection
     /// has dropped one of their requests. An entry is removed once its queue has been unused for at
     /// least `IDLE_MAX`.
-    slow_starts: BTreeMap<QueueKey, SlowStart>,
+    slow_starts: HashMap<QueueKey, SlowStart>,
     /// When each server's `Retry-After` ends.
-    throttled: BTreeMap<Target, Moment>,
+    throttled: VecMap<Target, Moment>,
     /// Whether any breaker may be paused. If this is false, the breakers need not be searched.
     may_be_paused: bool,
     attempts: u64,
@@ -195,8 +196,8 @@ impl Breakers {
     pub(crate) fn new(settings: &Settings, is_ordered: bool, seed: u64) -> Self {
         Self {
             breakers: BTreeMap::new(),
-            slow_starts: BTreeMap::new(),
-            throttled: BTreeMap::new(),
+            slow_starts: HashMap::new(),
+            throttled: VecMap::new(),
             may_be_paused: false,
             attempts: 0,
             transient_penalty: 0,
@@ -266,7 +267,7 @@ impl Breakers {
     /// Whether the queue is working on some server: that server has accepted one of its batches,
     /// and the queue is not paused on it.
     pub(crate) fn is_flowing(&self, queue: &QueueKey) -> bool {
-        let mut all = self.breakers.get(queue).into_iter().flat_map(BTreeMap::values);
+        let mut all = self.breakers.get(queue).into_iter().flat_map(VecMap::values);
         all.any(|breaker| breaker.probe_at.is_none() && breaker.accepted > 0)
     }
 
@@ -336,7 +337,7 @@ impl Breakers {
             *probe_at = now.after(delay).max(*probe_at);
             return delay;
         }
-        let until = self.throttled.entry(server).or_insert(now);
+        let until = self.throttled.get_or_insert(server, now);
         let added = now.after(delay).since(*until);
         *until = until.after(added);
         added
@@ -431,7 +432,7 @@ impl Breakers {
             return due;
         }
         for (queue, all) in &mut self.breakers {
-            for (server, breaker) in all {
+            for (server, breaker) in all.iter_mut() {
                 let Some(at) = breaker.probe_at else { continue };
                 self.may_be_paused = true;
                 breaker.probe.take_if(|token| !is_in_flight(*token));
@@ -460,7 +461,7 @@ impl Breakers {
     /// `Retry-After` ends.
     pub(crate) fn poll_timeout(&self, after: Moment) -> Option<Moment> {
         let breakers = self.breakers.values().take_while(|_| self.may_be_paused);
-        let probes = breakers.flat_map(BTreeMap::values).filter_map(|breaker| breaker.probe_at);
+        let probes = breakers.flat_map(VecMap::values).filter_map(|breaker| breaker.probe_at);
         probes.chain(self.throttled.values().copied()).filter(|at| *at > after).min()
     }
 
@@ -469,7 +470,7 @@ impl Breakers {
     }
 
     fn touch(&mut self, now: Moment, queue: &QueueKey, server: Target) -> &mut Breaker {
-        let breaker = self.breakers.entry(queue.clone()).or_default().entry(server).or_default();
+        let breaker = self.breakers.entry(queue.clone()).or_default().get_or_insert_default(server);
         breaker.used_at = now;
         breaker
     }

@@ -1,8 +1,7 @@
 //! The retry policy for responses that give each record its own result, as Elasticsearch's do.
 
-use std::collections::BTreeMap;
-
 use crate::outputs::session::{ItemError, ItemFault, Retriable, RetryHint, Scope};
+use crate::primitives::vec_map::VecMap;
 use crate::sender::batch::{Encoding, PendingBatch};
 use crate::sender::retry::breakers::{FailureKind, Observation};
 use crate::sender::retry::{RetryInputs, Verdict, blame};
@@ -45,8 +44,8 @@ pub(super) fn decide(
     };
     let worst_fault = fault(worst);
     let mut stored = Vec::new();
-    let mut conflicting = BTreeMap::new();
-    let mut failed = BTreeMap::new();
+    let mut conflicting = VecMap::new();
+    let mut failed = VecMap::new();
     let mut remaining = errors.iter().peekable();
     for (index, record) in (0..).zip(batch.selection.records()) {
         let own = remaining.next_if(|error| error.index == index);
@@ -110,7 +109,7 @@ fn fault_of(
     }
 }
 
-fn after_conflict(batch: &PendingBatch, reasons: BTreeMap<u64, String>) -> Verdict {
+fn after_conflict(batch: &PendingBatch, reasons: VecMap<u64, String>) -> Verdict {
     if batch.encoding.flattens {
         Verdict::Reject(DropReason::Rejected, reasons)
     } else {

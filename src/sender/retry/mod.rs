@@ -9,13 +9,13 @@ mod blame;
 pub(super) mod breakers;
 mod items;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::batch::{Codec, Times};
 use crate::outputs::session::{
     Answer, Fault, Rejected, Retriable, RetryHint, Scope, SequenceError,
 };
+use crate::primitives::vec_map::VecMap;
 use crate::sender::backoff::{Backoff, Limits, RETRY};
 use crate::sender::batch::{Encoding, PendingBatch};
 use crate::spool::DropReason;
@@ -123,7 +123,7 @@ pub(super) enum Verdict {
     Divide(Vec<(Vec<u64>, Verdict)>),
     /// Drop the records in the map, which gives the server's reason for each record number, and
     /// send the others.
-    Reject(DropReason, BTreeMap<u64, String>),
+    Reject(DropReason, VecMap<u64, String>),
     /// The server has refused the batch's producer ID or sequence numbers, so the batch may need
     /// new ones.
     Renumber(SequenceError),
@@ -293,8 +293,9 @@ fn after_rejection(batch: &mut PendingBatch, rejected: Rejected, inputs: &RetryI
     }
     let records: Vec<u64> = batch.selection.records().collect();
     let numbered = |(index, reason): (u32, String)| Some((*records.get(index as usize)?, reason));
-    let named: BTreeMap<u64, String> = rejected.records.into_iter().filter_map(numbered).collect();
-    match named.keys().next().filter(|_| inputs.is_divisible) {
+    let named: VecMap<u64, String> = rejected.records.into_iter().filter_map(numbered).collect();
+    let first_named = named.keys().next();
+    match first_named.filter(|_| inputs.is_divisible) {
         // Resend the records before the first invalid one. The response shows whether an earlier
         // attempt appended the whole batch.
         Some(first) if inputs.is_in_doubt && *first != records[0] => {
@@ -403,7 +404,7 @@ mod tests {
 
     fn rejected(verdict: Verdict) -> (DropReason, Vec<u64>) {
         let Verdict::Reject(reason, records) = verdict else { panic!("{verdict:?}") };
-        (reason, records.into_keys().collect())
+        (reason, records.keys().copied().collect())
     }
 
     #[test]

@@ -10,7 +10,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::primitives::own_thread;
+use crate::primitives::{own_thread, sort};
 use crate::sys::mutex::{Condvar, Mutex};
 use crate::transport::host::HostError;
 use crate::transport::poller::Waker;
@@ -163,7 +163,7 @@ fn poll_source(
 /// Sorts and deduplicates `hosts`, and fails if the list is empty or too long. `place` names the
 /// list's source in errors.
 fn checked(place: &str, mut hosts: Hosts) -> Result<Hosts, DiscoveryError> {
-    hosts.sort();
+    sort::ascending(&mut hosts);
     hosts.dedup();
     match hosts.len() {
         0 => Err(DiscoveryError::Empty(place.to_owned())),

@@ -7,7 +7,6 @@
 //! The C library has no safe interface for SRV records, so `rsdns` queries the name servers in
 //! `/etc/resolv.conf`, following its search rules. The file is reread each time.
 
-use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, TcpStream, ToSocketAddrs};
 use std::path::PathBuf;
@@ -21,6 +20,7 @@ use rsdns::message::RCode;
 use rsdns::records::Class;
 use rsdns::records::data::Srv;
 
+use crate::primitives::vec_map::VecMap;
 use crate::transport::discovery::{DiscoveryError, HostSource, Hosts, checked};
 use crate::transport::host::own_name;
 
@@ -117,11 +117,11 @@ fn search_names(config: &Config, name: &str) -> Vec<String> {
 ///
 /// Records with the target `.`, which means that the service is not offered, are ignored.
 fn best_targets(records: &[Srv]) -> Hosts {
-    let mut by_priority = BTreeMap::<u16, Hosts>::new();
+    let mut by_priority = VecMap::<u16, Hosts>::new();
     for record in records {
         let name = record.target.as_str().trim_end_matches('.').to_ascii_lowercase();
         if !name.is_empty() && record.port != 0 {
-            by_priority.entry(record.priority).or_default().push((name, record.port));
+            by_priority.get_or_insert_default(record.priority).push((name, record.port));
         }
     }
     let is_reached = |hosts: &Hosts| hosts.iter().any(is_reachable);

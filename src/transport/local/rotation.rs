@@ -5,6 +5,7 @@ use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
 use crate::primitives::clock::{UtcMillis, parse_rfc3339};
+use crate::primitives::sort;
 use crate::primitives::zone::{self, Zone};
 use crate::transport::local::directory;
 
@@ -85,12 +86,12 @@ impl Rotation {
                 });
             }
         }
-        files.sort_unstable();
+        sort::ascending(&mut files);
         files.dedup();
         let plausible = files.partition_point(|file| !is_in_future(file, now_ms));
         files.rotate_left(plausible);
         if self.can_names_step_back() {
-            files.sort_by_cached_key(Rotated::modified);
+            sort::by_cached_key(&mut files, Rotated::modified);
         }
         Ok(files)
     }

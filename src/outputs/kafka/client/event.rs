@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::outputs::kafka::client::error::SessionError;
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::{ApiKey, metadata, produce};
+use crate::primitives::sort;
 
 /// An event that a Kafka session reports to the code that performs its I/O.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -197,7 +198,7 @@ fn topic_view(topic: &metadata::Topic<'_>) -> Result<TopicView, SessionError> {
             error: partition.error,
         });
     }
-    partitions.sort_by_key(|partition| partition.index);
+    sort::by_key(&mut partitions, |partition| partition.index);
     if partitions.windows(2).any(|pair| pair[0].index == pair[1].index) {
         return Err(impossible("duplicate partition"));
     }

@@ -7,6 +7,7 @@ use crate::outputs::kafka::client::error::SessionError;
 use crate::outputs::kafka::client::{Answer, Outcome, ProduceRequest, SessionOptions};
 use crate::outputs::kafka::wire::{ApiKey, EncodeError, produce};
 use crate::outputs::transmit::{Transmit, TransmitBatch};
+use crate::primitives::vec_map::VecMap;
 
 /// The maximum number of batches in a Produce request. It is well below the 4,096 partitions that a
 /// receiver accepts in one request.
@@ -19,7 +20,7 @@ const FRAMING_BYTES: usize = 16;
 /// requires.
 #[derive(Debug, Default)]
 pub(super) struct Batches {
-    by_topic: BTreeMap<String, BTreeMap<i32, TransmitBatch>>,
+    by_topic: VecMap<String, BTreeMap<i32, TransmitBatch>>,
     count: usize,
     bytes: usize,
 }
@@ -36,7 +37,7 @@ impl Batches {
 
     pub(super) fn push(&mut self, batch: &ProduceRequest<'_>) {
         let &ProduceRequest { topic, partition, token, header, body_bytes } = batch;
-        let batches = self.by_topic.entry(topic.to_owned()).or_default();
+        let batches = self.by_topic.get_or_insert_default(topic.to_owned());
         batches.insert(partition, TransmitBatch { token, header, body_bytes });
         self.count += 1;
         self.bytes += FRAMING_BYTES + topic.len() + HEADER_BYTES + body_bytes as usize;
