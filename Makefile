@@ -4,16 +4,17 @@
 .NOTPARALLEL:
 .DEFAULT_GOAL := help
 
-TEST := build unit doctest smoke
-LINT := fmt clippy docs scripts
-BINDINGS := c c-package faults-absent python java compat twin darwin
-PEERS := interop
-SYSTEM := privileged network faults models loom fuzz-smoke posix
-CHECKS := $(TEST) $(LINT) $(BINDINGS) $(PEERS) $(SYSTEM)
+TEST := build-test unit smoke
+BUILD := build wheel jar
+LINT := fmt clippy scripts shared-build
+GATE := doctest process privileged models faults exactly-once c python java compat
+# What only the full run has.
+FULL := docs interop network loom fuzz-smoke posix c-package faults-absent darwin twin timing
+CHECKS := $(TEST) $(BUILD) $(LINT) $(GATE) $(FULL)
 TASKS := setup soak miri audit release bench bench-bindings
 
-.PHONY: help demo demo-control install test lint test-bindings test-peers test-system test-all \
-	format docs-generate header-generate $(CHECKS) $(TASKS)
+.PHONY: help demo demo-control install test lint gate gate-tests test-all format docs-generate \
+	header-generate $(CHECKS) $(TASKS)
 
 help: ## list the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-16s %s\n", $$1, $$2 }' Makefile
@@ -33,12 +34,22 @@ install: ## build the command and install it, stripped, in PREFIX/bin (PREFIX=/u
 	cargo build --locked --release --features cli --bin logdrive
 	packaging/install-stripped.sh "$${CARGO_TARGET_DIR:-target}/release/logdrive" "$(DESTDIR)$(PREFIX)/bin/logdrive"
 
-test: $(TEST) ## the main tests; needs only Rust and a C compiler
-lint: $(LINT) ## formatting, linters and API documentation
-test-bindings: $(BINDINGS) ## C, C++, Python, Java and compatibility (after make setup)
-test-peers: $(PEERS) ## against Kafka, OpenSearch, rsyslog and others (after make setup)
-test-system: $(SYSTEM) ## faults, network namespaces, models and fuzzing (root, after make setup)
-test-all: setup test lint test-peers test-system test-bindings ## set up and run every tier (root)
+test: ## unit tests, and the main job from end to end; needs only Rust and gcc
+	@.ci/tools >/dev/null
+	@.ci/checks $(TEST)
+
+lint: ## formatting and linters; also needs Python
+	@TEST_TIER=gate .ci/checks $(LINT)
+
+gate: ## what CI runs after make test: set up, build, lint and test (root)
+	@TEST_TIER=gate .ci/checks setup $(BUILD) $(LINT) $(GATE)
+
+gate-tests: ## all tests of CI again, from the build of make gate (root)
+	@TEST_TIER=gate .ci/checks unit smoke $(GATE)
+
+# `interop` includes `exactly-once`.
+test-all: ## every check, with every toolchain and the full counts (root)
+	@TEST_TIER=full .ci/checks $(TEST) setup $(BUILD) $(LINT) $(filter-out exactly-once,$(GATE)) $(FULL)
 
 setup: ## install Debian packages on this host (root) and peers under target/peers
 soak: ## the suites with large counts, for over three hours (SOAK_SECONDS=600)
@@ -47,6 +58,10 @@ audit: ## check dependencies for security advisories (cargo-audit)
 release: ## build and test all packages in target/packages (PLATFORMS="...")
 bench: ## benchmarks, and the comparison with other libraries
 bench-bindings: ## the overhead of each binding, with its limits
+
+python: wheel
+java: jar
+compat twin timing: wheel jar
 
 $(CHECKS) $(TASKS):
 	@.ci/$@

@@ -6,9 +6,6 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 . .ci/logged.sh
 
 check=$(basename "$0")
-# Some checks take the argument `prepare`, which only downloads and builds.
-label="check $check"
-if [ "${1:-}" = prepare ]; then label="prepare $check"; fi
 locked=()
 if [ -n "${CI:-}" ]; then locked=(--locked); fi
 target_dir=$(realpath -ms "${CARGO_TARGET_DIR:-$PWD/target}")
@@ -16,14 +13,21 @@ target_dir=$(realpath -ms "${CARGO_TARGET_DIR:-$PWD/target}")
 if [ -z "${FRESH_SEEDS:-}" ]; then export PROPTEST_RNG_SEED=${PROPTEST_RNG_SEED:-1}; fi
 # Receivers refuse world-writable directories.
 umask 022
-# The one build configuration of all tiers. tests/support/build.rs uses the same.
-features=cli,log,slog,tracing,zookeeper,crash_points
-workspace=("${locked[@]}" --workspace --features "$features")
+peers_dir=${PEERS_DIR:-$PWD/target/peers}
+# The one build configuration of all tiers. maturin builds the Python package.
+features=cli,log,slog,tracing,opentelemetry,crash_points
+workspace=("${locked[@]}" --workspace --exclude logdrive-python --features "$features")
+# The packages of `make test`. They select the same features as the workspace, with fewer crates.
+main_packages=("${locked[@]}" -p logdrive -p logdrive-bindings --features "$features")
 # Unit tests that `make models` runs instead of `make unit`.
 slow_models=(
     a_partition_gets_every_record_once
     every_record_arrives_and_no_receiver_stores
+    load_balancer::tests::rebinding::
     load_balancer::tests::storm::
+    random_server_behaviour_drops_only
+    sidecar::files::tests::model::
+    spool::tests::model::
     the_backlog_stays_bounded_below
     keyed_records_arrive_once_and_in_order
     spool::tests::every_write::
@@ -41,7 +45,7 @@ finish() {
         status=1
     done
     [ "$status" -eq 0 ] || outcome=failed
-    echo "$label: $outcome ($SECONDS s)"
+    echo "check $check: $outcome ($SECONDS s)"
     exit "$status"
 }
 trap finish EXIT
@@ -59,6 +63,11 @@ fail() {
 # Runs a command. If it fails, the check continues and fails at its end.
 step() {
     "$@" || failed_steps+=("${*:1:12}")
+}
+
+# Whether the check runs as a part of the gate: with one toolchain, and with lower counts.
+is_gate() {
+    [ "${TEST_TIER:-full}" = gate ]
 }
 
 require() {
@@ -89,7 +98,7 @@ is_current() {
         -type f -regex '.*\.\(rs\|py\|java\)' -newer "$1" -print -quit)" ]
 }
 
-# Sets WHEEL and JAR to the packages of `make python java`, unless a source is newer.
+# Sets WHEEL and JAR to the packages of `make wheel jar`, unless a source is newer.
 export_current_packages() {
     local wheel jar
     for wheel in "$target_dir"/python-package/wheels/*.whl; do if is_current "$wheel"; then export WHEEL=$wheel; fi; done
@@ -110,21 +119,46 @@ without_skips() {
     return "$status"
 }
 
-# Usage: require_matches CARGO_ARGUMENT... -- FILTER...
-# Fails unless every filter selects a test. Give options as --name=value; they are ignored.
+# Usage: cargo_test CARGO_ARGUMENT... -- [FILTER | OPTION]...
+# Functions named `child_process` are entry points that tests start, so they are not counted.
+cargo_test() {
+    without_skips cargo test --no-fail-fast "$@" --skip=::child_process
+}
+
+# Usage: nextest SUBCOMMAND ARGUMENT...
+nextest() {
+    local -x PATH=$PATH:$peers_dir/nextest/bin
+    require cargo-nextest
+    cargo nextest "$1" "${workspace[@]}" --cargo-quiet --color never "${@:2}"
+}
+
+# Usage: require_matches NEXTEST_ARGUMENT... -- FILTER...
+# Fails unless every filter selects a test.
 require_matches() {
     local selection=() filter names=
     while [ "$1" != -- ]; do selection+=("$1") && shift; done
-    for filter in "$@"; do
-        [[ $filter != -* ]] || continue
-        [ -n "$names" ] || names=$(cargo test --quiet "${workspace[@]}" "${selection[@]}" -- --list) || return
+    for filter in "${@:2}"; do
+        [ -n "$names" ] || names=$(nextest list "${selection[@]}") || return
         grep -qF -- "$filter" <<<"$names" || { echo "FAILED filter '$filter' matches no test"; return 1; }
     done
 }
 
-# Usage: run_tests CARGO_ARGUMENT... -- [FILTER | --OPTION=VALUE]...
-# Functions named `child_process` are entry points that tests start, so they are not counted.
+# Usage: run_tests NEXTEST_ARGUMENT... -- FILTER...
+# Builds what the tests need, and then runs each in a process of its own. There are no retries,
+# because intermittent failures are often faults of the product.
 run_tests() {
-    require_matches "$@" &&
-        without_skips cargo test "${workspace[@]}" --no-fail-fast "$@" --skip=::child_process
+    build_workspace --quiet && require_matches "$@" && nextest run --retries 0 "$@"
+}
+
+# Prints the arguments that select the tests of the C library.
+c_tests() {
+    local source
+    for source in bindings/c/tests/*.rs; do echo "--test=$(basename "$source" .rs)"; done
+}
+
+# A private repository, because `install` would replace the user's artifact with a debug build.
+# Maven's own runs are too short to gain from the optimising JIT compiler.
+maven() {
+    MAVEN_OPTS="-XX:TieredStopAtLevel=1 ${MAVEN_OPTS:-}" \
+        mvn --batch-mode --no-transfer-progress -Dmaven.repo.local="$target_dir/maven" "$@"
 }

@@ -2,21 +2,13 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
-use std::path::PathBuf;
 use std::process::{Command, Stdio};
 
 use crate::support::ReceiverProcess;
-use crate::support::build::{build, profile_dir};
+use crate::support::build::artifact;
 use crate::support::test_env::{TestEnv, cat, verify};
 
 const REQUESTS: usize = 40;
-
-/// Builds the example in this test's profile.
-fn httpd() -> PathBuf {
-    let profile = profile_dir();
-    build(&profile, &["--example", "httpd"]);
-    profile.join("examples/httpd")
-}
 
 fn request(address: &str, head: &str) -> String {
     let mut connection = TcpStream::connect(address).unwrap();
@@ -30,7 +22,7 @@ fn request(address: &str, head: &str) -> String {
 fn each_request_of_the_example_server_arrives_with_its_span() {
     let env = TestEnv::new();
     let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
-    let mut server = Command::new(httpd())
+    let mut server = Command::new(artifact("examples/httpd"))
         .args([&env.url(&[receiver.address], ""), "0"])
         .stdout(Stdio::piped())
         .spawn()

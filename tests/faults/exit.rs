@@ -17,8 +17,8 @@ use crate::support::counters::SharedCounters;
 use crate::support::oracle::{Accepted, OutcomeCounts};
 use crate::support::random::Random;
 use crate::support::test_env::TestEnv;
-use crate::support::{ReceiverProcess, reserved_address, wait};
-use crate::{c_program, delivered, host};
+use crate::support::{ReceiverProcess, c_program, reserved_address, wait};
+use crate::{delivered, host};
 
 const OPTIONS: &str =
     "name=exits&spool.full=block&ring.full=block&ring.bytes_max=2MiB&close.deadline=100ms";

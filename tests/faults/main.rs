@@ -18,7 +18,6 @@ mod support;
 mod application;
 mod arena;
 mod backlog;
-mod c_program;
 mod canaries;
 mod clock;
 mod cluster;

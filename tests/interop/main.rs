@@ -1,4 +1,4 @@
-//! Tests against third-party software. Run `make setup` once, then `make test-peers`.
+//! Tests against third-party software. Run `make setup` once, then `make interop`.
 
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 

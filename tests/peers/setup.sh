@@ -10,10 +10,11 @@ set -euo pipefail
 
 declare -A system_packages=(
     [browser]=chromium
-    # HTTP servers for the examples, {fmt}, the first compiler of Debian 12 with <format>, and the
-    # oldest supported spdlog and glog.
-    [c]='g++ libmicrohttpd-dev libcpp-httplib-dev libfmt-dev clang clang-19 libc++-19-dev
-        libc++abi-19-dev pkg-config cmake valgrind libspdlog-dev libgoogle-glog-dev'
+    # HTTP servers for the examples, {fmt}, and the oldest supported spdlog and glog.
+    [c]='g++ libmicrohttpd-dev libcpp-httplib-dev libfmt-dev pkg-config cmake valgrind libspdlog-dev
+        libgoogle-glog-dev'
+    # Clang 19 is the first compiler of Debian 12 with <format>.
+    [clang]='clang clang-19 libc++-19-dev libc++abi-19-dev'
     [faketime]=libfaketime
     [file-systems]='e2fsprogs xfsprogs btrfs-progs fuse2fs fuse3'
     [haproxy]=haproxy
@@ -86,6 +87,13 @@ pip_install() {
     download "$dir/bin/python" -m pip install --quiet --disable-pip-version-check "$@"
 }
 
+conda_install() {
+    [ ! -f "$dir/.installed" ] || return 0
+    require micromamba
+    rm -rf "$dir"
+    download micromamba create --yes --quiet --prefix "$dir" --override-channels -c conda-forge "$@"
+}
+
 # Copies artifacts (group:name:version) and their dependencies to libs/.
 maven_copy() {
     local complete=$dir/libs/.complete-${1##*:} artifact group name version dependencies=
@@ -147,21 +155,11 @@ kfake | lumberjack)
     ;;
 rust-cross)
     # The standard libraries for macOS and Windows, and the compiler that built them.
-    if [ ! -f "$dir/.installed" ]; then
-        require micromamba
-        rm -rf "$dir"
-        download micromamba create --yes --quiet --prefix "$dir" --override-channels -c conda-forge --no-deps \
-            rust{,-std-{"$(uname -m)"-unknown-linux-gnu,aarch64-apple-darwin,x86_64-pc-windows-msvc}}=1.96.0
-    fi
+    conda_install --no-deps rust{,-std-{"$(uname -m)"-unknown-linux-gnu,aarch64-apple-darwin,x86_64-pc-windows-msvc}}=1.96.0
     ;;
 cpp-loggers)
     # The newest supported versions. Debian 12 has no Quill, and its Abseil predates absl/log.
-    if [ ! -f "$dir/.installed" ]; then
-        require micromamba
-        rm -rf "$dir"
-        download micromamba create --yes --quiet --prefix "$dir" --override-channels -c conda-forge \
-            spdlog=1.17.0 glog=0.7.1 libabseil=20260526.0 quill=7.3.0
-    fi
+    conda_install spdlog=1.17.0 glog=0.7.1 libabseil=20260526.0 quill=7.3.0
     ;;
 victorialogs)
     # Neither Debian nor conda-forge has a package.
@@ -181,6 +179,7 @@ clickhouse)
         awk '$1 == "Inst" && $2 ~ /^lib/ { print $2 }')
     apt_unpack clickhouse-server clickhouse-common "${libraries[@]}"
     ;;
+nextest) conda_install cargo-nextest=0.9.132 ;;
 tinyproxy) apt_unpack tinyproxy-bin ;;
 kafka-3.9) kafka 3.9.1 ;;
 kafka-4) kafka 4.1.0 ;;

@@ -1,11 +1,8 @@
-//! Builds artifacts that a test cannot declare as dependencies: the C library, examples and other
-//! packages.
+//! Locates artifacts that a test cannot declare as dependencies: the C library and the examples.
+//! The checks build them before any test starts.
 
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
-
-/// With `crash_points`, the features of `.ci/common.sh`. Others would recompile the workspace.
-const FEATURES: &str = "cli,log,slog,tracing,zookeeper";
 
 /// Returns the target directory of the running test's profile.
 pub fn profile_dir() -> PathBuf {
@@ -13,30 +10,20 @@ pub fn profile_dir() -> PathBuf {
     test.ancestors().nth(2).unwrap().to_owned()
 }
 
-/// Runs `cargo build` with `arguments` in the profile of `profile_dir`.
-pub fn build(profile_dir: &Path, arguments: &[&str]) {
-    let mut cargo = Command::new(env!("CARGO"));
-    cargo.current_dir(env!("CARGO_MANIFEST_DIR"));
-    cargo.args(["build", "--workspace", "--features", FEATURES]).args(arguments);
-    let name = profile_dir.file_name().unwrap().to_str().unwrap();
-    let is_benchmark = matches!(name, "release" | "dist");
-    if !is_benchmark {
-        // An example enables the features of the dev-dependencies, as `cargo test` does.
-        cargo.args(["--features", "crash_points", "--example", "httpd"]);
-    }
-    // The `dev` profile is the only one whose directory has a different name.
-    cargo.args(["--profile", if name == "debug" { "dev" } else { name }]);
-    // Remove the variables that cargo sets for a test. Dependencies whose build scripts read them
-    // would be recompiled now and again by the next build.
-    for (name, _) in std::env::vars_os() {
-        let text = name.to_string_lossy();
-        if text == "OUT_DIR"
-            || text.starts_with("CARGO_PKG_")
-            || text.starts_with("CARGO_MANIFEST_")
-        {
-            cargo.env_remove(&name);
-        }
-    }
-    let output = cargo.output().unwrap();
-    assert!(output.status.success(), "{cargo:?}: {}", String::from_utf8_lossy(&output.stderr));
+/// Returns the path of the artifact `name` of `make build`. Panics unless it is up to date.
+pub fn artifact(name: &str) -> PathBuf {
+    let path = profile_dir().with_file_name("debug").join(name);
+    assert!(is_current(&path), "{} is missing or out of date; run `make build`", path.display());
+    path
+}
+
+/// Returns whether `artifact` exists, and none of the sources that cargo lists for it is newer.
+pub fn is_current(artifact: &Path) -> bool {
+    let modified = |path: &Path| fs::metadata(path).and_then(|metadata| metadata.modified());
+    let Ok(built) = modified(artifact) else { return false };
+    let Ok(rule) = fs::read_to_string(artifact.with_extension("d")) else { return false };
+    // The file is a rule for make, in which a backslash escapes a space.
+    let rule = rule.replace("\\ ", "\0");
+    let mut sources = rule.split_whitespace().skip(1).map(|source| source.replace('\0', " "));
+    !sources.any(|source| modified(Path::new(&source)).is_ok_and(|changed| changed > built))
 }

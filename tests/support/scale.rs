@@ -1,10 +1,10 @@
-//! Scales the size of tests: small in CI, large in `make soak`.
+//! Scales the size of tests: small in the full run, large in `make soak`.
 //!
-//! `TEST_FACTOR` is either `soak` or a number that multiplies the CI size.
+//! `TEST_FACTOR` is either `soak` or a number that multiplies the size of the full run.
 
 const FACTOR: &str = "TEST_FACTOR";
 
-/// Returns `test` in CI and `soak` in `make soak`.
+/// Returns `test` in the full run and `soak` in `make soak`.
 pub fn scaled(test: u64, soak: u64) -> u64 {
     match std::env::var(FACTOR) {
         Ok(word) if word == "soak" => soak,

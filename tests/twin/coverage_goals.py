@@ -1,4 +1,4 @@
-"""The seeds that CI runs, and what they must cover. A change to the generator changes their plans."""
+"""The seeds of `make twin`, and what they must cover. A change to the generator changes their plans."""
 
 from collections.abc import Callable
 

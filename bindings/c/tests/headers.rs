@@ -31,7 +31,7 @@ const COMPILERS: [(&str, &str); 3] =
 
 #[test]
 fn headers_compile_without_warnings_under_every_standard() {
-    for (c, cpp) in COMPILERS {
+    for (c, cpp) in support::by_compiler(COMPILERS) {
         for cut_off in ["-DLOGDRIVE_LEVEL_MIN=0", "-DLOGDRIVE_LEVEL_MIN=6", "-DLOGDRIVE_LOCATION=0"]
         {
             for standard in C {
@@ -54,7 +54,9 @@ fn headers_compile_without_warnings_under_every_standard() {
 #[test]
 #[cfg(target_arch = "x86_64")]
 fn calls_compile_in_functions_for_another_architecture() {
-    for (compiler, level) in [("g++", "-Og"), ("g++", "-O2"), ("clang++", "-O1")] {
+    for (compiler, level) in
+        support::by_compiler([("g++", "-Og"), ("g++", "-O2"), ("clang++", "-O1")])
+    {
         check(compiler, "c++17", "cpp/targets.cpp", &[level]).unwrap();
     }
 }

@@ -13,7 +13,7 @@ use std::process::{Child, Command};
 use logdrive::{Client, Config, Severity};
 use serde_json::{Value, json};
 
-use crate::support::build::{build, profile_dir};
+use crate::support::build::artifact;
 use crate::support::scale::scaled;
 use crate::support::test_env::TestEnv;
 use crate::support::{lines, reserved_address, wait};
@@ -160,12 +160,10 @@ fn unavailable_indices(env: &TestEnv, node: &Node) {
 fn example_finds_the_records_of_one_order() {
     let (env, address) = (TestEnv::new(), reserved_address());
     let _node = Node::start(address, env.disk());
-    let profile = profile_dir();
-    build(&profile, &["--example", "orders"]);
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut command = Command::new(root.join("examples/elasticsearch/run.sh"));
     command.env("LOGDRIVE", env!("CARGO_BIN_EXE_logdrive"));
-    command.env("ORDERS", profile.join("examples/orders"));
+    command.env("ORDERS", artifact("examples/orders"));
     let output = command.arg(address.to_string()).output().unwrap();
     let printed = String::from_utf8(output.stdout).unwrap();
     assert!(output.status.success(), "{printed}{}", String::from_utf8_lossy(&output.stderr));

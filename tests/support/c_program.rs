@@ -2,23 +2,16 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::OnceLock;
 
-use crate::support::build::{build, profile_dir};
+use crate::support::build::artifact;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Builds `liblogdrive.so` if necessary, and returns its path.
+/// Returns the path of `liblogdrive.so`.
 pub fn library() -> PathBuf {
-    static DIR: OnceLock<PathBuf> = OnceLock::new();
-    let dir = DIR.get_or_init(|| {
-        let debug = profile_dir().with_file_name("debug");
-        build(&debug, &["--lib"]);
-        debug
-    });
-    dir.join("liblogdrive.so")
+    artifact("liblogdrive.so")
 }
 
 /// Compiles `source`, a path in the repository, and links it to [`library`].
