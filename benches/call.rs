@@ -85,7 +85,7 @@ fn main() {
     let (rate, other_bytes) =
         if options.has("cold") { (COLD_RATE, OTHER_BYTES) } else { (RATE, 0) };
     let calls = if is_quick { rate / 4 } else { rate / 2 };
-    let receiver = Receiver::start(Command::new(env!("CARGO_BIN_EXE_logdrive")), "header");
+    let receiver = Receiver::start(support::command(), "header");
     let format = options.value("format").unwrap_or("text");
     let url = format!(
         "receivers://{}/bench?format={format}&name=call-{}",

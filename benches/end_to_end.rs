@@ -104,8 +104,7 @@ impl Cell {
     }
 
     fn run(&mut self, extra: &str, link: Option<f64>) {
-        let receiver =
-            Receiver::start(Command::new(env!("CARGO_BIN_EXE_logdrive")), &self.validate);
+        let receiver = Receiver::start(support::command(), &self.validate);
         let mut child = Command::new(std::env::current_exe().expect("this program has a path"));
         let address = link.map_or(receiver.address, |speed| link::open(receiver.address, speed));
         child.args([RUN, &self.load.to_string(), &address.to_string(), extra]);

@@ -10,7 +10,6 @@
 mod support;
 
 use std::hint::black_box;
-use std::process::Command;
 use std::time::Duration;
 
 use log::Log;
@@ -38,7 +37,7 @@ const CASES: [&str; 8] = [
 fn main() {
     let options = Options::read(&["quick", "date"]);
     let (rounds, bursts) = if options.has("quick") { (3, 100) } else { (9, 500) };
-    let receiver = Receiver::start(Command::new(env!("CARGO_BIN_EXE_logdrive")), "header");
+    let receiver = Receiver::start(support::command(), "header");
     let url = format!("receivers://{}/bench?name=facades-{}", receiver.address, std::process::id());
     let client = Client::start(&Config::from_url(&url).expect("the URL is right"));
     let client = client.expect("the client opens");

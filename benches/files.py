@@ -30,7 +30,8 @@ from collections import Counter
 
 HERE = pathlib.Path(__file__).resolve().parent
 TARGET = pathlib.Path(os.environ.get("CARGO_TARGET_DIR", HERE.parent / "target"))
-BINARY = pathlib.Path(os.environ.get("LOGDRIVE", TARGET / "release/logdrive"))
+PROFILE = os.environ.get("PROFILE", "release")
+BINARY = pathlib.Path(os.environ.get("BIN", TARGET / PROFILE / "logdrive")).resolve()
 PEERS = pathlib.Path(os.environ.get("PEERS_DIR", TARGET / "peers"))
 with socket.create_server(("127.0.0.1", 0)) as unused:
     ADDRESS = f"127.0.0.1:{unused.getsockname()[1]}"

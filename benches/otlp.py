@@ -27,6 +27,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", Path(__file__).resolve().parent.parent / "target"))
+BINARY = os.environ.get("BIN", TARGET / os.environ.get("PROFILE", "release") / "logdrive")
 SILENCE_SECONDS = 0.7
 OPERATORS = {
     "cri": [{"type": "container"}],
@@ -130,7 +131,7 @@ def main() -> None:
     parser.add_argument("--cases", default="plain,cri,json,unparsed")
     parser.add_argument("--only", default="logdrive,collector")
     parser.add_argument("--sample", type=Path, help="a log file whose lines replace those of plain and cri")
-    parser.add_argument("--logdrive", type=Path, default=TARGET / "release/logdrive")
+    parser.add_argument("--logdrive", type=Path, default=BINARY)
     parser.add_argument("--collector", type=Path, default=TARGET / "collector")
     options = parser.parse_args()
     sample = options.sample.read_text(errors="replace").splitlines() if options.sample else []

@@ -32,7 +32,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", Path(__file__).resolve().parent.parent / "target"))
-BINARY = os.environ.get("LOGDRIVE", str(TARGET / "release/logdrive"))
+BINARY = os.environ.get("BIN", str(TARGET / os.environ.get("PROFILE", "release") / "logdrive"))
 LINE_BYTES = 270
 LINES_PER_TRACE = 8
 ERROR_SHARE = 0.005

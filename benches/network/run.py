@@ -173,7 +173,7 @@ def arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("cases", nargs="+")
     parser.add_argument("--prefix", type=Path, action="append", required=True, help="repeatable")
-    parser.add_argument("--binary", default="logdrive", help="for receivers and relays")
+    parser.add_argument("--binary", default=os.environ.get("BIN", "logdrive"), help="receiver, relay")
     parser.add_argument("--brokers", type=int, default=1, help="also the replication factor")
     parser.add_argument("--tls", action="store_true", help="encrypt the connections to Kafka")
     return parser.parse_args()

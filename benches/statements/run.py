@@ -18,6 +18,7 @@ import argparse
 import dataclasses
 import hashlib
 import json
+import os
 import statistics
 import subprocess
 import tempfile
@@ -167,19 +168,19 @@ def main() -> None:
     parser = argparse.ArgumentParser(usage=__doc__)
     parser.add_argument("cases", nargs="*", help="default: all")
     parser.add_argument("--prefix", type=Path, action="append", required=True, help="repeatable")
-    parser.add_argument("--quill", type=Path, required=True, help="the prefix of Quill 7.3")
+    parser.add_argument("--quill", type=Path, help="the prefix of Quill 7.3; without it, no peers")
     parser.add_argument("--rust", type=Path, help="the archive of the example `statements`")
-    parser.add_argument("--binary", default="logdrive", help="for the receiver")
+    parser.add_argument("--binary", default=os.environ.get("BIN", "logdrive"), help="the receiver")
     parser.add_argument("--work", type=Path, default=HERE / "../../target/bench-statements")
     parser.add_argument("--rounds", type=int, default=31, help="0 only compiles")
     parser.add_argument("--sites", type=int, default=50, help="how many call sites take turns")
     arguments = parser.parse_args()
     if unknown := set(arguments.cases) - set(CASES):
         parser.error(f"unknown cases: {', '.join(sorted(unknown))}")
-    peers = {
-        name: Contender(name, build(prefix, name.lower(), arguments.work))
-        for name, prefix in (("Quill", arguments.quill.resolve()), ("spdlog", Path("/usr")))
-    }
+    peers = []
+    if arguments.quill:
+        for name, prefix in ("Quill", arguments.quill.resolve()), ("spdlog", Path("/usr")):
+            peers.append(Contender(name, build(prefix, name.lower(), arguments.work)))
     programs = {it: build(it.resolve(), "logdrive", arguments.work) for it in arguments.prefix}
     rust = arguments.rust and build_rust(arguments.rust, arguments.work)
     for name in (arguments.cases or CASES) if arguments.rounds else ():
@@ -192,7 +193,7 @@ def main() -> None:
                     contenders.append(Contender(label, program, language, output))
                 elif rust and prefix == arguments.prefix[-1]:
                     contenders.append(Contender(label, rust, language, output))
-        report(name, contenders + [peers[peer] for peer in CASES[name].peers], arguments)
+        report(name, contenders + [it for it in peers if it.name in CASES[name].peers], arguments)
 
 
 main()

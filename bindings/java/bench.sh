@@ -4,10 +4,13 @@
 #
 #   bindings/java/bench.sh [--short]      JAVA_HOME says which JDK; --short only shows that it
 #   works.
+#
+# PROFILE selects a cargo profile, and BIN a prebuilt command for the receiver.
 set -euo pipefail
 cd "$(dirname "$0")"
 repository=$(cd ../.. && pwd)
 target=${CARGO_TARGET_DIR:-$repository/target}
+profile=${PROFILE:-dist}
 java=${JAVA_HOME:+$JAVA_HOME/bin/}java
 seconds=20 rates=(20000 100000) options=()
 # One core is left for what sends and what receives: threads that take turns on a core measure each
@@ -22,9 +25,10 @@ if [ "$("$java" -version 2>&1 | grep -oE '[0-9]+' | head -1)" -ge 24 ]; then
     native=--enable-native-access=ALL-UNNAMED
 fi
 
-cargo build --manifest-path "$repository/Cargo.toml" --profile dist --quiet --features cli --bin logdrive
-cargo build --manifest-path "$repository/Cargo.toml" --profile dist --quiet -p logdrive-java
-export JNI_LIBRARY=$target/dist/liblogdrive_jni.so
+build=(cargo build --manifest-path "$repository/Cargo.toml" --profile "$profile" --quiet)
+[ -n "${BIN:-}" ] || "${build[@]}" --features cli --bin logdrive
+"${build[@]}" -p logdrive-java
+export JNI_LIBRARY=$target/$profile/liblogdrive_jni.so
 mvn -B -q -DskipTests install
 mvn -B -q -f bench/pom.xml package
 classpath="bench/target/classes:bench/target/libs/*"
@@ -55,7 +59,7 @@ for name in "logback", "log4j":
     print(f"{name} appender / Log4j's async file call, limit 1.2: {median['AppenderCalls.' + name] / rival:.2f}")
 PYTHON
 
-"$target/dist/logdrive" receive --listen 127.0.0.1:0 --dir "$dir/received" >"$dir/listening" &
+"${BIN:-$target/$profile/logdrive}" receive --listen 127.0.0.1:0 --dir "$dir/received" >"$dir/listening" &
 receiver=$!
 until grep -q '^listening on ' "$dir/listening"; do sleep 0.1; done
 address=$(sed -n 's/^listening on //p' "$dir/listening")

@@ -107,7 +107,8 @@ fn main() {
 impl Figures {
     fn measure(&mut self, sender: Sender, load: &Load, place: usize, linger: &str) {
         let this = || Command::new(std::env::current_exe().expect("this program has a path"));
-        let receiver = Receiver::start(this(), "header");
+        let command = std::env::var_os("BIN").map_or_else(this, Command::new);
+        let receiver = Receiver::start(command, "header");
         let workers = match sender {
             Sender::Logdrive { workers } => workers,
             Sender::Librdkafka { .. } | Sender::FranzGo => 1,

@@ -1,7 +1,7 @@
 //! Measures what the library costs a C or C++ program: library sizes, startup time, threads,
 //! memory, and the time of a C++ log call with attributes.
 //!
-//! Run it with `cargo bench -p logdrive-c --bench footprint`. It takes a few seconds.
+//! Run it with `cargo bench -p logdrive-c --bench footprint`, after `.ci/bench-bindings build`.
 #![allow(clippy::unwrap_used, reason = "a bench may fail")]
 
 #[path = "../tests/support/mod.rs"]

@@ -4,7 +4,7 @@ and their medians.
     python bindings/python/benches/call.py [--seconds 20] [--format ecs] [--check]
 
 `--check` exits with 1 where a limit is passed: for quiet machines. Records go to `logdrive receive`
-where BINARY names that command, else nowhere (they are stored, the oldest dropped).
+where BIN names that command, else nowhere (they are stored, the oldest dropped).
 """
 
 import argparse
@@ -113,8 +113,8 @@ def main():
     options = arguments.parse_args()
     with tempfile.TemporaryDirectory() as folder:
         url, receiver = "receivers://127.0.0.1:1/bench", None
-        if "BINARY" in os.environ:
-            command = [os.environ["BINARY"], "receive", "--listen", "127.0.0.1:0", "--dir", folder]
+        if "BIN" in os.environ:
+            command = [os.environ["BIN"], "receive", "--listen", "127.0.0.1:0", "--dir", folder]
             receiver = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
             url = f"receivers://{receiver.stdout.readline().split()[-1]}/bench"
         with logdrive.Client(url, name=f"bench-{os.getpid()}", close_deadline="1s", format=options.format) as client:
