@@ -210,7 +210,7 @@ impl Builder {
     }
 
     /// A faster [`Builder::push_with`] for a record that has only a value and the `common` headers.
-    #[inline]
+    #[inline(always)]
     pub fn push_plain(&mut self, timestamp_ms: i64, value: &[u8], common: &CommonHeaders) {
         if !self.begin_short(timestamp_ms, value.len(), value.len() + common.end_bytes) {
             let (key, value, headers) = (None, Some(value), std::iter::empty());

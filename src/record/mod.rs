@@ -486,7 +486,7 @@ impl<'a> RecordView<'a> {
     /// Splits an encoded record into `(view, is_statement, context)`. If `is_statement` is set, the
     /// view's body is a statement that still has to be formatted. `context` has the attributes that
     /// the record inherits from its logger and thread, which the view does not include.
-    #[inline]
+    #[inline(always)]
     fn split(bytes: &'a [u8]) -> Result<(Self, bool, Fields<'a>), ParseError> {
         let (head, mut rest) =
             bytes.split_first_chunk::<HEAD_BYTES>().ok_or(ParseError::Truncated("head"))?;
