@@ -304,7 +304,9 @@ mod tests {
         let (sender, received) = mpsc::channel();
         let (notifier, counters) = notifier(move |event| {
             sender.send(()).unwrap();
-            assert_eq!(*event, Event::SpoolHasRoom, "on purpose");
+            if *event == Event::SpoolFull {
+                std::panic::resume_unwind(Box::new("on purpose"));
+            }
         });
         notifier.start().unwrap();
         notifier.notify(Event::SpoolFull);

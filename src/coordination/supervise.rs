@@ -51,7 +51,9 @@ mod tests {
         let parts = Arc::new(Mutex::new(Some(0)));
         let thread = start("test", counters.clone(), parts, |runs| {
             *runs += 1;
-            assert!(*runs > 2, "run {runs} fails on purpose");
+            if *runs <= 2 {
+                std::panic::resume_unwind(Box::new("on purpose"));
+            }
         });
         assert_eq!(thread.unwrap().join().unwrap(), 3);
         assert_eq!(counters.batch.panics.value(), 2);

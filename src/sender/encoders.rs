@@ -126,7 +126,7 @@ mod tests {
         let ((release, released), (ran, has_run)) = (mpsc::channel(), mpsc::channel());
         let first = encoders.submit(job(move || released.recv().unwrap()));
         let cancelled = encoders.submit(job(move || ran.send(()).unwrap()));
-        let failing = encoders.submit(job(|| panic!("on purpose")));
+        let failing = encoders.submit(job(|| std::panic::resume_unwind(Box::new("on purpose"))));
         let last = encoders.submit(job(|| {}));
         assert!(first.poll().is_none());
         drop(cancelled);

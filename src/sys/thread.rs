@@ -307,8 +307,8 @@ mod tests {
 
     #[test]
     fn a_panic_ends_only_its_thread_and_join_returns_none() {
-        let thread = start("test", || assert!(std::process::id() == 0, "on purpose")).unwrap();
-        assert_eq!(thread.join(), None);
+        let thread = start("test", || std::panic::resume_unwind(Box::new("on purpose"))).unwrap();
+        assert_eq!(thread.join(), None::<()>);
     }
 
     #[test]
