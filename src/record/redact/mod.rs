@@ -26,6 +26,8 @@ const REDACTED: &str = "[REDACTED]";
 /// The minimum length of a redacted attribute's value for it to be removed from the message too.
 /// Shorter values would match by chance.
 const ECHO_BYTES_MIN: usize = 4;
+/// The longest name and specification of a placeholder, which bounds the search for it.
+const PLACEHOLDER_BYTES_MAX: usize = 64;
 
 /// The names to redact, in lower case.
 #[derive(Clone, Debug)]
@@ -72,6 +74,18 @@ impl Names {
         Some(SecretArguments::find(format, |name| self.contains(name))?.mask(text))
     }
 
+    /// Redacts the template of `message`, which may have been built from run-time text. If the only
+    /// sensitive value is a placeholder, the template stays as it is, and so does its hash.
+    fn mask_template<'a>(&self, template: &'a [u8], message: &[u8]) -> Cow<'a, [u8]> {
+        let Cow::Owned(masked) = fields::redact(self, b"", template) else {
+            return template.into();
+        };
+        let start = template.iter().zip(&masked).take_while(|(old, new)| old == new).count();
+        let from_end = template[start..].iter().rev().zip(masked.iter().rev());
+        let end = template.len() - from_end.take_while(|(old, new)| old == new).count();
+        if is_placeholder(&template[start..end], message) { template.into() } else { masked.into() }
+    }
+
     /// A cheap check before `text` is scanned for fields to redact. Returns `false` if it cannot
     /// contain one, which holds for most text, and `true` if it may.
     fn may_occur_in(&self, text: &[u8]) -> bool {
@@ -88,11 +102,17 @@ pub(super) struct Redactor {
     names: Names,
     attributes: FieldsBuf,
     body: Vec<u8>,
+    format: Vec<u8>,
 }
 
 impl Redactor {
     pub(super) fn new(list: &str) -> Self {
-        Self { names: Names::new(list), attributes: FieldsBuf::unbounded(), body: Vec::new() }
+        Self {
+            names: Names::new(list),
+            attributes: FieldsBuf::unbounded(),
+            body: Vec::new(),
+            format: Vec::new(),
+        }
     }
 
     /// Redacts the attributes and message of `record`. `context` must hold all of its inherited
@@ -107,7 +127,14 @@ impl Redactor {
         let masked =
             record.format.and_then(|format| self.names.mask_arguments(format, record.body));
         self.fill(record.fields(), context, masked.as_deref().unwrap_or(record.body));
-        RecordView { attributes: self.attributes.fields().as_bytes(), body: &self.body, ..record }
+        let mut format = record.format;
+        if let Some(Cow::Owned(masked)) = format.map(|it| self.names.mask_template(it, record.body))
+        {
+            self.format = masked;
+            format = Some(&self.format);
+        }
+        let attributes = self.attributes.fields().as_bytes();
+        RecordView { attributes, body: &self.body, format, ..record }
     }
 
     fn fill(&mut self, attributes: Fields<'_>, context: Fields<'_>, message: &[u8]) {
@@ -129,9 +156,14 @@ impl Redactor {
                 self.attributes.push(name, Value::String(&line));
             } else if !is_reserved && self.names.contains(name) {
                 self.attributes.push(name, Value::String(REDACTED.as_bytes()));
-            } else if is_reserved || name == TEMPLATE_NAME.as_bytes() {
-                // A template's hash must be the same as for a call with deferred formatting.
+            } else if is_reserved {
                 self.attributes.push(name, value);
+            } else if let Value::String(template) = value
+                && name == TEMPLATE_NAME.as_bytes()
+            {
+                // A template's hash must be the same as for a call with deferred formatting.
+                let template = self.names.mask_template(template, message);
+                self.attributes.push(name, Value::String(&template));
             } else if let Value::String(text) = value
                 && exception.iter_mut().any(|it| it.take_if(|it| *it == name).is_some())
             {
@@ -196,6 +228,19 @@ impl Redactor {
             _ => self.attributes.push(name, value),
         }
     }
+}
+
+/// Returns whether `text` is one placeholder, such as `{}`, `{name:?}`, `%s` or `%(name)s`, that
+/// formatting has replaced in `message`.
+fn is_placeholder(text: &[u8], message: &[u8]) -> bool {
+    let inside = match text {
+        [b'{', inside @ .., b'}'] | [b'%', b'(', inside @ .., b')', _] => inside,
+        [b'%', _] => &[],
+        _ => return false,
+    };
+    inside.len() <= PLACEHOLDER_BYTES_MAX
+        && inside.iter().all(|byte| byte.is_ascii_alphanumeric() || b"_.:?".contains(byte))
+        && !message.windows(text.len()).any(|window| window == text)
 }
 
 /// Treats the array `members` as a name-value pair, such as `["authorization", "x"]`, and returns

@@ -82,6 +82,29 @@ fn shadowed_context_values_are_removed_from_messages_and_exceptions() {
     assert_eq!(format!("{:?}", record.fields()), expected);
 }
 
+#[test]
+fn a_template_loses_a_value_and_keeps_a_placeholder() {
+    for (template, message, expected) in [
+        ("?password=hush took %d", "?password=hush took 3", "?password=[REDACTED] took %d"),
+        ("?password=%s took %d", "?password=hush took 3", "?password=%s took %d"),
+        ("password={}", "password=hush", "password={}"),
+        ("password={hush} {}", "password={hush} 3", "password=[REDACTED] {}"),
+        ("password=%s&password=a", "password=b&password=a", "password=#&password=#"),
+    ] {
+        let expected = expected.replace('#', REDACTED);
+        let attributes = &[(TEMPLATE_NAME, template.as_bytes())];
+        let (severity, stream, body) = (Severity::Info, StreamId(0), message.as_bytes());
+        let encoded = Record { severity, stream, ticks: 0, key: None, attributes, body }.encoded();
+        let mut reader = Reader::default();
+        let mut raw = reader.read(&encoded).unwrap();
+        raw.format = Some(template.as_bytes());
+        let mut redactor = Redactor::new("password");
+        let record = redactor.apply(raw, Fields::default());
+        assert_eq!(format!("{:?}", record.fields()), format!(r#"{{"template":"{expected}"}}"#));
+        assert_eq!(record.format, Some(expected.as_bytes()));
+    }
+}
+
 #[cfg(feature = "http")]
 mod json {
     use serde_json::Value;
