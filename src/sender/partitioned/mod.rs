@@ -986,8 +986,7 @@ impl PartitionedRouter {
             return partition.handle_out_of_order(cx, batch);
         }
         let producer_id = partition.batch(batch).sequence().map(|it| it.producer_id);
-        partition.abandon_sequences(cx);
-        partition.retry_at = cx.now.after(RETRY.shortest);
+        partition.renumber_later(cx);
         match cause {
             SequenceError::OutOfOrder | SequenceError::Forgotten => {}
             SequenceError::Producer => self.producer.replace(producer_id),

@@ -31,6 +31,7 @@ use std::time::Duration;
 use crate::outputs::session::Producer;
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
 use crate::sender::backlog::Backlog;
+use crate::sender::backoff::RETRY;
 use crate::sender::batch::{Encoding, PendingBatch};
 use crate::sender::context::SenderContext;
 use crate::sender::payload::UnpackedFrame;
@@ -600,7 +601,7 @@ impl Partition {
     pub(super) fn handle_out_of_order(&mut self, cx: &mut SenderContext, index: usize) {
         let batch = &self.batches[index];
         let Some((sequence, in_doubt_end)) = batch.sequence().zip(batch.in_doubt_end) else {
-            return self.abandon_sequences(cx);
+            return self.renumber_later(cx);
         };
         if batch.evidence() == Some(Evidence::Appended) {
             return self.mark_first_delivered(cx, index + 1);
@@ -614,8 +615,14 @@ impl Partition {
             return;
         }
         if !self.batches.get(next).is_some_and(|it| it.has_producer_of(sequence)) {
-            self.abandon_sequences(cx);
+            self.renumber_later(cx);
         }
+    }
+
+    /// Abandons numbers that the broker has refused, and pauses, since it may refuse new ones too.
+    pub(super) fn renumber_later(&mut self, cx: &mut SenderContext) {
+        self.abandon_sequences(cx);
+        self.retry_at = cx.now.after(RETRY.shortest);
     }
 
     /// Undoes a split, if the batch at `last` is its last part. Returns whether it did. All parts

@@ -81,6 +81,20 @@ fn parts_that_are_out_of_order_do_not_prove_that_a_forgotten_producer_has_delive
 }
 
 #[test]
+fn a_batch_that_is_out_of_order_is_renumbered_after_a_pause() {
+    let mut scenario = scenario(Service { requires_known_producer: true, ..Service::default() });
+    scenario.setup.expiration_ms = 2_000;
+    add(&mut scenario, 1, log(5, 0, 20));
+    add(&mut scenario, 30_000, log(5, 0, 20));
+    let trace = play(&scenario).trace;
+    let last_ms = |text: &str| -> u64 {
+        let line = trace.lines().rfind(|line| line.contains(text)).expect(&trace);
+        line.split_whitespace().next().unwrap().parse().unwrap()
+    };
+    assert!(last_ms("-> offset") >= last_ms("-> error 45 ") + 100, "{trace}");
+}
+
+#[test]
 fn a_record_that_keeps_closing_the_connection_does_not_stop_its_partition() {
     let mut scenario = scenario(Service { request_bytes_max: 20_000, ..Service::default() });
     add(&mut scenario, 1, log(2, 0, 150_000));
