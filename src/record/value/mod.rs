@@ -202,8 +202,15 @@ impl<'a> Fields<'a> {
     }
 
     /// Returns the first value with this name.
-    pub fn get(mut self, name: impl AsRef<[u8]>) -> Option<Value<'a>> {
-        self.find(|(own, _)| *own == name.as_ref()).map(|(_, value)| value)
+    #[inline(always)]
+    pub fn get(self, name: impl AsRef<[u8]>) -> Option<Value<'a>> {
+        // Many records have no attributes, and save the call.
+        if self.0.is_empty() { None } else { self.search(name.as_ref()) }
+    }
+
+    #[inline]
+    fn search(mut self, name: &[u8]) -> Option<Value<'a>> {
+        self.find(|(own, _)| *own == name).map(|(_, value)| value)
     }
 
     /// Iterates over the name and the binary encoding of each value. For a string, that encoding is
