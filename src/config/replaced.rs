@@ -79,7 +79,8 @@ pub(super) fn resolve(config: &Config, target: &Target) -> Result<Config, Config
     if !ignored.is_empty() && !client.is_in_memory {
         client.ignored_variables.push(format!(
             "ignoring {} from a replaced URL, such as LOGDRIVE_URL, which is for other servers; \
-             set the options that these servers need in their own URL",
+             set the options that these servers need in their own URL, and use `logdrive drain` \
+             for any records that were spooled with them",
             ignored.join(", ")
         ));
     }

@@ -266,7 +266,7 @@ fn advice(reason: &str) -> &'static str {
         "rejected" | "too_large" => {
             "the destination rejected them; see `logdrive spool --dead-letters`"
         }
-        "damaged" | "unreadable" => "spool files are corrupt; check the disk",
+        "damaged" | "unreadable" => "ring or spool files are damaged; check ring.dir and the disk",
         "adopted_dropped" => "records of an earlier process were rejected or evicted",
         "lost_at_close" => "they were only in memory; check ring.dir and spool.dir",
         "ring_full" => "the ring buffers are full; raise ring.bytes_max or set ring.full=block",
