@@ -133,11 +133,12 @@ nextest() {
 }
 
 # Usage: require_matches NEXTEST_ARGUMENT... -- FILTER...
-# Fails unless every filter selects a test.
+# Fails unless every filter selects a test. Options, such as --nocapture, are ignored.
 require_matches() {
     local selection=() filter names=
     while [ "$1" != -- ]; do selection+=("$1") && shift; done
-    for filter in "${@:2}"; do
+    for filter in "$@"; do
+        [[ $filter != -* ]] || continue
         [ -n "$names" ] || names=$(nextest list "${selection[@]}") || return
         grep -qF -- "$filter" <<<"$names" || { echo "FAILED filter '$filter' matches no test"; return 1; }
     done
@@ -159,6 +160,6 @@ c_tests() {
 # A private repository, because `install` would replace the user's artifact with a debug build.
 # Maven's own runs are too short to gain from the optimising JIT compiler.
 maven() {
-    MAVEN_OPTS="-XX:TieredStopAtLevel=1 ${MAVEN_OPTS:-}" \
+    MAVEN_OPTS="-XX:TieredStopAtLevel=1 -Djansi.noreset=true ${MAVEN_OPTS:-}" \
         mvn --batch-mode --no-transfer-progress -Dmaven.repo.local="$target_dir/maven" "$@"
 }

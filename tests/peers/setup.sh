@@ -114,7 +114,7 @@ maven_copy() {
 </project>
 POM
     # Maven's local repository is not safe for concurrent use.
-    MAVEN_OPTS="-XX:TieredStopAtLevel=1 ${MAVEN_OPTS:-}" download flock "$root/lock-maven" \
+    MAVEN_OPTS="-XX:TieredStopAtLevel=1 -Djansi.noreset=true ${MAVEN_OPTS:-}" download flock "$root/lock-maven" \
         mvn --quiet --batch-mode -f "$dir/pom.xml" dependency:copy-dependencies -DoutputDirectory="$dir/libs"
     touch "$complete"
 }

@@ -342,7 +342,7 @@ mod tests {
     #[test]
     fn on_our_threads_only_the_record_of_a_panic_counts_as_refused() {
         let dir = tempfile::tempdir().unwrap();
-        let mut config = Config::from_url("receivers://127.0.0.1:1/t").unwrap();
+        let mut config = Config::from_url("receivers://127.0.0.1:1/t?warnings=false").unwrap();
         config.set("ring.dir", dir.path().to_str().unwrap()).unwrap();
         let client = Client::start(&config).unwrap();
         let adapter = Adapter::new(&client);

@@ -927,7 +927,10 @@ mod tests {
     #[test]
     fn a_record_below_the_configured_level_is_neither_logged_nor_refused() {
         let dir = tempfile::tempdir().unwrap();
-        let url = format!("receivers://127.0.0.1:9/topic?ring.dir={}", dir.path().display());
+        let url = format!(
+            "receivers://127.0.0.1:9/topic?warnings=false&ring.dir={}",
+            dir.path().display()
+        );
         let settings = Config::from_url(&format!("{url}&level=Warn")).unwrap().settings().unwrap();
         let core =
             Arc::new(LoggerCore::new(ForkChain::start(Arc::new(settings), Vec::new()).unwrap()));

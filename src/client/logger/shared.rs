@@ -551,7 +551,7 @@ mod tests {
         let dir = dir.path().display();
         let options =
             "ring.full=block&ring.full_deadline=1m&ring.bytes_max=1MiB&spool.bytes_max=16MiB";
-        let url = format!("receivers://127.0.0.1:9/topic?ring.dir={dir}&{options}");
+        let url = format!("receivers://127.0.0.1:9/topic?warnings=false&ring.dir={dir}&{options}");
         let settings = Config::from_url(&url).unwrap().settings().unwrap();
         let core = LoggerCore::new(ForkChain::start(Arc::new(settings), Vec::new()).unwrap());
         let mut answers = [Refusal::SpoolFull, Refusal::RingFull, Refusal::TooLarge].into_iter();
