@@ -27,7 +27,7 @@ const RUNS: u32 = 1 + 2 * FORKS + 1;
 const RECORDS: u64 = 40;
 /// The first of the counter slots, one per run, that are set to 1 if the run hung and was killed.
 const HUNG: usize = RUNS as usize * host::THREADS_MAX;
-/// A child forked without handlers can deadlock on a glibc `malloc` lock that a parent thread held.
+/// A child forked without handlers can deadlock on a lock of glibc that a parent thread held.
 /// No library can prevent that, so such a child is killed, a grandchild before its parent, and its
 /// records are recovered. A child forked with handlers must never hang.
 const HANG_SECONDS: [u32; 2] = [60, 30];
@@ -77,7 +77,7 @@ fn timed_fork_while_logging_loses_nothing() {
     }
     timing::assert_limit(hung <= 1 + row.runs() / HUNG_DIVISOR, &format!("{hung} children hung"));
     let summary = format!(
-        "as many grandchildren, 0 bytes of a child on its parent's sockets, {hung} ended in a lock of malloc"
+        "as many grandchildren, 0 bytes of a child on its parent's sockets, {hung} ended in a lock of glibc"
     );
     row.finish(&summary, &counts);
 }
@@ -165,8 +165,7 @@ fn fork(modes: u64, hang_seconds: u32, body: impl FnOnce()) -> libc::pid_t {
     };
     assert!(child >= 0);
     if child == 0 {
-        // SAFETY: ends a child that hangs, no later than its host; no memory is touched.
-        unsafe { libc::alarm(seconds_max) };
+        kill_self_after(seconds_max);
         let outcome = std::panic::catch_unwind(std::panic::AssertUnwindSafe(body));
         let code = i32::from(outcome.is_err());
         if modes.is_multiple_of(3) && modes & 32 == 0 {
@@ -178,6 +177,21 @@ fn fork(modes: u64, hang_seconds: u32, body: impl FnOnce()) -> libc::pid_t {
     child
 }
 
+/// Ends a child that hangs. `alarm` would not, because signals are blocked while a thread starts.
+fn kill_self_after(seconds: u32) {
+    // SAFETY: both structures may be all zeros, and each pointer is to a local or may be null.
+    unsafe {
+        let mut event: libc::sigevent = std::mem::zeroed();
+        event.sigev_notify = libc::SIGEV_SIGNAL;
+        event.sigev_signo = libc::SIGKILL;
+        let mut timer = std::ptr::null_mut();
+        assert_eq!(libc::timer_create(libc::CLOCK_MONOTONIC, &raw mut event, &raw mut timer), 0);
+        let mut expiry: libc::itimerspec = std::mem::zeroed();
+        expiry.it_value.tv_sec = seconds.into();
+        assert_eq!(libc::timer_settime(timer, 0, &raw const expiry, std::ptr::null_mut()), 0);
+    }
+}
+
 unsafe extern "C" {
     /// glibc 2.34: a fork that runs no handlers.
     fn _Fork() -> libc::pid_t;
@@ -187,7 +201,7 @@ fn wait_for(child: libc::pid_t, modes: u64, counters: &SharedCounters, run: u32)
     let mut status = 0;
     // SAFETY: `status` is valid for writing.
     unsafe { libc::waitpid(child, &raw mut status, 0) };
-    let was_ended = libc::WIFSIGNALED(status) && libc::WTERMSIG(status) == libc::SIGALRM;
+    let was_ended = libc::WIFSIGNALED(status) && libc::WTERMSIG(status) == libc::SIGKILL;
     if was_ended && !has_handlers(modes) {
         counters.store(HUNG + run as usize, 1);
         return;
