@@ -128,7 +128,9 @@ impl Redactor {
             record.format.and_then(|format| self.names.mask_arguments(format, record.body));
         self.fill(record.fields(), context, masked.as_deref().unwrap_or(record.body));
         let mut format = record.format;
-        if let Some(Cow::Owned(masked)) = format.map(|it| self.names.mask_template(it, record.body))
+        if let Some(template) = format
+            && let Cow::Owned(masked) =
+                self.redact_template(template, record.body, record.fields(), context)
         {
             self.format = masked;
             format = Some(&self.format);
@@ -162,7 +164,7 @@ impl Redactor {
                 && name == TEMPLATE_NAME.as_bytes()
             {
                 // A template's hash must be the same as for a call with deferred formatting.
-                let template = self.names.mask_template(template, message);
+                let template = self.redact_template(template, message, attributes, context);
                 self.attributes.push(name, Value::String(&template));
             } else if let Value::String(text) = value
                 && exception.iter_mut().any(|it| it.take_if(|it| *it == name).is_some())
@@ -175,6 +177,17 @@ impl Redactor {
         }
         self.body.clear();
         self.body.extend_from_slice(&body);
+    }
+
+    fn redact_template<'a>(
+        &self,
+        template: &'a [u8],
+        message: &[u8],
+        attributes: Fields<'_>,
+        context: Fields<'_>,
+    ) -> Cow<'a, [u8]> {
+        let template = self.without_echoes(self.names.mask_template(template, message), attributes);
+        self.without_echoes(template, context)
     }
 
     fn without_echoes<'a>(&self, mut text: Cow<'a, [u8]>, attributes: Fields<'_>) -> Cow<'a, [u8]> {

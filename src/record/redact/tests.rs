@@ -105,6 +105,27 @@ fn a_template_loses_a_value_and_keeps_a_placeholder() {
     }
 }
 
+#[test]
+fn a_template_loses_the_value_of_a_redacted_attribute() {
+    let template = b"hush and mute took %d".as_slice();
+    let attributes = &[(TEMPLATE_NAME, template), ("password", b"hush".as_slice())];
+    let (severity, stream, body) = (Severity::Info, StreamId(0), b"hush and mute took 3");
+    let encoded = Record { severity, stream, ticks: 0, key: None, attributes, body }.encoded();
+    let mut context = FieldsBuf::unbounded();
+    context.push(b"password", Value::String(b"mute"));
+    let mut reader = Reader::default();
+    let mut raw = reader.read(&encoded).unwrap();
+    raw.format = Some(template);
+    let mut redactor = Redactor::new("password");
+    let record = redactor.apply(raw, context.fields());
+    let expected = "[REDACTED] and [REDACTED] took %d";
+    assert_eq!(
+        format!("{:?}", record.fields()),
+        format!(r#"{{"template":"{expected}","password":"[REDACTED]"}}"#)
+    );
+    assert_eq!(record.format, Some(expected.as_bytes()));
+}
+
 #[cfg(feature = "http")]
 mod json {
     use serde_json::Value;
