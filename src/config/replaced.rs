@@ -1,8 +1,8 @@
 //! Decides what remains of a URL's options once another URL has replaced it.
 //!
-//! Most options remain. Credentials and lists of servers remain only for the same servers, which
-//! as in adoption means that the URLs share a host. An option that was set on its own, outside any
-//! URL, applies to whichever URL is in effect.
+//! Most options remain. Credentials, waivers of security and lists of servers remain only for the
+//! same servers, which as in adoption means that the URLs share a host. An option that was set on
+//! its own, outside any URL, applies to whichever URL is in effect.
 
 use std::sync::Arc;
 
@@ -171,7 +171,7 @@ impl Rules<'_> {
         own.is_none_or(|url| parse_proxy(url) == self.config.groups.proxy.address())
     }
 
-    /// Whether `given` belongs to a credential for another server.
+    /// Whether `given` belongs to a credential for another server, or would expose one.
     ///
     /// An option that only accompanies a secret remains if that secret was given in another way,
     /// which would be unusable without it.
@@ -186,9 +186,9 @@ impl Rules<'_> {
             "sasl.mechanism" => !self.has_any(&PASSWORDS) && !self.has_any(&TOKENS),
             "sasl.username" => !self.has_any(&PASSWORDS),
             "sasl.extensions" => !self.has_any(&TOKENS),
-            "sasl.insecure_cleartext" => false,
+            "sasl.insecure_cleartext" => !self.has_secret_for_any_url(),
             "tls.certificate_file" => !self.has_any(&["tls.key_file"]),
-            "tls.key_file" => true,
+            "tls.key_file" | "tls.insecure_skip_verification" => true,
             // A path or a query can hold a key too.
             _ => matches!(given.spec.group, "SASL" | "HTTP"),
         };
@@ -197,6 +197,13 @@ impl Rules<'_> {
 
     fn credential(&self, option: &str) -> Option<&Assignment> {
         self.winner(option, |it| !self.is_foreign_credential(it))
+    }
+
+    /// Whether a secret that needs TLS was set outside a URL.
+    fn has_secret_for_any_url(&self) -> bool {
+        let secrets = PASSWORDS.iter().chain(&TOKENS).chain(&["http.headers"]);
+        let mut given = secrets.filter_map(|it| self.credential(it));
+        given.any(|it| it.origin.is_none() && !it.value.is_empty())
     }
 
     fn has_any(&self, secrets: &[&str]) -> bool {

@@ -45,10 +45,6 @@ A file is read only on request: by `Config::load_file` in Rust, `logdrive_config
 
 `destination.NAME` and `destination.NAME.OPTION` add destinations; see docs/destinations.md.
 
-A URL that overrides another keeps that one's options, except those that its own output cannot use,
-such as `rotate.bytes` for Kafka or `sasl.mechanism` for a file. If it names other servers, it also
-drops that URL's `standby` and `discovery.file`. `tls.*` remains an error for a server without TLS.
-
 Values are validated when they are set, and conflicts between options when the client opens.
 Variables that Kubernetes creates for a Service named `logdrive*` are ignored.
 
@@ -67,9 +63,13 @@ percent-decoded, and `+` is literal. Credentials are not allowed.
 The URL can also come from `LOGDRIVE_URL`, or from `url` in a file. The other entries of that source
 then override its parameters.
 
-A URL that replaces another inherits the parameters that its output can use. It inherits
-credentials, `http.*`, `standby` and `discovery.file` only if the two URLs share a host and port;
-otherwise a warning names them. Options that are set outside a URL apply to any URL.
+A URL that replaces another inherits its parameters, except those that its own output cannot use,
+such as `rotate.bytes` for Kafka or `sasl.mechanism` for a file. An inherited `tls.*` option remains
+an error for a server without TLS.
+
+It inherits credentials, `http.*`, `standby`, `discovery.file`, `tls.insecure_skip_verification` and
+`sasl.insecure_cleartext` only if the two URLs share a host and port; otherwise a warning names them.
+Options that are set outside a URL apply to any URL.
 
 ### Values
 

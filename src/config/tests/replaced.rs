@@ -74,13 +74,36 @@ fn a_secret_that_is_set_on_its_own_applies_to_any_url() {
         ("sasl.mechanism=plain&sasl.username=u", "SASL_PASSWORD_FILE", "sasl.password_file"),
         ("sasl.mechanism=oauthbearer", "SASL_TOKEN_FILE", "sasl.token_file"),
         ("tls.ca_file=/ca&tls.certificate_file=/certificate", "TLS_KEY_FILE", "tls.key_file"),
-        ("sasl.insecure_cleartext=true", "HTTP_PATH", "http.path"),
+        ("linger=7ms", "HTTP_PATH", "http.path"),
     ] {
         let old = format!("https://a/t?{query}&{option}=/old");
         for mut config in replacements(&old, "https://b/t") {
             config.load_environment([(format!("LOGDRIVE_{variable}"), "/own")]).unwrap();
             assert_means(&config, &format!("https://b/t?{query}&{option}=/own"));
         }
+    }
+}
+
+#[test]
+fn a_waiver_of_security_applies_only_to_the_same_servers() {
+    for option in ["tls.insecure_skip_verification", "sasl.insecure_cleartext"] {
+        let old = format!("https://a/t?{option}=true");
+        let other = format!("https://b/t?{LOGIN}");
+        for config in replacements(&old, &other) {
+            assert!(assert_means(&config, &other).contains(option));
+        }
+        for config in replacements(&old, "https://a/u") {
+            assert_eq!(assert_means(&config, &format!("https://a/u?{option}=true")), "");
+        }
+    }
+}
+
+#[test]
+fn a_secret_that_is_set_on_its_own_keeps_its_permission_for_cleartext() {
+    let query = "sasl.mechanism=plain&sasl.username=u&sasl.insecure_cleartext=true";
+    for mut config in replacements(&format!("http://a/t?{query}"), "http://b/t") {
+        config.load_environment([("LOGDRIVE_SASL_PASSWORD_FILE", "/own")]).unwrap();
+        assert_means(&config, &format!("http://b/t?{query}&sasl.password_file=/own"));
     }
 }
 
