@@ -117,6 +117,44 @@ class SiteNamesTest {
     }
   }
 
+  @Test
+  void behindLog4jsQueueALiteralHasItsOwnSite() throws IOException {
+    String file =
+        "<Configuration status='OFF'><Appenders><Logdrive name='drive' url='" + LIMITED + "'/>"
+            + "<Async name='queue'><AppenderRef ref='drive'/></Async></Appenders>"
+            + "<Loggers><Root level='INFO'><AppenderRef ref='queue'/></Root></Loggers></Configuration>";
+    try (var context = new org.apache.logging.log4j.core.LoggerContext("queued")) {
+      var source = new ConfigurationSource(new ByteArrayInputStream(file.getBytes()));
+      context.start(new XmlConfiguration(context, source));
+      io.logdrive.log4j2.LogdriveAppender drive = context.getConfiguration().getAppender("drive");
+      repeat(() -> context.getLogger("jobs").info(SECRET + " took {} ms", 5));
+      repeat(() -> context.getLogger("jobs").info("took {} ms", 5));
+      context.getConfiguration().getAppender("queue").stop();
+      assertEquals(Set.of("jobs: (any message)", "jobs: took {} ms"), limitedSites(drive.client()));
+    }
+  }
+
+  @Test
+  void builtTextsDoNotUseUpTheLimitOfALiteral() {
+    LoggerContext context = new LoggerContext();
+    LogdriveAppender appender = appender(context, LIMITED);
+    Client client = appender.client();
+    ch.qos.logback.classic.Logger log = context.getLogger("mixed");
+    log.addAppender(appender);
+    for (int n = 0; n < 200; n++) {
+      log.info("user " + n + " did {}", "it");
+    }
+    log.info("rare payment {}", 1);
+    log.info("rare constant");
+    client.close();
+    List<String> rare =
+        client.takeRecords().stream()
+            .map(LoggedRecord::text)
+            .filter(message -> message.startsWith("rare"))
+            .collect(Collectors.toList());
+    assertEquals(List.of("rare payment 1", "rare constant"), rare);
+  }
+
   private static void warn(java.util.logging.Logger log, String template) {
     log.log(java.util.logging.Level.WARNING, template, 5);
   }

@@ -105,8 +105,9 @@ public final class Outlet {
     if (isHidden) {
       capturing.set(Boolean.FALSE);
     }
-    Outlet outlet = sites.find(loggerName, template, isMasked);
-    return isHidden || logger.needsOrigin(severity) ? outlet.route(severity, loggerName, isHidden) : outlet;
+    boolean needsOrigin = logger.needsOrigin(severity);
+    Outlet outlet = sites.find(loggerName, template, isMasked, needsOrigin);
+    return isHidden || needsOrigin ? outlet.route(severity, loggerName, isHidden) : outlet;
   }
 
   /**

@@ -2,6 +2,7 @@ package io.logdrive.internal;
 
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.BiFunction;
 
@@ -10,7 +11,8 @@ import java.util.function.BiFunction;
  *
  * <p>A text that is built at run time names no statement, so all those of a logger count as one. A
  * text is taken for a constant if it arrives twice as the same object, or has placeholders. That
- * guess only groups calls: {@link Captions} decides what reports show.
+ * guess only groups calls: {@link Captions} decides what reports show. Many built texts can defeat
+ * it, so where a rate limit may then suppress a quiet statement, the JVM is asked too.
  *
  * @param <T> what is kept for a statement
  */
@@ -20,11 +22,16 @@ final class Sites<T> {
   /** A logger with this many statements may be building its templates too. */
   private static final int TRUSTED_MAX = 64;
   private static final int RECENT = 16;
+  /** Each check of a built text leaves garbage in the JVM's string table. */
+  private static final int CHECKS_PER_SECOND_MAX = 4096;
 
   private final Map<String, OfLogger> loggers = new ConcurrentHashMap<>();
   private final AtomicInteger count = new AtomicInteger();
   private final BiFunction<String, String, T> factory;
   private volatile T other;
+  // Written without a lock: a lost update only allows a few more checks.
+  private long checkedSecond;
+  private int checks;
 
   private final class OfLogger {
     final Map<String, T> byTemplate = new ConcurrentHashMap<>();
@@ -43,8 +50,12 @@ final class Sites<T> {
     this.factory = factory;
   }
 
-  /** See {@link Outlet#admit}. The strings may be null. */
-  T find(String loggerName, String template, boolean isMasked) {
+  /**
+   * See {@link Outlet#admit}. The strings may be null.
+   *
+   * @param mayBeLimited whether the site may decide if the event is logged
+   */
+  T find(String loggerName, String template, boolean isMasked, boolean mayBeLimited) {
     String name = loggerName == null ? "" : loggerName;
     OfLogger logger = loggers.get(name);
     if (logger == null) {
@@ -57,13 +68,19 @@ final class Sites<T> {
       return logger.any;
     }
     T known = logger.byTemplate.get(template);
-    return known != null ? known : add(logger, name, template, isMasked);
+    return known != null ? known : add(logger, name, template, isMasked, mayBeLimited);
   }
 
-  private T add(OfLogger logger, String name, String template, boolean isMasked) {
+  private T add(OfLogger logger, String name, String template, boolean isMasked, boolean mayBeLimited) {
+    if (count.get() >= COUNT_MAX) {
+      return logger.any;
+    }
     int slot = template.hashCode() & RECENT - 1;
     boolean isConstant = logger.recent[slot] == template || logger.byTemplate.size() < TRUSTED_MAX && hasPlaceholder(template);
-    if (!isConstant || count.get() >= COUNT_MAX) {
+    if (!isConstant && mayBeLimited) {
+      isConstant = checkIsLiteral(template);
+    }
+    if (!isConstant) {
       logger.recent[slot] = template;
       return logger.any;
     }
@@ -71,6 +88,20 @@ final class Sites<T> {
     T site = factory.apply(name, isMasked ? masked(template) : template);
     logger.byTemplate.put(template, site);
     return site;
+  }
+
+  /** Returns false without a check once this second's checks are used up. */
+  private boolean checkIsLiteral(String template) {
+    long second = TimeUnit.NANOSECONDS.toSeconds(System.nanoTime());
+    if (second != checkedSecond) {
+      checkedSecond = second;
+      checks = 0;
+    }
+    if (checks >= CHECKS_PER_SECOND_MAX) {
+      return false;
+    }
+    checks++;
+    return Captions.isLiteral(template);
   }
 
   /** The hash counts as a literal only if the template is one: it could give away a short value. */

@@ -20,6 +20,9 @@ import org.apache.logging.log4j.util.StringBuilderFormattable;
 final class Messages {
   private static final String LOG4J_PACKAGE = Message.class.getName().replace("message.Message", "");
 
+  /** What {@code <Async>} makes of a reusable message. It is not API, so it is known by its name. */
+  private static final String QUEUED_COPY_CLASS = LOG4J_PACKAGE + "core.impl.MementoMessage";
+
   private static final List<String> TEXT_METHODS =
       Arrays.asList("getFormattedMessage", "formatTo", "asString", "appendMap");
 
@@ -84,7 +87,11 @@ final class Messages {
   /** Returns the format, or null if it is only the message's text, which names no call site. */
   static String template(Message message) {
     boolean isText = message instanceof SimpleMessage || message instanceof ParameterizedMessage;
-    return isText || message instanceof ReusableMessage ? message.getFormat() : null;
+    return isText || message instanceof ReusableMessage || isQueuedCopy(message) ? message.getFormat() : null;
+  }
+
+  private static boolean isQueuedCopy(Message message) {
+    return message != null && message.getClass().getName().equals(QUEUED_COPY_CLASS);
   }
 
   /** Returns the message's text, which may be {@code buffer}. */
