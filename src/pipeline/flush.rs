@@ -162,18 +162,22 @@ impl Flusher {
         self.destinations.iter().any(|destination| destination.tracker().has_left_records())
     }
 
-    /// Returns a number that changes whenever a batcher frees space in the rings. Returns `None` if
-    /// a batcher itself waits for the network, because its spool is full and evicts nothing.
+    /// Returns a number that changes whenever a batcher frees space in the rings, or a local output
+    /// writes records. Returns `None` if a batcher itself waits for the network, because its spool
+    /// is full and evicts nothing.
     pub(crate) fn batching_progress(&self) -> Option<u64> {
-        let mut groups = 0;
+        let mut progress = 0;
         for destination in &self.destinations {
             let shared = &destination.branch.telemetry.shared;
-            if !destination.is_local() && shared.mailbox.is_spool_blocking() {
+            if destination.is_local() {
+                // A full spool frees only whole segments, and a slow file takes long to write one.
+                progress += destination.tracker().progress();
+            } else if shared.mailbox.is_spool_blocking() {
                 return None;
             }
-            groups += shared.counters.batch.groups.value();
+            progress += shared.counters.batch.groups.value();
         }
-        Some(groups)
+        Some(progress)
     }
 
     fn request_of(self: &Arc<Self>, is_wanted: fn(&Destination) -> bool) -> FlushRequest {

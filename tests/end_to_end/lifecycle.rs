@@ -1,6 +1,9 @@
 //! What the bindings and adapters share: the lazy start, shared clients, the flush that is bounded
 //! by progress, and the wait for ring space.
 
+use std::fs::File;
+use std::io::{BufRead, BufReader};
+use std::process::Command;
 use std::time::Duration;
 
 use logdrive::clock::Clock;
@@ -197,6 +200,32 @@ fn an_adapters_burst_to_a_file_loses_nothing_unless_ring_full_is_set() {
     wait::until("a direct call is refused", || {
         (0..100).any(|_| direct.log(Severity::Warn, &text) == Err(Code::RingFull))
     });
+}
+
+/// The spool frees whole segments, and this output needs longer for one than a call waits for a
+/// stalled batcher.
+#[test]
+fn an_adapter_waits_for_a_file_that_is_slow_but_makes_progress() {
+    const RECORDS: usize = 1_000;
+    const SLOW_LINES: usize = 300;
+    let env = TestEnv::new();
+    let path = env.file("app.log");
+    assert!(Command::new("mkfifo").arg(&path).status().unwrap().success());
+    // Opening it for writing too does not wait for a writer.
+    let pipe = File::options().read(true).write(true).open(path).unwrap();
+    let reader = std::thread::spawn(move || {
+        for (number, line) in BufReader::new(pipe).lines().take(RECORDS).enumerate() {
+            assert!(line.unwrap().ends_with('x'));
+            if number < SLOW_LINES {
+                std::thread::sleep(Duration::from_millis(30));
+            }
+        }
+    });
+    let options = "ring.bytes_max=1MiB&spool.bytes_max=16MiB&spool.segment_bytes=8MiB&codec=none";
+    let client = Client::start(&file_config(&env, options)).unwrap();
+    assert_eq!(log_as_adapter(&client, RECORDS, "x".repeat(20_000).as_bytes()), 0);
+    assert_eq!(client.close(TIMEOUT).unwrap().sender.delivered, RECORDS as u64);
+    reader.join().unwrap();
 }
 
 #[test]

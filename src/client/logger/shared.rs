@@ -27,7 +27,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The polling interval of a call that waits for room in its ring.
 const BLOCK_POLL: Duration = Duration::from_micros(200);
-/// An adapter's call stops waiting for room once the batcher has freed none for this long.
+/// An adapter's call stops waiting for room once the batcher has freed none, and no local output
+/// has written anything, for this long.
 const BATCHER_STALL: Duration = Duration::from_secs(5);
 
 /// The next key that identifies a logger in the threads' bindings. No handle of the C library has
@@ -316,7 +317,7 @@ impl LoggerCore {
         }
     }
 
-    /// Returns whether the batcher has recently freed ring space without help from the network.
+    /// Returns whether the batcher can be expected to free ring space without the network's help.
     fn is_batcher_progressing(&self, process: &ProcessState, watch: &mut BatcherWatch) -> bool {
         let progress = process.flusher().and_then(|flusher| flusher.batching_progress());
         let Some(progress) = progress else { return false };
