@@ -11,6 +11,9 @@ use logdrive::inspect::catalogue::Catalogue;
 use logdrive::inspect::records;
 use logdrive::inspect::records::ReadError;
 
+/// The headers of logdrive's own reports of lost and refused records, which no thread has logged.
+const REPORT_HEADERS: [&[u8]; 2] = [b"logdrive.loss", b"logdrive.refused"];
+
 /// The hashes of the lines that one thread logged, indexed by line number.
 #[derive(Debug, Default)]
 pub struct Logged {
@@ -55,6 +58,9 @@ pub fn compare(logged: &[Logged], dirs: &[PathBuf]) -> Result<Verdict, Box<dyn E
     };
     let mut seen: Vec<Vec<bool>> = logged.iter().map(|of| vec![false; of.hashes.len()]).collect();
     records::for_each(&catalogue, |record| {
+        if record.view.headers().any(|(name, _)| REPORT_HEADERS.contains(&name)) {
+            return Ok(());
+        }
         let line = record.view.value.unwrap_or_default();
         verdict.read += 1;
         let place = parse_mark(line).and_then(|(thread, number)| {

@@ -102,6 +102,9 @@ fn open(receivers: &Receivers) -> Result<(Client, tempfile::TempDir), Box<dyn Er
     let mut config = Config::new();
     config.set("url", &receivers.url())?;
     config.set("ring.dir", &rings.path().to_string_lossy())?;
+    // On a busy machine the threads then slow down, instead of having lines refused.
+    config.set("ring.full", "block")?;
+    config.set("ring.full_deadline", "10s")?;
     Ok((Client::start(&config)?, rings))
 }
 
