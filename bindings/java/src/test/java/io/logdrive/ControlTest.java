@@ -322,7 +322,8 @@ class ControlTest {
   void directivesApplyByLoggerAndTheRateLimitByTemplate() {
     LogdriveHandler handler = new LogdriveHandler("memory://?level=error,db=info&site.rate_max=2/s", Map.of(), null);
     for (String call : List.of("db.Pool a{0}", "dbus a{0}", "db.Pool a{0}", "db.Pool a{0}", "db.Pool b", "db.Pool c", "db.Pool d")) {
-      java.util.logging.LogRecord record = new java.util.logging.LogRecord(java.util.logging.Level.INFO, call.split(" ")[1].intern());
+      // No text is a literal, so those without a placeholder share one limit.
+      java.util.logging.LogRecord record = new java.util.logging.LogRecord(java.util.logging.Level.INFO, call.split(" ")[1]);
       record.setLoggerName(call.split(" ")[0]);
       handler.publish(record);
     }
