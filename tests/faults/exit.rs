@@ -151,7 +151,9 @@ fn short_lived_threads_leak_no_resources() {
         let env = TestEnv::new();
         let dirs = [env.receiver_dir(0)];
         let receiver = ReceiverProcess::start(&dirs[0], &[]);
-        let url = env.url_of_topic("threads", &[receiver.address], OPTIONS);
+        // No call may be refused, however long a busy machine keeps the batcher waiting.
+        let options = format!("{OPTIONS}&ring.full_deadline=5m");
+        let url = env.url_of_topic("threads", &[receiver.address], &options);
         let path = env.memory_file("counters");
         let counters = SharedCounters::create(&path, THREADS);
         host::run(host::command("exit::child_process_with_threads", &url, &path, run, ""), 0);
