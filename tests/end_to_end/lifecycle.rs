@@ -213,14 +213,16 @@ fn an_adapter_waits_for_a_file_that_is_slow_but_makes_progress() {
     assert!(Command::new("mkfifo").arg(&path).status().unwrap().success());
     // Opening it for writing too does not wait for a writer.
     let pipe = File::options().read(true).write(true).open(path).unwrap();
-    let reader = std::thread::spawn(move || {
+    let read = move || {
         for (number, line) in BufReader::new(pipe).lines().take(RECORDS).enumerate() {
             assert!(line.unwrap().ends_with('x'));
             if number < SLOW_LINES {
                 std::thread::sleep(Duration::from_millis(30));
             }
         }
-    });
+    };
+    // Not scoped, because it waits for ever if lines are lost.
+    let reader = std::thread::Builder::new().spawn(read).unwrap();
     let options = "ring.bytes_max=1MiB&spool.bytes_max=16MiB&spool.segment_bytes=8MiB&codec=none";
     let client = Client::start(&file_config(&env, options)).unwrap();
     assert_eq!(log_as_adapter(&client, RECORDS, "x".repeat(20_000).as_bytes()), 0);
