@@ -140,8 +140,8 @@ impl Redactor {
     }
 
     fn fill(&mut self, attributes: Fields<'_>, context: Fields<'_>, message: &[u8]) {
-        let body = self.without_echoes(fields::redact(&self.names, b"", message), attributes);
-        let body = self.without_echoes(body, context);
+        let body = fields::redact(&self.names, b"", message);
+        let body = self.without_echoes(body, attributes, context);
         self.attributes.clear();
         // Each exception attribute is searched only once, so that repeated names cannot multiply
         // the work.
@@ -153,8 +153,8 @@ impl Redactor {
             } else if let Value::String(line) = value
                 && name == LINE_NAME.as_bytes()
             {
-                let line = self.without_echoes(fields::redact(&self.names, b"", line), attributes);
-                let line = self.without_echoes(line, context);
+                let line = fields::redact(&self.names, b"", line);
+                let line = self.without_echoes(line, attributes, context);
                 self.attributes.push(name, Value::String(&line));
             } else if !is_reserved && self.names.contains(name) {
                 self.attributes.push(name, Value::String(REDACTED.as_bytes()));
@@ -169,8 +169,8 @@ impl Redactor {
             } else if let Value::String(text) = value
                 && exception.iter_mut().any(|it| it.take_if(|it| *it == name).is_some())
             {
-                let text = self.without_echoes(text.into(), attributes);
-                self.copy(name, name, Value::String(&self.without_echoes(text, context)));
+                let text = self.without_echoes(text.into(), attributes, context);
+                self.copy(name, name, Value::String(&text));
             } else {
                 self.copy(name, name, value);
             }
@@ -186,24 +186,35 @@ impl Redactor {
         attributes: Fields<'_>,
         context: Fields<'_>,
     ) -> Cow<'a, [u8]> {
-        let template = self.without_echoes(self.names.mask_template(template, message), attributes);
-        self.without_echoes(template, context)
+        let template = self.names.mask_template(template, message);
+        self.without_echoes(template, attributes, context)
     }
 
-    fn without_echoes<'a>(&self, mut text: Cow<'a, [u8]>, attributes: Fields<'_>) -> Cow<'a, [u8]> {
+    /// Masks each occurrence in `text` of a value that the record or its context has redacted.
+    fn without_echoes<'a>(
+        &self,
+        mut text: Cow<'a, [u8]>,
+        attributes: Fields<'_>,
+        context: Fields<'_>,
+    ) -> Cow<'a, [u8]> {
+        self.remove_echoes_of(attributes, &mut text);
+        self.remove_echoes_of(context, &mut text);
+        text
+    }
+
+    fn remove_echoes_of(&self, attributes: Fields<'_>, text: &mut Cow<'_, [u8]>) {
         for (name, value) in attributes {
             if is_reserved(name) {
                 // The members of a resource or scope are attributes too.
                 if let Value::Map(members) = value {
-                    text = self.without_echoes(text, members);
+                    self.remove_echoes_of(members, text);
                 }
             } else if self.names.contains(name) {
                 let mut secret = Text::default();
                 value.write_text(&mut secret);
-                remove_echoes(&mut text, secret.as_bytes());
+                remove_echoes(text, secret.as_bytes());
             }
         }
-        text
     }
 
     /// Appends `value` to the redacted attributes under `name`, and replaces the sensitive values
