@@ -21,14 +21,21 @@ workspace=("${locked[@]}" --workspace --exclude logdrive-python --features "$fea
 main_packages=("${locked[@]}" -p logdrive -p logdrive-bindings --features "$features")
 # Unit tests that `make models` runs instead of `make unit`.
 slow_models=(
+    a_hundred_dns_changes
+    a_long_backlog_is_found_and_resolved
     a_partition_gets_every_record_once
+    a_single_flip_anywhere
+    batches_appended_while_the_read_ahead_is_full
+    equal_receivers_get_equal_shares
     every_record_arrives_and_no_receiver_stores
     load_balancer::tests::rebinding::
     load_balancer::tests::storm::
     random_server_behaviour_drops_only
     sidecar::files::tests::model::
     spool::tests::model::
-    the_backlog_stays_bounded_below
+    sender::tests::capacity::
+    the_batches_that_wait_for_a_retry
+    valid_otlp_batches_behind_rejected_ones
     keyed_records_arrive_once_and_in_order
     spool::tests::every_write::
     sender::simulation::
@@ -68,6 +75,11 @@ step() {
 # Whether the check runs as a part of the gate: with one toolchain, and with lower counts.
 is_gate() {
     [ "${TEST_TIER:-full}" = gate ]
+}
+
+# In the gate, tests that take their counts from `scaled` run a fifth of them.
+lower_counts_in_gate() {
+    if is_gate; then export TEST_FACTOR=${TEST_FACTOR:-0.2}; fi
 }
 
 require() {

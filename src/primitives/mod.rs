@@ -17,6 +17,9 @@ pub(crate) mod own_thread;
 #[cfg(feature = "cli")]
 pub(crate) mod plural;
 pub(crate) mod refused;
+#[cfg(all(test, feature = "receiver"))]
+#[path = "../../tests/support/scale.rs"]
+pub(crate) mod scale;
 #[cfg(feature = "cli")]
 pub(crate) mod service;
 #[cfg(all(test, feature = "receiver"))]

@@ -9,6 +9,7 @@ use std::time::Duration;
 use logdrive::{Client, Severity};
 
 use crate::support::application::Application;
+use crate::support::scale::scaled;
 use crate::support::scripted::{Fault, REQUEST_TIMED_OUT, ScriptedReceiver};
 use crate::support::test_env::{TestEnv, bytes_below, cat_lines, refusal_reports, verify};
 use crate::support::{ReceiverProcess, oracle, reserved_address, wait};
@@ -38,9 +39,10 @@ fn running_process_adopts_the_spool_of_a_killed_sibling() {
     let siblings = [env.client(&[address], OPTIONS), env.client(&[address], OPTIONS)];
     // A client starts its threads only with its first record.
     siblings.iter().for_each(|sibling| sibling.stream("quiet").unwrap().info("alive"));
-    let third = Application::start(9, &url, &env.file("counters-9"), None);
+    let mut third = Application::start(9, &url, &env.file("counters-9"), None);
     let mut killed = Application::start(7, &url, &env.file("counters-7"), None);
-    killed.wait_for(5_000);
+    killed.wait_for(scaled(5_000, 5_000));
+    third.wait_for(1);
     let accepted = [killed.kill(), third.kill()];
     let dirs = [env.receiver_dir(0)];
     let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);

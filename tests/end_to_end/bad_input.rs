@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use logdrive::{Client, Code, Config, Severity};
 
 use crate::support::application::Application;
+use crate::support::scale::scaled;
 use crate::support::test_env::{TestEnv, cat, cat_lines, verify};
 use crate::support::{ReceiverProcess, reserved_address, wait};
 
@@ -241,7 +242,7 @@ fn corrupt_files_are_kept_and_a_new_slot_is_used() {
             let env = TestEnv::new();
             let url = env.url(&["127.0.0.1:9"], OPTIONS);
             let mut application = Application::start(0, &url, &env.file("counters"), None);
-            application.wait_for(2_000);
+            application.wait_for(scaled(2_000, 2_000));
             let accepted = application.kill();
             let Some(path) = files_with_bytes(&env.ring_dir()).into_iter().nth(number) else {
                 break;

@@ -7,6 +7,7 @@ use std::time::Duration;
 use logdrive::{Client, Code, Config, Severity};
 
 use crate::support::application::Application;
+use crate::support::scale::scaled;
 use crate::support::test_env::{TestEnv, bytes_below, cat_lines, run, verify};
 use crate::support::{ReceiverProcess, oracle, reserved_address, wait};
 
@@ -18,8 +19,9 @@ fn processes_with_the_same_name_do_not_interfere() {
     let env = TestEnv::new();
     let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
     let url = env.url(&[receiver.address], NEVER_DROP);
+    let records = scaled(3_000, 3_000);
     let start = |run: u32| {
-        Application::start(run, &url, &env.file(&format!("counters-{run}")), Some(3_000))
+        Application::start(run, &url, &env.file(&format!("counters-{run}")), Some(records))
     };
     let mut applications = vec![start(0), start(1)];
     // Processes start and exit while others with the same name are running.

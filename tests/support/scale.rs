@@ -5,7 +5,7 @@
 const FACTOR: &str = "TEST_FACTOR";
 
 /// Returns `test` in the full run and `soak` in `make soak`.
-pub fn scaled(test: u64, soak: u64) -> u64 {
+pub(crate) fn scaled(test: u64, soak: u64) -> u64 {
     match std::env::var(FACTOR) {
         Ok(word) if word == "soak" => soak,
         Ok(factor) => {

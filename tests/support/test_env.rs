@@ -3,6 +3,7 @@
 
 use std::ffi::OsStr;
 use std::fs;
+use std::io::BufRead;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -182,9 +183,9 @@ pub fn cat(dirs: &[PathBuf], arguments: &[&str]) -> Vec<u8> {
 /// The lines that `logdrive cat` prints of these directories.
 pub fn cat_lines(dirs: &[PathBuf]) -> Vec<Vec<u8>> {
     let out = cat(dirs, &[]);
-    let mut lines: Vec<Vec<u8>> = out.split(|byte| *byte == b'\n').map(<[u8]>::to_vec).collect();
-    assert_eq!(lines.pop(), Some(Vec::new()), "the output ends with a newline");
-    lines
+    assert!(out.is_empty() || out.ends_with(b"\n"), "the output ends with a newline");
+    // Unlike the slice's own `split`, this one is fast without optimisation.
+    BufRead::split(&out[..], b'\n').map(Result::unwrap).collect()
 }
 
 /// The number of reports of refused calls in these directories.

@@ -7,10 +7,6 @@ mod support;
 use std::fs;
 use std::process::Command;
 
-const C: &[&str] = &["c99", "c11", "c17", "c2x"];
-const CPP: &[&str] = &["c++11", "c++14", "c++17", "c++20"];
-const MODERN_CPP: &[&str] = &["c++17", "c++20", "c++2b"];
-
 /// Compiles a source file under `tests/` without linking it. The error holds the compiler's output.
 fn check(compiler: &str, standard: &str, source: &str, options: &[&str]) -> Result<(), String> {
     let mut command = support::compiler(compiler);
@@ -34,17 +30,18 @@ fn headers_compile_without_warnings_under_every_standard() {
     for (c, cpp) in support::by_compiler(COMPILERS) {
         for cut_off in ["-DLOGDRIVE_LEVEL_MIN=0", "-DLOGDRIVE_LEVEL_MIN=6", "-DLOGDRIVE_LOCATION=0"]
         {
-            for standard in C {
+            for standard in support::by_tier(&["c99", "c2x"], &["c11", "c17"]) {
                 check(c, standard, "c/header.c", &[cut_off]).unwrap();
             }
-            for standard in CPP {
+            for standard in support::by_tier(&["c++11", "c++20"], &["c++14", "c++17"]) {
                 check(cpp, standard, "c/header.c", &["-xc++", "-Wold-style-cast", cut_off])
                     .unwrap();
             }
         }
         check(c, "c11", "c/header.c", &["-O2"]).unwrap();
         check(c, "c11", "c/layout.c", &[]).unwrap();
-        for standard in MODERN_CPP {
+        // Other tests compile these two programs as C++17 and C++20, with the same warnings.
+        for standard in support::by_tier(&["c++2b"], &["c++17", "c++20"]) {
             check(cpp, standard, "cpp/everything.cpp", &[]).unwrap();
             check(cpp, standard, "cpp/texts.cpp", &[]).unwrap();
         }

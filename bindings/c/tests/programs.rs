@@ -345,11 +345,12 @@ fn cpp_statements_are_registered_once_and_never_confused() {
 fn a_formatter_of_the_application_always_wins() {
     let dir = tempfile::tempdir().unwrap();
     let newest = support::newest(&["-DLOGDRIVE_USE_FMT", "-lfmt"]);
-    for (compiler, options) in support::by_compiler([
-        ("g++", newest.iter().map(String::as_str).collect()),
+    let gate = [("g++", newest.iter().map(String::as_str).collect())];
+    let full_run = [
         ("g++", vec!["-lfmt"]),
         ("clang++-19", vec!["-std=c++2b", "-stdlib=libc++", "-DWITH_STD"]),
-    ]) {
+    ];
+    for (compiler, options) in support::by_tier(&gate, &full_run) {
         let options = [options, vec!["-O0", "-g0"]].concat();
         let program = support::compile_with(compiler, "cpp/formatters.cpp", &options, dir.path());
         support::succeed(&mut Command::new(program));
@@ -358,15 +359,15 @@ fn a_formatter_of_the_application_always_wins() {
 
 #[test]
 fn every_cpp_log_call_is_delivered_exactly_once() {
-    let variants: [(&str, &[&str]); 5] = [
+    let gate: [(&str, &[&str]); 2] =
+        [("g++", &["-std=c++17", "-fsanitize=address"]), ("g++", &["-std=c++20"])];
+    let full_run: [(&str, &[&str]); 3] = [
         ("g++", &["-std=c++17"]),
-        ("g++", &["-std=c++20"]),
-        ("g++", &["-std=c++17", "-fsanitize=address"]),
         ("g++", &["-std=c++17", "-DLOGDRIVE_USE_FMT", "-lfmt"]),
         // Clang 19 with libc++ is the oldest toolchain in Debian 12 that has <format>.
         ("clang++-19", &["-std=c++20", "-stdlib=libc++", "-DNEEDS_FORMAT"]),
     ];
-    for (compiler, options) in support::by_compiler(variants) {
+    for (compiler, options) in support::by_tier(&gate, &full_run) {
         let receiver = Receiver::start();
         let source = "cpp/everything.cpp";
         let program = support::compile_with(compiler, source, options, receiver.path());

@@ -25,14 +25,15 @@ mod storage;
 mod trace;
 
 use std::collections::BTreeMap;
-use std::ops::Range;
 
 use checker::Kind;
 use scenario::Scenario;
 
-const SEEDS: Range<u64> = 0..600;
+use crate::primitives::scale::scaled;
+
+const SEEDS: u64 = 600;
 /// Seeds in which new batches could overtake one that a hung leader has appended. That case is too
-/// rare to occur in [`SEEDS`]. Changing the generator changes the scenarios of these seeds.
+/// rare to occur in the first [`SEEDS`]. Changing the generator changes their scenarios.
 const RARE_SEEDS: [u64; 2] = [2_030, 2_113];
 /// The maximum number of failing seeds that are printed for each kind of violation.
 const LISTED_MAX: usize = 12;
@@ -48,7 +49,7 @@ fn seeds_or(default: impl Iterator<Item = u64>) -> Vec<u64> {
 }
 
 fn seeds() -> Vec<u64> {
-    seeds_or(SEEDS.chain(RARE_SEEDS))
+    seeds_or((0..scaled(SEEDS, SEEDS)).chain(RARE_SEEDS))
 }
 
 /// The trace of the smallest part of a seed's scenario that still fails, or of all of it if

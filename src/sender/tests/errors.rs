@@ -105,9 +105,7 @@ fn run_random_scenario(scheme: &'static str, seed: u64) {
 
 #[test]
 fn random_server_behaviour_drops_only_rejected_records_and_blocks_no_healthy_topic() {
-    // Any value other than a number, such as `soak`, asks for many seeds.
-    let seeds = 6 * std::env::var("TEST_FACTOR").map_or(1, |it| it.parse().unwrap_or(100));
-    for seed in 0..seeds {
+    for seed in 0..scaled(6, 600) {
         SCHEMES.iter().for_each(|scheme| run_random_scenario(scheme.name, seed));
     }
 }

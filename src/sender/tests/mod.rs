@@ -21,6 +21,7 @@ use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::server;
 use crate::outputs::kafka::wire::{ApiKey, Reader, Writer, header, metadata};
 use crate::primitives::ids::{BatchIdentity, InstanceId};
+use crate::primitives::scale::scaled;
 use crate::slots::SlotDirs;
 use crate::transport::{Poller, SocketOptions, tls};
 use crate::{batch, spool};
@@ -602,7 +603,7 @@ impl Harness {
 
 #[test]
 fn every_record_arrives_and_no_receiver_stores_it_twice() {
-    for seed in 0..SEEDS {
+    for seed in 0..scaled(SEEDS, SEEDS) {
         for lines in Harness::new(seed, "receivers", 3, "").run(seed) {
             let mut once = lines.clone();
             once.sort_unstable();
@@ -614,7 +615,7 @@ fn every_record_arrives_and_no_receiver_stores_it_twice() {
 
 #[test]
 fn a_partition_gets_every_record_once_and_in_order() {
-    for seed in 0..SEEDS {
+    for seed in 0..scaled(SEEDS, SEEDS) {
         let lines = Harness::new(seed, "kafka", 1, "").run(seed).remove(0);
         let in_order = (0..lines.len()).map(|number| number.to_string());
         assert!(lines.iter().cloned().eq(in_order), "seed {seed}: {lines:?}");

@@ -46,12 +46,21 @@ fn built(name: &str, arguments: &str) -> PathBuf {
     path
 }
 
+fn is_gate() -> bool {
+    std::env::var("TEST_TIER").is_ok_and(|tier| tier == "gate")
+}
+
+/// Returns the cases of the gate and, outside it, those that the full run adds.
+pub fn by_tier<T: Clone>(gate: &[T], full_run: &[T]) -> Vec<T> {
+    if is_gate() { gate.to_vec() } else { [gate, full_run].concat() }
+}
+
 /// Keeps the cases whose compiler this run uses: only GCC in the gate, and otherwise all.
 pub fn by_compiler<T>(
     cases: impl IntoIterator<Item = (&'static str, T)>,
 ) -> Vec<(&'static str, T)> {
     let mut cases = Vec::from_iter(cases);
-    if std::env::var("TEST_TIER").is_ok_and(|tier| tier == "gate") {
+    if is_gate() {
         cases.retain(|(compiler, _)| matches!(*compiler, "gcc" | "g++"));
     }
     assert!(!cases.is_empty(), "the test has no case for GCC");

@@ -13,16 +13,16 @@ mod run;
 mod scenario;
 mod servers;
 
-use std::ops::Range;
-
 use bulk::State;
 use scenario::Scenario;
 
-const SEEDS: Range<u64> = 0..60;
+use crate::primitives::scale::scaled;
+
+const SEEDS: u64 = 60;
 
 #[test]
 fn healthy_topics_keep_flowing_and_every_valid_record_arrives() {
-    let seeds = super::seeds_or(SEEDS);
+    let seeds = super::seeds_or(0..scaled(SEEDS, SEEDS));
     assert!(!seeds.is_empty(), "SIMULATION_SEEDS is empty");
     let mut failed = Vec::new();
     for seed in seeds {

@@ -190,10 +190,8 @@ fn network(steps: Vec<Step>) -> Arc<Mutex<Network>> {
 
 #[test]
 fn crash_loops_stay_within_the_quota_and_report_every_loss() {
-    let is_chosen = std::env::var_os("SIMULATION_SEEDS").is_some();
-    let seeds = if is_chosen { super::seeds() } else { Vec::from_iter(0..SEEDS) };
     let mut failures = Vec::new();
-    for seed in seeds {
+    for seed in super::seeds_or(0..SEEDS) {
         let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
         let rings = dir.path().join("rings");
         let mut run = Run::new(seed, &rings);

@@ -7,8 +7,9 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use super::*;
+use crate::primitives::scale::scaled;
 
-const SEEDS: Range<u64> = 0..150;
+const SEEDS: u64 = 150;
 const REGRESSIONS: [u64; 3] = [356, 846, 1032];
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -257,7 +258,7 @@ fn run(seed: u64) -> Result<(), String> {
 
 #[test]
 fn each_line_arrives_once_or_its_loss_is_reported() {
-    let seeds = std::env::var("MODEL_SEEDS").map_or(SEEDS, |range| {
+    let seeds = std::env::var("MODEL_SEEDS").map_or(0..scaled(SEEDS, SEEDS), |range| {
         let (first, end) = range.split_once("..").unwrap();
         first.parse().unwrap()..end.parse().unwrap()
     });
