@@ -182,7 +182,8 @@ fn permanently_rejected_batch_is_dropped_and_counted() {
 #[test]
 fn unknown_server_error_drops_the_batch_late_and_blocks_no_other_topic() {
     const FAILING_RECORD: &[u8] = b"stumbling block";
-    let answers = scaled(5, 40);
+    // The batch must have been retried several times, whatever the factor.
+    let answers = scaled(5, 40).max(5);
     let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[], 0));
     receiver.reject_with(-1, FAILING_RECORD);
     let url = env.url_with_scheme("kafka", &[receiver.address], "linger=1ms&close.deadline=0s");
@@ -199,7 +200,7 @@ fn unknown_server_error_drops_the_batch_late_and_blocks_no_other_topic() {
         }
     }
     assert_eq!(client.stats().dropped_total(), u64::from(answers > 20), "{:?}", client.stats());
-    assert!(receiver.stored().len() > 1, "others are taken meanwhile");
+    wait::until("others are taken meanwhile", || receiver.stored().len() > 1);
     assert!((answers.min(20)..=30).contains(&refusals()), "{} answers", refusals());
 }
 

@@ -20,8 +20,9 @@ use crate::support::test_env::TestEnv;
 use crate::support::{ReceiverProcess, c_program, reserved_address, wait};
 use crate::{delivered, host};
 
-const OPTIONS: &str =
-    "name=exits&spool.full=block&ring.full=block&ring.bytes_max=2MiB&close.deadline=100ms";
+/// No call may be refused, however long a busy machine keeps the batcher waiting.
+const OPTIONS: &str = "name=exits&spool.full=block&ring.full=block&ring.full_deadline=5m\
+    &ring.bytes_max=2MiB&close.deadline=100ms";
 /// The exit modes. The first three run exit handlers.
 const MODES: [&str; 6] = ["exit", "exit-elsewhere", "atexit", "_exit", "destructor", "drop"];
 /// The number of processes that run before a final one drains their spools.
@@ -151,9 +152,7 @@ fn short_lived_threads_leak_no_resources() {
         let env = TestEnv::new();
         let dirs = [env.receiver_dir(0)];
         let receiver = ReceiverProcess::start(&dirs[0], &[]);
-        // No call may be refused, however long a busy machine keeps the batcher waiting.
-        let options = format!("{OPTIONS}&ring.full_deadline=5m");
-        let url = env.url_of_topic("threads", &[receiver.address], &options);
+        let url = env.url_of_topic("threads", &[receiver.address], OPTIONS);
         let path = env.memory_file("counters");
         let counters = SharedCounters::create(&path, THREADS);
         host::run(host::command("exit::child_process_with_threads", &url, &path, run, ""), 0);

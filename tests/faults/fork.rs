@@ -19,7 +19,8 @@ use crate::support::test_env::TestEnv;
 use crate::support::{ReceiverProcess, timing, wait};
 use crate::{delivered, host};
 
-const OPTIONS: &str = "name=forked&spool.full=block&ring.full=block&ring.bytes_max=4MiB&codec=none";
+const OPTIONS: &str = "name=forked&spool.full=block&ring.full=block&ring.full_deadline=5m\
+    &ring.bytes_max=4MiB&codec=none";
 /// The number of children of one host. Each forks a grandchild.
 const FORKS: u32 = 10;
 /// The host, its children and grandchildren, and the child of the stopped parent.

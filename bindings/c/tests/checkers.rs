@@ -23,8 +23,11 @@ fn run(checker: Checker, options: &[&str], end: &str, records: u64) -> (Output, 
     (support::run(&mut command), receiver)
 }
 
-fn assert_passes(checker: Checker, records: u64) {
-    for (end, of_children) in [("close", 0), ("exit", 0), ("fork", 1)] {
+const ENDS: &[&str] = &["close", "exit", "fork"];
+
+fn assert_passes(checker: Checker, ends: &[&str], records: u64) {
+    for &end in ends {
+        let of_children = u64::from(end == "fork");
         let (output, receiver) = run(checker, &[], end, records);
         assert!(output.status.success(), "{end}: {}", String::from_utf8_lossy(&output.stderr));
         assert_eq!(receiver.verified(), THREADS * records + of_children, "{end}");
@@ -39,19 +42,20 @@ fn assert_reports(checker: Checker, bug: &str, expected: &str) {
 
 #[test]
 fn thread_sanitizer_reports_only_a_race_of_the_application() {
-    assert_passes(Checker::Thread, 2000);
+    assert_passes(Checker::Thread, ENDS, 2000);
     assert_reports(Checker::Thread, "-DPROVE_RACE", "data race");
 }
 
 #[test]
 fn address_sanitizer_reports_only_a_leak_of_the_application() {
-    assert_passes(Checker::Address, 10);
+    assert_passes(Checker::Address, ENDS, 10);
     assert_reports(Checker::Address, "-DPROVE_LEAK", "detected memory leaks");
 }
 
 #[test]
 fn valgrind_reports_nothing_however_the_program_ends() {
-    assert_passes(Checker::Valgrind, 5);
+    // `a_closed_client_leaves_no_memory_behind` covers a close in the gate.
+    assert_passes(Checker::Valgrind, &support::by_tier(&["exit"], &["close", "fork"]), 5);
 }
 
 #[test]

@@ -433,7 +433,8 @@ fn cpp_formats_produce_the_same_text_as_fmt_and_std_format() {
 
 #[test]
 fn a_throwing_callback_still_gets_receiver_up_and_down_events() {
-    for options in [&["-std=c++17"][..], &["-std=c++17", "-fsanitize=address,undefined"]] {
+    let sanitized = &["-std=c++17", "-fsanitize=address,undefined"][..];
+    for options in support::by_tier(&[sanitized], &[&["-std=c++17"]]) {
         let mut receiver = Receiver::start();
         let program = support::compile("cpp/events.cpp", options, receiver.path());
         let mut told =
