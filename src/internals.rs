@@ -23,7 +23,7 @@ pub mod client {
         pub use crate::client::logger::handle::Handle;
         pub use crate::client::logger::site_writer::Envelope;
         pub use crate::client::site::Site;
-        pub use crate::ring::cursor::{BINDINGS, Binding, Cursor, VERSION};
+        pub use crate::ring::cursor::{BINDINGS, Binding, Cursor, VERSION, VERSION_MIN};
     }
 }
 

@@ -124,6 +124,42 @@ pub(super) fn extra_stack_bytes() -> usize {
     if has_sanitizer() { fork::generation() as usize * BYTES_PER_FORK } else { 0 }
 }
 
+/// Returns whether the process runs under Valgrind's Memcheck, on a processor where a log call
+/// would otherwise read past the end of a string.
+pub(crate) fn has_memcheck() -> bool {
+    /// `VG_USERREQ__CHECK_MEM_IS_ADDRESSABLE`. Memcheck answers 0 for an empty range.
+    const IS_ADDRESSABLE: u64 = 0x4d43_0004;
+    valgrind_request(IS_ADDRESSABLE) == 0
+}
+
+/// Makes a client request whose arguments are 0. Returns `u64::MAX` if no tool answers it.
+#[cfg(all(target_arch = "x86_64", not(miri)))]
+fn valgrind_request(code: u64) -> u64 {
+    let request = [code, 0, 0, 0, 0, 0];
+    let mut answer = u64::MAX;
+    // SAFETY: the rotations add up to 128 bits, so a processor changes only its flags. Valgrind
+    // reads the request and sets `rdx`.
+    unsafe {
+        std::arch::asm!(
+            "rol rdi, 3",
+            "rol rdi, 13",
+            "rol rdi, 61",
+            "rol rdi, 51",
+            "xchg rbx, rbx",
+            in("rax") request.as_ptr(),
+            inout("rdx") answer,
+            out("rdi") _,
+            options(nostack, readonly),
+        );
+    }
+    answer
+}
+
+#[cfg(not(all(target_arch = "x86_64", not(miri))))]
+fn valgrind_request(_code: u64) -> u64 {
+    u64::MAX
+}
+
 #[inline(always)]
 fn has_sanitizer() -> bool {
     weak!("__sanitizer_set_report_path", unsafe extern "C" fn(*const c_char)).is_some()

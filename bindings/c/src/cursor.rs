@@ -5,7 +5,7 @@ use std::ffi::c_void;
 
 use logdrive_bindings::guard;
 use logdrive_core::Code;
-use logdrive_core::internals::client::site::{BINDINGS, Binding, Cursor, VERSION};
+use logdrive_core::internals::client::site::{BINDINGS, Binding, Cursor, VERSION, VERSION_MIN};
 
 use crate::handles::{self, LoggerHandle};
 use crate::site::{Raw, logdrive_log_registered};
@@ -28,7 +28,7 @@ pub unsafe extern "C" fn logdrive_log_and_bind(
     guard::value(Code::Internal.number(), || {
         // SAFETY: promised by the caller.
         let code = unsafe { logdrive_log_registered(logger, severity, id, values) };
-        if version == VERSION
+        if (VERSION_MIN..=VERSION).contains(&version)
             // SAFETY: promised by the caller.
             && let Some(table) = unsafe { bindings.cast::<[Cell<Binding>; BINDINGS]>().as_ref() }
         {

@@ -178,6 +178,12 @@ fn head(id: SiteId) -> [u8; HEAD_BYTES] {
     [low, high, REGISTERED_DIALECT, id.count() as u8]
 }
 
+/// Returns the first four bytes of a statement's record, without the severity in the lowest.
+#[inline(always)]
+pub(crate) fn record_head(stream: StreamId) -> u32 {
+    u32::from(FLAG_STATEMENT) << 8 | u32::from(stream.0) << 16
+}
+
 /// Encodes a whole statement record for the call site `id` into `out`, and returns its size in
 /// bytes. Returns `None` if `out` is too small or the values do not match `id`.
 ///
@@ -198,10 +204,10 @@ pub(crate) fn encode_record(
     }
     let fixed_bytes = record::HEAD_BYTES + HEAD_BYTES + count * WORD_BYTES;
     let (fixed, mut rest) = out.split_at_mut_checked(fixed_bytes)?;
-    let (record_head, body) = fixed.split_first_chunk_mut::<{ record::HEAD_BYTES }>()?;
-    let first = severity as u64 | u64::from(FLAG_STATEMENT) << 8 | u64::from(stream.0) << 16;
-    record_head[..8].copy_from_slice(&first.to_le_bytes());
-    record_head[8..].copy_from_slice(&ticks.to_le_bytes());
+    let (heads, body) = fixed.split_first_chunk_mut::<{ record::HEAD_BYTES }>()?;
+    let first = severity as u64 | u64::from(record_head(stream));
+    heads[..8].copy_from_slice(&first.to_le_bytes());
+    heads[8..].copy_from_slice(&ticks.to_le_bytes());
     let (call_head, words) = body.split_first_chunk_mut()?;
     *call_head = head(id);
     let (words, _) = words.as_chunks_mut();

@@ -23,15 +23,21 @@ use std::sync::atomic::{AtomicU64, Ordering, compiler_fence};
 
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::{RingId, StreamId};
+use crate::record::site;
 use crate::ring::arena::Arena;
 use crate::ring::epoch::{self, Epoch};
 use crate::ring::layout;
 use crate::ring::position::SingleWriterAtomic;
 use crate::sys::faults::{self, Canary};
-use crate::sys::{local, prefetch, tsc};
+use crate::sys::{local, prefetch, sanitizers, tsc};
 
 /// The version of [`Cursor`], [`Binding`], their table and the encoding of a statement.
-pub const VERSION: u32 = 2;
+pub const VERSION: u32 = 3;
+/// The oldest version that is served. Later ones have only filled unused bytes.
+pub const VERSION_MIN: u32 = 2;
+/// The room that a leaf writer requires. It then checks neither the size of a short statement nor
+/// the distance to the end of its chunk.
+const LEAF_BYTES: usize = 512;
 /// The number of bindings in a table. A key may be in either entry of one pair.
 pub const BINDINGS: usize = 32;
 /// The number of a thread's rings and recorder buffers that can have a cursor.
@@ -85,7 +91,8 @@ pub struct Cursor {
     /// Rises in steps of `epoch::STEP`. Its low bits are the cursor's index, so that a stamp is
     /// never valid for another cursor.
     serial: Cell<u64>,
-    is_busy: Cell<bool>,
+    /// 0 unless the cursor is busy, and then odd: version 2 has only the lowest byte.
+    mark: Cell<u64>,
     // The header does not declare the following fields.
     /// Whether a binding refers to a context frame in the current chunk.
     has_context: Cell<bool>,
@@ -103,7 +110,7 @@ impl Cursor {
             tail: Cell::new(ptr::null()),
             origin: Cell::new(0),
             serial: Cell::new(0),
-            is_busy: Cell::new(false),
+            mark: Cell::new(0),
             has_context: Cell::new(false),
             arena: Cell::new(ptr::null()),
             chunk: Cell::new(None),
@@ -119,10 +126,15 @@ impl Cursor {
         compiler_fence(Ordering::SeqCst);
     }
 
+    #[inline(always)]
+    fn is_busy(&self) -> bool {
+        self.mark.get() != 0
+    }
+
     /// Marks the cursor busy until the result is dropped. The caller has checked that it is not.
     #[inline(always)]
     fn enter(&self) -> Busy<'_> {
-        self.is_busy.set(true);
+        self.mark.set(1);
         // SeqCst: a signal handler must see the mark before anything else is read.
         compiler_fence(Ordering::SeqCst);
         Busy(self)
@@ -203,7 +215,7 @@ impl Drop for Busy<'_> {
     fn drop(&mut self) {
         // SeqCst: a signal handler must see all changes before the mark is gone.
         compiler_fence(Ordering::SeqCst);
-        self.0.is_busy.set(false);
+        self.0.mark.set(0);
     }
 }
 
@@ -243,6 +255,10 @@ pub struct Binding {
     cursor: *const Cursor,
     epoch: *const AtomicU64,
     grant: Grant,
+    /// Like `Grant::sites`, but 0 unless a leaf writer may use this binding.
+    leaf_sites: u16,
+    /// The 8 bytes that follow the size in a statement's frame, but for the severity.
+    heads: u64,
 }
 
 impl Binding {
@@ -260,7 +276,26 @@ impl Binding {
             severities: 0,
             reads_counter: false,
         },
+        leaf_sites: 0,
+        heads: 0,
     };
+
+    fn new(key: u64, cursor: &Cursor, epoch: Epoch, grant: Grant) -> Self {
+        // Memcheck would report the reads that pass the end of a string.
+        let allows_leaf = grant.reads_counter
+            && usize::from(grant.statement_bytes_max) >= LEAF_BYTES
+            && !sanitizers::has_memcheck();
+        let record_head = site::record_head(StreamId(grant.stream));
+        Self {
+            key,
+            stamp: cursor.serial.get().wrapping_add(epoch.value),
+            cursor,
+            epoch: epoch.word,
+            grant,
+            leaf_sites: if allows_leaf { grant.sites } else { 0 },
+            heads: u64::from(grant.frame_kind) | u64::from(record_head) << 32,
+        }
+    }
 
     #[inline(always)]
     fn cursor<'a>(&self) -> Option<&'a Cursor> {
@@ -342,7 +377,7 @@ impl<L: Lender> WithCursor<L> {
 
     /// Returns whether this call has interrupted a write through the cursor.
     pub(super) fn is_busy(&self) -> bool {
-        self.cursor().is_some_and(|cursor| cursor.is_busy.get())
+        self.cursor().is_some_and(Cursor::is_busy)
     }
 
     /// Runs `body` with the writer at its true position. The cursor must not be busy.
@@ -441,8 +476,7 @@ impl<L: Lender> WithCursor<L> {
         if grant.frame_kind != layout::kind::WHOLE {
             cursor.has_context.set(true);
         }
-        let stamp = cursor.serial.get().wrapping_add(epoch.value);
-        let binding = Binding { key, stamp, cursor, epoch: epoch.word, grant };
+        let binding = Binding::new(key, cursor, epoch, grant);
         TABLE.with(|table| {
             let [first, second] = table.pair(key) else { return };
             let is_replaced =
@@ -523,7 +557,7 @@ pub(super) fn write(
             };
             let pair = table.pair(key);
             let entry = if is_found(&pair[0]) { &pair[0] } else { &pair[1] };
-            let cursor = entry.get().cursor().filter(|cursor| !cursor.is_busy.get())?;
+            let cursor = entry.get().cursor().filter(|cursor| !cursor.is_busy())?;
             let _busy = cursor.enter();
             // A signal handler may have replaced the entry, which the stamp then shows.
             let binding = is_found(entry).then(|| entry.get())?;
