@@ -17,6 +17,7 @@ pub(crate) mod frameworks;
 pub(crate) mod handle;
 pub(crate) mod levels;
 mod limits;
+mod macro_call;
 pub(crate) mod route;
 pub(super) mod shared;
 pub(crate) mod site_writer;
@@ -51,7 +52,7 @@ use crate::primitives::names::{RESERVED_PREFIX, is_refused, is_reserved};
 use crate::record::directives::{Directives, Origin, Threshold};
 use crate::record::redact::Names;
 use crate::record::site::label::{LOGGER_NAME, Label};
-use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw, SiteId, Values};
+use crate::record::site::{Descriptor, Dialect, Location, Raw, SiteId, Values};
 use crate::record::statement::{Argument, POINT};
 use crate::record::tag::{Tag, Tagged};
 use crate::record::text::Text;
@@ -298,90 +299,6 @@ impl Logger {
 /// must first check that the severity is enabled.
 #[doc(hidden)]
 impl Logger {
-    /// Logs one call of a Rust logging macro. `site` holds its format string and source location,
-    /// and `values` its format arguments followed by its attribute values. Formatting is left to
-    /// the batcher if possible.
-    #[inline(always)]
-    pub fn log_site<const N: usize>(
-        &self,
-        severity: Severity,
-        site: &Site,
-        values: &[Argument<'_>; N],
-    ) -> Result<(), Code> {
-        let (mut kinds, mut raw) = ([Kind::Null; N], [Raw::Word(0); N]);
-        for at in 0..N {
-            let Some(split) = values[at].to_raw() else {
-                return self.log_site_slowly(severity, site, values);
-            };
-            (kinds[at], raw[at]) = split;
-        }
-        let Some(id) = site.cached(&kinds) else {
-            return self.log_uncached(severity, site, &{ kinds }, &raw);
-        };
-        let mut words = [0; N];
-        for at in 0..N {
-            let Raw::Word(word) = raw[at] else { return self.log_array(severity, id, &raw) };
-            words[at] = word;
-        }
-        self.log_words(severity, id, &words)
-    }
-
-    /// Like `log_array`, for values that all have a fixed size.
-    #[inline(never)]
-    fn log_words<const N: usize>(
-        &self,
-        severity: Severity,
-        id: SiteId,
-        words: &[u64; N],
-    ) -> Result<(), Code> {
-        if Handle(self.writer.key).log_registered(severity, id, words) {
-            return Ok(());
-        }
-        self.log_registered(severity, id, &words.map(Raw::Word))
-    }
-
-    /// Writes the `values` of the registered call site `id`. It is never inlined, so that all call
-    /// sites with `N` values share its code.
-    #[inline(never)]
-    fn log_array<const N: usize>(
-        &self,
-        severity: Severity,
-        id: SiteId,
-        values: &[Raw<'_>; N],
-    ) -> Result<(), Code> {
-        if Handle(self.writer.key).log_registered(severity, id, &values[..]) {
-            return Ok(());
-        }
-        self.log_registered(severity, id, values)
-    }
-
-    /// Takes the raw values, so that the call site need not also keep its arguments in memory.
-    #[cold]
-    fn log_uncached(
-        &self,
-        severity: Severity,
-        site: &Site,
-        kinds: &[Kind],
-        values: &[Raw<'_>],
-    ) -> Result<(), Code> {
-        let writer = self.site_writer(Envelope::default());
-        if let Some(id) = site.register(&site.descriptor, kinds) {
-            return writer.log_registered(severity, id, values);
-        }
-        let Some(route) = self.call_filter().route_described(severity, site) else { return Ok(()) };
-        writer.expand_raw(route, &site.descriptor, kinds, values)
-    }
-
-    fn log_site_slowly(
-        &self,
-        severity: Severity,
-        site: &Site,
-        values: &[Argument<'_>],
-    ) -> Result<(), Code> {
-        let Some(route) = self.call_filter().route_described(severity, site) else { return Ok(()) };
-        self.site_writer(Envelope::default()).expand(route, &site.descriptor, values)
-    }
-
     /// As [`SiteWriter::log_site_formatted`], for a call without a key.
     #[inline]
     pub fn log_site_formatted<const N: usize>(
