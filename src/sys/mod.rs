@@ -50,3 +50,4 @@ pub(crate) mod uptime;
 pub(crate) mod valgrind;
 #[cfg(feature = "receiver")]
 pub(crate) mod wall_clock;
+pub(crate) mod witness;

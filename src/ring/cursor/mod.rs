@@ -29,6 +29,7 @@ use crate::ring::epoch::{self, Epoch};
 use crate::ring::layout;
 use crate::ring::position::SingleWriterAtomic;
 use crate::sys::faults::{self, Canary};
+use crate::sys::witness::{Mark, Witness};
 use crate::sys::{local, prefetch, sanitizers, tsc};
 
 /// The version of [`Cursor`], [`Binding`], their table and the encoding of a statement.
@@ -91,8 +92,8 @@ pub struct Cursor {
     /// Rises in steps of `epoch::STEP`. Its low bits are the cursor's index, so that a stamp is
     /// never valid for another cursor.
     serial: Cell<u64>,
-    /// 0 unless the cursor is busy, and then odd: version 2 has only the lowest byte.
-    mark: Cell<u64>,
+    /// Set while the cursor is busy. It is then odd, because version 2 has only the lowest byte.
+    mark: Mark,
     // The header does not declare the following fields.
     /// Whether a binding refers to a context frame in the current chunk.
     has_context: Cell<bool>,
@@ -110,7 +111,7 @@ impl Cursor {
             tail: Cell::new(ptr::null()),
             origin: Cell::new(0),
             serial: Cell::new(0),
-            mark: Cell::new(0),
+            mark: Mark::new(),
             has_context: Cell::new(false),
             arena: Cell::new(ptr::null()),
             chunk: Cell::new(None),
@@ -128,15 +129,14 @@ impl Cursor {
 
     #[inline(always)]
     fn is_busy(&self) -> bool {
-        self.mark.get() != 0
+        self.mark.is_set()
     }
 
     /// Marks the cursor busy until the result is dropped. The caller has checked that it is not.
+    /// `witness` is a local of the caller.
     #[inline(always)]
-    fn enter(&self) -> Busy<'_> {
-        self.mark.set(1);
-        // SeqCst: a signal handler must see the mark before anything else is read.
-        compiler_fence(Ordering::SeqCst);
+    fn enter<'a>(&'a self, witness: &'a Witness) -> Busy<'a> {
+        self.mark.set(witness);
         Busy(self)
     }
 
@@ -213,9 +213,7 @@ struct Busy<'a>(&'a Cursor);
 impl Drop for Busy<'_> {
     #[inline(always)]
     fn drop(&mut self) {
-        // SeqCst: a signal handler must see all changes before the mark is gone.
-        compiler_fence(Ordering::SeqCst);
-        self.0.mark.set(0);
+        self.0.mark.clear();
     }
 }
 
@@ -384,7 +382,8 @@ impl<L: Lender> WithCursor<L> {
     #[inline]
     pub(super) fn with<T>(&mut self, body: impl FnOnce(&mut L) -> T) -> T {
         let Some(cursor) = self.cursor() else { return body(&mut self.lender) };
-        let busy = cursor.enter();
+        let witness = Witness::new();
+        let busy = cursor.enter(&witness);
         self.recall(&busy, body)
     }
 
@@ -469,8 +468,9 @@ impl<L: Lender> WithCursor<L> {
         grant_for: impl FnOnce(&mut L, Option<Grant>) -> Option<Grant>,
     ) -> Option<()> {
         let cursor = self.cursor()?;
+        let witness = Witness::new();
         // Until the binding is stored, a signal handler must not leave the chunk of its context.
-        let busy = cursor.enter();
+        let busy = cursor.enter(&witness);
         let earlier = self.grant_of(key);
         let grant = self.recall(&busy, |writer| grant_for(writer, earlier))?;
         if grant.frame_kind != layout::kind::WHOLE {
@@ -558,7 +558,8 @@ pub(super) fn write(
             let pair = table.pair(key);
             let entry = if is_found(&pair[0]) { &pair[0] } else { &pair[1] };
             let cursor = entry.get().cursor().filter(|cursor| !cursor.is_busy())?;
-            let _busy = cursor.enter();
+            let witness = Witness::new();
+            let _busy = cursor.enter(&witness);
             // A signal handler may have replaced the entry, which the stamp then shows.
             let binding = is_found(entry).then(|| entry.get())?;
             // SAFETY: a binding that was ever made has the epoch's word, which is never unmapped.
