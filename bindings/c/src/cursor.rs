@@ -55,7 +55,7 @@ pub unsafe extern "C" fn logdrive_confirm(cursor: *const c_void) -> i32 {
 
 /// For logdrive_cursor.h: returns 1 if the caller may write `bytes` through `cursor`, which moves
 /// to a new chunk if necessary, and otherwise 0. A call that needs no new chunk prepares the next
-/// move.
+/// move. A move that changes the caller's binding returns 0.
 ///
 /// # Safety
 /// The calling thread has marked `cursor` busy, and has found a binding to it valid since.
@@ -66,5 +66,28 @@ pub unsafe extern "C" fn logdrive_make_room(cursor: *const c_void, bytes: u64) -
         let Some(cursor) = (unsafe { cursor.cast::<Cursor>().as_ref() }) else { return 0 };
         // SAFETY: promised by the caller.
         unsafe { cursor.make_room(bytes as usize) }.into()
+    })
+}
+
+/// For logdrive_cursor.h: like logdrive_make_room, but a move keeps `binding` and others in its
+/// table valid. The caller must then read from `binding` where its context is.
+///
+/// # Safety
+/// The calling thread has marked `cursor` busy, and has found `binding` valid for it since.
+/// `binding` is an entry of the thread's table.
+#[unsafe(no_mangle)]
+pub unsafe extern "C" fn logdrive_make_room_for(
+    cursor: *const c_void,
+    bytes: u64,
+    binding: *mut c_void,
+) -> i32 {
+    guard::value(0, || {
+        // SAFETY: promised by the caller.
+        let Some(cursor) = (unsafe { cursor.cast::<Cursor>().as_ref() }) else { return 0 };
+        if binding.is_null() {
+            return 0;
+        }
+        // SAFETY: promised by the caller.
+        unsafe { cursor.make_room_for_copy(bytes as usize, binding.cast()) }.into()
     })
 }

@@ -14,6 +14,7 @@
 //! * Whoever reads or moves a cursor's position has marked it busy. A signal handler that finds a
 //!   cursor busy changes no cursor and no binding.
 //! * A valid binding's cursor is lent by a writer, which keeps the chunk and the tail mapped.
+//! * A valid binding's context is in the cursor's current chunk.
 
 #![allow(unsafe_code)]
 
@@ -25,12 +26,15 @@ use crate::primitives::clock::Clock;
 use crate::primitives::ids::{RingId, StreamId};
 use crate::record::site;
 use crate::ring::arena::Arena;
+use crate::ring::cursor::carry::{Caller, Chunks};
 use crate::ring::epoch::{self, Epoch};
 use crate::ring::layout;
 use crate::ring::position::SingleWriterAtomic;
 use crate::sys::faults::{self, Canary};
 use crate::sys::witness::{Mark, Witness};
 use crate::sys::{local, prefetch, sanitizers, tsc};
+
+mod carry;
 
 /// The version of [`Cursor`], [`Binding`], their table and the encoding of a statement.
 pub const VERSION: u32 = 3;
@@ -46,15 +50,17 @@ const CURSORS: usize = epoch::STEP as usize;
 /// How far ahead of its record a log call prefetches. This hides the TLB miss of the next page.
 /// This close to the end of its chunk, a call prefetches what the move to the next one needs.
 const AHEAD_BYTES: usize = 512;
-/// The number of cache lines that the usual path of [`Cursor::make_room`] fills.
+/// The number of cache lines that the usual path of [`Cursor::make_room_for`] fills.
 const MAKE_ROOM_LINES: usize = 10;
 
 thread_local! {
     static TABLE: Table = const { Table::new() };
 }
 
+type Bindings = [Cell<Binding>; BINDINGS];
+
 struct Table {
-    bindings: [Cell<Binding>; BINDINGS],
+    bindings: Bindings,
     cursors: [Cursor; CURSORS],
     /// A bit for each cursor that a writer holds.
     taken: Cell<u8>,
@@ -72,6 +78,14 @@ impl Table {
     #[inline(always)]
     fn pair(&self, key: u64) -> &[Cell<Binding>] {
         &self.bindings[pair_index(key)..][..2]
+    }
+
+    /// Stores `binding` at `index`, and tells its cursor if a move should carry it.
+    fn place(&self, index: usize, binding: Binding) {
+        binding.store_in(&self.bindings[index]);
+        if let Some(cursor) = binding.cursor().filter(|_| binding.moves_left > 0) {
+            cursor.carried.set(cursor.carried.get() | 1 << index);
+        }
     }
 }
 
@@ -95,11 +109,15 @@ pub struct Cursor {
     /// Set while the cursor is busy. It is then odd, because version 2 has only the lowest byte.
     mark: Mark,
     // The header does not declare the following fields.
-    /// Whether a binding refers to a context frame in the current chunk.
+    /// Whether a binding may refer to a context frame in the current chunk.
     has_context: Cell<bool>,
+    /// A bit for each entry of `bindings` that the next move may have to carry.
+    carried: Cell<u32>,
     arena: Cell<*const Arena>,
     /// The current chunk, if the cursor may leave it without the writer.
     chunk: Cell<Option<RingChunk>>,
+    /// The thread's table. In a shared library, this is faster than the thread-local.
+    bindings: Cell<*const Bindings>,
     clock: Cell<Option<Clock>>,
 }
 
@@ -113,8 +131,10 @@ impl Cursor {
             serial: Cell::new(0),
             mark: Mark::new(),
             has_context: Cell::new(false),
+            carried: Cell::new(0),
             arena: Cell::new(ptr::null()),
             chunk: Cell::new(None),
+            bindings: Cell::new(ptr::null()),
             clock: Cell::new(None),
         }
     }
@@ -122,9 +142,15 @@ impl Cursor {
     /// Makes all bindings of this cursor stale.
     fn unbind(&self) {
         self.serial.set(self.serial.get() + epoch::STEP);
-        self.has_context.set(false);
+        self.carried.set(0);
         // SeqCst: a signal handler must see this before the change that is its reason.
         compiler_fence(Ordering::SeqCst);
+    }
+
+    #[inline(always)]
+    fn bindings(&self) -> &Bindings {
+        // SAFETY: a cursor is handed out only by `take_cursor`, which points this to its own table.
+        unsafe { &*self.bindings.get() }
     }
 
     #[inline(always)]
@@ -151,8 +177,35 @@ impl Cursor {
         unsafe { &*self.arena.get() }.confirm_published().is_ok()
     }
 
+    /// Like [`Cursor::make_room_for`], for a caller whose binding is not known. A move that
+    /// concerns any context makes that binding stale, and this then returns `false`.
+    ///
+    /// # Safety
+    /// The calling thread has marked this cursor busy, and has found a binding to it valid since.
+    #[inline(always)]
+    pub unsafe fn make_room(&self, bytes: usize) -> bool {
+        // SAFETY: promised by the caller.
+        unsafe { self.make_room_for(bytes, Caller::default()) }
+    }
+
+    /// Like [`Cursor::make_room_for`], for a header. It also updates the header's other bindings.
+    ///
+    /// # Safety
+    /// As for [`Cursor::make_room`]. `entry` is that binding, in a table that is aligned to a pair.
+    #[inline(always)]
+    pub unsafe fn make_room_for_copy(&self, bytes: usize, entry: *const Cell<Binding>) -> bool {
+        // SAFETY: promised by the caller.
+        let key = unsafe { &*entry }.get().key;
+        let index = pair_index(key) + entry.addr() / size_of::<Binding>() % 2;
+        // SAFETY: a binding is in the pair of its key, and the alignment says in which half.
+        let copies = unsafe { &*entry.sub(index).cast::<Bindings>() };
+        let caller = Caller { entry: Some(&copies[index]), copies: Some(copies) };
+        // SAFETY: promised by the caller.
+        unsafe { self.make_room_for(bytes, caller) }
+    }
+
     /// Returns whether the caller's binding may write `bytes`, after moving to a new chunk if they
-    /// need one. If they do not, this prefetches what the next move will need.
+    /// need one. That may change the binding. Otherwise this prefetches what the next move needs.
     ///
     /// A thread moves once in a few hundred calls. By then the code and data for that have left the
     /// caches and the TLB, and each miss costs more than a whole call. So the move is short, and
@@ -161,18 +214,23 @@ impl Cursor {
     /// # Safety
     /// The calling thread has marked this cursor busy, and has found a binding to it valid since.
     #[inline(never)]
-    pub unsafe fn make_room(&self, bytes: usize) -> bool {
+    unsafe fn make_room_for(&self, bytes: usize, caller: Caller<'_>) -> bool {
         let remaining = self.remaining();
         let Some(chunk) = self.chunk.get() else { return bytes <= remaining };
         // SAFETY: the binding was valid, and a busy cursor's writer is not dropped.
         let arena = unsafe { &*self.arena.get() };
+        let old = self.end.get().wrapping_sub(layout::CHUNK_PAYLOAD_BYTES);
         if bytes <= remaining {
-            prefetch::lines(Self::make_room as *const u8, MAKE_ROOM_LINES);
-            prefetch::for_write(self.end.get().wrapping_sub(layout::CHUNK_BYTES));
+            prefetch::lines(Self::make_room_for as *const u8, MAKE_ROOM_LINES);
+            prefetch::for_write(old.wrapping_sub(layout::CHUNK_HEADER_BYTES));
             arena.prefetch_pool();
+            if self.has_context.get() {
+                carry::prefetch_bindings(self);
+            }
             // The second step reads what the first has fetched.
             if remaining < AHEAD_BYTES / 2 {
                 arena.prefetch_free_chunk();
+                carry::prefetch_contexts(self, old);
             }
             return true;
         }
@@ -189,12 +247,22 @@ impl Cursor {
         self.end.set(next.wrapping_add(layout::CHUNK_PAYLOAD_BYTES));
         self.origin.set(position.wrapping_sub(next.addr() as u64));
         self.chunk.set(Some(RingChunk { index, ..chunk }));
-        // A record refers only to a context in its own chunk.
-        if self.has_context.get() {
-            self.unbind();
-            return false;
+        let spare = layout::CHUNK_PAYLOAD_BYTES.checked_sub(bytes);
+        if !self.has_context.get() {
+            return spare.is_some();
         }
-        bytes <= layout::CHUNK_PAYLOAD_BYTES
+        // SAFETY: both chunks belong to this ring, and only this cursor writes them. The old one
+        // is not freed before the tail has passed it.
+        let mut chunks = unsafe {
+            Chunks {
+                old: std::slice::from_raw_parts(old, layout::CHUNK_PAYLOAD_BYTES),
+                new: std::slice::from_raw_parts_mut(next, spare.unwrap_or(0)),
+                used: 0,
+            }
+        };
+        let is_carried = carry::carry(self, &mut chunks, caller);
+        self.next.set(next.wrapping_add(chunks.used));
+        is_carried && spare.is_some()
     }
 
     #[inline(always)]
@@ -235,6 +303,8 @@ pub(super) struct Grant {
     pub(super) severities: u8,
     /// Whether the clock's ticks are those of the processor's counter.
     pub(super) reads_counter: bool,
+    /// The size of the context's frame, with its head and padding.
+    pub(super) context_bytes: u16,
 }
 
 impl Grant {
@@ -255,6 +325,8 @@ pub struct Binding {
     grant: Grant,
     /// Like `Grant::sites`, but 0 unless a leaf writer may use this binding.
     leaf_sites: u16,
+    /// How many more moves of other loggers carry this binding to the new chunk.
+    moves_left: u8,
     /// The 8 bytes that follow the size in a statement's frame, but for the severity.
     heads: u64,
 }
@@ -273,8 +345,10 @@ impl Binding {
             record_bytes_max: 0,
             severities: 0,
             reads_counter: false,
+            context_bytes: 0,
         },
         leaf_sites: 0,
+        moves_left: 0,
         heads: 0,
     };
 
@@ -291,6 +365,7 @@ impl Binding {
             epoch: epoch.word,
             grant,
             leaf_sites: if allows_leaf { grant.sites } else { 0 },
+            moves_left: 0,
             heads: u64::from(grant.frame_kind) | u64::from(record_head) << 32,
         }
     }
@@ -413,6 +488,7 @@ impl<L: Lender> WithCursor<L> {
         // A record refers only to a context in its own chunk.
         if cursor.has_context.get() && cursor.end.get() != end {
             cursor.unbind();
+            cursor.has_context.set(false);
         }
         cursor.next.set(next);
         cursor.end.set(end);
@@ -432,6 +508,7 @@ impl<L: Lender> WithCursor<L> {
             let Some(cursor) = table.cursors.get(index) else { return false };
             table.taken.set(table.taken.get() | 1 << index);
             cursor.serial.set(cursor.serial.get() | index as u64);
+            cursor.bindings.set(&table.bindings);
             cursor.clock.set(Some(*clock));
             self.cursor = cursor;
             self.lend();
@@ -476,18 +553,23 @@ impl<L: Lender> WithCursor<L> {
         if grant.frame_kind != layout::kind::WHOLE {
             cursor.has_context.set(true);
         }
-        let binding = Binding::new(key, cursor, epoch, grant);
+        let mut binding = Binding::new(key, cursor, epoch, grant);
         TABLE.with(|table| {
             let [first, second] = table.pair(key) else { return };
             let is_replaced =
                 |it: Binding| it.key == key && it.grant.is_recorded() == grant.is_recorded();
+            // A logger that is bound only once probably serves a single request.
+            if is_replaced(first.get()) || is_replaced(second.get()) {
+                binding.moves_left = carry::MOVES_MAX;
+            }
+            let index = pair_index(key);
             if is_replaced(second.get()) {
-                return binding.store_in(second);
+                return table.place(index + 1, binding);
             }
             if !is_replaced(first.get()) && first.get().is_valid() {
-                first.get().store_in(second);
+                table.place(index + 1, first.get());
             }
-            binding.store_in(first);
+            table.place(index, binding);
         });
         Some(())
     }
@@ -512,7 +594,7 @@ pub(super) fn unbind_thread() {
 /// Copies the calling thread's bindings of `key` to the table of a C header, which then writes
 /// through the same cursors. A header reads only the processor's counter, so it gets no binding
 /// for another clock. The caller must not have interrupted a log call.
-pub(super) fn copy_bindings(key: u64, to: &[Cell<Binding>; BINDINGS]) {
+pub(super) fn copy_bindings(key: u64, to: &Bindings) {
     TABLE.with(|table| {
         let copies = &to[pair_index(key)..][..2];
         for (entry, copy) in table.pair(key).iter().zip(copies) {
@@ -572,7 +654,8 @@ pub(super) fn write(
             let bytes_max = bytes_max(&binding.grant)?;
             let ticks = if binding.grant.reads_counter { counter } else { cursor.ticks_of_clock() };
             // SAFETY: the binding is valid, and this call has marked its cursor busy.
-            let written = unsafe { write_frame(cursor, &binding.grant, ticks, bytes_max, encode) };
+            let written =
+                unsafe { write_frame(cursor, entry, &binding.grant, ticks, bytes_max, encode) };
             // SeqCst: the epoch is read again after the record is published.
             compiler_fence(Ordering::SeqCst);
             // Relaxed: `confirm` reads the state itself.
@@ -587,10 +670,11 @@ pub(super) fn write(
 }
 
 /// # Safety
-/// `grant` is that of a valid binding to `cursor`, which the caller has marked busy.
+/// `grant` is that of the valid binding in `entry`. The caller has marked its `cursor` busy.
 #[inline(always)]
 unsafe fn write_frame(
     cursor: &Cursor,
+    entry: &Cell<Binding>,
     grant: &Grant,
     ticks: u64,
     bytes_max: usize,
@@ -599,8 +683,10 @@ unsafe fn write_frame(
     let frame = cursor.next.get();
     let move_on = || {
         std::hint::cold_path();
+        let caller = Caller { entry: Some(entry), copies: None };
         // SAFETY: promised by the caller.
-        let has_room = unsafe { cursor.make_room(layout::FRAME_HEAD_BYTES + bytes_max) };
+        let has_room =
+            unsafe { cursor.make_room_for(layout::FRAME_HEAD_BYTES + bytes_max, caller) };
         if has_room { Written::Moved } else { Written::Declined }
     };
     let Some(room) = cursor.remaining().checked_sub(layout::FRAME_HEAD_BYTES) else {

@@ -26,6 +26,7 @@ use crate::record::tag::SiteTag;
 use crate::ring::arena::Arena;
 use crate::ring::cursor::{Grant, WithCursor};
 use crate::ring::epoch::Epoch;
+use crate::ring::layout;
 use crate::ring::refusal::Refusal;
 pub(crate) use crate::ring::registry::rate_limit::LimitedSite;
 use crate::ring::registry::rate_limit::RateLimiter;
@@ -138,6 +139,7 @@ impl BindRequest<'_> {
             return None;
         }
         let sites = sites.stored();
+        let context_bytes = layout::FRAME_HEAD_BYTES + layout::aligned(self.context.field_bytes());
         own.bind(self.key, self.epoch, |writer, earlier| {
             let frame_kind = match earlier {
                 Some(earlier) => earlier.frame_kind,
@@ -151,6 +153,7 @@ impl BindRequest<'_> {
                 record_bytes_max: writer.whole_bytes_max(self.context),
                 severities: self.severities,
                 reads_counter: self.clock.counts_from_boot(),
+                context_bytes: context_bytes as u16,
             })
         })
     }
