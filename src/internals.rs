@@ -10,7 +10,7 @@ pub mod cli {
 
 pub mod client {
     pub use crate::client::Start;
-    pub use crate::client::lifecycle::lease::Lease;
+    pub use crate::client::lease::Lease;
     pub use crate::client::logger::wait_hook::set_wait_hook;
 
     pub mod levels {

@@ -51,6 +51,31 @@ const FORBIDDEN: &[(&str, &[&str])] = &[
     ("cli", &["ring", "spool"]),
 ];
 
+/// The order within a folder, lowest first: (folder, entries). Of that folder, a listed entry may use
+/// only the entries before it. The other entries and the items of `mod.rs` are above them all.
+const INNER_LAYERS: &[(&str, &[&str])] = &[
+    ("client", &["flush", "to_value", "site", "lifecycle", "logger"]),
+    (
+        "client/logger",
+        &[
+            "values",
+            "borrowed",
+            "context",
+            "route",
+            "wait_hook",
+            "trail",
+            "limits",
+            "levels",
+            "frameworks",
+            "shared",
+            "writer",
+            "call_filter",
+            "site_writer",
+            "handle",
+        ],
+    ),
+];
+
 /// Test code that drives several layers at once.
 const SIMULATION: &str = "src/sender/simulation/";
 
@@ -238,6 +263,9 @@ impl<'a> Source<'a> {
         problems.extend(self.length());
         self.functions(&mut problems);
         self.dependencies(&mut problems);
+        for (folder, order) in INNER_LAYERS {
+            self.inner_dependencies(folder, order, &mut problems);
+        }
         for at in 0..self.lines.len() {
             let found = [
                 self.line_length(at),
@@ -347,6 +375,26 @@ impl<'a> Source<'a> {
         let used = path_roots(&all, "crate::").into_iter().chain(path_roots(&shipped, &to_root));
         for name in used.filter(is_forbidden) {
             problems.push(format!("{}: {module} may not use {name}", self.path));
+        }
+    }
+
+    fn inner_dependencies(&self, folder: &str, order: &[&str], problems: &mut Vec<String>) {
+        let path = self.path.strip_prefix(&format!("src/{folder}/"));
+        let Some(rest) = path.filter(|_| self.ships()) else { return };
+        let entry = rest.split(['/', '.']).next().unwrap_or_default();
+        let Some(level) = order.iter().position(|listed| *listed == entry) else { return };
+        let shipped = self.code[..self.code_lines].join("\n");
+        let from_root = format!("crate::{}::", folder.replace('/', "::"));
+        let to_folder = "super::".repeat(rest.trim_end_matches("/mod.rs").split('/').count());
+        let mut used = path_roots(&shipped, &from_root);
+        used.extend(path_roots(&shipped, &to_folder));
+        // `lib.rs` exports types such as `Client`, under paths that hide their layer.
+        let exported = path_roots(&shipped, "crate::");
+        used.extend(exported.iter().filter(|name| name.starts_with(char::is_uppercase)));
+        for name in used {
+            if !name.is_empty() && !order[..=level].contains(&name) {
+                problems.push(format!("{}: {entry} may not use {name}", self.path));
+            }
         }
     }
 

@@ -1,6 +1,8 @@
 //! The application-facing API. [`Client`] opens, flushes and closes a pipeline.
 //!
 //! Log calls are in `logger`, the macros in `statement`, and start, fork and exit in `lifecycle`.
+//! `lease` shares a client among the adapters of logging frameworks.
+//!
 //! A log call writes to the calling thread's ring; this module never handles batches, spools or
 //! protocols.
 
@@ -9,6 +11,7 @@ mod capture;
 pub mod facade;
 pub(crate) mod flush;
 pub(crate) mod health;
+pub(crate) mod lease;
 pub(crate) mod lifecycle;
 pub(crate) mod logger;
 mod macros;
@@ -25,8 +28,8 @@ pub use capture::LoggedRecord;
 use crate::client::capture::Capture;
 use crate::client::flush::FlushReport;
 use crate::client::health::DestinationHealth;
+use crate::client::lease::Lease;
 use crate::client::lifecycle::fork_chain::ForkChain;
-use crate::client::lifecycle::lease::Lease;
 use crate::client::lifecycle::process::ProcessState;
 use crate::client::lifecycle::{exit, failure};
 use crate::client::logger::Logger;
@@ -215,7 +218,7 @@ impl Client {
             LoggerCore::new(fork_chain.belonging_to(core.clone()))
         });
         if capture.is_none() {
-            exit::register(&Arc::downgrade(&core));
+            core.fork_chain().register_for_exit();
         }
         let logger = Logger::new(core.clone(), FIRST_STREAM);
         // A `logdrive level` override that is already in force applies from the first call.
@@ -665,7 +668,7 @@ impl Client {
     /// # Ok::<(), logdrive::Error>(())
     /// ```
     pub fn dump(&self) {
-        self.shared.core.dump_recorder(DumpCause::Request);
+        self.shared.core.fork_chain().dump_recorder(DumpCause::Request);
     }
 
     /// For bindings: ships the flight recorders of all clients, because of an uncaught exception.
@@ -748,7 +751,7 @@ impl Drop for ClientInner {
     fn drop(&mut self) {
         // The application may have replaced the panic hook.
         if std::thread::panicking() {
-            self.core.dump_recorder(DumpCause::Panic);
+            self.core.fork_chain().dump_recorder(DumpCause::Panic);
         }
         // Undelivered records stay in the spool, and a warning says so.
         let _stored = self.core.fork_chain().stop(None);

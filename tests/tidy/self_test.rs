@@ -26,6 +26,21 @@ fn dependencies() {
 }
 
 #[test]
+fn dependencies_within_a_folder() {
+    let exit = "src/client/lifecycle/exit.rs";
+    found(exit, "//! a\nuse crate::client::logger::Logger;", "lifecycle may not use logger");
+    found(exit, "//! a\nuse super::super::lease::Lease;", "lifecycle may not use lease");
+    found(exit, "//! a\nuse crate::client::{flush, Client};", "lifecycle may not use Client");
+    found(exit, "//! a\nuse crate::Client;", "lifecycle may not use Client");
+    clean(exit, "//! a\nuse crate::client::{flush, lifecycle::owner};\nuse super::process;");
+    clean(exit, "//! a\n#[cfg(test)]\nmod tests {\n    use crate::Client;\n}");
+    let trail = "src/client/logger/trail.rs";
+    found(trail, "//! a\nuse crate::client::logger::writer::A;", "trail may not use writer");
+    found(trail, "//! a\nuse super::Logger;", "trail may not use Logger");
+    clean(trail, "//! a\nuse crate::client::lifecycle::exit;\nuse super::route::Route;");
+}
+
+#[test]
 fn unsafe_code() {
     found("src/ring/writer/mod.rs", "//! a\nunsafe { b() }", "unsafe is only allowed");
     found("tests/a.rs", "unsafe fn b() {}", "unsafe is only allowed");

@@ -11,7 +11,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crate::client::lifecycle::exit;
-use crate::client::logger::shared::LoggerCore;
+use crate::client::lifecycle::owner::Owner;
 use crate::primitives::own_thread;
 use crate::sys::mutex::Mutex;
 use crate::sys::per_process::PerProcess;
@@ -25,23 +25,13 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 static WATCHES: PerProcess<Mutex<Vec<Watch>>> = PerProcess::new();
 
 struct Watch {
-    client: Weak<LoggerCore>,
+    client: Weak<dyn Owner>,
     is_stopped: Arc<AtomicBool>,
     thread: Thread<()>,
 }
 
-/// Starts the thread for `client`, unless it has one or needs none.
-pub(crate) fn start(client: &Arc<LoggerCore>) {
-    let settings = client.fork_chain().settings();
-    let is_needed =
-        settings.follows_control() && !client.fork_chain().is_closed() && !client.has_threads();
-    if is_needed {
-        wake(Arc::downgrade(client));
-    }
-}
-
 /// Makes the thread of `client` visit the frameworks, and starts it if necessary.
-pub(super) fn wake(client: Weak<LoggerCore>) {
+pub(super) fn wake(client: Weak<dyn Owner>) {
     let _blocked = signals::block_all();
     let mut watches = WATCHES.get_or_init(Mutex::default).lock();
     watches.retain(|watch| !watch.thread.is_finished());
@@ -63,7 +53,7 @@ pub(super) fn wake(client: Weak<LoggerCore>) {
     }
 }
 
-fn run(client: &Weak<LoggerCore>, is_stopped: &AtomicBool) {
+fn run(client: &Weak<dyn Owner>, is_stopped: &AtomicBool) {
     own_thread::mark(true);
     let mut has_threads = false;
     loop {
@@ -75,7 +65,7 @@ fn run(client: &Weak<LoggerCore>, is_stopped: &AtomicBool) {
         let client = client.upgrade().filter(|_| !is_stopped.load(Ordering::Relaxed));
         let Some(client) = client.filter(|it| !it.fork_chain().is_closed()) else { return };
         client.poll_control();
-        has_threads = client.has_threads();
+        has_threads = client.fork_chain().has_threads();
         if has_threads && !client.has_blocking_framework() {
             return;
         }
@@ -84,7 +74,7 @@ fn run(client: &Weak<LoggerCore>, is_stopped: &AtomicBool) {
 }
 
 /// Ends the thread of `client`, or those of all clients.
-pub(super) fn stop(client: Option<&Weak<LoggerCore>>) {
+pub(super) fn stop(client: Option<&Weak<dyn Owner>>) {
     let Some(watches) = WATCHES.get() else { return };
     let is_meant = |watch: &mut Watch| client.is_none_or(|client| watch.client.ptr_eq(client));
     let blocked = signals::block_all();

@@ -24,9 +24,9 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use crate::client::lifecycle::owner::Owner;
 use crate::client::lifecycle::process::ProcessState;
-use crate::client::lifecycle::{control_watch, failure, lease};
-use crate::client::logger::shared::LoggerCore;
+use crate::client::lifecycle::{closers, control_watch, failure};
 use crate::pipeline::flush::{ExitOutcome, FlushRequest, Occasion};
 use crate::primitives::{clock, own_thread};
 use crate::sys::fatal_signals::{Hooks, Selection};
@@ -58,7 +58,7 @@ static HAS_HANDLER: AtomicBool = AtomicBool::new(false);
 #[derive(Default)]
 struct State {
     /// Locked only with signals blocked, because the handler of fatal signals locks it too.
-    clients: Mutex<Vec<Weak<LoggerCore>>>,
+    clients: Mutex<Vec<Weak<dyn Owner>>>,
     has_begun: AtomicBool,
     /// The number of exit flushes in progress.
     flushes: AtomicU32,
@@ -156,7 +156,7 @@ pub(crate) fn has_begun() -> bool {
 }
 
 /// Registers a client to be flushed when this process exits.
-pub(crate) fn register(client: &Weak<LoggerCore>) {
+pub(super) fn register(client: &Weak<dyn Owner>) {
     let blocked = signals::block_all();
     let mut clients = state().clients.lock();
     clients.retain(|other| other.strong_count() > 0 && !other.ptr_eq(client));
@@ -187,7 +187,7 @@ pub(crate) fn register(client: &Weak<LoggerCore>) {
     }
 }
 
-pub(super) fn clients() -> Vec<Arc<LoggerCore>> {
+pub(super) fn clients() -> Vec<Arc<dyn Owner>> {
     let _blocked = signals::block_all();
     state().clients.lock().iter().filter_map(Weak::upgrade).collect()
 }
@@ -236,17 +236,17 @@ pub(crate) fn flush_all(go_on: &mut dyn FnMut() -> bool) {
 
 /// Flushes `clients` concurrently, including the pipelines that another thread is replacing.
 /// Returns the outcome of each client's running pipeline, or `None` if it has none.
-fn flush(clients: &[Arc<LoggerCore>], go_on: &mut dyn FnMut() -> bool) -> Vec<Option<ExitOutcome>> {
+fn flush(clients: &[Arc<dyn Owner>], go_on: &mut dyn FnMut() -> bool) -> Vec<Option<ExitOutcome>> {
     let state = state();
     // SeqCst: a client that registers meanwhile is either in `clients` or sees the flag.
     state.has_begun.store(true, Ordering::SeqCst);
-    lease::stop_closing();
+    closers::stop();
     control_watch::stop(None);
     // Relaxed, here and below: see `State`.
     state.flushes.fetch_add(1, Ordering::Relaxed);
     state.has_late_records.store(false, Ordering::Relaxed);
     state.has_unawaited_records.store(false, Ordering::Relaxed);
-    let requests = Vec::from_iter(clients.iter().map(|client| request_flush(client)));
+    let requests = Vec::from_iter(clients.iter().map(|client| request_flush(client.as_ref())));
     let retiring = clients.iter().flat_map(|client| client.fork_chain().retiring());
     let retiring_requests = Vec::from_iter(retiring.filter_map(|it| Some(it.flusher()?.request())));
     let mut outcomes = Vec::new();
@@ -262,7 +262,7 @@ fn flush(clients: &[Arc<LoggerCore>], go_on: &mut dyn FnMut() -> bool) -> Vec<Op
     outcomes
 }
 
-fn request_flush(client: &LoggerCore) -> Option<FlushRequest> {
+fn request_flush(client: &dyn Owner) -> Option<FlushRequest> {
     client.begin_exit();
     client.fork_chain().start_for_orphans();
     let process = client.fork_chain().running()?;
@@ -331,14 +331,14 @@ fn flush_and_end() {
 }
 
 /// Warns, without waiting, if late records may not have reached a destination.
-fn warn_of_late_records(clients: &[Arc<LoggerCore>]) {
+fn warn_of_late_records(clients: &[Arc<dyn Owner>]) {
     // Relaxed: see `State`.
     if !state().has_late_records.swap(false, Ordering::Relaxed) {
         return;
     }
     // Relaxed: as above.
     let have_all_waited = !state().has_unawaited_records.load(Ordering::Relaxed);
-    let may_have_backlog = |client: &Arc<LoggerCore>| {
+    let may_have_backlog = |client: &Arc<dyn Owner>| {
         let flusher = client.fork_chain().running().and_then(|process| process.flusher());
         client.fork_chain().settings().client.warnings
             && flusher.is_some_and(|it| {

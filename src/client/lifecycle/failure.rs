@@ -34,7 +34,7 @@ pub(super) fn install_hooks() {
 /// Requests the recorded calls of all clients.
 pub(crate) fn dump_all(cause: DumpCause) {
     for client in exit::clients() {
-        client.dump_recorder(cause);
+        client.fork_chain().dump_recorder(cause);
     }
 }
 

@@ -15,10 +15,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use crate::client::lifecycle::owner::Owner;
 use crate::client::lifecycle::process::ProcessState;
 use crate::client::lifecycle::topics::Topics;
 use crate::client::lifecycle::{control_watch, exit};
-use crate::client::logger::shared::LoggerCore;
 use crate::config::Settings;
 use crate::pipeline;
 use crate::pipeline::flush::Occasion;
@@ -27,7 +27,7 @@ use crate::pipeline::{HeldLogFiles, Pipeline, StartError};
 use crate::primitives::clock::Clock;
 use crate::primitives::error::{Code, Error};
 use crate::primitives::ids::StreamId;
-use crate::ring::{Arena, Refusal};
+use crate::ring::{Arena, DumpCause, Refusal};
 use crate::slots::SlotDirs;
 use crate::stats::{Snapshot, add_count};
 use crate::sys::mutex::Mutex;
@@ -116,8 +116,8 @@ pub(crate) struct ForkChain {
     /// Only the opener locks this, so a fork cannot leave it locked for anyone who waits.
     held_log_files: Mutex<HeldLogFiles>,
     topics: Topics,
-    /// The client that this chain belongs to.
-    core: Weak<LoggerCore>,
+    /// The client that this chain belongs to, once [`ForkChain::belonging_to`] has set it.
+    client: Option<Weak<dyn Owner>>,
 }
 
 impl Node {
@@ -157,7 +157,7 @@ impl ForkChain {
             opener: fork::generation(),
             opener_pid: std::process::id(),
             held_log_files: Mutex::new(HeldLogFiles::default()),
-            core: Weak::new(),
+            client: None,
         }
     }
 
@@ -187,17 +187,26 @@ impl ForkChain {
 
     /// Sets the client that the chain belongs to. Its pipelines pass it the overrides of the
     /// `logdrive level` command.
-    pub(crate) fn belonging_to(mut self, core: Weak<LoggerCore>) -> Self {
-        self.core = core;
+    pub(crate) fn belonging_to(mut self, client: Weak<dyn Owner>) -> Self {
+        self.client = Some(client);
         if let Some(process) = self.process() {
             self.register_for_overrides(process);
         }
         self
     }
 
+    /// Has the client flushed when this process exits.
+    pub(crate) fn register_for_exit(&self) {
+        if let Some(client) = &self.client {
+            exit::register(client);
+        }
+    }
+
     fn register_for_overrides(&self, process: &ProcessState) {
-        if let Some(pipeline) = process.pipeline() {
-            pipeline.control(self.core.clone());
+        if let Some(client) = &self.client
+            && let Some(pipeline) = process.pipeline()
+        {
+            pipeline.control(client.clone());
         }
     }
 
@@ -219,8 +228,30 @@ impl ForkChain {
 
     /// Has the frameworks that may block visited by a thread of their own.
     pub(crate) fn wake_control_watch(&self) {
-        if !self.is_closed() {
-            control_watch::wake(self.core.clone());
+        if let Some(client) = &self.client
+            && !self.is_closed()
+        {
+            control_watch::wake(client.clone());
+        }
+    }
+
+    /// Has a thread read the control file, unless the client's threads do that or it is ignored.
+    pub(crate) fn start_control_watch(&self) {
+        if self.settings.follows_control() && !self.has_threads() {
+            self.wake_control_watch();
+        }
+    }
+
+    /// Returns whether this process's pipeline has started its background threads.
+    pub(crate) fn has_threads(&self) -> bool {
+        let pipeline = self.process().and_then(ProcessState::pipeline);
+        pipeline.is_some_and(|pipeline| pipeline.has_threads())
+    }
+
+    /// Requests the delivery of the flight recorder's records.
+    pub(crate) fn dump_recorder(&self, cause: DumpCause) {
+        if let Some(process) = self.running() {
+            process.registry().arena().recorder().request_dump(cause);
         }
     }
 
@@ -320,10 +351,7 @@ impl ForkChain {
     /// Closes the client, and waits up to `deadline` for delivery. Without a deadline, the options
     /// decide. Returns whether all accepted records were acknowledged or counted as lost.
     pub(crate) fn stop(&self, deadline: Option<Duration>) -> bool {
-        control_watch::stop(Some(&self.core));
-        if let Some(core) = self.core.upgrade() {
-            core.end_control();
-        }
+        self.end_control();
         let configured = self.settings.client.close_deadline;
         if !deadline.unwrap_or(configured).is_zero() {
             self.start_for_orphans();
@@ -343,6 +371,14 @@ impl ForkChain {
         // Release: publishes the final statistics and warnings.
         self.has_stopped.store(true, Ordering::Release);
         is_drained
+    }
+
+    fn end_control(&self) {
+        let Some(client) = &self.client else { return };
+        control_watch::stop(Some(client));
+        if let Some(client) = client.upgrade() {
+            client.end_control();
+        }
     }
 
     /// Waits for the local outputs while they make progress, which may take longer than
@@ -521,7 +557,7 @@ impl ForkChain {
                 flusher.continue_exit_of(ended);
             }
         }
-        exit::register(&self.core);
+        self.register_for_exit();
         Ok(self.append(end, process))
     }
 

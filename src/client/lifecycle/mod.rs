@@ -17,14 +17,16 @@
 //! * `exit` flushes and ends the clients when the process exits or gets a fatal signal.
 //! * `failure` ships the flight recorders at a panic or an exit with an error.
 //! * `control_watch` reads the control file while a client with a framework has no threads.
-//! * `lease` shares a client among the adapters of logging frameworks.
+//! * `closers` are the threads that close clients in the background.
+//! * `owner` is all that these know of a client. Nothing here uses `logger` or `Client`.
 //!
 //! `pipeline::flush` decides how long each of these steps waits.
 
+pub(crate) mod closers;
 pub(crate) mod control_watch;
 pub(crate) mod exit;
 pub(crate) mod failure;
 pub(crate) mod fork_chain;
-pub(crate) mod lease;
+pub(crate) mod owner;
 pub(crate) mod process;
 mod topics;

@@ -30,7 +30,7 @@ use std::cell::Cell;
 use std::fmt::{self, Display, Write as _};
 use std::sync::Arc;
 
-use crate::client::lifecycle::control_watch;
+use crate::client::lifecycle::owner::Owner;
 use crate::client::logger::borrowed::Borrowed;
 use crate::client::logger::call_filter::CallFilter;
 use crate::client::logger::context::Context;
@@ -684,7 +684,7 @@ impl Logger {
 
     /// Like [`Logger::level_override`], but never starts a thread.
     pub fn read_level_override(&self) -> Directives {
-        if !self.writer.core.has_threads() {
+        if !self.writer.core.fork_chain().has_threads() {
             self.writer.core.read_control();
         }
         self.known_override()
@@ -710,7 +710,7 @@ impl Logger {
     /// the client has none.
     pub fn add_framework(&self, framework: &Arc<dyn Framework>) {
         self.add_polled_framework(framework);
-        control_watch::start(&self.writer.core);
+        self.writer.core.fork_chain().start_control_watch();
     }
 
     /// Notes that a framework has a logger or call site with this `origin`. `logdrive level`

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::client::lifecycle::exit;
 use crate::client::lifecycle::fork_chain::ForkChain;
+use crate::client::lifecycle::owner::Owner;
 use crate::client::lifecycle::process::ProcessState;
 use crate::client::logger::frameworks::Frameworks;
 use crate::client::logger::levels::Levels;
@@ -152,18 +153,6 @@ impl LoggerCore {
     /// Replaces the default level, and keeps the rules of the directives.
     pub(crate) fn set_level(&self, level: Severity) {
         self.levels.set_default(level);
-    }
-
-    /// Sends all further calls down the slow path, where they arrange their own flush.
-    pub(crate) fn begin_exit(&self) {
-        self.levels.flush_from(Severity::Trace);
-    }
-
-    /// Undoes [`LoggerCore::begin_exit`], because the process has survived a fatal signal.
-    pub(crate) fn cancel_exit(&self) {
-        let settings = self.fork_chain.settings();
-        let flush_on = settings.client.flush_on.filter(|_| settings.has_local_output());
-        self.levels.flush_only_from(flush_on);
     }
 
     /// Completes a routed call that has written its record.
@@ -373,14 +362,6 @@ impl LoggerCore {
         !overrides.is_empty()
     }
 
-    /// Reads the control file, unless the background threads do that. If it has a change, starts
-    /// them, because they confirm and expire it.
-    pub(crate) fn poll_control(&self) {
-        if !self.has_threads() && self.read_control() && !exit::has_begun() {
-            self.start_threads();
-        }
-    }
-
     /// Called for a discarded call if the `logdrive level` command has lowered the gate, or has
     /// disabled the call. Returns whether the levels may have changed.
     #[cold]
@@ -397,35 +378,6 @@ impl LoggerCore {
             self.start_threads();
         }
         true
-    }
-
-    /// Hides the closed client from the `logdrive level` command, and restores its frameworks.
-    pub(crate) fn end_control(&self) {
-        self.levels.gate.withdraw();
-        self.frameworks.release();
-    }
-
-    /// Passes the temporary level on to the client's logging frameworks, and returns their answers.
-    /// Unless the caller `may_wait`, those that may block are left to another thread.
-    pub(crate) fn follow_frameworks(&self, may_wait: bool) -> Effect {
-        let mut effect = Effect::default();
-        // The frameworks' static data may already be destroyed.
-        if !exit::has_begun() {
-            let directives = self.levels.override_directives();
-            if self.frameworks.follow(
-                &directives,
-                self.levels.has_recorder(),
-                may_wait,
-                &mut effect,
-            ) {
-                self.fork_chain.wake_control_watch();
-            }
-        }
-        effect
-    }
-
-    pub(crate) fn has_blocking_framework(&self) -> bool {
-        self.frameworks.may_block()
     }
 
     /// Notes that the process has a logger or call site with this `label`, so that the temporary
@@ -446,17 +398,53 @@ impl LoggerCore {
         selectors.dedup();
         selectors
     }
+}
 
-    /// Requests the delivery of the flight recorder's records.
-    pub(crate) fn dump_recorder(&self, cause: DumpCause) {
-        if let Some(process) = self.fork_chain.running() {
-            process.registry().arena().recorder().request_dump(cause);
+impl Owner for LoggerCore {
+    fn fork_chain(&self) -> &ForkChain {
+        &self.fork_chain
+    }
+
+    fn begin_exit(&self) {
+        self.levels.flush_from(Severity::Trace);
+    }
+
+    fn cancel_exit(&self) {
+        let settings = self.fork_chain.settings();
+        let flush_on = settings.client.flush_on.filter(|_| settings.has_local_output());
+        self.levels.flush_only_from(flush_on);
+    }
+
+    fn poll_control(&self) {
+        if !self.fork_chain.has_threads() && self.read_control() && !exit::has_begun() {
+            self.start_threads();
         }
     }
 
-    pub(crate) fn has_threads(&self) -> bool {
-        let pipeline = self.fork_chain.process().and_then(|process| process.pipeline());
-        pipeline.is_some_and(|pipeline| pipeline.has_threads())
+    fn end_control(&self) {
+        self.levels.gate.withdraw();
+        self.frameworks.release();
+    }
+
+    fn follow_frameworks(&self, may_wait: bool) -> Effect {
+        let mut effect = Effect::default();
+        // The frameworks' static data may already be destroyed.
+        if !exit::has_begun() {
+            let directives = self.levels.override_directives();
+            if self.frameworks.follow(
+                &directives,
+                self.levels.has_recorder(),
+                may_wait,
+                &mut effect,
+            ) {
+                self.fork_chain.wake_control_watch();
+            }
+        }
+        effect
+    }
+
+    fn has_blocking_framework(&self) -> bool {
+        self.frameworks.may_block()
     }
 }
 
@@ -496,7 +484,7 @@ impl Controlled for LoggerCore {
     }
 
     fn dump(&self) -> bool {
-        self.dump_recorder(DumpCause::Request);
+        self.fork_chain.dump_recorder(DumpCause::Request);
         self.levels.has_recorder()
     }
 

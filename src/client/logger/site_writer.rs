@@ -8,7 +8,6 @@ use std::fmt::{self, Write as _};
 use crate::client::logger::call_filter::CallFilter;
 use crate::client::logger::route::Route;
 use crate::client::logger::shared::Caller;
-use crate::client::logger::trail;
 use crate::client::logger::writer::RecordWriter;
 use crate::client::site::Site;
 use crate::primitives::error::Code;
@@ -148,7 +147,7 @@ impl SiteWriter<'_> {
         let Some(body) = body else {
             return self.writer.refuse(Refusal::Invalid);
         };
-        trail::ship_if_error(self.writer, route, Tag::default(), |ids| {
+        self.writer.ship_trail_if_error(route, Tag::default(), |ids| {
             label::visit_attributes(id, values, &mut |name, value| ids.add(name, value));
         });
         let body = body.with_time(self.envelope.time);

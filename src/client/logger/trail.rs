@@ -1,39 +1,27 @@
 //! Makes an error ship the flight recorder's records: those of its request, or else of its thread.
 
-use crate::client::logger::route::Route;
-use crate::client::logger::writer::RecordWriter;
+use crate::client::lifecycle::fork_chain::ForkChain;
 use crate::record::Severity;
 use crate::record::request::{Ids, Request};
 use crate::record::tag::Tag;
+use crate::record::value::Fields;
 use crate::ring::registry::scope;
 use crate::sys::thread;
 
-/// Call it before writing the record of a call that takes `route`. `own_ids` adds the record's own
-/// attributes to its argument, and is called only for an error.
-#[inline(always)]
-pub(super) fn ship_if_error(
-    writer: &RecordWriter,
-    route: Route,
+/// Ships the records that have led to an error of this `severity`. `own_ids` adds the error's own
+/// attributes to its argument, and `bound` are those of its logger.
+pub(super) fn ship(
+    chain: &ForkChain,
+    bound: Fields<'_>,
+    severity: Severity,
     tag: Tag,
-    own_ids: impl Fn(&mut Ids),
+    own_ids: &dyn Fn(&mut Ids),
 ) {
-    if route.severity >= Severity::Error
-        && writer.core.levels.has_recorder()
-        && !route.stream.is_recorded()
-    {
-        ship(writer, route.severity, tag, &own_ids);
-    }
-}
-
-#[cold]
-#[inline(never)]
-fn ship(writer: &RecordWriter, severity: Severity, tag: Tag, own_ids: &dyn Fn(&mut Ids)) {
-    let chain = writer.core.fork_chain();
     let Some(process) = chain.process() else { return };
     let mut ids = Ids::default();
     own_ids(&mut ids);
     let request = scope::with_scopes(|all, outermost| {
-        ids.extend(writer.bound_fields().chain(all));
+        ids.extend(bound.chain(all));
         Request::new(ids, tag, outermost)
     });
     let has_buffer = process.registry().recorder_buffer().is_some();

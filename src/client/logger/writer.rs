@@ -12,6 +12,7 @@ use crate::client::logger::trail;
 use crate::primitives::error::Code;
 use crate::primitives::ids::StreamId;
 use crate::record::context::{self, InContext, Section};
+use crate::record::request::Ids;
 use crate::record::site::SiteId;
 use crate::record::site::label::{self, LOGGER_NAME};
 use crate::record::tag::{self, Tag, Tagged};
@@ -136,6 +137,24 @@ impl RecordWriter {
         self.with_context(bind) == Some(true)
     }
 
+    /// Call it before writing the record of a call that takes `route`. `own_ids` adds the record's
+    /// own attributes to its argument, and is called only for an error.
+    #[inline(always)]
+    pub(super) fn ship_trail_if_error(&self, route: Route, tag: Tag, own_ids: impl Fn(&mut Ids)) {
+        if route.severity >= Severity::Error
+            && self.core.levels.has_recorder()
+            && !route.stream.is_recorded()
+        {
+            self.ship_trail(route.severity, tag, &own_ids);
+        }
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn ship_trail(&self, severity: Severity, tag: Tag, own_ids: &dyn Fn(&mut Ids)) {
+        trail::ship(self.core.fork_chain(), self.bound_fields(), severity, tag, own_ids);
+    }
+
     /// Logs a formatted record that has passed the levels and the rate limit, and adds the context
     /// attributes. `key` is the partitioning key. An oversized record is truncated if it comes from
     /// an adapter, or if the option `record.truncate` is set.
@@ -148,7 +167,7 @@ impl RecordWriter {
         Tagged { body, tag }: Tagged<Structured<'_>>,
         caller: Caller,
     ) -> Result<(), Code> {
-        trail::ship_if_error(self, route, tag, |ids| {
+        self.ship_trail_if_error(route, tag, |ids| {
             ids.extend(as_values(attributes).chain(body.fields))
         });
         let body = Tagged { body, tag };
@@ -194,7 +213,7 @@ impl RecordWriter {
         key: Option<&[u8]>,
         body: Borrowed<'_>,
     ) -> Result<(), Code> {
-        trail::ship_if_error(self, route, Tag::default(), |ids| {
+        self.ship_trail_if_error(route, Tag::default(), |ids| {
             ids.extend(body.attributes.iter().map(|(name, value)| (name.as_bytes(), *value)));
         });
         if self.attempt(route, None, |target| target.push_record(key, &[], body)) {
@@ -224,7 +243,7 @@ impl RecordWriter {
         attributes: &[(&str, &[u8])],
         bytes_max: usize,
     ) -> Result<*mut u8, Code> {
-        trail::ship_if_error(self, route, Tag::default(), |ids| ids.extend(as_values(attributes)));
+        self.ship_trail_if_error(route, Tag::default(), |ids| ids.extend(as_values(attributes)));
         let mut room = Err(Code::RecordTooLarge);
         self.in_context(|context| {
             let head = self.record(route, None, attributes, InContext { context, body: b"" });

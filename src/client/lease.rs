@@ -8,6 +8,7 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use crate::client::lifecycle::closers::{self, CLOSE_TIMEOUT};
 use crate::client::lifecycle::exit;
 use crate::client::logger::Logger;
 use crate::client::{Client, Start};
@@ -16,14 +17,10 @@ use crate::pipeline::flush::Occasion;
 use crate::primitives::error::{Code, Error};
 use crate::sys::mutex::Mutex;
 use crate::sys::per_process::PerProcess;
-use crate::sys::signals;
-use crate::sys::thread::{self, Thread};
 
 /// The maximum number of lingering clients. A further one is closed at once, and leaves its backlog
 /// in the spool.
 const LINGERING_MAX: usize = 16;
-/// The time that a flushed client gets to close, which includes delivering orphaned spools.
-const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
 
 static CLIENTS: PerProcess<Mutex<Clients>> = PerProcess::new();
 
@@ -31,8 +28,6 @@ static CLIENTS: PerProcess<Mutex<Clients>> = PerProcess::new();
 struct Clients {
     leased: Vec<Weak<Shared>>,
     lingering: Vec<Lingering>,
-    /// The `logdrive-close` threads that have not been joined.
-    closers: Vec<Thread<()>>,
     next_ticket: u64,
 }
 
@@ -162,14 +157,9 @@ impl Clients {
             if self.lingering.len() >= LINGERING_MAX {
                 return false;
             }
-            for finished in self.closers.extract_if(.., |closer| closer.is_finished()) {
-                finished.join();
-            }
             let client = client.clone();
-            let _blocked = signals::block_all();
-            match thread::start("logdrive-close", move || close_unless_leased(&client, ticket)) {
-                Ok(closer) => self.closers.push(closer),
-                Err(_no_threads) => return false,
+            if !closers::start(move || close_unless_leased(&client, ticket)) {
+                return false;
             }
         }
         self.lingering.push(Lingering { ticket, client: client.clone() });
@@ -225,12 +215,4 @@ fn close_unless_leased(client: &Client, ticket: u64) {
     drop(clients);
     let timeout = if is_flushed { CLOSE_TIMEOUT } else { Duration::ZERO };
     let _reported_as_a_warning = client.clone().close(timeout);
-}
-
-/// Joins the `logdrive-close` threads once the exit has begun. Clients that still linger stay open.
-pub(super) fn stop_closing() {
-    let closers = std::mem::take(&mut clients().lock().closers);
-    for closer in closers {
-        closer.join_within(CLOSE_TIMEOUT * 2);
-    }
 }

@@ -1,0 +1,31 @@
+//! What the lifecycle needs from the client whose pipelines it manages.
+
+use crate::client::lifecycle::fork_chain::ForkChain;
+use crate::pipeline::control::{Controlled, Effect};
+
+/// The client that a [`ForkChain`] belongs to.
+pub(crate) trait Owner: Controlled {
+    /// Returns the client's pipelines.
+    fn fork_chain(&self) -> &ForkChain;
+
+    /// Sends all further calls down the slow path, where they arrange their own flush. A signal
+    /// handler calls this, so it must not allocate.
+    fn begin_exit(&self);
+
+    /// Undoes [`Owner::begin_exit`], because the process has survived a fatal signal.
+    fn cancel_exit(&self);
+
+    /// Reads the control file, unless the background threads do that. If it has a change, starts
+    /// them, because they confirm and expire it.
+    fn poll_control(&self);
+
+    /// Hides the closed client from the `logdrive level` command, and restores its frameworks.
+    fn end_control(&self);
+
+    /// Passes the temporary level on to the client's logging frameworks, and returns their answers.
+    /// Unless the caller `may_wait`, those that may block are left to another thread.
+    fn follow_frameworks(&self, may_wait: bool) -> Effect;
+
+    /// Returns whether one of those frameworks may block.
+    fn has_blocking_framework(&self) -> bool;
+}
