@@ -11,10 +11,13 @@ pub mod cli {
 pub mod client {
     pub use crate::client::Start;
     pub use crate::client::lease::Lease;
+    pub use crate::client::logger::inlet::{Call, Inlet};
+    pub use crate::client::logger::options::RecordOptions;
     pub use crate::client::logger::wait_hook::set_wait_hook;
 
     pub mod levels {
         pub use crate::client::logger::frameworks::{Framework, PolledFramework, Reach};
+        pub use crate::client::logger::level_control::LevelControl;
         pub use crate::client::logger::levels::Thresholds;
         pub use crate::client::logger::route::Route;
         pub use crate::slots::gates::{TABLE_ENTRIES, table, update_table};

@@ -51,8 +51,8 @@ const FORBIDDEN: &[(&str, &[&str])] = &[
     ("cli", &["ring", "spool"]),
 ];
 
-/// The order within a folder, lowest first: (folder, entries). Of that folder, a listed entry may use
-/// only the entries before it. The other entries and the items of `mod.rs` are above them all.
+/// The order within a folder, lowest first: (folder, entries). Of that folder, a listed entry may
+/// use only the entries before it. The other entries and the items of `mod.rs` are above them all.
 const INNER_LAYERS: &[(&str, &[&str])] = &[
     ("client", &["flush", "to_value", "site", "lifecycle", "logger"]),
     (
@@ -67,11 +67,13 @@ const INNER_LAYERS: &[(&str, &[&str])] = &[
             "limits",
             "levels",
             "frameworks",
+            "options",
             "shared",
             "writer",
             "call_filter",
             "site_writer",
             "handle",
+            "level_control",
         ],
     ),
 ];
@@ -112,6 +114,9 @@ const VERIFIERS: &[&str] = &[concat!("ServerCert", "Verifier"), concat!("danger"
 const DISTANT_METHODS: &[(&str, &str)] = &[
     // `Builder` is in the `config` layer, which is below the `Client` that it opens.
     ("src/client/mod.rs", "Builder"),
+    // These hidden methods would bury the API that `Logger`'s own file shows.
+    ("src/client/logger/macro_call.rs", "Logger"),
+    ("src/client/logger/released.rs", "Logger"),
 ];
 
 /// Each use of one of these needs a comment with its reason.

@@ -33,6 +33,7 @@ use crate::client::lifecycle::fork_chain::ForkChain;
 use crate::client::lifecycle::process::ProcessState;
 use crate::client::lifecycle::{exit, failure};
 use crate::client::logger::Logger;
+use crate::client::logger::inlet::Inlet;
 use crate::client::logger::shared::LoggerCore;
 use crate::config::{Builder, Config, Control, DirectivesError, MAIN_DESTINATION};
 use crate::pipeline;
@@ -224,7 +225,7 @@ impl Client {
         // A `logdrive level` override that is already in force applies from the first call.
         core.read_control();
         if core.fork_chain().settings().client.control == Control::Eager {
-            logger.start_threads();
+            Inlet::of(&logger).levels().start_threads();
         }
         let shared = ClientInner {
             core,
@@ -456,7 +457,7 @@ impl Client {
         // A `memory://` client has no background thread to do this.
         self.process().inspect(|process| process.registry().maintain_rate_limit());
         let redact = self.fork_chain().settings().batch.redact.as_deref();
-        capture.take(redact, self.sends_types())
+        capture.take(redact, Inlet::of(self).options().sends_types)
     }
 
     /// Stops accepting records on all clones, flushes, and releases threads and shared memory.
@@ -650,7 +651,7 @@ impl Client {
             Error::new(Code::InvalidArgument, format!("cannot set the levels: {reason}"))
         };
         let directives = directives.parse().map_err(|error: DirectivesError| invalid(&error))?;
-        if !self.set_directives(&directives) {
+        if !Inlet::of(self).levels().set_directives(&directives) {
             return Err(invalid(&"the client has used too many different rules"));
         }
         Ok(())

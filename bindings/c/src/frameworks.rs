@@ -13,6 +13,7 @@ use std::time::Duration;
 use arc_swap::ArcSwapOption;
 use logdrive_bindings::guard;
 use logdrive_core::config::Directives;
+use logdrive_core::internals::client::Inlet;
 use logdrive_core::internals::client::levels::{Framework, Reach};
 use logdrive_core::internals::record::directives::{Origin, Threshold};
 use logdrive_core::internals::sys::sanitizers;
@@ -73,12 +74,13 @@ struct Rules<'a> {
 impl Host {
     fn call(&self, directives: &Directives, recorder: Threshold) -> Reach {
         let rules = Rules { directives, logger: &self.logger };
+        let lowest = Inlet::of(&self.logger).levels().directives().lowest();
         let wanted = Wanted {
             struct_size: size_of::<Wanted>() as u64,
             default_severity: number(directives.default_threshold()),
             lowest_severity: number(directives.lowest()),
             recorder_severity: number(Some(recorder)),
-            own_severity: self.logger.directives().lowest().map_or(0, |it| it.number().into()),
+            own_severity: lowest.map_or(0, |it| it.number().into()),
             rules: (&raw const rules).cast(),
         };
         if !lock() {
@@ -103,7 +105,7 @@ impl Host {
 
 impl Framework for Host {
     fn follow(&self, directives: &Directives) -> Reach {
-        self.call(directives, self.logger.recorder_threshold())
+        self.call(directives, Inlet::of(&self.logger).levels().recorder_threshold())
     }
 
     fn may_block(&self) -> bool {
@@ -211,7 +213,7 @@ pub unsafe extern "C" fn logdrive_add_framework(
             is_removed: AtomicBool::new(false),
         });
         change_hosts(|hosts| hosts.push(host.clone()));
-        logger.add_framework(&(host as Arc<dyn Framework>));
+        Inlet::of(&logger).levels().add_framework(&(host as Arc<dyn Framework>));
         Ok(())
     })
 }
@@ -247,7 +249,7 @@ pub unsafe extern "C" fn logdrive_wanted_for(
             return LOGDRIVE_WANTED_NONE;
         };
         let origin = Origin { logger: name, ..Origin::default() };
-        rules.logger.note_origin(origin);
+        Inlet::of(&rules.logger).levels().note_origin(origin);
         number(rules.directives.threshold(origin)).min(number(rules.directives.lowest_of_paths()))
     })
 }

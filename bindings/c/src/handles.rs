@@ -14,8 +14,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use arc_swap::ArcSwapOption;
 use logdrive_bindings::recent;
-use logdrive_core::internals::client::Lease;
 use logdrive_core::internals::client::site::Handle;
+use logdrive_core::internals::client::{Inlet, Lease};
 use logdrive_core::internals::sys::{cancel, sanitizers, signal_stack};
 use logdrive_core::{Client, Code, Config, Logger, Severity};
 
@@ -252,8 +252,9 @@ pub(crate) fn add_client(
         levels::release(handle);
         return Ok(std::ptr::without_provenance_mut(stored));
     }
-    core.link_gate(levels::index(handle) as u16);
-    core.watch_levels(Box::new(move |thresholds| {
+    let control = Inlet::of(&core).levels();
+    control.link_gate(levels::index(handle) as u16);
+    control.watch(Box::new(move |thresholds| {
         // Once the client is closed, its entry in the level tables may belong to another client.
         if Table::now().find(handle).is_ok() {
             levels::update(handle, thresholds);
@@ -292,11 +293,12 @@ pub(crate) fn add_logger(
     logger: &Logger,
 ) -> Result<*mut LoggerHandle, Code> {
     let owner = owner.addr();
-    let handle = owner | LOGGER | usize::from(logger.stream_id().0) << STREAM_SHIFT;
+    let handle = owner | LOGGER | usize::from(Inlet::of(logger).stream_id().0) << STREAM_SHIFT;
     Table::change(|table| {
         // The client may have been closed since its logger was made.
         table.find(owner)?;
-        table.0.insert(handle, Entry::Logger(logger.clone().with_handle(Handle(handle as u64))));
+        let logger = Inlet::with_handle(logger.clone(), Handle(handle as u64));
+        table.0.insert(handle, Entry::Logger(logger));
         Ok(())
     })?;
     Ok(std::ptr::without_provenance_mut(handle))
@@ -362,7 +364,7 @@ pub(crate) fn log(
         let checked = codes::severity(severity).and_then(|severity| {
             if logger.is_enabled(severity) { body(logger, severity) } else { Ok(Ok(())) }
         });
-        checked.inspect_err(|_| _ = logger.refuse_as_invalid())?
+        checked.inspect_err(|_| _ = Inlet::of(logger).refuse_as_invalid())?
     });
     stale::check(handle.addr(), outcome);
     outcome

@@ -4,6 +4,7 @@ use std::ffi::c_char;
 
 use logdrive_bindings::guard;
 use logdrive_core::Code;
+use logdrive_core::internals::client::Inlet;
 
 use crate::attributes::{Attribute, CallSite, Passed};
 use crate::handles::LoggerHandle;
@@ -155,7 +156,9 @@ pub unsafe extern "C" fn logdrive_claim(
             }
             // SAFETY: promised by the caller.
             unsafe {
-                attributes::with_location(site, |pairs| logger.claim(severity, pairs, capacity))
+                attributes::with_location(site, |pairs| {
+                    Inlet::of(logger).claim(severity, pairs, capacity)
+                })
             }
         });
         stale::check(logger.addr(), room.map(drop));
@@ -173,13 +176,19 @@ pub extern "C" fn logdrive_commit(
     text: *const c_char,
     length: usize,
 ) -> i32 {
-    guard::code(|| handles::with_logger(logger, |logger| logger.commit(text.cast(), length)))
+    guard::code(|| {
+        handles::with_logger(logger, |logger| {
+            Inlet::of(logger).finish_claim(text.cast(), Some(length))
+        })
+    })
 }
 
 /// Releases this thread's claim without logging.
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_discard(logger: *mut LoggerHandle, text: *const c_char) -> i32 {
-    guard::code(|| handles::with_logger(logger, |logger| logger.discard(text.cast())))
+    guard::code(|| {
+        handles::with_logger(logger, |logger| Inlet::of(logger).finish_claim(text.cast(), None))
+    })
 }
 
 /// Returns 1 if any level directive enables the severity, and 0 otherwise or for invalid arguments.
@@ -200,7 +209,8 @@ pub extern "C" fn logdrive_enabled(logger: *const LoggerHandle, severity: i32) -
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_writes_lines(logger: *const LoggerHandle) -> i32 {
     guard::value(0, || {
-        let writes_lines = handles::with_logger(logger, |logger| Ok(logger.writes_lines()));
+        let writes_lines =
+            handles::with_logger(logger, |logger| Ok(Inlet::of(logger).options().writes_lines));
         i32::from(writes_lines == Ok::<bool, Code>(true))
     })
 }

@@ -194,20 +194,20 @@ impl Accelerator {
     ) -> PyResult<Option<Problem<'py>>> {
         let py = name.py();
         let time = self.bypass.now(py)?;
-        output.send(call.level, time, None, |core, attributes| {
+        output.send(call.level, time, None, |options, attributes| {
             if !name.is_none() {
                 attributes.put(b"logger", name)?;
             }
             for (name, value) in &call.extra {
                 records::put_extra(name, value, attributes)?;
             }
-            if core.sends_templates()
+            if options.sends_templates
                 && !call.arguments.is_empty()
                 && call.message.is_instance_of::<PyString>()
             {
                 attributes.put(b"template", call.message)?;
             }
-            if core.sends_types()
+            if options.sends_types
                 && let Some(span) = trace::current(py)?
             {
                 attributes.put_span(&span);

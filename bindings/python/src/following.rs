@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use logdrive_core::internals::client::Inlet;
 use logdrive_core::internals::client::levels::{Framework, PolledFramework, Reach};
 use logdrive_core::internals::record::directives::Origin;
 use pyo3::prelude::*;
@@ -17,7 +18,8 @@ pub(crate) struct Following {
 impl Following {
     pub(crate) fn new(logger: logdrive_core::Logger) -> Self {
         let framework = Arc::<PolledFramework>::default();
-        logger.add_polled_framework(&(framework.clone() as Arc<dyn Framework>));
+        let levels = Inlet::of(&logger).levels();
+        levels.add_polled_framework(&(framework.clone() as Arc<dyn Framework>));
         Self { logger, framework }
     }
 }
@@ -32,6 +34,7 @@ impl Following {
 
     /// Notes that the process has a logger or source file of this name.
     fn note(&self, logger: &str, file: &str) {
-        self.logger.note_origin(Origin { file: file.as_bytes(), ..Origin::logger(logger) });
+        let levels = Inlet::of(&self.logger).levels();
+        levels.note_origin(Origin { file: file.as_bytes(), ..Origin::logger(logger) });
     }
 }

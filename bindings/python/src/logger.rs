@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use logdrive_core::internals::record::Structured;
+use logdrive_core::internals::client::Inlet;
+use logdrive_core::internals::client::site::Envelope;
 use logdrive_core::internals::record::value::{Fields, FieldsBuf};
+use logdrive_core::internals::record::{Structured, Tag};
 use logdrive_core::internals::sys::forced_unwind;
 use logdrive_core::{Code, Severity};
 use pyo3::exceptions::{PyTypeError, PyValueError};
@@ -82,15 +84,15 @@ impl Logger {
         key: Option<&[u8]>,
         (record, fields): (Structured<'_>, Option<&Bound<'_, PyDict>>),
     ) -> Result<bool, Code> {
-        let native = &self.native;
+        let inlet = self.inlet();
         let merged;
         let mut record = record;
         if !self.bound.is_empty() {
             merged = self.bound.merged(record.fields);
             record.fields = merged.fields();
         }
-        let route = match fields.is_some() || native.needs_origin(severity) {
-            true => match origin::route(native, severity, record.fields, fields) {
+        let route = match fields.is_some() || inlet.needs_origin(severity) {
+            true => match origin::route(inlet, severity, record.fields, fields) {
                 None => return Ok(false),
                 route => route,
             },
@@ -98,12 +100,20 @@ impl Logger {
         };
         let is_plain =
             key.is_none() && record.fields.is_empty() && record.time.is_none() && !self.is_adapter;
-        let written = match route {
-            Some((route, tag)) => native.log_tagged(route, key, record, self.is_adapter, tag),
-            None if is_plain => native.log(severity, record.text),
-            None => native.log_fields(severity, key, record, self.is_adapter),
+        let (route, tag) = match route {
+            Some(routed) => routed,
+            None if is_plain => return self.native.log(severity, record.text).map(|()| true),
+            None => match inlet.route_fields(severity, record.fields) {
+                Some(route) => (route, Tag::default()),
+                None => return Ok(true),
+            },
         };
-        written.map(|()| true)
+        inlet.write_message(route, key, record, self.is_adapter, tag).map(|()| true)
+    }
+
+    #[inline]
+    fn inlet(&self) -> Inlet<'_> {
+        Inlet::of(&self.native)
     }
 
     /// The fast path of `write` for a call with keyword arguments, which reuses a descriptor for
@@ -115,11 +125,13 @@ impl Logger {
         text: &[u8],
         keywords: &Bound<'_, PyDict>,
     ) -> Option<Result<(), Code>> {
-        if self.is_adapter || !self.bound.is_empty() || self.native.needs_origin(severity) {
+        let inlet = self.inlet();
+        if self.is_adapter || !self.bound.is_empty() || inlet.needs_origin(severity) {
             return None;
         }
-        shapes::with_values(text, keywords, self.native.sends_types(), |id, values| {
-            self.native.log_registered(severity, id, values)
+        shapes::with_values(text, keywords, inlet.options().sends_types, |id, values| {
+            let Some(route) = inlet.route_site(severity, id) else { return Ok(()) };
+            inlet.write_values(route, id, values, Envelope::default())
         })
     }
 
@@ -187,7 +199,7 @@ impl Logger {
         let text = defects.text(message)?;
         let key = key.map(|key| defects.text(key)).transpose()?;
         let key = key.as_ref().map(Text::bytes);
-        let sends_types = self.native.sends_types();
+        let sends_types = self.inlet().options().sends_types;
         let span = if sends_types { trace::current(py) } else { Ok(None) };
         let span = span.or_else(|error| defects.keep(py, error).map(|()| None))?;
         let origin = self.origin(py);
@@ -485,7 +497,7 @@ impl Logger {
         let mut buffer = FieldsBuf::with_budget(client.nested_bytes_max);
         let mut defects = Defects::default();
         if let Some(keywords) = attributes {
-            Attributes::new(&mut buffer, &mut defects, native.sends_types())
+            Attributes::new(&mut buffer, &mut defects, Inlet::of(native).options().sends_types)
                 .put_keywords(keywords)?;
         }
         if let Some(error) = defects.value {
@@ -554,7 +566,7 @@ impl Logger {
         let mut logger = self.duplicate();
         logger.is_adapter = true;
         logger.find_origin = find_origin;
-        logger.marks_lines = renders && self.native.writes_lines();
+        logger.marks_lines = renders && self.inlet().options().writes_lines;
         logger
     }
 
@@ -581,8 +593,8 @@ impl Logger {
         forced_unwind::park_instead();
         let follows = self.client.follows_control && !self.client.is_closed();
         follows.then(|| match may_start {
-            true => self.native.level_override().to_string(),
-            false => self.native.read_level_override().to_string(),
+            true => self.inlet().levels().level_override().to_string(),
+            false => self.inlet().levels().read_level_override().to_string(),
         })
     }
 
@@ -594,39 +606,42 @@ impl Logger {
     /// The name of the flight recorder's level. It is "off" once the client is closed.
     #[getter]
     fn _recorder(&self) -> &'static str {
-        if self.client.is_closed() { "off" } else { self.native.recorder_threshold().name() }
+        if self.client.is_closed() {
+            "off"
+        } else {
+            self.inlet().levels().recorder_threshold().name()
+        }
     }
 
     /// The default level as an index, without rules and overrides.
     #[getter]
     fn _level(&self) -> u8 {
-        self.native.directives().default_level().unwrap_or(Severity::Trace) as u8
+        self.inlet().levels().directives().default_level().unwrap_or(Severity::Trace) as u8
     }
 
     #[getter]
     fn _sends_types(&self) -> bool {
-        self.native.sends_types()
+        self.inlet().options().sends_types
     }
 
     #[getter]
     fn _shows_location(&self) -> bool {
-        self.native.shows_location()
+        self.inlet().options().shows_location
     }
 
     #[getter]
     fn _shows_thread(&self) -> bool {
-        self.native.shows_thread()
+        self.inlet().options().shows_thread
     }
 
     #[getter]
     fn _redacts(&self) -> bool {
-        self.native.redacted_names().is_some()
+        self.inlet().options().redacted.is_some()
     }
 
     fn _is_redacted(&self, name: &Bound<'_, PyString>) -> bool {
-        self.native
-            .redacted_names()
-            .is_some_and(|it| it.contains(name.to_string_lossy().as_bytes()))
+        let names = self.inlet().options().redacted.as_ref();
+        names.is_some_and(|it| it.contains(name.to_string_lossy().as_bytes()))
     }
 
     /// Returns whether the client's level, or any rule in it, enables this level.

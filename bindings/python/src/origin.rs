@@ -1,11 +1,12 @@
 //! Tells the core where a record comes from, for level directives, the rate limit and
 //! `logdrive sites`.
 
+use logdrive_core::Severity;
 use logdrive_core::internals::client::levels::Route;
+use logdrive_core::internals::client::{Call, Inlet};
 use logdrive_core::internals::record::directives::{Origin, Threshold};
 use logdrive_core::internals::record::value::{Fields, FieldsBuf, Value};
 use logdrive_core::internals::record::{SiteTag, Tag};
-use logdrive_core::{Logger, Severity};
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
 
@@ -16,13 +17,13 @@ use crate::statics::{self, intern};
 pub(crate) const OWN_LEVEL_FIELD: &str = "_logdrive_own_level";
 
 /// Applies the per-logger levels and the rate limit to a record. Returns `None` if they filter it
-/// out, and otherwise the arguments for `Logger::log_tagged`.
+/// out, and otherwise the arguments for `Inlet::write_message`.
 ///
 /// The file and line come from `fields`, which are named as in a `logging.LogRecord`. So does the
 /// logger name, unless the record has the attribute `logger`.
 #[inline(never)]
 pub(crate) fn route(
-    logger: &Logger,
+    inlet: Inlet<'_>,
     severity: Severity,
     attributes: Fields<'_>,
     fields: Option<&Bound<'_, PyDict>>,
@@ -33,7 +34,8 @@ pub(crate) fn route(
     };
     let Some(fields) = fields else {
         let origin = Origin { logger: own_name.unwrap_or_default(), ..Origin::default() };
-        return Some((logger.route_from(severity, origin, (0, b""))?, Tag::default()));
+        let route = inlet.route(severity, Call { origin, ..Call::default() })?;
+        return Some((route, Tag::default()));
     };
     let py = fields.py();
     let text = |name| fields.get_item(name).ok()??.cast_into::<PyString>().ok();
@@ -44,15 +46,11 @@ pub(crate) fn route(
     let [name, file] = [own_name.or(name), file].map(Option::unwrap_or_default);
     let origin = Origin { logger: name, module: b"", file };
     let line = number(intern!(py, "lineno")).unwrap_or(0);
-    let route = match number(intern!(py, OWN_LEVEL_FIELD)) {
-        Some(own) if severity as u32 * 10 < own => {
-            logger.route_hidden(severity, origin, (line, b""))
-        }
-        Some(_) | None => logger.route_from(severity, origin, (line, b"")),
-    };
-    let route = route?;
+    let own_level = number(intern!(py, OWN_LEVEL_FIELD));
+    let is_hidden = own_level.is_some_and(|own| severity as u32 * 10 < own);
+    let route = inlet.route(severity, Call { origin, line, template: b"", is_hidden })?;
     let tag = Tag::from(SiteTag::new(origin, line, b""));
-    if logger.recorder_threshold() == Threshold::OFF {
+    if inlet.levels().recorder_threshold() == Threshold::OFF {
         return Some((route, tag));
     }
     Some((route, with_request(tag, fields).unwrap_or(tag)))

@@ -7,11 +7,12 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{OnceLock, PoisonError, RwLock};
 
+use logdrive_core::Severity;
+use logdrive_core::internals::client::{Inlet, RecordOptions};
 use logdrive_core::internals::record::Structured;
 use logdrive_core::internals::record::value::FieldsBuf;
 use logdrive_core::internals::sys::set_once::SetOnce;
 use logdrive_core::internals::sys::{forced_unwind, fork};
-use logdrive_core::{Client, Severity};
 use pyo3::IntoPyObjectExt;
 use pyo3::exceptions::{PyException, PyTypeError};
 use pyo3::prelude::*;
@@ -126,19 +127,20 @@ impl RecordHandler {
         forced_unwind::park_instead();
         let output = Output::reopened(slf)?;
         let level = level_number(fields)?;
-        let problem = output.send(level, created(fields), Some(fields), |core, attributes| {
-            output.put_origin(fields, level, attributes)?;
-            attributes.extend(extra)?;
-            if core.sends_types()
-                && let Some(span) = trace::current(slf.py())?
-            {
-                attributes.put_span(&span);
-            }
-            if is_line && core.writes_lines() {
-                attributes.mark_as_line();
-            }
-            Ok(Content::Object(text))
-        })?;
+        let problem =
+            output.send(level, created(fields), Some(fields), |options, attributes| {
+                output.put_origin(fields, level, attributes)?;
+                attributes.extend(extra)?;
+                if options.sends_types
+                    && let Some(span) = trace::current(slf.py())?
+                {
+                    attributes.put_span(&span);
+                }
+                if is_line && options.writes_lines {
+                    attributes.mark_as_line();
+                }
+                Ok(Content::Object(text))
+            })?;
         Ok(problem.map(|Problem { kind, error }| (kind, error)))
     }
 }
@@ -233,7 +235,8 @@ impl<'a, 'py> Output<'a, 'py> {
     #[inline]
     pub(crate) fn can_omit_record(&self, severity: Severity) -> bool {
         let client = self.logger.get().client();
-        let needs_origin = client.core.is_enabled(severity) && client.core.needs_origin(severity);
+        let needs_origin =
+            client.core.is_enabled(severity) && Inlet::of(&client.core).needs_origin(severity);
         !(self.sends_location || needs_origin || client.is_closed())
     }
 
@@ -245,7 +248,7 @@ impl<'a, 'py> Output<'a, 'py> {
         level: i64,
         time: Option<u64>,
         fields: Option<&Bound<'py, PyDict>>,
-        describe: impl FnOnce(&Client, &mut Attributes<'_>) -> PyResult<Content<'py>>,
+        describe: impl FnOnce(&RecordOptions, &mut Attributes<'_>) -> PyResult<Content<'py>>,
     ) -> PyResult<Option<Problem<'py>>> {
         let py = self.handler.py();
         let (logger, severity) = (self.logger.get(), severity_from_number(level));
@@ -255,8 +258,9 @@ impl<'a, 'py> Output<'a, 'py> {
         }
         let mut buffer = FieldsBuf::with_budget(client.nested_bytes_max);
         let mut defects = Defects::default();
-        let mut attributes = Attributes::new(&mut buffer, &mut defects, client.core.sends_types());
-        let message = describe(&client.core, &mut attributes)?;
+        let options = Inlet::of(&client.core).options();
+        let mut attributes = Attributes::new(&mut buffer, &mut defects, options.sends_types);
+        let message = describe(options, &mut attributes)?;
         let text = match &message {
             Content::Object(object) => Text::of(object)?,
             Content::Utf8(bytes) => Text::Borrowed(bytes),
@@ -301,7 +305,9 @@ impl<'a, 'py> Output<'a, 'py> {
             put(b"code.line.number", intern!(py, "lineno"))?;
             put(b"code.function.name", intern!(py, "funcName"))?;
         }
-        if !is_standard_level(level) && self.logger.get().client().core.sends_types() {
+        if !is_standard_level(level)
+            && Inlet::of(&self.logger.get().client().core).options().sends_types
+        {
             put(b"level_name", intern!(py, "levelname"))?;
         }
         Ok(())
@@ -329,23 +335,23 @@ fn write<'py>(
     let output = Output::reopened(handler)?;
     let fields = record.getattr(intern!(py, "__dict__"))?.cast_into::<PyDict>()?;
     let level = level_number(&fields)?;
-    let problem = output.send(level, created(&fields), Some(&fields), |core, attributes| {
+    let problem = output.send(level, created(&fields), Some(&fields), |options, attributes| {
         output.put_origin(&fields, level, attributes)?;
         if sends_extras {
             put_exception(record, &fields, message, attributes)?;
             put_extras(&fields, attributes)?;
-            if core.sends_templates()
+            if options.sends_templates
                 && let Some(template) = template(&fields)?
             {
                 attributes.put(b"template", &template)?;
             }
         }
-        if core.sends_types()
+        if options.sends_types
             && let Some(span) = trace::of_record(&fields)?
         {
             attributes.put_span(&span);
         }
-        if matches!(message, Message::Formatted { is_line: true, .. }) && core.writes_lines() {
+        if matches!(message, Message::Formatted { is_line: true, .. }) && options.writes_lines {
             attributes.mark_as_line();
         }
         Ok(Content::Object(match message {

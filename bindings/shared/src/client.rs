@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use logdrive::internals::client::Inlet;
 use logdrive::internals::client::levels::{Framework, PolledFramework};
 use logdrive::{Client, Config, Error};
 
@@ -33,7 +34,8 @@ impl OpenClient {
     pub fn over(client: Client, config: &Config) -> Result<Self, Error> {
         let record_bytes_max = config.settings()?.ring.record_bytes_max as usize;
         let framework = Arc::<PolledFramework>::default();
-        client.add_polled_framework(&(framework.clone() as Arc<dyn Framework>));
+        let levels = Inlet::of(&client).levels();
+        levels.add_polled_framework(&(framework.clone() as Arc<dyn Framework>));
         Ok(Self { client, record_bytes_max, framework })
     }
 }

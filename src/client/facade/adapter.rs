@@ -13,6 +13,7 @@ use crate::client::facade::scratch::{Scratch, with_scratch};
 use crate::client::facade::upstream::Upstream;
 use crate::client::logger::Logger;
 use crate::client::logger::frameworks::Framework;
+use crate::client::logger::inlet::{Call, Inlet};
 use crate::client::logger::route::Route;
 use crate::primitives::error::{Code, Error};
 use crate::primitives::own_thread;
@@ -124,7 +125,7 @@ impl Adapter {
         Self {
             client: client.clone(),
             logger: Logger::clone(client),
-            sends_location: client.shows_location(),
+            sends_location: Inlet::of(client).options().shows_location,
             sends_thread: false,
             has_warned_of_close: Arc::default(),
             upstream: None,
@@ -134,8 +135,13 @@ impl Adapter {
     /// Creates an adapter behind filters that it cannot examine.
     pub(super) fn behind(client: &Client, upstream: Upstream) -> Self {
         let upstream = Arc::new(upstream);
-        client.add_framework(&(upstream.clone() as Arc<dyn Framework>));
+        Inlet::of(client).levels().add_framework(&(upstream.clone() as Arc<dyn Framework>));
         Self { upstream: Some(upstream), ..Self::new(client) }
+    }
+
+    #[inline]
+    pub(super) fn inlet(&self) -> Inlet<'_> {
+        Inlet::of(&self.logger)
     }
 
     pub(super) fn set_stream(&mut self, name: &str) -> Result<(), Error> {
@@ -152,7 +158,8 @@ impl Adapter {
     #[cfg(feature = "log")]
     #[inline]
     pub(super) fn is_enabled_for(&self, severity: Severity, site: Site<'_>) -> bool {
-        self.logger.is_enabled(severity) && self.logger.is_enabled_for(severity, site.origin())
+        self.logger.is_enabled(severity)
+            && self.inlet().levels().is_enabled_for(severity, site.origin())
     }
 
     /// Returns whether the record with this `admission` may include a span from `site`.
@@ -166,9 +173,9 @@ impl Adapter {
         let route = match admission {
             Admission::Routed(route, _) => route,
             // The record may go to every destination.
-            Admission::Pending(severity) => Route::from_parts(severity, self.logger.stream_id().0),
+            Admission::Pending(severity) => Route::from_parts(severity, self.inlet().stream_id().0),
         };
-        self.logger.shows_span(route, severity, site.origin())
+        self.inlet().levels().shows_span(route, severity, site.origin())
     }
 
     /// Checks a record against the client's levels and rate limit before it is formatted. Returns
@@ -188,7 +195,8 @@ impl Adapter {
             return Some(Admission::Pending(severity));
         };
         let line = site.line.unwrap_or(0);
-        let route = self.logger.route_from(severity, site.origin(), (line, b""))?;
+        let call = Call { origin: site.origin(), line, ..Call::default() };
+        let route = self.inlet().route(severity, call)?;
         Some(Admission::Routed(route, SiteTag::new(site.origin(), line, b"")))
     }
 
@@ -200,7 +208,8 @@ impl Adapter {
         site: Site<'_>,
         own: impl FnOnce() -> OwnLevel,
     ) -> Verdict {
-        let (of_rule, default) = match self.logger.override_parts() {
+        let levels = self.inlet().levels();
+        let (of_rule, default) = match levels.override_parts() {
             Some((rules, default)) => (rules.threshold(site.origin()), default),
             None => (None, None),
         };
@@ -208,7 +217,7 @@ impl Adapter {
             return Verdict::Overridden;
         }
         let is_overridden = of_rule.is_none() && default.is_some_and(|it| it.allows(severity));
-        if !is_overridden && !self.logger.recorder_threshold().allows(severity) {
+        if !is_overridden && !levels.recorder_threshold().allows(severity) {
             return Verdict::Discarded;
         }
         match own() {
@@ -239,7 +248,8 @@ impl Adapter {
             return None;
         }
         let line = site.line.unwrap_or(0);
-        let route = self.logger.route_hidden(severity, site.origin(), (line, b""))?;
+        let call = Call { origin: site.origin(), line, template: b"", is_hidden: true };
+        let route = self.inlet().route(severity, call)?;
         Some(Admission::Routed(route, SiteTag::new(site.origin(), line, b"")))
     }
 
@@ -252,12 +262,12 @@ impl Adapter {
             // On logdrive's threads, only a panic hook's record comes from the application, so only
             // that is counted.
             if std::thread::panicking() {
-                self.logger.refuse_as_reentrant();
+                self.inlet().refuse_as_reentrant();
             }
             return;
         }
         let outcome = with_scratch(|scratch| {
-            scratch.sends_types = self.logger.sends_types();
+            scratch.sends_types = self.inlet().options().sends_types;
             scratch.tag = match admission {
                 Admission::Routed(_, site) => site.into(),
                 Admission::Pending(_) => Tag::default(),
@@ -270,15 +280,17 @@ impl Adapter {
             super::trace_context::add_ids(scratch);
             let (fields, text) = (scratch.attributes.fields(), scratch.text.as_bytes());
             let body = Structured { fields, time: None, text };
-            match admission {
-                Admission::Routed(route, _) => {
-                    self.logger.log_tagged(route, None, body, true, scratch.tag)
+            let (route, tag) = match admission {
+                Admission::Routed(route, _) => (Some(route), scratch.tag),
+                Admission::Pending(severity) => {
+                    (self.inlet().route_fields(severity, fields), Tag::default())
                 }
-                Admission::Pending(severity) => self.logger.log_fields(severity, None, body, true),
-            }
+            };
+            let Some(route) = route else { return Ok(()) };
+            self.inlet().write_message(route, None, body, true, tag)
         });
         match outcome {
-            None => self.logger.refuse_as_reentrant(),
+            None => self.inlet().refuse_as_reentrant(),
             Some(Err(Code::Closed)) => self.warn_of_close(),
             // The logger has counted a refusal, and the client will warn of it.
             Some(_) => {}

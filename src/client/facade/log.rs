@@ -17,6 +17,7 @@ use crate::client::facade::adapter::{Adapter, OwnLevel, Site, Verdict};
 use crate::client::facade::scratch::Scratch;
 use crate::client::facade::upstream::Upstream;
 use crate::client::facade::{Guard, TARGET};
+use crate::client::logger::inlet::Inlet;
 use crate::primitives::own_thread;
 use crate::record::Severity;
 use crate::record::directives::Threshold;
@@ -45,8 +46,9 @@ pub fn install(client: &Client, level: LevelFilter) -> Result<Guard, SetLoggerEr
 /// override is more verbose.
 fn follow_overrides(client: &Client) {
     let raised_to = AtomicUsize::new(0);
-    let recorder = client.recorder_threshold();
-    client.watch_levels(Box::new(move |thresholds| {
+    let levels = Inlet::of(client).levels();
+    let recorder = levels.recorder_threshold();
+    levels.watch(Box::new(move |thresholds| {
         let current = ::log::max_level();
         // Relaxed, here and below: filters that guard no other data.
         let is_ours = raised_to.load(Ordering::Relaxed) == current as usize;

@@ -113,7 +113,7 @@ impl Line {
         let admission = self.decision.unwrap_or_else(|| adapter.admit(self.severity, None));
         adapter.log(admission, |scratch| {
             scratch.text.push_str(&String::from_utf8_lossy(text));
-            if adapter.logger.writes_lines() {
+            if adapter.inlet().options().writes_lines {
                 scratch.attributes.push(LINE_NAME, Value::String(b""));
             }
         });

@@ -8,15 +8,15 @@ use crate::client::lifecycle::owner::Owner;
 use crate::client::lifecycle::process::ProcessState;
 use crate::client::logger::frameworks::Frameworks;
 use crate::client::logger::levels::Levels;
+use crate::client::logger::options::RecordOptions;
 use crate::client::logger::route::Route;
 use crate::client::logger::wait_hook;
-use crate::config::{RingFull, Template};
+use crate::config::RingFull;
 use crate::pipeline::control::{Controlled, Effect, Overrides};
 use crate::pipeline::flush::Occasion;
 use crate::primitives::error::Code;
 use crate::primitives::ids::{Moment, STREAMS_MAX, StreamId};
 use crate::record::limits::Limits;
-use crate::record::redact::Names;
 use crate::record::site::label::{self, Label};
 use crate::record::volume::SiteCounts;
 use crate::record::{Record, Severity};
@@ -80,22 +80,13 @@ pub(crate) struct LoggerCore {
     pub(super) levels: Levels,
     /// The key of the logger of stream 0. Those of the other streams follow it.
     pub(super) first_key: u64,
-    /// Whether every record gets the thread's ID and name (the option `record.thread`).
-    pub(super) sends_thread: bool,
-    /// Whether a record carries the format string of its log call, as the attribute `template`.
-    pub(super) sends_templates: bool,
-    pub(super) writes_lines: bool,
-    /// Whether the output keeps the types of attributes.
-    pub(super) sends_types: bool,
-    /// Whether an output wants the source location of every statement.
-    pub(super) sends_location: bool,
+    pub(super) options: RecordOptions,
     fork_chain: ForkChain,
     application_when_full: WhenFull,
     adapter_when_full: WhenFull,
     /// The batcher's progress when an adapter's call last gave up waiting for it. No call waits
     /// again until that has changed.
     batcher_stalled_at: AtomicU64,
-    pub(super) redacted: Option<Names>,
     pub(super) frameworks: Frameworks,
 }
 
@@ -115,11 +106,6 @@ impl LoggerCore {
         };
         let adapter_when_full =
             if ring.is_full_set.0 { application_when_full } else { WhenFull::FollowBatcher };
-        let writes_lines = settings.writes_adapter_lines()
-            || settings.destinations.iter().any(|it| it.writes_adapter_lines());
-        let sends_templates = settings.batch.template != Template::None;
-        let (sends_types, sends_thread) = (settings.sends_types(), ring.record_thread);
-        let redacted = settings.batch.redact.as_deref().map(Names::new);
         let address = || Address::of(&SlotDirs::of(settings).ring, &settings.client.name);
         let gate = Gate::new(settings.follows_control().then(address).flatten());
         let levels =
@@ -131,16 +117,11 @@ impl LoggerCore {
         Self {
             levels,
             first_key: new_keys(STREAMS_MAX),
-            sends_thread,
-            sends_templates,
-            writes_lines,
-            sends_types,
-            sends_location: fork_chain.settings().sends_location(),
+            options: RecordOptions::new(settings),
             fork_chain,
             application_when_full,
             adapter_when_full,
             batcher_stalled_at: AtomicU64::new(u64::MAX),
-            redacted,
             frameworks: Frameworks::default(),
         }
     }
@@ -335,8 +316,8 @@ impl LoggerCore {
     /// the reserved space, and `code` is the error of the last operation on it. Nothing happens
     /// unless that is `Closed`.
     ///
-    /// A closed client fails `Logger::commit` and `Logger::discard` before they reach the ring, so
-    /// the reservation would otherwise keep the arena mapped.
+    /// A closed client fails `Inlet::finish_claim` before it reaches the ring, so the reservation
+    /// would otherwise keep the arena mapped.
     pub(super) fn forget_if_closed(&self, code: Code, room: *const u8) {
         if code == Code::Closed
             && let Some(process) = self.fork_chain.process()

@@ -37,7 +37,7 @@ pub struct Envelope<'a> {
     /// 1970. Such a record is truncated if it is oversized, and waits for room unless `ring.full`
     /// is set.
     pub time: Option<u64>,
-    /// Whether the framework has passed the event on only for logdrive. See `Logger::route_hidden`.
+    /// Whether the framework has passed the event on only for logdrive. See `Call::is_hidden`.
     pub is_hidden: bool,
     /// The decimal separator for `printf` formats.
     pub decimal_point: &'a [u8],
@@ -269,25 +269,16 @@ impl SiteWriter<'_> {
         let Ok(message) = descriptor.write_message(values, decimal_point, &mut text) else {
             return self.writer.refuse(Refusal::Invalid);
         };
-        descriptor.write_location(self.writer.core.sends_location, &mut fields);
-        for (at, name) in descriptor.attributes(self.writer.core.sends_types) {
-            values[at].write_field(
-                name,
-                self.writer.core.sends_types,
-                descriptor.flags,
-                &mut fields,
-            );
+        let options = &self.writer.core.options;
+        descriptor.write_location(options.sends_location, &mut fields);
+        for (at, name) in descriptor.attributes(options.sends_types) {
+            values[at].write_field(name, options.sends_types, descriptor.flags, &mut fields);
         }
         let mut masked = None;
         if let Some(template) = descriptor.template() {
             // The batcher will not see the format, so named arguments are redacted here.
-            masked = self
-                .writer
-                .core
-                .redacted
-                .as_ref()
-                .and_then(|it| it.mask_arguments(template, message));
-            if self.writer.core.sends_templates {
+            masked = options.redacted.as_ref().and_then(|it| it.mask_arguments(template, message));
+            if options.sends_templates {
                 fields.push(TEMPLATE_NAME, Value::String(template));
             }
         }

@@ -11,10 +11,11 @@ use crate::client::logger::shared::{Caller, LoggerCore, new_keys};
 use crate::client::logger::trail;
 use crate::primitives::error::Code;
 use crate::primitives::ids::StreamId;
+use crate::primitives::names::{is_refused, is_reserved};
 use crate::record::context::{self, InContext, Section};
 use crate::record::request::Ids;
 use crate::record::site::SiteId;
-use crate::record::site::label::{self, LOGGER_NAME};
+use crate::record::site::label::{self, LOGGER_NAME, Label};
 use crate::record::tag::{self, Tag, Tagged};
 use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::record::{self, Body, Record, Severity, Structured, truncate};
@@ -180,6 +181,20 @@ impl RecordWriter {
         if is_logged { Ok(()) } else { self.push_slowly(route, key, attributes, body, caller) }
     }
 
+    /// Like [`RecordWriter::push_routed`], for typed attributes whose names are not yet checked.
+    pub(super) fn push_fields(
+        &self,
+        route: Route,
+        key: Option<&[u8]>,
+        body: Tagged<Structured<'_>>,
+        caller: Caller,
+    ) -> Result<(), Code> {
+        if body.body.fields.pairs().any(|(name, _)| is_refused(name)) {
+            return self.refuse(Refusal::Invalid);
+        }
+        self.push_routed(route, key, &[], body, caller)
+    }
+
     #[cold]
     #[inline(never)]
     fn push_slowly(
@@ -235,7 +250,7 @@ impl RecordWriter {
 
     /// Begins a record with the severity and stream in `route`, and reserves `bytes_max` bytes in
     /// the ring for its message. Returns the address of that space. The caller writes the message
-    /// there and then calls `Logger::commit` or `Logger::discard`.
+    /// there and then calls `Inlet::finish_claim`.
     #[inline(always)]
     pub(super) fn claim(
         &self,
@@ -297,11 +312,15 @@ impl RecordWriter {
             (fields, context) = (context::merge(fields, inherited, &mut merged), Section::EMPTY);
         }
         // The end of a value could hold a secret whose name is cut out, so redaction comes first.
-        let names =
-            self.core.redacted.as_ref().filter(|_| record.encoded_bytes() <= REDACT_BYTES_MAX);
+        let names = self
+            .core
+            .options
+            .redacted
+            .as_ref()
+            .filter(|_| record.encoded_bytes() <= REDACT_BYTES_MAX);
         let redacted = names.map(|names| names.redacted(fields, inherited, text));
         let (fields, text) = redacted.as_ref().map_or((fields, text), |it| (it.0.fields(), &it.1));
-        let keeps_end = redacted.is_some() || self.core.redacted.is_none();
+        let keeps_end = redacted.is_some() || self.core.options.redacted.is_none();
         let short = truncate::fit(text, fields, budget(context), keeps_end);
         match &short {
             Some(short) => {
@@ -354,7 +373,7 @@ impl RecordWriter {
     /// the thread's scopes.
     #[inline(always)]
     fn with_context<T>(&self, then: impl FnOnce(Section<'_>) -> Option<T>) -> Option<T> {
-        scope::with_context(self.bound_fields(), self.core.sends_thread, then)
+        scope::with_context(self.bound_fields(), self.core.options.sends_thread, then)
     }
 
     /// Calls `then`, which writes a record, with the context attributes of this logger and thread
@@ -392,7 +411,16 @@ impl RecordWriter {
     }
 }
 
-pub(super) fn as_values<'a>(
+#[inline]
+pub(super) fn has_reserved_name(attributes: &[(&str, &[u8])]) -> bool {
+    attributes.iter().any(|(name, _)| is_reserved(name.as_bytes()))
+}
+
+pub(super) fn label_of<'a>(attributes: &[(&'a str, &'a [u8])]) -> Label<'a> {
+    Label::of_attributes(as_values(attributes))
+}
+
+fn as_values<'a>(
     attributes: &[(&'a str, &'a [u8])],
 ) -> impl Iterator<Item = (&'a [u8], Value<'a>)> {
     attributes.iter().map(|(name, text)| (name.as_bytes(), Value::String(text)))

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use arc_swap::ArcSwapOption;
+use logdrive_core::internals::client::Inlet;
 use logdrive_core::internals::client::site::Handle;
 use logdrive_core::{Code, Logger};
 
@@ -250,7 +251,7 @@ pub(crate) fn add(
     let child = Arc::new(Child {
         handle,
         root,
-        logger: logger.with_handle(Handle(handle as u64)),
+        logger: Inlet::with_handle(logger, Handle(handle as u64)),
         context_bytes: (inherited_bytes + added_bytes).min(CONTEXT_BYTES_MAX),
         shared_as: name.filter(|it| it.len() <= CONTEXT_BYTES_MAX).map(|it| (parent, it.into())),
         owners: AtomicUsize::new(1),

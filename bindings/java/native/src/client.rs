@@ -1,6 +1,7 @@
 //! The native methods that open, configure, flush and close a client.
 
 use jni_sys::{JNIEnv, jboolean, jbyteArray, jclass, jint, jlong};
+use logdrive::internals::client::Inlet;
 use logdrive::{Code, Config, Error};
 use logdrive_bindings::client::{OpenClient, timeout_from_ms};
 use logdrive_bindings::guard;
@@ -102,13 +103,15 @@ pub extern "system" fn Java_io_logdrive_Native_flags(
 ) -> jint {
     guard::value(0, || {
         let Ok(OpenClient { client, .. }) = handles::client(client) else { return 0 };
-        jint::from(client.sends_templates())
-            | jint::from(client.sends_types()) << 1
-            | jint::from(client.redacted_names().is_some()) << 5
-            | jint::from(client.shows_location()) << 2
-            | jint::from(client.shows_thread()) << 3
-            | jint::from(client.writes_lines()) << 4
-            | jint::from(client.recorder_threshold().number()) << 8
+        let inlet = Inlet::of(&client);
+        let options = inlet.options();
+        jint::from(options.sends_templates)
+            | jint::from(options.sends_types) << 1
+            | jint::from(options.redacted.is_some()) << 5
+            | jint::from(options.shows_location) << 2
+            | jint::from(options.shows_thread) << 3
+            | jint::from(options.writes_lines) << 4
+            | jint::from(inlet.levels().recorder_threshold().number()) << 8
     })
 }
 
@@ -123,7 +126,8 @@ pub extern "system" fn Java_io_logdrive_Native_nestedBytesMax(
 ) -> jint {
     guard::value(0, || {
         let Ok(open) = handles::client(client) else { return 0 };
-        let is_nested = open.client.sends_types() || open.client.redacted_names().is_some();
+        let options = Inlet::of(&open.client).options();
+        let is_nested = options.sends_types || options.redacted.is_some();
         if is_nested { (open.record_bytes_max / 4 * 3) as jint } else { 0 }
     })
 }

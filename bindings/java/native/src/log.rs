@@ -2,6 +2,7 @@
 
 use jni_sys::{JNIEnv, jbyteArray, jclass, jint, jlong};
 use logdrive::internals::client::levels::Route;
+use logdrive::internals::client::{Call, Inlet};
 use logdrive::internals::record::directives::{Origin, Threshold};
 use logdrive::internals::record::value::Fields;
 use logdrive::internals::record::{SiteTag, Structured, Tag};
@@ -19,7 +20,7 @@ const ROUTED: jint = 1 << 3;
 const STREAM_SHIFT: jint = 4;
 /// A flag in the same argument, above the stream ID: the record comes from a logging framework.
 const FROM_ADAPTER: jint = 1 << 20;
-/// A flag in the `severity` argument of `Native.route`. See `Logger::route_hidden`.
+/// A flag in the `severity` argument of `Native.route`. See `Call::is_hidden`.
 const HIDDEN: jint = 1 << 21;
 /// The `logger` argument of `Native.log` has a result of `Native.registerCaption` from this bit up.
 const SITE_SHIFT: u32 = 48;
@@ -75,7 +76,8 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_log(
         let time = (epoch_nanos > 0).then_some(epoch_nanos as u64);
         let site = SiteTag((logger >> SITE_SHIFT) as u16);
         handles::with_logger(logger & ((1 << SITE_SHIFT) - 1), |logger| {
-            let has_context = is_adapter && logger.recorder_threshold() != Threshold::OFF;
+            let inlet = Inlet::of(logger);
+            let has_context = is_adapter && inlet.levels().recorder_threshold() != Threshold::OFF;
             let log = |bytes: &[u8]| {
                 let is_text = fields_length == 0 && key_length < 0 && time.is_none();
                 if is_text && routed.is_none() && !is_adapter {
@@ -84,7 +86,7 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_log(
                 let (fields, rest) = bytes.split_at(fields_length as usize);
                 let (text, key) = rest.split_at(text_length as usize);
                 let Some(mut fields) = Fields::parse(fields) else {
-                    return logger.refuse_as_invalid();
+                    return inlet.refuse_as_invalid();
                 };
                 let key = (key_length >= 0).then_some(key);
                 let mut tag = Tag::from(site);
@@ -92,8 +94,8 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_log(
                     fields = take_context(fields, &mut tag);
                 }
                 let body = Structured { fields, time, text };
-                match routed.or_else(|| logger.route_fields(severity, fields)) {
-                    Some(route) => logger.log_tagged(route, key, body, is_adapter, tag),
+                match routed.or_else(|| inlet.route_fields(severity, fields)) {
+                    Some(route) => inlet.write_message(route, key, body, is_adapter, tag),
                     None => Ok(()),
                 }
             };
@@ -146,7 +148,7 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_logTemplate(
         handles::with_logger(logger, |logger| {
             let log = |bytes: &[u8]| {
                 let Some(event) = parse_event(bytes, fields_length as usize, epoch_nanos) else {
-                    return logger.refuse_as_invalid();
+                    return Inlet::of(logger).refuse_as_invalid();
                 };
                 let route = routed.or_else(|| template.route(logger, severity));
                 route.map_or(Ok(()), |route| template.log(logger, route, event))
@@ -194,10 +196,8 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_route(
                 let origin = Origin { logger: name, ..Origin::default() };
                 let is_hidden = severity & HIDDEN != 0;
                 let severity = self::severity(severity & !HIDDEN)?;
-                let route = match is_hidden {
-                    true => logger.route_hidden(severity, origin, (0, template)),
-                    false => logger.route_from(severity, origin, (0, template)),
-                };
+                let call = Call { origin, line: 0, template, is_hidden };
+                let route = Inlet::of(logger).route(severity, call);
                 Ok(route.map_or(-1, |it| ROUTED | jint::from(it.stream_bits()) << STREAM_SHIFT))
             };
             // SAFETY: promised by the caller.
@@ -215,7 +215,7 @@ pub extern "system" fn Java_io_logdrive_Native_countInvalid(
     _class: jclass,
     logger: jlong,
 ) -> jint {
-    guard::code(|| handles::with_logger(logger, logdrive::Logger::refuse_as_invalid))
+    guard::code(|| handles::with_logger(logger, |logger| Inlet::of(logger).refuse_as_invalid()))
 }
 
 /// Splits the `severity` argument of `Native.log`. There is a route if the record has one already.

@@ -1,6 +1,7 @@
 //! Structured results: warnings, levels, health, flush reports and captured records.
 
 use jni_sys::{JNIEnv, jbyteArray, jclass, jlong};
+use logdrive::internals::client::Inlet;
 use logdrive::{Client, Code, Error, Severity};
 use logdrive_bindings::client::timeout_from_ms;
 use logdrive_bindings::guard;
@@ -75,15 +76,16 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_levels(
     guard::value(std::ptr::null_mut(), || {
         // SAFETY: promised by the caller.
         reply(unsafe { Environment::new(environment) }, client, |client, reply| {
-            let directives = client.level_override().to_string();
+            let inlet = Inlet::of(client);
+            let directives = inlet.levels().level_override().to_string();
             if !directives.is_empty() {
                 // The background threads log and confirm the change. Starting them is safe, since a
                 // JVM does not fork.
-                client.start_threads();
+                inlet.levels().start_threads();
             }
             let lowest = Severity::ALL.into_iter().find(|it| client.is_enabled(*it));
             let lowest = lowest.unwrap_or(Severity::Fatal);
-            let with_origin = Severity::ALL.into_iter().filter(|it| client.needs_origin(*it));
+            let with_origin = Severity::ALL.into_iter().filter(|it| inlet.needs_origin(*it));
             reply.long(lowest as u64).long(with_origin.count() as u64).string(&directives);
         })
     })

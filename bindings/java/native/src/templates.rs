@@ -7,6 +7,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use logdrive::internals::client::levels::Route;
 use logdrive::internals::client::site::Envelope;
+use logdrive::internals::client::{Call, Inlet};
 use logdrive::internals::record::directives::Origin;
 use logdrive::internals::record::site::{
     Descriptor, Dialect, Kind, Location, Raw, SiteId, VALUES_MAX,
@@ -80,7 +81,8 @@ impl Template {
     #[inline]
     pub(crate) fn route(&self, logger: &Logger, severity: Severity) -> Option<Route> {
         let origin = Origin { logger: &self.logger, ..Origin::default() };
-        logger.route_from(severity, origin, (0, self.format.as_bytes()))
+        let call = Call { origin, template: self.format.as_bytes(), ..Call::default() };
+        Inlet::of(logger).route(severity, call)
     }
 
     /// Logs an event, and leaves its formatting to the batcher if possible.
@@ -109,7 +111,7 @@ impl Template {
             };
             if let Some(values) = shape.read(event, room) {
                 let envelope = Envelope { time: Some(event.nanos), ..Envelope::default() };
-                return Some(logger.log_enveloped(route, shape.id?, values, envelope));
+                return Some(Inlet::of(logger).write_values(route, shape.id?, values, envelope));
             }
         }
         None
@@ -155,7 +157,7 @@ impl Template {
         let body = Structured { fields: event.attributes, time: Some(event.nanos), text: &text };
         let origin = Origin { logger: &self.logger, ..Origin::default() };
         let site = SiteTag::new(origin, 0, self.format.as_bytes());
-        logger.log_tagged(route, None, body, true, site.into())
+        Inlet::of(logger).write_message(route, None, body, true, site.into())
     }
 }
 

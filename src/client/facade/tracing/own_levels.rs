@@ -14,6 +14,7 @@ use crate::client::facade::adapter::{OwnLevel, Site, Verdict};
 use crate::client::facade::tracing::bridged::BridgedSite;
 use crate::client::facade::tracing::probe::{self, ANY_TARGET};
 use crate::client::facade::tracing::{BRIDGED, ClientLevel, Layer, severity, site};
+use crate::client::logger::inlet::Inlet;
 
 type SharedFilter<S> = Arc<dyn Filter<S> + Send + Sync>;
 
@@ -84,13 +85,12 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Judge<S> {
         let level = *event.metadata().level();
         let verdict = self.judge(event, site, context);
         let Some(admission) = adapter.admit_judged(verdict, severity(level), site) else { return };
+        let levels = adapter.inlet().levels();
         // A span that the application hides appears only in records that are as verbose.
         let passes = |span: &Metadata<'_>| {
             self.own.enabled(span, context)
                 || verdict != Verdict::Passes && *span.level() <= level
-                || adapter
-                    .logger
-                    .override_enables(severity(*span.level()), self::site(span).origin())
+                || levels.override_enables(severity(*span.level()), self::site(span).origin())
         };
         self.layer.log(event, admission, context, &passes);
     }
@@ -131,7 +131,7 @@ struct Callsites<S> {
 impl<S> Callsites<S> {
     /// Returns whether a temporary level or the flight recorder may want calls of this `level`.
     fn wants_hidden(&self, level: Level) -> bool {
-        self.of_client.client.lowest_hidden().allows(severity(level))
+        Inlet::of(&self.of_client.client).levels().lowest_hidden().allows(severity(level))
     }
 }
 
@@ -141,7 +141,7 @@ impl<S> Filter<S> for Callsites<S> {
     }
 
     fn callsite_enabled(&self, metadata: &'static Metadata<'static>) -> Interest {
-        self.of_client.client.note_origin(site(metadata).origin());
+        Inlet::of(&self.of_client.client).levels().note_origin(site(metadata).origin());
         if self.own.callsite_enabled(metadata).is_never() && !self.wants_hidden(*metadata.level()) {
             return Interest::never();
         }
@@ -150,7 +150,8 @@ impl<S> Filter<S> for Callsites<S> {
 
     fn max_level_hint(&self) -> Option<LevelFilter> {
         let own = self.own.max_level_hint().unwrap_or(LevelFilter::TRACE);
-        let hidden = probe::lowest_level(self.of_client.client.lowest_hidden());
+        let levels = Inlet::of(&self.of_client.client).levels();
+        let hidden = probe::lowest_level(levels.lowest_hidden());
         let wanted = own.max(hidden.into());
         Filter::<S>::max_level_hint(&self.of_client).min(Some(wanted))
     }

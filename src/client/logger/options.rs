@@ -1,0 +1,43 @@
+//! What a client's options ask of the code that builds a record.
+
+use crate::config::{Settings, Template};
+use crate::outputs::local::Layout;
+use crate::record::redact::Names;
+
+/// The options that decide what a record contains. They are fixed when the client is opened.
+pub struct RecordOptions {
+    /// Whether the output keeps the types of attributes.
+    pub sends_types: bool,
+    /// Whether a record carries the format string of its log call, as the attribute `template`.
+    pub sends_templates: bool,
+    /// Whether an output wants the source location of every statement.
+    pub(super) sends_location: bool,
+    /// Whether every record gets the thread's ID and name (the option `record.thread`).
+    pub(super) sends_thread: bool,
+    /// Whether a `layout` shows the source location, so that an adapter's records need it.
+    pub shows_location: bool,
+    /// Whether a `layout` shows the thread, so that an adapter's records need its name.
+    pub shows_thread: bool,
+    /// Whether a destination writes the line of a framework's formatter as it is. Such a record
+    /// then needs the attribute `logdrive.line`.
+    pub writes_lines: bool,
+    /// The names in the `redact` option.
+    pub redacted: Option<Names>,
+}
+
+impl RecordOptions {
+    pub(super) fn new(settings: &Settings) -> Self {
+        let writes_lines = settings.writes_adapter_lines()
+            || settings.destinations.iter().any(|it| it.writes_adapter_lines());
+        Self {
+            sends_types: settings.sends_types(),
+            sends_templates: settings.batch.template != Template::None,
+            sends_location: settings.sends_location(),
+            sends_thread: settings.ring.record_thread,
+            shows_location: settings.has_layout(Layout::shows_location),
+            shows_thread: settings.has_layout(Layout::shows_thread),
+            writes_lines,
+            redacted: settings.batch.redact.as_deref().map(Names::new),
+        }
+    }
+}
