@@ -72,7 +72,7 @@ fn the_library_writes_the_records_of_a_header_whose_version_it_does_not_have() {
 #[test]
 fn a_call_whose_pipeline_ends_continues_in_the_next() {
     let dir = tempfile::tempdir().unwrap();
-    let options = ["-O2", "-Wl,--wrap=logdrive_make_room"];
+    let options = ["-O2", "-Wl,--wrap=logdrive_make_room_for"];
     let program = support::compile("cpp/overtaken.cpp", &options, dir.path());
     let at = dir.path().display();
     let url = format!("file://{at}/log?ring.dir={at}/rings&layout={{message}}");

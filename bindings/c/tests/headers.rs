@@ -61,8 +61,10 @@ fn calls_compile_in_functions_for_another_architecture() {
 #[test]
 fn mismatched_format_does_not_compile_even_if_its_level_is_compiled_out() {
     for cut_off in ["-DLOGDRIVE_LEVEL_MIN=0", "-DLOGDRIVE_LEVEL_MIN=6"] {
-        let refused = check("gcc", "c11", "c/header.c", &["-DWRONG_FORMAT", cut_off]).unwrap_err();
-        assert!(refused.contains("-Werror=format"), "{refused}");
+        for wrong in ["-DWRONG_FORMAT=LOGDRIVE_INFO", "-DWRONG_FORMAT=LOGDRIVE_INFOF"] {
+            let refused = check("gcc", "c11", "c/header.c", &[wrong, cut_off]).unwrap_err();
+            assert!(refused.contains("-Werror=format"), "{refused}");
+        }
     }
 }
 

@@ -8,7 +8,7 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
 
-use support::Receiver;
+use support::{Checker, Receiver};
 
 const RECORDS_PER_THREAD: u64 = 800;
 
@@ -328,13 +328,43 @@ stream could not be opened
 }
 
 #[test]
+fn c_macros_count_calls_without_an_open_logger() {
+    let dir = tempfile::tempdir().unwrap();
+    let program = support::compile("c/without_logger.c", &[], dir.path());
+    let output = support::run(&mut Command::new(program));
+    let null =
+        "because the logger is null: it is unset, or its client or stream could not be opened";
+    let expected = format!(
+        "logdrive: refused 1 record so far, {null}
+logdrive: refused 10 records so far, {null}
+logdrive: refused 1 record so far, because the client was closed
+logdrive: refused 10 records so far, because the client was closed
+"
+    );
+    assert_eq!(String::from_utf8_lossy(&output.stderr), expected);
+    assert!(output.status.success());
+}
+
+#[test]
+fn a_kv_or_key_may_outlive_its_temporaries() {
+    let dir = tempfile::tempdir().unwrap();
+    // The two evaluate arguments in opposite directions.
+    let cases = [("g++", Checker::Address), ("clang++", Checker::Valgrind)];
+    for (compiler, checker) in support::by_compiler(cases) {
+        let options = [&["-O0", "-g0"], checker.compiler_options()].concat();
+        let program = support::compile_with(compiler, "cpp/stored.cpp", &options, dir.path());
+        support::succeed(&mut checker.command(&program));
+    }
+}
+
+#[test]
 fn cpp_statements_are_registered_once_and_never_confused() {
     let dir = tempfile::tempdir().unwrap();
     let wrap = "-Wl,--wrap=logdrive_register";
     let merge = "-fmerge-all-constants";
-    for (compiler, level) in
-        support::by_compiler([("g++", "-O0"), ("g++", "-Os"), ("clang++", "-O2")])
-    {
+    let gate = [("g++", "-O0"), ("g++", "-O2")];
+    let full_run = [("g++", "-Os"), ("g++", "-O3"), ("clang++", "-O2")];
+    for (compiler, level) in support::by_tier(&gate, &full_run) {
         let options = [level, "-g0", wrap, merge];
         let program = support::compile_with(compiler, "cpp/statements.cpp", &options, dir.path());
         support::succeed(&mut Command::new(program));

@@ -17,6 +17,8 @@ static logdrive_logger *texts;
     CHECK_CODE(logdrive_log(texts, LOGDRIVE_SEVERITY_INFO, text_, (size_t)length_), LOGDRIVE_OK); \
     LOGDRIVE_INFO(formats, __VA_ARGS__);                                                          \
     CHECK_CODE(logdrive_log(texts, LOGDRIVE_SEVERITY_INFO, text_, (size_t)length_), LOGDRIVE_OK); \
+    LOGDRIVE_INFOF(formats, __VA_ARGS__);                                                         \
+    CHECK_CODE(logdrive_log(texts, LOGDRIVE_SEVERITY_INFO, text_, (size_t)length_), LOGDRIVE_OK); \
   } while (0)
 
 static void integers(long long number) {
@@ -55,6 +57,8 @@ static void registers(long long number, double real, const char *text) {
 static void null_string(void) {
   const char *volatile none = NULL;
   LOGDRIVE_INFO(formats, "%d %s", 1, none);
+  CHECK_CODE(logdrive_log(texts, LOGDRIVE_SEVERITY_INFO, "1 (null)", 8), LOGDRIVE_OK);
+  LOGDRIVE_INFOF(formats, "%d %s", 1, none);
   CHECK_CODE(logdrive_log(texts, LOGDRIVE_SEVERITY_INFO, "1 (null)", 8), LOGDRIVE_OK);
 }
 

@@ -1,4 +1,4 @@
-/* Every macro, with a format that is right; with -DWRONG_FORMAT it must not compile. */
+/* Every macro, with a format that is right; with -DWRONG_FORMAT=MACRO it must not compile. */
 #include "logdrive_macros.h"
 
 void header(logdrive_logger *logger, unsigned only_logged);
@@ -9,12 +9,19 @@ __attribute__((target("arch=haswell")))
 #endif
 void header(logdrive_logger *logger, unsigned only_logged) {
   const int number = 1;
+  const void *const pointer = &number;
   LOGDRIVE_TRACE(logger, "no argument");
   LOGDRIVE_DEBUG(logger, "%d", number);
   LOGDRIVE_INFO(logger, "%s %d", "text", number);
   LOGDRIVE_WARN(logger, "%d", number);
   LOGDRIVE_ERROR(logger, "%d", number);
   LOGDRIVE_FATAL(logger, "%d", number);
+  LOGDRIVE_TRACEF(logger, "no argument");
+  LOGDRIVE_DEBUGF(logger, "%u %zu %c %f", only_logged, sizeof number, 'c', 0.5);
+  LOGDRIVE_INFOF(logger, "%s %d", "text", number);
+  LOGDRIVE_WARNF(logger, "%p %Lf", pointer, 0.5L);
+  LOGDRIVE_ERRORF(logger, "%d %d %d %d %d %s", 1, 2, 3, 4, 5, "six");
+  LOGDRIVE_FATALF(logger, "%d %d %d %d %d %d %d", 1, 2, 3, 4, 5, 6, number);
   LOGDRIVE_TRACE_WITH(logger, "text", logdrive_signed("n", number));
   LOGDRIVE_DEBUG_WITH(logger, "text", logdrive_unsigned("n", only_logged));
   LOGDRIVE_INFO_WITH(logger, "text", logdrive_real("n", 0.5), logdrive_boolean("b", 1));
@@ -40,6 +47,6 @@ void header(logdrive_logger *logger, unsigned only_logged) {
   LOGDRIVE_INFO(logger, "%s", (char[]){'a', '\0'});
 #endif
 #ifdef WRONG_FORMAT
-  LOGDRIVE_INFO(logger, "%d", "text");
+  WRONG_FORMAT(logger, "%d", "text");
 #endif
 }

@@ -40,7 +40,8 @@ static void log_number(logdrive_logger *logger, int32_t severity, int32_t expect
   static const logdrive_field field = {nullptr, 0, LOGDRIVE_KIND_UNSIGNED};
   static const logdrive_descriptor descriptor = {
       sizeof descriptor, LOGDRIVE_FORMAT_BRACES, 0, 1, "{}", 2, &field, 1, nullptr};
-  CHECK_CODE(logdrive_write_(logger, severity, logdrive_register(&descriptor), UINT64_C(7)), expected);
+  const logdrive_raw value = {7, nullptr};
+  CHECK_CODE(logdrive_write_array_(logger, severity, logdrive_register(&descriptor), &value), expected);
 }
 
 // A binding must not outlive the state that it was made in.

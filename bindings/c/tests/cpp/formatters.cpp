@@ -68,6 +68,25 @@ static void is_masked(const T &secret) {
   expect("a child logger", "child|bound=***");
 }
 
+#if defined(LOGDRIVE_LIBRARY_)
+struct talkative {};
+
+template <>
+struct library::formatter<talkative> : library::formatter<int> {
+  template <class Context>
+  auto format(talkative, Context &context) const {
+    out.info("inner;");
+    return library::formatter<int>::format(7, context);
+  }
+};
+
+static void a_formatter_may_log() {
+  EXPECT("inner;outer 7", "outer {}", talkative());
+  out.format(logdrive::severity::info, "outer {}", talkative());
+  expect("format", "inner;outer 7");
+}
+#endif
+
 int main() {
   client = logdrive::client::open("memory://");
   out = client.logger();
@@ -97,6 +116,9 @@ int main() {
 #endif
 #if defined(LOGDRIVE_USE_FMT)
   EXPECT("ada has 3", "{user} has {count}", fmt::arg("user", "ada"), fmt::arg("count", 3));
+#endif
+#if defined(LOGDRIVE_LIBRARY_)
+  a_formatter_may_log();
 #endif
   return failures;
 }

@@ -8,12 +8,12 @@ static logdrive_client *client;
 static bool is_renewal_due;
 
 extern "C" {
-decltype(logdrive_make_room) __real_logdrive_make_room;
+decltype(logdrive_make_room_for) __real_logdrive_make_room_for;
 
-// With `bytes`, the header has checked its binding, and has yet to write.
-int32_t __wrap_logdrive_make_room(const void *cursor, uint64_t bytes) {
-  const int32_t has_room = __real_logdrive_make_room(cursor, bytes);
-  if (has_room && bytes > 0 && is_renewal_due) {
+// The header has checked its binding, and has yet to write.
+int32_t __wrap_logdrive_make_room_for(const void *cursor, uint64_t bytes, void *binding) {
+  const int32_t has_room = __real_logdrive_make_room_for(cursor, bytes, binding);
+  if (has_room && is_renewal_due) {
     is_renewal_due = false;
     CHECK_CODE(logdrive_renew_identity(client), LOGDRIVE_OK);
   }
@@ -37,15 +37,17 @@ int main(int, char **arguments) {
   logdrive_logger *logger = nullptr;
   CHECK_CODE(logdrive_open_url(arguments[1], &client, nullptr, 0), LOGDRIVE_OK);
   CHECK_CODE(logdrive_stream(client, nullptr, &logger), LOGDRIVE_OK);
+  logdrive_slot_ slot;
+  CHECK(logdrive_fill_slot_(&slot, id, LOGDRIVE_SEVERITY_INFO));
   uint64_t number = 0;
   for (is_renewal_due = true; is_renewal_due; ++number) {
     recycle_chunks(number);
-    CHECK_CODE(logdrive_write_(logger, LOGDRIVE_SEVERITY_INFO, id, number), LOGDRIVE_OK);
+    CHECK_CODE(logdrive_write_leaf_(logger, &slot, number), LOGDRIVE_OK);
   }
   for (is_renewal_due = true; is_renewal_due; ++number) {
     recycle_chunks(number);
     const logdrive_raw value = {number, nullptr};
-    CHECK_CODE(logdrive_write_array_(logger, LOGDRIVE_SEVERITY_INFO, id, &value, 1), LOGDRIVE_OK);
+    CHECK_CODE(logdrive_write_array_(logger, LOGDRIVE_SEVERITY_INFO, id, &value), LOGDRIVE_OK);
   }
   CHECK_CODE(logdrive_close(client, 60000), LOGDRIVE_OK);
   printf("%d\n", static_cast<int>(number));

@@ -79,6 +79,31 @@ static void one_place_with_other_strings(int round) {
   EXPECT(texts[round], "kinds", kv("n", kinds[round]));
 }
 
+// One copy of each call, whose slot remembers the first of its variants.
+[[gnu::noinline]] static void one_site_with_variants(bool is_first) {
+  EXPECT(is_first ? "names|sent=1" : "names|lost=1", "names", kv(is_first ? "sent" : "lost", 1));
+  EXPECT(is_first ? "kinds|n=1" : "kinds|n=one", "kinds", is_first ? kv("n", 1) : kv("n", "one"));
+  EXPECT(is_first ? "views|na=1" : "views|nam=1", "views", kv(std::string_view("name", is_first ? 2 : 3), 1));
+  EXPECT(is_first ? "a 1" : "b 1", logdrive::runtime(is_first ? "a {}" : "b {}"), 1);
+  EXPECT(is_first ? "a1" : "a1b", logdrive::runtime(std::string_view("a{}b", is_first ? 3 : 4)), 1);
+  EXPECT(is_first ? "six|a=1|b=2|c=3|d=4|e=5|f=6" : "six|a=1|b=2|c=3|d=4|e=5|f=", "six", kv("a", 1), kv("b", 2),
+         kv("c", 3), kv("d", 4), kv("e", 5), is_first ? kv("f", 6) : kv("f", ""));
+
+  const logdrive::severity level = is_first ? logdrive::severity::info : logdrive::severity::warn;
+  out.log(level, "plain {}", 1);
+  out.log(level, "attributes", kv("n", 1));
+  out.log(level, "keyed", logdrive::key("ada"));
+  int matching = 0;
+  client.take_records([&](const logdrive::record &record) { matching += record.severity == static_cast<int>(level); });
+  CHECK(matching == 3);
+}
+
+static void null_strings() {
+  const char *const null = nullptr;
+  EXPECT("[] []|a=|b=", "[{}] [{}]", null, std::string_view(), kv("a", null), kv("b", std::string_view()));
+  EXPECT("[] []", "[{}] [{}]", std::string_view(), null);
+}
+
 static void all_statements() {
   formats_that_are_not_literals();
   names_and_values();
@@ -87,6 +112,10 @@ static void all_statements() {
   for (int round = 0; round < 3; ++round) {
     one_place_with_other_strings(round);
   }
+  for (const volatile bool is_first : {true, true, true, false, false, true}) {
+    one_site_with_variants(is_first);
+  }
+  null_strings();
 }
 
 int main() {
