@@ -63,7 +63,8 @@ class LOGDRIVE_PER_MODULE_ plain_call {
   [[gnu::noinline]] static std::int32_t submit_by_table(logdrive_logger *logger, site_slot<0> *own, Values... values,
                                                         const char *text, const char *file, place where,
                                                         std::int32_t level) noexcept {
-    const site *const known = sites.find_constant({&Shape::types, text, file, where, nullptr, 0, statement::unmeasured});
+    const statement key{&Shape::types, text, file, where, nullptr, 0, statement::unmeasured};
+    const site *const known = sites.find_constant(key);
     logdrive_slot_ filled;
     if (LOGDRIVE_RARELY_(known == nullptr || !known->is_direct || !logdrive_fill_slot_(&filled, known->id, level))) {
       typename Shape::operands given{&Shape::types, {{}, logdrive_raw_of_(values)...}, {}, {}};

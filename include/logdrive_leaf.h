@@ -1,8 +1,8 @@
 /* Part of logdrive_macros.h and logdrive.hpp: the leaf writers, which log the usual statement.
  *
  * A leaf writer takes its values in registers, and calls nothing before its record is published, so
- * it need not save registers. One check for LOGDRIVE_LEAF_BYTES_ of room stands for the size limit and
- * the end of the chunk. It hands anything rare to the general writer of logdrive_cursor.h. */
+ * it need not save registers. One check for LOGDRIVE_LEAF_BYTES_ of room stands for the size limit
+ * and the end of the chunk. It hands anything rare to the general writer of logdrive_cursor.h. */
 #ifndef LOGDRIVE_LEAF_H
 #define LOGDRIVE_LEAF_H
 
@@ -16,7 +16,8 @@ static inline void logdrive_measure_strings_(uint64_t id, logdrive_raw *values) 
   uint64_t variable;
   for (variable = id >> LOGDRIVE_ID_VARIABLE_SHIFT_; variable != 0; variable >>= 1, ++values) {
     if ((variable & 1) != 0 && values->number == LOGDRIVE_UNMEASURED_) {
-      values->number = values->data == NULL ? 0 : strlen(LOGDRIVE_CAST_(const char *, values->data));
+      const char *const text = LOGDRIVE_CAST_(const char *, values->data);
+      values->number = text == NULL ? 0 : strlen(text);
     }
   }
 }
@@ -51,7 +52,8 @@ typedef struct logdrive_attempt_ {
 /* Gives up an attempt whose cursor is busy. */
 LOGDRIVE_INLINED_ void logdrive_give_up_(const logdrive_frame_ *frame, logdrive_attempt_ *attempt,
                                          int is_published) {
-  /* The binding cannot change while its cursor is busy. Reading the logger from it frees a register. */
+  /* The binding cannot change while its cursor is busy. Reading the logger from it frees a
+   * register. */
   memcpy(&attempt->logger, &frame->binding->key, 8);
   attempt->unsettled = is_published ? frame->cursor : NULL;
   if (!is_published) {
@@ -113,7 +115,8 @@ LOGDRIVE_INLINED_ int logdrive_put_bytes_(logdrive_frame_ *frame, size_t index, 
 #ifdef LOGDRIVE_COPIES_BLOCKS_
 
 /* A C string is measured while it is copied, a block at a time, so that no branch depends on the
- * length of a short one. As in the C library, a read may pass the terminator, but never its page. */
+ * length of a short one. As in the C library, a read may pass the terminator, but never its
+ * page. */
 enum { LOGDRIVE_BLOCK_BYTES_ = 32, LOGDRIVE_PAGE_BYTES_ = 4096 };
 
 typedef char logdrive_half_block_ __attribute__((__vector_size__(16)));
@@ -202,7 +205,9 @@ LOGDRIVE_INLINED_ int logdrive_put_string_(logdrive_frame_ *frame, size_t index,
 extern "C++" {
 
 static inline logdrive_raw logdrive_raw_of_(uint64_t word) { return {word, nullptr}; }
-static inline logdrive_raw logdrive_raw_of_(const char *text) { return {LOGDRIVE_UNMEASURED_, text}; }
+static inline logdrive_raw logdrive_raw_of_(const char *text) {
+  return {LOGDRIVE_UNMEASURED_, text};
+}
 static inline logdrive_raw logdrive_raw_of_(logdrive_raw text) { return text; }
 
 #ifdef LOGDRIVE_HAS_CURSOR_
@@ -223,7 +228,8 @@ LOGDRIVE_INLINED_ int logdrive_put_(logdrive_frame_ *frame, size_t index, logdri
 LOGDRIVE_INLINED_ int logdrive_put_each_(logdrive_frame_ *, size_t) { return 1; }
 
 template <class First, class... Rest>
-LOGDRIVE_INLINED_ int logdrive_put_each_(logdrive_frame_ *frame, size_t index, First first, Rest... rest) {
+LOGDRIVE_INLINED_ int logdrive_put_each_(logdrive_frame_ *frame, size_t index, First first,
+                                         Rest... rest) {
   return LOGDRIVE_USUALLY_(logdrive_put_(frame, index, first)) &&
          logdrive_put_each_(frame, index + 1, rest...);
 }
@@ -236,7 +242,8 @@ LOGDRIVE_INLINED_ void logdrive_keep_each_(logdrive_raw *kept, First first, Rest
   logdrive_keep_each_(kept + 1, rest...);
 }
 
-LOGDRIVE_SHARED_ int32_t logdrive_finish_(const logdrive_attempt_ *attempt, logdrive_raw *values) noexcept {
+LOGDRIVE_SHARED_ int32_t logdrive_finish_(const logdrive_attempt_ *attempt,
+                                          logdrive_raw *values) noexcept {
   const logdrive_slot_ *const slot = attempt->slot;
   if (logdrive_is_over_(attempt)) {
     return LOGDRIVE_OK;
@@ -246,8 +253,8 @@ LOGDRIVE_SHARED_ int32_t logdrive_finish_(const logdrive_attempt_ *attempt, logd
 }
 
 /*
- * Like logdrive_log_registered. Each value is a uint64_t, a C string, or a logdrive_raw with a string.
- * All call sites with the same list of types share this code.
+ * Like logdrive_log_registered. Each value is a uint64_t, a C string, or a logdrive_raw with a
+ * string. All call sites with the same list of types share this code.
  */
 template <class... Values>
 LOGDRIVE_HIDDEN_ LOGDRIVE_LEAF_ __attribute__((__noinline__)) int32_t logdrive_write_leaf_(
@@ -270,12 +277,14 @@ LOGDRIVE_HIDDEN_ LOGDRIVE_LEAF_ __attribute__((__noinline__)) int32_t logdrive_w
 }
 
 /* Stores the strings among `values`. Returns 0 if the general writer must. */
-LOGDRIVE_INLINED_ int logdrive_put_strings_(logdrive_frame_ *frame, uint64_t id, const logdrive_raw *values) {
+LOGDRIVE_INLINED_ int logdrive_put_strings_(logdrive_frame_ *frame, uint64_t id,
+                                            const logdrive_raw *values) {
   for (uint64_t rest = id >> LOGDRIVE_ID_VARIABLE_SHIFT_; rest != 0; rest &= rest - 1) {
     const size_t index = logdrive_lowest_bit_(rest);
     const logdrive_raw text = values[index];
+    const char *const start = static_cast<const char *>(text.data);
     const int is_stored = text.number == LOGDRIVE_UNMEASURED_
-                              ? logdrive_put_string_(frame, index, static_cast<const char *>(text.data))
+                              ? logdrive_put_string_(frame, index, start)
                               : logdrive_put_bytes_(frame, index, text);
     if (LOGDRIVE_RARELY_(!is_stored)) {
       return 0;
@@ -285,8 +294,8 @@ LOGDRIVE_INLINED_ int logdrive_put_strings_(logdrive_frame_ *frame, uint64_t id,
 }
 
 /*
- * Like logdrive_write_leaf_, for values whose types only the ID knows. `Index` lists their indexes. A
- * string may be LOGDRIVE_UNMEASURED_.
+ * Like logdrive_write_leaf_, for values whose types only the ID knows. `Index` lists their indexes.
+ * A string may be LOGDRIVE_UNMEASURED_.
  */
 template <size_t... Index>
 LOGDRIVE_HIDDEN_ LOGDRIVE_LEAF_ __attribute__((__noinline__)) int32_t logdrive_write_mixed_(
@@ -295,8 +304,8 @@ LOGDRIVE_HIDDEN_ LOGDRIVE_LEAF_ __attribute__((__noinline__)) int32_t logdrive_w
   logdrive_attempt_ attempt;
   logdrive_frame_ frame;
   if (logdrive_begin_leaf_(&frame, &attempt, logger, slot, ticks, sizeof...(Index))) {
-    const int is_whole =
-        logdrive_put_each_(&frame, 0, values[Index].number...) && logdrive_put_strings_(&frame, slot->id, values);
+    const int is_whole = logdrive_put_each_(&frame, 0, values[Index].number...) &&
+                         logdrive_put_strings_(&frame, slot->id, values);
     if (logdrive_end_leaf_(&frame, &attempt, is_whole)) {
       return LOGDRIVE_OK;
     }

@@ -1,8 +1,9 @@
 /* Part of logdrive_macros.h: LOGDRIVE_INFOF and its relatives in C11.
  *
- * The macro finds the types of its arguments with _Generic. If they are exactly those of the format,
- * it passes each as one word to a leaf writer. C has no templates, so there is a writer for each list of
- * up to six numbers and strings, and the compiler omits the unused ones. Any other call is variadic. */
+ * The macro finds the types of its arguments with _Generic. If they are exactly those of the
+ * format, it passes each as one word to a leaf writer. C has no templates, so there is a writer for
+ * each list of up to six numbers and strings, and the compiler omits the unused ones. Any other
+ * call is variadic. */
 #ifndef LOGDRIVE_TYPED_H
 #define LOGDRIVE_TYPED_H
 
@@ -33,7 +34,8 @@ LOGDRIVE_INLINED_ int logdrive_put_typed_(logdrive_frame_ *frame, unsigned strin
   return 1;
 }
 
-LOGDRIVE_SHARED_ void logdrive_finish_typed_(const logdrive_attempt_ *attempt, logdrive_raw *values) {
+LOGDRIVE_SHARED_ void logdrive_finish_typed_(const logdrive_attempt_ *attempt,
+                                             logdrive_raw *values) {
   const logdrive_slot_ *const slot = attempt->slot;
   uint64_t strings;
   if (logdrive_is_over_(attempt)) {
@@ -82,8 +84,8 @@ LOGDRIVE_SHARED_ void logdrive_finish_typed_(const logdrive_attempt_ *attempt, l
     logdrive_finish_typed_(&stack.attempt, stack.values);                                         \
   }
 
-/* These define the writers whose names end in each sequence of `n` for a number and `s` for a string,
- * starting with the last argument. */
+/* These define the writers whose names end in each sequence of `n` for a number and `s` for a
+ * string, starting with the last argument. */
 #define LOGDRIVE_WRITERS_0_(count, name, strings)                                                 \
   LOGDRIVE_SHARED_ LOGDRIVE_LEAF_ void name##_(                                                   \
       logdrive_logger *logger,                                                                    \
@@ -116,14 +118,21 @@ LOGDRIVE_DEFINE_WRITERS_(6)
 
 /* These name the writer for the plan in logdrive_types_. */
 #define LOGDRIVE_BY_TYPE_(index, for_string, for_number)                                          \
-  __builtin_choose_expr((logdrive_types_ >> 2 * index & 3) == LOGDRIVE_STRING_, for_string, for_number)
+  __builtin_choose_expr((logdrive_types_ >> 2 * index & 3) == LOGDRIVE_STRING_, for_string,       \
+                        for_number)
 #define LOGDRIVE_WRITER_0_(name) name##_
-#define LOGDRIVE_WRITER_1_(name) LOGDRIVE_BY_TYPE_(0, LOGDRIVE_WRITER_0_(name##s), LOGDRIVE_WRITER_0_(name##n))
-#define LOGDRIVE_WRITER_2_(name) LOGDRIVE_BY_TYPE_(1, LOGDRIVE_WRITER_1_(name##s), LOGDRIVE_WRITER_1_(name##n))
-#define LOGDRIVE_WRITER_3_(name) LOGDRIVE_BY_TYPE_(2, LOGDRIVE_WRITER_2_(name##s), LOGDRIVE_WRITER_2_(name##n))
-#define LOGDRIVE_WRITER_4_(name) LOGDRIVE_BY_TYPE_(3, LOGDRIVE_WRITER_3_(name##s), LOGDRIVE_WRITER_3_(name##n))
-#define LOGDRIVE_WRITER_5_(name) LOGDRIVE_BY_TYPE_(4, LOGDRIVE_WRITER_4_(name##s), LOGDRIVE_WRITER_4_(name##n))
-#define LOGDRIVE_WRITER_6_(name) LOGDRIVE_BY_TYPE_(5, LOGDRIVE_WRITER_5_(name##s), LOGDRIVE_WRITER_5_(name##n))
+#define LOGDRIVE_WRITER_1_(name)                                                                  \
+  LOGDRIVE_BY_TYPE_(0, LOGDRIVE_WRITER_0_(name##s), LOGDRIVE_WRITER_0_(name##n))
+#define LOGDRIVE_WRITER_2_(name)                                                                  \
+  LOGDRIVE_BY_TYPE_(1, LOGDRIVE_WRITER_1_(name##s), LOGDRIVE_WRITER_1_(name##n))
+#define LOGDRIVE_WRITER_3_(name)                                                                  \
+  LOGDRIVE_BY_TYPE_(2, LOGDRIVE_WRITER_2_(name##s), LOGDRIVE_WRITER_2_(name##n))
+#define LOGDRIVE_WRITER_4_(name)                                                                  \
+  LOGDRIVE_BY_TYPE_(3, LOGDRIVE_WRITER_3_(name##s), LOGDRIVE_WRITER_3_(name##n))
+#define LOGDRIVE_WRITER_5_(name)                                                                  \
+  LOGDRIVE_BY_TYPE_(4, LOGDRIVE_WRITER_4_(name##s), LOGDRIVE_WRITER_4_(name##n))
+#define LOGDRIVE_WRITER_6_(name)                                                                  \
+  LOGDRIVE_BY_TYPE_(5, LOGDRIVE_WRITER_5_(name##s), LOGDRIVE_WRITER_5_(name##n))
 
 /* The conversions to a word. Only the dummy parameter lets the last one accept any type. */
 static inline uint64_t logdrive_int_word_(int dummy, int from) {
@@ -178,7 +187,8 @@ enum { LOGDRIVE_OTHER_TYPE_ = 1 << 16 };
 /* Returns whether the slot of a site serves arguments that have this plan. */
 static inline int logdrive_is_ready_(const logdrive_site_state_ *state, uint64_t plan,
                                      int32_t severity) {
-  /* The upper bit of each pair that is LOGDRIVE_DOUBLE_. The 1 that ends the plan is a lower bit. */
+  /* The upper bit of each pair that is LOGDRIVE_DOUBLE_. The 1 that ends the plan is a lower
+   * bit. */
   const uint64_t doubles = plan & ~(plan << 1) & UINT64_C(0xaaaaaaaaaaaaaaaa);
   return LOGDRIVE_USUALLY_(LOGDRIVE_LOAD_(state->key) == LOGDRIVE_KEY_(plan, severity)) &&
          (doubles == 0 || LOGDRIVE_USUALLY_(logdrive_has_default_point_()));
@@ -206,8 +216,9 @@ static inline int logdrive_is_ready_(const logdrive_site_state_ *state, uint64_t
 #define LOGDRIVE_LOGF_UNCOUNTED_(count, ...) LOGDRIVE_LOGF(__VA_ARGS__)
 
 /*
- * Selects one of those two, and the count. With up to six arguments, the eighth token is one of these
- * macros, which shifts the list of LOGDRIVE_CHOOSE_. With more, it is an argument, which does not.
+ * Selects one of those two, and the count. With up to six arguments, the eighth token is one of
+ * these macros, which shifts the list of LOGDRIVE_CHOOSE_. With more, it is an argument, which does
+ * not.
  */
 #define LOGDRIVE_HAS_0_() ~, LOGDRIVE_LOGF_COUNTED_, 0
 #define LOGDRIVE_HAS_1_() ~, LOGDRIVE_LOGF_COUNTED_, 1
@@ -221,7 +232,8 @@ static inline int logdrive_is_ready_(const logdrive_site_state_ *state, uint64_t
   LOGDRIVE_EIGHTH_(__VA_ARGS__, LOGDRIVE_HAS_6_, LOGDRIVE_HAS_5_, LOGDRIVE_HAS_4_,                \
                    LOGDRIVE_HAS_3_, LOGDRIVE_HAS_2_, LOGDRIVE_HAS_1_, LOGDRIVE_HAS_0_, ~)
 #define LOGDRIVE_SECOND_AND_THIRD_(first, second, third, ...) second, third
-#define LOGDRIVE_CHOOSE_(...) LOGDRIVE_SECOND_AND_THIRD_(__VA_ARGS__, LOGDRIVE_LOGF_UNCOUNTED_, ~, ~)
+#define LOGDRIVE_CHOOSE_(...)                                                                     \
+  LOGDRIVE_SECOND_AND_THIRD_(__VA_ARGS__, LOGDRIVE_LOGF_UNCOUNTED_, ~, ~)
 #define LOGDRIVE_INVOKE_(macro, ...) macro(__VA_ARGS__)
 #define LOGDRIVE_APPLY_(...) LOGDRIVE_INVOKE_(__VA_ARGS__)
 

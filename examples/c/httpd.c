@@ -35,7 +35,7 @@ static enum MHD_Result answer(void *unused, struct MHD_Connection *connection, c
   *body_bytes = 0;
   response = MHD_create_response_from_buffer(length, text, MHD_RESPMEM_PERSISTENT);
   if (response == NULL) {
-    LOGDRIVE_ERROR(access_log, "no memory to answer %s", path);
+    LOGDRIVE_ERRORF(access_log, "no memory to answer %s", path);
     return MHD_NO;
   }
   queued = MHD_queue_response(connection, status, response);
@@ -107,7 +107,7 @@ int main(int count, char **arguments) {
   fflush(stdout);
   (void)sigwait(&ending, &signal_number);
   MHD_stop_daemon(daemon);
-  LOGDRIVE_INFO(access_log, "stopped");
+  LOGDRIVE_INFOF(access_log, "stopped");
   /* Not delivered in five seconds? Then the next start of this program sends the rest. */
   if (logdrive_close(client, 5000) != LOGDRIVE_OK) {
     fprintf(stderr, "some records are still stored\n");

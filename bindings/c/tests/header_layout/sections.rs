@@ -19,7 +19,7 @@ pub const INTRODUCTION: &str = r#"/*
  *       return logdrive_close(client, 5000);
  *     }
  *
- * Link with -llogdrive. For formatted messages, as in LOGDRIVE_INFO(logger, "took %d ms", ms),
+ * Link with -llogdrive. For formatted messages, as in LOGDRIVE_INFOF(logger, "took %d ms", ms),
  * include logdrive_macros.h instead. For C++, include logdrive.hpp.
  *
  * All functions are thread-safe, preserve errno, and return a LOGDRIVE_* result code unless noted.
