@@ -122,6 +122,9 @@ pub mod record {
 
 pub mod ring {
     pub use crate::ring::{Arena, Consumer, Options, RingWriter, Slice};
+    pub mod abandoned {
+        pub use crate::ring::registry::abandoned::recover;
+    }
     pub mod consumer {
         pub use crate::ring::consumer::Limits;
     }
@@ -178,12 +181,18 @@ pub mod sys {
         pub use crate::sys::set_once::SetOnce;
     }
     pub mod signal_stack {
-        pub use crate::sys::signal_stack::with_room;
+        pub use crate::sys::signal_stack::{with_room, with_room_to_wait};
+    }
+    pub mod signals {
+        pub use crate::sys::signals::block_all;
     }
     pub mod stderr {
         pub use crate::sys::stderr::write_within;
     }
     pub mod valgrind {
         pub use crate::sys::valgrind::{Allocator, keep_reachable};
+    }
+    pub mod witness {
+        pub use crate::sys::witness::MarkedCell;
     }
 }

@@ -6,6 +6,8 @@
 use std::cell::UnsafeCell;
 use std::sync::atomic::{AtomicU16, Ordering};
 
+use crate::sys::signals;
+
 /// The size of the units in which an `Interner` allocates its storage. Each string starts at a unit
 /// boundary, and the number of that unit is the string's index.
 pub(crate) const UNIT_BYTES: usize = 32;
@@ -98,6 +100,10 @@ impl<const UNITS: usize> Interner<UNITS> {
         let length = u16::try_from(bytes.len()).ok().filter(|length| *length > 0)?;
         let units = length.div_ceil(UNIT_BYTES as u16);
         let reserve = |used: u16| used.checked_add(units).filter(|end| usize::from(*end) <= UNITS);
+        // Relaxed: only saves a full set the system calls below.
+        reserve(self.used.load(Ordering::Relaxed))?;
+        // A handler that left with `siglongjmp` would leave a gap, at which readers stop.
+        let _blocked = signals::block_all();
         // Relaxed: it only makes the reservations disjoint.
         let index = self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, reserve).ok()?;
         // SAFETY: the reserved units are in bounds, belong to this call, and are not yet published.

@@ -8,6 +8,7 @@
 
 use std::cell::Cell;
 use std::ffi::c_void;
+use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::ptr;
 
@@ -36,11 +37,32 @@ thread_local! {
         const { Cell::new(Addresses { lowest: usize::MAX, highest: 0 }) };
 }
 
+/// What happens to a signal that arrives while the thread is on the temporary stack.
+#[derive(Clone, Copy, PartialEq)]
+enum Signals {
+    Handled,
+    Deferred,
+}
+
 /// Runs `body`, on a temporary stack if the caller is on its signal stack. Async-signal-safe.
+///
+/// Signals wait while that stack is in use. A handler that left it with `siglongjmp` would leak it,
+/// and the signal stack would stay disabled.
 #[inline(always)]
 pub fn with_room<T>(body: impl FnOnce() -> T) -> T {
+    if is_on_ordinary_stack() { run(body) } else { check_and_run(body, Signals::Deferred) }
+}
+
+/// Like [`with_room`], for a flush. Signals are handled during it, because it can take long.
+#[inline(always)]
+pub fn with_room_to_wait<T>(body: impl FnOnce() -> T) -> T {
+    if is_on_ordinary_stack() { run(body) } else { check_and_run(body, Signals::Handled) }
+}
+
+#[inline(always)]
+fn is_on_ordinary_stack() -> bool {
     let Addresses { lowest, highest } = ORDINARY.get();
-    if (lowest..=highest).contains(&stack_address()) { run(body) } else { check_and_run(body) }
+    (lowest..=highest).contains(&stack_address())
 }
 
 #[inline(always)]
@@ -57,10 +79,10 @@ fn run<T>(body: impl FnOnce() -> T) -> T {
 
 #[cold]
 #[inline(never)]
-fn check_and_run<T>(body: impl FnOnce() -> T) -> T {
+fn check_and_run<T>(body: impl FnOnce() -> T, signals: Signals) -> T {
     let mut body = Some(body);
     let mut outcome = None;
-    run_where_it_fits(&mut || {
+    run_where_it_fits(signals, &mut || {
         // Unwind safety: the panic continues below.
         outcome = body.take().map(|body| catch_unwind(AssertUnwindSafe(|| run(body))));
     });
@@ -68,7 +90,7 @@ fn check_and_run<T>(body: impl FnOnce() -> T) -> T {
 }
 
 /// Calls `body`, which must not unwind, exactly once.
-fn run_where_it_fits(body: &mut dyn FnMut()) {
+fn run_where_it_fits(signals: Signals, body: &mut dyn FnMut()) {
     let _errno = errno::save();
     let Some(signal_stack) = active_signal_stack() else {
         let known = ORDINARY.get();
@@ -77,22 +99,24 @@ fn run_where_it_fits(body: &mut dyn FnMut()) {
         ORDINARY.set(Addresses { lowest, highest });
         return body();
     };
+    // Once the thread has left its signal stack, the kernel would start the next handler at the top
+    // of it, over the frames of this one. So signals stay blocked unless that stack is disabled.
+    let mut blocked = Some(signals::block_all());
     let Ok(mut stack) = MmapOptions::new().len(STACK_BYTES).stack().map_anon() else {
         return body();
     };
     // SAFETY: the page is the first of our mapping, and only serves as a guard.
     unsafe { libc::mprotect(stack.as_mut_ptr().cast(), page_bytes(), libc::PROT_NONE) };
-    // Once the thread has left its signal stack, the kernel would start the next handler at the top
-    // of it, over the frames of this one. So signals stay blocked unless that stack is disabled.
-    let mut blocked = Some(signals::block_all());
     let mut on_new_stack = || {
         set_signal_stack(libc::stack_t { ss_flags: libc::SS_DISABLE, ..signal_stack });
-        blocked = None;
+        if signals == Signals::Handled {
+            blocked = None;
+        }
         // Nested calls must not take the temporary stack for an ordinary one.
         let ordinary = ORDINARY.replace(Addresses { lowest: 0, highest: usize::MAX });
         body();
         ORDINARY.set(ordinary);
-        blocked = Some(signals::block_all());
+        blocked.get_or_insert_with(signals::block_all);
         set_signal_stack(libc::stack_t { ss_flags: 0, ..signal_stack });
     };
     let mut on_new_stack: &mut dyn FnMut() = &mut on_new_stack;
@@ -103,13 +127,22 @@ fn run_where_it_fits(body: &mut dyn FnMut()) {
 
 /// Returns the thread's signal stack, if the thread is running on it.
 fn active_signal_stack() -> Option<libc::stack_t> {
-    if cfg!(miri) {
-        return None;
-    }
+    Some(signal_stack()).filter(|stack| stack.ss_flags & libc::SS_ONSTACK != 0)
+}
+
+/// Returns the addresses of the thread's signal stack, which are none if it is disabled.
+pub(super) fn addresses() -> Range<usize> {
+    let libc::stack_t { ss_sp, ss_flags, ss_size } = signal_stack();
+    if ss_flags & libc::SS_DISABLE == 0 { ss_sp.addr()..ss_sp.addr() + ss_size } else { 0..0 }
+}
+
+fn signal_stack() -> libc::stack_t {
     let mut current = libc::stack_t { ss_sp: ptr::null_mut(), ss_flags: 0, ss_size: 0 };
-    // SAFETY: it only writes to `current`, which stays unchanged after a failure.
-    unsafe { libc::sigaltstack(ptr::null(), &raw mut current) };
-    (current.ss_flags & libc::SS_ONSTACK != 0).then_some(current)
+    if !cfg!(miri) {
+        // SAFETY: it only writes to `current`, which stays unchanged after a failure.
+        unsafe { libc::sigaltstack(ptr::null(), &raw mut current) };
+    }
+    current
 }
 
 fn set_signal_stack(stack: libc::stack_t) {
@@ -201,7 +234,7 @@ mod tests {
 
     extern "C" fn handler(_signal: libc::c_int) {
         let local = black_box([7u8; 256]);
-        let length = with_room(|| {
+        let length = with_room_to_wait(|| {
             // SAFETY: the signal has a handler.
             unsafe { libc::raise(libc::SIGRTMAX() - 1) };
             black_box(&[1u8; 100_000].map(black_box)).len()

@@ -10,12 +10,12 @@ use crate::sys::os;
 
 /// Restores the calling thread's mask when dropped.
 #[must_use = "the mask is restored when this is dropped"]
-pub(crate) struct Blocked {
+pub struct Blocked {
     previous: libc::sigset_t,
 }
 
 /// Blocks all asynchronous signals in the calling thread. Threads that it starts inherit the mask.
-pub(crate) fn block_all() -> Blocked {
+pub fn block_all() -> Blocked {
     let mut mask = MaybeUninit::<libc::sigset_t>::uninit();
     let mut previous = MaybeUninit::<libc::sigset_t>::uninit();
     // SAFETY: `sigfillset` initialises the set it is given.

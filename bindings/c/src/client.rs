@@ -211,7 +211,7 @@ pub extern "C" fn logdrive_renew_identity(client: *mut ClientHandle) -> i32 {
 pub extern "C" fn logdrive_flush(client: *mut ClientHandle, deadline_ms: u64) -> i32 {
     guard::blocking(|| {
         // A crash handler may call it.
-        signal_stack::with_room(|| {
+        signal_stack::with_room_to_wait(|| {
             let open = handles::client(client)?;
             open.flush(timeout_from_ms(deadline_ms)).map_err(|error| error.code())
         })
@@ -226,7 +226,7 @@ pub extern "C" fn logdrive_flush(client: *mut ClientHandle, deadline_ms: u64) ->
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_flush_before_abort(client: *mut ClientHandle, deadline_ms: u64) -> i32 {
     guard::blocking(|| {
-        signal_stack::with_room(|| {
+        signal_stack::with_room_to_wait(|| {
             let open = handles::client(client)?;
             let is_flushed = open.flush_before_abort(timeout_from_ms(deadline_ms));
             if is_flushed { Ok(()) } else { Err(Code::DeadlineExceeded) }
@@ -241,7 +241,7 @@ pub extern "C" fn logdrive_flush_before_abort(client: *mut ClientHandle, deadlin
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_flush_local(client: *mut ClientHandle) -> i32 {
     guard::blocking(|| {
-        signal_stack::with_room(|| {
+        signal_stack::with_room_to_wait(|| {
             let is_flushed = handles::client(client)?.flush_local();
             if is_flushed { Ok(()) } else { Err(Code::DeadlineExceeded) }
         })

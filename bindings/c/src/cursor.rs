@@ -6,6 +6,7 @@ use std::ffi::c_void;
 use logdrive_bindings::guard;
 use logdrive_core::Code;
 use logdrive_core::internals::client::site::{BINDINGS, Binding, Cursor, VERSION, VERSION_MIN};
+use logdrive_core::internals::ring::abandoned;
 
 use crate::handles::{self, LoggerHandle};
 use crate::site::{Raw, logdrive_log_registered};
@@ -26,16 +27,33 @@ pub unsafe extern "C" fn logdrive_log_and_bind(
     version: u32,
 ) -> i32 {
     guard::value(Code::Internal.number(), || {
+        // This frame stays small, because the witness of an abandoned call could survive inside it.
+        abandoned::recover();
         // SAFETY: promised by the caller.
-        let code = unsafe { logdrive_log_registered(logger, severity, id, values) };
-        if (VERSION_MIN..=VERSION).contains(&version)
+        unsafe { log_and_bind(logger, severity, id, values, bindings, version) }
+    })
+}
+
+/// # Safety
+/// As for [`logdrive_log_and_bind`].
+#[inline(never)]
+unsafe fn log_and_bind(
+    logger: *mut LoggerHandle,
+    severity: i32,
+    id: u64,
+    values: *const Raw,
+    bindings: *mut c_void,
+    version: u32,
+) -> i32 {
+    // SAFETY: promised by the caller.
+    let code = unsafe { logdrive_log_registered(logger, severity, id, values) };
+    if (VERSION_MIN..=VERSION).contains(&version)
             // SAFETY: promised by the caller.
             && let Some(table) = unsafe { bindings.cast::<[Cell<Binding>; BINDINGS]>().as_ref() }
-        {
-            handles::fast(logger).share_bindings(table);
-        }
-        code
-    })
+    {
+        handles::fast(logger).share_bindings(table);
+    }
+    code
 }
 
 /// For logdrive_cursor.h: checks a call during which something changed. Returns LOGDRIVE_CLOSED if

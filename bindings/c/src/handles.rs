@@ -16,7 +16,8 @@ use arc_swap::ArcSwapOption;
 use logdrive_bindings::recent;
 use logdrive_core::internals::client::site::Handle;
 use logdrive_core::internals::client::{Inlet, Lease};
-use logdrive_core::internals::sys::{cancel, sanitizers, signal_stack};
+use logdrive_core::internals::ring::abandoned;
+use logdrive_core::internals::sys::{cancel, sanitizers, signal_stack, signals};
 use logdrive_core::{Client, Code, Config, Logger, Severity};
 
 use crate::children::Addition;
@@ -346,6 +347,7 @@ pub(crate) fn with_logger<T>(
     body: impl FnOnce(&Logger) -> Result<T, Code>,
 ) -> Result<T, Code> {
     let handle = handle.addr();
+    abandoned::recover();
     let _exempt = sanitizers::exempt();
     signal_stack::with_room(move || recent::with_logger(handle as u64, || look_up(handle), body))
 }
@@ -379,6 +381,8 @@ pub(crate) fn fast(handle: *const LoggerHandle) -> Handle {
 /// Finds a logger in the table, and remembers it for the thread's next call.
 #[cold]
 fn look_up(handle: usize) -> Result<Logger, Code> {
+    // This allocates, so a handler must not leave it with `siglongjmp`.
+    let _blocked = signals::block_all();
     // Evicting a closed client from the cache closes its file descriptors.
     let _held = cancel::hold_off();
     let table = Table::now();

@@ -3,33 +3,41 @@
 //! A closed client's logger stays cached until the thread's next miss, which is safe because it
 //! refuses records.
 
-use std::cell::RefCell;
-
 use logdrive::internals::sys::cancel;
+use logdrive::internals::sys::witness::MarkedCell;
 use logdrive::{Code, Logger};
 
 /// The maximum number of loggers in each thread's cache.
 const RECENT_MAX: usize = 64;
 
 /// A thread's loggers, each with its handle.
-struct Cache(RefCell<Vec<(u64, Logger)>>);
+struct Cache(MarkedCell<Vec<(u64, Logger)>>);
 
 impl Drop for Cache {
     fn drop(&mut self) {
         // The last logger of a closed client closes its file descriptors.
         let _held = cancel::hold_off();
+        self.0.end_abandoned(leak);
         // A signal handler that calls `exit` may have interrupted a log call, which never
         // continues.
-        let is_in_use = self.0.try_borrow_mut().is_err();
-        let loggers = std::mem::take(self.0.get_mut());
-        if is_in_use {
-            std::mem::forget(loggers);
+        if self.0.is_borrowed() {
+            leak(self.0.get_mut());
         }
+        self.0.get_mut().clear();
     }
 }
 
 thread_local! {
-    static RECENT: Cache = const { Cache(RefCell::new(Vec::new())) };
+    static RECENT: Cache = const { Cache(MarkedCell::new(Vec::new(), recover)) };
+}
+
+/// Releases the cache if a call that was left with `siglongjmp` holds it.
+fn recover() {
+    let _destroyed = RECENT.try_with(|recent| recent.0.end_abandoned(leak));
+}
+
+fn leak(loggers: &mut Vec<(u64, Logger)>) {
+    std::mem::forget(std::mem::take(loggers));
 }
 
 /// Runs `body` with the logger for `handle`, calling `look_up` on a cache miss.
@@ -46,9 +54,11 @@ pub fn with_logger<T>(
 ) -> Result<T, Code> {
     let mut body = Some(body);
     let tried = RECENT.try_with(|recent| {
-        let Ok(recent) = recent.0.try_borrow() else { return Some(Err(Code::Reentrant)) };
-        let (_, logger) = recent.iter().find(|(known, _)| *known == handle)?;
-        Some(body.take()?(logger))
+        let tried = recent.0.read(|recent| {
+            let (_, logger) = recent.iter().find(|(known, _)| *known == handle)?;
+            Some(body.take()?(logger))
+        });
+        tried.unwrap_or(Some(Err(Code::Reentrant)))
     });
     match (tried, body) {
         (Ok(Some(outcome)), _) => outcome,
@@ -63,17 +73,16 @@ pub fn with_logger<T>(
 /// Drop the result outside all locks, because the last clone of a logger may unmap its arena.
 #[must_use]
 pub fn remember(handle: u64, logger: &Logger, is_open: impl Fn(u64) -> bool) -> Vec<(u64, Logger)> {
-    let forgotten = RECENT.try_with(|recent| {
-        let Ok(mut recent) = recent.0.try_borrow_mut() else { return Vec::new() };
+    let add = |recent: &mut Vec<(u64, Logger)>| {
         let mut forgotten: Vec<_> = recent.extract_if(.., |(known, _)| !is_open(*known)).collect();
         if recent.len() >= RECENT_MAX {
             forgotten.push(recent.remove(0));
         }
         recent.push((handle, logger.clone()));
         forgotten
-    });
+    };
     // During thread exit, the cache may already be destroyed.
-    forgotten.unwrap_or_default()
+    RECENT.try_with(|recent| recent.0.write(add)).ok().flatten().unwrap_or_default()
 }
 
 #[cfg(test)]

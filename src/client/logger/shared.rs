@@ -23,7 +23,7 @@ use crate::record::{Record, Severity};
 use crate::ring::{DumpCause, Refusal, RingWriter};
 use crate::slots::SlotDirs;
 use crate::slots::gates::{Address, Gate};
-use crate::sys::{cancel, errno};
+use crate::sys::{cancel, errno, signals};
 use std::sync::atomic::{AtomicU64, Ordering};
 
 /// The polling interval of a call that waits for room in its ring.
@@ -258,7 +258,7 @@ impl LoggerCore {
         when_full: WhenFull,
         write: &mut dyn FnMut(&mut RingWriter) -> Result<(), Refusal>,
     ) -> Result<(), Refusal> {
-        let _held = cancel::hold_off();
+        let _errno = errno::save();
         let clock = self.fork_chain.clock();
         let start = clock.moment();
         let mut batcher = BatcherWatch { progress: None, moved_at: start };
@@ -270,6 +270,9 @@ impl LoggerCore {
             };
             if !is_last_try {
                 process.registry().arena().wake_consumer();
+                // A handler that left with `siglongjmp` would leave cancellation disabled.
+                let _blocked = signals::block_all();
+                let _held = cancel::hold_off();
                 wait_hook::run(|| std::thread::sleep(BLOCK_POLL));
             }
             let mut is_waiting = false;

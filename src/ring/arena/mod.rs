@@ -507,6 +507,34 @@ impl Arena {
         link.store_release(u64::from(next) + 1);
     }
 
+    /// Returns the chunk of `ring` with this `ordinal`. Only the ring's writer may call this.
+    pub(super) fn find_chunk(&self, ring: RingId, ordinal: u64) -> Option<u32> {
+        let count = self.description.chunk_count;
+        let follow = |link: &AtomicU64| {
+            (link.load_acquire() as u32).checked_sub(1).filter(|chunk| *chunk < count)
+        };
+        let next = |chunk: &u32| follow(self.chunk_word(*chunk, layout::CHUNK_NEXT_AT));
+        let is_wanted = |chunk: &u32| {
+            self.chunk_word(*chunk, layout::CHUNK_ORDINAL_AT).load_acquire() == ordinal
+        };
+        let head = self.ring_word(ring, layout::RING_HEAD_CHUNK_AT);
+        loop {
+            let oldest = follow(head);
+            let first =
+                oldest.or_else(|| follow(self.ring_word(ring, layout::RING_FIRST_CHUNK_AT)));
+            let found = std::iter::successors(first, next).take(count as usize).find(is_wanted);
+            // The consumer moves the head before it frees a chunk.
+            if follow(head) == oldest {
+                return found;
+            }
+        }
+    }
+
+    /// Returns whether [`Arena::take_chunk`] with this `floor` is likely to make a system call.
+    pub(super) fn must_grow(&self, floor: u32) -> bool {
+        self.is_sparse() && self.pool.warm() == 0 && self.pool.free() > floor
+    }
+
     /// Returns the whole payload of `chunk`, which must belong to the caller's ring.
     #[inline(always)]
     pub(super) fn chunk_room(&self, chunk: u32) -> Room {

@@ -12,7 +12,7 @@
 //!
 //! * A cursor lives as long as its thread, so a stale binding can always be checked.
 //! * Whoever reads or moves a cursor's position has marked it busy. A signal handler that finds a
-//!   cursor busy changes no cursor and no binding.
+//!   cursor busy changes no cursor and no binding, unless that call is abandoned.
 //! * A valid binding's cursor is lent by a writer, which keeps the chunk and the tail mapped.
 //! * A valid binding's context is in the cursor's current chunk.
 
@@ -64,6 +64,8 @@ struct Table {
     cursors: [Cursor; CURSORS],
     /// A bit for each cursor that a writer holds.
     taken: Cell<u8>,
+    /// The number of cursors that a writer has ever held.
+    used: Cell<usize>,
 }
 
 impl Table {
@@ -72,12 +74,19 @@ impl Table {
             bindings: [const { Cell::new(Binding::EMPTY) }; _],
             cursors: [const { Cursor::new() }; _],
             taken: Cell::new(0),
+            used: Cell::new(0),
         }
     }
 
     #[inline(always)]
     fn pair(&self, key: u64) -> &[Cell<Binding>] {
         &self.bindings[pair_index(key)..][..2]
+    }
+
+    /// Returns the cursors to which a binding may point. Even a stale one makes a call mark them.
+    #[inline]
+    fn used_cursors(&self) -> &[Cursor] {
+        &self.cursors[..self.used.get()]
     }
 
     /// Stores `binding` at `index`, and tells its cursor if a move should carry it.
@@ -177,7 +186,7 @@ impl Cursor {
         unsafe { &*self.arena.get() }.confirm_published().is_ok()
     }
 
-    /// Like [`Cursor::make_room_for`], for a caller whose binding is not known. A move that
+    /// Like `make_room_for`, for a caller whose binding is not known. A move that
     /// concerns any context makes that binding stale, and this then returns `false`.
     ///
     /// # Safety
@@ -188,7 +197,7 @@ impl Cursor {
         unsafe { self.make_room_for(bytes, Caller::default()) }
     }
 
-    /// Like [`Cursor::make_room_for`], for a header. It also updates the header's other bindings.
+    /// Like `make_room_for`, for a header. It also updates the header's other bindings.
     ///
     /// # Safety
     /// As for [`Cursor::make_room`]. `entry` is that binding, in a table that is aligned to a pair.
@@ -448,11 +457,6 @@ impl<L: Lender> WithCursor<L> {
         unsafe { self.cursor.as_ref() }
     }
 
-    /// Returns whether this call has interrupted a write through the cursor.
-    pub(super) fn is_busy(&self) -> bool {
-        self.cursor().is_some_and(Cursor::is_busy)
-    }
-
     /// Runs `body` with the writer at its true position. The cursor must not be busy.
     #[inline]
     pub(super) fn with<T>(&mut self, body: impl FnOnce(&mut L) -> T) -> T {
@@ -506,6 +510,7 @@ impl<L: Lender> WithCursor<L> {
         TABLE.with(|table| {
             let index = table.taken.get().trailing_ones() as usize;
             let Some(cursor) = table.cursors.get(index) else { return false };
+            table.used.set(table.used.get().max(index + 1));
             table.taken.set(table.taken.get() | 1 << index);
             cursor.serial.set(cursor.serial.get() | index as u64);
             cursor.bindings.set(&table.bindings);
@@ -524,6 +529,12 @@ impl<L: Lender> WithCursor<L> {
         self.cursor = ptr::null();
         let index = cursor.serial.get() % epoch::STEP;
         TABLE.with(|table| table.taken.set(table.taken.get() & !(1 << index)));
+    }
+
+    /// Returns the writer without the position that it has lent. This follows [`free_all`].
+    pub(super) fn forget_cursor(&mut self) -> &mut L {
+        self.cursor = ptr::null();
+        &mut self.lender
     }
 
     /// Returns what the valid binding of `key` to this cursor grants, if there is one.
@@ -583,11 +594,24 @@ impl<L: Lender> Drop for WithCursor<L> {
 
 /// Makes all of the calling thread's bindings stale, because its context is about to change.
 pub(super) fn unbind_thread() {
+    TABLE.with(|table| table.used_cursors().iter().for_each(Cursor::unbind));
+}
+
+/// Returns whether the mark of any of the calling thread's cursors passes `test`.
+#[inline]
+pub(super) fn has_mark(test: impl Fn(&Mark) -> bool) -> bool {
+    TABLE.with(|table| table.used_cursors().iter().any(|cursor| test(&cursor.mark)))
+}
+
+/// Frees the calling thread's cursors, in whatever state they are. No call may be using one, and
+/// their writers must forget them.
+pub(super) fn free_all() {
     TABLE.with(|table| {
-        let used = u8::BITS - table.taken.get().leading_zeros();
-        for cursor in &table.cursors[..used as usize] {
+        for cursor in table.used_cursors() {
             cursor.unbind();
+            cursor.mark.clear();
         }
+        table.taken.set(0);
     });
 }
 
@@ -639,8 +663,13 @@ pub(super) fn write(
             };
             let pair = table.pair(key);
             let entry = if is_found(&pair[0]) { &pair[0] } else { &pair[1] };
-            let cursor = entry.get().cursor().filter(|cursor| !cursor.is_busy())?;
+            let cursor = entry.get().cursor()?;
             let witness = Witness::new();
+            if cursor.is_busy() {
+                std::hint::cold_path();
+                witness.erase();
+                return None;
+            }
             let _busy = cursor.enter(&witness);
             // A signal handler may have replaced the entry, which the stamp then shows.
             let binding = is_found(entry).then(|| entry.get())?;

@@ -18,6 +18,7 @@ use crate::ring::recorder::{Buffer, Recorder};
 use crate::ring::slice::{self, Recorded};
 use crate::ring::writer::RingWriter;
 use crate::sys::mutex::Mutex;
+use crate::sys::signals;
 
 /// The maximum number of trails that errors can request in a second, and that can be queued.
 pub(super) const TRAILS_MAX: u32 = 256;
@@ -56,6 +57,8 @@ impl Queue {
         if counted.is_err() && cause != Severity::Fatal {
             return false;
         }
+        // A call that was abandoned with one of these locks would stop the batcher.
+        let _blocked = signals::block_all();
         let mut places = self.places.iter().filter_map(Mutex::try_lock);
         let Some(mut place) = places.find(|place| place.is_none()) else { return false };
         *place = Some(*wanted);

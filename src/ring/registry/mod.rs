@@ -9,12 +9,11 @@
 //! A thread's flight recorder buffer is a second entry in its table, under the bitwise complement
 //! of the registry's ID.
 
-use std::cell::RefCell;
 use std::collections::HashMap;
 use std::mem::ManuallyDrop;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering, compiler_fence};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::StreamId;
@@ -24,7 +23,7 @@ use crate::record::request::Request;
 use crate::record::site::SiteId;
 use crate::record::tag::SiteTag;
 use crate::ring::arena::Arena;
-use crate::ring::cursor::{Grant, WithCursor};
+use crate::ring::cursor::{self, Grant, WithCursor};
 use crate::ring::epoch::Epoch;
 use crate::ring::layout;
 use crate::ring::refusal::Refusal;
@@ -33,8 +32,10 @@ use crate::ring::registry::rate_limit::RateLimiter;
 use crate::ring::registry::shared_ring::{SharedRing, SharedRingUser};
 use crate::ring::writer::RingWriter;
 use crate::sys::set_once::SetOnce;
-use crate::sys::{cancel, errno, thread_end};
+use crate::sys::witness::{self, Mark, MarkedCell, Vantage};
+use crate::sys::{cancel, errno, signals, thread_end};
 
+pub(crate) mod abandoned;
 pub(crate) mod fast_path;
 mod rate_limit;
 pub(crate) mod scope;
@@ -52,12 +53,13 @@ thread_local! {
     /// This thread's rings, one for each client that it logs to, each paired with the unique `id`
     /// of that client's `Registry`. The table has no destructor; [`close_thread_rings`] empties it
     /// when the thread exits.
-    static THREAD_RINGS: ManuallyDrop<RefCell<Vec<(u64, ThreadRing)>>> =
-        const { ManuallyDrop::new(RefCell::new(Vec::new())) };
+    static THREAD_RINGS: ManuallyDrop<MarkedCell<Vec<(u64, ThreadRing)>>> =
+        const { ManuallyDrop::new(MarkedCell::new(Vec::new(), abandoned::recover)) };
 }
 
 /// Closes the thread's rings. Runs when the thread exits.
 fn close_thread_rings() {
+    abandoned::recover_at(Vantage::ThreadEnd);
     scope::clear();
     // The rings are dropped after the borrow has ended.
     let _left = with_thread_rings(std::mem::take);
@@ -67,13 +69,24 @@ fn close_thread_rings() {
 /// another log call, as from a signal handler.
 #[inline]
 fn with_thread_rings<T>(body: impl FnOnce(&mut Vec<(u64, ThreadRing)>) -> T) -> Option<T> {
-    THREAD_RINGS.with(|thread_rings| {
-        let mut thread_rings = thread_rings.try_borrow_mut().ok()?;
-        // SeqCst: a signal handler must see the borrow before a ring changes.
-        compiler_fence(Ordering::SeqCst);
-        let is_interrupted = thread_rings.iter().any(|(_, thread_ring)| thread_ring.is_busy());
-        (!is_interrupted).then(|| body(&mut thread_rings))
-    })
+    if cursor::has_mark(Mark::is_set) {
+        abandoned::recover();
+        if cursor::has_mark(Mark::is_set) {
+            return None;
+        }
+    }
+    THREAD_RINGS.with(|thread_rings| thread_rings.write(body))
+}
+
+/// Drops the first ring for which `is_removed` holds, if there is one.
+fn remove_ring(
+    thread_rings: &mut Vec<(u64, ThreadRing)>,
+    is_removed: impl Fn(&(u64, ThreadRing)) -> bool,
+) {
+    let Some(index) = thread_rings.iter().position(is_removed) else { return };
+    // The list could not be repaired after a call that was abandoned here.
+    let _blocked = signals::block_all();
+    thread_rings.remove(index);
 }
 
 /// Runs `body` with the calling thread's own ring or recorder buffer of the registry `id`.
@@ -97,10 +110,6 @@ enum ThreadRing {
 impl ThreadRing {
     fn new(own: Option<RingWriter>, user: SharedRingUser) -> Self {
         own.map_or(Self::Shared(user), |writer| Self::Own(WithCursor::new(writer)))
-    }
-
-    fn is_busy(&self) -> bool {
-        matches!(self, ThreadRing::Own(own) if own.is_busy())
     }
 
     fn is_closed(&self) -> bool {
@@ -294,6 +303,8 @@ impl Registry {
                 None => self.register_thread(thread_rings)?,
             };
             let thread_ring = &mut thread_rings[index].1;
+            // A call that was abandoned with the shared ring's lock would stop other threads.
+            let _blocked = matches!(thread_ring, ThreadRing::Shared(_)).then(signals::block_all);
             if let ThreadRing::Shared(user) = thread_ring
                 && let Some(own) = self.shared_ring.leave(self.arena(), user)
             {
@@ -327,7 +338,7 @@ impl Registry {
         let is_left = |(id, thread_ring): &(u64, ThreadRing)| {
             *id == self.id && thread_ring.is_closed() && !thread_ring.has_open_claim()
         };
-        with_thread_rings(|thread_rings| thread_rings.retain(|it| !is_left(it)));
+        with_thread_rings(|thread_rings| remove_ring(thread_rings, is_left));
         Ok(())
     }
 
@@ -340,6 +351,7 @@ impl Registry {
 
     #[cold]
     fn register_thread(&self, thread_rings: &mut Vec<(u64, ThreadRing)>) -> Result<usize, Refusal> {
+        let _blocked = signals::block_all();
         let _held = cancel::hold_off();
         self.start()?;
         let user = SharedRingUser::of(self.arena());
@@ -349,12 +361,13 @@ impl Registry {
 
     /// Adds `thread_ring`, a ring paired with the ID of its `Registry`, to the calling thread's
     /// list `thread_rings`, and returns its index there. Closed rings are removed first, and so is
-    /// the oldest ring if the list is full.
+    /// the oldest ring if the list is full. The caller has blocked signals.
     fn add_thread_ring(
         thread_rings: &mut Vec<(u64, ThreadRing)>,
         thread_ring: (u64, ThreadRing),
     ) -> usize {
         thread_end::call_at_end(close_thread_rings);
+        witness::note_stacks();
         // Dropping the writers of closed clients lets their arenas be unmapped. An arena must
         // stay mapped while the application holds a pointer into it.
         thread_rings
@@ -392,10 +405,14 @@ impl Registry {
                 ThreadRing::Own(_) => thread_ring.is_closed() && !thread_ring.has_open_claim(),
                 ThreadRing::Shared(user) => user.freed != arena.rings_freed(),
             };
-            thread_rings.retain(|(other, thread_ring)| *other != id || !is_outdated(thread_ring));
+            remove_ring(thread_rings, |(other, it)| *other == id && is_outdated(it));
             if thread_rings.iter().all(|(other, _)| *other != id) {
+                if arena.is_closed() {
+                    return false;
+                }
+                let _blocked = signals::block_all();
                 let (_errno, _held) = (errno::save(), cancel::hold_off());
-                if arena.is_closed() || self.starter.as_ref().is_some_and(|start| !start()) {
+                if self.starter.as_ref().is_some_and(|start| !start()) {
                     return false;
                 }
                 let none = SharedRingUser::of(arena);
@@ -455,7 +472,7 @@ impl Registry {
             let ThreadRing::Own(own) = &mut thread_rings[index].1 else { return false };
             let is_done = own.with(call);
             if is_done && gives_up_buffer {
-                thread_rings.remove(index);
+                remove_ring(thread_rings, |(id, _)| *id == !self.id);
             }
             is_done
         });

@@ -2,15 +2,15 @@
 //!
 //! A forked child keeps the scopes of the forking thread, and reads its own ID.
 
-use std::cell::{Ref, RefCell};
 use std::mem::ManuallyDrop;
 use std::sync::atomic::{AtomicU64, Ordering, compiler_fence};
 
 use crate::record::context::{ContextBuf, Section};
 use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::ring::cursor;
-use crate::ring::registry::close_thread_rings;
-use crate::sys::{fork, local, thread, thread_end};
+use crate::ring::registry::{abandoned, close_thread_rings};
+use crate::sys::witness::{MarkedCell, Vantage};
+use crate::sys::{fork, local, signals, thread, thread_end};
 
 /// The maximum nesting depth of scopes. A scope beyond this depth adds no fields.
 const DEPTH_MAX: usize = 256;
@@ -23,8 +23,8 @@ thread_local! {
     /// The attributes that this thread adds to its records: its ID and name, and those of each
     /// scope that the application has entered on it. [`clear`] frees them after the destructors of
     /// other thread-locals have run, because those may log.
-    static CONTEXT: ManuallyDrop<RefCell<ThreadContext>> =
-        const { ManuallyDrop::new(RefCell::new(ThreadContext::new())) };
+    static CONTEXT: ManuallyDrop<MarkedCell<ThreadContext>> =
+        const { ManuallyDrop::new(MarkedCell::new(ThreadContext::new(), abandoned::recover)) };
 }
 
 struct ThreadContext {
@@ -77,6 +77,7 @@ impl ThreadContext {
             return None;
         }
         if self.depth == self.scopes.len() {
+            let _blocked = signals::block_all();
             thread_end::call_at_end(close_thread_rings);
             self.scopes.push(Default::default());
         }
@@ -92,12 +93,27 @@ impl ThreadContext {
             // A log call must not allocate.
             scope.all.reserve();
         }
+        // SeqCst: an abandoned call must not leave an incomplete scope open.
+        compiler_fence(Ordering::SeqCst);
         self.depth += 1;
         Some(self.last_token)
     }
 
+    /// Discards what an abandoned call may have half changed. A closed scope may have been
+    /// reallocating, so it is leaked.
+    fn repair(&mut self) {
+        self.combined = 0;
+        self.scopes.drain(self.depth..).for_each(std::mem::forget);
+    }
+
+    #[inline(always)]
+    fn lacks_identity(&self) -> bool {
+        self.identity.0 != fork::generation()
+    }
+
     #[cold]
     fn read_identity(&mut self) {
+        let _blocked = signals::block_all();
         thread_end::call_at_end(close_thread_rings);
         let (mut fields, mut buffer) = (FieldsBuf::default(), [0; _]);
         fields.push("thread.id", Value::Unsigned(thread::current_id()));
@@ -119,15 +135,16 @@ fn innermost(open: &[OpenScope]) -> Fields<'_> {
 /// calling it if the thread is using or changing them, as in a signal handler.
 fn update<T>(change: impl FnOnce(&mut ThreadContext) -> Option<T>) -> Option<T> {
     CONTEXT.with(|context| {
-        let mut context = context.try_borrow_mut().ok()?;
-        // SeqCst: a signal handler must see the borrow before anything changes.
-        compiler_fence(Ordering::SeqCst);
-        cursor::unbind_thread();
-        let outcome = change(&mut context);
-        // SeqCst: a signal handler must see all changes before the borrow ends.
-        compiler_fence(Ordering::SeqCst);
-        outcome
+        context.write(|context| {
+            cursor::unbind_thread();
+            change(context)
+        })?
     })
+}
+
+/// Releases the thread's context if an abandoned call holds it.
+pub(super) fn end_abandoned(vantage: Vantage) {
+    CONTEXT.with(|context| context.end_abandoned_at(vantage, ThreadContext::repair));
 }
 
 /// Opens a scope that adds `fields` to the thread's records. Returns a non-zero token for [`exit`].
@@ -159,38 +176,40 @@ pub(crate) fn with_context<T>(
     sends_thread: bool,
     then: impl FnOnce(Section<'_>) -> Option<T>,
 ) -> Option<T> {
-    local::with(
-        &CONTEXT,
+    read(
+        sends_thread,
         #[inline(always)]
-        |cell| {
-            if sends_thread && cell.try_borrow().ok()?.identity.0 != fork::generation() {
-                cell.try_borrow_mut().ok()?.read_identity();
-            }
-            let context = borrow_combined(cell)?;
+        |context| {
             let identity = if sends_thread { context.identity.1.fields().as_bytes() } else { &[] };
             then(Section([bound.as_bytes(), context.fields().as_bytes(), identity]))
         },
     )
 }
 
-#[inline]
-fn borrow_combined(cell: &RefCell<ThreadContext>) -> Option<Ref<'_, ThreadContext>> {
-    let context = cell.try_borrow().ok()?;
-    if context.combined == context.depth {
-        return Some(context);
-    }
-    drop(context);
-    cell.try_borrow_mut().ok()?.combine();
-    cell.try_borrow().ok()
+/// Calls `then` with the thread's context, whose scopes are combined.
+#[inline(always)]
+fn read<T>(needs_identity: bool, then: impl FnOnce(&ThreadContext) -> Option<T>) -> Option<T> {
+    local::with(
+        &CONTEXT,
+        #[inline(always)]
+        |cell| {
+            if needs_identity && cell.read(ThreadContext::lacks_identity)? {
+                cell.write(ThreadContext::read_identity)?;
+            }
+            if cell.read(|context| context.combined != context.depth)? {
+                cell.write(ThreadContext::combine)?;
+            }
+            cell.read(then)?
+        },
+    )
 }
 
 /// Returns a copy of the fields of the thread's scopes.
 pub(crate) fn current() -> ContextBuf {
     let mut copy = ContextBuf::new();
-    CONTEXT.with(|context| {
-        if let Some(context) = borrow_combined(context) {
-            copy.set(context.fields(), Fields::default());
-        }
+    read(false, |context| {
+        copy.set(context.fields(), Fields::default());
+        Some(())
     });
     copy
 }
@@ -198,8 +217,7 @@ pub(crate) fn current() -> ContextBuf {
 /// Calls `then` with the fields of the thread's open scopes, and with those of the outermost one.
 /// Returns `None` in a signal handler that has interrupted an update of them.
 pub(crate) fn with_scopes<T>(then: impl FnOnce(Fields<'_>, Fields<'_>) -> Option<T>) -> Option<T> {
-    CONTEXT.with(|context| {
-        let context = borrow_combined(context)?;
+    read(false, |context| {
         then(context.fields(), innermost(&context.scopes[..context.depth.min(1)]))
     })
 }

@@ -25,7 +25,7 @@ use crate::ring::layout::{kind, state};
 use crate::ring::position::SingleWriterAtomic;
 use crate::ring::raw::{Mark, Room, Words};
 use crate::ring::refusal::Refusal;
-use crate::sys::fork;
+use crate::sys::{fork, signals};
 
 mod recording;
 mod reserve;
@@ -122,6 +122,32 @@ impl RingWriter {
             is_private_ring,
             recording: None,
         }
+    }
+
+    /// Continues at the published tail, whatever an abandoned call has done to this writer since.
+    /// Chunks that the call has linked are used later.
+    pub(super) fn restart(&mut self) {
+        const PAYLOAD: u64 = layout::CHUNK_PAYLOAD_BYTES as u64;
+        // The application may still be writing to a claim.
+        if !self.is_ours() || self.has_open_claim() {
+            return;
+        }
+        let tail = self.word(layout::RING_TAIL_AT).load_own();
+        self.room = Room::empty();
+        self.chunk = None;
+        self.reserve = Reserve::default();
+        self.position = tail.next_multiple_of(PAYLOAD);
+        // The consumer never frees the chunk that holds the last published byte.
+        let Some(ordinal) = (self.position / PAYLOAD).checked_sub(1) else { return };
+        if let Some(recording) = self.recording {
+            self.room = recording.enter_block(&self.arena, ordinal * PAYLOAD);
+        } else if let Some(chunk) = self.arena.find_chunk(self.ring, ordinal) {
+            self.enter(chunk);
+        } else {
+            return;
+        }
+        self.room.skip((tail - ordinal * PAYLOAD) as usize);
+        self.position = tail;
     }
 
     /// Returns whether this process obtained the ring, rather than inheriting it through fork.
@@ -507,6 +533,10 @@ impl RingWriter {
             ),
         };
         let uncommitted_chunks = self.uncommitted_chunks();
+        let floor = self.arena.floor(severity, uncommitted_chunks);
+        // A signal is likely to arrive during a system call. If its handler then left with
+        // `siglongjmp`, the chunk would be neither free nor linked.
+        let _blocked = self.arena.must_grow(floor).then(signals::block_all);
         let found = match (link.load_own() as u32).checked_sub(1) {
             // An existing link may lead to a reserve chunk that was taken for a refused urgent
             // record.

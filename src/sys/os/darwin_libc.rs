@@ -1,6 +1,7 @@
 //! The Darwin counterparts of the items in `linux_libc`.
 
 use std::ffi::CStr;
+use std::ops::Range;
 
 pub(crate) use libc::__error as errno_location;
 pub(crate) use libc::ntp_adjtime as adjtimex;
@@ -24,6 +25,14 @@ pub(crate) fn thread_id() -> u64 {
     // SAFETY: the thread is alive and `id` is writable.
     unsafe { libc::pthread_threadid_np(libc::pthread_self(), &raw mut id) };
     id
+}
+
+pub(crate) fn thread_stack() -> Option<Range<usize>> {
+    // SAFETY: the thread is alive.
+    let end = unsafe { libc::pthread_get_stackaddr_np(libc::pthread_self()) }.addr();
+    // SAFETY: as above.
+    let bytes = unsafe { libc::pthread_get_stacksize_np(libc::pthread_self()) };
+    Some(end.checked_sub(bytes)?..end)
 }
 
 pub(crate) fn read_thread_name(buffer: &mut [u8; 64]) {

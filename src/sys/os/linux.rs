@@ -124,6 +124,19 @@ pub(crate) fn wait_while_equal(word: &AtomicU32, expected: u32, timeout: Duratio
     unsafe { libc::syscall(libc::SYS_futex, word.as_ptr(), op, expected, &raw const timeout) };
 }
 
+/// Returns whether the aligned word at `address` is unreadable, or differs from `expected`.
+pub(crate) fn is_word_gone(address: usize, expected: u64) -> bool {
+    let op = libc::FUTEX_CMP_REQUEUE | libc::FUTEX_PRIVATE_FLAG;
+    let is_half_gone = |(index, half): (usize, &[u8; 4])| {
+        let (at, half) = (address + 4 * index, u32::from_ne_bytes(*half));
+        // SAFETY: with no waiter to wake or to move, the kernel only compares, and cannot fault.
+        let code = unsafe { libc::syscall(libc::SYS_futex, at, op, 0, 0usize, at, half) };
+        let error = io::Error::last_os_error().raw_os_error();
+        code < 0 && matches!(error, Some(libc::EAGAIN | libc::EFAULT))
+    };
+    expected.to_ne_bytes().as_chunks().0.iter().enumerate().any(is_half_gone)
+}
+
 /// Wakes the threads that sleep in [`wait_while_equal`] on `word`.
 pub(crate) fn wake_all(word: &AtomicU32) {
     let op = libc::FUTEX_WAKE | libc::FUTEX_PRIVATE_FLAG;

@@ -65,6 +65,11 @@ pub(crate) fn wait_while_equal(_word: &AtomicU32, _expected: u32, timeout: Durat
     std::thread::sleep(timeout.min(POLL_INTERVAL));
 }
 
+/// Returns `false`, because POSIX has no way to read memory that may be unmapped.
+pub(crate) fn is_word_gone(_address: usize, _expected: u64) -> bool {
+    false
+}
+
 /// Has no effect, because waiters poll.
 pub(crate) fn wake_all(_word: &AtomicU32) {}
 
