@@ -1,7 +1,8 @@
 #!/bin/sh
-# Times C, C++ and Rust log calls, then the cases of benches/statements, interleaved with Quill.
+# Compares logdrive with Quill: the cost of a call, calls from several threads, and throughput.
 # Needs micromamba, Python, spdlog and x86-64.
-# Arguments go to benches/call.rs, for example: --rounds 11 --threads 1 --format ecs
+# Arguments go to benches/call.rs, which runs the threads. For example: --rounds 11 --threads 2,8
+# CALL_SECONDS is how long benches/statements/timing.py measures.
 # PROFILE selects a cargo profile, and BIN a prebuilt command for the receiver.
 set -eu
 cd "$(dirname "$0")/../.."
@@ -19,7 +20,10 @@ g++ -std=c++17 -O3 -pthread -I "$out/include" benches/compare/native.cpp binding
     "$out/calls.o" -L "$out/lib" -llogdrive -Wl,-rpath,"$out/lib" -o "$out/native"
 # With `cli`, this also builds the command.
 cargo bench --profile "$profile" --features "$features" --bench call -- \
-    --beside "$out/native,$out/quill" "$@"
-cargo build --profile "$profile" --features "$features" --example statements
+    --beside "$out/native,$out/quill" --threads 4 "$@"
+# A static library would otherwise reach thread-local variables as a shared object does.
+cargo rustc --profile "$profile" --features "$features" --example statements -- -Crelocation-model=pie
+python3 benches/statements/timing.py --prefix "$out" --quill "$out/peer" \
+    --rust "$built/examples/libstatements.a" --seconds "${CALL_SECONDS:-180}"
 python3 benches/statements/run.py --prefix "$out" --quill "$out/peer" \
-    --rust "$built/examples/libstatements.a" --binary "${BIN:-$built/logdrive}"
+    --binary "${BIN:-$built/logdrive}"

@@ -1,4 +1,4 @@
-//! The call sites of `sites.h` as Rust statements, in a static library for `load.cpp -DRUST`.
+//! The call sites of `sites.h` as Rust statements, in a static library for `with_rust.cpp`.
 #![allow(unsafe_code, missing_docs, reason = "these functions are called from C++")]
 
 use std::ffi::{CStr, c_char};
