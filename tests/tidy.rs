@@ -87,6 +87,7 @@ const PROTOCOL_NEUTRAL: (&str, &[&str]) = ("src/sender/", &["kafka", "syslog"]);
 /// Where `unsafe` is allowed, in addition to inline test modules (loom's cells need it).
 const UNSAFE_IN: &[&str] = &[
     "src/sys/",
+    "src/ring/cursor/leaf.rs",
     "src/ring/cursor/mod.rs",
     "src/ring/raw.rs",
     "benches/statements/sites.rs",

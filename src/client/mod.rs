@@ -737,6 +737,7 @@ impl std::ops::Deref for Client {
     type Target = Logger;
 
     /// The logger of the URL's topic.
+    #[inline]
     fn deref(&self) -> &Logger {
         &self.logger
     }
@@ -785,6 +786,7 @@ impl TestClient {
 impl std::ops::Deref for TestClient {
     type Target = Client;
 
+    #[inline]
     fn deref(&self) -> &Client {
         &self.client
     }

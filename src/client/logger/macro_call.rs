@@ -1,4 +1,7 @@
 //! The path of a Rust logging macro, from its call site to the calling thread's ring.
+//!
+//! The call site splits its values into words and strings, and calls the leaf for their numbers.
+//! Whatever the leaf does not finish is a tail call, so that it needs no stack frame.
 
 use crate::client::logger::Logger;
 use crate::client::logger::handle::Handle;
@@ -8,6 +11,66 @@ use crate::primitives::error::Code;
 use crate::record::Severity;
 use crate::record::site::{Kind, Raw, SiteId};
 use crate::record::statement::Argument;
+use crate::ring::cursor::leaf::{self, Statement};
+
+/// The values of a call, in the form that the leaf takes.
+struct Parts<'a, const N: usize> {
+    kinds: [Kind; N],
+    words: [u64; N],
+    /// The first `text_count` are the variable-length values, and the others are empty.
+    texts: [&'a [u8]; N],
+    text_count: usize,
+    /// Whether the batcher can format all of the values.
+    is_deferrable: bool,
+}
+
+impl<'a, const N: usize> Parts<'a, N> {
+    #[inline(always)]
+    fn of(values: &[Argument<'a>; N]) -> Self {
+        let mut parts = Self {
+            kinds: [Kind::Null; N],
+            words: [0; N],
+            texts: [&[]; N],
+            text_count: 0,
+            is_deferrable: true,
+        };
+        // From five values on, the optimizer would unroll a loop too late to find their types.
+        macro_rules! set_each {
+            ($($at:literal)+) => {$(
+                if const { $at < N } {
+                    parts.set($at, values[$at]);
+                }
+            )+};
+        }
+        set_each!(0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15);
+        for (at, value) in values.iter().enumerate().skip(16) {
+            parts.set(at, *value);
+        }
+        parts
+    }
+
+    #[inline(always)]
+    fn statement<const S: usize>(&self, id: SiteId, severity: Severity) -> Statement<'a, N, S> {
+        Statement::new(id, severity, &self.words, &self.texts)
+    }
+
+    #[inline]
+    fn set(&mut self, at: usize, value: Argument<'a>) {
+        let Some((kind, raw)) = value.to_raw() else {
+            self.is_deferrable = false;
+            return;
+        };
+        self.kinds[at] = kind;
+        match raw {
+            Raw::Word(word) => self.words[at] = word,
+            Raw::Bytes(text) => {
+                self.words[at] = text.len() as u64;
+                self.texts[self.text_count] = text;
+                self.text_count += 1;
+            }
+        }
+    }
+}
 
 #[doc(hidden)]
 impl Logger {
@@ -21,77 +84,243 @@ impl Logger {
         site: &Site,
         values: &[Argument<'_>; N],
     ) -> Result<(), Code> {
-        let (mut kinds, mut raw) = ([Kind::Null; N], [Raw::Word(0); N]);
-        for at in 0..N {
-            let Some(split) = values[at].to_raw() else {
-                return self.log_site_slowly(severity, site, values);
-            };
-            (kinds[at], raw[at]) = split;
-        }
-        let Some(id) = site.cached(&kinds) else {
-            return self.log_uncached(severity, site, &{ kinds }, &raw);
+        let parts = Parts::of(values);
+        let cached = if parts.is_deferrable { site.cached(&parts.kinds) } else { None };
+        let Some(id) = cached else {
+            // With a copy, only this branch needs the values in memory.
+            let copy = *values;
+            return self.log_uncached(severity, site, &copy);
         };
-        let mut words = [0; N];
-        for at in 0..N {
-            let Raw::Word(word) = raw[at] else { return self.log_array(severity, id, &raw) };
-            words[at] = word;
+        // The optimizer knows the types of the values, and so keeps one arm. The guards spare it
+        // the leaves that no call can reach.
+        match parts.text_count {
+            0 => self.log_leaf(&parts.statement::<0>(id, severity)),
+            1 if const { N > 1 } => self.log_leaf(&parts.statement::<1>(id, severity)),
+            2 if const { N > 2 } => self.log_leaf(&parts.statement::<2>(id, severity)),
+            3 if const { N > 3 } => self.log_leaf(&parts.statement::<3>(id, severity)),
+            4 if const { N > 4 } => self.log_leaf(&parts.statement::<4>(id, severity)),
+            _ => self.log_leaf(&parts.statement::<N>(id, severity)),
         }
-        self.log_words(severity, id, &words)
     }
 
-    /// Like `log_array`, for values that all have a fixed size.
+    /// It is never inlined, so that all call sites with these numbers of values share its code.
     #[inline(never)]
-    fn log_words<const N: usize>(
+    fn log_leaf<const N: usize, const S: usize>(
         &self,
-        severity: Severity,
-        id: SiteId,
-        words: &[u64; N],
+        statement: &Statement<'_, N, S>,
     ) -> Result<(), Code> {
-        if Handle(self.writer.key).log_registered(severity, id, words) {
+        if leaf::write(self.writer.key, statement) {
             return Ok(());
         }
-        self.log_registered(severity, id, &words.map(Raw::Word))
+        self.log_generally(statement)
     }
 
-    /// Writes the `values` of the registered call site `id`. It is never inlined, so that all call
-    /// sites with `N` values share its code.
     #[inline(never)]
-    fn log_array<const N: usize>(
+    fn log_generally<const N: usize, const S: usize>(
         &self,
-        severity: Severity,
-        id: SiteId,
-        values: &[Raw<'_>; N],
+        statement: &Statement<'_, N, S>,
     ) -> Result<(), Code> {
-        if Handle(self.writer.key).log_registered(severity, id, &values[..]) {
+        statement.erase_witness();
+        self.log_raw(statement.severity, statement.id, &statement.to_raw())
+    }
+
+    /// The part of the general path that all numbers of values share.
+    #[inline(never)]
+    fn log_raw(&self, severity: Severity, id: SiteId, values: &[Raw<'_>]) -> Result<(), Code> {
+        if Handle(self.writer.key).log_registered(severity, id, values) {
             return Ok(());
         }
-        self.log_registered(severity, id, values)
+        self.site_writer(Envelope::default()).log_registered(severity, id, values)
     }
 
-    /// Takes the raw values, so that the call site need not also keep its arguments in memory.
+    /// Logs a call for whose types `site` has no ID.
     #[cold]
+    #[inline(never)]
     fn log_uncached(
-        &self,
-        severity: Severity,
-        site: &Site,
-        kinds: &[Kind],
-        values: &[Raw<'_>],
-    ) -> Result<(), Code> {
-        let writer = self.site_writer(Envelope::default());
-        if let Some(id) = site.register(&site.descriptor, kinds) {
-            return writer.log_registered(severity, id, values);
-        }
-        let Some(route) = self.call_filter().route_described(severity, site) else { return Ok(()) };
-        writer.expand_raw(route, &site.descriptor, kinds, values)
-    }
-
-    fn log_site_slowly(
         &self,
         severity: Severity,
         site: &Site,
         values: &[Argument<'_>],
     ) -> Result<(), Code> {
-        let Some(route) = self.call_filter().route_described(severity, site) else { return Ok(()) };
-        self.site_writer(Envelope::default()).expand(route, &site.descriptor, values)
+        self.site_writer(Envelope::default()).log_site(severity, site, values)
+    }
+}
+
+#[cfg(test)]
+#[cfg(not(any(loom, miri)))]
+mod tests {
+    use std::cell::Cell;
+    use std::rc::Rc;
+    use std::time::Duration;
+
+    use super::*;
+    use crate::ring::cursor::leaf::interruption;
+    use crate::{Client, Config, Context, log};
+
+    /// Other tests advance the epoch, which makes the leaf decline. So a call is tried this often.
+    const TRIES: usize = 1000;
+
+    fn open(url: &str) -> Client {
+        Client::start(&Config::from_url(url).unwrap()).unwrap()
+    }
+
+    /// Returns whether this machine has what the leaf needs.
+    fn has_leaf(client: &Client) -> bool {
+        client.writer.core.fork_chain().clock().counts_from_boot()
+    }
+
+    /// Repeats `call` until the leaf writes it, and runs `action` before that record is published.
+    /// Returns the number of calls, or `None` if the leaf has declined all.
+    fn interrupt(action: impl FnOnce() + 'static, mut call: impl FnMut()) -> Option<usize> {
+        let has_run = Rc::new(Cell::new(false));
+        let noted = has_run.clone();
+        interruption::NEXT.set(Some(Box::new(move || {
+            noted.set(true);
+            action();
+        })));
+        let calls = (1..=TRIES).find(|_| {
+            call();
+            has_run.get()
+        });
+        interruption::NEXT.set(None);
+        calls
+    }
+
+    fn reaches_leaf(logger: &Logger, severity: Severity) -> bool {
+        interrupt(|| (), || log!(logger, severity, "{} {}", 7, "ada").unwrap()).is_some()
+    }
+
+    fn texts(client: &Client) -> Vec<String> {
+        client.take_records().into_iter().map(|record| record.text).collect()
+    }
+
+    #[test]
+    fn the_leaf_writes_any_number_of_strings() {
+        let client = open("memory://");
+        let check = |expected: &str, call: &dyn Fn() -> Result<(), Code>| {
+            let calls = interrupt(|| (), || call().unwrap());
+            assert_eq!(calls.is_some(), has_leaf(&client), "{expected}");
+            assert_eq!(texts(&client), vec![expected; calls.unwrap_or(TRIES)]);
+        };
+        let info = Severity::Info;
+        check("none", &|| log!(client, info, "none"));
+        check("a", &|| log!(client, info, "{}", "a"));
+        check("1 a", &|| log!(client, info, "{} {}", 1, "a"));
+        check("a1b", &|| log!(client, info, "{}{}{}", "a", 1, "b"));
+        check("ab1c", &|| log!(client, info, "{}{}{}{}", "a", "b", 1, "c"));
+        check("a1cd", &|| log!(client, info, "{}{}{}{}{}", "a", "", 1, "c", "d"));
+        check("a1bcde", &|| log!(client, info, "{}{}{}{}{}{}", "a", 1, "b", "c", "d", "e"));
+        let a = "a";
+        let n = 1;
+        check("aaaaaaaa11111111bc", &|| {
+            log!(
+                client,
+                info,
+                "{}{}{}{}{}{}{}{}{}{}{}{}{}{}{}{}{}{}",
+                a,
+                a,
+                a,
+                a,
+                a,
+                a,
+                a,
+                a,
+                n,
+                n,
+                n,
+                n,
+                n,
+                n,
+                n,
+                n,
+                "b",
+                "c"
+            )
+        });
+    }
+
+    #[test]
+    fn records_of_all_sizes_stay_whole_across_chunks() {
+        let client = open("memory://");
+        let expected = Vec::from_iter((0..3000).map(|number| "x".repeat(number % 600)));
+        for text in &expected {
+            log!(client, Severity::Info, "{}", text).unwrap();
+        }
+        assert_eq!(texts(&client), expected);
+    }
+
+    #[test]
+    fn the_leaf_serves_both_entries_of_a_pair() {
+        let client = open("memory://?level=info&recorder=debug");
+        // The bindings to the ring and to the recorder are in the same pair.
+        for severity in [Severity::Info, Severity::Debug] {
+            let is_served_at_once = |_| {
+                client.info("binds the ring");
+                client.debug("binds the recorder");
+                interrupt(|| (), || log!(client, severity, "leaf").unwrap()) == Some(1)
+            };
+            assert!(!has_leaf(&client) || (0..TRIES).any(is_served_at_once), "{severity:?}");
+            log!(client, severity, "leaf").unwrap();
+            assert_eq!(texts(&client).contains(&"leaf".to_owned()), severity == Severity::Info);
+        }
+    }
+
+    #[test]
+    fn the_leaf_keeps_the_context_of_its_logger_and_scope() {
+        let client = open("memory://");
+        let named = client.named("db");
+        for request in ["first", "second"] {
+            let _scope = Context::new().with("request", request).enter();
+            assert_eq!(reaches_leaf(&named, Severity::Info), has_leaf(&client));
+            for record in client.take_records() {
+                assert_eq!(record.attribute("logger"), Some("db"));
+                assert_eq!(record.attribute("request"), Some(request));
+            }
+        }
+    }
+
+    #[test]
+    fn the_leaf_declines_calls_that_need_routing_or_a_size_check() {
+        let client = open("memory://?level=info,db=debug");
+        assert_eq!(reaches_leaf(&client.named("db"), Severity::Info), has_leaf(&client));
+        assert!(!reaches_leaf(&client.named("db"), Severity::Debug));
+        assert!(!reaches_leaf(&open("memory://?site.rate_max=100000/s"), Severity::Info));
+        assert!(!reaches_leaf(&open("memory://?record.bytes_max=16KiB"), Severity::Info));
+    }
+
+    #[test]
+    fn a_call_that_interrupts_the_leaf_is_refused() {
+        let client = open("memory://");
+        let call = |client: &Client| log!(client, Severity::Info, "outer");
+        let nested = client.clone();
+        let action = move || assert_eq!(call(&nested), Err(Code::Reentrant));
+        let calls = interrupt(action, || call(&client).unwrap());
+        assert_eq!(texts(&client).len(), calls.unwrap_or(TRIES));
+    }
+
+    #[test]
+    fn a_leaf_whose_pipeline_ends_continues_in_the_next() {
+        let dir = tempfile::tempdir().unwrap();
+        let at = dir.path().display();
+        let client = open(&format!("file://{at}/log?ring.dir={at}/rings&layout={{message}}"));
+        let core = client.writer.core.clone();
+        let end_pipeline = move || core.fork_chain().end_at_exit(Duration::from_secs(60));
+        let mut expected = String::new();
+        let calls = interrupt(end_pipeline, || {
+            let number = expected.len();
+            log!(client, Severity::Info, "{} of {}", number, "ada").unwrap();
+            expected += &format!("{number} of ada\n");
+        });
+        assert_eq!(calls.is_some(), has_leaf(&client));
+        client.close(Duration::from_secs(60)).unwrap();
+        assert_eq!(std::fs::read_to_string(dir.path().join("log")).unwrap(), expected);
+    }
+
+    #[test]
+    fn a_leaf_that_another_event_overtakes_logs_its_record_once() {
+        let client = open("memory://");
+        let call = || log!(client, Severity::Info, "once").unwrap();
+        let calls = interrupt(crate::ring::epoch::advance, call);
+        assert_eq!(texts(&client).len(), calls.unwrap_or(TRIES));
     }
 }

@@ -159,23 +159,15 @@ impl Values for &[Raw<'_>] {
     }
 }
 
-/// Values that all have a fixed size.
-impl<const N: usize> Values for &[u64; N] {
-    #[inline(always)]
-    fn words(&self) -> impl ExactSizeIterator<Item = u64> {
-        self.iter().copied()
-    }
-
-    #[inline(always)]
-    fn bytes(&self, _at: usize) -> Option<&[u8]> {
-        None
-    }
+/// Returns the first four bytes of a statement of the call site `id`, which has `count` values.
+#[inline(always)]
+pub(crate) fn call_head(id: SiteId, count: usize) -> u32 {
+    u32::from(id.index()) | u32::from(REGISTERED_DIALECT) << 16 | (count as u32) << 24
 }
 
 #[inline(always)]
 fn head(id: SiteId) -> [u8; HEAD_BYTES] {
-    let [low, high] = id.index().to_le_bytes();
-    [low, high, REGISTERED_DIALECT, id.count() as u8]
+    call_head(id, id.count()).to_le_bytes()
 }
 
 /// Returns the first four bytes of a statement's record, without the severity in the lowest.
@@ -208,8 +200,8 @@ pub(crate) fn encode_record(
     let first = severity as u64 | u64::from(record_head(stream));
     heads[..8].copy_from_slice(&first.to_le_bytes());
     heads[8..].copy_from_slice(&ticks.to_le_bytes());
-    let (call_head, words) = body.split_first_chunk_mut()?;
-    *call_head = head(id);
+    let (site_head, words) = body.split_first_chunk_mut()?;
+    *site_head = head(id);
     let (words, _) = words.as_chunks_mut();
     let variable = id.to_bits() >> SiteId::VARIABLE_SHIFT;
     for (at, word) in values.words().enumerate() {

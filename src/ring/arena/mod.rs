@@ -803,6 +803,7 @@ impl Arena {
     }
 
     /// Returns whether another arena has replaced this one.
+    #[inline(always)]
     pub(super) fn is_replaced(&self) -> bool {
         self.successor.get().is_some()
     }
@@ -868,6 +869,7 @@ impl Arena {
     /// Closing sets the flag and later drains the rings one last time. A record published after
     /// that drain must not count as accepted, so a call that sees the flag fails. Its record
     /// may still be delivered. The caller counts the refusal, unless it logs the record elsewhere.
+    #[inline(always)]
     pub(super) fn confirm_published(&self) -> Result<(), Refusal> {
         // If the arena was replaced, the record is treated like the earlier ones in it. Refusing it
         // could make the caller log a duplicate.

@@ -35,6 +35,7 @@ use crate::sys::witness::{Mark, Witness};
 use crate::sys::{local, prefetch, sanitizers, tsc};
 
 mod carry;
+pub(crate) mod leaf;
 
 /// The version of [`Cursor`], [`Binding`], their table and the encoding of a statement.
 pub const VERSION: u32 = 3;
