@@ -131,6 +131,7 @@ impl Severity {
     }
 
     /// Returns the severity with this discriminant, from 0 (`Trace`) to 5 (`Fatal`).
+    #[inline]
     pub fn from_number(number: u8) -> Option<Severity> {
         Severity::ALL.get(usize::from(number)).copied()
     }

@@ -32,6 +32,17 @@ pub(crate) fn current() -> Epoch {
     Epoch { word, value: word.load(Ordering::Acquire) }
 }
 
+/// Reads the epoch only to compare it with a result of [`current`]. It may be 0, which none is.
+#[inline(always)]
+pub(super) fn peek() -> u64 {
+    fork::wiped_value()
+}
+
+/// Returns the fork generation of the process that had the epoch `value`, modulo a power of 2.
+pub(super) fn generation_of(value: u64) -> u64 {
+    value >> GENERATION_SHIFT
+}
+
 /// Sends the next log call of every thread down the slow path. Call this after changing the state.
 pub(crate) fn advance() {
     // SeqCst: releases the state to `current`, and precedes the last drain of a close.

@@ -55,6 +55,17 @@ pub(crate) fn wiped_word() -> &'static AtomicU64 {
     &page().wiped
 }
 
+/// Returns the value of [`wiped_word`]. Unlike that function, this never maps the page.
+#[inline(always)]
+pub(crate) fn wiped_value() -> u64 {
+    let Some(page) = mapped_page() else {
+        std::hint::cold_path();
+        return 0;
+    };
+    // Relaxed: a caller that needs an order loads the word itself.
+    page.wiped.load(Ordering::Relaxed)
+}
+
 #[inline(always)]
 fn mapped_page() -> Option<&'static Page> {
     // SAFETY: null, or a result of `map_page`, which is never freed.

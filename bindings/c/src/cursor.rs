@@ -9,7 +9,7 @@ use logdrive_core::internals::client::site::{BINDINGS, Binding, Cursor, VERSION,
 use logdrive_core::internals::ring::abandoned;
 
 use crate::handles::{self, LoggerHandle};
-use crate::site::{Raw, logdrive_log_registered};
+use crate::site::{self, Raw, logdrive_log_registered};
 
 /// For logdrive_cursor.h: like logdrive_log_registered, and then fills `bindings` so that the
 /// calling thread's next records need no call. A `version` that this library does not have leaves
@@ -45,6 +45,10 @@ unsafe fn log_and_bind(
     bindings: *mut c_void,
     version: u32,
 ) -> i32 {
+    // No binding would serve the next such call.
+    if site::suppress(logger, severity, id) {
+        return Code::Ok.number();
+    }
     // SAFETY: promised by the caller.
     let code = unsafe { logdrive_log_registered(logger, severity, id, values) };
     if (VERSION_MIN..=VERSION).contains(&version)

@@ -175,6 +175,22 @@ pub unsafe extern "C" fn logdrive_log_registered(
     })
 }
 
+/// For the macros: returns 1 if site.rate_max is known to suppress this call of the registered
+/// descriptor `id`. The call is then counted, and must not be logged. Otherwise returns 0, and the
+/// caller logs as usual, which may still suppress the call. Async-signal-safe.
+#[unsafe(no_mangle)]
+pub extern "C" fn logdrive_suppress(logger: *mut LoggerHandle, severity: i32, id: u64) -> i32 {
+    guard::value(0, || suppress(logger, severity, id).into())
+}
+
+/// As [`logdrive_suppress`].
+#[inline(always)]
+pub(crate) fn suppress(logger: *mut LoggerHandle, severity: i32, id: u64) -> bool {
+    let Ok(severity) = codes::severity(severity) else { return false };
+    let Some(id) = SiteId::from_bits(id) else { return false };
+    handles::fast(logger).suppress(severity, id)
+}
+
 /// # Safety
 /// As for [`logdrive_log_registered`].
 #[inline(always)]
@@ -193,6 +209,13 @@ pub(crate) fn log_routed(
     call: Option<(SiteId, impl Values)>,
     envelope: core_site::Envelope<'_>,
 ) -> Result<(), Code> {
+    // An event of another framework is limited by the logger that its values name.
+    if let Some((id, _)) = call
+        && envelope.time.is_none()
+        && suppress(handle, severity, id.to_bits())
+    {
+        return Ok(());
+    }
     handles::log(handle, severity, move |logger, severity| {
         let (id, values) = call.ok_or(Code::InvalidArgument)?;
         let route = match envelope.time {

@@ -139,6 +139,23 @@ fn the_c_header_writes_registered_statements_itself() {
     }
 }
 
+#[test]
+fn a_parent_and_its_child_each_summarize_the_calls_that_the_shortcut_suppresses() {
+    let dir = tempfile::tempdir().unwrap();
+    let at = dir.path().display();
+    let program = support::compile("c/suppress.c", &[], dir.path());
+    let url = format!("file://{at}/log?ring.dir={at}/rings&layout={{message}}&site.rate_max=1/h");
+    let counts = support::succeed(Command::new(program).arg(url));
+    let expected: u64 = counts.lines().map(|count| count.parse::<u64>().unwrap()).sum();
+    let log = std::fs::read_to_string(dir.path().join("log")).unwrap();
+    let count_in = |line: &str| {
+        let rest = line.strip_prefix("logdrive: site.rate_max suppressed ")?;
+        rest.split(' ').next()?.parse::<u64>().ok()
+    };
+    assert_eq!(log.lines().filter_map(count_in).sum::<u64>(), expected, "{log}");
+    assert_eq!(log.lines().filter(|line| *line == "busy").count(), 2, "{log}");
+}
+
 /// Runs `cpp/site_names.cpp`, checks that no report has its run-time text, and returns its sites.
 fn site_names(program: &Path) -> String {
     let dir = tempfile::tempdir().unwrap();

@@ -13,6 +13,7 @@ use crate::record::directives::Origin;
 use crate::record::site::SiteId;
 use crate::record::site::label::{self, Label};
 use crate::ring::registry::LimitedSite;
+use crate::ring::registry::tally::{Call, Ticket};
 
 /// Applies the levels and the rate limit to the calls of one logger. It decides whether a call is
 /// discarded, logged for all or some destinations, or kept only in the flight recorder.
@@ -39,13 +40,30 @@ impl<'l> CallFilter<'l> {
     /// Returns `None` if the call is discarded.
     #[inline(always)]
     pub(super) fn route_site(self, severity: Severity, id: SiteId) -> Option<Route> {
-        let hash = label::mix(0, id.to_bits());
+        if self.writer.core.levels.limits.is_on() {
+            return self.route_limited_site(severity, id);
+        }
+        self.route_site_by_level(severity, id)
+    }
+
+    #[inline(never)]
+    fn route_limited_site(self, severity: Severity, id: SiteId) -> Option<Route> {
+        let call = Call { logger: self.writer.key, site: id, severity };
+        if call.suppress() {
+            return None;
+        }
+        let ticket = Ticket::new(call);
+        let route = self.route_site_by_level(severity, id)?;
+        self.is_within_rate(route, hash_of(id), &|| Label::of_id(id), Some(ticket)).then_some(route)
+    }
+
+    #[inline(always)]
+    fn route_site_by_level(self, severity: Severity, id: SiteId) -> Option<Route> {
         let enables = |severity| {
             self.writer.core.levels.always_enables(severity)
-                || self.enables(severity, hash, &|| Label::of_id(id).origin)
+                || self.enables(severity, hash_of(id), &|| Label::of_id(id).origin)
         };
         self.route_by_level(severity, enables)
-            .filter(|route| self.is_within_rate(*route, hash, &|| Label::of_id(id)))
     }
 
     /// Applies the levels and the rate limit to a macro call whose call site has no registered ID.
@@ -101,7 +119,7 @@ impl<'l> CallFilter<'l> {
             return Some(route);
         }
         let name_hash = if label.is_site() { 0 } else { self.writer.name_hash() };
-        self.is_within_rate(route, label.site_hash() ^ name_hash, &|| label).then_some(route)
+        self.is_within_rate(route, label.site_hash() ^ name_hash, &|| label, None).then_some(route)
     }
 
     /// Decides by severity where a call goes: to all destinations that use the client's level, only
@@ -187,7 +205,13 @@ impl<'l> CallFilter<'l> {
     /// Each severity is counted apart, because one site, such as a wrapper function, can log at
     /// several. FATAL is exempt: the process may end before a summary could report it.
     #[inline(always)]
-    fn is_within_rate<'a>(self, route: Route, hash: u64, label: &dyn Fn() -> Label<'a>) -> bool {
+    fn is_within_rate<'a>(
+        self,
+        route: Route,
+        hash: u64,
+        label: &dyn Fn() -> Label<'a>,
+        ticket: Option<Ticket>,
+    ) -> bool {
         let Some((limits_id, set)) = self.writer.core.levels.limits.current() else { return true };
         if route.stream.is_recorded() || route.severity == Severity::Fatal {
             return true;
@@ -208,8 +232,15 @@ impl<'l> CallFilter<'l> {
             set.note(&label());
             set.limits.rate(&label())
         };
-        process.registry().is_within_rate(clock, LimitedSite { key, limits_id, rate, label })
+        process
+            .registry()
+            .is_within_rate(clock, LimitedSite { key, limits_id, rate, label, ticket })
     }
+}
+
+#[inline(always)]
+fn hash_of(id: SiteId) -> u64 {
+    label::mix(0, id.to_bits())
 }
 
 #[cfg(test)]
@@ -221,8 +252,10 @@ mod tests {
     use super::*;
     use crate::client::logger::handle::Handle;
     use crate::primitives::error::Code;
+    use crate::record::limits::Limits;
+    use crate::record::site::{Descriptor, Dialect, Location};
     use crate::sys::mutex::Mutex;
-    use crate::{Client, Config, Logger};
+    use crate::{Client, Config, LoggedRecord, Logger};
 
     fn open(options: &str) -> Client {
         Client::start(&Config::from_url(&format!("memory://?{options}")).unwrap()).unwrap()
@@ -358,6 +391,111 @@ mod tests {
         check_summaries("1 record");
         burst(3);
         assert_eq!(client.suppressed_records(), 8, "calls after closing are refused instead");
+    }
+
+    fn busy_site() -> SiteId {
+        let descriptor = Descriptor {
+            dialect: Dialect::Rust,
+            format: b"busy",
+            arguments: 0,
+            names: &[],
+            location: Location::NONE,
+            flags: 0,
+        };
+        descriptor.register(&[]).unwrap()
+    }
+
+    fn log_busy(logger: &Logger, severity: Severity) -> Result<(), Code> {
+        logger.log_registered(severity, busy_site(), &[])
+    }
+
+    fn takes_shortcut(logger: &Logger, severity: Severity) -> bool {
+        Handle(logger.writer.key).suppress(severity, busy_site())
+    }
+
+    /// Logs at INFO until a call takes the shortcut, and returns the number of calls. It may need
+    /// more than the rate allows, because other tests advance the epoch.
+    fn exceed_rate(logger: &Logger) -> u64 {
+        let is_last = |_: &u64| {
+            log_busy(logger, Severity::Info).unwrap();
+            takes_shortcut(logger, Severity::Info)
+        };
+        (1..1000).find(is_last).unwrap() + 1
+    }
+
+    #[test]
+    fn the_shortcut_counts_for_one_logger_and_severity_until_the_window_ends() {
+        let client = open("site.rate_max=2/s,audit=off");
+        let db = client.named("db");
+        for window in 0..3 {
+            let before = client.suppressed_records();
+            let suppressed = exceed_rate(&db) - 2;
+            assert_eq!(client.suppressed_records() - before, suppressed);
+            assert!(!takes_shortcut(&db, Severity::Warn));
+            assert!(!takes_shortcut(&client.named("audit"), Severity::Info));
+            assert_eq!(texts(&client), ["busy"; 2], "window {window}");
+            end_window(&client);
+            let summary = texts(&client).concat();
+            assert!(summary.contains(&format!("suppressed {suppressed} record")), "{summary}");
+        }
+    }
+
+    #[test]
+    fn the_shortcut_ends_with_a_change_of_limits_or_levels_and_with_a_close() {
+        let client = open("site.rate_max=1/h");
+        let set_limits = |text: &str| {
+            assert!(client.writer.core.levels.set_limits(&Limits::parse(text).unwrap()));
+        };
+        let mut suppressed = exceed_rate(&client) - 1;
+        set_limits("2/h");
+        suppressed += exceed_rate(&client) - 1;
+        assert_eq!(texts(&client), ["busy"; 2]);
+        client.set_level(Severity::Warn);
+        assert!(!takes_shortcut(&client, Severity::Info));
+        client.set_level(Severity::Info);
+        suppressed += exceed_rate(&client);
+        client.clone().close(Duration::ZERO).unwrap();
+        assert_eq!(log_busy(&client, Severity::Info), Err(Code::Closed));
+        assert_eq!(client.suppressed_records(), suppressed);
+        assert!(texts(&client).concat().contains(&format!("suppressed {suppressed} records")));
+    }
+
+    #[test]
+    fn a_tally_that_is_opened_after_its_window_suppresses_nothing() {
+        let client = open("site.rate_max=1/s");
+        log_busy(&client, Severity::Info).unwrap();
+        let call = Call { logger: client.writer.key, site: busy_site(), severity: Severity::Info };
+        let late = Some(Ticket::new(call));
+        end_window(&client);
+        let route = Route { severity: Severity::Info, stream: StreamId(0) };
+        let label = || Label::of_id(call.site);
+        let is_admitted = || client.call_filter().is_within_rate(route, 7, &label, late);
+        assert!(is_admitted());
+        assert!(!is_admitted());
+        assert!(!call.suppress());
+    }
+
+    #[test]
+    fn concurrent_calls_are_logged_or_summarized_once_while_windows_end() {
+        const CALLS: u64 = 20_000;
+        let client = open("site.rate_max=3/s");
+        let flood = || {
+            for number in 0..CALLS {
+                crate::log!(client, Severity::Info, "{}", number).unwrap();
+            }
+        };
+        std::thread::scope(|scope| {
+            let threads = [(); 3].map(|()| scope.spawn(flood));
+            while !threads.iter().all(|thread| thread.is_finished()) {
+                end_window(&client);
+            }
+        });
+        end_window(&client);
+        let calls_of = |record: &LoggedRecord| match record.attribute("suppressed") {
+            Some(count) => count.parse().unwrap(),
+            None => 1,
+        };
+        assert_eq!(client.take_records().iter().map(calls_of).sum::<u64>(), 3 * CALLS);
     }
 
     #[test]

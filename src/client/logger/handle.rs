@@ -7,10 +7,11 @@ use crate::record::Severity;
 use crate::record::site::{SiteBody, SiteId, Values};
 use crate::ring::cursor::{BINDINGS, Binding};
 use crate::ring::registry::fast_path::{self, Target};
+use crate::ring::registry::tally::Call;
 
 /// The number that a binding has given a logger with `Logger::with_handle`.
 ///
-/// The methods return whether the record is logged. If not, the call must go through the `Logger`.
+/// The methods return whether the call is complete. If not, the call must go through the `Logger`.
 #[derive(Clone, Copy, Debug)]
 pub struct Handle(pub u64);
 
@@ -49,6 +50,14 @@ impl Handle {
         }
         let Some(body) = SiteBody::new(id, values) else { return false };
         self.target(severity).push_record(envelope.key, &[], body.with_time(envelope.time))
+    }
+
+    /// Returns `true` if `site.rate_max` is known to suppress this call of the site `id`. The call
+    /// is then counted and complete.
+    #[inline(always)]
+    #[must_use]
+    pub fn suppress(self, severity: Severity, id: SiteId) -> bool {
+        Call { logger: self.0, site: id, severity }.suppress()
     }
 
     /// Lets the C header that owns `table` write this logger's records on the calling thread.

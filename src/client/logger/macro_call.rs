@@ -112,9 +112,22 @@ impl Logger {
         if leaf::write(self.writer.key, statement) {
             return Ok(());
         }
+        self.log_declined(statement)
+    }
+
+    /// Continues a call that the leaf has declined. It is short for one that is suppressed.
+    #[inline(never)]
+    fn log_declined<const N: usize, const S: usize>(
+        &self,
+        statement: &Statement<'_, N, S>,
+    ) -> Result<(), Code> {
+        if Handle(self.writer.key).suppress(statement.severity, statement.id) {
+            return Ok(());
+        }
         self.log_generally(statement)
     }
 
+    /// It is apart from `log_declined`, so that a suppressed call needs no stack frame.
     #[inline(never)]
     fn log_generally<const N: usize, const S: usize>(
         &self,

@@ -40,6 +40,7 @@ pub(crate) mod fast_path;
 mod rate_limit;
 pub(crate) mod scope;
 mod shared_ring;
+pub(crate) mod tally;
 #[cfg(all(test, not(loom)))]
 mod tests;
 

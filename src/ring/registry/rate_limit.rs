@@ -2,7 +2,7 @@
 //!
 //! A call adds 1 to its site's counter and reads no clock. A background thread ends a *window* each
 //! second: it logs how many calls of each site were suppressed, and resets the counters whose
-//! period is over.
+//! period is over. Most suppressed calls of a registered site reach only its `tally`.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
@@ -13,6 +13,7 @@ use crate::record::site::label::Label;
 use crate::record::tag::SiteTag;
 use crate::record::value::{FieldsBuf, Value};
 use crate::record::{Record, SUPPRESSED_NAME, Severity, Structured};
+use crate::ring::registry::tally::{self, Owner, Ticket};
 use crate::sys::mutex::Mutex;
 
 /// The number of buckets in the rate limiter's hash table. Each counts the log calls of one call
@@ -21,6 +22,8 @@ use crate::sys::mutex::Mutex;
 const BUCKETS: usize = 8192;
 const WINDOW_NANOS: u64 = 1_000_000_000;
 const PROBES_MAX: usize = 32;
+
+static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 
 /// A call site as the limiter sees it.
 #[derive(Clone, Copy)]
@@ -33,6 +36,9 @@ pub(crate) struct LimitedSite<'a, 'l> {
     pub(crate) rate: &'a dyn Fn() -> Rate,
     /// Describes the site. It is called when the site first exceeds its rate.
     pub(crate) label: &'a dyn Fn() -> Label<'l>,
+    /// Lets further calls like this one skip the limiter if it is suppressed. Only a call of a
+    /// registered site has one.
+    pub(crate) ticket: Option<Ticket>,
 }
 
 #[derive(Default)]
@@ -94,6 +100,8 @@ impl Bucket {
 
 /// Counts the calls of each call site to enforce `site.rate_max`, for one client in one process.
 pub(crate) struct RateLimiter {
+    /// Identifies the limiter as the owner of tallies.
+    id: u64,
     buckets: Box<[Bucket]>,
     /// The number of each site's suppressed calls that summary records have reported. Log calls
     /// never lock it.
@@ -106,7 +114,10 @@ impl RateLimiter {
     pub(crate) fn new(now: Moment) -> Self {
         let buckets = (0..BUCKETS).map(|_| Bucket::default()).collect();
         let window_end = AtomicU64::new(now.0 + WINDOW_NANOS);
-        Self { buckets, reported: Mutex::default(), window_end }
+        // Relaxed: only uniqueness matters.
+        let id = NEXT_ID.fetch_add(1, Ordering::Relaxed);
+        tally::start_window();
+        Self { id, buckets, reported: Mutex::default(), window_end }
     }
 
     /// Returns whether the current one-second window has ended, and if so schedules the end of the
@@ -121,12 +132,14 @@ impl RateLimiter {
     /// Counts a log call of `site`, and returns whether it is within the site's rate.
     #[inline]
     pub(crate) fn admits(&self, site: LimitedSite<'_, '_>) -> bool {
-        let (first, key) = (&self.buckets[(site.key >> 32) as usize % BUCKETS], site.key | 1);
+        let first = (site.key >> 32) as usize % BUCKETS;
+        let key = site.key | 1;
         // Relaxed: counters. The table of tags publishes its own entries.
-        let is_first = first.key.load(Ordering::Relaxed) == key;
-        let Some(bucket) = is_first.then_some(first).or_else(|| self.find(key)) else {
+        let is_first = self.buckets[first].key.load(Ordering::Relaxed) == key;
+        let Some(index) = is_first.then_some(first).or_else(|| self.find(key)) else {
             return true;
         };
+        let bucket = &self.buckets[index];
         // Relaxed: as above.
         let mut rate = bucket.rate.load(Ordering::Relaxed);
         if (rate >> 48) as u16 != site.limits_id {
@@ -144,20 +157,24 @@ impl RateLimiter {
         }
         // Relaxed: as above.
         bucket.unreported.fetch_add(1, Ordering::Relaxed);
+        if let Some(ticket) = site.ticket {
+            ticket.open_tally(Owner { limiter: self.id, bucket: index as u64 });
+        }
         false
     }
 
-    /// Returns the bucket of `key`, obtaining a free one if necessary. Returns `None` if all probed
-    /// buckets belong to other call sites.
+    /// Returns the index of the bucket of `key`, obtaining a free one if necessary. Returns `None`
+    /// if all probed buckets belong to other call sites.
     #[cold]
-    fn find(&self, key: u64) -> Option<&Bucket> {
-        let probes = (0..PROBES_MAX).map(|at| &self.buckets[((key >> 32) as usize + at) % BUCKETS]);
+    fn find(&self, key: u64) -> Option<usize> {
+        let probes = (0..PROBES_MAX).map(|at| ((key >> 32) as usize + at) % BUCKETS);
         // Relaxed: see `admits`.
-        let is_own = |bucket: &&Bucket| bucket.key.load(Ordering::Relaxed) == key;
-        let take = |bucket: &&Bucket| {
+        let is_own = |index: &usize| self.buckets[*index].key.load(Ordering::Relaxed) == key;
+        let take = |index: &usize| {
             let obtain = |old: u64| (old == 0 || old == key).then_some(key);
+            let word = &self.buckets[*index].key;
             // Relaxed: see `admits`.
-            bucket.key.fetch_update(Ordering::Relaxed, Ordering::Relaxed, obtain).is_ok()
+            word.fetch_update(Ordering::Relaxed, Ordering::Relaxed, obtain).is_ok()
         };
         probes.clone().find(is_own).or_else(|| probes.clone().find(take))
     }
@@ -171,6 +188,12 @@ impl RateLimiter {
                 *counts.entry(bucket.site()).or_default() += count;
             }
         }
+        // Counts move from the tallies to the buckets, so in this order none is read twice.
+        tally::inspect(self.id, |index, count| {
+            if count > 0 {
+                *counts.entry(self.buckets[index].site()).or_default() += count;
+            }
+        });
         counts
     }
 
@@ -181,6 +204,10 @@ impl RateLimiter {
         ticks: u64,
         log: &mut dyn FnMut(&Record<'_, Structured<'_>>) -> bool,
     ) {
+        tally::collect(self.id, |index, count| {
+            // Relaxed: see `admits`.
+            self.buckets[index].unreported.fetch_add(count, Ordering::Relaxed);
+        });
         for bucket in &self.buckets {
             let calls = bucket.end_window();
             // Relaxed: see `admits`.
@@ -196,6 +223,14 @@ impl RateLimiter {
                 bucket.unreported.fetch_add(count, Ordering::Relaxed);
             }
         }
+        // A call that was suppressed before its bucket was reset may open a tally at any time.
+        tally::start_window();
+    }
+}
+
+impl Drop for RateLimiter {
+    fn drop(&mut self) {
+        tally::collect(self.id, |_, _| ());
     }
 }
 
@@ -235,7 +270,8 @@ mod tests {
 
     fn admits(limiter: &RateLimiter, key: u64, count: u32, seconds: u16) -> bool {
         let label = &|| Label { template: b"busy", ..Label::default() };
-        limiter.admits(LimitedSite { key, limits_id: 1, rate: &|| Rate { count, seconds }, label })
+        let rate = &|| Rate { count, seconds };
+        limiter.admits(LimitedSite { key, limits_id: 1, rate, label, ticket: None })
     }
 
     fn suppressed(limiter: &RateLimiter) -> u64 {

@@ -84,6 +84,7 @@ pub const SECTIONS: &[(&str, &[&str])] = &[
         "LOGDRIVE_HAS_TIME", "LOGDRIVE_IS_HIDDEN", "logdrive_envelope", "logdrive_log_enveloped",
         "LOGDRIVE_STATEMENT_*", "logdrive_statement", "LOGDRIVE_HAS_STATEMENTS_",
         "logdrive_log_and_bind", "logdrive_confirm", "logdrive_make_room", "logdrive_make_room_for",
-        "logdrive_every_*", "LOGDRIVE_THROTTLE_", "LOGDRIVE_LEVELS_*", "logdrive_levels",
+        "logdrive_suppress", "logdrive_every_*", "LOGDRIVE_THROTTLE_", "LOGDRIVE_LEVELS_*",
+        "logdrive_levels",
     ]),
 ];
