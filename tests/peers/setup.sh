@@ -9,6 +9,7 @@
 set -euo pipefail
 
 declare -A system_packages=(
+    [aarch64]='g++-aarch64-linux-gnu qemu-user'
     [browser]=chromium
     # HTTP servers for the examples, {fmt}, and the oldest supported spdlog and glog.
     [c]='g++ libmicrohttpd-dev libcpp-httplib-dev libfmt-dev pkg-config cmake valgrind libspdlog-dev
@@ -156,6 +157,10 @@ kfake | lumberjack)
 rust-cross)
     # The standard libraries for macOS and Windows, and the compiler that built them.
     conda_install --no-deps rust{,-std-{"$(uname -m)"-unknown-linux-gnu,aarch64-apple-darwin,x86_64-pc-windows-msvc}}=1.96.0
+    ;;
+rust-source)
+    # The standard library's source, for targets of which conda-forge has no build.
+    conda_install --no-deps rust{,-src,-std-"$(uname -m)"-unknown-linux-gnu}=1.96.0
     ;;
 cpp-loggers)
     # The newest supported versions. Debian 12 has no Quill, and its Abseil predates absl/log.

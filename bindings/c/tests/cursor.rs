@@ -4,7 +4,6 @@
 mod support;
 
 use std::os::unix::process::ExitStatusExt;
-use std::path::Path;
 use std::process::Command;
 
 use serde_json::Value;
@@ -107,14 +106,6 @@ fn the_arguments_of_a_macro_may_point_into_temporaries() {
     support::succeed(&mut Command::new(support::compile("cpp/temporaries.cpp", &[], dir.path())));
 }
 
-/// Returns the size of a module's thread-local segment.
-fn thread_local_bytes(module: &Path) -> usize {
-    let segments = support::succeed(Command::new("readelf").arg("-lW").arg(module));
-    let line = segments.lines().find(|line| line.trim_start().starts_with("TLS")).unwrap();
-    let size = line.split_whitespace().nth(5).unwrap();
-    usize::from_str_radix(size.trim_start_matches("0x"), 16).unwrap()
-}
-
 #[test]
 fn a_module_has_one_table_however_many_files_include_the_header() {
     const TABLE_BYTES: usize = 2048;
@@ -144,11 +135,11 @@ fn a_module_has_one_table_however_many_files_include_the_header() {
             let options = ["-DMAIN", "-O0", "-fPIC", lto, &cpp, &c, &c, last];
             support::compile_with(compiler, SOURCE, &options, dir.path())
         };
-        assert_eq!(thread_local_bytes(&link("-shared")), TABLE_BYTES, "{compiler} {lto}");
+        assert_eq!(support::thread_local_bytes(&link("-shared")), TABLE_BYTES, "{compiler} {lto}");
 
         // An object from the released header keeps its own storage.
         let program = link(&old);
-        assert!(thread_local_bytes(&program) <= 2 * TABLE_BYTES, "{compiler} {lto}");
+        assert!(support::thread_local_bytes(&program) <= 2 * TABLE_BYTES, "{compiler} {lto}");
         let url = format!("file://{at}/log?ring.dir={at}/rings&layout={{message}}");
         support::succeed(Command::new(program).env("URL", url));
         assert_eq!(std::fs::read_to_string(dir.path().join("log")).unwrap(), "0\n1\n2\n".repeat(5));

@@ -27,6 +27,12 @@ pub fn library() -> PathBuf {
     built("liblogdrive.so", "-p logdrive-c")
 }
 
+/// Returns the path of the Rust crate, whose dependencies are in `deps` beside it.
+pub fn core_crate() -> PathBuf {
+    // Both have the same file of dependencies, and the library is built from the crate.
+    library().with_file_name("liblogdrive.rlib")
+}
+
 /// Returns the path of the `logdrive` binary. `BIN` selects a prebuilt one.
 pub fn tool() -> PathBuf {
     std::env::var_os("BIN").map_or_else(|| built("logdrive", "--features cli"), PathBuf::from)
@@ -46,7 +52,7 @@ fn built(name: &str, arguments: &str) -> PathBuf {
     path
 }
 
-fn is_gate() -> bool {
+pub fn is_gate() -> bool {
     std::env::var("TEST_TIER").is_ok_and(|tier| tier == "gate")
 }
 
@@ -91,7 +97,6 @@ pub fn compile(source: &str, options: &[&str], dir: &Path) -> PathBuf {
 pub fn compile_with(name: &str, source: &str, options: &[&str], dir: &Path) -> PathBuf {
     let standard = if source.ends_with(".c") { "-std=c11" } else { "-std=c++17" };
     let program = dir.join(source.replace(['/', '.'], "-"));
-    let library = library();
     let mut compiler = compiler(name);
     let (libraries, options): (Vec<&str>, Vec<&str>) =
         options.iter().copied().partition(|option| option.starts_with("-l"));
@@ -99,19 +104,25 @@ pub fn compile_with(name: &str, source: &str, options: &[&str], dir: &Path) -> P
     let folder =
         if source.starts_with("examples/") { root().into() } else { package().join("tests") };
     compiler.arg(folder.join(source)).arg("-o").arg(&program);
-    compiler.arg(&library).arg(format!("-Wl,-rpath,{}", profile_dir().display()));
+    compiler.args(library_flags());
     // Libraries must follow the source file that uses them.
     compiler.args(libraries).args(["-pthread", "-ldl"]);
     let output = compiler.output().unwrap();
     let text = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{compiler:?}: {text}");
+    program
+}
+
+/// Returns the linker's arguments for the shared library, with which a program finds it too.
+pub fn library_flags() -> [String; 2] {
+    let library = library();
     // The dynamic loader looks the library up by its soname.
     let versioned = profile_dir().join(soname());
     if !versioned.exists() {
         // Another test may have created the link in the meantime.
         let _exists = std::os::unix::fs::symlink(&library, &versioned);
     }
-    program
+    [library.display().to_string(), format!("-Wl,-rpath,{}", profile_dir().display())]
 }
 
 /// Returns the library's soname, by which the dynamic loader finds it.
@@ -120,6 +131,14 @@ pub fn soname() -> String {
     let text = String::from_utf8(output.stdout).unwrap();
     let line = text.lines().find(|line| line.contains("SONAME")).unwrap();
     line.split(['[', ']']).nth(1).unwrap().to_owned()
+}
+
+/// Returns the size of a module's thread-local segment.
+pub fn thread_local_bytes(module: &Path) -> usize {
+    let segments = succeed(Command::new("readelf").arg("-lW").arg(module));
+    let line = segments.lines().find(|line| line.trim_start().starts_with("TLS")).unwrap();
+    let size = line.split_whitespace().nth(5).unwrap();
+    usize::from_str_radix(size.trim_start_matches("0x"), 16).unwrap()
 }
 
 /// Polls until `is_met` returns `true`. After a minute, panics with `what` in the message.
@@ -169,9 +188,15 @@ pub fn succeed(command: &mut Command) -> String {
 /// Runs a command and returns its output. Aborts it after a minute, or five under Valgrind, so that
 /// a hang fails the test.
 pub fn run(command: &mut Command) -> Output {
-    let seconds = if command.get_program() == "valgrind" { "300" } else { "60" };
+    let seconds = if command.get_program() == "valgrind" { 300 } else { 60 };
+    run_within(seconds, command)
+}
+
+/// Like [`run`], for a command that may need up to `seconds` on a busy machine.
+pub fn run_within(seconds: u32, command: &Command) -> Output {
     let mut limited = Command::new("timeout");
-    limited.args(["--signal=ABRT", seconds]).arg(command.get_program()).args(command.get_args());
+    limited.arg("--signal=ABRT").arg(seconds.to_string());
+    limited.arg(command.get_program()).args(command.get_args());
     for (name, value) in command.get_envs() {
         match value {
             Some(value) => limited.env(name, value),
