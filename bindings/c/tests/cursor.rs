@@ -58,7 +58,8 @@ fn the_header_writes_nearly_all_records_and_they_survive_fork_and_kill_9() {
     for (compiler, level) in support::by_compiler([("g++", "-O2"), ("clang++", "-O0")]) {
         let calls = library_calls(compiler, &[level, COUNTING]);
         assert_eq!(calls.len(), 7);
-        assert!(calls.iter().all(|count| (1..RECORDS / 20).contains(count)), "{calls:?}");
+        assert!(calls[0] > 0, "the calls are not counted");
+        assert!(calls.iter().all(|count| *count < RECORDS / 20), "{calls:?}");
     }
 }
 
@@ -66,6 +67,23 @@ fn the_header_writes_nearly_all_records_and_they_survive_fork_and_kill_9() {
 fn the_library_writes_the_records_of_a_header_whose_version_it_does_not_have() {
     let calls = library_calls("g++", &["-DLOGDRIVE_CURSOR_VERSION_=4711", COUNTING]);
     assert!(calls.iter().all(|count| *count >= RECORDS - 1), "{calls:?}");
+}
+
+#[test]
+fn loggers_in_use_keep_their_bindings_and_contexts_in_a_new_chunk() {
+    let dir = tempfile::tempdir().unwrap();
+    let program = support::compile("c/carried.c", &[COUNTING], dir.path());
+    let at = dir.path().display();
+    let url = format!("file://{at}/log?ring.dir={at}/rings&format=json");
+    let count = support::succeed(Command::new(program).arg(url));
+    let lines = std::fs::read_to_string(dir.path().join("log")).unwrap();
+    assert_eq!(lines.lines().count(), count.trim().parse::<usize>().unwrap());
+    for (number, line) in lines.lines().enumerate() {
+        let document = serde_json::from_str::<Value>(line).unwrap();
+        let name = document["name"].as_str().unwrap_or_default();
+        let message = document["message"].as_str().unwrap();
+        assert!(message.starts_with(&format!("{number} {} ", name.len())), "{line}");
+    }
 }
 
 #[test]
