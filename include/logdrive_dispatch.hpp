@@ -115,7 +115,7 @@ class LOGDRIVE_PER_MODULE_ general_call<Shape, std::index_sequence<At...>> {
 
 #ifdef LOGDRIVE_HAS_SLOTS_
   LOGDRIVE_AT_CALL_ static std::int32_t write(logdrive_logger *logger, [[maybe_unused]] std::int32_t level,
-                                              const logdrive_slot_ *known, [[maybe_unused]] bool has_message,
+                                              logdrive_slot_ *known, [[maybe_unused]] bool has_message,
                                               operands &given, [[maybe_unused]] const logdrive_field *fields) noexcept {
     if constexpr (operands::has_key) {
       return logdrive_log_enveloped(logger, level, known->id, nullptr, given.values + !has_message, &given.envelope);

@@ -45,7 +45,7 @@ enum { LOGDRIVE_LEAF_BYTES_ = 512 };
 typedef struct logdrive_attempt_ {
   logdrive_logger *logger;
   logdrive_cursor_ *unsettled; /* The busy cursor if the record is published, and otherwise NULL. */
-  const logdrive_slot_ *volatile slot; /* Storing it costs less than keeping it in a register. */
+  logdrive_slot_ *volatile slot; /* Storing it costs less than keeping it in a register. */
   volatile uint64_t witness;
 } logdrive_attempt_;
 
@@ -63,8 +63,9 @@ LOGDRIVE_INLINED_ void logdrive_give_up_(const logdrive_frame_ *frame, logdrive_
 
 /* Writes the heads of a statement with `count` values. Returns 0 if it gives up. */
 LOGDRIVE_INLINED_ int logdrive_begin_leaf_(logdrive_frame_ *frame, logdrive_attempt_ *attempt,
-                                           logdrive_logger *logger, const logdrive_slot_ *slot,
-                                           uint64_t ticks, size_t count) {
+                                           logdrive_logger *logger, logdrive_slot_ *slot,
+                                           size_t count) {
+  const uint64_t ticks = logdrive_ticks_();
   attempt->slot = slot;
   if (LOGDRIVE_RARELY_(!logdrive_enter_(frame, &attempt->witness, logger, &slot->severity_bit))) {
     attempt->logger = logger;
@@ -95,9 +96,34 @@ LOGDRIVE_INLINED_ int logdrive_end_leaf_(const logdrive_frame_ *frame, logdrive_
   return 1;
 }
 
+LOGDRIVE_INLINED_ int logdrive_was_suppressed_(const logdrive_slot_ *slot) {
+  return LOGDRIVE_PEEK_(uint8_t, slot->is_suppressed) != 0;
+}
+
+/* In place of an attempt, for a site that exceeds its rate. Returns whether the call is counted as
+ * suppressed, and otherwise gives up. */
+LOGDRIVE_INLINED_ int logdrive_suppress_again_(logdrive_attempt_ *attempt, logdrive_logger *logger,
+                                               logdrive_slot_ *slot) {
+  attempt->logger = logger;
+  attempt->unsettled = NULL;
+  attempt->slot = slot;
+  attempt->witness = 0;
+  return logdrive_suppress(logger, slot->severity, slot->id);
+}
+
 /* Returns whether a call needs no further write although its leaf writer has given up. */
 LOGDRIVE_INLINED_ int logdrive_is_over_(const logdrive_attempt_ *attempt) {
-  return attempt->unsettled != NULL && logdrive_settle_(attempt->unsettled);
+  logdrive_slot_ *const slot = attempt->slot;
+  uint8_t is_suppressed;
+  if (attempt->unsettled != NULL) {
+    return logdrive_settle_(attempt->unsettled);
+  }
+  is_suppressed = logdrive_suppress(attempt->logger, slot->severity, slot->id) != 0;
+  /* A store in each call would move the slot between the caches of the site's threads. */
+  if (logdrive_was_suppressed_(slot) != is_suppressed) {
+    __atomic_store_n(&slot->is_suppressed, is_suppressed, __ATOMIC_RELAXED);
+  }
+  return is_suppressed;
 }
 
 /* Stores a string as the value with this index. Returns 0 if the general writer must. */
@@ -244,7 +270,7 @@ LOGDRIVE_INLINED_ void logdrive_keep_each_(logdrive_raw *kept, First first, Rest
 
 LOGDRIVE_SHARED_ int32_t logdrive_finish_(const logdrive_attempt_ *attempt,
                                           logdrive_raw *values) noexcept {
-  const logdrive_slot_ *const slot = attempt->slot;
+  logdrive_slot_ *const slot = attempt->slot;
   if (logdrive_is_over_(attempt)) {
     return LOGDRIVE_OK;
   }
@@ -258,15 +284,19 @@ LOGDRIVE_SHARED_ int32_t logdrive_finish_(const logdrive_attempt_ *attempt,
  */
 template <class... Values>
 LOGDRIVE_HIDDEN_ LOGDRIVE_LEAF_ __attribute__((__noinline__)) int32_t logdrive_write_leaf_(
-    logdrive_logger *logger, const logdrive_slot_ *slot, Values... values) noexcept {
-  const uint64_t ticks = logdrive_ticks_();
+    logdrive_logger *logger, logdrive_slot_ *slot, Values... values) noexcept {
   logdrive_frame_ frame;
   /* This order keeps the attempt near the cache line of the return address. */
   struct {
     logdrive_raw values[sizeof...(Values) + 1];
     logdrive_attempt_ attempt;
   } stack;
-  if (logdrive_begin_leaf_(&frame, &stack.attempt, logger, slot, ticks, sizeof...(Values))) {
+  if (LOGDRIVE_RARELY_(logdrive_was_suppressed_(slot))) {
+    logdrive_keep_each_(stack.values, values...);
+    const int is_counted = logdrive_suppress_again_(&stack.attempt, logger, slot);
+    return is_counted ? LOGDRIVE_OK : logdrive_finish_(&stack.attempt, stack.values);
+  }
+  if (logdrive_begin_leaf_(&frame, &stack.attempt, logger, slot, sizeof...(Values))) {
     const int is_whole = logdrive_put_each_(&frame, 0, values...);
     if (logdrive_end_leaf_(&frame, &stack.attempt, is_whole)) {
       return LOGDRIVE_OK;
@@ -299,11 +329,14 @@ LOGDRIVE_INLINED_ int logdrive_put_strings_(logdrive_frame_ *frame, uint64_t id,
  */
 template <size_t... Index>
 LOGDRIVE_HIDDEN_ LOGDRIVE_LEAF_ __attribute__((__noinline__)) int32_t logdrive_write_mixed_(
-    logdrive_logger *logger, const logdrive_slot_ *slot, logdrive_raw *values) noexcept {
-  const uint64_t ticks = logdrive_ticks_();
+    logdrive_logger *logger, logdrive_slot_ *slot, logdrive_raw *values) noexcept {
   logdrive_attempt_ attempt;
   logdrive_frame_ frame;
-  if (logdrive_begin_leaf_(&frame, &attempt, logger, slot, ticks, sizeof...(Index))) {
+  if (LOGDRIVE_RARELY_(logdrive_was_suppressed_(slot))) {
+    const int is_counted = logdrive_suppress_again_(&attempt, logger, slot);
+    return is_counted ? LOGDRIVE_OK : logdrive_finish_(&attempt, values);
+  }
+  if (logdrive_begin_leaf_(&frame, &attempt, logger, slot, sizeof...(Index))) {
     const int is_whole = logdrive_put_each_(&frame, 0, values[Index].number...) &&
                          logdrive_put_strings_(&frame, slot->id, values);
     if (logdrive_end_leaf_(&frame, &attempt, is_whole)) {

@@ -116,7 +116,7 @@ class LOGDRIVE_PER_MODULE_ site_slot {
   }
 
   // Valid after a match.
-  LOGDRIVE_AT_CALL_ const logdrive_slot_ *filled() const noexcept { return &slot_; }
+  LOGDRIVE_AT_CALL_ logdrive_slot_ *filled() noexcept { return &slot_; }
 
   // Remembers a direct site whose strings are constant, unless the slot is taken.
   LOGDRIVE_AT_CALL_ void offer(const site &known, std::int32_t level) noexcept {
