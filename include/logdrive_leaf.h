@@ -41,10 +41,11 @@ static inline void logdrive_measure_strings_(uint64_t id, logdrive_raw *values) 
 
 enum { LOGDRIVE_LEAF_BYTES_ = 512 };
 
-/* What a leaf writer keeps on its stack. It sets the first two members only if it gives up. */
+/* What a leaf writer keeps on its stack. It sets the first three members only if it gives up. */
 typedef struct logdrive_attempt_ {
   logdrive_logger *logger;
-  logdrive_cursor_ *unsettled; /* The busy cursor if the record is published, and otherwise NULL. */
+  logdrive_cursor_ *cursor; /* NULL if no binding serves the call. */
+  int is_published;         /* Valid with a cursor, which is then still busy. */
   logdrive_slot_ *volatile slot; /* Storing it costs less than keeping it in a register. */
   volatile uint64_t witness;
 } logdrive_attempt_;
@@ -55,7 +56,8 @@ LOGDRIVE_INLINED_ void logdrive_give_up_(const logdrive_frame_ *frame, logdrive_
   /* The binding cannot change while its cursor is busy. Reading the logger from it frees a
    * register. */
   memcpy(&attempt->logger, &frame->binding->key, 8);
-  attempt->unsettled = is_published ? frame->cursor : NULL;
+  attempt->cursor = frame->cursor;
+  attempt->is_published = is_published;
   if (!is_published) {
     logdrive_leave_(frame);
   }
@@ -69,7 +71,7 @@ LOGDRIVE_INLINED_ int logdrive_begin_leaf_(logdrive_frame_ *frame, logdrive_atte
   attempt->slot = slot;
   if (LOGDRIVE_RARELY_(!logdrive_enter_(frame, &attempt->witness, logger, &slot->severity_bit))) {
     attempt->logger = logger;
-    attempt->unsettled = NULL;
+    attempt->cursor = NULL;
     return 0;
   }
   if (LOGDRIVE_RARELY_(LOGDRIVE_CAST_(uint16_t, slot->site_head) >= frame->binding->leaf_sites) ||
@@ -105,7 +107,7 @@ LOGDRIVE_INLINED_ int logdrive_was_suppressed_(const logdrive_slot_ *slot) {
 LOGDRIVE_INLINED_ int logdrive_suppress_again_(logdrive_attempt_ *attempt, logdrive_logger *logger,
                                                logdrive_slot_ *slot) {
   attempt->logger = logger;
-  attempt->unsettled = NULL;
+  attempt->cursor = NULL;
   attempt->slot = slot;
   attempt->witness = 0;
   return logdrive_suppress(logger, slot->severity, slot->id);
@@ -115,9 +117,10 @@ LOGDRIVE_INLINED_ int logdrive_suppress_again_(logdrive_attempt_ *attempt, logdr
 LOGDRIVE_INLINED_ int logdrive_is_over_(const logdrive_attempt_ *attempt) {
   logdrive_slot_ *const slot = attempt->slot;
   uint8_t is_suppressed;
-  if (attempt->unsettled != NULL) {
-    return logdrive_settle_(attempt->unsettled);
+  if (attempt->cursor != NULL) {
+    return attempt->is_published && logdrive_settle_(attempt->cursor);
   }
+  /* With a rate limit, no binding serves any call. */
   is_suppressed = logdrive_suppress(attempt->logger, slot->severity, slot->id) != 0;
   /* A store in each call would move the slot between the caches of the site's threads. */
   if (logdrive_was_suppressed_(slot) != is_suppressed) {

@@ -89,7 +89,7 @@ class LOGDRIVE_PER_MODULE_ site_slot {
       // compiler from merging the copies of different statements.
       __asm__ __inline__ __volatile__(
           ".pushsection .bss.logdrive_slots,\"aw?\",%%nobits\n"
-          ".balign 64\n"
+          ".balign 32\n"
           ".Llogdrive_slot%=: .zero %c1\n"
           ".popsection\n\t"
 #ifdef __x86_64__

@@ -133,7 +133,16 @@ impl Severity {
     /// Returns the severity with this discriminant, from 0 (`Trace`) to 5 (`Fatal`).
     #[inline]
     pub fn from_number(number: u8) -> Option<Severity> {
-        Severity::ALL.get(usize::from(number)).copied()
+        // Unlike an index into `ALL`, this compiles to one comparison and reads no memory.
+        match number {
+            0 => Some(Severity::Trace),
+            1 => Some(Severity::Debug),
+            2 => Some(Severity::Info),
+            3 => Some(Severity::Warn),
+            4 => Some(Severity::Error),
+            5 => Some(Severity::Fatal),
+            _ => None,
+        }
     }
 }
 

@@ -249,7 +249,7 @@ pub unsafe extern "C" fn logdrive_wanted_for(
             return LOGDRIVE_WANTED_NONE;
         };
         let origin = Origin { logger: name, ..Origin::default() };
-        Inlet::of(&rules.logger).levels().note_origin(origin);
+        Inlet::of(rules.logger).levels().note_origin(origin);
         number(rules.directives.threshold(origin)).min(number(rules.directives.lowest_of_paths()))
     })
 }

@@ -19,7 +19,7 @@ const CARRIED_BYTES_MAX: usize = 1024;
 /// For how many moves a binding is carried after the last sign that its logger is in use.
 pub(super) const MOVES_MAX: u8 = 64;
 /// The number of cache lines that [`carry`] fills.
-const CARRY_LINES: usize = 10;
+const CARRY_LINES: usize = 28;
 
 /// The call that needs a new chunk.
 #[derive(Clone, Copy, Default)]
@@ -54,8 +54,12 @@ impl Chunks<'_> {
         if start + bytes > limit {
             return None;
         }
-        let frame = self.old.get(from..from + bytes)?;
-        self.new.get_mut(start..start + bytes)?.copy_from_slice(frame);
+        let (words, _) = self.old.get(from..from + bytes)?.as_chunks::<{ layout::FRAME_ALIGN }>();
+        let (places, _) = self.new.get_mut(start..start + bytes)?.as_chunks_mut();
+        for (place, word) in places.iter_mut().zip(words) {
+            // A plain copy would call `memcpy`, whose code is not prefetched.
+            *place = std::hint::black_box(*word);
+        }
         self.used += bytes;
         Some(kind::in_context(start + layout::FRAME_HEAD_BYTES))
     }
@@ -126,10 +130,14 @@ fn is_same(one: &Binding, other: &Binding) -> bool {
     one.key == other.key && one.stamp == other.stamp
 }
 
-/// Prefetches the code of [`carry`] and the bindings that it will read.
+#[inline(always)]
+pub(super) fn prefetch_code() {
+    prefetch::lines(carry as *const u8, CARRY_LINES);
+}
+
+/// Prefetches the bindings that [`carry`] will read.
 #[inline(always)]
 pub(super) fn prefetch_bindings(cursor: &Cursor) {
-    prefetch::lines(carry as *const u8, CARRY_LINES);
     for index in indexes(cursor.carried.get()) {
         prefetch::for_write(&cursor.bindings()[index]);
     }

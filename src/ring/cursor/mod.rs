@@ -51,8 +51,8 @@ const CURSORS: usize = epoch::STEP as usize;
 /// How far ahead of its record a log call prefetches. This hides the TLB miss of the next page.
 /// This close to the end of its chunk, a call prefetches what the move to the next one needs.
 const AHEAD_BYTES: usize = 512;
-/// The number of cache lines that the usual path of [`Cursor::make_room_for`] fills.
-const MAKE_ROOM_LINES: usize = 10;
+/// The number of cache lines that [`Cursor::move_on`] fills.
+const MOVE_LINES: usize = 16;
 
 thread_local! {
     static TABLE: Table = const { Table::new() };
@@ -192,7 +192,7 @@ impl Cursor {
     ///
     /// # Safety
     /// The calling thread has marked this cursor busy, and has found a binding to it valid since.
-    #[inline(always)]
+    #[inline(never)]
     pub unsafe fn make_room(&self, bytes: usize) -> bool {
         // SAFETY: promised by the caller.
         unsafe { self.make_room_for(bytes, Caller::default()) }
@@ -223,27 +223,54 @@ impl Cursor {
     ///
     /// # Safety
     /// The calling thread has marked this cursor busy, and has found a binding to it valid since.
-    #[inline(never)]
+    #[inline(always)]
     unsafe fn make_room_for(&self, bytes: usize, caller: Caller<'_>) -> bool {
-        let remaining = self.remaining();
-        let Some(chunk) = self.chunk.get() else { return bytes <= remaining };
+        if bytes > self.remaining() {
+            // SAFETY: promised by the caller.
+            return unsafe { self.move_on(bytes, caller) };
+        }
+        // SAFETY: promised by the caller.
+        unsafe { self.prepare_move() };
+        true
+    }
+
+    /// # Safety
+    /// As for [`Cursor::make_room_for`].
+    #[inline(always)]
+    unsafe fn prepare_move(&self) {
+        if self.chunk.get().is_none() {
+            return;
+        }
         // SAFETY: the binding was valid, and a busy cursor's writer is not dropped.
         let arena = unsafe { &*self.arena.get() };
         let old = self.end.get().wrapping_sub(layout::CHUNK_PAYLOAD_BYTES);
-        if bytes <= remaining {
-            prefetch::lines(Self::make_room_for as *const u8, MAKE_ROOM_LINES);
-            prefetch::for_write(old.wrapping_sub(layout::CHUNK_HEADER_BYTES));
-            arena.prefetch_pool();
-            if self.has_context.get() {
-                carry::prefetch_bindings(self);
-            }
-            // The second step reads what the first has fetched.
-            if remaining < AHEAD_BYTES / 2 {
-                arena.prefetch_free_chunk();
-                carry::prefetch_contexts(self, old);
-            }
-            return true;
+        prefetch::for_write(old.wrapping_sub(layout::CHUNK_HEADER_BYTES));
+        arena.prefetch_pool();
+        carry::prefetch_bindings(self);
+        // Later steps read what the earlier ones have fetched.
+        if self.remaining() < AHEAD_BYTES / 2 {
+            arena.prefetch_free_chunk();
+            carry::prefetch_contexts(self, old);
         }
+        if self.remaining() < AHEAD_BYTES / 3 {
+            prefetch::lines(Self::move_on as *const u8, MOVE_LINES);
+            if self.has_context.get() {
+                carry::prefetch_code();
+            }
+        }
+    }
+
+    /// Moves to a new chunk. Returns whether the caller's binding may write `bytes` there.
+    ///
+    /// # Safety
+    /// As for [`Cursor::make_room_for`].
+    #[inline(never)]
+    unsafe fn move_on(&self, bytes: usize, caller: Caller<'_>) -> bool {
+        let Some(chunk) = self.chunk.get() else { return false };
+        let remaining = self.remaining();
+        // SAFETY: the binding was valid, and a busy cursor's writer is not dropped.
+        let arena = unsafe { &*self.arena.get() };
+        let old = self.end.get().wrapping_sub(layout::CHUNK_PAYLOAD_BYTES);
         let Some(index) = arena.append_plentiful_chunk(chunk.ring, chunk.index) else {
             return false;
         };
@@ -340,6 +367,15 @@ pub struct Binding {
     /// The 8 bytes that follow the size in a statement's frame, but for the severity.
     heads: u64,
 }
+
+// `include/logdrive_cursor.h` has the same offsets.
+#[cfg(target_pointer_width = "64")]
+const _: () = {
+    assert!(std::mem::offset_of!(Cursor, mark) == 40);
+    assert!(std::mem::offset_of!(Binding, grant.severities) == 44);
+    assert!(std::mem::offset_of!(Binding, leaf_sites) == 48);
+    assert!(std::mem::offset_of!(Binding, heads) == 56);
+};
 
 impl Binding {
     const EMPTY: Self = Self {
@@ -715,8 +751,7 @@ unsafe fn write_frame(
         std::hint::cold_path();
         let caller = Caller { entry: Some(entry), copies: None };
         // SAFETY: promised by the caller.
-        let has_room =
-            unsafe { cursor.make_room_for(layout::FRAME_HEAD_BYTES + bytes_max, caller) };
+        let has_room = unsafe { cursor.move_on(layout::FRAME_HEAD_BYTES + bytes_max, caller) };
         if has_room { Written::Moved } else { Written::Declined }
     };
     let Some(room) = cursor.remaining().checked_sub(layout::FRAME_HEAD_BYTES) else {

@@ -10,10 +10,10 @@ static bool is_renewal_due;
 extern "C" {
 decltype(logdrive_make_room_for) __real_logdrive_make_room_for;
 
-// The header has checked its binding, and has yet to write.
+// With `bytes`, the header has checked its binding, and has yet to write.
 int32_t __wrap_logdrive_make_room_for(const void *cursor, uint64_t bytes, void *binding) {
   const int32_t has_room = __real_logdrive_make_room_for(cursor, bytes, binding);
-  if (has_room && is_renewal_due) {
+  if (has_room && bytes > 0 && is_renewal_due) {
     is_renewal_due = false;
     CHECK_CODE(logdrive_renew_identity(client), LOGDRIVE_OK);
   }
