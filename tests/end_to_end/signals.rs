@@ -1,4 +1,4 @@
-//! Logging from a signal handler, which is refused only if it interrupted a log call.
+//! Logging from a signal handler, which is refused only if it interrupted a slow log call.
 
 #![allow(unsafe_code, reason = "the standard library has no signal handlers")]
 
@@ -27,7 +27,7 @@ extern "C" fn log_from_handler(_: libc::c_int) {
 }
 
 #[test]
-fn signal_handler_is_refused_only_if_it_interrupts_a_log_call() {
+fn signal_handler_is_refused_only_if_it_interrupts_a_slow_log_call() {
     let env = TestEnv::new();
     let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
     let client = env.client(&[receiver.address], "ring.full=block&ring.full_deadline=1m");
@@ -55,12 +55,11 @@ fn signal_handler_is_refused_only_if_it_interrupts_a_log_call() {
             logged
         });
         let target = receives.recv().unwrap();
-        wait::until("handlers have met both", || {
+        wait::until("many handlers have logged", || {
             // SAFETY: the thread lives until `is_done`.
             assert_eq!(unsafe { libc::pthread_kill(target, libc::SIGUSR2) }, 0);
             // SeqCst: as above.
-            let load = |count: &AtomicU64| count.load(Ordering::SeqCst);
-            load(&REENTRANT) >= 5 && load(&LOGGED) >= 5
+            LOGGED.load(Ordering::SeqCst) >= 100
         });
         // SeqCst: as above.
         is_done.store(true, Ordering::SeqCst);
@@ -70,7 +69,8 @@ fn signal_handler_is_refused_only_if_it_interrupts_a_log_call() {
         (LOGGED.load(Ordering::SeqCst), REENTRANT.load(Ordering::SeqCst));
     assert_eq!(OTHERWISE.load(Ordering::SeqCst), 0);
     let stats = client.close(wait::TIMEOUT).unwrap();
-    assert_eq!(stats.refused, [("reentrant", reentrant)]);
+    assert!(stats.refused.iter().all(|(reason, _)| *reason == "reentrant"));
+    assert_eq!(stats.refused_total(), reentrant);
     assert_eq!(stats.accepted, logged + from_handlers);
     assert_eq!(LOGGER.get().unwrap().log(Severity::Info, "after close"), Err(Code::Closed));
     let lines = cat_lines(&[env.receiver_dir(0)]);

@@ -366,7 +366,11 @@ pub(crate) fn log(
         let checked = codes::severity(severity).and_then(|severity| {
             if logger.is_enabled(severity) { body(logger, severity) } else { Ok(Ok(())) }
         });
-        checked.inspect_err(|_| _ = Inlet::of(logger).refuse_as_invalid())?
+        // A thread's cache can still hold the logger of a closed client.
+        checked.unwrap_or_else(|code| match Inlet::of(logger).refuse_as_invalid() {
+            Err(Code::Closed) => Err(Code::Closed),
+            _ => Err(code),
+        })
     });
     stale::check(handle.addr(), outcome);
     outcome

@@ -17,8 +17,8 @@ use crate::{arguments, attributes, codes, handles, stale};
 /// space only with ring.full=block.
 ///
 /// Exit handlers and destructors may call it. So may a signal handler, if its thread has used this
-/// logger before and the record needs no truncation; interrupting another log call returns
-/// LOGDRIVE_REENTRANT.
+/// logger before and the record needs no truncation. If it has interrupted the slow path of another
+/// log call, the result is LOGDRIVE_REENTRANT.
 ///
 /// # Safety
 /// `text` points to `length` bytes.

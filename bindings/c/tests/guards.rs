@@ -84,7 +84,7 @@ impl Writer {
         let log = std::fs::read_to_string(dir.path().join("log")).unwrap();
         let mut found = HashMap::<&str, usize>::new();
         // A report of any other loss, such as that of a damaged record, is unexpected.
-        for line in log.lines().filter(|line| !line.contains("in total (reentrant)")) {
+        for line in log.lines() {
             *found.entry(line).or_default() += 1;
         }
         let mut take = |announced: &str| {
@@ -115,9 +115,8 @@ impl Writer {
 
     fn survives_a_handler_that_logs(&self) {
         let outcome = self.run(&["signal"]);
-        assert_eq!(outcome.optional_found + outcome.refused, outcome.optional);
-        // A handler's calls are refused only while the cursor is busy.
-        assert!(outcome.refused > 0);
+        assert_eq!(outcome.optional_found, outcome.optional);
+        assert_eq!(outcome.refused, 0);
         assert!(outcome.optional_found > 0);
     }
 

@@ -39,6 +39,7 @@ fn headers_compile_without_warnings_under_every_standard() {
             }
         }
         check(c, "c11", "c/header.c", &["-O2"]).unwrap();
+        check(c, "c11", "c/one_table.c", &["-Wc++-compat"]).unwrap();
         check(c, "c11", "c/layout.c", &[]).unwrap();
         // Other tests compile these two programs as C++17 and C++20, with the same warnings.
         for standard in support::by_tier(&["c++2b"], &["c++17", "c++20"]) {

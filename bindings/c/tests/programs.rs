@@ -346,6 +346,19 @@ logdrive: refused 10 records so far, because the client was closed
 }
 
 #[test]
+fn a_handler_can_report_the_crash_of_a_call_with_a_dangling_string() {
+    let dir = tempfile::tempdir().unwrap();
+    let program = support::compile("c/dangling.c", &[], dir.path());
+    for kind in ["variadic", "typed", "formatted"] {
+        let at = dir.path().display();
+        let url = format!("file://{at}/{kind}?ring.dir={at}/rings-{kind}&layout={{message}}");
+        support::succeed(Command::new(&program).args([&url, kind]));
+        let log = std::fs::read_to_string(dir.path().join(kind)).unwrap();
+        assert_eq!(log, "ada\nada\nada\ncrashed\n", "{kind}");
+    }
+}
+
+#[test]
 fn a_kv_or_key_may_outlive_its_temporaries() {
     let dir = tempfile::tempdir().unwrap();
     // The two evaluate arguments in opposite directions.

@@ -302,13 +302,13 @@ mod tests {
     }
 
     #[test]
-    fn a_call_that_interrupts_the_leaf_is_refused() {
+    fn a_call_that_interrupts_the_leaf_is_logged_too() {
         let client = open("memory://");
         let call = |client: &Client| log!(client, Severity::Info, "outer");
         let nested = client.clone();
-        let action = move || assert_eq!(call(&nested), Err(Code::Reentrant));
+        let action = move || call(&nested).unwrap();
         let calls = interrupt(action, || call(&client).unwrap());
-        assert_eq!(texts(&client).len(), calls.unwrap_or(TRIES));
+        assert_eq!(texts(&client).len(), calls.map_or(TRIES, |calls| calls + 1));
     }
 
     #[test]

@@ -70,13 +70,20 @@ fn close_thread_rings() {
 /// another log call, as from a signal handler.
 #[inline]
 fn with_thread_rings<T>(body: impl FnOnce(&mut Vec<(u64, ThreadRing)>) -> T) -> Option<T> {
-    if cursor::has_mark(Mark::is_set) {
-        abandoned::recover();
-        if cursor::has_mark(Mark::is_set) {
-            return None;
-        }
+    if is_cursor_busy() {
+        return None;
     }
     THREAD_RINGS.with(|thread_rings| thread_rings.write(body))
+}
+
+/// Returns whether a call that is not known to be abandoned holds one of this thread's cursors.
+#[inline(always)]
+fn is_cursor_busy() -> bool {
+    if !cursor::has_mark(Mark::is_set) {
+        return false;
+    }
+    abandoned::recover();
+    cursor::has_mark(Mark::is_set)
 }
 
 /// Drops the first ring for which `is_removed` holds, if there is one.
@@ -289,7 +296,7 @@ impl Registry {
     /// except for `Closed`: the caller may have another registry for the record.
     ///
     /// This blocks only on the shared ring's lock, while another thread writes a record. A call
-    /// nested in another log call, as from a signal handler, is refused as reentrant.
+    /// that has interrupted another's slow path, as from a signal handler, is refused as reentrant.
     #[inline]
     pub(crate) fn with(
         &self,
@@ -297,6 +304,9 @@ impl Registry {
     ) -> Result<(), Refusal> {
         if self.arena.is_closed() {
             self.leave_closed_ring()?;
+        }
+        if is_cursor_busy() {
+            return self.run_beside_cursor(&mut once(use_writer));
         }
         let outcome = with_thread_rings(|thread_rings| {
             let index = match thread_rings.iter().position(|(id, _)| *id == self.id) {
@@ -315,6 +325,24 @@ impl Registry {
                 ThreadRing::Own(own) => own.with(|writer| run(writer, use_writer)),
                 ThreadRing::Shared(user) => self.run_shared(user, &mut once(use_writer)),
             }
+        });
+        outcome.unwrap_or_else(|| self.refuse(Refusal::Reentrant))
+    }
+
+    /// Runs a call that has interrupted a write through a cursor, on the shared ring. It may be
+    /// the report of a crash in that write, as with a dangling string.
+    #[cold]
+    fn run_beside_cursor(&self, call: Call<'_>) -> Result<(), Refusal> {
+        // Every holder of the shared ring's lock blocks signals, so this has interrupted none.
+        let _blocked = signals::block_all();
+        let outcome = THREAD_RINGS.with(|thread_rings| {
+            thread_rings.write(|thread_rings| {
+                // A thread's first record starts the client, which a handler must not do.
+                if thread_rings.iter().all(|(id, _)| *id != self.id) {
+                    return self.refuse(Refusal::Reentrant);
+                }
+                self.run_shared(&mut SharedRingUser::of(self.arena()), call)
+            })
         });
         outcome.unwrap_or_else(|| self.refuse(Refusal::Reentrant))
     }

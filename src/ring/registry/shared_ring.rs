@@ -11,7 +11,8 @@ use crate::sys::mutex::Mutex;
 /// The ring shared by threads without a private one, behind a lock.
 ///
 /// Each private ring holds a chunk even while idle, so their number is limited
-/// (`Arena::private_rings_max`). Further threads log here until a ring is freed.
+/// (`Arena::private_rings_max`). Further threads log here until a ring is freed. So does a signal
+/// handler that has interrupted a write through its thread's cursor.
 ///
 /// Invariant: a thread's records stay in order. A thread moves to a private ring only once its
 /// records in the shared ring are committed, so a thread that logs continuously does not move.

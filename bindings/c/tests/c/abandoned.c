@@ -142,7 +142,7 @@ static void step_through(int stride) {
   }
   stack.ss_flags = SS_DISABLE;
   CHECK(sigaltstack(&stack, NULL) == 0);
-  CHECK(is_leaving || refused > 0);
+  CHECK(is_leaving || handled > 0);
 }
 
 static void storm(int jumps) {

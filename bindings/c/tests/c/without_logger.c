@@ -25,6 +25,8 @@ int main(void) {
   log_ten(logger);
   CHECK_CODE(logdrive_open_url("memory://?level=info", &client, NULL, 0), LOGDRIVE_OK);
   CHECK_CODE(logdrive_stream(client, NULL, &logger), LOGDRIVE_OK);
+  /* The thread's cache then holds the logger. */
+  LOGDRIVE_INFOF(logger, "open");
   LOGDRIVE_DEBUG(logger, "%d", ++evaluated);
   LOGDRIVE_DEBUGF(logger, "%d", ++evaluated);
   CHECK_CODE(logdrive_get_stats(client, &stats), LOGDRIVE_OK);

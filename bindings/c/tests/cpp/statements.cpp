@@ -98,6 +98,15 @@ static void one_place_with_other_strings(int round) {
   CHECK(matching == 3);
 }
 
+extern const char version[];
+
+static void arrays_of_unknown_bound() {
+  EXPECT("1.0:is 1.0|1.0=1.0", "is {}", version, kv(version, version), logdrive::key(version));
+  EXPECT("is 1.0", "is {}", version);
+}
+
+const char version[] = "1.0";
+
 static void null_strings() {
   const char *const null = nullptr;
   EXPECT("[] []|a=|b=", "[{}] [{}]", null, std::string_view(), kv("a", null), kv("b", std::string_view()));
@@ -116,6 +125,7 @@ static void all_statements() {
     one_site_with_variants(is_first);
   }
   null_strings();
+  arrays_of_unknown_bound();
 }
 
 int main() {
