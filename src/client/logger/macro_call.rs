@@ -54,7 +54,9 @@ impl<'a, const N: usize> Parts<'a, N> {
         Statement::new(id, severity, &self.words, &self.texts)
     }
 
-    #[inline]
+    /// The types of the values are constants only where this is inlined. Without the optimizer,
+    /// that would only enlarge each call site.
+    #[cfg_attr(not(debug_assertions), inline(always))]
     fn set(&mut self, at: usize, value: Argument<'a>) {
         let Some((kind, raw)) = value.to_raw() else {
             self.is_deferrable = false;
