@@ -6,19 +6,22 @@
 use crate::client::logger::Logger;
 use crate::client::logger::handle::Handle;
 use crate::client::logger::site_writer::Envelope;
-use crate::client::site::Site;
+use crate::client::site::{PackedKinds, Site};
 use crate::primitives::error::Code;
 use crate::record::Severity;
-use crate::record::site::{Kind, Raw, SiteId};
+use crate::record::site::{Raw, SiteId, VALUES_MAX};
 use crate::record::statement::Argument;
 use crate::ring::cursor::leaf::{self, Statement};
 
 /// The values of a call, in the form that the leaf takes.
+///
+/// The optimizer must dissolve it at each call site. So for up to 16 values, no loop fills it, and
+/// each index is a constant.
 struct Parts<'a, const N: usize> {
-    kinds: [Kind; N],
+    kinds: PackedKinds,
     words: [u64; N],
-    /// The first `text_count` are the variable-length values, and the others are empty.
-    texts: [&'a [u8]; N],
+    /// The last variable-length values, in reverse order.
+    texts: [&'a [u8]; 4],
     text_count: usize,
     /// Whether the batcher can format all of the values.
     is_deferrable: bool,
@@ -28,13 +31,12 @@ impl<'a, const N: usize> Parts<'a, N> {
     #[inline(always)]
     fn of(values: &[Argument<'a>; N]) -> Self {
         let mut parts = Self {
-            kinds: [Kind::Null; N],
+            kinds: PackedKinds::EMPTY,
             words: [0; N],
-            texts: [&[]; N],
+            texts: [&[], &[], &[], &[]],
             text_count: 0,
-            is_deferrable: true,
+            is_deferrable: N <= VALUES_MAX,
         };
-        // From five values on, the optimizer would unroll a loop too late to find their types.
         macro_rules! set_each {
             ($($at:literal)+) => {$(
                 if const { $at < N } {
@@ -43,15 +45,12 @@ impl<'a, const N: usize> Parts<'a, N> {
             )+};
         }
         set_each!(0 1 2 3 4 5 6 7 8 9 10 11 12 13 14 15);
-        for (at, value) in values.iter().enumerate().skip(16) {
-            parts.set(at, *value);
+        if const { N > 16 } {
+            for (at, value) in values.iter().enumerate().take(VALUES_MAX).skip(16) {
+                parts.set(at, *value);
+            }
         }
         parts
-    }
-
-    #[inline(always)]
-    fn statement<const S: usize>(&self, id: SiteId, severity: Severity) -> Statement<'a, N, S> {
-        Statement::new(id, severity, &self.words, &self.texts)
     }
 
     /// The types of the values are constants only where this is inlined. Without the optimizer,
@@ -62,16 +61,32 @@ impl<'a, const N: usize> Parts<'a, N> {
             self.is_deferrable = false;
             return;
         };
-        self.kinds[at] = kind;
-        match raw {
-            Raw::Word(word) => self.words[at] = word,
-            Raw::Bytes(text) => {
-                self.words[at] = text.len() as u64;
-                self.texts[self.text_count] = text;
-                self.text_count += 1;
+        self.kinds.push(at, kind);
+        let text = match raw {
+            Raw::Word(word) => {
+                self.words[at] = word;
+                return;
             }
+            Raw::Bytes(text) => text,
+        };
+        self.words[at] = text.len() as u64;
+        let [first, second, third, _] = self.texts;
+        self.texts = [text, first, second, third];
+        self.text_count += 1;
+    }
+}
+
+/// Returns the variable-length values in their order, followed by empty ones.
+fn all_texts<'a, const N: usize>(values: [Argument<'a>; N]) -> [&'a [u8]; N] {
+    let mut texts: [&[u8]; N] = [&[]; N];
+    let mut count = 0;
+    for value in values {
+        if let Some((_, Raw::Bytes(text))) = value.to_raw() {
+            texts[count] = text;
+            count += 1;
         }
     }
+    texts
 }
 
 #[doc(hidden)]
@@ -87,7 +102,7 @@ impl Logger {
         values: &[Argument<'_>; N],
     ) -> Result<(), Code> {
         let parts = Parts::of(values);
-        let cached = if parts.is_deferrable { site.cached(&parts.kinds) } else { None };
+        let cached = if parts.is_deferrable { site.cached_for(parts.kinds, N) } else { None };
         let Some(id) = cached else {
             // With a copy, only this branch needs the values in memory.
             let copy = *values;
@@ -95,13 +110,17 @@ impl Logger {
         };
         // The optimizer knows the types of the values, and so keeps one arm. The guards spare it
         // the leaves that no call can reach.
+        let words = parts.words;
+        let [a, b, c, d] = parts.texts;
         match parts.text_count {
-            0 => self.log_leaf(&parts.statement::<0>(id, severity)),
-            1 if const { N > 1 } => self.log_leaf(&parts.statement::<1>(id, severity)),
-            2 if const { N > 2 } => self.log_leaf(&parts.statement::<2>(id, severity)),
-            3 if const { N > 3 } => self.log_leaf(&parts.statement::<3>(id, severity)),
-            4 if const { N > 4 } => self.log_leaf(&parts.statement::<4>(id, severity)),
-            _ => self.log_leaf(&parts.statement::<N>(id, severity)),
+            0 => self.log_leaf(&Statement::new(id, severity, words, [])),
+            1 if const { N >= 1 } => self.log_leaf(&Statement::new(id, severity, words, [a])),
+            2 if const { N >= 2 } => self.log_leaf(&Statement::new(id, severity, words, [b, a])),
+            3 if const { N >= 3 } => self.log_leaf(&Statement::new(id, severity, words, [c, b, a])),
+            4 if const { N >= 4 } => {
+                self.log_leaf(&Statement::new(id, severity, words, [d, c, b, a]))
+            }
+            _ => self.log_leaf(&Statement::new(id, severity, words, all_texts(*values))),
         }
     }
 

@@ -55,17 +55,15 @@ pub(crate) struct Statement<'a, const N: usize, const S: usize> {
 impl<'a, const N: usize, const S: usize> Statement<'a, N, S> {
     const TEXTS_AT: usize = WORDS_AT + N * size_of::<u64>();
 
-    /// Keeps the first `S` of the `texts`. The others must be empty.
     #[inline(always)]
     pub(crate) fn new(
         id: SiteId,
         severity: Severity,
-        words: &[u64; N],
-        texts: &[&'a [u8]; N],
+        words: [u64; N],
+        texts: [&'a [u8]; S],
     ) -> Self {
-        let texts = std::array::from_fn(|at| texts[at]);
         let severity_bit = 1 << severity as u8;
-        Self { witness: Witness::new(), id, severity, severity_bit, words: *words, texts }
+        Self { witness: Witness::new(), id, severity, severity_bit, words, texts }
     }
 
     /// Call this before the general path. An abandoned call may have left its witness at the same
@@ -437,11 +435,11 @@ mod tests {
         let values = &values[..];
         let id = register(values);
         let words = Vec::from_iter(values.words()).try_into().unwrap();
-        let mut texts: [&[u8]; N] = [&[]; N];
+        let mut texts: [&[u8]; S] = [&[]; S];
         for (text, at) in texts.iter_mut().zip(id.variable()) {
             *text = values.bytes(at).unwrap();
         }
-        let statement = Statement::<N, S>::new(id, Severity::Warn, &words, &texts);
+        let statement = Statement::<N, S>::new(id, Severity::Warn, words, texts);
         let expected = general_frame(id, values);
         assert_eq!(general_frame(id, &statement.to_raw()), expected);
         let Some(bytes) = statement.frame_bytes() else {
