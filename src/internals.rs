@@ -67,10 +67,10 @@ pub mod fuzz {
     }
 }
 
-pub mod log_files {
-    pub use crate::log_files::Found;
+pub mod segments {
+    pub use crate::segments::Found;
     pub mod layout {
-        pub use crate::log_files::layout::{TopicPartition, segment_name};
+        pub use crate::segments::layout::{TopicPartition, segment_name};
     }
 }
 

@@ -95,8 +95,9 @@
 // ├── batch/        Kafka RecordBatch v2 and compression
 // ├── spool/        persistent queues of batches, compaction, the send log
 // ├── sender/       backlog, routers, sequence numbers, retries
-// ├── outputs/      protocols: Kafka, Elasticsearch, OTLP, HTTP, syslog; lines for local outputs
-// ├── transport/    sockets, TLS, DNS, discovery; files and standard streams
+// ├── outputs/      protocols: Kafka, Elasticsearch, OTLP, HTTP, syslog
+// ├── transport/    sockets, TLS, DNS, discovery
+// ├── local/        files and standard streams: lines, rotation, redo log
 // │                 SUPPORT
 // ├── config/       options and their validation
 // ├── slots/        per-process directories and their locks
@@ -106,7 +107,7 @@
 // ├── sys/          system call wrappers
 // │                 SERVERS AND TOOLS
 // ├── receiver/     Kafka-compatible server and relay
-// ├── log_files/    segment files of receivers and dead letters
+// ├── segments/     segment files of receivers and dead letters
 // ├── inspect/      read-only views of stored data
 // ├── sidecar/      file, journal and network sources
 // └── cli/          subcommands of the binary
@@ -163,11 +164,12 @@ pub mod stats;
 mod cli;
 mod client;
 mod coordination;
-mod log_files;
+mod local;
 mod outputs;
 mod pipeline;
 mod primitives;
 mod ring;
+mod segments;
 mod sender;
 #[cfg(feature = "cli")]
 mod sidecar;

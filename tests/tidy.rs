@@ -18,9 +18,10 @@ const LAYERS: &[&str] = &[
     "ring",
     "batch",
     "spool",
-    "log_files",
+    "segments",
     "outputs",
     "transport",
+    "local",
     "stats",
     "inspect",
     "config",
@@ -43,7 +44,7 @@ const FORBIDDEN: &[(&str, &[&str])] = &[
     ("batch", &["ring"]),
     ("spool", &["record", "ring", "batch"]),
     // Protocols do no I/O.
-    ("outputs", &["sys", "ring", "spool", "log_files"]),
+    ("outputs", &["sys", "ring", "spool", "segments"]),
     // Sockets carry opaque bytes.
     ("transport", &["record", "ring", "batch", "spool", "outputs"]),
     // Tools reach rings and spools through `inspect` and `pipeline`.

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::log_files::layout;
-use crate::log_files::layout::TopicPartition;
+use crate::segments::layout;
+use crate::segments::layout::TopicPartition;
 use crate::slots;
 
 use crate::cli::Outcome;

@@ -13,12 +13,12 @@ use crate::config::percent;
 use crate::config::route::route;
 use crate::config::settings::Settings;
 use crate::config::target::is_place;
+use crate::local::LocalTarget;
 use crate::outputs::SCHEMES;
 use crate::outputs::session::Routing;
 use crate::spool::Sync;
 use crate::sys::standard_stream::StandardStream;
 use crate::transport::host::{authority, parse_host};
-use crate::transport::local::LocalTarget;
 
 /// The suffix of a scheme that uses TLS.
 const TLS_SUFFIX: &str = "+tls";

@@ -2,8 +2,8 @@
 
 use crate::config::error::ConfigError;
 use crate::config::percent::decode;
-use crate::outputs::{Scheme, local};
-use crate::transport::local::LocalTarget;
+use crate::local::{LocalTarget, schemes};
+use crate::outputs::Scheme;
 
 /// The topic of a local output, unless an option sets one. It does not appear in the output.
 pub(super) const DEFAULT_TOPIC: &str = "logs";
@@ -12,9 +12,9 @@ pub(super) const DEFAULT_TOPIC: &str = "logs";
 pub(super) fn parse(url: &str) -> Result<Option<(&'static Scheme, LocalTarget)>, ConfigError> {
     let Some((scheme, rest)) = url.split_once("://") else { return Ok(None) };
     let problem = match (scheme.to_ascii_lowercase().as_str(), rest) {
-        ("stdout", "" | "/") => return Ok(Some((&local::STDOUT, LocalTarget::Stdout))),
-        ("stderr", "" | "/") => return Ok(Some((&local::STDERR, LocalTarget::Stderr))),
-        ("file", _) => return parse_path(rest).map(|place| Some((&local::FILE, place))),
+        ("stdout", "" | "/") => return Ok(Some((&schemes::STDOUT, LocalTarget::Stdout))),
+        ("stderr", "" | "/") => return Ok(Some((&schemes::STDERR, LocalTarget::Stderr))),
+        ("file", _) => return parse_path(rest).map(|place| Some((&schemes::FILE, place))),
         ("stdout" | "stderr", _) => "stdout:// and stderr:// take options, but no host or path",
         ("file+tls" | "stdout+tls" | "stderr+tls", _) => "a local output cannot use TLS",
         _ => return Ok(None),

@@ -70,7 +70,7 @@ pub use crate::config::value::parse_bytes;
 #[doc(hidden)]
 pub use crate::config::value::parse_duration;
 pub use crate::config::value::{Accepts, Kind, OptionValue};
-use crate::outputs::local::Layout;
+use crate::local::line::Layout;
 use crate::primitives::ids::DESTINATIONS_MAX;
 use crate::primitives::vec_map::VecMap;
 use crate::primitives::zone::RuntimeZone;

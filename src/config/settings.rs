@@ -13,7 +13,7 @@ use crate::config::table::{
     TransportSettings,
 };
 use crate::config::target::Target;
-use crate::outputs::local::Layout;
+use crate::local::line::Layout;
 use crate::outputs::session;
 use crate::outputs::session::Connect;
 use crate::primitives::event::EventCallback;

@@ -24,8 +24,9 @@ use crate::config::option::{IsSet, OptionSpec, options};
 use crate::config::percent::decode;
 use crate::config::target::{Target, parse_proxy};
 use crate::config::value::{Accepts, ByName, Confidential, GIB, KIB, Kind, MIB, Value};
+use crate::local::line::Layout;
+use crate::local::{LocalTarget, Rotation};
 use crate::outputs::kafka::client::Acks;
-use crate::outputs::local::Layout;
 use crate::outputs::request::HttpOptions;
 use crate::outputs::sasl::Secret;
 use crate::primitives::event::EventCallback;
@@ -36,7 +37,6 @@ use crate::record::directives::Directives;
 use crate::record::json::{Schema, Style};
 use crate::spool::Sync;
 use crate::sys::standard_stream::StandardStream;
-use crate::transport::local::{LocalTarget, Rotation};
 
 options! {
     /// The topic while it may still be missing; checked settings hold it as plain text.

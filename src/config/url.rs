@@ -10,10 +10,10 @@ use crate::config::option::DESTINATION_PREFIX;
 use crate::config::percent::{decode, escape_time_formats};
 use crate::config::table::OPTIONS;
 use crate::config::target::{Target, parse_hosts};
+use crate::local::LocalTarget;
 use crate::outputs::SCHEMES;
 use crate::outputs::request::HttpOptions;
 use crate::outputs::session::DATED;
-use crate::transport::local::LocalTarget;
 
 /// A URL, taken apart and percent-decoded.
 #[derive(Debug, PartialEq, Eq)]

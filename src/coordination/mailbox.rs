@@ -13,13 +13,13 @@ use thiserror::Error;
 
 use crate::coordination::losses::Losses;
 use crate::coordination::space::{Inventory, Occasion};
+use crate::local::OpenLog;
 use crate::primitives::ids::InstanceId;
 use crate::primitives::loss::{Cause, DropReason, Loss};
 use crate::primitives::lost_total::LostTotal;
 use crate::slots::{Slot, SlotDirs};
 use crate::spool;
 use crate::sys::mutex::Mutex;
-use crate::transport::local::OpenLog;
 
 /// The maximum number of warnings that wait for the next health check.
 const WARNINGS_MAX: usize = 16;

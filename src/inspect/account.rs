@@ -19,11 +19,11 @@ use crate::inspect::snapshot::{self, ListedFile, PartitionNumbers};
 use crate::inspect::source::{SourceError, SourceFile};
 use crate::inspect::survey::Owner;
 use crate::inspect::{source, survey};
-use crate::log_files::{Deleted, DeletedRecords, Found, StoredBatch, layout};
 use crate::primitives::ids::InstanceId;
 use crate::primitives::loss::Cause;
 use crate::primitives::lost_total::LostTotal;
 use crate::primitives::refused::{self, Refused};
+use crate::segments::{Deleted, DeletedRecords, Found, StoredBatch, layout};
 
 /// The verification result for one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]

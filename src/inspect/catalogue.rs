@@ -13,8 +13,8 @@ use crate::inspect::snapshot::{self, ListedFile, PartitionNumbers};
 use crate::inspect::source::{SourceError, SourceFile};
 use crate::inspect::survey::Owner;
 use crate::inspect::{source, survey};
-use crate::log_files::{Found, StoredBatch};
 use crate::primitives::ids::InstanceId;
+use crate::segments::{Found, StoredBatch};
 
 /// The location of consecutive records that are in the same batch and have the same producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,8 +12,8 @@ use crate::inspect::damage::Damage;
 use crate::inspect::snapshot::ListedFile;
 use crate::inspect::source::SourceError;
 use crate::inspect::survey;
-use crate::log_files::Found;
 use crate::primitives::ids::InstanceId;
+use crate::segments::Found;
 
 /// The approximate maximum number of duplicated records whose copies are compared. Each takes about
 /// 50 bytes of memory. If there are more, an evenly spaced sample is compared.

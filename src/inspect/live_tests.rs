@@ -18,9 +18,9 @@ use crate::inspect::catalogue::Catalogue;
 use crate::inspect::records::{self, CataloguedRecord, ReadError};
 use crate::inspect::snapshot;
 use crate::inspect::timeline::Timeline;
-use crate::log_files::compress::{Outcome, compress};
-use crate::log_files::{Deleted, Found, SegmentReader, layout};
 use crate::primitives::ids::{BatchIdentity, InstanceId};
+use crate::segments::compress::{Outcome, compress};
+use crate::segments::{Deleted, Found, SegmentReader, layout};
 
 const INSTANCE: InstanceId = InstanceId([1; 16]);
 

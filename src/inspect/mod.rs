@@ -27,16 +27,16 @@ pub(crate) mod timeline;
 
 /// File and directory names in a receiver's directory.
 pub mod layout {
-    pub use crate::log_files::layout::{
+    pub use crate::primitives::names::{TOPIC_BYTES_MAX, is_topic as check_topic};
+    pub use crate::segments::layout::{
         LOCK_FILE, SegmentFile, TopicPartition, doubt_path, parse_segment_name, partitions,
         segment_name, segments, torn_path,
     };
-    pub use crate::primitives::names::{TOPIC_BYTES_MAX, is_topic as check_topic};
 }
 
 /// Reads the batches of one segment file.
 pub mod segment {
-    pub use crate::log_files::{BATCH_BYTES_MAX, Found, SegmentReader, StoredBatch};
+    pub use crate::segments::{BATCH_BYTES_MAX, Found, SegmentReader, StoredBatch};
 }
 
 #[cfg(test)]

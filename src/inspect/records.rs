@@ -13,7 +13,7 @@ use crate::inspect::snapshot::ListedFile;
 use crate::inspect::source::{SourceError, SourceFile};
 use crate::inspect::survey::Owner;
 use crate::inspect::{source, survey};
-use crate::log_files::{Found, SegmentReader, StoredBatch};
+use crate::segments::{Found, SegmentReader, StoredBatch};
 
 /// The maximum number of segment files open at once.
 const OPEN_FILES_MAX: usize = 64;

@@ -14,7 +14,7 @@ use std::time::SystemTime;
 use crate::inspect::snapshot::{self, ListedFile};
 use crate::inspect::source;
 use crate::inspect::source::SourceError;
-use crate::log_files::{Piece, SegmentReader, layout};
+use crate::segments::{Piece, SegmentReader, layout};
 
 /// One call of `Scanner::read` stops after this many bytes or `TURN_BATCHES` batches. Each call
 /// opens a file, so it should read enough to make that cost small.

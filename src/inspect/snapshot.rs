@@ -12,8 +12,8 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use crate::inspect::source::{self, SourceError, SourceFile};
-use crate::log_files::layout::{self, TopicPartition};
-use crate::log_files::{Found, SegmentReader};
+use crate::segments::layout::{self, TopicPartition};
+use crate::segments::{Found, SegmentReader};
 
 /// A segment file with the length and modification time that it had when its directory was listed.
 #[derive(Debug)]

@@ -3,8 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::log_files::layout::TopicPartition;
-use crate::log_files::{Found, SegmentReader, layout};
+use crate::segments::layout::TopicPartition;
+use crate::segments::{Found, SegmentReader, layout};
 
 /// A directory or file cannot be read.
 #[derive(Debug, thiserror::Error)]

@@ -13,8 +13,8 @@ use crate::inspect::records::{CataloguedRecord, ReadError};
 use crate::inspect::survey::{LOSS_NAME, Loss, Owner, Run};
 use crate::inspect::timeline::Timeline;
 use crate::inspect::{records, survey};
-use crate::log_files::layout;
 use crate::primitives::ids::{BatchIdentity, InstanceId};
+use crate::segments::layout;
 
 /// The value of an identity header.
 fn identity(instance: u8, first_record: u64, record_count: u32) -> Vec<u8> {

@@ -2,7 +2,6 @@
 //!
 //! An output implements [`Session`](session::Session) and has a [`Scheme`] in [`SCHEMES`]. The HTTP
 //! outputs share the client in `http`. `kafka` also has the server side, which the receiver uses.
-//! The [`local`] outputs have no session, only a line format.
 //!
 //! Nothing here opens a socket or file, starts a thread or reads a clock, so tests run in virtual
 //! time. Responses are untrusted.
@@ -20,7 +19,6 @@ pub(crate) mod http;
 pub(crate) mod kafka;
 #[cfg(feature = "http")]
 pub(crate) mod lines;
-pub(crate) mod local;
 #[cfg(feature = "http")]
 pub(crate) mod otlp;
 mod records;

@@ -10,10 +10,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::config::Settings;
 use crate::coordination::mailbox::Mailbox;
+use crate::local::{LocalTarget, OpenLog};
 use crate::pipeline::context::DestinationContext;
 use crate::record::Severity;
 use crate::sys::file;
-use crate::transport::local::{LocalTarget, OpenLog};
 
 pub(super) struct LogFiles {
     missing: Vec<Missing>,

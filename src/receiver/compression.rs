@@ -12,11 +12,11 @@ use std::thread::JoinHandle;
 use std::time::{Duration, SystemTime};
 
 use crate::inspect::snapshot::{self, ListedFile};
-use crate::log_files::compress::{Outcome, compress};
 use crate::primitives::clock::Clock;
 use crate::receiver::control::Control;
 use crate::receiver::options::Options;
 use crate::receiver::stats::Counters;
+use crate::segments::compress::{Outcome, compress};
 use crate::sys::file::FileSystem;
 
 /// The interval between searches for closed segments.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::log_files::{Found, SegmentReader, layout};
+use crate::segments::{Found, SegmentReader, layout};
 
 /// The maximum number of bytes that one call scans in search of an offset.
 const SEARCH_BYTES_MAX: u64 = 8 << 20;
@@ -112,10 +112,10 @@ pub(crate) fn start_of(dir: &Path, end: u64) -> io::Result<u64> {
 mod tests {
     use super::*;
     use crate::batch::Codec;
-    use crate::log_files::compress::compress;
     use crate::primitives::ids::Moment;
     use crate::receiver::partition::{Partition, RollPolicy};
     use crate::receiver::tests::batch_of;
+    use crate::segments::compress::compress;
 
     /// Returns the base offset of each fetched batch.
     fn offsets(fetched: &Fetched) -> Vec<u64> {

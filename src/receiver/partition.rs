@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use crate::batch;
 use crate::batch::HEADER_BYTES;
-use crate::log_files::{Segment, layout};
 use crate::primitives::ids::Moment;
+use crate::segments::{Segment, layout};
 
 /// When to start a new segment.
 #[derive(Clone, Copy, Debug)]

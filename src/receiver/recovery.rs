@@ -9,14 +9,14 @@ use std::io;
 use std::io::{Seek, SeekFrom};
 use std::path::Path;
 
-use crate::log_files;
-use crate::log_files::layout::SegmentFile;
-use crate::log_files::{End, Segment, SegmentReader, layout};
 use crate::primitives::ids::Moment;
 use crate::receiver::dedupe::ProducerBatch;
 use crate::receiver::error::StoreError;
 use crate::receiver::partition;
 use crate::receiver::partition::Partition;
+use crate::segments;
+use crate::segments::layout::SegmentFile;
+use crate::segments::{End, Segment, SegmentReader, layout};
 use crate::sys::file;
 
 /// Opens the partition in `dir` after a restart. To rebuild the deduplication window, it calls
@@ -67,7 +67,7 @@ pub(crate) fn recover(
 /// and syncs it. The sync is needed because the previous process may have left a batch unsynced,
 /// and a retry of that batch will be acknowledged as a duplicate without being written again.
 fn truncate_and_sync(path: &Path, keep_bytes: u64) -> io::Result<()> {
-    let mut file = log_files::open_private(path, OpenOptions::new().read(true).write(true))?;
+    let mut file = segments::open_private(path, OpenOptions::new().read(true).write(true))?;
     if file.metadata()?.len() > keep_bytes {
         // Saving the tail may fail on a full disk.
         file.sync_all()?;
@@ -80,7 +80,7 @@ fn truncate_and_sync(path: &Path, keep_bytes: u64) -> io::Result<()> {
 fn keep_torn_tail(file: &mut File, path: &Path, from: u64) -> io::Result<()> {
     let options = &mut OpenOptions::new();
     let torn = layout::torn_path(path);
-    let mut torn = log_files::open_private(&torn, options.append(true).create(true))?;
+    let mut torn = segments::open_private(&torn, options.append(true).create(true))?;
     file.seek(SeekFrom::Start(from))?;
     io::copy(file, &mut torn)?;
     torn.sync_all()

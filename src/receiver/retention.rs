@@ -21,12 +21,12 @@ use crate::inspect::snapshot::{self, ListedFile};
 use crate::inspect::source::{self, SourceError};
 use crate::inspect::survey;
 use crate::inspect::survey::Owner;
-use crate::log_files::{Deleted, Found, RecordRanges, SegmentReader, layout};
 use crate::primitives::clock::Clock;
 use crate::receiver::control::Control;
 use crate::receiver::options::Options;
 use crate::receiver::stats;
 use crate::receiver::stats::Counters;
+use crate::segments::{Deleted, Found, RecordRanges, SegmentReader, layout};
 use crate::sys::file;
 
 /// The interval between retention checks.

@@ -9,9 +9,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use std::{fs, io};
 
-use crate::log_files;
 use crate::primitives::ids::Moment;
 use crate::receiver::options::{Options, Sync};
+use crate::segments;
 use crate::sys::file::FileSystem;
 
 /// The minimum interval between two checks.
@@ -78,7 +78,7 @@ impl StorageCheck {
 
     fn test_write(&self, dir: &Path, bytes: u64) -> io::Result<()> {
         let path = dir.join(TEST_FILE);
-        let mut file = log_files::open_private(&path, OpenOptions::new().write(true).create(true))?;
+        let mut file = segments::open_private(&path, OpenOptions::new().write(true).create(true))?;
         fs::remove_file(&path)?;
         io::copy(&mut io::repeat(1).take(bytes), &mut file)?;
         if self.syncs { file.sync_data() } else { Ok(()) }

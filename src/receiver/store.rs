@@ -12,15 +12,15 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::batch::Header;
-use crate::log_files;
-use crate::log_files::layout;
-use crate::log_files::layout::TopicPartition;
 use crate::primitives::ids::Moment;
 use crate::receiver::dedupe::{DedupeWindow, ProducerBatch};
 use crate::receiver::error::StoreError;
 use crate::receiver::options::{Options, Sync};
 use crate::receiver::partition::{Partition, RollPolicy, SegmentFailed};
 use crate::receiver::{partition, recovery, storage_check};
+use crate::segments;
+use crate::segments::layout;
+use crate::segments::layout::TopicPartition;
 
 /// The minimum interval between checks of free disk space.
 const ROOM_INTERVAL: Duration = Duration::from_millis(100);
@@ -377,7 +377,7 @@ fn lock_directory(root: &Path) -> Result<File, StoreError> {
         return Err(StoreError::WorldWritable(root.to_owned()));
     }
     let path = root.join(layout::LOCK_FILE);
-    let lock = log_files::open_private(&path, OpenOptions::new().write(true).create(true))
+    let lock = segments::open_private(&path, OpenOptions::new().write(true).create(true))
         .map_err(StoreError::io(&path))?;
     match lock.try_lock() {
         Ok(()) => Ok(lock),

@@ -7,12 +7,12 @@ use std::time::Duration;
 use crate::batch;
 use crate::batch::{Builder, Codec, Compressor, Record};
 use crate::inspect::account::Account;
-use crate::log_files::{Found, Segment, SegmentReader, layout};
 use crate::primitives::ids::{BatchIdentity, InstanceId, Moment};
 use crate::receiver::stats::Refusal;
 use crate::receiver::store::{AppendError, Appended, InDoubt, Store};
 use crate::receiver::validate::Validator;
 use crate::receiver::{Options, StoreError, Sync};
+use crate::segments::{Found, Segment, SegmentReader, layout};
 
 /// Builds a batch of `record_count` records with a producer ID and sequence.
 pub(crate) fn batch_of(

@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime};
 
 use crate::batch::RecordIter;
 use crate::inspect::survey;
-use crate::log_files::{Found, SegmentReader, StoredBatch, layout};
+use crate::segments::{Found, SegmentReader, StoredBatch, layout};
 
 /// The minimum distance between two index entries, in bytes of the segment. An entry takes 16 bytes
 /// of memory.

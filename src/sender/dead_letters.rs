@@ -25,10 +25,10 @@ use std::{fs, io};
 use thiserror::Error;
 
 use crate::batch;
-use crate::log_files::layout::TopicPartition;
-use crate::log_files::{End, Segment, layout};
 use crate::primitives::ids::{InstanceId, Moment};
 use crate::primitives::names;
+use crate::segments::layout::TopicPartition;
+use crate::segments::{End, Segment, layout};
 use crate::sender::payload::Payload;
 use crate::sys::file;
 

@@ -1,12 +1,10 @@
 //! Non-blocking sockets, TLS, polling, name resolution and discovery, independent of any protocol.
-//! [`local`] writes to files and standard streams.
 //!
 //! Every write to a socket goes through `nonblocking::send`, which never raises SIGPIPE.
 
 pub(crate) mod command;
 pub(crate) mod discovery;
 pub(crate) mod host;
-pub(crate) mod local;
 mod nonblocking;
 pub(crate) mod poller;
 pub(crate) mod private_file;

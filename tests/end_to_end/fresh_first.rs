@@ -6,7 +6,7 @@ use std::time::Duration;
 use logdrive::batch::{RecordIter, identity};
 use logdrive::clock::Clock;
 use logdrive::inspect::source;
-use logdrive::internals::log_files::Found;
+use logdrive::internals::segments::Found;
 use logdrive::{Client, Severity};
 
 use crate::support::test_env::{TestEnv, assert_same_lines, cat_lines, verify};

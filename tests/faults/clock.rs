@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use logdrive::inspect::source;
-use logdrive::internals::log_files::Found;
+use logdrive::internals::segments::Found;
 
 use crate::delivered;
 use crate::delivered::Delivered;

@@ -15,10 +15,10 @@ use std::time::Duration;
 use std::{fs, io, thread};
 
 use logdrive::batch::Header;
-use logdrive::internals::log_files::layout;
 use logdrive::internals::outputs::kafka::broker;
 use logdrive::internals::outputs::kafka::broker::{Broker, Handled, PartitionReply};
 use logdrive::internals::outputs::kafka::errors::ErrorCode;
+use logdrive::internals::segments::layout;
 
 use crate::support::scripted::{read_frame, set_response_cluster_id, start_thread};
 

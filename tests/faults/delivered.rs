@@ -11,7 +11,7 @@ use logdrive::inspect::catalogue::{Catalogue, Entry};
 use logdrive::inspect::records::ReadError;
 use logdrive::inspect::survey::Owner;
 use logdrive::inspect::{records, source, survey};
-use logdrive::internals::log_files::Found;
+use logdrive::internals::segments::Found;
 
 use crate::support::oracle::{Accepted, Oracle, OutcomeCounts};
 use crate::support::payload::Id;

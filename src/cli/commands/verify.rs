@@ -9,10 +9,10 @@ use std::time::Duration;
 use serde::Serialize;
 
 use crate::inspect::account::{Account, Damage, InstanceAccount};
-use crate::log_files::Deleted;
 use crate::primitives::ids::InstanceId;
 use crate::primitives::plural::counted;
 use crate::primitives::refused::Refused;
+use crate::segments::Deleted;
 
 use crate::cli::progress::Progress;
 use crate::cli::{Outcome, json, wrong_dir};

@@ -11,8 +11,8 @@ use super::Letters;
 use crate::batch::{self, Compressor, DecompressedBatch, Rewrite};
 use crate::inspect::catalogue::Catalogue;
 use crate::inspect::source::{self, SourceFile};
-use crate::log_files::{Found, SegmentReader, StoredBatch, layout};
 use crate::pipeline::ACTIVE_SEGMENT;
+use crate::segments::{Found, SegmentReader, StoredBatch, layout};
 use crate::slots::Owner;
 use crate::sys::file;
 

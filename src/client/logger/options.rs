@@ -1,7 +1,7 @@
 //! What a client's options ask of the code that builds a record.
 
 use crate::config::{Settings, Template};
-use crate::outputs::local::Layout;
+use crate::local::line::Layout;
 use crate::record::redact::Names;
 
 /// The options that decide what a record contains. They are fixed when the client is opened.

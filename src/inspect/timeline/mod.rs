@@ -28,7 +28,7 @@ use crate::inspect::timeline::open_batch::OpenBatch;
 use crate::inspect::timeline::queue::{BatchChain, Head, MergeQueue, QueuedBatch};
 use crate::inspect::timeline::selection::{NANOS_PER_MILLI, Searcher, Selection};
 use crate::inspect::timeline::workers::Workers;
-use crate::log_files::CLOCK_SKEW_MAX;
+use crate::segments::CLOCK_SKEW_MAX;
 
 pub(crate) use crate::inspect::timeline::selection::{Selector, TIME_NAME};
 

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use crate::batch::{HEADER_BYTES, Header, RecordView};
 use crate::inspect::survey::{self, Run, SurveyError, WalkedRecord};
-use crate::log_files::Piece;
+use crate::segments::Piece;
 
 pub(crate) const NANOS_PER_MILLI: i64 = 1_000_000;
 /// The name of the record header that has the time to the nanosecond.

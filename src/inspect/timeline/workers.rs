@@ -7,7 +7,7 @@ use std::sync::mpsc::{self, Receiver, Sender};
 
 use crate::inspect::scanner::Turn;
 use crate::inspect::timeline::selection::{Findings, Searcher};
-use crate::log_files::Piece;
+use crate::segments::Piece;
 use crate::sys::mutex::Mutex;
 
 /// The maximum number of threads. One thread reads the files, and cannot keep more of them busy.

@@ -7,7 +7,7 @@ use std::iter::once;
 
 use crate::batch::builder::append_nullable;
 use crate::batch::{Builder, CommonHeaders, Record, RecordHeader, varint};
-use crate::outputs::local::{Event, Formatter, Pattern};
+use crate::local::line::{Event, Formatter, Pattern};
 use crate::pipeline::mapping::resource::{self, Resource};
 use crate::pipeline::mapping::{millis, severity_of};
 use crate::primitives::names::{LINE_NAME, is_reserved};

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use crate::config::{Adopter, Settings, writer_settings};
 use crate::coordination::flush_tracker::OutputState;
+use crate::local::LocalTarget;
 use crate::primitives::ids::{InstanceId, Moment};
 use crate::primitives::warning::CLOSED_PIPE;
 use crate::sender::backoff::{Backoff, RETRY};
@@ -21,7 +22,6 @@ use crate::sender::selection::{OWN, Selection};
 use crate::spool::{DropReason, Resolution};
 use crate::stats::ReceiverStats;
 use crate::sys::standard_stream::PinnedStream;
-use crate::transport::local::LocalTarget;
 use writer::{Job, Outcome, Writer};
 
 /// How often the progress of writing a spool frame is stored. After a crash, the records that were

@@ -10,7 +10,8 @@ use std::time::Duration;
 
 use crate::batch::{self, Codec, HEADER_BYTES, Header, RECORDS_BYTES_MAX_HARD, RecordIter};
 use crate::config::Settings;
-use crate::outputs::local::{Renderer, TextStyle};
+use crate::local::line::{Renderer, TextStyle};
+use crate::local::{FileOptions, LocalTarget, OpenLog, Sink, count_records};
 use crate::primitives::ids::InstanceId;
 use crate::primitives::own_thread;
 use crate::spool::Sync;
@@ -19,7 +20,6 @@ use crate::sys::signals;
 use crate::sys::standard_stream::PinnedStream;
 use crate::sys::thread::Thread;
 use crate::transport::Waker;
-use crate::transport::local::{FileOptions, LocalTarget, OpenLog, Sink, count_records};
 
 /// The number of bytes of rendered lines that are collected for one write.
 const CHUNK_BYTES: usize = 512 << 10;

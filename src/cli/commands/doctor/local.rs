@@ -1,7 +1,7 @@
 //! Checks a file or standard stream.
 
 use crate::cli::commands::doctor::{Findings, MEBIBYTE, file_system};
-use crate::transport::local::LocalTarget;
+use crate::local::LocalTarget;
 
 pub(super) fn check(findings: &mut Findings, place: &LocalTarget) {
     if let Err(error) = place.probe() {

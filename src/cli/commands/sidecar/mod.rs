@@ -14,11 +14,11 @@ use std::error::Error;
 use crate::cli::Outcome;
 pub(crate) use crate::cli::commands::sidecar::arguments::Arguments;
 use crate::cli::commands::sidecar::setup::Setup;
+use crate::local::LocalTarget;
 use crate::primitives::stdio;
 use crate::record::line;
 use crate::sidecar::files::preview;
 use crate::transport::host::authority;
-use crate::transport::local::LocalTarget;
 
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let setup = setup::read(arguments)?;

@@ -16,10 +16,10 @@ use serde::Deserialize;
 
 use crate::cli::commands::sidecar::arguments::Arguments;
 use crate::cli::target::{Defaults, Target};
+use crate::local::LocalTarget;
 use crate::sidecar::files::config::Tail;
 use crate::sidecar::journal::Journal;
 use crate::sidecar::listen::{Listen, Protocol};
-use crate::transport::local::LocalTarget;
 
 /// The sidecar's default options.
 ///

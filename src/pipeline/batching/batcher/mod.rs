@@ -20,6 +20,7 @@ use crate::config::{Console as ConsoleChoice, RingFull, SpoolFull};
 use crate::coordination::flush_tracker::OutputState;
 use crate::coordination::mailbox::SlotLocation;
 use crate::coordination::space::{Policy, Usage};
+use crate::local::LocalTarget;
 use crate::pipeline::batching::auto_codec::AutoCodec;
 use crate::pipeline::batching::console::Console;
 use crate::pipeline::batching::linger;
@@ -38,7 +39,6 @@ use crate::spool;
 use crate::spool::CommitError;
 use crate::sys::faults::{Point, crash_point};
 use crate::sys::file;
-use crate::transport::local::LocalTarget;
 
 /// Once the rings or another source's buffer are this full, from 0 to 1, the batcher encodes the
 /// records that it has collected without waiting for `linger`. Their commit frees buffer space.

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use crate::batch;
 use crate::batch::HEADER_BYTES;
-use crate::log_files::layout;
+use crate::segments::layout;
 use crate::sys::descriptor::Descriptor;
 use crate::sys::file;
 

@@ -6,10 +6,10 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crate::local::{first_records, records_within};
 use crate::sys::descriptor::Descriptor;
 use crate::sys::standard_stream::PinnedStream;
 use crate::sys::stream;
-use crate::transport::local::{first_records, records_within};
 
 /// How often to check for cancellation while waiting for a stream to become writable, in
 /// milliseconds.

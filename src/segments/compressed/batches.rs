@@ -19,7 +19,7 @@ use std::ops::Range;
 
 use crate::batch;
 use crate::batch::{Codec, HEADER_BYTES, Header, RecordIter, varint};
-use crate::log_files::found::{BATCH_BYTES_MAX, StoredBatch};
+use crate::segments::found::{BATCH_BYTES_MAX, StoredBatch};
 
 const COLUMNS: usize = 12;
 /// A block is full once its bodies have this size. To read one batch, a reader decompresses all of

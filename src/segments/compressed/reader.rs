@@ -8,10 +8,10 @@ use std::os::unix::fs::FileExt;
 
 use crate::batch::format::LENGTH_OVERHEAD_BYTES;
 use crate::batch::{HEADER_BYTES, Header};
-use crate::log_files::compressed::batches::Batches;
-use crate::log_files::compressed::block::{BLOCK_HEADER_BYTES, Block, BlockHeader, Original};
-use crate::log_files::found::{Found, Piece, StoredBatch};
 use crate::primitives::checksum;
+use crate::segments::compressed::batches::Batches;
+use crate::segments::compressed::block::{BLOCK_HEADER_BYTES, Block, BlockHeader, Original};
+use crate::segments::found::{Found, Piece, StoredBatch};
 
 /// How many bytes are read at a time while searching for the next block after damage.
 const SEARCH_PIECE_BYTES: usize = 256 << 10;

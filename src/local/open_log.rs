@@ -8,11 +8,11 @@ use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 
+use crate::local::{copy_access, create_directory_of, directory, failed};
 use crate::sys::descriptor::{self, Descriptor};
 use crate::sys::file::{FileSystem, give_to_owner_of};
 use crate::sys::file_id::FileId;
 use crate::sys::os;
-use crate::transport::local::{copy_access, create_directory_of, directory, failed};
 
 /// If the file system has less free space than this, blocks are reserved before each write, so that
 /// a full disk does not leave a partial line.

@@ -10,9 +10,9 @@ use super::batches::Batches;
 use super::block::{BLOCK_HEADER_BYTES, BlockHeader};
 use super::{BatchesBuilder, Original};
 use crate::batch::{self, Builder, Codec, Compressor, HEADER_BYTES, Header, Record};
-use crate::log_files::compress::{Outcome, compress};
-use crate::log_files::{Found, SegmentReader, StoredBatch, layout};
 use crate::primitives::ids::{BatchIdentity, InstanceId};
+use crate::segments::compress::{Outcome, compress};
+use crate::segments::{Found, SegmentReader, StoredBatch, layout};
 
 /// Encodes a batch whose identity header covers `covered` of its records.
 fn batch(offset: u64, records: &[(i64, Vec<u8>)], codec: Codec, covered: u32) -> Vec<u8> {

@@ -20,8 +20,8 @@ use std::time::SystemTime;
 
 use zstd::bulk::Compressor;
 
-use crate::log_files::compressed::batches::{self, Batches, BatchesBuilder};
 use crate::primitives::checksum::crc32c;
+use crate::segments::compressed::batches::{self, Batches, BatchesBuilder};
 
 const MAGIC: [u8; 8] = *b"LDZBLK01";
 pub(super) const BLOCK_HEADER_BYTES: usize = 80;

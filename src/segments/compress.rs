@@ -11,10 +11,10 @@ use std::path::Path;
 
 use zstd::bulk::Compressor;
 
-use crate::log_files::compressed::{BatchesBuilder, Block, Original};
-use crate::log_files::found::Found;
-use crate::log_files::reader::SegmentReader;
-use crate::log_files::{layout, open_private};
+use crate::segments::compressed::{BatchesBuilder, Block, Original};
+use crate::segments::found::Found;
+use crate::segments::reader::SegmentReader;
+use crate::segments::{layout, open_private};
 use crate::sys::file;
 
 /// The Zstandard level. Higher ones are much slower for a few percent.

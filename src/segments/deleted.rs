@@ -17,8 +17,8 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use crate::log_files::open_private;
 use crate::primitives::ids::InstanceId;
+use crate::segments::open_private;
 use crate::sys::file;
 
 const FILE_NAME: &str = "deleted";

@@ -1,13 +1,16 @@
 //! The `rotate.*` options: when a log file is rotated, and what the rotated files are called.
 
+pub(super) mod archive;
+mod gzip;
+
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
+use crate::local::directory;
 use crate::primitives::clock::{UtcMillis, parse_rfc3339};
 use crate::primitives::sort;
 use crate::primitives::zone::{self, Zone};
-use crate::transport::local::directory;
 
 pub(super) const GZIP: &str = ".gz";
 const DAY_MS: i64 = 86_400_000;

@@ -9,6 +9,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
+use crate::local::failed;
+use crate::local::rotation::gzip::Compressor;
+use crate::local::rotation::{Rotated, Rotation};
+use crate::local::warnings::{Fault, FileWarnings};
 use crate::primitives::clock::{self, Clock};
 use crate::primitives::ids::Moment;
 use crate::primitives::own_thread;
@@ -16,10 +20,6 @@ use crate::sys::file::remove_if_exists;
 use crate::sys::file_id::FileId;
 use crate::sys::mutex::Mutex;
 use crate::sys::thread::Thread;
-use crate::transport::local::failed;
-use crate::transport::local::gzip::Compressor;
-use crate::transport::local::rotation::{Rotated, Rotation};
-use crate::transport::local::warnings::{Fault, FileWarnings};
 
 /// How long closing waits for compression to finish. The next writer continues it.
 const CLOSE_TIMEOUT: Duration = Duration::from_millis(500);
@@ -41,7 +41,7 @@ struct State {
     is_cancelled: bool,
 }
 
-pub(super) struct Archive {
+pub(in crate::local) struct Archive {
     rotation: Rotation,
     warnings: FileWarnings,
     /// The earliest times for the next rotation and the next maintenance.
@@ -52,7 +52,7 @@ pub(super) struct Archive {
 }
 
 impl Archive {
-    pub(super) fn new(rotation: Rotation, warnings: FileWarnings) -> Self {
+    pub(in crate::local) fn new(rotation: Rotation, warnings: FileWarnings) -> Self {
         Self {
             rotation,
             warnings,
@@ -64,7 +64,7 @@ impl Archive {
     }
 
     /// Deletes and compresses rotated files on the first call, and then at intervals.
-    pub(super) fn maintain_if_due(&mut self, path: &Path, now_ms: u64) {
+    pub(in crate::local) fn maintain_if_due(&mut self, path: &Path, now_ms: u64) {
         if now() >= self.maintain_at {
             self.maintain(path, now_ms);
         }
@@ -74,7 +74,13 @@ impl Archive {
     /// false if that fails, or has failed recently.
     ///
     /// The caller must hold the lock on the file's `RedoLog`, which excludes all other writers.
-    pub(super) fn rotate(&mut self, path: &Path, id: FileId, written_ms: u64, now_ms: u64) -> bool {
+    pub(in crate::local) fn rotate(
+        &mut self,
+        path: &Path,
+        id: FileId,
+        written_ms: u64,
+        now_ms: u64,
+    ) -> bool {
         // The writer may be using an older file, because it cannot open the current one.
         if now() < self.rotate_at || FileId::at(path) != Some(id) {
             return false;

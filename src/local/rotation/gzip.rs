@@ -11,13 +11,13 @@ use std::path::{Path, PathBuf};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 
+use crate::local::rotation::Rotated;
+use crate::local::{Companion, LOCK_MODE_MAX, copy_access, directory};
 use crate::primitives::checksum::crc32c;
 use crate::sys::descriptor::Descriptor;
 use crate::sys::file::{remove_if_exists, sync_directory};
 use crate::sys::file_id::FileId;
 use crate::sys::file_lock::LockFile;
-use crate::transport::local::rotation::Rotated;
-use crate::transport::local::{Companion, LOCK_MODE_MAX, copy_access, directory};
 
 /// The fastest level, because compression must keep up with the writer.
 const LEVEL: Compression = Compression::fast();

@@ -5,9 +5,9 @@ use std::io;
 use std::path::Path;
 use std::time::SystemTime;
 
-use crate::log_files::compressed::CompressedReader;
-use crate::log_files::found::{Found, Piece, StoredBatch};
-use crate::log_files::plain_reader::PlainReader;
+use crate::segments::compressed::CompressedReader;
+use crate::segments::found::{Found, Piece, StoredBatch};
+use crate::segments::plain_reader::PlainReader;
 use crate::sys::file;
 
 /// The append position of a segment: the end of its last valid batch. Anything after it is a torn

@@ -11,11 +11,11 @@ use std::ops::Range;
 use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::Path;
 
+use crate::local::{LOCK_MODE_MAX, RecordId, copy_access};
 use crate::primitives::checksum::crc32c;
 use crate::primitives::ids::InstanceId;
 use crate::sys::file_id::FileId;
 use crate::sys::file_lock::LockFile;
-use crate::transport::local::{LOCK_MODE_MAX, RecordId, copy_access};
 
 /// The magic bytes at the start of a redo log file. The last byte is the format version.
 const MAGIC: [u8; 4] = *b"LDJ1";

@@ -12,7 +12,7 @@ use std::io::{BufReader, Read, Seek, SeekFrom};
 use crate::batch;
 use crate::batch::format::LENGTH_OVERHEAD_BYTES;
 use crate::batch::{HEADER_BYTES, Header};
-use crate::log_files::found::{BATCH_BYTES_MAX, Found, StoredBatch};
+use crate::segments::found::{BATCH_BYTES_MAX, Found, StoredBatch};
 
 /// The maximum number of bytes to checksum while searching for the next valid batch after damage.
 /// Bytes that only look like a batch header are rare in real data, but a crafted file could have

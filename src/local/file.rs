@@ -12,17 +12,17 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::primitives::clock::Clock;
-use crate::sys::file::{check_appendable, sync_parents};
-use crate::sys::file_id::FileId;
-use crate::transport::local::archive::Archive;
-use crate::transport::local::open_log::OpenLog;
-use crate::transport::local::redo_log::{Intent, RedoLog};
-use crate::transport::local::warnings::{Fault, FileWarnings};
-use crate::transport::local::{
+use crate::local::open_log::OpenLog;
+use crate::local::redo_log::{Intent, RedoLog};
+use crate::local::rotation::archive::Archive;
+use crate::local::warnings::{Fault, FileWarnings};
+use crate::local::{
     Companion, FileOptions, RecordId, count_records, create_directory_of, failed, first_records,
     links, records_within,
 };
+use crate::primitives::clock::Clock;
+use crate::sys::file::{check_appendable, sync_parents};
+use crate::sys::file_id::FileId;
 
 /// How long after the end of an interval its lines can still reach its file. Without a limit,
 /// records with old timestamps would prevent rotation.

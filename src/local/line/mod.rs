@@ -1,5 +1,4 @@
-//! The local outputs (file, stdout and stderr): their schemes, and the formatting of a stored
-//! record as a line of text or JSON.
+//! Formats a stored record as a line of text or JSON.
 //!
 //! Invariant: only the first line of a record does not begin with a tab, and nothing in it can
 //! control a terminal. The default line in a file or pipe is exactly one line.
@@ -12,14 +11,12 @@ mod layout;
 
 use std::fmt::Write as _;
 use std::io::Write as _;
-use std::time::Duration;
 
 pub(crate) use formatter::{Event, Formatter, Pattern};
 pub(crate) use layout::Layout;
 
 use crate::batch::RecordView;
-use crate::outputs::local::formatter::EVENT_TIME;
-use crate::outputs::session::{Broken, Routing, Scheme};
+use crate::local::line::formatter::EVENT_TIME;
 use crate::primitives::clock::{UtcMillis, UtcNanos};
 use crate::primitives::names::{LINE_NAME, SEVERITY_HEADER, TIME_HEADER, is_reserved};
 use crate::primitives::time_format::NANOS_PER_SECOND;
@@ -28,26 +25,7 @@ use crate::record::json::{Encoder, Style};
 use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::record::{Entry, line};
 
-pub(crate) static FILE: Scheme = scheme("file");
-pub(crate) static STDOUT: Scheme = scheme("stdout");
-pub(crate) static STDERR: Scheme = scheme("stderr");
-
 const RESET: &str = "\x1b[0m";
-
-const fn scheme(name: &'static str) -> Scheme {
-    Scheme {
-        name,
-        protocol: "lines",
-        ports: [0, 0],
-        routing: Routing::AnyServer,
-        is_numbered: false,
-        acknowledgement_deadline: Duration::from_secs(30),
-        is_serial: true,
-        makes_documents: false,
-        dated: None,
-        connect: |_| Box::new(|_| Err(Broken("a local output has no connections".to_owned()))),
-    }
-}
 
 /// How the lines of a text output look.
 #[derive(Default)]

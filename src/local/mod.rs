@@ -4,12 +4,12 @@
 //!
 //! These calls block, so they belong on a thread of their own that has all signals blocked.
 
-mod archive;
 mod file;
-mod gzip;
+pub(crate) mod line;
 mod open_log;
 mod redo_log;
 mod rotation;
+pub(crate) mod schemes;
 mod stream;
 #[cfg(test)]
 mod tests;

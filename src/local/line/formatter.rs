@@ -2,8 +2,8 @@
 //!
 //! A message or stack trace may take several lines. Each further line begins with a tab.
 
-use crate::outputs::local::layout::{Layout, Part, Source};
-use crate::outputs::local::{Attribute, RESET, colour};
+use crate::local::line::layout::{Layout, Part, Source};
+use crate::local::line::{Attribute, RESET, colour};
 use crate::primitives::names::is_reserved;
 use crate::primitives::time_format::TimeFormat;
 use crate::primitives::zone::Zone;

@@ -6,7 +6,7 @@
 use std::ops::Range;
 
 use crate::batch::{HEADER_BYTES, Header};
-use crate::log_files::compressed::Block;
+use crate::segments::compressed::Block;
 
 /// The size above which a batch is treated as damage. It exceeds what any receiver accepts.
 pub const BATCH_BYTES_MAX: usize = 128 << 20;
