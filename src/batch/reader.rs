@@ -122,6 +122,14 @@ impl<'a> RecordIter<'a> {
         self.rest
     }
 
+    /// Returns the next record without validating its headers, for a batch that this process has
+    /// built. A malformed header would only end the record's headers.
+    #[inline(always)]
+    pub(crate) fn next_unvalidated(&mut self) -> Option<RecordView<'a>> {
+        self.index += 1;
+        parse_up_to_headers(&mut self.rest, self.base_timestamp).ok()
+    }
+
     fn parse_next(&mut self) -> Option<Result<RecordView<'a>, RecordProblem>> {
         if self.index == self.record_count {
             let bytes = self.rest.len();
@@ -184,7 +192,25 @@ pub(super) fn parse_record<'a>(
     input: &mut &'a [u8],
     base_timestamp: i64,
 ) -> Result<RecordView<'a>, RecordProblem> {
-    let mut rest = take_bytes(input)?;
+    let record = parse_up_to_headers(input, base_timestamp)?;
+    let Headers { mut rest, count } = record.headers;
+    // Each header takes at least two bytes, so the record's length bounds this loop.
+    for _ in 0..count {
+        take_header(&mut rest)?;
+    }
+    if !rest.is_empty() {
+        return Err(RecordProblem::TrailingFieldBytes { bytes: rest.len() });
+    }
+    Ok(record)
+}
+
+#[inline(always)]
+fn parse_up_to_headers<'a>(
+    input: &mut &'a [u8],
+    base_timestamp: i64,
+) -> Result<RecordView<'a>, RecordProblem> {
+    let mut rest =
+        take_any_length_inline(input)?.ok_or(RecordProblem::NegativeLength { length: -1 })?;
     // Record attributes are unused, and brokers ignore them.
     rest.split_off_first().ok_or(RecordProblem::NoAttributes)?;
     // The addition wraps, as in Java's client and as the builder's subtraction does.
@@ -197,13 +223,6 @@ pub(super) fn parse_record<'a>(
         return Err(RecordProblem::NegativeHeaderCount { count });
     };
     let headers = Headers { rest, count: header_count };
-    // Each header takes at least two bytes, so the record's length bounds this loop.
-    for _ in 0..header_count {
-        take_header(&mut rest)?;
-    }
-    if !rest.is_empty() {
-        return Err(RecordProblem::TrailingFieldBytes { bytes: rest.len() });
-    }
     Ok(RecordView { timestamp_ms, offset_delta, key, value, headers })
 }
 

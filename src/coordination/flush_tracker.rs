@@ -4,6 +4,9 @@
 //! batch. The request completes once the sender has resolved that batch and all earlier ones, that
 //! is, once each is acknowledged or counted as lost.
 //!
+//! A caller that only needs its lines to be in a file does not wait for the sender if the batcher
+//! has written them itself.
+//!
 //! Callers take no lock, so that they can wait in a signal handler.
 //!
 //! A relay instead waits for individual batches, so that one blocked batch does not delay the
@@ -38,12 +41,25 @@ pub(crate) enum OutputState {
     Failing,
 }
 
+/// What a flush waits for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Goal {
+    /// The spool and the statistics have the outcome of each record.
+    Resolved,
+    /// Either that, or the records are in a log file.
+    Written,
+}
+
 /// The progress of flush requests and batches, shared by callers, the batcher and the sender.
 #[derive(Default)]
 pub(crate) struct FlushTracker {
     requested: AtomicU64,
     /// The ID of the latest flush request whose records are all acknowledged or counted as lost.
     completed: AtomicU64,
+    /// The ID of the latest request with [`Goal::Resolved`].
+    requested_resolved: AtomicU64,
+    /// The ID of the latest request whose records the batcher has written to a log file.
+    written: AtomicU64,
     /// Whether the background threads have stopped, so that waiting is pointless.
     is_closed: AtomicBool,
     /// The number of records delivered so far, including those of adopted spools.
@@ -83,8 +99,38 @@ impl FlushTracker {
     /// Asks the batcher to commit everything accepted so far. Returns the ID for
     /// [`FlushTracker::wait`].
     pub(crate) fn request(&self) -> u64 {
+        self.request_for(Goal::Resolved)
+    }
+
+    /// Like [`FlushTracker::request`], for any goal. The caller must then wake the batcher.
+    pub(crate) fn request_for(&self, goal: Goal) -> u64 {
         // AcqRel: pairs with `requested`, so the batcher sees the caller's earlier records.
-        self.requested.fetch_add(1, Ordering::AcqRel) + 1
+        let request = self.requested.fetch_add(1, Ordering::AcqRel) + 1;
+        if goal == Goal::Resolved {
+            // Relaxed: waking the batcher publishes it.
+            self.requested_resolved.fetch_max(request, Ordering::Relaxed);
+        }
+        request
+    }
+
+    /// Returns whether a flush waits for the sender to store outcomes.
+    pub(crate) fn awaits_outcomes(&self) -> bool {
+        // Relaxed: see `request_for`.
+        !self.is_complete(self.requested_resolved.load(Ordering::Relaxed))
+    }
+
+    /// Records that every record that was accepted before the flush `request` is in the log file.
+    pub(crate) fn on_written(&self, request: u64) {
+        // Release: pairs with `has_reached`.
+        self.written.store(request, Ordering::Release);
+        self.changed.notify_all();
+    }
+
+    /// Returns whether the flush `request` has reached `goal`.
+    pub(crate) fn has_reached(&self, request: u64, goal: Goal) -> bool {
+        // Acquire: pairs with `on_written`.
+        let is_written = self.written.load(Ordering::Acquire) >= request;
+        goal == Goal::Written && is_written || self.is_complete(request)
     }
 
     /// Returns the ID of the newest flush request. The batcher must call this before it drains the
@@ -242,17 +288,17 @@ impl FlushTracker {
     /// Waits until every record accepted before the flush `request` is acknowledged or counted as
     /// lost. Returns false if `deadline` passes or the background threads stop before that.
     pub(crate) fn wait(&self, request: u64, deadline: Duration) -> bool {
-        wait_until(&self.changed, deadline, || self.is_over(request));
+        wait_until(&self.changed, deadline, || self.is_over(request, Goal::Resolved));
         self.is_complete(request)
     }
 
     /// Like [`FlushTracker::wait`], but may return early.
-    pub(crate) fn wait_for_change(&self, request: u64, timeout: Duration) {
-        self.changed.wait_unless(timeout, || self.is_over(request));
+    pub(crate) fn wait_for_change(&self, request: u64, goal: Goal, timeout: Duration) {
+        self.changed.wait_unless(timeout, || self.is_over(request, goal));
     }
 
-    fn is_over(&self, request: u64) -> bool {
-        self.is_complete(request) || self.is_closed()
+    fn is_over(&self, request: u64, goal: Goal) -> bool {
+        self.has_reached(request, goal) || self.is_closed()
     }
 }
 

@@ -6,14 +6,14 @@ use std::collections::HashSet;
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering, fence};
-use std::sync::{MutexGuard, OnceLock};
+use std::sync::{Arc, MutexGuard, OnceLock};
 use std::thread::{self, Thread};
 
 use thiserror::Error;
 
 use crate::coordination::losses::Losses;
 use crate::coordination::space::{Inventory, Occasion};
-use crate::local::OpenLog;
+use crate::local::Output;
 use crate::primitives::ids::InstanceId;
 use crate::primitives::loss::{Cause, DropReason, Loss};
 use crate::primitives::lost_total::LostTotal;
@@ -101,8 +101,7 @@ pub(crate) struct SlotLocation {
 /// The messages that the background threads of one destination leave for each other.
 pub(crate) struct Mailbox {
     adopted: Mutex<Vec<SpoolHandle>>,
-    /// The log file that the application's thread has opened, until the writer takes it over.
-    log_file: Mutex<Option<OpenLog>>,
+    local_output: Arc<Output>,
     losses: Mutex<Losses>,
     inventory: Mutex<Inventory>,
     /// Why the sender should next consider an eviction.
@@ -159,7 +158,7 @@ impl Mailbox {
     pub(crate) fn new(own: InstanceId) -> Self {
         Self {
             adopted: Mutex::default(),
-            log_file: Mutex::default(),
+            local_output: Arc::default(),
             losses: Mutex::new(Losses::new(own)),
             inventory: Mutex::default(),
             occasion: Mutex::new(Occasion::Routine),
@@ -179,12 +178,9 @@ impl Mailbox {
         }
     }
 
-    pub(crate) fn put_log_file(&self, log: OpenLog) {
-        *self.log_file.lock() = Some(log);
-    }
-
-    pub(crate) fn take_log_file(&self) -> Option<OpenLog> {
-        self.log_file.lock().take()
+    /// Returns the state of the destination's file or standard stream. Other outputs leave it unused.
+    pub(crate) fn local_output(&self) -> &Arc<Output> {
+        &self.local_output
     }
 
     pub(crate) fn parking(&self) -> MutexGuard<'_, Parking> {

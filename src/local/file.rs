@@ -12,14 +12,13 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use crate::local::lines::Run;
 use crate::local::open_log::OpenLog;
-use crate::local::redo_log::{Intent, RedoLog};
+use crate::local::redo_log::{Intent, Receipt, RedoLog};
 use crate::local::rotation::archive::Archive;
+use crate::local::target::links;
 use crate::local::warnings::{Fault, FileWarnings};
-use crate::local::{
-    Companion, FileOptions, RecordId, count_records, create_directory_of, failed, first_records,
-    links, records_within,
-};
+use crate::local::{Companion, FileOptions, RecordId, create_directory_of, failed};
 use crate::primitives::clock::Clock;
 use crate::sys::file::{check_appendable, sync_parents};
 use crate::sys::file_id::FileId;
@@ -42,8 +41,20 @@ pub(super) struct LogFile {
     /// redo log no longer needs that batch's entry to prevent duplicates, so the next write may
     /// reuse the entry.
     obsolete: Option<RecordId>,
-    /// The last millisecond of the next lines' interval, if that has already ended.
-    late_ms: Option<u64>,
+    /// Whether a write has ever gone ahead without a receipt, because the redo log could not grow.
+    is_redo_log_full: bool,
+}
+
+/// The next write, as far as the clock and the redo log decide it.
+struct Plan<'a> {
+    /// The records that belong to one rotation interval.
+    run: Run<'a>,
+    /// The index of `receipt` in the redo log.
+    index: usize,
+    /// The receipt to extend, with the time that decides the records' interval.
+    receipt: Receipt,
+    /// The time that decided the interval of the file's last write.
+    written_ms: u64,
 }
 
 impl LogFile {
@@ -57,7 +68,7 @@ impl LogFile {
             log: None,
             redo_log: None,
             obsolete: None,
-            late_ms: None,
+            is_redo_log_full: false,
         }
     }
 
@@ -66,31 +77,66 @@ impl LogFile {
         self.log = Some(log);
     }
 
-    /// See [`Sink::begin_lines`](super::Sink::begin_lines).
-    pub(super) fn begin_lines(&mut self, first_ms: i64) -> Option<i64> {
-        let now_ms = self.clock.wall_nanos() / 1_000_000;
-        let earliest_ms = now_ms.saturating_sub(LATE_MS_MAX);
-        let first_ms = u64::try_from(first_ms).unwrap_or(0).clamp(earliest_ms, now_ms);
-        let end_ms = self.options.rotation.end_of_period(first_ms).filter(|end| *end <= now_ms);
-        self.late_ms = end_ms.map(|end_ms| end_ms - 1);
-        end_ms.map(u64::cast_signed)
-    }
-
     pub(super) fn finish_batch(&mut self, end: RecordId) {
         self.obsolete = Some(end);
     }
 
-    /// Appends as many of the records in `lines` to the log file as fit before the next rotation,
-    /// but at least one. The records are consecutive, and `first` is the ID of the first one.
-    /// Returns the number of bytes consumed from `lines`, or 0 if the call is cancelled.
+    /// Like [`LogFile::write`], for the usual case. Returns 0 unless `path` still names the open
+    /// file on a local disk, the lock is free, and nothing has to be rotated, repaired or synced.
+    pub(super) fn write_at_once(
+        &mut self,
+        path: &Path,
+        first: RecordId,
+        run: Run<'_>,
+    ) -> io::Result<usize> {
+        let is_local = self.log.as_ref().is_some_and(|log| !log.is_remote);
+        let is_usual = is_local && !self.options.syncs && !self.is_redo_log_full;
+        if !is_usual || self.archive.is_maintenance_due() {
+            return Ok(0);
+        }
+        let Some(mut redo_log) = self.redo_log.take_if(|it| it.try_lock()) else { return Ok(0) };
+        let written = self.continue_file(&mut redo_log, path, first, run);
+        match written {
+            Ok(1..) => redo_log.unlock_after_commit(),
+            Ok(0) | Err(_) => redo_log.unlock(),
+        }
+        self.redo_log = Some(redo_log);
+        written
+    }
+
+    fn continue_file(
+        &mut self,
+        redo_log: &mut RedoLog,
+        path: &Path,
+        first: RecordId,
+        run: Run<'_>,
+    ) -> io::Result<usize> {
+        let is_pending = redo_log.intent().is_some_and(|intent| intent.is_pending);
+        let is_moved = path != self.path && follow_links(path) != self.path;
+        let Some(log) = self.log.as_mut().filter(|_| !is_pending && !is_moved) else {
+            return Ok(0);
+        };
+        if log.refresh().is_err() || FileId::at(&self.path) != Some(log.id) {
+            return Ok(0);
+        }
+        let plan = self.plan(redo_log, first, run)?;
+        if plan.receipt.records.end > first.1 || self.is_rotation_due(&plan) {
+            return Ok(0);
+        }
+        self.append(redo_log, &plan, self.room())
+    }
+
+    /// Appends as many records of `run` to the log file as fit before the next rotation, but at
+    /// least one. `first` is the ID of the first one. Returns their number, or 0 if the call is
+    /// cancelled.
     ///
     /// If the redo log shows that an earlier attempt already wrote the first records, this writes
-    /// nothing new and returns their length.
+    /// nothing new and returns their number.
     pub(super) fn write(
         &mut self,
         path: &Path,
         first: RecordId,
-        lines: &[u8],
+        run: Run<'_>,
         is_cancelled: &AtomicBool,
     ) -> io::Result<usize> {
         let path = follow_links(path);
@@ -102,8 +148,8 @@ impl LogFile {
         // Another process may own the spool by now. Relaxed: the flag guards no data.
         let written = match &mut redo_log {
             _ if is_cancelled.load(Ordering::Relaxed) => Ok(0),
-            Some(redo_log) => self.write_exactly_once(redo_log, first, lines),
-            None => self.write_at_least_once(lines),
+            Some(redo_log) => self.write_exactly_once(redo_log, first, run),
+            None => self.write_at_least_once(run),
         };
         if let Some(redo_log) = &mut redo_log {
             redo_log.unlock();
@@ -137,82 +183,125 @@ impl LogFile {
     }
 
     /// Without the lock, another writer could rotate at the same time, so this does not.
-    fn write_at_least_once(&mut self, lines: &[u8]) -> io::Result<usize> {
+    fn write_at_least_once(&mut self, run: Run<'_>) -> io::Result<usize> {
         let path = self.path.clone();
         let syncs = self.options.syncs;
         let log = self.current_log()?;
-        log.reserve(lines.len())?;
-        log.end_line()?;
-        log.append(lines)?;
+        log.reserve(run.bytes().len())?;
+        if !run.has_verbatim() {
+            log.end_line()?;
+        }
+        log.append(run.bytes())?;
         if syncs {
             log.file()?.sync_data().map_err(|error| failed("sync", &path, &error))?;
         }
-        Ok(lines.len())
+        Ok(run.count())
     }
 
     fn write_exactly_once(
         &mut self,
         redo_log: &mut RedoLog,
         first: RecordId,
-        lines: &[u8],
+        run: Run<'_>,
     ) -> io::Result<usize> {
-        let path = self.path.clone();
-        let now_ms = self.clock.wall_nanos() / 1_000_000;
-        self.archive.maintain_if_due(&path, now_ms);
+        self.archive.maintain_if_due(&self.path, self.now_ms());
+        redo_log.check()?;
         self.recover(redo_log)?;
-        let (index, mut receipt) = redo_log.receipt(first, self.obsolete.take());
-        if receipt.records.end > first.1 {
-            return Ok(first_records(lines, (receipt.records.end - first.1) as usize));
+        self.current_log()?;
+        let plan = self.plan(redo_log, first, run)?;
+        if plan.receipt.records.end > first.1 {
+            return Ok(run.count().min((plan.receipt.records.end - first.1) as usize));
         }
-        let written_ms = self.last_write_ms(redo_log)?;
-        // A late line does not take a file back to an interval that it has left.
-        let earliest_ms = written_ms.min(now_ms);
-        receipt.time_ms = self.late_ms.map_or(now_ms, |late_ms| late_ms.max(earliest_ms));
-        let first_bytes = first_records(lines, 1);
-        let room = self.rotate_if_due(first_bytes as u64, written_ms, receipt.time_ms)?;
-        let lines = &lines[..records_within(lines, room).max(first_bytes)];
-        receipt.records.end += count_records(lines);
-        let writer = self.writer();
-        let log = self.log.as_mut().expect("the log was opened for the rotation");
-        log.reserve(lines.len())?;
-        let intent = match redo_log.stage(lines, index, receipt) {
-            // The process's limit on file sizes may be below the size of the redo log.
-            Err(error) if error.kind() == ErrorKind::FileTooLarge => {
-                self.warnings
-                    .add(Fault::NoRedoLog, &failed("write the redo log of", &path, &error));
-                return self.write_at_least_once(lines);
-            }
-            staged => staged?,
-        };
-        writer.begin(redo_log, intent, log, lines)?;
-        Ok(lines.len())
+        let mut room = self.room();
+        if self.is_rotation_due(&plan) {
+            let id = self.open_log().id;
+            let is_rotated =
+                self.archive.rotate(&self.path, id, plan.written_ms, plan.receipt.time_ms);
+            self.current_log()?;
+            redo_log.check()?;
+            room = if is_rotated { self.room() } else { usize::MAX };
+        }
+        self.append(redo_log, &plan, room)
     }
 
-    /// Opens the log file, and returns the time that decided the interval of its last write.
-    fn last_write_ms(&mut self, redo_log: &mut RedoLog) -> io::Result<u64> {
-        let log = self.current_log()?;
+    fn plan<'a>(
+        &mut self,
+        redo_log: &mut RedoLog,
+        first: RecordId,
+        mut run: Run<'a>,
+    ) -> io::Result<Plan<'a>> {
+        let log = self.open_log();
         redo_log.copy_access(&log.metadata)?;
         // The modification time may already lie in the next interval.
         let last = redo_log.intent().filter(|intent| intent.file == log.id);
-        Ok(last.map_or(log.modified_ms(), |intent| intent.receipt.time_ms))
+        let written_ms = last.map_or(log.modified_ms(), |intent| intent.receipt.time_ms);
+        let (index, mut receipt) = redo_log.receipt(first, self.obsolete);
+        let now_ms = self.now_ms();
+        receipt.time_ms = now_ms;
+        let first_ms = run.first_ms().and_then(|it| u64::try_from(it).ok()).unwrap_or(0);
+        let first_ms = first_ms.clamp(now_ms.saturating_sub(LATE_MS_MAX), now_ms);
+        let end_ms = self.options.rotation.end_of_period(first_ms);
+        if let Some(end_ms) = end_ms.filter(|end_ms| *end_ms <= now_ms) {
+            run = run.before(end_ms.cast_signed());
+            // A late line does not take a file back to an interval that it has left.
+            receipt.time_ms = (end_ms - 1).max(written_ms.min(now_ms));
+        }
+        Ok(Plan { run, index, receipt, written_ms })
     }
 
-    /// Rotates the open log file if it is old or has no room for `bytes` more. Returns the number
-    /// of bytes that may be written before the next rotation.
-    fn rotate_if_due(&mut self, bytes: u64, written_ms: u64, now_ms: u64) -> io::Result<usize> {
-        let rotation = self.options.rotation.clone();
-        let log = self.log.as_ref().expect("the log was opened for the time of its last write");
-        let is_old = rotation.period_of(written_ms) < rotation.period_of(now_ms);
-        let is_full = rotation.bytes.is_some_and(|max| log.size + bytes > max);
-        let (mut size, id) = (log.size, log.id);
-        if size > 0 && (is_old || is_full) {
-            if !self.archive.rotate(&self.path, id, written_ms, now_ms) {
-                return Ok(usize::MAX);
+    /// Returns whether the open log file is old, or has no room for the first record of `plan`.
+    fn is_rotation_due(&self, plan: &Plan<'_>) -> bool {
+        let rotation = &self.options.rotation;
+        let is_old = rotation.period_of(plan.written_ms) < rotation.period_of(plan.receipt.time_ms);
+        let is_full = plan.run.take(1).bytes().len() > self.room();
+        self.open_log().size > 0 && (is_old || is_full)
+    }
+
+    /// Returns the number of bytes that the open log file may take before it is rotated.
+    fn room(&self) -> usize {
+        let size = self.open_log().size;
+        let room = self.options.rotation.bytes.map_or(u64::MAX, |max| max.saturating_sub(size));
+        usize::try_from(room).unwrap_or(usize::MAX)
+    }
+
+    /// Appends the records of `plan` that fit into `room` bytes, and returns their number.
+    fn append(
+        &mut self,
+        redo_log: &mut RedoLog,
+        plan: &Plan<'_>,
+        room: usize,
+    ) -> io::Result<usize> {
+        let run = plan.run.within(room);
+        let mut receipt = plan.receipt.clone();
+        receipt.records.end += run.count() as u64;
+        let writer = self.writer();
+        let log = self.log.as_mut().expect("a plan is made for an open log");
+        log.reserve(run.bytes().len())?;
+        let intent = match redo_log.stage(run.bytes(), plan.index, receipt) {
+            // The process's limit on file sizes may be below the size of the redo log.
+            Err(error) if error.kind() == ErrorKind::FileTooLarge => {
+                let error = failed("write the redo log of", &self.path, &error);
+                self.warnings.add(Fault::NoRedoLog, &error);
+                self.is_redo_log_full = true;
+                return self.write_at_least_once(run);
             }
-            size = self.current_log()?.size;
+            staged => staged?,
+        };
+        self.obsolete = None;
+        // A formatter's records need not end in a newline, so a file of them has no partial lines.
+        if !run.has_verbatim() {
+            log.end_line()?;
         }
-        let room = rotation.bytes.map_or(u64::MAX, |max| max.saturating_sub(size));
-        Ok(usize::try_from(room).unwrap_or(usize::MAX))
+        writer.begin(redo_log, intent, log, run.bytes())?;
+        Ok(run.count())
+    }
+
+    fn open_log(&self) -> &OpenLog {
+        self.log.as_ref().expect("a plan is made for an open log")
+    }
+
+    fn now_ms(&self) -> u64 {
+        self.clock.wall_nanos() / 1_000_000
     }
 
     /// Returns the file that the path leads to now, or else the one that it led to before.
@@ -257,9 +346,11 @@ impl LogFile {
             return writer.finish(redo_log, intent, log, &rest[present..]);
         }
         // Another program has appended to the file, truncated it or removed it.
-        intent.skipped += records_within(rest, present) as u64;
+        intent.skipped += whole_lines(rest, present) as u64;
         let rest = &lines[intent.skipped as usize..];
-        writer.begin(redo_log, intent, self.current_log()?, rest)
+        let log = self.current_log()?;
+        log.end_line()?;
+        writer.begin(redo_log, intent, log, rest)
     }
 
     fn writer(&self) -> Appender {
@@ -274,9 +365,8 @@ struct Appender {
 }
 
 impl Appender {
-    /// Appends `lines` to `log`, after adding a newline if the file ends in a partial line.
-    /// `intent` describes this write. It is first saved in the redo log with the file's ID and the
-    /// write offset, so that the write can be completed after a crash.
+    /// Appends `lines` to `log`. `intent` describes this write. It is first saved in the redo log
+    /// with the file's ID and the write offset, so that the write can be completed after a crash.
     fn begin(
         &self,
         redo_log: &mut RedoLog,
@@ -284,7 +374,6 @@ impl Appender {
         log: &mut OpenLog,
         lines: &[u8],
     ) -> io::Result<()> {
-        log.end_line()?;
         let intent = Intent { file: log.id, offset: log.size, ..intent };
         redo_log.save(&intent)?;
         self.finish(redo_log, intent, log, lines)
@@ -300,6 +389,7 @@ impl Appender {
         log.append(rest)?;
         if self.syncs {
             if let Err(error) = log.file()?.sync_data() {
+                redo_log.check()?;
                 // The kernel may have marked the pages clean, so they must be written again.
                 redo_log.save(&Intent { offset: u64::MAX, ..intent })?;
                 return Err(failed("sync", &self.path, &error));
@@ -310,6 +400,13 @@ impl Appender {
         }
         redo_log.commit(intent)
     }
+}
+
+/// Returns the length of the leading lines that fit into `bytes_max`, without separating a line from
+/// an indented one that follows it.
+fn whole_lines(lines: &[u8], bytes_max: usize) -> usize {
+    let is_end = |at: &usize| lines[*at] == b'\n' && lines.get(at + 1) != Some(&b'\t');
+    (0..lines.len().min(bytes_max)).rfind(is_end).map_or(0, |at| at + 1)
 }
 
 /// Returns the path that `path` leads to through symbolic links, which need not exist. Resolving

@@ -7,8 +7,11 @@ use std::fs::{self, File, Metadata, OpenOptions, Permissions};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
+use std::time::Duration;
 
 use crate::local::{copy_access, create_directory_of, directory, failed};
+use crate::primitives::clock;
+use crate::primitives::ids::Moment;
 use crate::sys::descriptor::{self, Descriptor};
 use crate::sys::file::{FileSystem, give_to_owner_of};
 use crate::sys::file_id::FileId;
@@ -17,6 +20,8 @@ use crate::sys::os;
 /// If the file system has less free space than this, blocks are reserved before each write, so that
 /// a full disk does not leave a partial line.
 const SCARCE_BYTES: u64 = 64 << 20;
+/// How long a measurement of the free space is used. A disk cannot lose [`SCARCE_BYTES`] sooner.
+const SPACE_INTERVAL: Duration = Duration::from_millis(20);
 /// The mode of a first log file without `file.mode`, before the umask is applied.
 const DEFAULT_MODE: u32 = 0o666;
 
@@ -28,6 +33,10 @@ pub(crate) struct OpenLog {
     pub(super) size: u64,
     /// The size after the latest append, which has ended a line.
     line_end: u64,
+    /// Until when the disk is known to have enough free space.
+    has_room_until: Moment,
+    /// Whether the file system is on a network, as of the latest write.
+    pub(super) is_remote: bool,
 }
 
 impl OpenLog {
@@ -93,13 +102,21 @@ impl OpenLog {
 
     fn over(opened: io::Result<File>, path: &Path) -> io::Result<Self> {
         let file = Descriptor::new(opened.map_err(|error| failed("open", path, &error))?);
-        let metadata = file.get()?.metadata()?;
-        Ok(Self { file, id: FileId::of(&metadata), size: metadata.len(), line_end: 0, metadata })
+        let metadata = file.metadata()?;
+        Ok(Self {
+            file,
+            id: FileId::of(&metadata),
+            size: metadata.len(),
+            line_end: 0,
+            has_room_until: Moment(0),
+            is_remote: false,
+            metadata,
+        })
     }
 
     /// Reads the size and metadata again. Fails if the application has closed the descriptor.
     pub(super) fn refresh(&mut self) -> io::Result<()> {
-        self.metadata = self.file.get()?.metadata()?;
+        self.metadata = self.file.metadata()?;
         self.size = self.metadata.len();
         Ok(())
     }
@@ -127,10 +144,18 @@ impl OpenLog {
 
     /// Reserves disk space for `bytes` more bytes if free space is scarce. Fails only if the disk
     /// is known to have no room for them.
-    pub(super) fn reserve(&self, bytes: usize) -> io::Result<()> {
-        let file = self.file()?;
-        if FileSystem::of_file(file).is_ok_and(|it| it.free_bytes >= SCARCE_BYTES) {
+    pub(super) fn reserve(&mut self, bytes: usize) -> io::Result<()> {
+        let now = Moment(clock::monotonic_nanos());
+        if now < self.has_room_until {
             return Ok(());
+        }
+        let file = self.file.as_last_checked()?;
+        if let Ok(file_system) = FileSystem::of_file(file) {
+            self.is_remote = file_system.is_remote();
+            if file_system.free_bytes >= SCARCE_BYTES {
+                self.has_room_until = now.after(SPACE_INTERVAL);
+                return Ok(());
+            }
         }
         let reserved = os::reserve(file, self.size as libc::off_t, bytes as libc::off_t);
         reserved.or_else(|error| match error.kind() {
@@ -150,10 +175,11 @@ impl OpenLog {
         Ok(())
     }
 
-    /// Appends `bytes`, which must complete a line.
+    /// Appends `bytes`, which must complete a record. The file must just have been opened or
+    /// refreshed.
     pub(super) fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.size += bytes.len() as u64;
-        self.file()?.write_all(bytes)?;
+        self.file.as_last_checked()?.write_all(bytes)?;
         self.line_end = self.size;
         Ok(())
     }

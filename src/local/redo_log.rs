@@ -118,7 +118,20 @@ impl RedoLog {
     /// Waits for the lock, and reads what other writers have changed.
     pub(super) fn lock(&mut self) -> io::Result<()> {
         self.lock.lock()?;
-        let file = self.lock.file()?;
+        self.read_changes()
+    }
+
+    /// Like [`RedoLog::lock`], but returns false instead of waiting or reopening the file.
+    pub(super) fn try_lock(&mut self) -> bool {
+        let is_read = self.lock.try_lock() && self.read_changes().is_ok();
+        if !is_read {
+            self.lock.unlock();
+        }
+        is_read
+    }
+
+    fn read_changes(&mut self) -> io::Result<()> {
+        let file = self.lock.file_as_last_checked()?;
         // Every write changes the header before it changes a receipt.
         let mut header = [0; HEADER_BYTES];
         let is_unchanged = file.read_exact_at(&mut header, 0).is_ok()
@@ -142,12 +155,22 @@ impl RedoLog {
         self.lock.unlock();
     }
 
+    /// Releases the lock directly after [`RedoLog::commit`], which has checked the descriptor.
+    pub(super) fn unlock_after_commit(&mut self) {
+        self.lock.unlock_as_last_checked();
+    }
+
+    /// Fails if the application has closed the descriptor. Call it after anything that may wait.
+    pub(super) fn check(&self) -> io::Result<()> {
+        self.lock.file().map(drop)
+    }
+
     /// Gives this redo log the owner and permissions of the output file, because it holds a copy of
     /// that file's lines. `log` is the output file's metadata.
     pub(super) fn copy_access(&mut self, log: &Metadata) -> io::Result<()> {
         let access = Some([log.uid(), log.gid(), log.mode()]);
         if self.copied_access != access {
-            copy_access(self.lock.file()?, self.lock.path(), log, LOCK_MODE_MAX);
+            copy_access(self.lock.file_as_last_checked()?, self.lock.path(), log, LOCK_MODE_MAX);
             self.copied_access = access;
         }
         Ok(())
@@ -159,7 +182,7 @@ impl RedoLog {
 
     /// Returns the lines of a pending write, or `None` if a power loss has corrupted them.
     pub(super) fn lines(&self, intent: &Intent) -> io::Result<Option<Vec<u8>>> {
-        let file = self.lock.file()?;
+        let file = self.lock.file_as_last_checked()?;
         if intent.length > file.metadata()?.len().saturating_sub(LINES_OFFSET as u64) {
             return Ok(None);
         }
@@ -177,6 +200,14 @@ impl RedoLog {
     /// oldest entry is chosen.
     pub(super) fn receipt(&self, first: RecordId, obsolete: Option<RecordId>) -> (usize, Receipt) {
         let (instance, number) = first;
+        if let Some(last) = self.intent() {
+            let index = last.index as usize;
+            let receipt = Receipt::decode(&self.head[HEADER_BYTES + index * RECEIPT_BYTES..]);
+            // Usually this continues the latest write, which saves the search.
+            if receipt.instance == instance && receipt.records.end == number {
+                return (index, receipt);
+            }
+        }
         let table = self.head[HEADER_BYTES..].as_chunks::<RECEIPT_BYTES>().0.iter().enumerate();
         let decode =
             |(index, bytes): (usize, &[u8; RECEIPT_BYTES])| (index, Receipt::decode(bytes));
@@ -197,7 +228,7 @@ impl RedoLog {
     /// The caller sets the intent's file and offset and passes it to `save`, which makes the write
     /// pending.
     pub(super) fn stage(&self, lines: &[u8], index: usize, receipt: Receipt) -> io::Result<Intent> {
-        self.lock.file()?.write_all_at(lines, LINES_OFFSET as u64)?;
+        self.lock.file_as_last_checked()?.write_all_at(lines, LINES_OFFSET as u64)?;
         let (index, length, crc) = (index as u64, lines.len() as u64, crc32c(lines).into());
         let file = FileId::default();
         Ok(Intent { is_pending: true, file, offset: 0, skipped: 0, receipt, index, length, crc })
@@ -210,13 +241,14 @@ impl RedoLog {
     /// Completes a write: stores the range of records that is now in the log file, and marks the
     /// write as no longer pending.
     pub(super) fn commit(&mut self, intent: Intent) -> io::Result<()> {
+        self.check()?;
         self.store(HEADER_BYTES + intent.index as usize * RECEIPT_BYTES, &intent.receipt.encode())?;
         self.save(&Intent { is_pending: false, ..intent })
     }
 
     fn store(&mut self, offset: usize, bytes: &[u8]) -> io::Result<()> {
         self.head[offset..][..bytes.len()].copy_from_slice(bytes);
-        self.lock.file()?.write_all_at(bytes, offset as u64)
+        self.lock.file_as_last_checked()?.write_all_at(bytes, offset as u64)
     }
 }
 

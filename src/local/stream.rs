@@ -6,7 +6,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use crate::local::{first_records, records_within};
+use crate::local::lines::Run;
 use crate::sys::descriptor::Descriptor;
 use crate::sys::standard_stream::PinnedStream;
 use crate::sys::stream;
@@ -30,45 +30,67 @@ pub(super) struct Stream {
 type Access<'a> = &'a dyn Fn() -> io::Result<&'a File>;
 
 impl Stream {
-    /// Writes one or more whole lines from the start of `lines` to `stream`, which is standard
-    /// output or standard error. Returns the number of bytes written, or 0 if cancelled.
+    /// Writes one or more records from the start of `run` to `stream`, which is standard
+    /// output or standard error. Returns their number, or 0 if cancelled.
     pub(super) fn write_pinned(
         &mut self,
         stream: &PinnedStream,
-        lines: &[u8],
+        run: Run<'_>,
         is_cancelled: &AtomicBool,
     ) -> io::Result<usize> {
-        self.write(&|| stream.get(), lines, is_cancelled)
+        self.write(&|| stream.get(), run, is_cancelled)
     }
 
-    /// Writes one or more whole lines from the start of `lines` to the FIFO or device at `path`.
-    /// Returns the number of bytes written, or 0 if cancelled.
+    /// Writes one or more records from the start of `run` to the FIFO or device at `path`.
+    /// Returns their number, or 0 if cancelled.
     pub(super) fn write_special(
         &mut self,
         path: &Path,
-        lines: &[u8],
+        run: Run<'_>,
         is_cancelled: &AtomicBool,
     ) -> io::Result<usize> {
         let flags = libc::O_NONBLOCK | libc::O_NOCTTY;
         let open = || OpenOptions::new().append(true).custom_flags(flags).open(path);
         let stream = self.kept.take().map_or_else(|| open().map(Descriptor::new), Ok)?;
-        let length = self.write(&|| stream.get(), lines, is_cancelled)?;
+        let count = self.write(&|| stream.get(), run, is_cancelled)?;
         self.kept = Some(stream);
-        Ok(length)
+        Ok(count)
     }
 
-    /// Writes as many whole lines as fit into `PIPE_BUF` bytes, which a pipe takes atomically, or
-    /// else one longer line. Returns the number of bytes written, or 0 if the call was cancelled.
+    /// Like [`Stream::write_pinned`], but returns 0 unless `stream` is a pipe or socket that takes
+    /// the records without a wait.
+    pub(super) fn write_at_once(
+        &mut self,
+        stream: &PinnedStream,
+        run: Run<'_>,
+    ) -> io::Result<usize> {
+        let run = run.within(libc::PIPE_BUF);
+        let bytes = run.bytes();
+        if self.is_torn || !stream.is_pipe() || bytes.len() > libc::PIPE_BUF {
+            return Ok(0);
+        }
+        let mut file = stream.get()?;
+        if !stream::wait_writable(file, bytes.len(), 0) {
+            return Ok(0);
+        }
+        let written = file.write(bytes)?;
+        // Only a socket can take a part of so few bytes.
+        self.is_torn = written < bytes.len();
+        Ok(if self.is_torn { 0 } else { run.count() })
+    }
+
+    /// Writes as many records as fit into `PIPE_BUF` bytes, which a pipe takes atomically, or else
+    /// one longer record. Returns their number, or 0 if the call was cancelled.
     fn write(
         &mut self,
         stream: Access<'_>,
-        lines: &[u8],
+        run: Run<'_>,
         is_cancelled: &AtomicBool,
     ) -> io::Result<usize> {
-        let length = records_within(lines, libc::PIPE_BUF).max(first_records(lines, 1));
+        let run = run.within(libc::PIPE_BUF);
         let is_written = (!self.is_torn || self.write_all(stream, b"\n", is_cancelled)?)
-            && self.write_all(stream, &lines[..length], is_cancelled)?;
-        Ok(if is_written { length } else { 0 })
+            && self.write_all(stream, run.bytes(), is_cancelled)?;
+        Ok(if is_written { run.count() } else { 0 })
     }
 
     /// Writes all of `rest`, and returns false if the call was cancelled. It waits in `poll` rather

@@ -6,8 +6,11 @@ use std::time::{Duration, SystemTime};
 
 use tempfile::TempDir;
 
-use super::gzip::Compressor;
+use super::lines::Lines;
 use super::redo_log::{Intent, RedoLog};
+use super::rotation::gzip::Compressor;
+use super::sink::Sink;
+use super::warnings::FileWarnings;
 use super::*;
 use crate::sys::file_id::FileId;
 
@@ -18,16 +21,17 @@ const LINES: &str = "one\ntwo\nthree\n";
 struct Site {
     dir: TempDir,
     path: PathBuf,
+    warnings: FileWarnings,
 }
 
 impl Site {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
-        Self { path: dir.path().join("app.log"), dir }
+        Self { path: dir.path().join("app.log"), dir, warnings: FileWarnings::default() }
     }
 
     fn sink(&self, options: FileOptions) -> Sink {
-        Sink::new(LocalTarget::File(self.path.clone()), options)
+        Sink::new(LocalTarget::File(self.path.clone()), options, self.warnings.clone())
     }
 
     /// Creates the rotated file `app.log.STAMP`, last written `days` ago.
@@ -55,16 +59,17 @@ impl Site {
     }
 
     /// Simulates a process that writes `lines` and exits.
-    fn write(&self, rotation: Rotation, (instance, mut number): RecordId, mut lines: &str) {
+    fn write(&self, rotation: Rotation, (instance, mut number): RecordId, text: &str) {
         let mut sink = self.sink(FileOptions { rotation, ..FileOptions::default() });
-        while !lines.is_empty() {
-            let done = sink.write((instance, number), lines.as_bytes(), &false.into()).unwrap();
-            number += count_records(&lines.as_bytes()[..done]);
-            lines = &lines[done..];
+        let lines = Lines::of(text);
+        let mut rest = lines.all();
+        while rest.count() > 0 {
+            let count = sink.write((instance, number), rest, &false.into()).unwrap();
+            number += count as u64;
+            rest = rest.skip(count);
         }
-        let take_warnings = sink.warnings();
         drop(sink);
-        assert_eq!(take_warnings(), [""; 0]);
+        assert_eq!(self.warnings.take(), [""; 0]);
     }
 
     fn append(&self, text: &str) {
@@ -149,7 +154,7 @@ fn a_receipt_survives_the_loss_of_its_file_and_many_writes_by_another_process() 
     site.write(Rotation::default(), (DEAD, 0), LINES);
     let mut sink = site.sink(FileOptions::default());
     for number in (0..2200).step_by(2) {
-        sink.write((OTHER, number), b"other\n", &false.into()).unwrap();
+        sink.write((OTHER, number), Lines::of("other\n").all(), &false.into()).unwrap();
         sink.finish_batch((OTHER, number + 1));
     }
     fs::remove_file(&site.path).unwrap();
@@ -165,8 +170,8 @@ fn a_corrupt_redo_log_is_replaced_and_a_newer_one_is_left_alone() {
     site.write(Rotation::default(), (DEAD, 0), LINES);
     fs::write(&redo_log, "LDJ2").unwrap();
     let mut sink = site.sink(FileOptions::default());
-    sink.write((OTHER, 0), b"x\n", &false.into()).unwrap();
-    assert!(sink.warnings()()[0].contains("newer version"));
+    sink.write((OTHER, 0), Lines::of("x\n").all(), &false.into()).unwrap();
+    assert!(site.warnings.take()[0].contains("newer version"));
     assert_eq!(site.contents(), [format!("{LINES}x\n")]);
     assert_eq!(fs::read_to_string(redo_log).unwrap(), "LDJ2");
 }
@@ -204,16 +209,6 @@ fn a_file_of_an_earlier_interval_is_rotated_at_the_next_write() {
 }
 
 #[test]
-fn a_record_with_further_lines_is_counted_once_and_never_divided() {
-    let site = Site::new();
-    let rotation = Rotation { bytes: Some(12), ..Rotation::default() };
-    site.write(rotation, (DEAD, 0), "one\n\t1\ntwo\n\t2\n\t22\n");
-    // The receipt covers two records, so only the third is new.
-    site.write(Rotation::default(), (DEAD, 1), "two\n\t2\n\t22\nthree\n");
-    assert_eq!(site.contents(), ["two\n\t2\n\t22\nthree\n", "one\n\t1\n"]);
-}
-
-#[test]
 fn hidden_files_match_no_pattern_for_logs_unless_an_earlier_release_has_named_them() {
     let site = Site::new();
     site.write(Rotation::default(), (DEAD, 0), LINES);
@@ -230,10 +225,10 @@ fn a_new_file_has_the_configured_mode_or_that_of_its_predecessor() {
     for (mode, expected) in [(None, 0o600), (Some(0o662), 0o662)] {
         let site = Site::new();
         let mut sink = site.sink(FileOptions { mode, ..FileOptions::default() });
-        sink.write((DEAD, 0), b"before\n", &false.into()).unwrap();
+        sink.write((DEAD, 0), Lines::of("before\n").all(), &false.into()).unwrap();
         fs::set_permissions(&site.path, fs::Permissions::from_mode(0o600)).unwrap();
         fs::rename(&site.path, site.path.with_extension("log.1")).unwrap();
-        sink.write((DEAD, 1), b"after\n", &false.into()).unwrap();
+        sink.write((DEAD, 1), Lines::of("after\n").all(), &false.into()).unwrap();
         assert_eq!(fs::metadata(&site.path).unwrap().permissions().mode() & 0o777, expected);
     }
 }
@@ -242,15 +237,15 @@ fn a_new_file_has_the_configured_mode_or_that_of_its_predecessor() {
 fn the_open_file_is_used_if_its_successor_cannot_be_opened_unless_it_is_deleted() {
     let site = Site::new();
     let mut sink = site.sink(FileOptions::default());
-    sink.write((DEAD, 0), b"before\n", &false.into()).unwrap();
+    sink.write((DEAD, 0), Lines::of("before\n").all(), &false.into()).unwrap();
     let renamed = site.path.with_extension("log.1");
     fs::rename(&site.path, &renamed).unwrap();
     fs::create_dir(&site.path).unwrap();
-    sink.write((DEAD, 1), b"after\n", &false.into()).unwrap();
+    sink.write((DEAD, 1), Lines::of("after\n").all(), &false.into()).unwrap();
     assert_eq!(fs::read_to_string(&renamed).unwrap(), "before\nafter\n");
-    assert!(sink.warnings()()[0].ends_with("writing to the file that had this name before"));
+    assert!(site.warnings.take()[0].ends_with("writing to the file that had this name before"));
     fs::remove_file(renamed).unwrap();
-    sink.write((DEAD, 2), b"unread\n", &false.into()).unwrap_err();
+    sink.write((DEAD, 2), Lines::of("unread\n").all(), &false.into()).unwrap_err();
 }
 
 /// The longest name leaves no room for the additions of a redo log or a rotation.
@@ -261,10 +256,13 @@ fn a_file_is_written_although_it_can_have_no_redo_log_or_cannot_be_rotated() {
         site.path.set_file_name("x".repeat(name_bytes));
         let rotation = Rotation { bytes: Some(4), ..Rotation::default() };
         let mut sink = site.sink(FileOptions { rotation, ..FileOptions::default() });
-        assert_eq!(sink.write((DEAD, 0), b"one\n", &false.into()).unwrap(), 4);
-        assert_eq!(sink.write((DEAD, 1), b"two\nthree\n", &false.into()).unwrap(), 10);
+        assert_eq!(sink.write((DEAD, 0), Lines::of("one\n").all(), &false.into()).unwrap(), 1);
+        assert_eq!(
+            sink.write((DEAD, 1), Lines::of("two\nthree\n").all(), &false.into()).unwrap(),
+            2
+        );
         assert_eq!(fs::read_to_string(&site.path).unwrap(), LINES);
-        let warnings = sink.warnings()();
+        let warnings = site.warnings.take();
         assert!(warnings.len() == 1 && warnings[0].contains(expected), "{warnings:?}");
     }
 }
@@ -274,7 +272,7 @@ fn a_file_is_written_although_a_directory_has_the_name_of_its_redo_log() {
     let site = Site::new();
     fs::create_dir(Companion::RedoLog.path(&site.path)).unwrap();
     let mut sink = site.sink(FileOptions::default());
-    sink.write((DEAD, 0), LINES.as_bytes(), &false.into()).unwrap();
+    sink.write((DEAD, 0), Lines::of(LINES).all(), &false.into()).unwrap();
     assert_eq!(fs::read_to_string(&site.path).unwrap(), LINES);
 }
 
@@ -286,12 +284,13 @@ fn a_late_line_reaches_the_file_of_its_interval_unless_that_is_rotated() {
     site.write_at("old\n", now - 3);
     let rotation = Rotation { interval: Some(Duration::from_secs(1)), ..Rotation::default() };
     let mut sink = site.sink(FileOptions { rotation, ..FileOptions::default() });
-    let lines = [(400, "late\n"), (1_000, "new\n"), (900, "later\n")];
-    for (number, (offset_ms, line)) in (0..).zip(lines) {
-        let end_ms = earlier_ms + offset_ms / 1000 * 1000 + 1000;
-        assert_eq!(sink.begin_lines(earlier_ms + offset_ms), Some(end_ms));
-        sink.write((DEAD, number), line.as_bytes(), &false.into()).unwrap();
+    let mut lines = Lines::default();
+    for (offset_ms, line) in [(400, "late\n"), (1_000, "new\n"), (900, "later\n")] {
+        lines.bytes.extend_from_slice(line.as_bytes());
+        lines.end_record(earlier_ms + offset_ms);
     }
+    assert_eq!(sink.write((DEAD, 0), lines.all(), &false.into()).unwrap(), 1);
+    assert_eq!(sink.write((DEAD, 1), lines.all().skip(1), &false.into()).unwrap(), 2);
     assert_eq!(site.contents(), ["new\nlater\n", "old\nlate\n"]);
 }
 
@@ -303,8 +302,8 @@ fn a_file_that_cannot_be_deleted_does_not_keep_older_ones() {
     site.add_rotated("2020-01-03T00-00-00.000Z", "newest", 1);
     let rotation = Rotation { keep: Some(1), ..Rotation::default() };
     let mut sink = site.sink(FileOptions { rotation, ..FileOptions::default() });
-    sink.write((DEAD, 0), b"new\n", &false.into()).unwrap();
-    assert!(sink.warnings()()[0].starts_with("cannot delete old files"));
+    sink.write((DEAD, 0), Lines::of("new\n").all(), &false.into()).unwrap();
+    assert!(site.warnings.take()[0].starts_with("cannot delete old files"));
     let kept = ["app.log.2020-01-02T00-00-00.000Z", "app.log.2020-01-03T00-00-00.000Z"];
     assert_eq!(site.names()[2..], kept);
 }
@@ -370,4 +369,74 @@ fn an_interrupted_compression_is_continued_and_keeps_the_modification_time() {
     assert!(runs > Some(1), "{runs:?}");
     assert_eq!(site.contents(), [format!("gz:{text}")]);
     assert_eq!(file.compressed().metadata().unwrap().modified().unwrap(), modified);
+}
+
+/// Returns one record for each of `values`, as a framework's formatter has made them.
+fn verbatim(values: &[&str]) -> Lines {
+    let mut lines = Lines::default();
+    lines.has_verbatim = true;
+    for value in values {
+        lines.bytes.extend_from_slice(value.as_bytes());
+        lines.end_record(0);
+    }
+    lines
+}
+
+#[test]
+fn verbatim_records_stay_whole_and_single_whatever_their_bytes() {
+    let site = Site::new();
+    let lines = verbatim(&["a\nb\n", "", "\tc", "d\ne"]);
+    let rotation = Rotation { bytes: Some(5), ..Rotation::default() };
+    let write = |skipped: usize, count: usize| {
+        let mut sink = site.sink(FileOptions { rotation: rotation.clone(), ..Default::default() });
+        let run = lines.all().skip(skipped).take(count);
+        sink.write((DEAD, skipped as u64), run, &false.into()).unwrap()
+    };
+    assert_eq!(write(0, 4), 2);
+    assert_eq!(write(2, 1), 1);
+    assert_eq!(write(0, 4), 3, "the receipt covers these");
+    assert_eq!(write(3, 1), 1);
+    assert_eq!(site.contents(), ["\tcd\ne", "a\nb\n"]);
+}
+
+#[test]
+fn a_write_at_once_leaves_all_that_may_take_long() {
+    type Obstacle = fn(&Site) -> Option<RedoLog>;
+    let lock: Obstacle = |site| {
+        let mut redo_log = RedoLog::open(&Companion::RedoLog.path(&site.path)).unwrap();
+        redo_log.lock().unwrap();
+        Some(redo_log)
+    };
+    let rename: Obstacle = |site| {
+        fs::rename(&site.path, site.path.with_extension("log.1")).unwrap();
+        None
+    };
+    let fill: Obstacle = |site| {
+        site.append(&"full\n".repeat(20));
+        None
+    };
+    let interrupt: Obstacle = |site| {
+        site.kill_after(6);
+        None
+    };
+    let delete_redo_log: Obstacle = |site| {
+        fs::remove_file(Companion::RedoLog.path(&site.path)).unwrap();
+        None
+    };
+    for (case, obstacle) in [lock, rename, fill, interrupt, delete_redo_log].iter().enumerate() {
+        let site = Site::new();
+        let rotation = Rotation { bytes: Some(100), ..Rotation::default() };
+        let mut sink = site.sink(FileOptions { rotation, ..FileOptions::default() });
+        let line = Lines::of("line\n");
+        assert_eq!(sink.write_at_once((OTHER, 0), line.all()).unwrap(), 0, "nothing is open");
+        sink.write((OTHER, 0), line.all(), &false.into()).unwrap();
+        assert_eq!(sink.write_at_once((OTHER, 1), line.all()).unwrap(), 1);
+        let held = obstacle(&site);
+        let before = site.contents();
+        assert_eq!(sink.write_at_once((OTHER, 2), line.all()).unwrap(), 0, "case {case}");
+        assert_eq!(site.contents(), before);
+        drop(held);
+        assert_eq!(sink.write((OTHER, 2), line.all(), &false.into()).unwrap(), 1);
+        assert_eq!(site.contents().concat().matches("line\n").count(), 3);
+    }
 }

@@ -140,6 +140,16 @@ impl SealedGroup {
         writer.commit(&group).map(|_committed| ())
     }
 
+    /// Returns the header and the body of each batch, in the order of their record numbers.
+    pub(crate) fn bodies(&self) -> impl Iterator<Item = (&Sealed, &[u8])> {
+        self.batches.iter().map(|batch| (&batch.sealed, &batch.body[..]))
+    }
+
+    /// Estimates the space that the group takes in the spool.
+    pub(crate) fn stored_bytes(&self) -> u64 {
+        self.bytes_out + self.batches.len() as u64 * FRAME_OVERHEAD_BYTES
+    }
+
     /// Returns the positions up to which the rings and other sources were read for these batches.
     pub(crate) fn positions(&self) -> &[SourcePosition] {
         &self.positions
@@ -325,7 +335,7 @@ impl Encoder {
         // Each partition's share of a slice needs a header that identifies its records. Larger
         // slices spread that cost over more records.
         let spread = spread.max(self.keyed_partitions / PARTITIONS_PER_BATCH);
-        let stored = group.bytes_out + group.batches.len() as u64 * FRAME_OVERHEAD_BYTES;
+        let stored = group.stored_bytes();
         let storable =
             slice.bytes() as u64 * (self.settings.spool.segment_bytes * 3 / 10) / stored.max(1);
         let memory = SPREAD_BYTES_MAX / self.settings.batch.workers as usize;

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::config::ClientSettings;
-use crate::coordination::flush_tracker::{FlushTracker, OutputState};
+use crate::coordination::flush_tracker::{FlushTracker, Goal, OutputState};
 use crate::pipeline::branch::Branch;
 use crate::pipeline::recovery::wait;
 use crate::primitives::clock::Clock;
@@ -41,8 +41,10 @@ pub(crate) enum Occasion {
     Timeout(Duration),
     /// A logging framework flushes its outputs, and holds up the others meanwhile.
     Framework,
-    /// A log call or a signal handler waits for the local outputs.
+    /// A log call, or a framework that flushes after each one, waits for the local outputs.
     Record,
+    /// The same before the process probably dies, which should leave no undelivered records behind.
+    LastRecord,
     /// The client closes without a deadline of its own.
     Close,
     /// A garbage collector closes the client, possibly in the middle of a request.
@@ -90,6 +92,7 @@ struct Destination {
 pub(crate) struct FlushRequest {
     flusher: Arc<Flusher>,
     start: Moment,
+    goal: Goal,
     /// For each destination that has something to flush, the request ID from its tracker.
     requests: [Option<u64>; DESTINATIONS_MAX],
 }
@@ -125,12 +128,13 @@ impl Flusher {
 
     /// Asks all destinations to deliver what was accepted so far.
     pub(crate) fn request(self: &Arc<Self>) -> FlushRequest {
-        self.request_of(|_| true)
+        self.request_of(|_| true, Goal::Resolved)
     }
 
     /// Waits until the local outputs have what was accepted so far, while they make progress.
     pub(crate) fn flush_local(self: &Arc<Self>, occasion: Occasion) -> bool {
-        self.request_of(Destination::is_local).wait(occasion, &mut || true)
+        let goal = if occasion == Occasion::Record { Goal::Written } else { Goal::Resolved };
+        self.request_of(Destination::is_local, goal).wait(occasion, &mut || true)
     }
 
     /// Waits up to `timeout` for the network destinations, unless an earlier call has done so
@@ -143,7 +147,7 @@ impl Flusher {
         if due.is_err() {
             return false;
         }
-        let request = self.request_of(|destination| !destination.is_local());
+        let request = self.request_of(|destination| !destination.is_local(), Goal::Resolved);
         request.wait(Occasion::Timeout(timeout), &mut || true)
     }
 
@@ -180,14 +184,18 @@ impl Flusher {
         Some(progress)
     }
 
-    fn request_of(self: &Arc<Self>, is_wanted: fn(&Destination) -> bool) -> FlushRequest {
+    fn request_of(
+        self: &Arc<Self>,
+        is_wanted: fn(&Destination) -> bool,
+        goal: Goal,
+    ) -> FlushRequest {
         let mut requests = [None; DESTINATIONS_MAX];
         for (request, destination) in requests.iter_mut().zip(&self.destinations) {
             if is_wanted(destination) {
-                *request = destination.request();
+                *request = destination.request(goal);
             }
         }
-        FlushRequest { flusher: self.clone(), start: self.clock.moment(), requests }
+        FlushRequest { flusher: self.clone(), start: self.clock.moment(), goal, requests }
     }
 }
 
@@ -205,7 +213,7 @@ impl Destination {
     }
 
     /// Returns the ID of a new flush request, or `None` if there is nothing to flush.
-    fn request(&self) -> Option<u64> {
+    fn request(&self, goal: Goal) -> Option<u64> {
         let Branch { telemetry, threads, .. } = &self.branch;
         if telemetry.arena.current().has_rings() {
             // If the threads cannot be started, the flush times out.
@@ -213,7 +221,7 @@ impl Destination {
         } else if threads.are_unstarted() {
             return None;
         }
-        let request = self.tracker().request();
+        let request = self.tracker().request_for(goal);
         telemetry.shared.mailbox.wake_batcher();
         Some(request)
     }
@@ -241,7 +249,7 @@ impl Destination {
             }
             Occasion::Close => total(settings.close_deadline),
             Occasion::Collection => Limits { heeds_errors: true, ..total(settings.close_deadline) },
-            Occasion::Framework | Occasion::Record => Limits {
+            Occasion::Framework | Occasion::Record | Occasion::LastRecord => Limits {
                 total: Some(settings.close_deadline),
                 stall: Some(NETWORK_STALL),
                 heeds_errors: true,
@@ -259,6 +267,7 @@ impl Destination {
     fn wait(
         &self,
         request: u64,
+        goal: Goal,
         start: Moment,
         limits: &Limits,
         go_on: &mut dyn FnMut() -> bool,
@@ -273,7 +282,7 @@ impl Destination {
         };
         let mut asked_at = shared.clock.moment();
         loop {
-            if tracker.is_complete(request) {
+            if tracker.has_reached(request, goal) {
                 return true;
             }
             let now = shared.clock.moment();
@@ -291,7 +300,7 @@ impl Destination {
             }
             let rest = limits.total.map_or(STEP, |total| total.saturating_sub(now.since(start)));
             if rest.is_zero() || tracker.is_closed() {
-                return tracker.is_complete(request);
+                return tracker.has_reached(request, goal);
             }
             if now.since(asked_at) >= STEP {
                 asked_at = now;
@@ -299,7 +308,7 @@ impl Destination {
                     return false;
                 }
             }
-            tracker.wait_for_change(request, rest.min(STEP));
+            tracker.wait_for_change(request, goal, rest.min(STEP));
         }
     }
 
@@ -317,7 +326,7 @@ impl Destination {
         let limits = self.limits(Occasion::Exit { has_heir });
         let waiting_from = clock.moment();
         let mut has_backlog = true;
-        let is_flushed = self.wait(request, start, &limits, go_on);
+        let is_flushed = self.wait(request, Goal::Resolved, start, &limits, go_on);
         if is_flushed {
             let elapsed = clock.moment().since(start);
             let rest = limits.total.map_or(Duration::MAX, |total| total.saturating_sub(elapsed));
@@ -331,7 +340,7 @@ impl Destination {
                 && !self.tracker().is_complete(request)
                 && clock.moment().since(start) < NETWORK_EXIT
             {
-                self.tracker().wait_for_change(request, COUNT_POLL);
+                self.tracker().wait_for_change(request, Goal::Resolved, COUNT_POLL);
             }
         }
         telemetry.warn(Check::Final { has_backlog });
@@ -348,8 +357,8 @@ impl FlushRequest {
     pub(crate) fn wait(&self, occasion: Occasion, go_on: &mut dyn FnMut() -> bool) -> bool {
         let mut is_flushed = true;
         for (destination, request) in self.parts() {
-            is_flushed &=
-                destination.wait(request, self.start, &destination.limits(occasion), go_on);
+            let limits = destination.limits(occasion);
+            is_flushed &= destination.wait(request, self.goal, self.start, &limits, go_on);
         }
         is_flushed
     }
@@ -387,7 +396,7 @@ impl FlushRequest {
         if let Some((destination, request)) =
             parts.find(|(destination, request)| !destination.tracker().is_complete(*request))
         {
-            destination.tracker().wait_for_change(request, timeout);
+            destination.tracker().wait_for_change(request, self.goal, timeout);
         }
     }
 

@@ -60,7 +60,7 @@ impl LogFiles {
             let Some(place) = &settings.local.place else { continue };
             let mode = settings.local.mode();
             match place.open_log().or_else(|| open_as_root(settings)) {
-                Some(log) => mailbox.put_log_file(log),
+                Some(log) => mailbox.local_output().put_log_file(log),
                 None if Some(level(settings)) == lowest => {
                     missing.push(Missing { place: place.clone(), mode, mailbox: mailbox.clone() });
                 }
@@ -79,7 +79,7 @@ impl LogFiles {
         for Missing { place, mode, mailbox } in &self.missing {
             // The first write reports a failure.
             if let Some(log) = place.create_log(*mode) {
-                mailbox.put_log_file(log);
+                mailbox.local_output().put_log_file(log);
             }
         }
     }

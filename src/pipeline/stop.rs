@@ -17,6 +17,8 @@ use crate::sys::signals;
 /// The time beyond the deadline that a thread gets to finish its current work. A thread that is
 /// still blocked then, as on a hung disk, is abandoned, and keeps its slot until the process exits.
 const GRACE: Duration = Duration::from_secs(10);
+/// A batcher whose write to a file has already taken this long gets no such time.
+const HUNG_WRITE: Duration = Duration::from_secs(1);
 
 /// A pipeline that refuses new records and is about to shut down.
 pub(crate) struct Stopping {
@@ -138,7 +140,9 @@ impl StoppingDestination {
     /// `rest` returns the time left until the deadline for closing.
     fn join(self, rest: &dyn Fn() -> Duration) -> Option<SpoolHandle> {
         let (runs, shared) = (self.runs(), &self.telemetry.shared);
-        let ended = self.batcher.join_within(rest() + GRACE).and_then(|thread| thread.batcher);
+        let is_hung = shared.mailbox.local_output().batcher_blocked_for() >= HUNG_WRITE;
+        let grace = if is_hung { Duration::ZERO } else { GRACE };
+        let ended = self.batcher.join_within(rest() + grace).and_then(|thread| thread.batcher);
         let ended = ended.map(|parts| (last_writer(parts.0), parts.1));
         shared.counters.records().on_batcher_stopped();
         shared.mailbox.stop_sender();
@@ -148,7 +152,7 @@ impl StoppingDestination {
         // This unlocks orphans that the sender has not taken, even if a logger keeps this state
         // alive.
         drop(shared.mailbox.take());
-        drop(shared.mailbox.take_log_file());
+        drop(shared.mailbox.local_output().take_log_file());
         let sender = sender?;
         if runs {
             publisher.write(None);

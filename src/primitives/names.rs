@@ -15,6 +15,9 @@ pub(crate) const TEMPLATE_NAME: &str = "template";
 /// empty value stands for the message. In a stored batch, a header with this name says that the
 /// record's value is a finished line.
 pub const LINE_NAME: &str = "logdrive.line";
+/// The value of a stored [`LINE_NAME`] header whose record is written exactly as it is, without a
+/// newline or any escape.
+pub(crate) const VERBATIM: &[u8] = b"verbatim";
 /// The attribute in which older versions listed, separated by commas, the names of the attributes
 /// whose values are JSON. It is still read from their rings and spools.
 pub(crate) const TYPED_NAME: &str = "logdrive.typed";

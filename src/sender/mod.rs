@@ -289,6 +289,7 @@ impl Sender {
         self.router.shut(&mut self.cx);
         self.apply_settlements();
         self.cx.backlog.refresh(self.cx.now);
+        self.router.settle_written(&mut self.cx);
         self.report();
         if let Some(keeper) = &mut self.loss_keeper {
             keeper.save(&mut self.cx, &self.mailbox);
@@ -308,6 +309,7 @@ impl Sender {
         self.is_adoption_done |= self.mailbox.adoption_done();
         self.awaits_adoption &= !self.is_adoption_done;
         let has_more = self.cx.backlog.refresh(now);
+        self.router.settle_written(&mut self.cx);
         self.evict();
         self.hold_keys();
         self.cx.pool.maintain(now);

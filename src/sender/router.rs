@@ -46,6 +46,13 @@ impl Router {
         }
     }
 
+    /// Stores the outcome of the records that the batcher has written to a local output.
+    pub(super) fn settle_written(&mut self, cx: &mut SenderContext) {
+        if let Self::Local(router) = self {
+            router.settle_written(cx);
+        }
+    }
+
     pub(super) fn dispatch(&mut self, cx: &mut SenderContext) {
         match self {
             Self::Balanced(router) => router.dispatch(cx),

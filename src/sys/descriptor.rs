@@ -7,7 +7,7 @@
 //! * The descriptor has a high number. The kernel assigns the lowest free one, so a close between
 //!   the check and the use results in `EBADF`, unless the host also opens hundreds of files.
 
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io;
 use std::mem::ManuallyDrop;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, OwnedFd, RawFd};
@@ -62,22 +62,41 @@ impl<T: AsFd> Descriptor<T> {
     /// Fails if the application has closed the descriptor.
     pub(crate) fn get(&self) -> io::Result<&T> {
         match self.is_lost() {
-            true => Err(io::Error::other("the application has closed logdrive's descriptor")),
+            true => Err(closed()),
             false => Ok(&self.inner),
         }
+    }
+
+    /// Like [`Descriptor::get`], but relies on the latest check. That must be part of the same
+    /// operation, with no call in between that waits for long.
+    pub(crate) fn as_last_checked(&self) -> io::Result<&T> {
+        // Relaxed: the flag guards no data.
+        match self.is_lost.load(Ordering::Relaxed) {
+            true => Err(closed()),
+            false => Ok(&self.inner),
+        }
+    }
+
+    /// Checks the descriptor and returns the file's metadata, with one `stat`.
+    pub(crate) fn metadata(&self) -> io::Result<Metadata> {
+        let found = stat(self.as_last_checked()?.as_fd());
+        let is_lost = match &found {
+            Ok(metadata) => self.id.is_some_and(|ours| ours != FileId::of(metadata)),
+            // A failing disk or a seccomp filter says nothing about the owner.
+            Err(error) => error.raw_os_error() == Some(libc::EBADF),
+        };
+        if is_lost {
+            // Relaxed: the flag guards no data.
+            self.is_lost.store(true, Ordering::Relaxed);
+            return Err(closed());
+        }
+        found
     }
 
     /// Returns whether the application has closed the descriptor, so that its number is now unused
     /// or refers to another file.
     pub(crate) fn is_lost(&self) -> bool {
-        let is_gone = || match identify(self.inner.as_fd()) {
-            Ok(id) => self.id.is_some_and(|ours| ours != id),
-            // A failing disk or a seccomp filter says nothing about the owner.
-            Err(error) => error.raw_os_error() == Some(libc::EBADF),
-        };
-        // Relaxed, both: the flag guards no data.
-        let is_lost = self.is_lost.load(Ordering::Relaxed) || is_gone();
-        self.is_lost.fetch_or(is_lost, Ordering::Relaxed) || is_lost
+        self.metadata().is_err() && self.as_last_checked().is_err()
     }
 
     /// The identity of the file that was opened.
@@ -151,10 +170,18 @@ pub(super) fn duplicate_high(original: BorrowedFd<'_>) -> Option<OwnedFd> {
     (number >= 0).then(|| unsafe { OwnedFd::from_raw_fd(number) })
 }
 
+fn closed() -> io::Error {
+    io::Error::other("the application has closed logdrive's descriptor")
+}
+
 fn identify(descriptor: BorrowedFd<'_>) -> io::Result<FileId> {
+    Ok(FileId::of(&stat(descriptor)?))
+}
+
+fn stat(descriptor: BorrowedFd<'_>) -> io::Result<Metadata> {
     // SAFETY: the file is never dropped, and `stat` is harmless on a closed or foreign number.
     let file = ManuallyDrop::new(unsafe { File::from_raw_fd(descriptor.as_raw_fd()) });
-    Ok(FileId::of(&file.metadata()?))
+    file.metadata()
 }
 
 #[cfg(test)]

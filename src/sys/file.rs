@@ -246,6 +246,14 @@ impl FileSystem {
         })
     }
 
+    /// Whether a server or a user-space process serves the files, and so may stop to answer.
+    pub(crate) fn is_remote(&self) -> bool {
+        // NFS, CIFS, SMB2, FUSE, Ceph, 9p and Lustre.
+        const MAGIC_NUMBERS: [u64; 7] =
+            [0x6969, 0xff53_4d42, 0xfe53_4d42, 0x6573_5546, 0x00c3_6400, 0x0102_1997, 0x0bd0_0bd0];
+        matches!(self.kind, FileSystemKind::Other(magic) if MAGIC_NUMBERS.contains(&magic))
+    }
+
     /// Whether the files live in memory.
     pub(crate) fn is_tmpfs(&self) -> bool {
         self.kind == FileSystemKind::Tmpfs

@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -25,7 +25,14 @@ const DEADLOCK_PAUSE: Duration = Duration::from_millis(1);
 /// Identifies a lock file by its parent directory and its file name.
 type Key = (FileId, OsString);
 
-static ADMITTED: PerProcess<(Mutex<Vec<Key>>, Condvar)> = PerProcess::new();
+static ADMITTED: PerProcess<(Mutex<Admitted>, Condvar)> = PerProcess::new();
+
+#[derive(Default)]
+struct Admitted {
+    keys: Vec<Key>,
+    /// The number of threads that wait. Notifying none would still cost a system call.
+    waiters: usize,
+}
 
 /// An open file whose lock excludes other threads as well as other processes.
 ///
@@ -71,14 +78,40 @@ impl LockFile {
         }
     }
 
+    /// Takes the lock if it is free, and if the file is still open and not deleted.
+    pub(crate) fn try_lock(&mut self) -> bool {
+        let Some(admission) = Admission::try_take(&self.key) else { return false };
+        let exists = self.file.metadata().is_ok_and(|metadata| metadata.nlink() > 0);
+        let is_locked = exists && self.set_lock(&whole_file());
+        if is_locked {
+            self.admission = Some(admission);
+        }
+        is_locked
+    }
+
     /// Releases the lock, if it is held.
     pub(crate) fn unlock(&mut self) {
-        let Some(_admission) = self.admission.take() else { return };
-        if let Ok(file) = self.file.get() {
-            let request = libc::flock { l_type: libc::F_UNLCK as libc::c_short, ..whole_file() };
-            // SAFETY: the descriptor is open, and `request` is a valid structure that is only read.
-            unsafe { libc::fcntl(file.as_raw_fd(), libc::F_SETLK, &raw const request) };
+        if self.admission.is_some() && self.file.is_lost() {
+            self.admission = None;
         }
+        self.unlock_as_last_checked();
+    }
+
+    /// Like [`LockFile::unlock`], on the terms of [`Descriptor::as_last_checked`].
+    pub(crate) fn unlock_as_last_checked(&mut self) {
+        let Some(_admission) = self.admission.take() else { return };
+        self.set_lock(&libc::flock { l_type: libc::F_UNLCK as libc::c_short, ..whole_file() });
+    }
+
+    fn set_lock(&self, request: &libc::flock) -> bool {
+        let Ok(file) = self.file.as_last_checked() else { return false };
+        // SAFETY: the descriptor is open, and `request` is a valid structure that is only read.
+        unsafe { libc::fcntl(file.as_raw_fd(), libc::F_SETLK, std::ptr::from_ref(request)) == 0 }
+    }
+
+    /// Returns the file on the terms of [`Descriptor::as_last_checked`]. Taking the lock is a check.
+    pub(crate) fn file_as_last_checked(&self) -> io::Result<&File> {
+        self.file.as_last_checked()
     }
 
     /// Returns the file for immediate use.
@@ -95,7 +128,8 @@ impl LockFile {
         let admission = Admission::wait(&self.key);
         wait_for_lock(self.file.get()?)?;
         self.admission = Some(admission);
-        Ok(())
+        // The wait may have been long.
+        self.file.get().map(drop)
     }
 }
 
@@ -124,16 +158,32 @@ struct Admission(Key);
 
 impl Admission {
     fn wait(key: &Key) -> Self {
-        let (keys, released) = ADMITTED.get_or_init(Default::default);
-        released.wait_while(keys.lock(), |keys| keys.contains(key)).push(key.clone());
+        let (admitted, released) = ADMITTED.get_or_init(Default::default);
+        let mut admitted = admitted.lock();
+        admitted.waiters += 1;
+        admitted = released.wait_while(admitted, |it| it.keys.contains(key));
+        admitted.waiters -= 1;
+        admitted.keys.push(key.clone());
         Self(key.clone())
+    }
+
+    fn try_take(key: &Key) -> Option<Self> {
+        let mut admitted = ADMITTED.get_or_init(Default::default).0.lock();
+        if admitted.keys.contains(key) {
+            return None;
+        }
+        admitted.keys.push(key.clone());
+        Some(Self(key.clone()))
     }
 }
 
 impl Drop for Admission {
     fn drop(&mut self) {
-        let (keys, released) = ADMITTED.get_or_init(Default::default);
-        keys.lock().retain(|key| *key != self.0);
-        released.notify_all();
+        let (admitted, released) = ADMITTED.get_or_init(Default::default);
+        let mut admitted = admitted.lock();
+        admitted.keys.retain(|key| *key != self.0);
+        if admitted.waiters > 0 {
+            released.notify_all();
+        }
     }
 }

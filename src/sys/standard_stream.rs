@@ -142,6 +142,11 @@ impl PinnedStream {
             .ok_or_else(|| io::Error::other("the application has closed or redirected the stream"))
     }
 
+    /// Returns whether the stream is a pipe or a socket.
+    pub(crate) fn is_pipe(&self) -> bool {
+        self.stream.kind == Kind::Pipe
+    }
+
     /// Returns whether the stream is a pipe without a name, which can never get a new reader.
     pub(crate) fn is_anonymous_pipe(&self) -> bool {
         let Ok(own) = self.get().and_then(File::metadata) else { return false };

@@ -373,7 +373,7 @@ fn begin_signal(crash: Option<u8>) {
         }
         client.begin_exit();
         if let Some(flusher) = chain.running().and_then(|process| process.flusher()) {
-            flusher.flush_local(Occasion::Record);
+            flusher.flush_local(Occasion::LastRecord);
         }
     }
 }

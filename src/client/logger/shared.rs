@@ -149,18 +149,19 @@ impl LoggerCore {
     #[cold]
     fn flush_record(&self, severity: Severity) {
         let _held = cancel::hold_off();
-        let wait = || {
+        let wait = |occasion| {
             if let Some(flusher) = self.fork_chain.running().and_then(ProcessState::flusher) {
                 // After a failure, the record stays stored and a warning gives the cause.
-                wait_hook::run(|| _ = flusher.flush_local(Occasion::Record));
+                wait_hook::run(|| _ = flusher.flush_local(occasion));
             }
         };
-        let has_waited = exit::on_record(wait);
+        let has_waited = exit::on_record(|| wait(Occasion::LastRecord));
         let settings = &self.fork_chain.settings().client;
-        let is_due = settings.flush_on.is_some_and(|lowest| severity >= lowest)
-            || settings.flush_on_signal && exit::is_handling_signal();
+        let is_in_handler = settings.flush_on_signal && exit::is_handling_signal();
+        let is_due = is_in_handler || settings.flush_on.is_some_and(|lowest| severity >= lowest);
         if is_due && !has_waited {
-            wait();
+            let is_last = is_in_handler || severity == Severity::Fatal;
+            wait(if is_last { Occasion::LastRecord } else { Occasion::Record });
         }
     }
 

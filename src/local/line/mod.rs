@@ -1,7 +1,7 @@
 //! Formats a stored record as a line of text or JSON.
 //!
-//! Invariant: only the first line of a record does not begin with a tab, and nothing in it can
-//! control a terminal. The default line in a file or pipe is exactly one line.
+//! Invariant: in our own formats, only the first line of a record does not begin with a tab, and
+//! nothing in it can control a terminal. The default line in a file or pipe is exactly one line.
 //!
 //! The batcher formats the lines of a layout or an adapter, and they are only copied here. The
 //! default line, and a layout on a terminal or in a relay, are made from the stored attributes.
@@ -17,8 +17,9 @@ pub(crate) use layout::Layout;
 
 use crate::batch::RecordView;
 use crate::local::line::formatter::EVENT_TIME;
+use crate::local::lines::Lines;
 use crate::primitives::clock::{UtcMillis, UtcNanos};
-use crate::primitives::names::{LINE_NAME, SEVERITY_HEADER, TIME_HEADER, is_reserved};
+use crate::primitives::names::{LINE_NAME, SEVERITY_HEADER, TIME_HEADER, VERBATIM, is_reserved};
 use crate::primitives::time_format::NANOS_PER_SECOND;
 use crate::primitives::zone::Zone;
 use crate::record::json::{Encoder, Style};
@@ -27,17 +28,24 @@ use crate::record::{Entry, line};
 
 const RESET: &str = "\x1b[0m";
 
-/// How the lines of a text output look.
-#[derive(Default)]
-pub(crate) struct TextStyle {
+/// How the lines of an output look.
+#[derive(Clone, Default)]
+pub(crate) struct LineStyle {
+    /// `None` for text.
+    pub(crate) json: Option<Style>,
     pub(crate) layout: Option<Layout>,
     pub(crate) zone: Zone,
-    pub(crate) is_terminal: bool,
-    pub(crate) has_colour: bool,
+}
+
+/// What shows the lines.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Display {
+    pub(super) is_terminal: bool,
+    pub(super) has_colour: bool,
 }
 
 /// Formats records as lines of text or JSON for the local outputs.
-pub(crate) struct Renderer {
+pub(super) struct Renderer {
     /// The JSON style and its encoder, or `None` if the output is plain text.
     json: Option<(Style, Encoder)>,
     /// The formatter of a layout. Without one, text has the default line.
@@ -92,9 +100,9 @@ impl Surroundings {
 }
 
 impl Renderer {
-    /// Creates a renderer that writes JSON in `json`, or else `text`.
-    pub(crate) fn new(json: Option<Style>, text: TextStyle) -> Self {
-        let TextStyle { layout, zone, is_terminal, has_colour } = text;
+    pub(super) fn new(style: LineStyle, display: Display) -> Self {
+        let LineStyle { json, layout, zone } = style;
+        let Display { is_terminal, has_colour } = display;
         let layout = layout.or_else(|| is_terminal.then(Layout::for_terminal));
         Self {
             json: json.map(|style| (style, Encoder::new(style))),
@@ -107,15 +115,33 @@ impl Renderer {
         }
     }
 
-    /// Appends `record` to `out` as plain text or JSON.
-    ///
-    /// For JSON output, a record's value that is already a suitable JSON document is used as the
-    /// line. Any other record is encoded as JSON first. Setting `is_own` skips that check: the
-    /// caller guarantees that the value is JSON in the `Style` that was passed to `new`.
-    pub(crate) fn append(&mut self, out: &mut Vec<u8>, record: &RecordView<'_>, is_own: bool) {
+    /// Appends `record` to `lines`. `is_own` says that this process has encoded it, so that a
+    /// finished line or a JSON document needs no check.
+    #[inline(always)]
+    pub(super) fn append(&mut self, lines: &mut Lines, record: &RecordView<'_>, is_own: bool) {
+        let out = &mut lines.bytes;
+        let value = record.value.unwrap_or_default();
+        let form = if self.json.is_some() { Form::Message } else { form_of(record) };
+        match form {
+            Form::Verbatim => {
+                out.extend_from_slice(value);
+                lines.has_verbatim = true;
+                return lines.end_record(record.timestamp_ms);
+            }
+            Form::Finished if is_own => out.extend_from_slice(value),
+            Form::Finished => line::append_finished(out, value),
+            Form::Message => self.format(out, record, is_own),
+        }
+        out.push(b'\n');
+        lines.end_record(record.timestamp_ms);
+    }
+
+    /// Appends `record` as text or JSON. A value that is already a suitable JSON document is used as
+    /// the line of a JSON output.
+    #[inline(never)]
+    fn format(&mut self, out: &mut Vec<u8>, record: &RecordView<'_>, is_own: bool) {
         let value = record.value.unwrap_or_default();
         match &mut self.json {
-            None if is_finished(record) => line::append_finished(out, value),
             None => match &mut self.formatter {
                 Some(formatter) => {
                     append_in_layout(out, formatter, record, is_own.then_some(self.pid))
@@ -140,7 +166,6 @@ impl Renderer {
                 append_json(out, &self.document);
             }
         }
-        out.push(b'\n');
     }
 
     fn append_text(&mut self, out: &mut Vec<u8>, record: &RecordView<'_>) {
@@ -151,7 +176,7 @@ impl Renderer {
         let message = line::without_line_ending(record.value.unwrap_or_default());
         if !message.is_empty() {
             out.push(b' ');
-            match line::is_printable_ascii(message) {
+            match line::is_printable(message) {
                 true => out.extend_from_slice(message),
                 false => out.extend_from_slice(line::plain(message).as_bytes()),
             }
@@ -160,12 +185,27 @@ impl Renderer {
     }
 }
 
-/// Returns whether the record's value is a finished line.
-#[inline]
-fn is_finished(record: &RecordView<'_>) -> bool {
+/// What the value of a stored record is.
+enum Form {
+    Message,
+    /// The record's text in a layout, without the final newline.
+    Finished,
+    /// The bytes of a framework's formatter.
+    Verbatim,
+}
+
+#[inline(always)]
+fn form_of(record: &RecordView<'_>) -> Form {
     // A batch's first record begins with other reserved headers.
-    let mut leading = record.headers().map(|(name, _)| name).take_while(|name| is_reserved(name));
-    leading.any(|name| name == LINE_NAME.as_bytes())
+    for (name, value) in record.headers() {
+        if name == LINE_NAME.as_bytes() {
+            return if value == Some(VERBATIM) { Form::Verbatim } else { Form::Finished };
+        }
+        if !is_reserved(name) {
+            break;
+        }
+    }
+    Form::Message
 }
 
 fn append_in_layout(
@@ -261,7 +301,7 @@ fn is_document(value: &[u8], style: Style, members: &mut FieldsBuf) -> bool {
 /// terminal. ASCII characters below the space become spaces, and other terminal control characters
 /// become `\u` escapes.
 fn append_json(out: &mut Vec<u8>, json: &[u8]) {
-    if line::is_printable_ascii(json) {
+    if line::is_printable(json) {
         return out.extend_from_slice(json);
     }
     for character in String::from_utf8_lossy(json).chars() {
@@ -290,7 +330,7 @@ mod tests {
     type Surrounding<'a> = (i64, Option<&'a str>, &'a [(&'a str, &'a str)]);
 
     fn render_all(mut renderer: Renderer, value: &str, records: &[Surrounding<'_>]) -> String {
-        let (mut builder, mut body, mut out) = (Builder::default(), Vec::new(), Vec::new());
+        let (mut builder, mut body, mut out) = (Builder::default(), Vec::new(), Lines::default());
         for &(timestamp_ms, key, headers) in records {
             let headers = headers.iter().map(|it| (it.0.as_bytes(), Some(it.1.as_bytes())));
             let (key, value) = (key.map(str::as_bytes), Some(value.as_bytes()));
@@ -302,17 +342,17 @@ mod tests {
         for record in DecompressedBatch::new(&sealed.header, &body).unwrap().records() {
             renderer.append(&mut out, &record.unwrap(), false);
         }
-        String::from_utf8(out).unwrap()
+        String::from_utf8(out.bytes).unwrap()
     }
 
-    fn terminal() -> TextStyle {
-        TextStyle { is_terminal: true, has_colour: true, ..TextStyle::default() }
+    fn terminal() -> Display {
+        Display { is_terminal: true, has_colour: true }
     }
 
     fn in_layout(pattern: &str, message: &str, headers: &[(&str, &str)]) -> String {
         let style =
-            TextStyle { layout: Some(Layout::parse(pattern).unwrap()), ..Default::default() };
-        render(Renderer::new(None, style), message, headers)
+            LineStyle { layout: Some(Layout::parse(pattern).unwrap()), ..Default::default() };
+        render(Renderer::new(style, Display::default()), message, headers)
     }
 
     #[test]
@@ -361,6 +401,12 @@ mod tests {
     }
 
     #[test]
+    fn a_verbatim_line_gets_neither_an_escape_nor_a_newline() {
+        let line = "\t\x1b[31ma\r\nb";
+        assert_eq!(in_layout("{level} {message}", line, &[(LINE_NAME, "verbatim")]), line);
+    }
+
+    #[test]
     fn a_mistake_in_a_layout_is_named() {
         for (pattern, expected) in [
             ("{time} {levle}", "`{levle}`"),
@@ -380,9 +426,9 @@ mod tests {
     #[cfg(feature = "cli")]
     #[test]
     fn the_default_line_shows_the_offset_of_its_zone() {
-        let style = TextStyle { zone: Zone::load("Asia/Kolkata").unwrap(), ..Default::default() };
+        let style = LineStyle { zone: Zone::load("Asia/Kolkata").unwrap(), ..Default::default() };
         assert_eq!(
-            render(Renderer::new(None, style), "a\nb", &[("severity", "INFO")]),
+            render(Renderer::new(style, Display::default()), "a\nb", &[("severity", "INFO")]),
             "1970-01-01T05:30:00.005+05:30 INFO a\\nb\n"
         );
     }
@@ -399,7 +445,7 @@ mod tests {
             )
         }));
         let text = |records: &[_]| {
-            render_all(Renderer::new(None, TextStyle::default()), "message", records)
+            render_all(Renderer::new(LineStyle::default(), Display::default()), "message", records)
         };
         assert_eq!(text(&records), String::from_iter(records.chunks(1).map(text)));
     }
@@ -408,7 +454,11 @@ mod tests {
     fn only_the_severity_has_colour_and_a_message_cannot_forge_a_line() {
         let headers = [("severity", "WARN"), ("time_ns", "5000001"), ("severity", "x\x1b")];
         assert_eq!(
-            render(Renderer::new(None, terminal()), "a\n1970 ERROR b\u{2028}\x1b[2J", &headers),
+            render(
+                Renderer::new(LineStyle::default(), terminal()),
+                "a\n1970 ERROR b\u{2028}\x1b[2J",
+                &headers
+            ),
             "1970-01-01T00:00:00.005000001Z \x1b[33mWARN\x1b[0m \
              a\n\t1970 ERROR b\\u{2028}\\u{1b}[2J severity=\"x\\u{1b}\"\n"
         );
@@ -416,9 +466,11 @@ mod tests {
 
     #[test]
     fn a_json_line_is_one_object_whatever_format_the_spool_has() {
-        let style = Style { schema: Schema::Plain, ..Style::default() };
-        let json =
-            |value| render(Renderer::new(Some(style), terminal()), value, &[("severity", "INFO")]);
+        let json = Some(Style { schema: Schema::Plain, ..Style::default() });
+        let style = LineStyle { json, ..LineStyle::default() };
+        let json = |value| {
+            render(Renderer::new(style.clone(), terminal()), value, &[("severity", "INFO")])
+        };
         assert_eq!(
             json("{\"time_ns\":1,\n\"m\":\"é\u{9b}\u{7f}\u{2029}\"}"),
             "{\"time_ns\":1, \"m\":\"é\\u009b\\u007f\\u2029\"}\n"

@@ -65,9 +65,13 @@ impl Archive {
 
     /// Deletes and compresses rotated files on the first call, and then at intervals.
     pub(in crate::local) fn maintain_if_due(&mut self, path: &Path, now_ms: u64) {
-        if now() >= self.maintain_at {
+        if self.is_maintenance_due() {
             self.maintain(path, now_ms);
         }
+    }
+
+    pub(in crate::local) fn is_maintenance_due(&self) -> bool {
+        now() >= self.maintain_at
     }
 
     /// Renames the log file `id` at `path`, whose last line was written at `written_ms`. Returns

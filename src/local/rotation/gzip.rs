@@ -28,7 +28,7 @@ const MEMBER_BYTES: u64 = 16 << 20;
 const PROGRESS_BYTES: usize = 52;
 
 /// The right to compress the rotated files of one log, which excludes all other writers.
-pub(super) struct Compressor {
+pub(in crate::local) struct Compressor {
     lock: LockFile,
     partial: PathBuf,
 }
@@ -63,7 +63,7 @@ impl Progress {
 
 impl Compressor {
     /// Waits for the lock of the log at `path`. The lock file gets the owner of `model`.
-    pub(super) fn lock(path: &Path, model: Option<Metadata>) -> io::Result<Self> {
+    pub(in crate::local) fn lock(path: &Path, model: Option<Metadata>) -> io::Result<Self> {
         let mut lock = LockFile::open(&Companion::GzipLock.path(path))?;
         lock.lock()?;
         if let Some(model) = model {
@@ -74,7 +74,7 @@ impl Compressor {
 
     /// Replaces `file` with its compressed form, which keeps its owner, mode and modification time.
     /// Fails with `Interrupted` if it is cancelled, and with `NotFound` if the file is gone.
-    pub(super) fn compress(
+    pub(in crate::local) fn compress(
         &self,
         file: &Rotated,
         is_cancelled: &dyn Fn() -> bool,
@@ -101,7 +101,7 @@ impl Compressor {
         fs::remove_file(&file.plain)
     }
 
-    pub(super) fn remove_partial(&self) -> io::Result<()> {
+    pub(in crate::local) fn remove_partial(&self) -> io::Result<()> {
         remove_if_exists(&self.partial)
     }
 

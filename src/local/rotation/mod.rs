@@ -1,7 +1,7 @@
 //! The `rotate.*` options: when a log file is rotated, and what the rotated files are called.
 
 pub(super) mod archive;
-mod gzip;
+pub(super) mod gzip;
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};

@@ -4,5 +4,6 @@
 mod auto_codec;
 pub(super) mod batcher;
 pub(super) mod console;
+mod direct;
 mod linger;
 pub(super) mod workers;

@@ -23,6 +23,7 @@ use crate::coordination::space::{Policy, Usage};
 use crate::local::LocalTarget;
 use crate::pipeline::batching::auto_codec::AutoCodec;
 use crate::pipeline::batching::console::Console;
+use crate::pipeline::batching::direct::DirectWrites;
 use crate::pipeline::batching::linger;
 use crate::pipeline::batching::workers::Workers;
 use crate::pipeline::context::DestinationContext;
@@ -54,6 +55,8 @@ const LOW_USAGE: f64 = 0.125;
 /// How many times per `linger` period the batcher polls the rings and other sources while their
 /// usage is below [`LOW_USAGE`].
 const POLLS_PER_LINGER: u32 = 4;
+/// While a slice is smaller than this, the batcher polls only once per `linger` period.
+const QUIET_BYTES: usize = 32 << 10;
 /// Nearly full rings (see [`PRESSURE`]) only cut the `linger` wait short if the slice has at least
 /// this many bytes. Committing a smaller slice would free too little ring space.
 const PRESSURE_BYTES_MIN: usize = 64 * 1024;
@@ -74,6 +77,7 @@ pub(crate) struct Batcher {
     refusals: Refusals,
     auto_codec: AutoCodec,
     console: Option<Console>,
+    direct_writes: Option<DirectWrites>,
     slice: Slice,
     spare_slices: Vec<Slice>,
     calibration: Calibration,
@@ -136,7 +140,9 @@ impl Batcher {
     ) -> Self {
         let console = shared.settings.batch.console == ConsoleChoice::Stderr;
         let auto_codec = AutoCodec::new(&shared.settings, writer.quota_bytes());
+        let direct_writes = DirectWrites::new(&shared.settings, writer.quota_bytes());
         Self {
+            direct_writes,
             sources,
             streams: arena.directory().clone(),
             refusals: Refusals::new(arena, shared.clone()),
@@ -233,6 +239,9 @@ impl Batcher {
             self.report_losses();
         }
         self.serve_flush();
+        if self.until_settling() == Some(Duration::ZERO) {
+            self.wake_sender();
+        }
         let is_empty = can_drain && !more && self.slice.is_empty();
         if stops && is_empty && self.workers.is_idle() && self.blocked.is_none() {
             return true;
@@ -270,15 +279,24 @@ impl Batcher {
         let drained = self.slice.records() - before;
         self.shared.counters.records().on_drained(drained.into(), !more && !has_skipped);
         if drained > 0 {
-            // Each poll of a ring costs its ring writer a cache miss, so a few polls per linger
-            // suffice while there is room. A ring writer wakes the batcher if the arena fills
-            // sooner.
-            self.pause = batch.poll_busy;
-            if self.used_share() < LOW_USAGE {
-                self.pause = self.pause.max(batch.poll_idle.min(batch.linger / POLLS_PER_LINGER));
-            }
+            self.pause = self.pause_after_drain(more);
         }
         more
+    }
+
+    /// Returns how long to sleep after a drain that has found records.
+    ///
+    /// Each poll costs a wake-up, and a cache miss of each ring writer. A ring writer wakes the
+    /// batcher if the arena fills sooner than expected.
+    fn pause_after_drain(&self, more: bool) -> Duration {
+        let batch = &self.shared.settings.batch;
+        if self.used_share() >= LOW_USAGE {
+            return batch.poll_busy;
+        }
+        // Other sources do not wake the batcher.
+        let is_quiet = !more && self.slice.bytes() < QUIET_BYTES && self.sources.len() == 1;
+        let pause = if is_quiet { batch.linger } else { batch.linger / POLLS_PER_LINGER };
+        pause.min(batch.poll_idle).max(batch.poll_busy)
     }
 
     /// Returns the buffer usage of the fullest source, from 0 to 1.
@@ -400,12 +418,31 @@ impl Batcher {
         counters.bytes_in.add(group.bytes_in);
         counters.bytes_out.add(group.bytes_out);
         counters.malformed.add(group.malformed);
+        let output = self.shared.mailbox.local_output();
+        let is_written = self.direct_writes.as_mut().is_some_and(|it| it.write(output, &group));
         self.writer.publish();
         crash_point(Point::GroupPublished);
-        self.shared.sender.wake();
+        if !is_written {
+            self.wake_sender();
+        }
         self.last_batch = group.last_batch().or(self.last_batch);
         self.workers.recycle(group);
         true
+    }
+
+    fn wake_sender(&mut self) {
+        if let Some(direct_writes) = &mut self.direct_writes {
+            direct_writes.on_sender_woken(self.shared.clock.moment());
+        }
+        self.shared.sender.wake();
+    }
+
+    /// Returns how long the sender may stay unaware of the records that this thread has written, or
+    /// `None` if there are none.
+    fn until_settling(&self) -> Option<Duration> {
+        let rest = self.direct_writes.as_ref()?.until_settling(self.shared.clock.moment())?;
+        let is_needed = self.blocked.is_some() || self.shared.flush_tracker.awaits_outcomes();
+        Some(if is_needed { Duration::ZERO } else { rest })
     }
 
     /// Counts a failed commit, and asks the sender to evict batches if the spool is full and the
@@ -475,6 +512,10 @@ impl Batcher {
         }
         if flush.ticket.is_some_and(|ticket| ticket <= self.committed_tickets) {
             self.served = flush.request;
+            let next_record = self.writer.next_record();
+            if self.direct_writes.as_ref().is_some_and(|it| it.has_written(next_record)) {
+                self.shared.flush_tracker.on_written(flush.request);
+            }
             self.shared.flush_tracker.serve(flush.request, self.last_batch);
             self.flush = None;
         }
@@ -596,6 +637,7 @@ impl Batcher {
         } else if !self.slice.is_empty() {
             pause = pause.min(self.linger().saturating_sub(self.age()));
         }
+        pause = pause.min(self.until_settling().unwrap_or(pause));
         if !self.can_drain() || self.backpressure.is_closed() {
             // Draining is blocked, so only the timeout, a worker or a flush should end the sleep.
             return thread::park_timeout(pause);

@@ -3,8 +3,8 @@
 //! A [`Writer`] thread makes the blocking calls, so the event loop keeps the quota and the
 //! statistics while a disk or reader hangs. Only one failure drops records: the reader of a
 //! pipe has closed it, as `head` does. Nobody wants the rest, least of all the next run's reader.
-
-mod writer;
+//!
+//! While nothing waits, the batcher may write instead; see [`Output`](crate::local::Output).
 
 use std::io;
 use std::sync::Arc;
@@ -12,23 +12,24 @@ use std::time::Duration;
 
 use crate::config::{Adopter, Settings, writer_settings};
 use crate::coordination::flush_tracker::OutputState;
-use crate::local::LocalTarget;
+use crate::local::line::LineStyle;
+use crate::local::{FileOptions, Job, LocalTarget, Outcome, Writer, WriterOptions};
 use crate::primitives::ids::{InstanceId, Moment};
 use crate::primitives::warning::CLOSED_PIPE;
 use crate::sender::backoff::{Backoff, RETRY};
 use crate::sender::context::SenderContext;
 use crate::sender::events::ServerError;
 use crate::sender::selection::{OWN, Selection};
-use crate::spool::{DropReason, Resolution};
+use crate::spool::{DropReason, Resolution, Sync};
 use crate::stats::ReceiverStats;
 use crate::sys::standard_stream::PinnedStream;
-use writer::{Job, Outcome, Writer};
 
 /// How often the progress of writing a spool frame is stored. After a crash, the records that were
 /// written to a standard stream since then are written again.
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(50);
 /// A destination that accepts no bytes for this long counts as down.
 const STALLED_AFTER: Duration = Duration::from_secs(5);
+const BLOCKED: &str = "a write is blocked by a slow reader, disk or other writer";
 
 /// The spool frame that the writer thread is working on.
 struct InFlight {
@@ -43,15 +44,13 @@ pub(super) struct LocalRouter {
     /// The writer thread, which is started when there is a first frame to write.
     writer: Option<Writer>,
     in_flight: Option<InFlight>,
-    /// The buffer of the previous job.
-    spare_body: Vec<u8>,
     backoff: Backoff,
     retry_at: Moment,
     /// Whether this process is a relay, whose spool holds the batches of other producers.
     is_relay: bool,
     is_pipe_closed: bool,
-    /// The settings of the earlier run whose records were written last.
-    former: Option<(InstanceId, Arc<Settings>)>,
+    /// The style of the earlier run whose records were written last.
+    former: Option<(InstanceId, LineStyle)>,
     pub(super) stats: ReceiverStats,
 }
 
@@ -63,7 +62,6 @@ impl LocalRouter {
             pinned: settings.local.stream.map(|stream| Arc::new(PinnedStream::new(stream))),
             writer: None,
             in_flight: None,
-            spare_body: Vec::new(),
             backoff: Backoff::default(),
             retry_at: Moment(0),
             is_relay,
@@ -90,6 +88,38 @@ impl LocalRouter {
         }
         if self.in_flight.is_some() {
             cx.wake_by(cx.now.after(PROGRESS_INTERVAL));
+        } else if cx.backlog.queues().next().is_none() && !self.backoff.has_failed() {
+            let next_record = cx.backlog.own().reader.resolved_end();
+            cx.backlog.mailbox().local_output().give_turn(next_record);
+        }
+    }
+
+    /// Stores the outcome of the records that the batcher has written. Call it after each refresh
+    /// of the backlog, before anything can evict or offer those records.
+    pub(super) fn settle_written(&mut self, cx: &mut SenderContext) {
+        let output = cx.backlog.mailbox().local_output();
+        let written = output.written();
+        let is_blocked = output.batcher_blocked_for() >= STALLED_AFTER;
+        self.stats.bytes += written.bytes;
+        for key in cx.backlog.keys() {
+            let mut next = written.records.start;
+            while let Ok(Some(offer)) = cx.backlog.offer(OWN, &key, next)
+                && offer.entry.first_record < written.records.end
+            {
+                next = offer.entry.records().end;
+                let mut selection = offer.selection;
+                for range in &mut selection.ranges {
+                    range.end = range.end.min(written.records.end);
+                }
+                selection.ranges.retain(|range| !range.is_empty());
+                self.stats.records += u64::from(selection.record_count());
+                self.stats.batches += u64::from(next <= written.records.end);
+                self.stats.is_connected = true;
+                cx.backlog.resolve(&selection, Resolution::Delivered, true);
+            }
+        }
+        if is_blocked && self.stats.is_connected {
+            self.record_outage(BLOCKED.to_owned());
         }
     }
 
@@ -105,6 +135,7 @@ impl LocalRouter {
 
     /// Stops the writer thread, and reports the records that it has written as delivered.
     pub(super) fn shut(&mut self, cx: &mut SenderContext) {
+        cx.backlog.mailbox().local_output().take_turn();
         self.writer.iter_mut().for_each(Writer::stop);
         self.collect(cx);
         self.report_warnings(cx);
@@ -114,51 +145,50 @@ impl LocalRouter {
         let keys = cx.backlog.keys();
         let offers = keys.iter().filter_map(|key| cx.backlog.peek(key));
         let Some(offer) = offers.min_by_key(|it| it.selection.position()) else { return };
+        let output = Arc::clone(cx.backlog.mailbox().local_output());
+        output.take_turn();
         let mut selection = offer.selection;
         selection.ranges.truncate(1);
         let records = selection.ranges[0].clone();
         let Ok(frame) = cx.backlog.load(&selection, &records) else { return };
         let instance = cx.backlog.source(selection.spool).map(|source| source.slot.instance());
-        let Some((frame, instance)) = frame.filter(|it| it.is_intact()).zip(instance) else {
+        let Some((frame, instance)) = frame.zip(instance) else {
             return cx.settle(selection, None, Resolution::Dropped(DropReason::Unreadable));
         };
         if self.writer.is_none() {
-            let (place, pinned) = (self.place.clone(), self.pinned.clone());
-            match Writer::start(place, pinned, &cx.settings, cx.pool.waker()) {
+            match Writer::start(output, self.writer_options(&cx.settings), cx.pool.waker()) {
                 Ok(writer) => self.writer = Some(writer),
                 Err(error) => return self.fail(cx, format!("cannot start a thread: {error}")),
             }
         }
-        let former_settings = self.former_settings(cx, &selection);
+        let former_style = self.former_style(cx, &selection);
         let Some(writer) = &self.writer else { return };
         let source = cx.backlog.source(selection.spool).filter(|_| selection.spool != OWN);
         let left = source.and_then(|source| source.slot.destination());
         let former_file = left.and_then(|left| Adopter::new(&cx.settings).former_file(left));
-        let mut body = std::mem::take(&mut self.spare_body);
-        frame.body().clone_into(&mut body);
-        writer.submit(Job {
-            instance,
-            skipped: (records.start - frame.first_record()) as usize,
-            records,
-            header: frame.header(),
-            body,
-            is_own: selection.spool == OWN && !self.is_relay,
-            former_file,
-            log: cx.backlog.mailbox().take_log_file(),
-            former_settings,
-        });
+        let is_own = selection.spool == OWN && !self.is_relay;
+        writer.submit(Job { instance, records, frame, is_own, former_file, former_style });
         cx.retries += u64::from(self.backoff.has_failed());
         cx.backlog.acquire(&selection);
         self.in_flight = Some(InFlight { selection, progressed_at: cx.now });
     }
 
+    fn writer_options(&self, settings: &Settings) -> WriterOptions {
+        WriterOptions {
+            place: self.place.clone(),
+            pinned: self.pinned.clone(),
+            file: FileOptions {
+                rotation: settings.local.rotation(),
+                mode: settings.local.mode(),
+                syncs: settings.spool.sync != Sync::None,
+            },
+            style: line_style(settings),
+        }
+    }
+
     /// Returns the format, layout and time zone with which an earlier run would have written
     /// `selection`. A JSON output converts those records instead, since its reader expects JSON.
-    fn former_settings(
-        &mut self,
-        cx: &mut SenderContext,
-        selection: &Selection,
-    ) -> Option<Arc<Settings>> {
+    fn former_style(&mut self, cx: &mut SenderContext, selection: &Selection) -> Option<LineStyle> {
         if selection.spool == OWN || cx.settings.batch.json_style().is_some() {
             return None;
         }
@@ -167,9 +197,9 @@ impl LocalRouter {
             let line =
                 slot.writer_settings().filter(|it| writer_settings::is_of_local_output(it))?;
             let settings = writer_settings::apply(line, &cx.settings);
-            self.former = Some((slot.instance(), Arc::new(settings)));
+            self.former = Some((slot.instance(), line_style(&settings)));
         }
-        self.former.as_ref().map(|(_, settings)| settings.clone())
+        self.former.as_ref().map(|(_, style)| style.clone())
     }
 
     /// Passes on the faults that do not stop the output, such as a failed rotation.
@@ -200,10 +230,9 @@ impl LocalRouter {
             self.stats.bytes += progress.bytes;
         }
         if self.stats.is_connected && cx.now.since(flight.progressed_at) >= STALLED_AFTER {
-            self.record_outage("a write is blocked by a slow reader, disk or other writer".into());
+            self.record_outage(BLOCKED.to_owned());
         }
         let Some(outcome) = progress.outcome else { return };
-        self.spare_body = progress.body;
         let Some(InFlight { selection, .. }) = self.in_flight.take() else { return };
         match outcome {
             Outcome::Written => self.stats.batches += 1,
@@ -240,6 +269,14 @@ impl LocalRouter {
     fn record_outage(&mut self, reason: String) {
         (self.stats.is_connected, self.stats.last_failure) = (false, reason);
         self.stats.failures += 1;
+    }
+}
+
+fn line_style(settings: &Settings) -> LineStyle {
+    LineStyle {
+        json: settings.batch.json_style(),
+        layout: settings.local.compiled_layout.clone(),
+        zone: settings.local.zone.clone(),
     }
 }
 

@@ -1,0 +1,77 @@
+//! Writes lines to whatever a [`LocalTarget`] leads to: a log file, a stream or a device.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use crate::local::file::LogFile;
+use crate::local::lines::Run;
+use crate::local::stream::Stream;
+use crate::local::target::is_special;
+use crate::local::warnings::FileWarnings;
+use crate::local::{FileOptions, LocalTarget, OpenLog, RecordId};
+use crate::sys::standard_stream::PinnedStream;
+
+pub(super) struct Sink {
+    place: LocalTarget,
+    pinned: Option<Arc<PinnedStream>>,
+    file: LogFile,
+    stream: Stream,
+}
+
+impl Sink {
+    /// Creates a sink without opening anything. Faults that do not stop it go to `warnings`.
+    pub(super) fn new(place: LocalTarget, options: FileOptions, warnings: FileWarnings) -> Self {
+        let file = LogFile::new(options, warnings);
+        Self { place, pinned: None, file, stream: Stream::default() }
+    }
+
+    /// Sets the handle through which the sink writes to standard output or standard error.
+    pub(super) fn through(self, pinned: Option<Arc<PinnedStream>>) -> Self {
+        Self { pinned, ..self }
+    }
+
+    /// Sets the log file to continue with if its path cannot be opened.
+    pub(super) fn keep(&mut self, log: OpenLog) {
+        self.file.keep(log);
+    }
+
+    /// Writes one or more records from the start of `run`, the first of which has the ID `first`.
+    /// Returns how many are now written, or 0 if the call is cancelled.
+    pub(super) fn write(
+        &mut self,
+        first: RecordId,
+        run: Run<'_>,
+        is_cancelled: &AtomicBool,
+    ) -> io::Result<usize> {
+        match (&self.place, &self.pinned) {
+            (LocalTarget::File(path), _) => match self.file.write_at_once(path, first, run)? {
+                0 if is_special(path) => self.stream.write_special(path, run, is_cancelled),
+                0 => self.file.write(path, first, run, is_cancelled),
+                written => Ok(written),
+            },
+            (_, Some(pinned)) => self.stream.write_pinned(pinned, run, is_cancelled),
+            (_, None) => Err(io::ErrorKind::NotConnected.into()),
+        }
+    }
+
+    /// Like [`Sink::write`], but returns 0 instead of waiting for a reader or another writer, and
+    /// instead of opening, rotating or repairing a file.
+    pub(super) fn write_at_once(&mut self, first: RecordId, run: Run<'_>) -> io::Result<usize> {
+        match (&self.place, &self.pinned) {
+            (LocalTarget::File(path), _) => self.file.write_at_once(path, first, run),
+            (_, Some(pinned)) => self.stream.write_at_once(pinned, run),
+            (_, None) => Ok(0),
+        }
+    }
+
+    /// Tells the sink that a batch is completely written. `end` is the record ID just past the
+    /// batch's last record.
+    ///
+    /// The spool must mark the batch as delivered before the next write. That may erase the batch's
+    /// entry in the log file's redo log, and until the spool is updated, only that entry keeps the
+    /// batch from being written twice after a crash.
+    pub(super) fn finish_batch(&mut self, end: RecordId) {
+        self.file.finish_batch(end);
+    }
+}

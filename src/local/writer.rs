@@ -1,0 +1,239 @@
+//! The thread that renders frames as lines and writes them (`logdrive-write`).
+
+use std::io::{self, IsTerminal};
+use std::ops::Range;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use crate::local::line::{Display, LineStyle, Renderer};
+use crate::local::lines::Run;
+use crate::local::output::Parts;
+use crate::local::printer::{Printer, StoredBatch};
+use crate::local::sink::Sink;
+use crate::local::warnings::FileWarnings;
+use crate::local::{FileOptions, LocalTarget, Output};
+use crate::primitives::ids::InstanceId;
+use crate::primitives::own_thread;
+use crate::spool::Frame;
+use crate::sys::mutex::{Condvar, Mutex};
+use crate::sys::signals;
+use crate::sys::standard_stream::PinnedStream;
+use crate::sys::thread::Thread;
+use crate::transport::Waker;
+
+/// How long stopping the writer waits for a blocked write or for compression to finish.
+const STOP_TIMEOUT: Duration = Duration::from_millis(1500);
+
+/// Where and how a writer thread writes.
+pub(crate) struct WriterOptions {
+    pub(crate) place: LocalTarget,
+    /// For a standard stream, the handle that was taken when the client was opened.
+    pub(crate) pinned: Option<Arc<PinnedStream>>,
+    pub(crate) file: FileOptions,
+    pub(crate) style: LineStyle,
+}
+
+/// A request to write consecutive records of one spool frame.
+pub(crate) struct Job {
+    pub(crate) instance: InstanceId,
+    pub(crate) records: Range<u64>,
+    /// The frame that holds the records. Its checksum has not been verified.
+    pub(crate) frame: Frame,
+    /// Whether this client encoded the records, so that they are in the currently configured
+    /// format. False for records from an adopted spool, or those that a relay has received.
+    pub(crate) is_own: bool,
+    /// The file that an earlier run has logged the records for, if its name differs from ours.
+    pub(crate) former_file: Option<PathBuf>,
+    /// The style of the earlier run, if its lines are to be rendered in that.
+    pub(crate) former_style: Option<LineStyle>,
+}
+
+/// How the writer thread's attempt to write one spool frame has ended. After a failure, the records
+/// that `Progress::records` has already counted remain written.
+pub(crate) enum Outcome {
+    Written,
+    Unreadable,
+    Failed(io::Error),
+}
+
+/// What the thread that writes to a file or standard stream has done since the sender last asked:
+/// the records and bytes that it has written, and whether it has finished its spool frame.
+#[derive(Default)]
+pub(crate) struct Progress {
+    pub(crate) records: u64,
+    pub(crate) bytes: u64,
+    pub(crate) outcome: Option<Outcome>,
+}
+
+#[derive(Default)]
+struct WriterState {
+    job: Mutex<Option<Job>>,
+    changed: Condvar,
+    progress: Mutex<Progress>,
+    is_cancelled: AtomicBool,
+}
+
+impl WriterState {
+    fn is_cancelled(&self) -> bool {
+        // Relaxed: the flag guards no data.
+        self.is_cancelled.load(Ordering::Relaxed)
+    }
+}
+
+pub(crate) struct Writer {
+    shared: Arc<WriterState>,
+    thread: Option<Thread<()>>,
+    warnings: FileWarnings,
+}
+
+impl Writer {
+    /// Starts a thread that writes to `output`, and wakes `sender` each time it has finished a job.
+    pub(crate) fn start(
+        output: Arc<Output>,
+        options: WriterOptions,
+        sender: Waker,
+    ) -> io::Result<Self> {
+        let variable = |name: &str| std::env::var_os(name).unwrap_or_default();
+        let is_terminal =
+            options.pinned.as_ref().is_some_and(|it| it.get().is_ok_and(|it| it.is_terminal()));
+        let has_colour =
+            is_terminal && variable("NO_COLOR").is_empty() && variable("TERM") != "dumb";
+        let shared = Arc::<WriterState>::default();
+        let warnings = FileWarnings::default();
+        let worker = Worker {
+            shared: Arc::clone(&shared),
+            output,
+            options,
+            display: Display { is_terminal, has_colour },
+            warnings: warnings.clone(),
+        };
+        // The thread inherits the mask, so SIGPIPE and SIGXFSZ become errors.
+        let _blocked = signals::block_all();
+        let thread = own_thread::start("logdrive-write", move || worker.run(&sender))?;
+        Ok(Self { shared, thread: Some(thread), warnings })
+    }
+
+    /// Passes a job to the writer thread. The previous job must have finished.
+    pub(crate) fn submit(&self, job: Job) {
+        *self.shared.job.lock() = Some(job);
+        self.shared.changed.notify_all();
+    }
+
+    /// Takes the warnings of faults that do not stop the output.
+    pub(crate) fn take_warnings(&self) -> Vec<String> {
+        self.warnings.take()
+    }
+
+    pub(crate) fn take_progress(&self) -> Progress {
+        std::mem::take(&mut self.shared.progress.lock())
+    }
+
+    /// Cancels the current job and stops the thread. If the thread is still blocked after
+    /// `STOP_TIMEOUT`, it is detached and starts no further write.
+    pub(crate) fn stop(&mut self) {
+        let job = self.shared.job.lock();
+        // Relaxed: the flag guards no data.
+        self.shared.is_cancelled.store(true, Ordering::Relaxed);
+        drop(job);
+        self.shared.changed.notify_all();
+        self.thread.take().and_then(|thread| thread.join_within(STOP_TIMEOUT));
+    }
+}
+
+impl Drop for Writer {
+    fn drop(&mut self) {
+        self.stop();
+    }
+}
+
+struct Worker {
+    shared: Arc<WriterState>,
+    output: Arc<Output>,
+    options: WriterOptions,
+    display: Display,
+    warnings: FileWarnings,
+}
+
+impl Worker {
+    fn run(self, sender: &Waker) {
+        while let Some(job) = self.next_job() {
+            // Unwind safety: the redo log makes a retry safe at any point.
+            let outcome = catch_unwind(AssertUnwindSafe(|| self.write(job)))
+                .unwrap_or_else(|_| Err(io::Error::other("the writer has panicked")))
+                .unwrap_or_else(Outcome::Failed);
+            if self.shared.is_cancelled() {
+                break;
+            }
+            self.shared.progress.lock().outcome = Some(outcome);
+            sender.wake();
+        }
+        // This closes the files, although a logger may keep the output alive.
+        *self.output.lock_parts() = None;
+    }
+
+    fn next_job(&self) -> Option<Job> {
+        let is_idle = |job: &mut Option<Job>| job.is_none() && !self.shared.is_cancelled();
+        self.shared.changed.wait_while(self.shared.job.lock(), is_idle).take()
+    }
+
+    fn new_parts(&self) -> Parts {
+        let WriterOptions { place, pinned, file, style } = &self.options;
+        let sink = Sink::new(place.clone(), file.clone(), self.warnings.clone());
+        Parts {
+            sink: sink.through(pinned.clone()),
+            renderer: Renderer::new(style.clone(), self.display),
+            printer: Printer::default(),
+        }
+    }
+
+    /// Returns a sink for the file of an earlier run, which this one does not rotate. If that file
+    /// cannot be written, ours is better than none.
+    fn former_sink(&self, path: PathBuf) -> Option<Sink> {
+        let place = LocalTarget::File(path);
+        place.check().ok()?;
+        let options = FileOptions { rotation: Default::default(), ..self.options.file.clone() };
+        Some(Sink::new(place, options, FileWarnings::default()))
+    }
+
+    fn write(&self, job: Job) -> io::Result<Outcome> {
+        let Job { instance, records, frame, is_own, former_file, former_style } = job;
+        let mut parts = self.output.lock_parts();
+        let Parts { sink, renderer, printer } = parts.get_or_insert_with(|| self.new_parts());
+        if let Some(log) = self.output.take_log_file() {
+            sink.keep(log);
+        }
+        if !frame.is_intact() {
+            return Ok(Outcome::Unreadable);
+        }
+        let mut former_renderer = former_style.map(|style| Renderer::new(style, self.display));
+        let renderer = former_renderer.as_mut().unwrap_or(renderer);
+        let position = |number: u64| (number - frame.first_record()) as usize;
+        let wanted = position(records.start)..position(records.end);
+        let batch = StoredBatch { header: &frame.header(), body: frame.body() };
+        let is_readable = printer.render(renderer, batch, wanted, is_own);
+        // A blocked write must not keep the frame's segment from being reused.
+        drop(frame);
+        let mut former_sink = former_file.and_then(|path| self.former_sink(path));
+        let sink = former_sink.as_mut().unwrap_or(sink);
+        let write = |sink: &mut Sink, first, run: Run<'_>| match self.shared.is_cancelled() {
+            true => Ok(0),
+            false => sink.write(first, run, &self.shared.is_cancelled),
+        };
+        let on_written = |records, bytes| {
+            let mut progress = self.shared.progress.lock();
+            progress.records += records;
+            progress.bytes += bytes;
+        };
+        if !printer.print(sink, (instance, records.start), write, on_written)? {
+            return Err(io::ErrorKind::Interrupted.into());
+        }
+        if !is_readable {
+            return Ok(Outcome::Unreadable);
+        }
+        sink.finish_batch((instance, records.end));
+        Ok(Outcome::Written)
+    }
+}
