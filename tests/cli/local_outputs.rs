@@ -159,6 +159,27 @@ fn the_lines_of_an_earlier_run_reach_the_file_with_its_own_date() {
 }
 
 #[test]
+fn a_flushed_line_is_in_the_file_at_once_and_in_the_statistics_without_a_further_flush() {
+    let env = TestEnv::new();
+    let path = env.file("app.log");
+    let client = Client::open(&file_url(&env, &path, "flush_on=info&layout={message}")).unwrap();
+    let mut expected = String::new();
+    for number in 1..=300 {
+        client.log(Severity::Info, number.to_string()).unwrap();
+        expected += &format!("{number}\n");
+        assert_eq!(read(&path), expected);
+        if number == 100 {
+            client.flush(TIMEOUT).unwrap();
+            assert_eq!(client.stats().sender.delivered, 100);
+        }
+    }
+    wait::until("the sender has stored the outcomes", || client.stats().sender.delivered == 300);
+    let stats = client.stats().sender;
+    assert_eq!((stats.stored, stats.receivers[0].records), (0, 300));
+    assert_eq!(stats.receivers[0].bytes, expected.len() as u64);
+}
+
+#[test]
 fn a_failed_rotation_is_a_warning() {
     let env = TestEnv::new();
     // The name leaves no room for a time.

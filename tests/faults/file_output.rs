@@ -83,6 +83,13 @@ fn killing_writers_of_a_shared_file_loses_nothing() {
     kill_writers(row, 3, "rotate.bytes=1MiB&layout={time} {level} {message}");
 }
 
+/// Each call waits for its line, so the batcher writes them, and the spool learns of that later.
+#[test]
+fn killing_writers_that_flush_each_line_loses_nothing() {
+    let row = Row::begin("42", "two flushing writers of one file killed in turn", 2, 500);
+    kill_writers(row, 2, "rotate.bytes=128KiB&flush_on=trace");
+}
+
 #[test]
 fn full_disk_leaves_whole_lines_and_writing_resumes() {
     const RECORDS: u64 = 100;

@@ -32,6 +32,7 @@ mod file_output;
 mod file_systems;
 mod fork;
 mod host;
+mod hung_disk;
 mod identity;
 mod kill;
 mod lifetimes;

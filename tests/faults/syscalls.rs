@@ -41,18 +41,21 @@ const RECORDS: u64 = 400;
 /// The interceptor, compiled once.
 fn interceptor() -> &'static str {
     static LIBRARY: OnceLock<String> = OnceLock::new();
-    LIBRARY.get_or_init(|| {
-        let library = Path::new(env!("CARGO_TARGET_TMPDIR")).join("fail_calls.so");
-        let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/faults/fail_calls.c");
-        // Other test processes may have the library loaded, so it is replaced atomically.
-        let partial = library.with_extension(std::process::id().to_string());
-        let mut compiler = Command::new("cc");
-        // If optimized, the compiler would assume that libc's arguments are not null.
-        compiler.args(["-shared", "-fPIC", "-O0", "-o"]).arg(&partial).arg(source);
-        assert!(compiler.status().unwrap().success(), "cc");
-        std::fs::rename(partial, &library).unwrap();
-        library.display().to_string()
-    })
+    LIBRARY.get_or_init(|| compile_preload("fail_calls"))
+}
+
+/// Compiles the C file `name` in this folder, and returns the path of its library.
+pub fn compile_preload(name: &str) -> String {
+    let library = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}.so"));
+    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/faults/{name}.c"));
+    // Other test processes may have the library loaded, so it is replaced atomically.
+    let partial = library.with_extension(std::process::id().to_string());
+    let mut compiler = Command::new("cc");
+    // If optimized, the compiler would assume that libc's arguments are not null.
+    compiler.args(["-shared", "-fPIC", "-O0", "-o"]).arg(&partial).arg(source);
+    assert!(compiler.status().unwrap().success(), "cc");
+    std::fs::rename(partial, &library).unwrap();
+    library.display().to_string()
 }
 
 /// The failure to inject.
