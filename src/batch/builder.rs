@@ -109,6 +109,8 @@ pub struct Builder {
     /// search. Each entry has the offset and hash of fixed text that a plan wrote, such as part of
     /// a format string.
     hints: Vec<Hint>,
+    /// Set if the batch will not be compressed with LZ4.
+    skips_hints: bool,
     record_count: u32,
     base_timestamp: i64,
     max_timestamp: i64,
@@ -144,6 +146,11 @@ impl Builder {
     /// Sets the value of the `logdrive.origin` header for the batches that start from now on.
     pub(crate) fn set_origin(&mut self, origin: Option<Arc<[u8]>>) {
         self.origin = origin;
+    }
+
+    /// Says which codec will compress the batches, so that only what it needs is collected.
+    pub(crate) fn prepare_for(&mut self, codec: Codec) {
+        self.skips_hints = codec != Codec::Lz4;
     }
 
     /// Removes all records and frees the memory.
@@ -225,7 +232,7 @@ impl Builder {
     /// Appends a record whose value and headers are already in Kafka's encoding, because a
     /// plan wrote them. Where possible, the positions of its
     /// constant text are kept as hints for the compressor.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn push_rendered(
         &mut self,
         timestamp_ms: i64,
@@ -233,13 +240,26 @@ impl Builder {
         rendered: &Rendered<'_>,
     ) {
         let Rendered { bytes, value_bytes, header_count, starts, keys, .. } = *rendered;
-        if key.is_none() && self.begin_short(timestamp_ms, value_bytes, bytes.len()) {
+        if key.is_some() || !self.begin_short(timestamp_ms, value_bytes, bytes.len()) {
+            return self.push_split(timestamp_ms, key, bytes.split_at(value_bytes), header_count);
+        }
+        if !self.skips_hints {
             let origin = self.records.len() as u32;
             let hint = |(start, &key): (&u16, _)| Hint { at: origin + u32::from(*start), key };
             self.hints.extend(starts.iter().zip(keys).map(hint));
-            return self.records.extend_from_slice(bytes);
         }
-        let (value, headers) = bytes.split_at(value_bytes);
+        self.records.extend_from_slice(bytes);
+    }
+
+    /// Appends a record whose `headers` are encoded, and begin with their number `header_count`.
+    #[inline(never)]
+    fn push_split(
+        &mut self,
+        timestamp_ms: i64,
+        key: Option<&[u8]>,
+        (value, headers): (&[u8], &[u8]),
+        header_count: usize,
+    ) {
         let encoded = &headers[varint::encoded_bytes(varint::zigzag_length(header_count))..];
         let record = Record { timestamp_ms, key, value: Some(value), headers: std::iter::empty() };
         self.push_before(&record, (header_count, encoded));

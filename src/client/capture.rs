@@ -33,9 +33,9 @@ impl Capture {
             let more = consumer.drain(&mut slice, LIMITS);
             let topics = consumer.arena().streams();
             let mut reader = Reader::new(redact).with_sites(None, sends_types);
-            records.extend(slice.encoded_records().filter_map(|encoded| {
-                let view = reader.read(encoded).ok()?;
-                Some((ticks_of(encoded), LoggedRecord::new(&view, &topics)))
+            records.extend(slice.iter().filter_map(|encoded| {
+                let view = reader.read_in(encoded.record, encoded.context.fields).ok()?;
+                Some((ticks_of(encoded.record), LoggedRecord::new(&view, &topics)))
             }));
             consumer.seal(&mut slice);
             consumer.release(slice.positions());

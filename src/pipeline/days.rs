@@ -8,29 +8,33 @@ use crate::pipeline::mapping::wall_nanos;
 use crate::primitives::clock::Calibration;
 use crate::primitives::vec_map::VecMap;
 use crate::record;
+use crate::ring::slice::Encoded;
 
 const NANOS_PER_DAY: u64 = 86_400_000_000_000;
 /// The number of other days that get their own batches in one group, which must fit in a segment.
 const DAYS_MAX: usize = 4;
 
+/// Returns whether the destination names its indices after dates.
+pub(super) fn is_dated(settings: &Settings) -> bool {
+    let Some((option, _)) = settings.target.scheme.dated else { return false };
+    settings.by_name.iter().any(|(name, it)| *name == option && it != "topic")
+}
+
 /// The records of one slice that are not from the current day.
 pub(super) struct OtherDays<'a> {
     calibration: Calibration,
-    by_day: VecMap<u64, Vec<&'a [u8]>>,
+    by_day: VecMap<u64, Vec<Encoded<'a>>>,
 }
 
 impl<'a> OtherDays<'a> {
-    /// Returns `None` unless the destination names its indices after dates.
-    pub(super) fn new(settings: &Settings, calibration: Calibration) -> Option<Self> {
-        let (option, _) = settings.target.scheme.dated?;
-        let is_dated = settings.by_name.iter().any(|(name, it)| *name == option && it != "topic");
-        is_dated.then(|| Self { calibration, by_day: VecMap::new() })
+    pub(super) fn new(calibration: Calibration) -> Self {
+        Self { calibration, by_day: VecMap::new() }
     }
 
     /// Keeps an encoded record if it is from another day, and returns whether it did.
     #[inline(never)]
-    pub(super) fn take(&mut self, encoded: &'a [u8]) -> bool {
-        let Some(time) = record::time_of(encoded) else { return false };
+    pub(super) fn take(&mut self, encoded: Encoded<'a>) -> bool {
+        let Some(time) = record::time_of(encoded.record) else { return false };
         let day = wall_nanos(time, &self.calibration) / NANOS_PER_DAY;
         let has_room = self.by_day.len() < DAYS_MAX || self.by_day.contains_key(&day);
         if day == self.calibration.wall_nanos / NANOS_PER_DAY || !has_room {
@@ -41,7 +45,7 @@ impl<'a> OtherDays<'a> {
     }
 
     /// Returns the records of each day, oldest day first.
-    pub(super) fn into_days(self) -> impl Iterator<Item = Vec<&'a [u8]>> {
+    pub(super) fn into_days(self) -> impl Iterator<Item = Vec<Encoded<'a>>> {
         self.by_day.into_values()
     }
 }

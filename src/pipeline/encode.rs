@@ -15,9 +15,9 @@ use crate::batch::{Builder, Codec, Compressor, SealError, Sealed};
 use crate::config::Settings;
 use crate::coordination::topic_metadata;
 use crate::coordination::topic_metadata::TopicMetadata;
-use crate::outputs::kafka::murmur2::partition_of;
 use crate::outputs::kafka::output::RECEIVERS;
-use crate::pipeline::days::OtherDays;
+use crate::pipeline::days::{self, OtherDays};
+use crate::pipeline::keyed::Keyed;
 use crate::pipeline::mapping::RecordMapper;
 use crate::pipeline::prepare;
 use crate::primitives::clock::Calibration;
@@ -26,11 +26,12 @@ use crate::primitives::names::{HOST_NAME, PROCESS_ID};
 use crate::record::site::Call;
 use crate::record::value::{FieldsBuf, Value};
 use crate::record::volume::{SiteCounter, SiteCounts};
-use crate::record::{ParseError, Reader, RecordView, Severity};
+use crate::record::{Reader, RecordView, Severity};
 use crate::ring::Slice;
+use crate::ring::slice::Encoded;
 use crate::spool::CommitError;
 use crate::transport::host;
-use crate::{batch, record, spool};
+use crate::{batch, spool};
 
 /// The limit on the uncompressed size that the encoder targets for a batch, however well its
 /// records compress. Recovery also derives the size of its slices from this limit.
@@ -202,19 +203,35 @@ struct OpenBatch {
     severity_max: u8,
     /// The uncompressed size of the batches that this builder has finished for the current slice.
     sealed_bytes: usize,
-    /// The uncompressed size that is expected to compress to the topic's batch size limit.
+    /// The uncompressed size that is expected to compress to the topic's batch size limit. It is 0
+    /// until the slice has a record for this batch.
     raw_bytes_max: usize,
 }
 
 impl OpenBatch {
-    /// Returns whether this batch must be finished before a record of `bytes` is added.
+    /// Returns whether a record of `bytes` can be added without further preparation.
     ///
     /// The batch may exceed its target size by 25 %. The batcher collects about one batch's worth
     /// of records at a time, so a strict limit would often leave a tiny second batch.
-    #[inline]
-    fn is_full(&self, bytes: usize) -> bool {
-        let raw_bytes = self.builder.raw_bytes();
-        raw_bytes + bytes > self.raw_bytes_max + self.raw_bytes_max / 4 && raw_bytes > 0
+    #[inline(always)]
+    fn has_room(&self, bytes: usize) -> bool {
+        self.builder.raw_bytes() + bytes < self.raw_bytes_max + self.raw_bytes_max / 4
+    }
+}
+
+/// A set of indexes in [`Encoder::open`], which it iterates in ascending order.
+#[derive(Clone, Copy, Default)]
+struct Indexes(u128);
+
+const _: () = assert!(2 * STREAMS_MAX <= u128::BITS as usize);
+
+impl Iterator for Indexes {
+    type Item = usize;
+
+    fn next(&mut self) -> Option<usize> {
+        let index = (self.0 != 0).then_some(self.0.trailing_zeros() as usize)?;
+        self.0 &= self.0 - 1;
+        Some(index)
     }
 }
 
@@ -235,6 +252,12 @@ pub(crate) struct Encoder {
     /// equals its stream ID. Records that are partitioned by key go to that index plus
     /// `STREAMS_MAX`.
     open: Vec<OpenBatch>,
+    /// The batches that have ever had a record. A slice's fixed cost depends only on these.
+    used: Indexes,
+    /// Whether the destination names its indices after dates.
+    is_dated: bool,
+    /// Set while all records are replaced by placeholders.
+    writes_placeholders: bool,
     /// The highest partition count among the streams that had keyed records in the last slice.
     keyed_partitions: usize,
     /// The size that the next slice needs to fill a batch, in uncompressed bytes. It is estimated
@@ -276,6 +299,9 @@ impl Encoder {
             keyed_partitions: 0,
             spread_bytes: 0,
             arena_bytes: 0,
+            used: Indexes::default(),
+            is_dated: days::is_dated(&settings),
+            writes_placeholders: false,
             settings,
             topic_metadata,
             compressor,
@@ -330,7 +356,7 @@ impl Encoder {
     /// of the busiest topic. It is capped by the memory limits, and so that the encoded batches
     /// take at most about a third of a spool segment.
     fn update_slice_size(&mut self, slice: &Slice, group: &SealedGroup) {
-        let sizes = self.open.iter().map(|open| open.sealed_bytes);
+        let sizes = self.used.map(|index| self.open[index].sealed_bytes);
         let spread = sizes.clone().sum::<usize>() / sizes.max().unwrap_or(0).max(1);
         // Each partition's share of a slice needs a header that identifies its records. Larger
         // slices spread that cost over more records.
@@ -355,9 +381,11 @@ impl Encoder {
     /// total of [`BUILDER_BYTES_MAX`] bytes, and the other buffers are freed.
     fn reset(&mut self) {
         self.keyed_partitions = 0;
-        self.mapping.evict_plans();
+        self.mapping.begin_slice();
         let mut room = BUILDER_BYTES_MAX;
-        for open in &mut self.open {
+        for index in self.used {
+            let open = &mut self.open[index];
+            open.raw_bytes_max = 0;
             open.sealed_bytes = 0;
             open.builder.clear();
             match room.checked_sub(open.builder.capacity()) {
@@ -397,7 +425,8 @@ impl Encoder {
         slice: &Slice,
         ticket: Ticket,
     ) -> Result<SealedGroup, EncodeError> {
-        self.encode_with(slice, ticket, true, Reader::read)
+        self.writes_placeholders = false;
+        self.encode_slice(slice, ticket)
     }
 
     /// Encodes one placeholder ERROR record for each record of `slice`, after normal encoding has
@@ -408,16 +437,11 @@ impl Encoder {
         slice: &Slice,
         ticket: Ticket,
     ) -> Result<SealedGroup, EncodeError> {
-        self.encode_with(slice, ticket, false, |_, _| Err(ParseError::Truncated("encoding")))
+        self.writes_placeholders = true;
+        self.encode_slice(slice, ticket)
     }
 
-    fn encode_with(
-        &mut self,
-        slice: &Slice,
-        ticket: Ticket,
-        plans_calls: bool,
-        read: impl for<'a> Fn(&'a mut Reader, &'a [u8]) -> Result<RecordView<'a>, ParseError>,
-    ) -> Result<SealedGroup, EncodeError> {
+    fn encode_slice(&mut self, slice: &Slice, ticket: Ticket) -> Result<SealedGroup, EncodeError> {
         let slice_bytes = self.slice_bytes();
         let mut group = SealedGroup {
             ticket,
@@ -430,44 +454,29 @@ impl Encoder {
             slice_bytes,
         };
         self.reset();
-        self.set_batch_limits(ticket);
         let mut reader = self.reader.take().unwrap_or_else(|| {
             let reader = Reader::new(self.settings.batch.redact.as_deref());
             let reader = reader.with_sites(self.stored_sites.clone(), self.settings.sends_types());
             Box::new(reader.with_locations(self.settings.sends_location()))
         });
-        // Keyed records are sorted by partition, so that the sender copies them in runs.
-        let counts =
-            self.topic_metadata.partitions_by_key().then(|| self.topic_metadata.partition_counts());
-        let mut keyed = Vec::new();
-        let mut other_days = OtherDays::new(&self.settings, ticket.calibration);
-        for encoded in slice.encoded_records() {
-            if other_days.as_mut().is_some_and(|days| days.take(encoded)) {
-                continue;
-            }
-            if let Some(counts) = &counts
-                && let Some((stream, key)) = record::stream_and_key(encoded)
-                && let Some(Some(count)) = counts.get(usize::from(stream.0))
-            {
-                self.keyed_partitions = self.keyed_partitions.max(count.get() as usize);
-                keyed.push((partition_of(key, *count), keyed.len() as u32, encoded));
-            } else if !(plans_calls && self.push_call(encoded, &mut reader, &mut group)?) {
-                self.push(read(&mut reader, encoded), encoded, &mut group)?;
+        let mut other_days = self.is_dated.then(|| OtherDays::new(ticket.calibration));
+        let mut keyed = self.topic_metadata.partitions_by_key().then(Keyed::default);
+        let sets_aside = other_days.is_some() || keyed.is_some();
+        for encoded in slice.iter() {
+            let is_set_aside = sets_aside
+                && (other_days.as_mut().is_some_and(|days| days.take(encoded))
+                    || keyed.as_mut().is_some_and(|it| it.take(encoded, &self.topic_metadata)));
+            if !is_set_aside {
+                self.push(encoded, &mut reader, &mut group)?;
             }
         }
-        keyed.sort_unstable_by_key(|(partition, index, _)| {
-            u64::from(*partition) << 32 | u64::from(*index)
-        });
-        for (_, _, encoded) in keyed {
-            if !(plans_calls && self.push_call(encoded, &mut reader, &mut group)?) {
-                self.push(read(&mut reader, encoded), encoded, &mut group)?;
-            }
+        if let Some(keyed) = keyed {
+            self.keyed_partitions = keyed.partitions_max();
+            self.push_all(&mut keyed.into_sorted(), &mut reader, &mut group)?;
         }
         self.seal_all(&mut group)?;
         for day in other_days.into_iter().flat_map(OtherDays::into_days) {
-            for encoded in day {
-                self.push(read(&mut reader, encoded), encoded, &mut group)?;
-            }
+            self.push_all(&mut day.into_iter(), &mut reader, &mut group)?;
             self.seal_all(&mut group)?;
         }
         self.reader = Some(reader);
@@ -477,22 +486,8 @@ impl Encoder {
         Ok(group)
     }
 
-    fn set_batch_limits(&mut self, ticket: Ticket) {
-        for stream in 0..STREAMS_MAX {
-            let limit = self.topic_metadata.stream_bytes_max(StreamId(stream as u16));
-            let bytes = limit.min(self.settings.batch.bytes as usize);
-            let raw_bytes_max = if ticket.compresses { self.raw_bytes_for(bytes) } else { bytes };
-            self.open[stream].raw_bytes_max = raw_bytes_max;
-            // An uncompressed batch must stay within the limits too, or it would be split.
-            let stored_bytes_max = limit.min(self.settings.batch.bytes_max as usize) / 4 * 3;
-            let defers = self.topic_metadata.defers_compression(StreamId(stream as u16));
-            self.open[STREAMS_MAX + stream].raw_bytes_max =
-                if defers { raw_bytes_max.min(stored_bytes_max) } else { raw_bytes_max };
-        }
-    }
-
     fn seal_all(&mut self, group: &mut SealedGroup) -> Result<(), EncodeError> {
-        for index in 0..self.open.len() {
+        for index in self.used {
             if !self.open[index].builder.is_empty() {
                 self.seal(index, group)?;
             }
@@ -500,68 +495,123 @@ impl Encoder {
         Ok(())
     }
 
-    /// Appends the record `encoded` by using its call site's plan. Returns
-    /// false if no plan applies, in which case the caller must parse the record and use `push`.
+    #[inline(never)]
+    fn push_all(
+        &mut self,
+        records: &mut dyn Iterator<Item = Encoded<'_>>,
+        reader: &mut Reader,
+        group: &mut SealedGroup,
+    ) -> Result<(), EncodeError> {
+        for encoded in records {
+            self.push(encoded, reader, group)?;
+        }
+        Ok(())
+    }
+
+    /// Appends one record to its stream's batch, in the fastest way that applies.
+    #[inline(always)]
+    fn push(
+        &mut self,
+        encoded: Encoded<'_>,
+        reader: &mut Reader,
+        group: &mut SealedGroup,
+    ) -> Result<(), EncodeError> {
+        if self.writes_placeholders {
+            return self.push_placeholder(group);
+        }
+        let is_pushed = match Call::parse(encoded.record) {
+            Some(call) => self.push_call(&call, encoded, reader, group)?,
+            None => !encoded.context.fields.is_empty() && self.push_in_context(encoded, group)?,
+        };
+        if is_pushed { Ok(()) } else { self.push_read(encoded, reader, group) }
+    }
+
+    /// Appends `call`, which is the record `encoded`. Returns false if no plan applies.
     #[inline(always)]
     fn push_call(
         &mut self,
-        encoded: &[u8],
+        call: &Call<'_>,
+        Encoded { record, context }: Encoded<'_>,
         reader: &mut Reader,
         group: &mut SealedGroup,
     ) -> Result<bool, EncodeError> {
-        let Some(call) = Call::parse(encoded) else { return Ok(false) };
         if usize::from(call.stream.0) >= STREAMS_MAX {
             return Ok(false);
         }
         let index = self.batch_index(call.stream, call.key);
-        if self.open[index].is_full(encoded.len()) {
-            self.seal(index, group)?;
-        }
+        self.make_room(index, record.len() + context.fields.len(), group)?;
         let open = &mut self.open[index];
         let bytes_before = open.builder.raw_bytes();
         let calibration = &group.ticket.calibration;
-        let pushed = self.mapping.push_call(&mut open.builder, &call, reader.sites(), calibration);
+        let pushed =
+            self.mapping.push_call(&mut open.builder, call, context, reader.sites(), calibration);
         let Some(message_bytes) = pushed else { return Ok(false) };
-        self.site_counter.count_call(&call, open.builder.raw_bytes() - bytes_before);
+        self.site_counter.count_call(call, open.builder.raw_bytes() - bytes_before);
         open.severity_max = open.severity_max.max(call.severity as u8);
         group.bytes_in += message_bytes as u64;
         Ok(true)
     }
 
-    /// Appends one record to its stream's batch. `encoded` is the record as the slice stores it,
-    /// and `read` is the result of parsing that. A malformed record is replaced by an ERROR record
-    /// which says that a record was unreadable.
-    #[inline(always)]
-    fn push(
+    /// Appends a formatted record without merging its context into its attributes. Returns false
+    /// if no plan applies.
+    #[inline(never)]
+    fn push_in_context(
         &mut self,
-        read: Result<RecordView<'_>, ParseError>,
-        encoded: &[u8],
+        Encoded { record, context }: Encoded<'_>,
+        group: &mut SealedGroup,
+    ) -> Result<bool, EncodeError> {
+        let view = match RecordView::parse(record) {
+            Ok(view) if usize::from(view.stream.0) < STREAMS_MAX => view,
+            Ok(_) | Err(_) => return Ok(false),
+        };
+        let index = self.batch_index(view.stream, view.key);
+        self.make_room(index, record.len() + context.fields.len(), group)?;
+        let open = &mut self.open[index];
+        let bytes_before = open.builder.raw_bytes();
+        let calibration = &group.ticket.calibration;
+        if self.mapping.push_in_context(&mut open.builder, &view, context, calibration).is_none() {
+            return Ok(false);
+        }
+        let appended = open.builder.raw_bytes() - bytes_before;
+        self.site_counter.count(record, &view, context.fields, appended);
+        open.severity_max = open.severity_max.max(view.severity as u8);
+        group.bytes_in += view.body.len() as u64;
+        Ok(true)
+    }
+
+    /// Appends any record, after `reader` has formatted and redacted it.
+    #[inline(never)]
+    fn push_read(
+        &mut self,
+        Encoded { record, context }: Encoded<'_>,
+        reader: &mut Reader,
         group: &mut SealedGroup,
     ) -> Result<(), EncodeError> {
         // Matching by reference avoids a copy that would stall on the preceding stores.
-        match &read {
-            Ok(record) if usize::from(record.stream.0) < STREAMS_MAX => {
-                group.bytes_in += record.body.len() as u64;
-                let bytes =
-                    encoded.len().max(record.body.len() + record.encoded_attributes().len());
-                let appended = self.append(record, bytes, group)?;
-                self.site_counter.count(encoded, record, appended);
+        match &reader.read_in(record, context.fields) {
+            Ok(view) if usize::from(view.stream.0) < STREAMS_MAX => {
+                group.bytes_in += view.body.len() as u64;
+                let bytes = record.len().max(view.body.len() + view.encoded_attributes().len());
+                let appended = self.append(view, bytes, group)?;
+                self.site_counter.count(record, view, &[], appended);
+                Ok(())
             }
-            Ok(_) | Err(_) => {
-                group.malformed += 1;
-                let ticks = group.ticket.calibration.ticks;
-                let body = self.mapping.notice(UNREADABLE);
-                self.append(&RecordView::plain(Severity::Error, ticks, &body), body.len(), group)?;
-            }
+            Ok(_) | Err(_) => self.push_placeholder(group),
         }
+    }
+
+    /// Appends an ERROR record which says that a record was unreadable.
+    #[cold]
+    fn push_placeholder(&mut self, group: &mut SealedGroup) -> Result<(), EncodeError> {
+        group.malformed += 1;
+        let ticks = group.ticket.calibration.ticks;
+        let body = self.mapping.notice(UNREADABLE);
+        self.append(&RecordView::plain(Severity::Error, ticks, &body), body.len(), group)?;
         Ok(())
     }
 
-    /// Appends `record` to its stream's open batch, and returns by how many uncompressed bytes the
-    /// batch grew.
-    ///
-    /// `bytes` is an estimate of the record's size. If that does not fit, the batch is first sealed
-    /// and added to `group`, and the record starts a new one.
+    /// Appends `record`, whose size is about `bytes`, to its stream's open batch. Returns by how
+    /// many uncompressed bytes the batch grew.
     #[inline]
     fn append(
         &mut self,
@@ -570,14 +620,50 @@ impl Encoder {
         group: &mut SealedGroup,
     ) -> Result<usize, EncodeError> {
         let index = self.batch_index(record.stream, record.key);
-        if self.open[index].is_full(bytes) {
-            self.seal(index, group)?;
-        }
+        self.make_room(index, bytes, group)?;
         let open = &mut self.open[index];
         open.severity_max = open.severity_max.max(record.severity as u8);
         let bytes_before = open.builder.raw_bytes();
         self.mapping.push(&mut open.builder, record, &group.ticket.calibration);
         Ok(open.builder.raw_bytes() - bytes_before)
+    }
+
+    /// Prepares the batch at `index` for a record of about `bytes`. If that does not fit, the batch
+    /// is sealed and added to `group`, and the record starts a new one.
+    #[inline(always)]
+    fn make_room(
+        &mut self,
+        index: usize,
+        bytes: usize,
+        group: &mut SealedGroup,
+    ) -> Result<(), EncodeError> {
+        if self.open[index].has_room(bytes) {
+            return Ok(());
+        }
+        std::hint::cold_path();
+        if !self.open[index].builder.is_empty() {
+            return self.seal(index, group);
+        }
+        self.begin_batch(index, group.ticket);
+        Ok(())
+    }
+
+    /// Sets the size limit of the batch at `index` for the slice with this `ticket`.
+    #[inline(never)]
+    fn begin_batch(&mut self, index: usize, ticket: Ticket) {
+        let stream = StreamId((index % STREAMS_MAX) as u16);
+        let limit = self.topic_metadata.stream_bytes_max(stream);
+        let bytes = limit.min(self.settings.batch.bytes as usize);
+        let mut raw_bytes_max = if ticket.compresses { self.raw_bytes_for(bytes) } else { bytes };
+        if index >= STREAMS_MAX && self.topic_metadata.defers_compression(stream) {
+            // An uncompressed batch must stay within the limits too, or it would be split.
+            let stored_bytes_max = limit.min(self.settings.batch.bytes_max as usize) / 4 * 3;
+            raw_bytes_max = raw_bytes_max.min(stored_bytes_max);
+        }
+        let codec = if ticket.compresses { self.compressor.codec() } else { Codec::None };
+        self.open[index].builder.prepare_for(codec);
+        self.open[index].raw_bytes_max = raw_bytes_max;
+        self.used.0 |= 1 << index;
     }
 
     /// Returns the index in `self.open` of the batch for a record of this stream and key.

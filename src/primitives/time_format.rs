@@ -55,6 +55,17 @@ impl TimeFormat {
         &self.text
     }
 
+    /// Returns the text of the Unix time `second`, and where it has the leading digits of the
+    /// fraction. Returns `None` if it has them in several places, or a varying number of them.
+    pub(crate) fn around_fraction(&mut self, second: i64) -> Option<(&[u8], Range<usize>)> {
+        self.text(second, 0);
+        match self.fractions.as_deref()? {
+            [] => Some((&self.text, self.text.len()..self.text.len())),
+            [fraction] => Some((&self.text, fraction.clone())),
+            _ => None,
+        }
+    }
+
     #[cold]
     fn begin(&mut self, second: i64) {
         self.second = Some(second);

@@ -29,13 +29,37 @@ impl Column {
     }
 
     /// Appends `value`, escaped, cut and padded.
-    pub(crate) fn append(&self, out: &mut String, mut value: &[u8]) {
-        if self.is_file_name {
-            value = value.rsplit(|byte| *byte == b'/').next().unwrap_or_default();
-        }
+    pub(crate) fn append(&self, out: &mut String, value: &[u8]) {
         let start = out.len();
-        line::append_plain(out, value);
+        line::append_plain(out, self.shown(value));
         self.fit(out, start);
+    }
+
+    /// Returns the part of `value` that is shown, unless it is cut.
+    #[inline]
+    pub(super) fn shown<'a>(&self, value: &'a [u8]) -> &'a [u8] {
+        match self.is_file_name {
+            true => value.rsplit(|byte| *byte == b'/').next().unwrap_or_default(),
+            false => value,
+        }
+    }
+
+    /// Returns the number of characters beyond which a value is cut.
+    #[inline]
+    pub(super) fn characters_max(&self) -> usize {
+        self.width_max.map_or(usize::MAX, usize::from)
+    }
+
+    /// Returns the numbers of spaces before and after a value of `characters`.
+    #[inline]
+    pub(super) fn padding(&self, characters: usize) -> (usize, usize) {
+        let padding = usize::from(self.width_min).saturating_sub(characters);
+        let before = match self.alignment {
+            Alignment::Left => 0,
+            Alignment::Centre => padding / 2,
+            Alignment::Right => padding,
+        };
+        (before, padding - before)
     }
 
     /// Cuts and pads the value that begins at `start` and extends to the end of `out`.
@@ -49,15 +73,10 @@ impl Column {
         if self.width_min == 0 {
             return;
         }
-        let padding = usize::from(self.width_min).saturating_sub(out[start..].chars().count());
-        let before = match self.alignment {
-            Alignment::Left => 0,
-            Alignment::Centre => padding / 2,
-            Alignment::Right => padding,
-        };
+        let (before, after) = self.padding(out[start..].chars().count());
         if before > 0 {
             out.insert_str(start, &" ".repeat(before));
         }
-        out.extend(repeat_n(' ', padding - before));
+        out.extend(repeat_n(' ', after));
     }
 }

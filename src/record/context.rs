@@ -1,9 +1,9 @@
 //! A record's context: the attributes that it inherits from its logger, from its thread's current
 //! scope, and from its thread.
 //!
-//! A thread writes them once per chunk, and the consumer copies them into the context section of
-//! each record that refers to them. The slow path writes the section itself. The reader resolves
-//! name collisions: the record's own attributes win, then the first context field of each name.
+//! A thread writes them once per chunk, and its records there share them, also in a slice. The slow
+//! path writes them to the record's context section instead. The reader resolves name collisions:
+//! the record's own attributes win, then the first context field of each name.
 
 use crate::record::site::SiteId;
 use crate::record::value::{FIELD_HEAD_BYTES, Fields, FieldsBuf, Kind};
@@ -72,14 +72,29 @@ impl Section<'_> {
     }
 }
 
+/// A context that the records of a slice share. The default stands for none.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Shared<'a> {
+    /// Identifies the context within its slice.
+    pub(crate) number: u32,
+    /// The encoded attributes, which are untrusted.
+    pub(crate) fields: &'a [u8],
+}
+
+/// Validates the untrusted `bytes` of a context's attributes.
+#[inline]
+pub(crate) fn parse(bytes: &[u8]) -> Option<Fields<'_>> {
+    Fields::parse(bytes).filter(|_| bytes.len() <= SECTION_BYTES_MAX)
+}
+
 /// Parses the length-prefixed context fields at the start of the untrusted `bytes`. Returns them
 /// with the remaining bytes, or `None` if they are malformed.
 #[inline]
 pub(super) fn split(bytes: &[u8]) -> Option<(Fields<'_>, &[u8])> {
     let (length, rest) = bytes.split_first_chunk::<LENGTH_BYTES>()?;
     let length = usize::from(u16::from_le_bytes(*length));
-    let (section, rest) = rest.split_at_checked(length).filter(|_| length <= SECTION_BYTES_MAX)?;
-    Some((Fields::parse(section)?, rest))
+    let (section, rest) = rest.split_at_checked(length)?;
+    Some((parse(section)?, rest))
 }
 
 /// Appends a copy of an encoded record to `out`, with the encoded `fields` inserted before the

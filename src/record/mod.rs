@@ -575,6 +575,8 @@ impl<'a> RecordView<'a> {
 pub struct Reader {
     text: Text,
     sites: site::Table,
+    /// A shared context, followed by that in the record.
+    contexts: Vec<u8>,
     with_context: FieldsBuf,
     redactor: Option<Redactor>,
 }
@@ -609,7 +611,25 @@ impl Reader {
     /// a statement, adds the inherited attributes, and applies the `redact` option if that is set.
     #[inline]
     pub fn read<'a>(&'a mut self, bytes: &'a [u8]) -> Result<RecordView<'a>, ParseError> {
-        let (view, is_statement, context) = RecordView::split(bytes)?;
+        self.read_in(bytes, &[])
+    }
+
+    /// Like [`Reader::read`], for a record that also inherits the encoded attributes `shared`.
+    #[inline]
+    pub(crate) fn read_in<'a>(
+        &'a mut self,
+        bytes: &'a [u8],
+        shared: &'a [u8],
+    ) -> Result<RecordView<'a>, ParseError> {
+        let (view, is_statement, mut context) = RecordView::split(bytes)?;
+        if !shared.is_empty() {
+            let mut inherited = context::parse(shared).ok_or(ParseError::Truncated("context"))?;
+            if !context.is_empty() {
+                self.contexts = [shared, context.0].concat();
+                inherited = Fields(&self.contexts);
+            }
+            context = inherited;
+        }
         if !is_statement && context.is_empty() && self.redactor.is_none() {
             return Ok(view);
         }

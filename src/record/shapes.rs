@@ -30,11 +30,21 @@ impl<Plan: Default> Shapes<Plan> {
     /// Returns the cached value for the sequence of attribute names and types in `lists`, and calls
     /// `make` to create it on a miss. `make` must not depend on the attributes' values.
     pub(crate) fn get(&mut self, lists: &[Fields<'_>], make: impl FnOnce() -> Plan) -> &mut Plan {
+        self.get_tagged(0, lists, make)
+    }
+
+    /// Like [`Shapes::get`], with a separate value for each `tag`.
+    pub(crate) fn get_tagged(
+        &mut self,
+        tag: u64,
+        lists: &[Fields<'_>],
+        make: impl FnOnce() -> Plan,
+    ) -> &mut Plan {
         if self.bytes > SIGNATURE_BYTES_MAX {
             self.plans.clear();
             self.bytes = 0;
         }
-        let hash = sign(lists, &mut self.signature);
+        let hash = sign(tag, lists, &mut self.signature);
         let (signature, plan) = self.plans.entry(hash).or_default();
         if *signature != self.signature {
             (*signature, *plan) = (self.signature.clone(), make());
@@ -61,16 +71,17 @@ impl Hasher for FoldingHasher {
     }
 }
 
-/// Encodes the name and type of each attribute in `lists` as 64-bit words, which replace the
+/// Encodes `tag` and the name and type of each attribute in `lists` as words, which replace the
 /// contents of `signature`. Returns a hash of those words, by which the plan is looked up.
 #[inline]
-fn sign(lists: &[Fields<'_>], signature: &mut Vec<u64>) -> u64 {
+fn sign(tag: u64, lists: &[Fields<'_>], signature: &mut Vec<u64>) -> u64 {
     let mut hash = 0_u64;
     signature.clear();
     let mut add = |word: u64| {
         hash = (hash.rotate_left(26) ^ word).wrapping_mul(HASH_FACTOR);
         signature.push(word);
     };
+    add(tag);
     for mut fields in lists.iter().copied() {
         while let Some((name, kind, _)) = fields.next_encoded() {
             add((name.len() as u64) << 8 | u64::from(kind));

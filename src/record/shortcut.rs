@@ -3,10 +3,11 @@
 //! The formatters choose a placeholder's shortcut, and a plan's renderer executes it.
 
 use crate::record::argument::Kind;
+use crate::record::column::Column;
 use crate::record::text;
 
 /// Numbers of this many bits have at most 16 decimal digits.
-const DECIMAL_BITS_MAX: u32 = 53;
+pub(super) const DECIMAL_BITS_MAX: u32 = 53;
 /// The largest field width, such as the 8 in `%8d`, that the fast formatting routines support.
 pub(super) const WIDTH_MAX: usize = 32;
 
@@ -21,8 +22,16 @@ pub(crate) enum Shortcut {
     None,
     Nanos,
     Timestamp,
+    /// Writes the time of a line, in the renderer's format with this index.
+    Time(u8),
     Message,
     Text,
+    /// Writes text that needs no escape in a column of a line.
+    TextColumn(Column),
+    /// Writes a non-negative integer in a column of a line.
+    DecimalColumn(Column),
+    /// Pads the message, which the steps before have written, to the width of its column.
+    MessageEnd(Column),
     /// Writes ASCII text, padded with spaces.
     PaddedText {
         width: u8,

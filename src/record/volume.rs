@@ -13,7 +13,8 @@ use crate::record::directives::Origin;
 use crate::record::site::label::Label;
 use crate::record::site::{self, Call, SiteId};
 use crate::record::tag::{SiteTag, Tag};
-use crate::record::{RecordView, Time};
+use crate::record::value::Fields;
+use crate::record::{RecordView, Time, context};
 use crate::sys::mutex::Mutex;
 
 /// The maximum number of call sites without a descriptor that are counted individually. Records of
@@ -183,17 +184,28 @@ impl SiteCounter {
 
     /// Adds one record to the counts of its call site, whether or not the site has a registered
     /// descriptor. `encoded` is the record as it was stored in the ring, `record` its parsed form,
-    /// and `bytes` its size in the output.
+    /// `context` the encoded attributes that this inherits but lacks, and `bytes` its size in the
+    /// output.
     #[inline(always)]
-    pub(crate) fn count(&mut self, encoded: &[u8], record: &RecordView<'_>, bytes: usize) {
+    pub(crate) fn count(
+        &mut self,
+        encoded: &[u8],
+        record: &RecordView<'_>,
+        context: &[u8],
+        bytes: usize,
+    ) {
         if let Some(call) = Call::parse(encoded) {
             self.count_call(&call, bytes);
         } else if let SiteTag(index @ 1..) = Tag::of_record(encoded).site() {
             self.tagged.count(index, bytes);
-        } else if !record.has_attributes() {
+        } else if !record.has_attributes() && context.is_empty() {
             self.unidentified.add(Volume { records: 1, bytes: bytes as u64 });
         } else {
-            self.count_labelled(record.ticks, bytes, &|| Label::of_attributes(record.fields()));
+            self.count_labelled(record.ticks, bytes, &|| {
+                let inherited =
+                    context::visible(record.fields(), Fields::parse(context).unwrap_or_default());
+                Label::of_attributes(record.fields().chain(inherited.flat_map(|(_, field)| field)))
+            });
         }
     }
 
@@ -266,7 +278,7 @@ mod tests {
     ) {
         let (severity, stream) = (Severity::Info, StreamId(0));
         let encoded = Record { severity, stream, ticks, key: None, attributes, body: "" }.encoded();
-        site_counter.count(&encoded, &RecordView::parse(&encoded).unwrap(), bytes);
+        site_counter.count(&encoded, &RecordView::parse(&encoded).unwrap(), &[], bytes);
     }
 
     fn by_bytes(counts: &SiteCounts) -> Vec<SiteCount> {

@@ -13,32 +13,20 @@ use std::sync::Arc;
 
 use crate::primitives::ids::{RingId, SourceId, SourcePosition};
 use crate::ring::arena::{Arena, DestinationInfo};
+use crate::ring::chain::{Chain, Chunk, PAYLOAD};
+use crate::ring::lane::{CopiedContexts, Transfer};
 use crate::ring::layout;
 use crate::ring::layout::{kind, state};
+use crate::ring::merge::{self, Merger, ReadState, Round};
 use crate::ring::position::SingleWriterAtomic;
 use crate::ring::recorder::{Dumps, Trails};
 pub use crate::ring::slice::Limits;
-use crate::ring::slice::{Damaged, Next, Slice};
+use crate::ring::slice::{Damaged, Slice};
 
-const PAYLOAD: u64 = layout::CHUNK_PAYLOAD_BYTES as u64;
-/// The number of bytes that are drained from one ring before the consumer moves on to the next.
-const TURN_BYTES: usize = 256 * 1024;
 /// The free memory of a replaced arena is returned to the system after this many consecutive drains
 /// have found no record in it. That takes longer than any log call that could still be writing
 /// there.
 const IDLE_POLLS: u32 = 1_000;
-
-/// How far one ring was read.
-#[derive(Clone, Copy, Debug, Default)]
-struct ReadState {
-    position: u64,
-    /// The chunk that was read last, as its index in the arena and its sequence number within the
-    /// ring. It is `None` if the search must start from the ring's oldest chunk.
-    chunk: Option<(u32, u64)>,
-    /// The read position that was last added to a slice, to be committed to the spool with it. A
-    /// new position is added only once reading has advanced beyond this one.
-    sealed: u64,
-}
 
 /// A count of one ring's records that are published but not yet drained.
 ///
@@ -66,8 +54,7 @@ struct Reader {
     reads: Vec<ReadState>,
     /// For each ring, the cached count of records that are published but not yet read.
     ahead: Vec<BacklogCount>,
-    /// The ring that is drained first next time.
-    turn: u32,
+    round: Round,
     /// How far each ring had been written at the last [`Consumer::mark`]. A flush waits until the
     /// rings are read up to these positions.
     mark: Vec<u64>,
@@ -88,10 +75,6 @@ pub struct Consumer {
     /// The selected destination's element is a placeholder.
     others: Vec<Reader>,
     /// Whether the arena belongs to this process, rather than being recovered.
-    ///
-    /// A live consumer resumes draining at the ring where it stopped, for fairness. Recovery always
-    /// starts at the first ring, so the order of records depends only on the read positions. If
-    /// recovery is interrupted and repeated, each record then gets the same number again.
     is_live: bool,
     /// Replaced arenas that calls in progress may still write to.
     replaced: Vec<ReplacedArena>,
@@ -99,8 +82,8 @@ pub struct Consumer {
     /// been replaced. The buffers of the new arena start at this position instead of 0, so that
     /// recovery does not mistake their records for ones that are already committed.
     recorder_start: u64,
-    /// A copy of the chunk whose records are being joined with their context.
-    chunk_copy: Vec<u8>,
+    merger: Merger,
+    contexts: CopiedContexts,
     trails: Trails,
 }
 
@@ -117,7 +100,8 @@ impl Consumer {
             is_live: true,
             replaced: Vec::new(),
             recorder_start: 0,
-            chunk_copy: Vec::new(),
+            merger: Merger::default(),
+            contexts: CopiedContexts::default(),
             trails: Trails::default(),
         }
     }
@@ -170,29 +154,25 @@ impl Consumer {
         std::iter::once(&mut self.reader).chain(&mut self.others)
     }
 
-    /// Returns the settings of the destination for which records are being read. Its level decides
-    /// which records it gets. Returns `None` if the arena has only one destination, which gets
-    /// every record.
-    fn filter(&self) -> Option<&DestinationInfo> {
-        self.arena.destination_infos().get(self.destination).filter(|_| self.arena.is_shared())
-    }
-
     /// Returns the arena that is being read.
     pub fn arena(&self) -> &Arc<Arena> {
         &self.arena
     }
 
-    /// Appends published records to `slice` up to `limits`. Returns true if more are waiting.
+    /// Appends published records to `slice` in order of time, up to `limits`. Returns true if more
+    /// are waiting.
+    ///
+    /// In a dead process's arena, the order depends only on the read positions. If recovery is
+    /// interrupted and repeated, each record therefore gets the same number again.
     pub fn drain(&mut self, slice: &mut Slice, limits: Limits) -> bool {
         self.ship_trails(false);
-        // Replaced arenas are drained first, and this one only up to its current tails, so that
-        // each thread's records stay in order.
-        let tails = (!self.replaced.is_empty()).then(|| self.tails());
-        // Flight recorder buffers are drained before the rings, so that a backlog does not delay
-        // their reuse by threads.
-        self.replaced.iter_mut().any(|replaced| replaced.drain(slice, limits))
-            || self.reader.dumps.drain(self.arena.recorder(), self.destination, slice, limits)
-            || self.drain_below(slice, limits, tails.as_deref())
+        if !self.reader.round.is_over() && self.drain_round(slice, limits) {
+            return true;
+        }
+        if self.reader.round.find_due(&self.arena, &self.reader.reads) {
+            self.reader.round.begin(&self.arena);
+        }
+        self.drain_round(slice, limits)
     }
 
     /// Copies the flight recorder's records of failed requests to a ring.
@@ -204,62 +184,25 @@ impl Consumer {
         }
     }
 
-    /// Appends published records from the rings of `self.arena` to `slice`, up to `limits`. Returns
-    /// `true` if more are waiting. If `tails` is given, it holds for each ring the position at
-    /// which to stop reading.
-    fn drain_below(&mut self, slice: &mut Slice, limits: Limits, tails: Option<&[u64]>) -> bool {
+    /// Drains what is due in the current round. Returns true if `limits` have prevented that.
+    fn drain_round(&mut self, slice: &mut Slice, limits: Limits) -> bool {
         self.grow();
-        let rings = self.reader.reads.len() as u32;
-        // Skipped bytes count against the limit, which bounds the work if the filter keeps the
-        // slice from filling.
-        let mut skipped_bytes = 0;
-        loop {
-            let mut more = false;
-            let mut progress = false;
-            for step in 0..rings {
-                let ring = RingId((self.reader.turn + step) % rings);
-                let before = self.reader.reads[ring.0 as usize].position;
-                let tail = self.arena.ring_word(ring, layout::RING_TAIL_AT).load_acquire();
-                let tail = tail.min(bound_of(ring, tails));
-                if tail <= before {
-                    continue;
-                }
-                let bytes = slice.bytes().max(skipped_bytes);
-                if bytes >= limits.bytes || slice.records >= limits.records {
-                    if self.is_live {
-                        self.reader.turn = ring.0;
-                    }
-                    return true;
-                }
-                let room = Limits {
-                    bytes: limits.bytes.min(slice.bytes() + TURN_BYTES),
-                    records: limits.records,
-                };
-                let known = slice.begin_run(Some(ring));
-                let mut drained = self.drain_ring(ring, tail, slice, room);
-                if self.arena.is_lost() {
-                    // The file was truncated, so the copy may contain zeros instead of records.
-                    slice.truncate(known);
-                    drained = Err(Damaged);
-                }
-                if let Some(destination_info) = self.filter() {
-                    let copied_bytes = slice.bytes();
-                    slice.select(known, destination_info);
-                    skipped_bytes += copied_bytes - slice.bytes();
-                }
-                if drained.is_err() {
-                    let at = self.reader.reads[ring.0 as usize].position;
-                    slice.damaged_bytes += tail - at;
-                    self.reader.reads[ring.0 as usize].position = tail;
-                }
-                let after = self.reader.reads[ring.0 as usize].position;
-                progress |= after > before;
-                more |= after < tail;
-            }
-            if !more || !progress {
-                return more;
-            }
+        // Replaced arenas are drained after the round has begun and before its records, so that
+        // each thread's records stay in order. Flight recorder buffers are drained before the
+        // rings, so that a backlog does not delay their reuse by threads.
+        if self.replaced.iter_mut().any(|replaced| replaced.drain(slice, limits))
+            || self.reader.dumps.drain(self.arena.recorder(), self.destination, slice, limits)
+        {
+            return true;
         }
+        let Reader { round, reads, .. } = &mut self.reader;
+        if !round.is_over() {
+            let filter = filter(&self.arena, self.destination);
+            let mut transfer =
+                Transfer::new(&self.arena, slice, limits, filter, &mut self.contexts);
+            self.merger.drain(round, reads, self.trails.ring(), &mut transfer);
+        }
+        !round.is_over()
     }
 
     /// Adds to `slice` the read position of each ring that has advanced since the last call. The
@@ -334,7 +277,9 @@ impl Consumer {
     /// all records up to that point have been drained, which a flush waits for.
     pub fn mark(&mut self) {
         self.ship_trails(true);
-        self.reader.mark = self.tails();
+        self.reader.mark.clear();
+        self.reader.mark.extend(merge::tails(&self.arena));
+        self.grow();
         self.reader.dumps.mark(self.arena.recorder());
         self.replaced.iter_mut().for_each(ReplacedArena::mark);
     }
@@ -413,196 +358,24 @@ impl Consumer {
         self.replaced.push(ReplacedArena { consumer, idle_polls: 0 });
     }
 
-    fn tails(&mut self) -> Vec<u64> {
-        self.grow();
-        let tail = |ring| self.arena.ring_word(RingId(ring), layout::RING_TAIL_AT).load_acquire();
-        (0..self.reader.reads.len() as u32).map(tail).collect()
-    }
-
     fn grow(&mut self) {
         let rings = self.arena.rings_used() as usize;
         self.readers().for_each(|reader| reader.reads.resize(rings, ReadState::default()));
     }
 
-    /// Copies one ring's frames to `slice`, from the read position until `tail` or `limits` is
-    /// reached.
-    fn drain_ring(
-        &mut self,
-        ring: RingId,
-        tail: u64,
-        slice: &mut Slice,
-        limits: Limits,
-    ) -> Result<(), Damaged> {
-        while self.reader.reads[ring.0 as usize].position < tail
-            && slice.bytes() < limits.bytes
-            && slice.records < limits.records
-        {
-            let position = self.reader.reads[ring.0 as usize].position;
-            let chunk = self.chunk_of(ring, position)?;
-            let offset = (position % PAYLOAD) as usize;
-            let run = (tail - position).min(PAYLOAD - offset as u64) as usize;
-            let start = slice.bytes.len();
-            let payload_at = self.arena.description().chunk_at(chunk) + layout::CHUNK_HEADER_BYTES;
-            self.arena.memory().read(payload_at + offset, run, &mut slice.bytes);
-            let mut walked = slice.walk(start, limits)?;
-            self.reader.reads[ring.0 as usize].position += walked.consumed as u64;
-            if walked.next == Next::Context {
-                // The context may lie below the read position. Its chunk is not freed before the
-                // records that refer to it.
-                self.chunk_copy.clear();
-                self.arena.memory().read(payload_at, offset + run, &mut self.chunk_copy);
-                let from = offset + walked.consumed;
-                walked = slice.push_in_context(&self.chunk_copy, from, &[], limits)?;
-                self.reader.reads[ring.0 as usize].position += walked.consumed as u64;
-            }
-            if walked.next == Next::Fragments {
-                self.drain_fragments(ring, tail, slice)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Joins the parts of a record that spans chunks, and appends them to `slice` as one ring
-    /// frame. `tail` is the end of the ring's published data. A record that continues beyond it is
-    /// `Damaged`.
-    fn drain_fragments(
-        &mut self,
-        ring: RingId,
-        tail: u64,
-        slice: &mut Slice,
-    ) -> Result<(), Damaged> {
-        let start = slice.bytes.len();
-        let joined = self.join_fragments(ring, tail, slice);
-        let bytes =
-            slice.bytes.len() - start - layout::FRAME_HEAD_BYTES.min(slice.bytes.len() - start);
-        if joined.is_err() {
-            slice.bytes.truncate(start);
-            return Err(Damaged);
-        }
-        let head = layout::frame_head(kind::WHOLE, bytes).to_le_bytes();
-        slice.bytes[start..start + layout::FRAME_HEAD_BYTES].copy_from_slice(&head);
-        let padded = start + layout::FRAME_HEAD_BYTES + layout::aligned(bytes);
-        slice.bytes.resize(padded, 0);
-        slice.count_record(start);
-        Ok(())
-    }
-
-    fn join_fragments(
-        &mut self,
-        ring: RingId,
-        tail: u64,
-        slice: &mut Slice,
-    ) -> Result<(), Damaged> {
-        let mut expected_first = true;
-        slice.bytes.extend_from_slice(&[0; layout::FRAME_HEAD_BYTES]);
-        let start = slice.bytes.len();
-        loop {
-            let position = self.reader.reads[ring.0 as usize].position;
-            if position >= tail {
-                return Err(Damaged);
-            }
-            let chunk = self.chunk_of(ring, position)?;
-            let offset = (position % PAYLOAD) as usize;
-            let at = self.arena.description().chunk_at(chunk) + layout::CHUNK_HEADER_BYTES + offset;
-            let (part, bytes) = layout::frame_parts(self.arena.memory().word(at).load_acquire());
-            let room = layout::CHUNK_PAYLOAD_BYTES - offset - layout::FRAME_HEAD_BYTES;
-            let frame = (layout::FRAME_HEAD_BYTES + layout::aligned(bytes)) as u64;
-            let fits = bytes <= room
-                && slice.bytes.len() - start + bytes <= self.arena.bytes()
-                && frame <= tail - position;
-            let in_order = (part == kind::FIRST) == expected_first
-                && matches!(part, kind::FIRST | kind::MIDDLE | kind::LAST);
-            if !fits || !in_order {
-                return Err(Damaged);
-            }
-            self.arena.memory().read(at + layout::FRAME_HEAD_BYTES, bytes, &mut slice.bytes);
-            self.reader.reads[ring.0 as usize].position += frame;
-            if part == kind::LAST {
-                return Ok(());
-            }
-            expected_first = false;
-        }
-    }
-
-    /// Returns the index of the chunk that holds `position`, by following the ring's links from the
-    /// chunk that was read last.
-    fn chunk_of(&mut self, ring: RingId, position: u64) -> Result<u32, Damaged> {
-        let known = self.reader.reads[ring.0 as usize].chunk;
-        let found = self.find_chunk(ring, known, position)?;
-        self.reader.reads[ring.0 as usize].chunk = Some(found);
-        Ok(found.0)
-    }
-
-    /// Finds the chunk of `ring` that holds `position`. Returns the chunk's index in the arena and
-    /// its sequence number within the ring.
-    ///
-    /// The search follows the links from `known`, an earlier chunk given as the same kind of pair,
-    /// or from the ring's oldest chunk if that is `None`.
-    fn find_chunk(
-        &self,
-        ring: RingId,
-        known: Option<(u32, u64)>,
-        position: u64,
-    ) -> Result<(u32, u64), Damaged> {
-        if !position.is_multiple_of(layout::FRAME_ALIGN as u64) {
-            return Err(Damaged);
-        }
-        let ordinal = position / PAYLOAD;
-        let mut found = match known {
-            Some(found) => found,
-            None => self.first_chunk(ring)?,
-        };
-        // Bounded: each step needs the next ordinal, and there are `chunk_count` chunks at most.
-        for _ in 0..=self.arena.description().chunk_count {
-            if found.1 == ordinal {
-                return Ok(found);
-            }
-            found = self.chunk_after(ring, found)?;
-        }
-        Err(Damaged)
-    }
-
-    /// Finds the ring's oldest chunk that has not been freed. Returns the chunk's index in the
-    /// arena and its sequence number within the ring.
-    fn first_chunk(&self, ring: RingId) -> Result<(u32, u64), Damaged> {
-        let head = self.arena.ring_word(ring, layout::RING_HEAD_CHUNK_AT).load_own();
-        let first = self.arena.ring_word(ring, layout::RING_FIRST_CHUNK_AT);
-        self.checked_chunk(ring, if head == 0 { first.load_acquire() } else { head })
-    }
-
-    /// Returns the index and sequence number of the chunk that follows `chunk` in the ring. Its
-    /// sequence number must be `ordinal + 1`, which rules out cycles in a corrupt arena.
-    fn chunk_after(
-        &self,
-        ring: RingId,
-        (chunk, ordinal): (u32, u64),
-    ) -> Result<(u32, u64), Damaged> {
-        let next = self.arena.chunk_word(chunk, layout::CHUNK_NEXT_AT).load_acquire();
-        let behind = self.checked_chunk(ring, next)?;
-        if ordinal.checked_add(1) == Some(behind.1) { Ok(behind) } else { Err(Damaged) }
-    }
-
-    /// Checks that `link`, a chunk index plus 1, refers to a chunk that `ring` owns. Returns the
-    /// chunk's index and its sequence number within the ring.
-    fn checked_chunk(&self, ring: RingId, link: u64) -> Result<(u32, u64), Damaged> {
-        let index =
-            link.checked_sub(1).and_then(|index| u32::try_from(index).ok()).ok_or(Damaged)?;
-        if index >= self.arena.description().chunk_count {
-            return Err(Damaged);
-        }
-        let owner = self.arena.chunk_word(index, layout::CHUNK_RING_AT).load_acquire();
-        let ordinal = self.arena.chunk_word(index, layout::CHUNK_ORDINAL_AT).load_acquire();
-        if owner == u64::from(ring.0) { Ok((index, ordinal)) } else { Err(Damaged) }
+    fn chain(&self, ring: RingId) -> Chain<'_> {
+        Chain { arena: &self.arena, ring }
     }
 
     fn count_backlog(&self, ring: RingId, ahead: &mut BacklogCount) -> Result<(), Damaged> {
         let tail = self.arena.ring_word(ring, layout::RING_TAIL_AT).load_acquire();
+        let filter = filter(&self.arena, self.destination);
         while ahead.next.position < tail {
             let position = ahead.next.position;
-            let (chunk, ordinal) = self.find_chunk(ring, ahead.next.chunk, position)?;
-            ahead.next.chunk = Some((chunk, ordinal));
+            let chunk = self.chain(ring).find(ahead.next.chunk, position)?;
+            ahead.next.chunk = Some(chunk);
             let offset = (position % PAYLOAD) as usize;
-            let at = self.arena.description().chunk_at(chunk) + layout::CHUNK_HEADER_BYTES + offset;
+            let at = chunk.payload_at(&self.arena) + offset;
             let (part, bytes) = layout::frame_parts(self.arena.memory().word(at).load_acquire());
             let frame = (layout::FRAME_HEAD_BYTES + layout::aligned(bytes)) as u64;
             if frame > PAYLOAD - offset as u64 {
@@ -615,7 +388,7 @@ impl Consumer {
                     let is_selected = |destination_info: &DestinationInfo| {
                         destination_info.selects(head.load_own().to_le())
                     };
-                    ahead.records += u64::from(bytes == 0 || self.filter().is_none_or(is_selected));
+                    ahead.records += u64::from(bytes == 0 || filter.is_none_or(is_selected));
                 }
                 kind::MIDDLE | kind::LAST | kind::PAD | kind::CONTEXT => {}
                 _damaged => return Err(Damaged),
@@ -627,21 +400,22 @@ impl Consumer {
 
     /// Frees the chunks that lie entirely below `position`, except for the writer's current one.
     fn free_chunks_below(&mut self, ring: RingId, position: u64) {
-        let Ok(mut first) = self.first_chunk(ring) else { return };
-        let store_head = |arena: &Arena, chunk: u32| {
-            arena.ring_word(ring, layout::RING_HEAD_CHUNK_AT).store_release(u64::from(chunk) + 1);
+        let Ok(mut first) = self.chain(ring).first() else { return };
+        let store_head = |arena: &Arena, chunk: Chunk| {
+            let link = u64::from(chunk.index) + 1;
+            arena.ring_word(ring, layout::RING_HEAD_CHUNK_AT).store_release(link);
         };
-        store_head(&self.arena, first.0);
+        store_head(&self.arena, first);
         // A link does not prove that the writer has left a chunk, since it may link ahead. Nor
         // does a position at the chunk's very end. Only a position inside a later chunk does.
-        while position.div_ceil(PAYLOAD) > first.1.saturating_add(1)
-            && let Ok(next) = self.chunk_after(ring, first)
+        while position.div_ceil(PAYLOAD) > first.ordinal.saturating_add(1)
+            && let Ok(next) = self.chain(ring).after(first)
         {
             for read in self.readers().filter_map(|it| it.reads.get_mut(ring.0 as usize)) {
                 read.chunk.take_if(|chunk| *chunk == first);
             }
-            store_head(&self.arena, next.0);
-            self.arena.pool().give(first.0);
+            store_head(&self.arena, next);
+            self.arena.pool().give(first.index);
             first = next;
         }
     }
@@ -653,10 +427,10 @@ impl Consumer {
     /// position, rounded up to a chunk boundary.
     fn free_ring(&mut self, ring: RingId, tail: u64) {
         let word = |at| self.arena.ring_word(ring, at);
-        let mut first = self.first_chunk(ring);
+        let mut first = self.chain(ring).first();
         while let Ok(chunk) = first {
-            first = self.chunk_after(ring, chunk);
-            self.arena.pool().give(chunk.0);
+            first = self.chain(ring).after(chunk);
+            self.arena.pool().give(chunk.index);
         }
         let position = tail.next_multiple_of(PAYLOAD);
         word(layout::RING_HEAD_CHUNK_AT).store_release(0);
@@ -699,11 +473,10 @@ impl ReplacedArena {
     }
 }
 
-/// Returns the position at which reading `ring` must stop. `tails` holds that position for each
-/// ring, or is `None` for no limit. A ring that was first used after `tails` was collected gets 0,
-/// so it is not read at all.
-fn bound_of(ring: RingId, tails: Option<&[u64]>) -> u64 {
-    tails.map_or(u64::MAX, |tails| tails.get(ring.0 as usize).copied().unwrap_or(0))
+/// Returns the settings of the destination with the index `destination`, whose level decides which
+/// records it gets. Returns `None` if the arena has only one destination, which gets every record.
+fn filter(arena: &Arena, destination: usize) -> Option<&DestinationInfo> {
+    arena.destination_infos().get(destination).filter(|_| arena.is_shared())
 }
 
 #[cfg(test)]
@@ -713,6 +486,7 @@ mod tests {
     use super::*;
     use crate::primitives::ids::{InstanceId, StreamId};
     use crate::record::{Record, Severity};
+    use crate::ring::slice::ticks_of;
     use crate::ring::{Options, Refusal, RingWriter};
     use crate::sys::mapping::Mapping;
 
@@ -726,6 +500,10 @@ mod tests {
         let (severity, stream) = (Severity::Info, StreamId(0));
         let record = Record { severity, stream, ticks: 1, key: None, attributes: &[], body };
         writer.push(&record).unwrap();
+    }
+
+    fn log_at(writer: &mut RingWriter, ticks: u64) {
+        writer.push(&Record { ticks, ..crate::ring::tests::info(b"") }).unwrap();
     }
 
     const ALL: Limits = Limits { bytes: usize::MAX, records: u32::MAX };
@@ -756,11 +534,30 @@ mod tests {
         consumer.drain(&mut slice, ALL);
         assert_eq!(slice.records(), 4, "the chunk of a ring in use is not given back");
         let mut quick = RingWriter::obtain(next).unwrap();
-        let tails = consumer.tails();
-        log(&mut quick, b"after the look");
-        consumer.drain_below(&mut slice, ALL, Some(&tails));
-        assert_eq!(slice.records(), 4);
+        log(&mut quick, b"in the new arena");
         consumer.drain(&mut slice, ALL);
         assert_eq!(slice.records(), 5);
+    }
+
+    #[test]
+    fn a_record_is_not_taken_before_an_earlier_one_that_a_reading_has_missed() {
+        let arena = Arc::new(arena());
+        let [mut first, mut second] = [(); 2].map(|()| RingWriter::obtain(arena.clone()).unwrap());
+        let mut consumer = Consumer::new(arena.clone());
+        let mut slice = Slice::default();
+        log_at(&mut second, 3);
+        assert!(consumer.reader.round.find_due(&arena, &[]));
+        // As if it was published before the other, but after its own ring's tail was read.
+        log_at(&mut first, 2);
+        // A record between these two may be missing from the second readings.
+        log_at(&mut first, 4);
+        log_at(&mut second, 6);
+        consumer.reader.round.begin(&arena);
+        log_at(&mut first, 5);
+        assert!(!consumer.drain_round(&mut slice, ALL));
+        assert_eq!(slice.records(), 2);
+        consumer.drain(&mut slice, ALL);
+        let ticks = Vec::from_iter(slice.encoded_records().filter_map(ticks_of));
+        assert_eq!(ticks, [2, 3, 4, 5, 6]);
     }
 }

@@ -21,10 +21,13 @@
 //! * Lengths are checked before use, because the arena may come from a crashed process.
 
 pub(crate) mod arena;
+mod chain;
 pub(crate) mod consumer;
 pub(crate) mod cursor;
 pub(crate) mod epoch;
+mod lane;
 pub(crate) mod layout;
+mod merge;
 pub(crate) mod pool;
 pub(crate) mod position;
 mod raw;

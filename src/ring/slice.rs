@@ -1,18 +1,22 @@
 //! A slice holds the records of one drain in private memory, with the source positions they cover.
 //!
-//! Its reusable buffer contains whole frames in the ring's format. They are stored ring by ring but
-//! iterated in timestamp order, so that the records of a task that moves between threads stay in
-//! order.
+//! Its reusable buffer contains whole frames as in a ring, but with the number of the record's
+//! context in place of the kind. A context is stored once for the records of a chunk.
+//!
+//! The records of the rings arrive merged by time. Those of other origins, such as the flight
+//! recorder, are merged with them while the slice is iterated.
 
 use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 use std::collections::binary_heap::PeekMut;
-use std::collections::{BTreeMap, BinaryHeap};
+use std::ops::Range;
 
-use crate::primitives::ids::{RingId, SourcePosition, StreamId};
+use crate::primitives::ids::{SourcePosition, StreamId};
+use crate::primitives::vec_map::VecMap;
 use crate::record;
+use crate::record::context::Shared;
 use crate::record::value::{FieldsBuf, Value};
 use crate::record::{Record, context};
-use crate::ring::arena::DestinationInfo;
 use crate::ring::layout;
 use crate::ring::layout::kind;
 
@@ -25,26 +29,44 @@ pub(super) struct Damaged;
 /// The limits at which a slice is full.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// The total size of the ring frames in bytes. The last record may exceed this limit.
+    /// The size in bytes, as [`Slice::bytes`] counts it. The last record may exceed this limit.
     pub bytes: usize,
     /// The maximum number of records in a slice.
     pub records: u32,
 }
 
-pub(super) struct Walked {
-    /// The number of ring bytes that were consumed, including padding.
-    pub consumed: usize,
-    pub next: Next,
+/// The origin of consecutive frames. The records of one origin keep their order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Run {
+    Rings,
+    /// The ring to which the flight recorder's records of failed requests are copied.
+    Trails,
+    /// The flight recorder's buffer with this index.
+    Recorder(usize),
+    /// Loss reports, and the inputs of a sidecar.
+    Other,
 }
 
-/// What follows the frames that were consumed.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Next {
-    Anything,
-    /// The first part of a record that spans chunks.
-    Fragments,
-    /// A context frame, or a record that refers to one.
-    Context,
+/// A context that a slice holds. The default stands for none.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct SharedContext {
+    number: u32,
+    bytes: u32,
+}
+
+/// The state to which [`Slice::roll_back`] returns.
+#[derive(Clone, Copy)]
+pub(super) struct Checkpoint {
+    frame_bytes: usize,
+    inherited_bytes: usize,
+    records: u32,
+}
+
+/// An encoded record of a slice, and the context that it shares with others.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Encoded<'a> {
+    pub(crate) record: &'a [u8],
+    pub(crate) context: Shared<'a>,
 }
 
 /// A buffer of encoded records on their way to the batcher. It also holds the positions up to which
@@ -52,11 +74,15 @@ pub(super) enum Next {
 #[derive(Debug, Default)]
 pub struct Slice {
     pub(super) bytes: Vec<u8>,
-    /// The start offset and ring of each run, which is a sequence of consecutive frames from one
-    /// ring. The ring is `None` for records that did not come from a ring.
-    runs: Vec<(usize, Option<RingId>)>,
-    pub(super) records: u32,
-    pub(super) oldest_ticks: Option<u64>,
+    /// The start offset and origin of each run of frames.
+    runs: Vec<(usize, Run)>,
+    contexts: Vec<u8>,
+    /// The part of `contexts` that each context takes. The first has the number 1.
+    context_spans: Vec<Range<usize>>,
+    /// The sum of the sizes of all records' shared contexts.
+    inherited_bytes: usize,
+    records: u32,
+    oldest_ticks: Option<u64>,
     positions: Vec<SourcePosition>,
     pub(super) damaged_bytes: u64,
 }
@@ -66,165 +92,84 @@ impl Slice {
     pub fn clear(&mut self) {
         self.bytes.clear();
         self.runs.clear();
+        self.contexts.clear();
+        self.context_spans.clear();
+        self.inherited_bytes = 0;
         self.positions.clear();
         self.records = 0;
         self.oldest_ticks = None;
         self.damaged_bytes = 0;
     }
 
-    /// Notes that the records appended next come from `ring`, or from no ring if it is `None`.
-    /// Returns the slice's current size in bytes and its record count, to which [`Slice::truncate`]
-    /// can roll back.
-    pub(super) fn begin_run(&mut self, ring: Option<RingId>) -> (usize, u32) {
-        // An empty previous run is dropped.
-        self.runs.pop_if(|(start, _)| *start == self.bytes.len());
-        if self.runs.last().is_none_or(|(_, last)| *last != ring) {
-            self.runs.push((self.bytes.len(), ring));
+    /// Notes where the records that are appended next come from.
+    #[inline]
+    pub(super) fn begin_run(&mut self, run: Run) {
+        if self.runs.last().is_none_or(|(_, last)| *last != run) {
+            // An empty previous run is dropped.
+            self.runs.pop_if(|(start, _)| *start == self.bytes.len());
+            self.runs.push((self.bytes.len(), run));
         }
-        (self.bytes.len(), self.records)
     }
 
-    /// Rolls the slice back to a size in bytes and a record count, such as [`Slice::begin_run`]
-    /// returns. The source read positions in the slice are not changed.
-    pub(super) fn truncate(&mut self, (bytes, records): (usize, u32)) {
-        self.bytes.truncate(bytes);
-        self.runs.retain(|(start, _)| *start < bytes);
-        self.records = records;
-        if records == 0 {
+    pub(super) fn checkpoint(&self) -> Checkpoint {
+        let Self { inherited_bytes, records, .. } = *self;
+        Checkpoint { frame_bytes: self.bytes.len(), inherited_bytes, records }
+    }
+
+    /// Removes the records that were appended after `checkpoint`. The positions stay.
+    pub(super) fn roll_back(&mut self, checkpoint: Checkpoint) {
+        self.bytes.truncate(checkpoint.frame_bytes);
+        self.runs.retain(|(start, _)| *start < checkpoint.frame_bytes);
+        self.inherited_bytes = checkpoint.inherited_bytes;
+        self.records = checkpoint.records;
+        if self.records == 0 {
             self.oldest_ticks = None;
         }
     }
 
-    /// Filters the records at the end of the slice, removing those that the destination's level
-    /// excludes. `known` is the size in bytes and the record count of the leading part, which is
-    /// left as it is.
-    ///
-    /// The filtered records also lose the flag [`StreamId::BELOW_LEVEL`], which marks those that
-    /// only a more verbose destination wants.
-    pub(super) fn select(&mut self, known: (usize, u32), destination_info: &DestinationInfo) {
-        let (mut at, mut end, mut records) = (known.0, known.0, known.1);
-        while let Some(head) = self.bytes[at..].first_chunk() {
-            let (_, bytes) = layout::frame_parts(u64::from_le_bytes(*head));
-            let (record, next) = (at + head.len(), at + head.len() + layout::aligned(bytes));
-            // A record without a head is kept, and becomes a placeholder.
-            let is_selected = self.bytes[record..next].first_chunk_mut().is_none_or(|head| {
-                let word = u64::from_le_bytes(*head);
-                *head = (word & !(u64::from(StreamId::BELOW_LEVEL) << 16)).to_le_bytes();
-                destination_info.selects(word)
-            });
-            if is_selected {
-                if end < at {
-                    self.bytes.copy_within(at..next, end);
-                }
-                (end, records) = (end + next - at, records + 1);
-            }
-            at = next;
-        }
-        self.truncate((end, records));
+    /// Stores the context whose encoded attributes `append` appends to its argument.
+    pub(super) fn add_context(&mut self, append: impl FnOnce(&mut Vec<u8>)) -> SharedContext {
+        let start = self.contexts.len();
+        append(&mut self.contexts);
+        self.context_spans.push(start..self.contexts.len());
+        let number = self.context_spans.len() as u32;
+        SharedContext { number, bytes: (self.contexts.len() - start) as u32 }
     }
 
-    /// Validates and counts the ring frames that were just copied to `self.bytes[start..]`.
-    ///
-    /// It stops at `limits`, at padding, or at a frame that cannot be copied as it is, and removes
-    /// the bytes from there on. The result says how far the ring's read position advances.
-    ///
-    /// The bytes are untrusted. A frame that is cut off or has an unexpected kind is `Damaged`.
-    pub(super) fn walk(&mut self, start: usize, limits: Limits) -> Result<Walked, Damaged> {
-        let mut at = start;
-        loop {
-            if at == self.bytes.len()
-                || at >= limits.bytes.max(start + 1)
-                || self.records >= limits.records
-            {
-                self.bytes.truncate(at);
-                return Ok(Walked { consumed: at - start, next: Next::Anything });
-            }
-            let rest = &self.bytes[at..];
-            let Some(head) = rest.first_chunk::<{ layout::FRAME_HEAD_BYTES }>() else {
-                self.bytes.truncate(at);
-                return Err(Damaged);
-            };
-            let (kind, bytes) = layout::frame_parts(u64::from_le_bytes(*head));
-            let frame = layout::FRAME_HEAD_BYTES.saturating_add(layout::aligned(bytes));
-            match kind {
-                kind::WHOLE if frame <= rest.len() => {
-                    self.count_record(at);
-                    at += frame;
-                }
-                kind::PAD if frame <= rest.len() => {
-                    self.bytes.truncate(at);
-                    return Ok(Walked { consumed: at - start + frame, next: Next::Anything });
-                }
-                kind::FIRST => {
-                    self.bytes.truncate(at);
-                    return Ok(Walked { consumed: at - start, next: Next::Fragments });
-                }
-                _ if kind == kind::CONTEXT || kind::context_offset(kind).is_some() => {
-                    self.bytes.truncate(at);
-                    return Ok(Walked { consumed: at - start, next: Next::Context });
-                }
-                _damaged => {
-                    self.bytes.truncate(at);
-                    return Err(Damaged);
-                }
-            }
-        }
-    }
-
-    /// Appends the records of `chunk[from..]`, each with the context that it refers to. `chunk` is
-    /// a copy of a chunk's payload from its start, and `marker` has encoded attributes for every
-    /// record.
-    ///
-    /// Stops at `limits` or at a record that spans chunks. The bytes are untrusted.
-    pub(super) fn push_in_context(
+    /// Writes the head of the frame at the offset `start`, and counts its record, which has
+    /// `record_bytes` and the time `ticks`.
+    #[inline(always)]
+    pub(super) fn finish_frame(
         &mut self,
-        chunk: &[u8],
-        from: usize,
-        marker: &[u8],
-        limits: Limits,
-    ) -> Result<Walked, Damaged> {
-        let mut at = from;
-        while at < chunk.len() && self.bytes.len() < limits.bytes && self.records < limits.records {
-            let (kind, payload) = frame_at(chunk, at).ok_or(Damaged)?;
-            match kind {
-                kind::FIRST => return Ok(Walked { consumed: at - from, next: Next::Fragments }),
-                kind::PAD | kind::CONTEXT => {}
-                kind::WHOLE => self.push_extended(payload, [marker, &[]])?,
-                _ => {
-                    let context = context_of(&chunk[..at], kind).ok_or(Damaged)?;
-                    self.push_extended(payload, [marker, context])?;
-                }
-            }
-            at += layout::FRAME_HEAD_BYTES + layout::aligned(payload.len());
-        }
-        Ok(Walked { consumed: at - from, next: Next::Anything })
+        start: usize,
+        record_bytes: usize,
+        context: SharedContext,
+        ticks: u64,
+    ) {
+        let head = layout::frame_head(context.number, record_bytes).to_le_bytes();
+        self.bytes[start..][..layout::FRAME_HEAD_BYTES].copy_from_slice(&head);
+        self.inherited_bytes += context.bytes as usize;
+        self.records += 1;
+        self.oldest_ticks.get_or_insert(ticks);
     }
 
-    /// Appends a frame with the encoded `record`, and adds the encoded `fields` to its context. A
-    /// record of the flight recorder that has already been shipped is skipped.
-    fn push_extended(&mut self, record: &[u8], fields: [&[u8]; 2]) -> Result<(), Damaged> {
-        let (head, body) = record.split_first_chunk().ok_or(Damaged)?;
-        if !fields[0].is_empty() && is_shipped(record) {
-            return Ok(());
-        }
-        let head = unrecorded(*head);
+    /// Appends a record without a shared context. `append` appends it to its argument.
+    fn push_with(&mut self, ticks: u64, append: impl FnOnce(&mut Vec<u8>)) {
         let start = self.bytes.len();
         let record_at = start + layout::FRAME_HEAD_BYTES;
-        self.bytes.resize(record_at, 0);
-        context::write_extended(head, body, fields, &mut self.bytes);
+        self.bytes.extend_from_slice(&[0; layout::FRAME_HEAD_BYTES]);
+        append(&mut self.bytes);
         let bytes = self.bytes.len() - record_at;
-        let frame_head = layout::frame_head(kind::WHOLE, bytes).to_le_bytes();
-        self.bytes[start..record_at].copy_from_slice(&frame_head);
         self.bytes.resize(record_at + layout::aligned(bytes), 0);
-        self.count_record(start);
-        Ok(())
+        self.finish_frame(start, bytes, SharedContext::default(), ticks);
     }
 
     /// Appends the records of `block[from..]`, where `block` was copied from the flight recorder
     /// buffer with the index `buffer`. Each gets the attribute `flight_recorder` with the value
-    /// `cause`, the reason for its delivery, such as "error" or "crash".
+    /// `cause`, the reason for its delivery, such as "error" or "crash". Those that a trail has
+    /// already shipped are skipped.
     ///
-    /// Stops at `limits`, and returns how many bytes were consumed.
+    /// Stops at `limits`, and returns how many bytes were consumed. The bytes are untrusted.
     pub(super) fn push_recorded(
         &mut self,
         buffer: usize,
@@ -234,29 +179,31 @@ impl Slice {
         limits: Limits,
     ) -> Result<usize, Damaged> {
         let marker = recorder_marker(cause);
-        self.begin_run(Some(RingId(u32::MAX - buffer as u32)));
-        let walked = self.push_in_context(block, from, marker.fields().as_bytes(), limits)?;
-        if walked.next == Next::Fragments { Err(Damaged) } else { Ok(walked.consumed) }
-    }
-
-    /// Counts the record in the ring frame at offset `at`, and saves its timestamp if it is the
-    /// slice's first.
-    pub(super) fn count_record(&mut self, at: usize) {
-        self.records += 1;
-        if self.oldest_ticks.is_none() {
-            self.oldest_ticks = ticks_of(&self.bytes[at + layout::FRAME_HEAD_BYTES..]);
+        self.begin_run(Run::Recorder(buffer));
+        let mut at = from;
+        while at < block.len() && self.bytes() < limits.bytes && self.records < limits.records {
+            let (kind, record) = frame_at(block, at).ok_or(Damaged)?;
+            let earlier = &block[..at];
+            at += layout::FRAME_HEAD_BYTES + layout::aligned(record.len());
+            let context = match kind {
+                kind::PAD | kind::CONTEXT => continue,
+                kind::WHOLE => &[],
+                _ => context_of(earlier, kind).ok_or(Damaged)?,
+            };
+            let (head, body) = record.split_first_chunk().ok_or(Damaged)?;
+            let ticks = ticks_of(record).unwrap_or_default();
+            if ticks & layout::recorder::SHIPPED == 0 {
+                let (head, fields) = (unrecorded(*head), [marker.fields().as_bytes(), context]);
+                self.push_with(ticks, |out| context::write_extended(head, body, fields, out));
+            }
         }
+        Ok(at - from)
     }
 
     /// Appends a record that did not come from a ring, such as a loss report.
     pub fn push(&mut self, record: &Record<'_, impl record::Body>) {
-        self.begin_run(None);
-        let bytes = record.encoded_bytes();
-        self.bytes.extend_from_slice(&layout::frame_head(layout::kind::WHOLE, bytes).to_le_bytes());
-        record.encode(|piece| self.bytes.extend_from_slice(piece));
-        self.bytes.resize(self.bytes.len() + layout::aligned(bytes) - bytes, 0);
-        self.records += 1;
-        self.oldest_ticks.get_or_insert(record.ticks);
+        self.begin_run(Run::Other);
+        self.push_with(record.ticks, |out| record.encode(|piece| out.extend_from_slice(piece)));
     }
 
     /// Appends a record that the sidecar has read from its input. `wall_nanos` is the record's own
@@ -275,7 +222,7 @@ impl Slice {
     /// Appends the records of `other`, which must not come from rings. `ticks` is the clock time at
     /// which they were read, and becomes `oldest_ticks` if the slice has none yet.
     pub fn append(&mut self, other: &Slice, ticks: u64) {
-        self.begin_run(None);
+        self.begin_run(Run::Other);
         self.bytes.extend_from_slice(&other.bytes);
         self.records += other.records;
         self.oldest_ticks.get_or_insert(ticks);
@@ -287,9 +234,11 @@ impl Slice {
         self.positions.push(position);
     }
 
-    /// Returns the total size of the slice's ring frames in bytes.
+    /// Returns the total size of the frames. A shared context counts for each of its records,
+    /// because an output may repeat it.
+    #[inline]
     pub fn bytes(&self) -> usize {
-        self.bytes.len()
+        self.bytes.len() + self.inherited_bytes
     }
 
     /// Returns the number of records in the slice.
@@ -319,44 +268,77 @@ impl Slice {
         self.damaged_bytes
     }
 
-    /// Iterates over the encoded records in timestamp order, preserving the order within each ring.
+    /// Iterates over the encoded records in order of time, without their shared contexts.
     pub fn encoded_records(&self) -> impl Iterator<Item = &[u8]> {
-        // A single run needs no merge. That is the usual case under load, so it must be cheap.
-        let mut unmerged = records_in(&self.bytes);
-        let mut merged = (self.runs.len() > 1).then(|| self.merged_records());
-        std::iter::from_fn(move || match &mut merged {
-            Some(merged) => merged.next(),
-            None => unmerged.next(),
-        })
+        self.iter().map(|encoded| encoded.record)
     }
 
-    fn merged_records(&self) -> impl Iterator<Item = &[u8]> {
-        let rings = self.runs_by_ring().into_values();
-        let mut rings: Vec<_> =
-            rings.map(|runs| runs.into_iter().flat_map(records_in).peekable()).collect();
-        let firsts = rings.iter_mut().enumerate();
-        let firsts = firsts.filter_map(|(ring, records)| Some((merge_key(records.peek()?), ring)));
+    /// Iterates over the records in order of time. Those of one origin keep their order.
+    pub(crate) fn iter(&self) -> Iter<'_> {
+        match self.runs.len() {
+            0 | 1 => Iter { slice: self, frames: &self.bytes, later: Vec::new() },
+            _ => Iter { slice: self, frames: &[], later: self.merged_frames() },
+        }
+    }
+
+    /// Returns all frames, the last in order of time first.
+    #[inline(never)]
+    fn merged_frames(&self) -> Vec<&[u8]> {
+        let mut origins = VecMap::<Run, Vec<&[u8]>>::new();
+        let mut end = self.bytes.len();
+        for (start, run) in self.runs.iter().rev() {
+            let frames = origins.get_or_insert_default(*run);
+            let known = frames.len();
+            frames.extend(frames_in(&self.bytes[*start..end]));
+            frames[known..].reverse();
+            end = *start;
+        }
+        let mut origins = Vec::from_iter(origins.into_values());
+        let firsts = origins.iter().enumerate();
+        let firsts = firsts.filter_map(|(index, frames)| Some((merge_key(frames.last()?), index)));
         let mut next: BinaryHeap<_> = firsts.map(Reverse).collect();
-        std::iter::from_fn(move || {
-            let mut soonest = next.peek_mut()?;
-            let Reverse((turn, ring)) = &mut *soonest;
-            let records = &mut rings[*ring];
-            let record = records.next();
-            match records.peek() {
-                Some(following) => *turn = merge_key(following),
+        let mut merged = Vec::with_capacity(self.records as usize);
+        while let Some(mut soonest) = next.peek_mut() {
+            let Reverse((key, index)) = &mut *soonest;
+            merged.extend(origins[*index].pop());
+            match origins[*index].last() {
+                Some(following) => *key = merge_key(following),
                 None => drop(PeekMut::pop(soonest)),
             }
-            record
-        })
+        }
+        merged.reverse();
+        merged
     }
 
-    fn runs_by_ring(&self) -> BTreeMap<Option<RingId>, Vec<&[u8]>> {
-        let mut rings = BTreeMap::<_, Vec<_>>::new();
-        let ends = self.runs.iter().skip(1).map(|(start, _)| *start).chain([self.bytes.len()]);
-        for ((start, ring), end) in self.runs.iter().zip(ends) {
-            rings.entry(*ring).or_default().push(&self.bytes[*start..end]);
+    #[inline(always)]
+    fn context(&self, number: u32) -> Shared<'_> {
+        let span = self.context_spans.get((number as usize).wrapping_sub(1));
+        let fields = span.and_then(|span| self.contexts.get(span.clone()));
+        Shared { number, fields: fields.unwrap_or_default() }
+    }
+}
+
+/// An iterator over the records of a slice.
+pub(crate) struct Iter<'a> {
+    slice: &'a Slice,
+    frames: &'a [u8],
+    /// The frames that follow `frames`, in reverse order.
+    later: Vec<&'a [u8]>,
+}
+
+impl<'a> Iterator for Iter<'a> {
+    type Item = Encoded<'a>;
+
+    #[inline(always)]
+    fn next(&mut self) -> Option<Encoded<'a>> {
+        if self.frames.is_empty() {
+            self.frames = self.later.pop()?;
         }
-        rings
+        let (head, rest) = self.frames.split_first_chunk()?;
+        let (number, bytes) = layout::frame_parts(u64::from_le_bytes(*head));
+        let (padded, rest) = rest.split_at_checked(layout::aligned(bytes))?;
+        self.frames = rest;
+        Some(Encoded { record: padded.get(..bytes)?, context: self.slice.context(number) })
     }
 }
 
@@ -371,10 +353,6 @@ pub(super) fn recorder_marker(cause: &str) -> FieldsBuf {
 pub(super) fn unrecorded(mut head: [u8; record::HEAD_BYTES]) -> [u8; record::HEAD_BYTES] {
     head[3] &= !((StreamId::RECORDED >> 8) as u8);
     head
-}
-
-fn is_shipped(record: &[u8]) -> bool {
-    ticks_of(record).is_some_and(|ticks| ticks & layout::recorder::SHIPPED != 0)
 }
 
 /// A record in a block of the flight recorder.
@@ -419,22 +397,19 @@ fn context_of(earlier: &[u8], kind: u32) -> Option<&[u8]> {
     (found == kind::CONTEXT).then_some(fields)
 }
 
-/// Iterates over the records in a sequence of whole frames.
-fn records_in(mut frames: &[u8]) -> impl Iterator<Item = &[u8]> {
+/// Splits a sequence of whole frames.
+fn frames_in(mut frames: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
-        let (head, tail) = frames.split_first_chunk::<{ layout::FRAME_HEAD_BYTES }>()?;
-        let (_, bytes) = layout::frame_parts(u64::from_le_bytes(*head));
-        let record = tail.get(..bytes)?;
-        frames = tail.get(layout::aligned(bytes)..).unwrap_or_default();
-        Some(record)
+        let (_, record) = frame_at(frames, 0)?;
+        frames.split_off(..layout::FRAME_HEAD_BYTES + layout::aligned(record.len()))
     })
 }
 
-/// Returns the sort key for merging the records of different rings: the timestamp, then the
-/// record's address in the slice. The address breaks ties in the order of reading, which keeps a
-/// thread's records in order if it has moved to another ring.
-fn merge_key(record: &&[u8]) -> (u64, usize) {
-    (ticks_of(record).unwrap_or_default(), record.as_ptr().addr())
+/// Returns the sort key of a frame: its record's ticks, and then its address, which breaks ties in
+/// the order of reading.
+fn merge_key(frame: &[u8]) -> (u64, usize) {
+    let ticks = ticks_of(&frame[layout::FRAME_HEAD_BYTES..]);
+    (ticks.unwrap_or_default(), frame.as_ptr().addr())
 }
 
 /// Returns the timestamp of an encoded record as a raw clock reading (ticks), or `None` if the

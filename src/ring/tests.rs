@@ -292,6 +292,56 @@ fn rings_are_merged_by_timestamp_and_each_keeps_its_order() {
     assert_eq!(bodies(&slice), expected);
 }
 
+/// Logs the numbers from 0 in turn, as threads do under a mutex, while drains lag behind.
+#[test]
+fn calls_that_follow_each_other_keep_their_order_through_full_slices() {
+    for seed in 0..if cfg!(miri) { 1 } else { 20 } {
+        let rng = &mut fastrand::Rng::with_seed(seed);
+        let arena = arena(16 << 20, 8, 0);
+        let mut writers = [0; 4].map(|_| RingWriter::obtain(arena.clone()).unwrap());
+        let mut consumer = Consumer::new(arena.clone());
+        let mut found = Vec::new();
+        let mut drain = |consumer: &mut Consumer, rng: &mut fastrand::Rng| {
+            let mut slice = Slice::default();
+            let limits = Limits { bytes: rng.usize(1..40_000), records: rng.u32(1..60) };
+            let more = consumer.drain(&mut slice, limits);
+            consumer.release_read();
+            found.extend(slice.encoded_records().filter_map(crate::ring::slice::ticks_of));
+            more
+        };
+        let mut thread = 0;
+        for ticks in 0..1_000 {
+            thread = if rng.u8(..4) == 0 { rng.usize(..4) } else { thread };
+            // After the second size, a record that spans chunks has its time in its second part.
+            let sizes = [rng.usize(..200), chunk_filler().len() - 16, 20_000];
+            let body = vec![0; sizes[rng.usize(..12).saturating_sub(9)]];
+            writers[thread].push(&Record { ticks, ..info(&body) }).unwrap();
+            if rng.u8(..100) == 0 {
+                drain(&mut consumer, rng);
+            }
+        }
+        if rng.bool() {
+            consumer = Consumer::adopt(arena, &[]);
+        }
+        while drain(&mut consumer, rng) {}
+        assert_eq!(found, Vec::from_iter(0..1_000), "seed {seed}");
+    }
+}
+
+#[test]
+fn a_record_from_the_future_does_not_wait_for_a_backlog_to_end() {
+    let arena = arena(1 << 20, 4, 0);
+    let [mut faulty, mut busy] = [0; 2].map(|_| RingWriter::obtain(arena.clone()).unwrap());
+    let mut consumer = Consumer::new(arena);
+    faulty.push(&Record { ticks: u64::MAX, ..info(b"future") }).unwrap();
+    let mut slice = Slice::default();
+    for records in 1..=3 {
+        (0..2).for_each(|_| busy.push(&info(b"busy")).unwrap());
+        assert!(consumer.drain(&mut slice, Limits { records, ..LIMITS }));
+    }
+    assert_eq!(bodies(&slice), [&b"busy"[..], b"busy", b"future"]);
+}
+
 #[test]
 fn registry_refuses_reentrant_and_closed_calls_and_counts_them() {
     let registry = Registry::new(arena(1 << 20, 4, 0));

@@ -1,6 +1,7 @@
 //! Writes a record as text in a [`Layout`], and compiles plans that write the same.
 //!
-//! A message or stack trace may take several lines. Each further line begins with a tab.
+//! A message or stack trace may take several lines. Each further line begins with a tab, and the
+//! first never does. The text is final: nothing in it can control a terminal, except the colours.
 
 use crate::local::line::layout::{Layout, Part, Source};
 use crate::local::line::{Attribute, RESET, colour};
@@ -51,7 +52,12 @@ pub(crate) struct Formatter {
 }
 
 impl Formatter {
-    pub(crate) fn new(layout: Layout, zone: &Zone, has_colour: bool) -> Self {
+    pub(crate) fn new(mut layout: Layout, zone: &Zone, has_colour: bool) -> Self {
+        let literals = layout.parts.iter_mut().map(|part| &mut part.text);
+        for text in literals.chain([&mut layout.end]).chain(&mut layout.time_formats) {
+            let given = std::mem::take(text);
+            line::append_indented(text, given.as_bytes());
+        }
         let defaults = match zone.is_default() {
             true => ["%FT%T%.3fZ", "%FT%T%.9fZ"],
             false => ["%FT%T%.3f%:z", "%FT%T%.9f%:z"],
@@ -120,6 +126,9 @@ impl Formatter {
             out.push_str("\n\t");
             line::append_indented(out, trace);
         }
+        if out.starts_with('\t') {
+            out.replace_range(..1, "\\t");
+        }
         out.as_bytes()
     }
 
@@ -136,13 +145,11 @@ impl Formatter {
             out.constant.extend_from_slice(text.as_bytes());
             let mut constant = String::new();
             match source {
-                Source::Time(_) | Source::Message | Source::Fields if !column.is_plain() => {
-                    return None;
-                }
+                Source::Time(_) | Source::Fields if !column.is_plain() => return None,
                 Source::Time(format) => out.time(time_index(*format, pattern.shows_nanos)),
                 Source::Level => column.append(&mut constant, pattern.severity.name().as_bytes()),
                 Source::Pid => append_pid(&mut constant, column, pattern.pid),
-                Source::Message => out.line_message(pattern.outline)?,
+                Source::Message => out.line_message(pattern.outline, *column)?,
                 Source::Fields => {
                     if self.compile_fields(out, pattern) == 0 && text.ends_with(' ') {
                         out.constant.pop();

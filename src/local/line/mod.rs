@@ -230,11 +230,6 @@ fn append_in_layout(
         message: record.value.unwrap_or_default(),
         attributes,
     });
-    // Only the first line of a record may not begin with a tab.
-    if let Some(rest) = text.strip_prefix(b"\t") {
-        out.extend_from_slice(b"\\t");
-        return out.extend_from_slice(rest);
-    }
     out.extend_from_slice(text);
 }
 

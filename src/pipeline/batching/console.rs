@@ -17,6 +17,7 @@ use crate::primitives::clock::{Calibration, UtcMillis};
 use crate::record::value::FieldsBuf;
 use crate::record::{Reader, line};
 use crate::ring::Slice;
+use crate::ring::slice::Encoded;
 use crate::stats::Counters;
 use crate::sys::mutex::{Condvar, Mutex};
 use crate::sys::stderr;
@@ -74,9 +75,9 @@ impl Console {
     fn add(&mut self, slice: &Slice, calibration: &Calibration) {
         let mut state = self.shared.state.lock();
         let mut strings = FieldsBuf::default();
-        for encoded in slice.encoded_records() {
+        for Encoded { record, context } in slice.iter() {
             // An unreadable record is skipped here. The encoder sends a placeholder for it.
-            let Ok(record) = self.reader.read(encoded) else { continue };
+            let Ok(record) = self.reader.read_in(record, context.fields) else { continue };
             if state.lines.len() >= WAITING_BYTES_MAX {
                 state.skipped += 1;
                 continue;

@@ -10,6 +10,7 @@
 //! Recurring call sites and *shapes* (attribute names and types) are compiled into *plans*, which
 //! write the same bytes as the general encoders.
 
+mod contexts;
 mod headers;
 mod lines;
 #[cfg(test)]
@@ -24,18 +25,20 @@ use crate::config::{BatchSettings, Format, Settings, Template, Timestamps};
 use crate::local::line::Formatter;
 use crate::outputs::Scheme;
 use crate::outputs::kafka::output::KAFKA;
+use crate::pipeline::mapping::contexts::Contexts;
 use crate::pipeline::mapping::headers::Headers;
 use crate::pipeline::mapping::lines::{AdapterLines, Lines};
-use crate::pipeline::mapping::plans::{Plans, Variant};
+use crate::pipeline::mapping::plans::{Plans, ShapeId, Variant};
 use crate::pipeline::mapping::resource::Resource;
 use crate::pipeline::template::{self, Digits};
 use crate::primitives::clock::Calibration;
 use crate::primitives::loss;
 use crate::primitives::names::{LINE_NAME, SEVERITY_HEADER, TEMPLATE_NAME, is_reserved};
+use crate::record::context::Shared;
 use crate::record::json::{self, Encoder, Schema, Style};
-use crate::record::plan::{Compiler, Outline, Placeholder, Plan, Renderer};
+use crate::record::plan::{Compiler, Inherited, Outline, Placeholder, Plan, Renderer};
 use crate::record::redact::Screen;
-use crate::record::site::{Call, ExtendedCall, Table};
+use crate::record::site::{Call, Table};
 use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::record::{Entry, RecordView, SUPPRESSED_NAME, Severity, Time};
 
@@ -49,7 +52,7 @@ pub(crate) struct RecordMapper {
     layout: Layout,
     plans: Plans,
     renderer: Box<Renderer>,
-    extended: ExtendedCall,
+    contexts: Contexts,
     /// Finds the calls that `redact` may change, which cannot use a plan.
     screen: Option<Screen>,
     /// Whether the message of a record that logdrive generates itself, such as a loss report, is
@@ -91,14 +94,13 @@ impl RecordMapper {
         let wraps_notices = settings.format == Format::Text && scheme.protocol == KAFKA.protocol;
         let with_template = FieldsBuf::unbounded();
         let (plans, renderer) = (Plans::default(), Renderer::new(&[]));
-        let (template, extended) = (settings.template, ExtendedCall::default());
         Self {
-            template,
+            template: settings.template,
             with_template,
             layout,
             plans,
             renderer,
-            extended,
+            contexts: Contexts::default(),
             screen: settings.redact.as_deref().map(Screen::new),
             wraps_notices,
             adapter_lines: None,
@@ -144,57 +146,95 @@ impl RecordMapper {
         object
     }
 
-    /// Clears the cache of plans if it has been full for a long time.
-    /// Call this only between slices, not while one is being encoded.
-    pub(crate) fn evict_plans(&mut self) {
+    /// Prepares for the records of another slice, whose contexts have their own numbers.
+    pub(crate) fn begin_slice(&mut self) {
         self.plans.evict();
+        self.contexts.clear();
     }
 
     /// Appends the unformatted log call `call` to `builder` by using its call site's plan. Returns
-    /// the length of the formatted message.
+    /// the length of the formatted message. `context` is the one that it shares in its slice.
     ///
     /// Returns `None` if no plan applies. The caller must then format the record and pass it to
     /// [`RecordMapper::push`].
-    #[inline]
-    pub(crate) fn push_call(
+    #[inline(always)]
+    pub(crate) fn push_call<'a>(
         &mut self,
         builder: &mut Builder,
-        call: &Call<'_>,
+        call: &Call<'a>,
+        mut context: Shared<'a>,
         sites: &mut Table,
         calibration: &Calibration,
     ) -> Option<usize> {
         if call.key.is_some() && !self.layout.plans_keys() {
             return None;
         }
+        if !call.context.is_empty() {
+            context.fields.is_empty().then_some(())?;
+            context = Shared { number: 0, fields: call.context.as_bytes() };
+        }
+        let (shape, inherited) =
+            self.contexts.get(context, &mut self.plans, self.screen.as_ref())?;
         let nanos = wall_nanos(call.time, calibration);
-        let variant = self.layout.variant(call.severity, call.time, nanos);
+        let variant = self.layout.variant(call.severity, call.time, nanos, shape);
         let compile = |sites: &mut Table| {
             if self.screen.as_ref().is_some_and(|screen| sites.may_have_secret(call.index, screen))
             {
                 return None;
             }
             let (mut outline, format) = sites.outline(call.index)?;
-            outline.push_context(call.words.len(), call.context)?;
+            outline.push_context(Fields::parse(context.fields)?)?;
             add_constant_template(&mut outline, self.template, format)?;
             self.layout.compile(&outline, variant)
         };
-        let (plan, mut variable) = self.plans.of_call(call, variant, sites, compile)?;
-        let extended;
-        let mut values = call;
-        if !call.context.is_empty() {
-            extended = self.extended.of(call, &mut variable)?;
-            values = &extended;
-        }
-        let rendered = self.renderer.call(plan, values, variable, nanos)?;
+        let (plan, variable) = self.plans.of_call(call, variant, sites, compile)?;
+        let rendered = self.renderer.call(plan, call, variable, inherited, nanos)?;
         if let Some(screen) = &self.screen {
             // A name can also arise from a format and its arguments together.
-            let texts = [call.bytes, call.context.as_bytes(), rendered.bytes];
-            if texts.into_iter().any(|text| screen.may_match(text)) {
+            if screen.may_match(call.bytes) || screen.may_match(rendered.bytes) {
                 return None;
             }
         }
         builder.push_rendered(millis(nanos), call.key, &rendered);
         Some(rendered.message_bytes)
+    }
+
+    /// Appends `record`, which is formatted but not redacted, with the `context` that it shares in
+    /// its slice. Returns `None` if no plan applies. The caller must then read the record with its
+    /// context, and pass it to [`RecordMapper::push`].
+    pub(crate) fn push_in_context(
+        &mut self,
+        builder: &mut Builder,
+        record: &RecordView<'_>,
+        context: Shared<'_>,
+        calibration: &Calibration,
+    ) -> Option<()> {
+        let fields = record.fields();
+        let screen = self.screen.as_ref();
+        if screen.is_some_and(|it| it.may_match(fields.as_bytes()) || it.may_match(record.body)) {
+            return None;
+        }
+        let (shape, inherited) = self.contexts.get(context, &mut self.plans, screen)?;
+        if self.adapter_lines.is_some() && matches!(fields.get(LINE_NAME), Some(Value::String(_))) {
+            // The line of an adapter's formatter shows no context.
+            self.push(builder, record, calibration);
+            return Some(());
+        }
+        // A template follows the context, but comes from the record's own attributes.
+        if self.template != Template::None || record.key.is_some() && !self.layout.plans_keys() {
+            return None;
+        }
+        let nanos = wall_nanos(record.time(), calibration);
+        let variant = self.layout.variant(record.severity, record.time(), nanos, shape);
+        let compile = || {
+            let mut outline = Outline::of_shape(fields)?;
+            outline.push_context(Fields::parse(context.fields)?)?;
+            self.layout.compile(&outline, variant)
+        };
+        let plan = self.plans.of_shape(fields, variant, compile)?;
+        let rendered = self.renderer.shaped(plan, record.body, fields, inherited, nanos)?;
+        builder.push_rendered(millis(nanos), record.key, &rendered);
+        Some(())
     }
 
     /// Appends `record` to `builder`. `calibration` converts the record's ticks to wall-clock time.
@@ -215,10 +255,11 @@ impl RecordMapper {
         };
         let is_repeated = self.layout.repeats(fields);
         if !is_repeated && (record.key.is_none() || self.layout.plans_keys()) {
-            let variant = self.layout.variant(record.severity, record.time(), nanos);
+            let variant = self.layout.variant(record.severity, record.time(), nanos, ShapeId::NONE);
             let compile = || self.layout.compile(&Outline::of_shape(fields)?, variant);
             if let Some(plan) = self.plans.of_shape(fields, variant, compile)
-                && let Some(rendered) = self.renderer.shaped(plan, record.body, fields, nanos)
+                && let Some(rendered) =
+                    self.renderer.shaped(plan, record.body, fields, Inherited::default(), nanos)
             {
                 return builder.push_rendered(millis(nanos), record.key, &rendered);
             }
@@ -261,9 +302,9 @@ fn is_notice(record: &RecordView<'_>) -> bool {
 
 impl Layout {
     #[inline(always)]
-    fn variant(&self, severity: Severity, time: Time, nanos: u64) -> Variant {
+    fn variant(&self, severity: Severity, time: Time, nanos: u64, context: ShapeId) -> Variant {
         let has_nanos = matches!(self, Layout::Headers(headers) if headers.has_nanos(time, nanos));
-        Variant { severity, has_nanos }
+        Variant { severity, has_nanos, context }
     }
 
     #[inline(always)]

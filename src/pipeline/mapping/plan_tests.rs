@@ -4,9 +4,10 @@ use fastrand::Rng;
 use proptest::prelude::*;
 
 use super::*;
-use crate::batch::{Codec, Compressor};
+use crate::batch::{Codec, Compressor, Header, RecordIter};
 use crate::primitives::ids::{BatchIdentity, InstanceId, StreamId};
 use crate::record::context::{InContext, Section};
+use crate::record::line::controls_terminal;
 use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw, SiteBody};
 use crate::record::statement::{Argument, POINT};
 use crate::record::text::Text;
@@ -15,6 +16,8 @@ use crate::record::{self, Structured};
 const CLOCK: Calibration = Calibration { ticks: 0, wall_nanos: 1 << 60, nanos_per_tick: 1 << 32 };
 const IDENTITY: BatchIdentity =
     BatchIdentity { instance: InstanceId([1; 16]), batch: 0, first_record: 0, record_count: 1 };
+const SLICES: usize = 4;
+const SLICE_RECORDS: usize = 16;
 const NAMES: &str = "a b a.b path message host host.name service error thread.id trace_id \
     process.pid code.line.number template exception.type \"q\" é";
 const KINDS: [Kind; 9] = {
@@ -51,12 +54,15 @@ fn double(rng: &mut Rng) -> f64 {
 }
 
 fn text(rng: &mut Rng) -> Vec<u8> {
-    let odd: [&[u8]; 8] = [b"\"", b"\\", b"\n", b"\x7f", "é".as_bytes(), b"\xc3", b"\xa9", b"0"];
+    let odd: [&[u8]; 10] =
+        [b"\"", b"\\", b"\n", b"\x7f", "é".as_bytes(), b"\xc3", b"\xa9", b"0", b"\t", b"/"];
+    let characters = "é 日 本 🦀 a b c d e f g h / = \u{a0} \u{2028} \u{9b}";
     match rng.u8(..60) {
         0 => vec![b'x'; rng.usize(7_800..8_300)],
         1..8 => vec![b'y'; rng.usize(60..68)],
         8..20 => integer(rng).to_string().into_bytes(),
         20..28 => [pick(rng, &odd), b"ada", pick(rng, &odd)].concat(),
+        28..36 => String::from_iter((0..rng.usize(..14)).map(|_| word(rng, characters))).into(),
         _ => Vec::from_iter((0..rng.usize(..40)).map(|_| rng.u8(b'a'..=b'z'))),
     }
 }
@@ -98,11 +104,15 @@ fn placeholder(rng: &mut Rng, dialect: Dialect, kind: Kind) -> &'static str {
 fn with_layout(rng: &mut Rng) -> (RecordMapper, bool) {
     const PARTS: &str = "{time} {time:%T%.6f} {time:%S%.f} {level:^7} {level:.1} {pid} {thread} \
         {file}:{line} {function:>3} {field:a} {field:b:<9.12} {field:path:>30} {field:host} \
-        {fields} {fields} {fields} | é \t";
+        {fields} {fields} {fields} | é \t \t \u{202e} {time:%3f\u{2028}} {time:%9f|%z} {time:%T} \
+        {time:%3f%6f} {time:%c%c} {field:a:^41.3} {field:b:.0} {field:error:>70} {thread:>15.15}";
+    const MESSAGES: &str = "{message} {message} {message} {message} {message:<60} {message:9.70}";
     let mut parts = Vec::from_iter((0..rng.usize(..7)).map(|_| word(rng, PARTS)));
-    parts.insert(rng.usize(..=parts.len()), "{message}");
+    parts.insert(rng.usize(..=parts.len()), word(rng, MESSAGES));
     let mut config = crate::Config::from_url("file:///app.log").unwrap();
-    config.set("layout", &format!("<{}>", parts.join(pick(rng, &["", " ", " "])))).unwrap();
+    // An option's value is trimmed.
+    let first = word(rng, "< < {field:none}");
+    config.set("layout", &format!("{first}{}>", parts.join(pick(rng, &["", " ", " "])))).unwrap();
     config.set("template", word(rng, "none none id text")).unwrap();
     if rng.bool() {
         config.set("attributes", "service:shop, host:web 1").unwrap();
@@ -140,9 +150,20 @@ fn push_without_plan(mapping: &mut RecordMapper, builder: &mut Builder, record: 
     mapping.layout.push(builder, record, fields, wall_nanos(record.time(), &CLOCK), false);
 }
 
+/// Returns the body of a batch, after checking that its finished lines can be written as they are.
 fn sealed(mut builder: Builder) -> String {
     let mut out = Vec::new();
-    builder.seal(&IDENTITY, &mut Compressor::none(), &mut out).unwrap();
+    let sealed = builder.seal(&IDENTITY, &mut Compressor::none(), &mut out).unwrap();
+    let header = Header::decode(&sealed.header).unwrap();
+    for record in RecordIter::new(&header, &out).map(Result::unwrap) {
+        if record.headers().any(|(name, _)| name == LINE_NAME.as_bytes()) {
+            let text = str::from_utf8(record.value.unwrap()).unwrap();
+            for (index, line) in text.split('\n').enumerate() {
+                assert_eq!(line.starts_with('\t'), index > 0, "{text:?}");
+                assert!(!line.contains(|it| it != '\t' && controls_terminal(it)), "{text:?}");
+            }
+        }
+    }
     out.escape_ascii().to_string()
 }
 
@@ -163,7 +184,7 @@ fn compare(seed: u64) -> f64 {
     let names = Vec::from_iter(kinds.iter().map(|_| word(rng, NAMES)));
     let (arguments, mut format) = (rng.usize(..=kinds.len()), Vec::new());
     for kind in &kinds[..arguments] {
-        format.extend(word(rng, "order  \"took\" größe\n {{ %% 100").bytes());
+        format.extend(word(rng, "order  \"took\" größe\n {{ %% 100 \t 订单").bytes());
         format.extend((dialect == Holes && rng.u8(..9) == 0).then_some(0xc3));
         format.extend(placeholder(rng, dialect, *kind).bytes());
     }
@@ -185,7 +206,7 @@ fn compare(seed: u64) -> f64 {
         let encoded = format_in_call(&site, &call, &Vec::from_iter(values), sends_types);
         let mut view = RecordView::parse(&encoded).unwrap();
         view.format = site.template();
-        match planned.push_call(&mut first, &call, &mut table, &CLOCK) {
+        match planned.push_call(&mut first, &call, Shared::default(), &mut table, &CLOCK) {
             Some(message_bytes) => {
                 assert_eq!(message_bytes, view.body.len());
                 accepted += 1;
@@ -230,9 +251,36 @@ proptest! {
     }
 }
 
-/// Encodes log calls of one call site with random contexts, keys and event times, both with
-/// plans and with the general encoder, and asserts that the bytes are equal. Returns
-/// how many of the calls could use a plan.
+/// Appends `encoded` by a plan, as the encoder does. Returns whether one has applied.
+fn push_planned(
+    mapping: &mut RecordMapper,
+    builder: &mut Builder,
+    reader: &mut record::Reader,
+    (encoded, context): (&[u8], Shared<'_>),
+) -> bool {
+    let is_planned = match (Call::parse(encoded), RecordView::parse(encoded)) {
+        (Some(call), _) => {
+            mapping.push_call(builder, &call, context, reader.sites(), &CLOCK).is_some()
+        }
+        (None, Ok(view)) => mapping.push_in_context(builder, &view, context, &CLOCK).is_some(),
+        (None, Err(_)) => false,
+    };
+    if !is_planned {
+        mapping.push(builder, &reader.read_in(encoded, context.fields).unwrap(), &CLOCK);
+    }
+    is_planned
+}
+
+/// Encodes a record that holds the attributes `context` itself.
+fn holding(context: &[u8], key: Option<&[u8]>, body: impl record::Body) -> Vec<u8> {
+    let body = InContext { context: Section([context, b"", b""]), body };
+    let (severity, stream) = (Severity::Info, StreamId(0));
+    record::Record { severity, stream, ticks: 5, key, attributes: &[], body }.encoded()
+}
+
+/// Encodes calls of one site and formatted records with random contexts, keys and event times, both
+/// with plans and with the general encoder, and asserts that the bytes are equal. Returns how many
+/// of the records could use a plan.
 fn compare_in_context(seed: u64) -> usize {
     let rng = &mut Rng::with_seed(seed);
     let [(mut planned, sends_types), (mut general, _)] =
@@ -243,38 +291,84 @@ fn compare_in_context(seed: u64) -> usize {
     let id = site.register(&[Kind::Text, Kind::Signed]).unwrap();
     let mut reader = record::Reader::default().with_sites(None, sends_types);
     let field = |rng: &mut Rng| (word(rng, NAMES), pick(rng, &KINDS));
-    let shapes = [(); 2].map(|()| Vec::from_iter((0..rng.usize(1..5)).map(|_| field(rng))));
-    let ([mut actual, mut expected], mut accepted) = (<[Builder; 2]>::default(), 0);
-    for _ in 0..24 {
+    let shape = |rng: &mut Rng| Vec::from_iter((0..rng.usize(1..5)).map(|_| field(rng)));
+    let shapes = Vec::from_iter((0..pick(rng, &[1, 2, 2, 12])).map(|_| shape(rng)));
+    let fields = |rng: &mut Rng, shape: &[(&str, Kind)]| {
         let mut fields = FieldsBuf::default();
-        for (name, kind) in &shapes[rng.usize(..2)] {
+        for (name, kind) in shape {
             let (word, bytes) = value(rng, *kind);
             let argument = kind.argument(word, || Some(&bytes[..bytes.len().min(99)])).unwrap();
             argument.write_field(name, true, 0, &mut fields);
         }
-        let (argument, context) = (text(rng), Section([fields.fields().as_bytes(), b"", b""]));
-        let values = &[Raw::Bytes(&argument), Raw::Word(integer(rng))][..];
-        let time = pick(rng, &[None, None, Some(1 << 60), Some(7_000_000)]);
-        let body = InContext { context, body: SiteBody::new(id, values).unwrap().with_time(time) };
-        let (severity, stream) = (Severity::Info, StreamId(0));
-        let key = (rng.u8(..8) == 0).then_some(&b"key"[..]);
-        let encoded =
-            record::Record { severity, stream, ticks: 5, key, attributes: &[], body }.encoded();
-        let call = Call::parse(&encoded).unwrap();
-        match planned.push_call(&mut actual, &call, reader.sites(), &CLOCK) {
-            Some(_) => accepted += 1,
-            None => push_without_plan(&mut planned, &mut actual, &reader.read(&encoded).unwrap()),
+        fields
+    };
+    let own_shape = shape(rng);
+    let ([mut actual, mut expected], mut accepted) = (<[Builder; 2]>::default(), 0);
+    for _slice in 0..SLICES {
+        planned.begin_slice();
+        let contexts = [(); 4].map(|()| {
+            let shape = &shapes[rng.usize(..shapes.len())];
+            fields(rng, shape)
+        });
+        for _ in 0..SLICE_RECORDS {
+            let number = rng.u32(1..=4);
+            let context = contexts[number as usize - 1].fields().as_bytes();
+            let (argument, own) = (text(rng), fields(rng, &own_shape));
+            let values = &[Raw::Bytes(&argument), Raw::Word(integer(rng))][..];
+            let time = pick(rng, &[None, None, Some(1 << 60), Some(7_000_000)]);
+            let key = (rng.u8(..8) == 0).then_some(&b"key"[..]);
+            let is_call = rng.u8(..3) > 0;
+            let encode = |held| match is_call {
+                true => holding(held, key, SiteBody::new(id, values).unwrap().with_time(time)),
+                false => {
+                    holding(held, key, Structured { fields: own.fields(), time, text: &argument })
+                }
+            };
+            let (encoded, shared) = match rng.u8(..5) {
+                0 => (encode(context), Shared::default()),
+                _ => (encode(b""), Shared { number, fields: context }),
+            };
+            let is_planned =
+                push_planned(&mut planned, &mut actual, &mut reader, (&encoded, shared));
+            accepted += usize::from(is_planned);
+            push_without_plan(&mut general, &mut expected, &reader.read(&encode(context)).unwrap());
         }
-        push_without_plan(&mut general, &mut expected, &reader.read(&encoded).unwrap());
     }
     assert_eq!(sealed(actual), sealed(expected), "seed {seed}");
     accepted
 }
 
 #[test]
-fn calls_with_context_use_plans_that_write_the_same() {
+fn records_with_context_use_plans_that_write_the_same() {
     let accepted: usize = (0..200).map(compare_in_context).sum();
-    assert!(accepted > 200 * 24 * 6 / 10, "{accepted}");
+    assert!(accepted > 200 * SLICES * SLICE_RECORDS / 2, "{accepted}");
+}
+
+#[test]
+fn columns_and_text_in_any_script_stay_on_the_plan() {
+    let mut config = crate::Config::from_url("file:///app.log").unwrap();
+    config.set("layout", "[{thread:>6.4}] {logger:<5}|{message:<12}|{fields}").unwrap();
+    let settings = config.settings().unwrap();
+    let mut mapping = RecordMapper::new(&settings.batch, Fields::default(), settings.target.scheme);
+    mapping.use_lines_of(&settings, None);
+    let (dialect, format, location) = (Dialect::Holes, "订单 {}".as_bytes(), Location::NONE);
+    let site = Descriptor { dialect, format, arguments: 1, names: &[""], location, flags: 0 };
+    let values = &[Raw::Bytes("café".as_bytes())][..];
+    let encoded =
+        holding(b"", None, SiteBody::new(site.register(&[Kind::Text]).unwrap(), values).unwrap());
+    let mut fields = FieldsBuf::default();
+    for (name, value) in [("thread", "工作线程一"), ("logger", "dé"), ("user", "Zoé")] {
+        fields.push(name, Value::String(value.as_bytes()));
+    }
+    let context = Shared { number: 1, fields: fields.fields().as_bytes() };
+    let mut reader = record::Reader::default();
+    let mut builders = <[Builder; 3]>::default();
+    let are_planned = builders
+        .each_mut()
+        .map(|it| push_planned(&mut mapping, it, &mut reader, (&encoded, context)));
+    assert_eq!(are_planned, [false, false, true]);
+    let line = "[  工作线程] dé   |订单 café     |user=Zoé".as_bytes().escape_ascii().to_string();
+    assert!(builders.map(sealed).iter().all(|body| body.contains(&line)));
 }
 
 #[test]
@@ -302,7 +396,7 @@ fn hints_keep_the_compression_of_many_call_sites() {
             let words =
                 &[1_000_000 + number, rng.u64(..999), bytes.len() as u64].map(u64::to_le_bytes);
             let call = call_at(90 * number, pick(rng, &sites), words, bytes);
-            mapping.push_call(&mut builder, &call, &mut table, &CLOCK);
+            mapping.push_call(&mut builder, &call, Shared::default(), &mut table, &CLOCK);
         }
         let lz4 = &mut Compressor::new(Codec::Lz4, None).unwrap();
         let (raw_bytes, [mut hinted, mut raw, mut searched]) =
@@ -347,7 +441,7 @@ fn a_plan_declines_a_call_that_does_not_match_its_descriptor() {
     let mut push = |index, lengths: &[u64]| {
         let words = &Vec::from_iter(lengths.iter().map(|length| length.to_le_bytes()));
         let call = call_at(0, index, words, b"ada");
-        mapping.push_call(&mut Builder::default(), &call, &mut table, &CLOCK)
+        mapping.push_call(&mut Builder::default(), &call, Shared::default(), &mut table, &CLOCK)
     };
     assert_eq!([push(0, &[3]), push(0, &[3])], [None, Some("user ada".len())]);
     for lengths in [&[][..], &[2], &[4], &[3, 0], &[3 | 1 << 32], &[u64::MAX]] {
@@ -383,21 +477,26 @@ fn with_redaction_a_plan_writes_only_the_calls_that_have_no_secret() {
             let mut fields = FieldsBuf::default();
             let inherited = Value::String(pick(rng, &texts).as_bytes());
             fields.push(pick(rng, &["request", "user", "token"]), inherited);
-            let context =
-                Section([if rng.bool() { fields.fields().as_bytes() } else { b"" }, b"", b""]);
+            let context = if rng.bool() { fields.fields().as_bytes() } else { b"" };
             let values = [(); 2].map(|()| Raw::Bytes(pick(rng, &texts).as_bytes()));
-            let body = SiteBody::new(pick(rng, &sites), &values[..]).unwrap();
-            let (severity, stream, body) =
-                (Severity::Info, StreamId(0), InContext { context, body });
-            let encoded =
-                record::Record { severity, stream, ticks: 5, key: None, attributes: &[], body }
-                    .encoded();
-            let call = Call::parse(&encoded).unwrap();
-            match planned.push_call(&mut actual, &call, reader.sites(), &CLOCK) {
-                Some(_) => accepted += 1,
-                None => planned.push(&mut actual, &reader.read(&encoded).unwrap(), &CLOCK),
-            }
-            push_without_plan(&mut general, &mut expected, &reader.read(&encoded).unwrap());
+            let call = SiteBody::new(pick(rng, &sites), &values[..]).unwrap();
+            let mut own = FieldsBuf::default();
+            own.push(pick(rng, &["path", "token"]), Value::String(pick(rng, &texts).as_bytes()));
+            let text = pick(rng, &texts).as_bytes();
+            let is_call = rng.bool();
+            let encode = |held| match is_call {
+                true => holding(held, None, call),
+                false => holding(held, None, Structured { fields: own.fields(), time: None, text }),
+            };
+            let (encoded, shared) = match rng.bool() {
+                true => (encode(context), Shared::default()),
+                false => (encode(b""), Shared { number: 1, fields: context }),
+            };
+            planned.begin_slice();
+            let is_planned =
+                push_planned(&mut planned, &mut actual, &mut reader, (&encoded, shared));
+            accepted += usize::from(is_planned);
+            push_without_plan(&mut general, &mut expected, &reader.read(&encode(context)).unwrap());
         }
         assert_eq!(sealed(actual), sealed(expected), "{format:?}");
         assert!(accepted > 100, "{format:?}: {accepted}");

@@ -4,7 +4,7 @@ use crate::record::Severity;
 use crate::record::plan::Plan;
 use crate::record::shapes::Shapes;
 use crate::record::site::{Call, Table};
-use crate::record::value::{Fields, Kind};
+use crate::record::value::Fields;
 
 /// The limit on the memory of an encoder's cached plans. Once it is
 /// reached, records that have no plan yet use the slower general encoders.
@@ -13,6 +13,23 @@ const PLAN_BYTES_MAX: usize = 4 << 20;
 /// get a plan because it was full. Otherwise plans that are no longer used would occupy it forever.
 const MISSES_MAX: u32 = 1 << 20;
 
+/// The number of plans that a call site searches one by one. It finds further ones by a hash.
+const SITE_PLANS_MAX: usize = 8;
+
+/// Stands for the attribute names and types of a context. No two shapes get the same number.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct ShapeId(u64);
+
+impl ShapeId {
+    /// The shape of a record without a context.
+    pub(super) const NONE: Self = Self(0);
+
+    /// Returns a tag for [`Shapes`] that combines this shape with a call site's index, if any.
+    fn tag(self, site: Option<u16>) -> u64 {
+        self.0 << (u16::BITS + 1) | site.map_or(0, |index| u64::from(index) + 1)
+    }
+}
+
 /// The properties of a record that are compiled into a plan as constants.
 /// Records of one call site need different plans if they differ in these.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +37,15 @@ pub(super) struct Variant {
     pub(super) severity: Severity,
     /// Whether the record has a header with its time in nanoseconds.
     pub(super) has_nanos: bool,
+    pub(super) context: ShapeId,
+}
+
+impl Variant {
+    /// Packs the variant, so that one comparison finds its plan.
+    #[inline(always)]
+    fn key(self) -> u64 {
+        self.context.0 << 16 | u64::from(self.has_nanos) << 8 | self.severity as u64
+    }
 }
 
 #[derive(Debug, Default)]
@@ -28,6 +54,9 @@ pub(super) struct Plans {
     /// entry is `None` until that call site logs.
     sites: Vec<Option<Box<Site>>>,
     shapes: Shapes<Variants>,
+    /// A shape that has occurred only once has no number yet.
+    context_shapes: Shapes<Option<ShapeId>>,
+    last_context_shape: ShapeId,
     budget: Budget,
 }
 
@@ -40,14 +69,13 @@ struct Site {
 }
 
 /// The plans of one call site, or of one list of attribute names and types.
-/// Records need separate plans if they differ in severity or in having a nanosecond timestamp
-/// header. A plan that failed to compile is stored as `None`, so that it is not tried again.
+/// A plan that failed to compile is stored as `None`, so that it is not tried again.
 #[derive(Debug, Default)]
 struct Variants {
     /// Whether a plan has been requested before. The first request compiles nothing, because a plan
     /// does not pay off for a record that occurs only once.
     is_seen: bool,
-    plans: Vec<(Variant, Option<Plan>)>,
+    plans: Vec<(u64, Option<Plan>)>,
 }
 
 #[derive(Debug, Default)]
@@ -57,13 +85,28 @@ struct Budget {
 }
 
 impl Plans {
+    /// Returns the number of the shape of `context`. Returns `None` the first time, because a plan
+    /// does not pay off for a shape that occurs only once.
+    pub(super) fn shape_of_context(&mut self, context: Fields<'_>) -> Option<ShapeId> {
+        let mut is_new = false;
+        let shape = self.context_shapes.get(&[context], || {
+            is_new = true;
+            None
+        });
+        if shape.is_none() && !is_new {
+            self.last_context_shape.0 += 1;
+            *shape = Some(self.last_context_shape);
+        }
+        *shape
+    }
+
     /// Returns the plan for the call site of `call`, and a mask in which
     /// bit `i` is set if the call's value `i` has a variable length, as a string does.
     ///
-    /// A call site has a plan for each `variant` and each shape of context. `table` holds the
+    /// A call site has a plan for each `variant`. `table` holds the
     /// call-site descriptors. `compile` is called if the plan is not cached. Returns `None` if
     /// there is no plan, in which case the record must be formatted and encoded field by field.
-    #[inline]
+    #[inline(always)]
     pub(super) fn of_call(
         &mut self,
         call: &Call<'_>,
@@ -77,14 +120,14 @@ impl Plans {
         if count != call.words.len() {
             return None;
         }
-        let variants = if call.context.is_empty() {
+        if let Some(at) = site.variants.position(variant) {
+            return Some((site.variants.plans[at].1.as_ref()?, variable));
+        }
+        std::hint::cold_path();
+        let variants = if site.variants.plans.len() < SITE_PLANS_MAX {
             &mut site.variants
         } else {
-            // The call site becomes part of the shape, as the name of an empty field.
-            let [a, b, c, d, e, f] = Kind::Null.head(2, 0);
-            let [low, high] = call.index.to_le_bytes();
-            let site = [a, b, c, d, e, f, low, high];
-            self.shapes.get(&[Fields::parse(&site)?, call.context], Variants::default)
+            self.shapes.get_tagged(variant.context.tag(Some(call.index)), &[], Variants::default)
         };
         Some((variants.get(variant, &mut self.budget, || compile(table))?, variable))
     }
@@ -113,7 +156,12 @@ impl Plans {
         variant: Variant,
         compile: impl FnOnce() -> Option<Plan>,
     ) -> Option<&Plan> {
-        self.shapes.get(&[fields], Variants::default).get(variant, &mut self.budget, compile)
+        let tag = variant.context.tag(None);
+        self.shapes.get_tagged(tag, &[fields], Variants::default).get(
+            variant,
+            &mut self.budget,
+            compile,
+        )
     }
 
     /// Discards all cached plans if the cache is full and many records (`MISSES_MAX`) have had to
@@ -126,6 +174,11 @@ impl Plans {
 }
 
 impl Variants {
+    #[inline(always)]
+    fn position(&self, variant: Variant) -> Option<usize> {
+        self.plans.iter().position(|(key, _)| *key == variant.key())
+    }
+
     #[inline]
     fn get(
         &mut self,
@@ -133,7 +186,7 @@ impl Variants {
         budget: &mut Budget,
         compile: impl FnOnce() -> Option<Plan>,
     ) -> Option<&Plan> {
-        match self.plans.iter().position(|(own, _)| *own == variant) {
+        match self.position(variant) {
             Some(index) => self.plans[index].1.as_ref(),
             None => self.add(variant, budget, compile),
         }
@@ -156,7 +209,7 @@ impl Variants {
         let plan = compile();
         budget.bytes += plan.as_ref().map_or(size_of::<Plan>(), Plan::bytes);
         self.plans.reserve_exact(1);
-        self.plans.push((variant, plan));
+        self.plans.push((variant.key(), plan));
         self.plans.last()?.1.as_ref()
     }
 }

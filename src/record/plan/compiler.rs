@@ -2,7 +2,7 @@
 
 use twox_hash::XxHash32;
 
-use crate::record::column::Column;
+use crate::record::column::{Alignment, Column};
 use crate::record::json::write_string;
 use crate::record::line;
 use crate::record::plan::{
@@ -36,6 +36,7 @@ pub(crate) struct Compiler {
     escape_bytes: usize,
     value_end: Mark,
     header_count: usize,
+    is_line: bool,
     /// Whether a piece of constant text alone exceeds `OUTPUT_BYTES_MAX`, so that the plan could
     /// never write a record.
     is_oversized: bool,
@@ -94,8 +95,13 @@ impl Compiler {
     }
 
     /// Appends the log message of `outline` to a line of text, without its line ending. Returns
-    /// `None` if its constant text needs an escape or takes several lines.
-    pub(crate) fn line_message(&mut self, outline: &Outline) -> Option<()> {
+    /// `None` if its constant text needs an escape or takes several lines, or if `column` puts
+    /// spaces before it.
+    pub(crate) fn line_message(&mut self, outline: &Outline, column: Column) -> Option<()> {
+        if column.alignment != Alignment::Left {
+            return None;
+        }
+        self.is_line = true;
         self.message[0] = self.mark();
         let mut ending_bytes = 0;
         let mut parts = outline.message().peekable();
@@ -115,6 +121,9 @@ impl Compiler {
         }
         self.message[1] = self.mark();
         self.message[1].offset += ending_bytes;
+        if !column.is_plain() {
+            self.placeholder(Placeholder::MessageEnd(column));
+        }
         Some(())
     }
 
@@ -156,6 +165,7 @@ impl Compiler {
             escape_bytes,
             value_end,
             header_count,
+            is_line: self.is_line,
         })
     }
 

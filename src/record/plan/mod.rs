@@ -7,14 +7,16 @@
 
 mod compiler;
 mod digits;
+mod line_time;
 mod outline;
 mod placeholder;
 mod renderer;
+mod verbatim;
 
 pub(crate) use compiler::Compiler;
 pub(crate) use outline::Outline;
 pub(crate) use placeholder::{Form, Placeholder, Variable};
-pub(crate) use renderer::{Rendered, Renderer};
+pub(crate) use renderer::{Inherited, Rendered, Renderer, append_words};
 
 use crate::record::shortcut::Shortcut;
 
@@ -26,6 +28,8 @@ const STEPS_MAX: usize = 256;
 /// The maximum number of bytes that a plan can write for one record. It is small enough that the
 /// length of any header value fits in a two-byte varint.
 const OUTPUT_BYTES_MAX: usize = WINDOW_BYTES - 1;
+/// The index of a record's first inherited value. Its own values have lower ones.
+const INHERITED_AT: u8 = 64;
 /// The size of the buffer that a `Renderer` writes to.
 const WINDOW_BYTES: usize = 8 << 10;
 
@@ -48,6 +52,8 @@ pub(crate) struct Plan {
     escape_bytes: usize,
     value_end: Mark,
     header_count: usize,
+    /// Whether the value is a line of text, which must not begin with a tab.
+    is_line: bool,
 }
 
 /// One step of a plan: constant bytes, followed by a placeholder for a value.

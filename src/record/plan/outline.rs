@@ -4,7 +4,7 @@
 use crate::primitives::names::is_reserved;
 use crate::record::context;
 use crate::record::message::Message;
-use crate::record::plan::{Form, Placeholder, Variable};
+use crate::record::plan::{Form, INHERITED_AT, Placeholder, Variable};
 use crate::record::site::{Kind, VALUES_MAX};
 use crate::record::value::{Fields, FieldsBuf, Value};
 
@@ -58,14 +58,12 @@ impl Outline {
 
     /// Adds the inherited attributes in `context`, except those whose names are already taken.
     /// Returns `None` if a plan cannot write one of them.
-    ///
-    /// A plan numbers a record's values from 0, with those of the log call before those of the
-    /// context. `first` is the number of the first context value.
-    pub(crate) fn push_context(&mut self, first: usize, context: Fields<'_>) -> Option<()> {
+    pub(crate) fn push_context(&mut self, context: Fields<'_>) -> Option<()> {
         let own = self.fields().as_bytes().to_vec();
         for (at, mut field) in context::visible(Fields::parse(&own)?, context) {
             let (name, value) = field.next()?;
-            let (at, kind) = (u8::try_from(first + at).ok()?, Kind::of_value(value.kind()));
+            let at = u8::try_from(at).ok()?.checked_add(INHERITED_AT)?;
+            let kind = Kind::of_value(value.kind());
             self.push(name, value, Some(Variable { at, kind, is_c_text: false }))?;
         }
         Some(())

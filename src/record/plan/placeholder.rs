@@ -23,6 +23,8 @@ pub(crate) enum Placeholder {
     Time(usize),
     /// An attribute as text in a column of a line.
     Column(Variable, Column),
+    /// The padding after a message in a column of a line.
+    MessageEnd(Column),
 }
 
 /// Identifies a format argument or attribute whose value differs between records, by its index
@@ -62,7 +64,8 @@ impl Placeholder {
             Placeholder::Nanos
             | Placeholder::Timestamp
             | Placeholder::Time(_)
-            | Placeholder::Message => 0,
+            | Placeholder::Message
+            | Placeholder::MessageEnd(_) => 0,
         }
     }
 
@@ -71,7 +74,17 @@ impl Placeholder {
             Placeholder::Nanos => return Shortcut::Nanos,
             Placeholder::Timestamp => return Shortcut::Timestamp,
             Placeholder::Message => return Shortcut::Message,
-            Placeholder::Time(_) | Placeholder::Column(..) => return Shortcut::None,
+            Placeholder::MessageEnd(column) => return Shortcut::MessageEnd(*column),
+            Placeholder::Time(index) => {
+                return u8::try_from(*index).map_or(Shortcut::None, Shortcut::Time);
+            }
+            Placeholder::Column(variable, column) => {
+                return match variable.kind {
+                    Kind::Text | Kind::Bytes => Shortcut::TextColumn(*column),
+                    Kind::Signed | Kind::Unsigned => Shortcut::DecimalColumn(*column),
+                    _ => Shortcut::None,
+                };
+            }
             Placeholder::Value(variable, form) => (*variable, form),
         };
         match (form, kind) {

@@ -4,20 +4,18 @@
 //! check. A record that overflows the buffer is detected and declined after its last step.
 
 use crate::primitives::time_format::{NANOS_PER_SECOND, TimeFormat};
+use crate::record::column::Column;
 use crate::record::json::{self, TimeText};
 use crate::record::line;
+use crate::record::plan::line_time::LineTime;
 use crate::record::plan::{
-    Form, Framing, Mark, OUTPUT_BYTES_MAX, PIECE_BYTES, Placeholder, Plan, STEPS_MAX, Step,
-    WINDOW_BYTES, digits,
+    Form, Framing, INHERITED_AT, Mark, OUTPUT_BYTES_MAX, PIECE_BYTES, Placeholder, Plan, STEPS_MAX,
+    Step, WINDOW_BYTES, digits, verbatim,
 };
-use crate::record::shortcut::{Integer, Radix, Shortcut, WIDTH_MAX};
+use crate::record::shortcut::{DECIMAL_BITS_MAX, Integer, Radix, Shortcut, WIDTH_MAX};
 use crate::record::site::Call;
 use crate::record::text::{self, Text};
 use crate::record::value::{Fields, Kind};
-
-/// The number of 64-bit words in which the renderer holds a record's format arguments and attribute
-/// values, one word each. It is a power of two above the maximum number of such values.
-const WORDS: usize = 64;
 
 /// The output of a plan: the value and the headers of a Kafka record.
 #[derive(Clone, Copy, Debug)]
@@ -39,15 +37,53 @@ pub(crate) struct Rendered<'a> {
 #[derive(Debug)]
 pub(crate) struct Renderer {
     window: [u8; WINDOW_BYTES + PIECE_BYTES],
-    /// One word for each value of the current record. A fixed-size value is stored directly. For a
-    /// variable-length value, the low 32 bits are its length and the high 32 bits its offset in
-    /// `Input::bytes`.
-    words: [u64; WORDS],
+    /// One word for each of the current record's own values. A fixed-size value is stored directly.
+    /// For a variable-length value, the low 32 bits are its length and the high 32 bits its offset
+    /// in `Input::bytes`.
+    words: [u64; INHERITED_AT as usize],
     /// For each step of the plan, the offset in the output buffer at which it started writing the
     /// current record.
     starts: [u16; STEPS_MAX],
-    time: TimeText,
+    times: Times,
     slow_path: SlowPath,
+}
+
+/// The texts of the latest time.
+#[derive(Debug)]
+struct Times {
+    json: TimeText,
+    lines: Vec<LineTime>,
+}
+
+/// The values of a record's context. The default stands for none.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Inherited<'a> {
+    /// What [`append_words`] has made of the context.
+    pub(crate) words: &'a [u64],
+    /// The context's encoded attributes.
+    pub(crate) bytes: &'a [u8],
+}
+
+/// Appends a word for each value of `context`.
+pub(crate) fn append_words(out: &mut Vec<u64>, context: Fields<'_>) {
+    out.extend(words_of(context));
+}
+
+/// Returns a word for each value of `fields`, with offsets in their encoding.
+#[inline(always)]
+fn words_of(mut fields: Fields<'_>) -> impl Iterator<Item = u64> {
+    let bytes = fields.as_bytes().len();
+    std::iter::from_fn(move || {
+        let (_, kind, value) = fields.next_encoded()?;
+        let offset = bytes - fields.as_bytes().len() - value.len();
+        Some(match value.first_chunk() {
+            _ if kind == Kind::String as u8 || kind == Kind::Bytes as u8 => {
+                (offset as u64) << 32 | value.len() as u64
+            }
+            Some(word) => u64::from_le_bytes(*word),
+            None => value.first().copied().unwrap_or_default().into(),
+        })
+    })
 }
 
 /// The data of the record that is being written: its strings and other variable-length values, its
@@ -57,13 +93,16 @@ struct Input<'a> {
     /// The buffer that contains the record's variable-length values.
     bytes: &'a [u8],
     message: &'a [u8],
+    inherited: Inherited<'a>,
     nanos: u64,
 }
 
 impl<'a> Input<'a> {
+    /// Returns the variable-length value of `step`, whose word is `word`.
     #[inline(always)]
-    fn text(&self, word: u64) -> Option<&'a [u8]> {
-        self.bytes.get((word >> 32) as usize..)?.get(..word as u32 as usize)
+    fn text(&self, step: &Step, word: u64) -> Option<&'a [u8]> {
+        let bytes = if step.at < INHERITED_AT { self.bytes } else { self.inherited.bytes };
+        bytes.get((word >> 32) as usize..)?.get(..word as u32 as usize)
     }
 }
 
@@ -71,9 +110,10 @@ impl Renderer {
     /// Creates a renderer for plans whose time placeholders refer to `times`.
     #[inline(never)]
     pub(crate) fn new(times: &[TimeFormat]) -> Box<Self> {
-        let time = TimeText::default();
-        let slow_path = SlowPath { times: times.to_vec(), ..SlowPath::default() };
-        Box::new(Self { window: [0; _], words: [0; _], starts: [0; _], time, slow_path })
+        let lines = Vec::from_iter(times.iter().cloned().map(LineTime::new));
+        let times = Times { json: TimeText::default(), lines };
+        let slow_path = SlowPath::default();
+        Box::new(Self { window: [0; _], words: [0; _], starts: [0; _], times, slow_path })
     }
 
     /// Writes the statement `call` with the `plan` that was compiled for its call site. `variable`
@@ -85,6 +125,7 @@ impl Renderer {
         plan: &'a Plan,
         call: &Call<'_>,
         mut variable: u64,
+        inherited: Inherited<'_>,
         nanos: u64,
     ) -> Option<Rendered<'a>> {
         let mut offset = 0;
@@ -100,7 +141,7 @@ impl Renderer {
         if offset != call.bytes.len() as u64 {
             return None;
         }
-        let end = self.run(plan, &Input { bytes: call.bytes, message: &[], nanos })?;
+        let end = self.run(plan, &Input { bytes: call.bytes, message: &[], inherited, nanos })?;
         Some(self.rendered(plan, end))
     }
 
@@ -111,25 +152,18 @@ impl Renderer {
         &'a mut self,
         plan: &'a Plan,
         message: &[u8],
-        mut fields: Fields<'_>,
+        fields: Fields<'_>,
+        inherited: Inherited<'_>,
         nanos: u64,
     ) -> Option<Rendered<'a>> {
         let bytes = fields.as_bytes();
         if bytes.len() + message.len() > OUTPUT_BYTES_MAX {
             return None;
         }
-        for place in &mut self.words {
-            let Some((_, kind, value)) = fields.next_encoded() else { break };
-            let offset = bytes.len() - fields.as_bytes().len() - value.len();
-            *place = match value.first_chunk() {
-                _ if kind == Kind::String as u8 || kind == Kind::Bytes as u8 => {
-                    (offset as u64) << 32 | value.len() as u64
-                }
-                Some(word) => u64::from_le_bytes(*word),
-                None => value.first().copied().unwrap_or_default().into(),
-            };
+        for (place, word) in self.words.iter_mut().zip(words_of(fields)) {
+            *place = word;
         }
-        let end = self.run(plan, &Input { bytes, message, nanos })?;
+        let end = self.run(plan, &Input { bytes, message, inherited, nanos })?;
         // Messages and locations are variable here, so the compressor gets no keys and must search
         // for their repetitions itself.
         Some(Rendered { keys: &[], ..self.rendered(plan, end) })
@@ -144,28 +178,33 @@ impl Renderer {
         for (index, step) in plan.steps.iter().enumerate() {
             self.starts[index % STEPS_MAX] = out.end as u16;
             out.constant(step);
-            let (start, word) = (out.end, self.words[usize::from(step.at) % WORDS]);
-            if out.shortcut(step, word, input, &mut self.time).is_none() {
-                let bytes = self.slow_path.write(
-                    plan.placeholders.get(index)?,
-                    step.framing,
-                    word,
-                    input,
-                )?;
-                out.copy(bytes)?;
+            let start = out.end;
+            let word = match step.at.checked_sub(INHERITED_AT) {
+                None => self.words[usize::from(step.at)],
+                Some(at) => *input.inherited.words.get(usize::from(at))?,
+            };
+            if out.shortcut(step, word, input, &mut self.times).is_none() {
+                std::hint::cold_path();
+                if let Shortcut::MessageEnd(column) = step.shortcut {
+                    out.pad_from(position(&self.starts, plan.message[0]), column)?;
+                    continue;
+                }
+                let placeholder = plan.placeholders.get(index)?;
+                out.copy(self.slow_path.write(placeholder, step, word, input, &mut self.times)?)?;
             }
             if step.framing == Framing::Header {
                 out.write_length(start)?;
             }
         }
-        (out.end <= OUTPUT_BYTES_MAX).then_some(out.end)
+        let is_indented = out.window[0] == b'\t' && plan.is_line;
+        (out.end <= OUTPUT_BYTES_MAX && !is_indented).then_some(out.end)
     }
 
     /// Returns the record that `plan` has just written, which is the first `end` bytes of the
     /// renderer's buffer. It is inlined so that the result stays in registers.
     #[inline(always)]
     fn rendered<'a>(&'a self, plan: &'a Plan, end: usize) -> Rendered<'a> {
-        let position = |mark: Mark| usize::from(self.starts[usize::from(mark.step)]) + mark.offset;
+        let position = |mark| position(&self.starts, mark);
         Rendered {
             bytes: &self.window[..end],
             value_bytes: position(plan.value_end),
@@ -179,6 +218,12 @@ impl Renderer {
     }
 }
 
+/// Returns the offset of `mark` in a record whose steps have begun at `starts`.
+#[inline(always)]
+fn position(starts: &[u16; STEPS_MAX], mark: Mark) -> usize {
+    usize::from(starts[usize::from(mark.step)]) + mark.offset
+}
+
 /// Scratch buffers for formatting and escaping the values that a plan's fast routines cannot
 /// handle, such as strings that contain quotes.
 #[derive(Debug, Default)]
@@ -187,7 +232,6 @@ struct SlowPath {
     json: Vec<u8>,
     quoted: Vec<u8>,
     line: String,
-    times: Vec<TimeFormat>,
     /// The number of bytes that JSON escaping has added to the log message of the record that is
     /// being written. It is subtracted to report the message's original length.
     escape_bytes: usize,
@@ -198,27 +242,29 @@ impl SlowPath {
     fn write<'a>(
         &'a mut self,
         placeholder: &Placeholder,
-        framing: Framing,
+        step: &Step,
         word: u64,
         input: &Input<'a>,
+        times: &'a mut Times,
     ) -> Option<&'a [u8]> {
+        let framing = step.framing;
         self.text.clear();
         self.json.clear();
         self.line.clear();
         let bytes = match placeholder {
-            Placeholder::Nanos | Placeholder::Timestamp => return None,
+            Placeholder::Nanos | Placeholder::Timestamp | Placeholder::MessageEnd(_) => {
+                return None;
+            }
             Placeholder::Message => input.message,
             Placeholder::Value(variable, form) => {
-                let argument = variable.kind.argument(word, || input.text(word))?;
+                let argument = variable.kind.argument(word, || input.text(step, word))?;
                 form.write(argument, variable.is_c_text, &mut self.text, &mut self.json)?
             }
             Placeholder::Time(index) => {
-                let second = (input.nanos / NANOS_PER_SECOND).cast_signed();
-                let nanos = (input.nanos % NANOS_PER_SECOND) as u32;
-                return Some(self.times.get_mut(*index)?.text(second, nanos));
+                return Some(times.lines.get_mut(*index)?.text(input.nanos));
             }
             Placeholder::Column(variable, column) => {
-                let argument = variable.kind.argument(word, || input.text(word))?;
+                let argument = variable.kind.argument(word, || input.text(step, word))?;
                 let text = Form::Text.write(
                     argument,
                     variable.is_c_text,
@@ -230,7 +276,7 @@ impl SlowPath {
             }
         };
         match framing {
-            _ if is_verbatim(framing, bytes) => return Some(bytes),
+            _ if verbatim::is_ascii(framing, bytes) => return Some(bytes),
             Framing::Line => return line::is_printable(bytes).then_some(bytes),
             Framing::Word => {
                 line::append_word(&mut self.line, bytes);
@@ -247,24 +293,6 @@ impl SlowPath {
         }
         Some(escaped)
     }
-}
-
-/// Returns whether a quick check shows that `text` can be copied as it is.
-#[inline(always)]
-fn is_verbatim(framing: Framing, text: &[u8]) -> bool {
-    match framing {
-        Framing::None | Framing::Header => true,
-        Framing::Escaped | Framing::EscapedMessage => {
-            json::plain_prefix::<true>(text) == text.len()
-        }
-        Framing::Line => line::is_printable_ascii(text),
-        Framing::Word => line::is_bare_ascii(text),
-    }
-}
-
-#[inline(always)]
-fn is_plain_ascii(text: &[u8]) -> bool {
-    text.iter().all(|byte| matches!(byte, b' '..=b'~') && !matches!(byte, b'"' | b'\\'))
 }
 
 /// Appends bytes to the buffer `window`, of which the first `end` bytes are already written. A
@@ -315,7 +343,7 @@ impl Output<'_> {
         step: &Step,
         word: u64,
         input: &Input<'_>,
-        time: &mut TimeText,
+        times: &mut Times,
     ) -> Option<()> {
         match step.shortcut {
             Shortcut::End => {}
@@ -325,35 +353,41 @@ impl Output<'_> {
                 self.put(digits::decimal(word.cast_signed().unsigned_abs()));
             }
             Shortcut::Integer(integer) if word >> integer.bits == 0 => self.integer(word, integer),
-            Shortcut::None | Shortcut::Decimal(_) | Shortcut::Signed(_) | Shortcut::Integer(_) => {
-                return None;
+            Shortcut::DecimalColumn(column) if word >> DECIMAL_BITS_MAX == 0 => {
+                let (digits, count) = digits::decimal(word);
+                let count = count.min(column.characters_max());
+                let (before, after) = column.padding(count);
+                self.spaces(before);
+                self.put((digits, count));
+                self.spaces(after);
             }
+            Shortcut::None
+            | Shortcut::Decimal(_)
+            | Shortcut::Signed(_)
+            | Shortcut::Integer(_)
+            | Shortcut::DecimalColumn(_)
+            | Shortcut::MessageEnd(_) => return None,
             Shortcut::Nanos => self.copy(itoa::Buffer::new().format(input.nanos).as_bytes())?,
             Shortcut::Timestamp => {
-                let start = time.start(input.nanos);
+                let start = times.json.start(input.nanos);
                 self.put((start, start.len()));
                 self.put((digits::decimals(input.nanos % NANOS_PER_SECOND, 9), 10));
                 self.put((*b"Z\"", 2));
             }
-            Shortcut::Message | Shortcut::Text => {
-                let is_message = matches!(step.shortcut, Shortcut::Message);
-                let text = if is_message { input.message } else { input.text(word)? };
-                if !is_verbatim(step.framing, text) {
-                    return None;
-                }
-                self.copy(text)?;
+            Shortcut::Time(index) => {
+                self.time(times.lines.get_mut(usize::from(index))?, input.nanos)?
             }
+            Shortcut::Message => self.text(step.framing, input.message)?,
+            Shortcut::Text => self.text(step.framing, input.text(step, word)?)?,
+            Shortcut::TextColumn(column) => self.column(column, input.text(step, word)?)?,
             Shortcut::PaddedText { width, is_left } => {
                 // Printable ASCII has one column per byte in every dialect.
-                let text =
-                    input.text(word).filter(|it| it.len() <= WIDTH_MAX && is_plain_ascii(it))?;
+                let text = input.text(step, word)?;
                 let padding = usize::from(width).saturating_sub(text.len());
-                self.put(([b' '; WIDTH_MAX], if is_left { 0 } else { padding }));
-                // A failure means that the output is full, so the record is declined anyway.
-                self.copy(text)?;
-                self.put(([b' '; WIDTH_MAX], if is_left { padding } else { 0 }));
+                let spaces = if is_left { (0, padding) } else { (padding, 0) };
+                self.padded_ascii(Framing::Escaped, text, spaces)?;
             }
-            Shortcut::Digits => match input.text(word)? {
+            Shortcut::Digits => match input.text(step, word)? {
                 digits @ [b'1'..=b'9', rest @ ..]
                     if rest.len() < 18 && rest.iter().all(u8::is_ascii_digit) =>
                 {
@@ -370,6 +404,129 @@ impl Output<'_> {
                 self.shortest(f64::from_bits(word), step.shortcut)?;
             }
         }
+        Some(())
+    }
+
+    #[inline(always)]
+    fn time(&mut self, time: &mut LineTime, nanos: u64) -> Option<()> {
+        let parts = time.parts(nanos / NANOS_PER_SECOND)?;
+        let fraction = nanos % NANOS_PER_SECOND;
+        self.put(parts.before);
+        if parts.digits == 9 {
+            self.store(self.end + 8, &[b'0' + (fraction % 10) as u8]);
+        }
+        self.put((digits::eight_digits(fraction / 10).to_le_bytes(), parts.digits));
+        self.put(parts.after);
+        Some(())
+    }
+
+    /// Appends `text` if `framing` leaves it as it is.
+    #[inline(always)]
+    fn text(&mut self, framing: Framing, text: &[u8]) -> Option<()> {
+        // Each arm is compiled for its own framing.
+        match framing {
+            Framing::None | Framing::Header => self.ascii(Framing::None, text),
+            Framing::Line => self.unicode(Framing::Line, text),
+            Framing::Word if text.is_empty() => None,
+            Framing::Word => self.unicode(Framing::Word, text),
+            Framing::Escaped | Framing::EscapedMessage => self.unicode(Framing::Escaped, text),
+        }
+    }
+
+    #[inline(always)]
+    fn unicode(&mut self, framing: Framing, text: &[u8]) -> Option<()> {
+        if self.ascii(framing, text).is_some() {
+            return Some(());
+        }
+        verbatim::characters(framing, text, usize::MAX)?;
+        self.ascii(Framing::None, text)
+    }
+
+    /// Appends `text` if [`verbatim::is_ascii`] holds. A short text is checked and copied as words,
+    /// which may overlap.
+    #[inline(always)]
+    fn ascii(&mut self, framing: Framing, text: &[u8]) -> Option<()> {
+        let (start, end) = (self.end, self.end + text.len());
+        let special = |word: &[u8; 8]| verbatim::special_bits(framing, u64::from_le_bytes(*word));
+        let bits = if text.len() > PIECE_BYTES {
+            verbatim::is_ascii(framing, text).then_some(())?;
+            return self.copy(text);
+        } else if let Some((first, last)) = text.first_chunk::<16>().zip(text.last_chunk::<16>()) {
+            self.store(start, first);
+            self.store(end - 16, last);
+            let words = first.as_chunks().0.iter().chain(last.as_chunks().0);
+            words.fold(0, |bits, word| bits | special(word))
+        } else if let Some((first, last)) = text.first_chunk().zip(text.last_chunk()) {
+            self.store(start, first);
+            self.store(end - 8, last);
+            special(first) | special(last)
+        } else if let Some((first, last)) = text.first_chunk().zip(text.last_chunk()) {
+            self.store(start, first);
+            self.store(end - 4, last);
+            let [low, high] = [*first, *last].map(u32::from_le_bytes).map(u64::from);
+            special(&(low | high << 32).to_le_bytes())
+        } else if let Some((first, last)) = text.first().zip(text.last()) {
+            let word = [*first, text[text.len() / 2], *last, b'a', b'a', b'a', b'a', b'a'];
+            self.store(start, &word);
+            special(&word)
+        } else {
+            0
+        };
+        if bits != 0 {
+            return None;
+        }
+        self.end = end;
+        Some(())
+    }
+
+    /// Like [`Output::ascii`], with these numbers of spaces before and after `text`.
+    #[inline(always)]
+    fn padded_ascii(
+        &mut self,
+        framing: Framing,
+        text: &[u8],
+        (before, after): (usize, usize),
+    ) -> Option<()> {
+        self.spaces(before);
+        if self.ascii(framing, text).is_none() {
+            self.end -= before;
+            return None;
+        }
+        self.spaces(after);
+        Some(())
+    }
+
+    #[inline(always)]
+    fn spaces(&mut self, count: usize) {
+        let end = self.end + count;
+        while self.end < end {
+            self.put(([b' '; PIECE_BYTES], PIECE_BYTES));
+        }
+        self.end = end;
+    }
+
+    /// Appends `value`, cut and padded, if the part that is shown needs no escape.
+    #[inline(always)]
+    fn column(&mut self, column: Column, value: &[u8]) -> Option<()> {
+        let value = column.shown(value);
+        let ascii = value.get(..column.characters_max()).unwrap_or(value);
+        if self.padded_ascii(Framing::Line, ascii, column.padding(ascii.len())).is_some() {
+            return Some(());
+        }
+        let (bytes, count) = verbatim::characters(Framing::Line, value, column.characters_max())?;
+        self.padded_ascii(Framing::None, value.get(..bytes)?, column.padding(count))
+    }
+
+    /// Pads the text that begins at the offset `start`. Returns `None` if it must be cut.
+    #[inline(always)]
+    fn pad_from(&mut self, start: usize, column: Column) -> Option<()> {
+        let text = self.window.get(start..self.end)?;
+        let count = match text.is_ascii() {
+            true => text.len(),
+            false => text.iter().filter(|byte| !matches!(byte, 0x80..=0xbf)).count(),
+        };
+        (count <= column.characters_max()).then_some(())?;
+        self.spaces(column.padding(count).1);
         Some(())
     }
 

@@ -27,7 +27,7 @@ use std::num::NonZeroU64;
 pub use location::Location;
 pub(crate) use table::Table;
 pub use values::Values;
-pub(crate) use values::{Call, ExtendedCall, SiteBody, call_head, encode_record, record_head};
+pub(crate) use values::{Call, SiteBody, call_head, encode_record, record_head};
 
 use crate::primitives::names::is_refused;
 use crate::record::argument::Argument;

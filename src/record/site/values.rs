@@ -8,7 +8,7 @@
 use crate::primitives::ids::StreamId;
 use crate::record::argument::Raw;
 use crate::record::site::SiteId;
-use crate::record::value::{self, Fields};
+use crate::record::value::Fields;
 use crate::record::{self, Body, FLAG_EVENT_TIME, FLAG_STATEMENT, RecordView, Severity, Time};
 
 /// Marks an encoded statement as referring to a registered descriptor. The marker is the
@@ -29,7 +29,7 @@ pub(crate) struct Call<'a> {
     pub(crate) stream: StreamId,
     pub(crate) time: Time,
     pub(crate) key: Option<&'a [u8]>,
-    /// The attributes that the record inherits from its logger and thread.
+    /// The inherited attributes that the record holds itself, instead of sharing them.
     pub(crate) context: Fields<'a>,
     /// The index of the call site's descriptor in the descriptor table.
     pub(crate) index: u16,
@@ -93,41 +93,6 @@ fn split_body(body: &[u8]) -> Option<(u16, &[Word], &[u8])> {
     };
     let (words, bytes) = rest.split_at_checked(usize::from(count) * WORD_BYTES)?;
     Some((u16::from_le_bytes(index), words.as_chunks().0, bytes))
-}
-
-/// Reusable buffers for appending a record's inherited attribute values to the format arguments and
-/// attributes of its log call. A plan can then refer to any of them by an index into one list.
-#[derive(Debug, Default)]
-pub(crate) struct ExtendedCall {
-    words: Vec<Word>,
-    bytes: Vec<u8>,
-}
-
-impl ExtendedCall {
-    /// Returns a copy of `call` with the values of its context appended. Returns `None` if that
-    /// makes more than 64 values.
-    ///
-    /// Bit `i` of `variable` says that value `i` has a variable length. This method sets the bits
-    /// for the strings and binary values that it appends.
-    #[inline]
-    pub(crate) fn of<'a>(&'a mut self, call: &Call<'a>, variable: &mut u64) -> Option<Call<'a>> {
-        let mut context = call.context;
-        call.words.clone_into(&mut self.words);
-        call.bytes.clone_into(&mut self.bytes);
-        while let Some((_, kind, encoded)) = context.next_encoded() {
-            let bit = 1_u64.checked_shl(self.words.len() as u32)?;
-            self.words.push(match encoded.first_chunk() {
-                _ if kind == value::Kind::String as u8 || kind == value::Kind::Bytes as u8 => {
-                    *variable |= bit;
-                    self.bytes.extend_from_slice(encoded);
-                    (encoded.len() as u64).to_le_bytes()
-                }
-                Some(word) => *word,
-                None => u64::from(encoded.first().copied().unwrap_or_default()).to_le_bytes(),
-            });
-        }
-        Some(Call { words: &self.words, bytes: &self.bytes, ..*call })
-    }
 }
 
 /// The values of one call, in the caller's memory layout.

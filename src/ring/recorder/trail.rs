@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use crate::primitives::clock;
+use crate::primitives::ids::RingId;
 use crate::record::request::{Candidate, Request};
 use crate::record::tag::Tag;
 use crate::record::value::FieldsBuf;
@@ -91,6 +92,11 @@ pub(in crate::ring) struct Trails {
 }
 
 impl Trails {
+    /// Returns the ring to which trails are copied.
+    pub(in crate::ring) fn ring(&self) -> Option<RingId> {
+        self.writer.as_ref().map(RingWriter::ring)
+    }
+
     /// Copies the queued trails to a ring. `dumped` returns the position up to which a dump covers
     /// a buffer.
     pub(in crate::ring) fn ship(
