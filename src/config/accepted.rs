@@ -5,6 +5,7 @@ use std::time::Duration;
 use crate::config::target::{is_place, parse_hosts, parse_proxy};
 use crate::config::value::{Accepts, Kind};
 use crate::config::{endpoint, headers};
+use crate::local::RotationStart;
 use crate::primitives::{names, sort};
 use crate::record::directives::Directives;
 use crate::record::limits::Limits;
@@ -120,8 +121,13 @@ pub(super) fn attributes(text: &str) -> impl Iterator<Item = (&str, &str)> + Clo
     pairs.map(|(name, value)| (name.trim(), value.trim()))
 }
 
-pub(super) const LAYOUT: Kind =
+pub(super) const PATTERN: Kind =
     Kind::Text("a pattern of at most 1024 bytes", |it| it.len() <= 1024);
+
+pub(super) const ROTATE_AT: Kind =
+    Kind::Text("a time of day, a weekday or both, such as 02:30 or `sun 02:30`", |text| {
+        RotationStart::parse(text).is_some()
+    });
 
 pub(super) const TIME_ZONE: Kind = Kind::Text("utc, local or a zone's name", |it| it.len() <= 255);
 

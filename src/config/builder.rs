@@ -7,6 +7,7 @@ use crate::config::value::{ByName, Confidential, OptionValue, display_duration};
 use crate::config::{Codec, Compression, Config, ConfigError, Directives, SpoolSync, URL};
 use crate::primitives::event::Event;
 use crate::primitives::warning::Warning;
+use crate::local::RotationInterval;
 use crate::record::Severity;
 
 /// A chainable configuration with one typed method per option. Sizes are in bytes.
@@ -119,6 +120,10 @@ option_values! {
         Compression::Always(codec) => codec.name(),
         Compression::Auto => "auto",
     };
+    [] RotationInterval: |interval: RotationInterval| match interval {
+        RotationInterval::Every(span) => display_duration(span),
+        RotationInterval::Months(count) => format!("{count}mo"),
+    };
     [] SpoolSync: |sync: SpoolSync| match sync {
         SpoolSync::None => "none".to_owned(),
         SpoolSync::Batch => "batch".to_owned(),
@@ -129,6 +134,12 @@ option_values! {
 impl<T: OptionValue<Severity>> OptionValue<Directives> for T {
     fn into_option_text(self) -> Option<String> {
         OptionValue::<Severity>::into_option_text(self)
+    }
+}
+
+impl<T: OptionValue<Option<Duration>>> OptionValue<Option<RotationInterval>> for T {
+    fn into_option_text(self) -> Option<String> {
+        OptionValue::<Option<Duration>>::into_option_text(self)
     }
 }
 

@@ -12,7 +12,7 @@ use crate::config::settings::Settings;
 use crate::config::table::Groups;
 use crate::config::target::Target;
 use crate::config::value::{display_bytes, display_duration};
-use crate::local::{LocalTarget, Rotation};
+use crate::local::{LocalTarget, Rotation, RotationInterval, RotationStart};
 use crate::outputs::kafka::client::Acks;
 use crate::outputs::session::Routing;
 use crate::spool::Sync;
@@ -72,6 +72,14 @@ fn check_local(settings: &Settings) -> Result<(), ConfigError> {
         None => return Ok(()),
         _ if has_layout && settings.batch.format != Format::Text => {
             ("layout", "a JSON format has no layout; set format=text")
+        }
+        _ if rotation.names_periods && rotation.pattern.is_some() => {
+            ("rotate.name", "rotate.pattern names the files; remove one of the two options")
+        }
+        _ if rotation.start.is_some_and(RotationStart::has_weekday)
+            && !rotation.interval.is_some_and(RotationInterval::is_whole_weeks) =>
+        {
+            ("rotate.at", "a weekday needs a rotate.interval of whole weeks")
         }
         _ if rotation.names_periods && rotation.interval.is_none() => {
             ("rotate.name", "a period needs rotate.interval")

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use crate::batch::Codec;
 use crate::config::value::{Kind, OptionValue, Value, is_word};
+use crate::local::RotationInterval;
 use crate::outputs::kafka::client::Acks;
 use crate::record::Severity;
 use crate::record::directives::Directives;
@@ -234,6 +235,18 @@ impl Value for Directives {
     fn explain(text: &str) -> Option<String> {
         // The accepted values already explain a single word.
         text.parse::<Self>().err().filter(|_| text.contains([',', '='])).map(|it| it.to_string())
+    }
+}
+
+/// The words that `rotate.interval` accepts besides a duration. Each divides a year.
+pub(super) const MONTHS: &[&str] = &["1mo", "2mo", "3mo", "4mo", "6mo", "12mo"];
+
+impl Value for RotationInterval {
+    fn parse(text: &str, kind: &Kind) -> Option<Self> {
+        match MONTHS.iter().find(|word| is_word(text, word)) {
+            Some(word) => word.trim_end_matches("mo").parse().ok().map(Self::Months),
+            None => Duration::parse(text, kind).map(Self::Every),
+        }
     }
 }
 

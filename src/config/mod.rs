@@ -60,6 +60,7 @@ pub use crate::config::option::OptionSpec;
 #[doc(hidden)]
 pub use crate::config::settings::Role;
 pub use crate::config::settings::Settings;
+pub use crate::local::RotationInterval;
 pub use crate::config::table::{
     BatchSettings, ClientSettings, FleetSettings, OPTIONS, RingSettings, SaslSettings,
     SessionSettings, SpoolSettings, TlsSettings, TransportSettings,

@@ -44,6 +44,25 @@ pub(super) fn escape_time_formats(text: &str) -> String {
     escaped
 }
 
+/// Escapes the `%` signs of the fields in a `rotate.pattern`, unless a URL encoder has done so. No
+/// field begins like the escape of a printable ASCII character, so those remain escapes.
+pub(super) fn escape_fields(text: &str) -> String {
+    if text.contains("%25") && decode(text).is_ok() {
+        return text.to_owned();
+    }
+    let escape = |piece: &str| {
+        let mut escaped = String::new();
+        for (at, character) in piece.char_indices() {
+            escaped.push(character);
+            if character == '%' && !matches!(hex(piece.as_bytes().get(at + 1)), Some(2..=7)) {
+                escaped.push_str("25");
+            }
+        }
+        escaped
+    };
+    Vec::from_iter(text.split("%%").map(escape)).join("%25%25")
+}
+
 fn hex(byte: Option<&u8>) -> Option<u8> {
     let digit = char::from(*byte?).to_digit(16)?;
     u8::try_from(digit).ok()

@@ -9,12 +9,12 @@ use std::time::Duration;
 use crate::batch::Codec;
 use crate::config::accepted::{
     self, ATTRIBUTES, CLIENT_ID, COMMAND, DIRECTIVES, HOSTS, HTTP_HEADERS, HTTP_PATH, HTTP_QUERY,
-    LAYOUT, MODE, NAME, PLACES, PROXY, RATE, RECORDED, REDACT, SASL_EXTENSIONS, SERVER_NAME,
+    MODE, NAME, PATTERN, ROTATE_AT, PLACES, PROXY, RATE, RECORDED, REDACT, SASL_EXTENSIONS, SERVER_NAME,
     SEVERITY, TIME_ZONE, TOPIC, USERNAME, VARIABLE, ZOOKEEPER_PATH, bytes, choice, count, duration,
     micros, range,
 };
 use crate::config::choices::{
-    Compression, Console, Control, Discovery, Format, RingFull, RotatedName, SYNCS, SaslMechanism,
+    Compression, Console, Control, Discovery, Format, MONTHS, RingFull, RotatedName, SYNCS, SaslMechanism,
     SpoolFull, SpoolOrder, SpoolStore, Template, Timestamps,
 };
 use crate::config::endpoint::{Api, escape_query};
@@ -25,7 +25,7 @@ use crate::config::percent::decode;
 use crate::config::target::{Target, parse_proxy};
 use crate::config::value::{Accepts, ByName, Confidential, GIB, KIB, Kind, MIB, Value};
 use crate::local::line::Layout;
-use crate::local::{LocalTarget, Rotation};
+use crate::local::{LocalTarget, Pattern, Rotation, RotationInterval, RotationStart};
 use crate::outputs::kafka::client::Acks;
 use crate::outputs::request::HttpOptions;
 use crate::outputs::sasl::Secret;
@@ -427,8 +427,8 @@ options! {
     "Files and standard streams" local: struct LocalSettings {
         /// The pattern of a text line, such as `{time} {level:<5} {logger}: {message} {fields}`.
         /// See docs/local-outputs.md for the placeholders.
-        layout: Option<String> = ("layout", "", Accepts::or_unset(LAYOUT, "the default line"));
-        /// The time zone of text lines and of `rotate.interval`: `utc`, `local`, or a name such as
+        layout: Option<String> = ("layout", "", Accepts::or_unset(PATTERN, "the default line"));
+        /// The time zone of text lines and of rotation: `utc`, `local`, or a name such as
         /// `Europe/Berlin`. Additional destinations inherit it.
         time_zone: Option<String> = ("time_zone", "", Accepts::or_unset(TIME_ZONE, "UTC"));
         /// The permissions of a new log file, in octal. The umask does not apply to them.
@@ -440,14 +440,21 @@ options! {
         rotate_bytes: Option<u64> =
             ("rotate.bytes", "0", Accepts::or_unset(Kind::Bytes(KIB, 1024 * GIB), "off"));
         /// Rotates at the first write after each multiple of this interval in `time_zone`: `1d`
-        /// starts a new file after midnight.
-        rotate_interval: Option<Duration> = ("rotate.interval", "0", Accepts::or_unset(
-            range(1_000_000, 366 * 86_400_000_000),
+        /// starts a new file after midnight, and `1mo` on the first day of each month.
+        rotate_interval: Option<RotationInterval> = ("rotate.interval", "0", Accepts::or_unset(
+            Kind::ChoiceOrDuration(MONTHS, Duration::from_secs(1), Duration::from_hours(366 * 24)),
             "off",
         ));
+        /// When an interval begins, in `time_zone`. Without `rotate.interval`, a time rotates
+        /// daily and a weekday weekly.
+        rotate_at: Option<String> = ("rotate.at", "", Accepts::or_unset(ROTATE_AT, "midnight"));
         /// Names a rotated file after the UTC time of its last line (`time`), or after its interval
         /// in `time_zone` (`period`), as in `app.log.2026-12-18`.
         rotate_name: RotatedName = ("rotate.name", "time", choice(RotatedName::NAMES));
+        /// The path of a rotated file, absolute or relative to the log's directory, such as
+        /// `old/app-%Y-%m-%d.log`. See docs/local-outputs.md for the fields.
+        rotate_pattern: Option<String> =
+            ("rotate.pattern", "", Accepts::or_unset(PATTERN, "as `rotate.name` says"));
         /// Number of rotated files to keep. Older ones are deleted.
         rotate_keep: Option<u32> =
             ("rotate.keep", "0", Accepts::or_unset(Kind::Count(1, 100_000), "all"));
@@ -473,6 +480,8 @@ options! {
         is_stream_private: bool = false;
         /// The parsed `layout`.
         compiled_layout: Option<Layout> = None;
+        /// The parsed `rotate.pattern`.
+        compiled_pattern: Option<Pattern> = None;
         /// What `local` means, until `time_zone` is loaded.
         runtime_zone: Option<RuntimeZone> = None;
         /// The loaded `time_zone`.
@@ -610,7 +619,7 @@ impl LocalSettings {
         self.stream = number.map(|number| StandardStream::identify(number, self.is_stream_private));
     }
 
-    /// Parses the layout and loads the time zone.
+    /// Parses the layout and `rotate.pattern`, and loads the time zone.
     pub(super) fn compile(&mut self) -> Result<(), ConfigError> {
         let invalid = |option: &'static str, value: &str| {
             let value = excerpt(value);
@@ -619,6 +628,10 @@ impl LocalSettings {
         if let Some(pattern) = &self.layout {
             self.compiled_layout =
                 Some(Layout::parse(pattern).map_err(invalid("layout", pattern))?);
+        }
+        if let Some(text) = &self.rotate_pattern {
+            self.compiled_pattern =
+                Some(Pattern::parse(text.trim()).map_err(invalid("rotate.pattern", text))?);
         }
         // It is removed so that it cannot make the settings of two clients differ.
         let runtime_zone = self.runtime_zone.take();
@@ -636,14 +649,18 @@ impl LocalSettings {
     }
 
     pub(crate) fn rotation(&self) -> Rotation {
+        let start = self.rotate_at.as_deref().and_then(RotationStart::parse);
+        let pattern = self.compiled_pattern.clone();
         Rotation {
             bytes: self.rotate_bytes,
-            interval: self.rotate_interval,
+            interval: self.rotate_interval.or(start.map(RotationStart::recurrence)),
+            start,
             names_periods: self.rotate_name == RotatedName::Period,
             keep: self.rotate_keep,
             age: self.rotate_age,
             total_bytes: self.rotate_total_bytes,
-            compresses: self.rotate_compress,
+            compresses: self.rotate_compress || pattern.as_ref().is_some_and(|it| it.compresses),
+            pattern,
             zone: self.zone.clone(),
         }
     }

@@ -7,7 +7,7 @@ use crate::config::endpoint::{self, Api};
 use crate::config::error::{ConfigError, excerpt, nearest};
 use crate::config::local;
 use crate::config::option::DESTINATION_PREFIX;
-use crate::config::percent::{decode, escape_time_formats};
+use crate::config::percent::{decode, escape_fields, escape_time_formats};
 use crate::config::table::OPTIONS;
 use crate::config::target::{Target, parse_hosts};
 use crate::local::LocalTarget;
@@ -176,8 +176,10 @@ fn parse_query(query: &str) -> Result<Vec<(String, String)>, ConfigError> {
         if parameters.iter().any(|(earlier, _)| *earlier == name) {
             return problem(format!("the parameter `{}` is given twice", excerpt(&name)));
         }
+        let escape =
+            if name.ends_with("rotate.pattern") { escape_fields } else { escape_time_formats };
         // The value may be a credential, so the error omits it.
-        let Ok(value) = decode(&escape_time_formats(value)) else {
+        let Ok(value) = decode(&escape(value)) else {
             return problem(format!("the value of `{}` has an invalid % escape", excerpt(&name)));
         };
         parameters.push((name, value));

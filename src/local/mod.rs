@@ -33,9 +33,12 @@ use std::{fs, io};
 pub(crate) use open_log::OpenLog;
 pub(crate) use output::Output;
 pub(crate) use printer::StoredBatch;
-pub(crate) use rotation::Rotation;
 pub(crate) use target::LocalTarget;
 pub(crate) use writer::{Job, Outcome, Writer, WriterOptions};
+pub use rotation::RotationInterval;
+#[cfg(feature = "cli")]
+pub(crate) use rotation::log_globs;
+pub(crate) use rotation::{Pattern, Rotation, RotationStart};
 
 use crate::primitives::ids::InstanceId;
 use crate::sys::file::create_parents;

@@ -16,6 +16,7 @@ pub(super) enum Fault {
     NoRedoLog,
     NotReopened,
     NotRotated,
+    PatternTaken,
     NotDeleted,
     NotCompressed,
 }
@@ -36,6 +37,7 @@ impl Fault {
             Self::NoRedoLog => "the file is not rotated, and a crash can repeat its last lines",
             Self::NotReopened => "writing to the file that had this name before",
             Self::NotRotated => "appending to it, and trying again later",
+            Self::PatternTaken => "rotated files stay beside the log meanwhile",
             Self::NotDeleted | Self::NotCompressed => "trying again later",
         }
     }

@@ -52,6 +52,20 @@ impl Zone {
         unix_ms.cast_signed().saturating_add(i64::from(offset.seconds()) * 1000)
     }
 
+    /// Like [`Zone::local_ms`], but stands still while the clock repeats a time.
+    pub(crate) fn highest_local_ms(&self, unix_ms: u64) -> i64 {
+        let next = Timestamp::from_millisecond(unix_ms.cast_signed().saturating_add(1)).ok();
+        let change = self.rules().zip(next).and_then(|(rules, next)| rules.preceding(next).next());
+        let before_ms = change.and_then(|it| u64::try_from(it.timestamp().as_millisecond() - 1).ok());
+        self.local_ms(unix_ms).max(before_ms.map_or(i64::MIN, |ms| self.local_ms(ms)))
+    }
+
+    /// Returns the first Unix time after `unix_ms` at which the clocks may be changed.
+    pub(crate) fn next_change_ms(&self, unix_ms: u64) -> Option<u64> {
+        let time = Timestamp::from_millisecond(unix_ms.cast_signed()).ok()?;
+        u64::try_from(self.rules()?.following(time).next()?.timestamp().as_millisecond()).ok()
+    }
+
     /// Appends a Unix time to `out` in a `strftime` format. The error describes an invalid format.
     pub(crate) fn write(&self, out: &mut String, format: &str, nanos: i128) -> Result<(), String> {
         let config = Config::new().custom(PosixCustom::new());

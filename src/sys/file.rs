@@ -12,6 +12,8 @@ use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsE
 use std::path::Path;
 use std::time::Duration;
 
+use crate::sys::os;
+
 /// When written data is synced to the disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Sync {
@@ -292,6 +294,22 @@ pub(crate) fn remove_if_exists(path: &Path) -> io::Result<()> {
     match std::fs::remove_file(path) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
         _removed_or_absent => Ok(()),
+    }
+}
+
+/// Renames a file, and fails with `AlreadyExists` instead of replacing another.
+pub(crate) fn rename_to_unused(from: &Path, to: &Path) -> io::Result<()> {
+    let names = [from, to].map(|path| CString::new(path.as_os_str().as_bytes()));
+    if let [Ok(from), Ok(to)] = &names
+        && os::rename_to_unused(from, to).is_ok()
+    {
+        return Ok(());
+    }
+    // Not every kernel, file system or sandbox has the atomic form.
+    match std::fs::symlink_metadata(to) {
+        Ok(_) => Err(io::ErrorKind::AlreadyExists.into()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => std::fs::rename(from, to),
+        Err(error) => Err(error),
     }
 }
 

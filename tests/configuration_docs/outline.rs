@@ -109,8 +109,9 @@ pub const SECTIONS: &[Section] = &[
         title: "Files and standard streams",
         introduction: "See docs/local-outputs.md for examples.",
         common: &[
-            "layout", "time_zone", "rotate.interval", "rotate.bytes", "rotate.name", "rotate.keep",
-            "rotate.age", "rotate.total_bytes", "rotate.compress", "file.mode",
+            "layout", "time_zone", "rotate.interval", "rotate.at", "rotate.bytes", "rotate.pattern",
+            "rotate.name", "rotate.keep", "rotate.age", "rotate.total_bytes", "rotate.compress",
+            "file.mode",
         ],
         tuning: &[],
     },

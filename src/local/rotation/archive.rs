@@ -1,22 +1,25 @@
-//! Rotates a log file, deletes old rotated files, and runs the thread that compresses the others.
+//! Rotates a log file, deletes old rotated files, and runs the thread that compresses the others
+//! or moves them to another file system.
 //!
 //! A rotation is one rename. All later steps derive from the directory's contents, so any writer
 //! continues them after a crash.
 
+use std::io::ErrorKind;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
-use crate::local::failed;
-use crate::local::rotation::gzip::Compressor;
-use crate::local::rotation::{Rotated, Rotation};
+use crate::local::rotation::Rotation;
+use crate::local::rotation::copy::Copier;
+use crate::local::rotation::names::{self, Names, Rotated};
 use crate::local::warnings::{Fault, FileWarnings};
+use crate::local::{create_directory_of, failed};
 use crate::primitives::clock::{self, Clock};
 use crate::primitives::ids::Moment;
 use crate::primitives::own_thread;
-use crate::sys::file::remove_if_exists;
+use crate::sys::file::rename_to_unused;
 use crate::sys::file_id::FileId;
 use crate::sys::mutex::Mutex;
 use crate::sys::thread::Thread;
@@ -35,7 +38,7 @@ const MAINTENANCE_INTERVAL: Duration = Duration::from_secs(3600);
 #[derive(Default)]
 struct State {
     /// Whether the compression thread must scan the log file's directory again for rotated files to
-    /// compress.
+    /// compress or move.
     has_work: bool,
     is_running: bool,
     is_cancelled: bool,
@@ -89,10 +92,7 @@ impl Archive {
         if now() < self.rotate_at || FileId::at(path) != Some(id) {
             return false;
         }
-        let renamed = self.rotation.list(path, now_ms).and_then(|files| {
-            fs::rename(path, self.rotation.next_name(path, &files, written_ms, now_ms))
-        });
-        if let Err(error) = renamed {
+        if let Err(error) = self.rename(path, written_ms, now_ms) {
             self.warnings.add(Fault::NotRotated, &failed("rotate", path, &error));
             self.rotate_at = now().after(RETRY_AFTER);
             return false;
@@ -101,21 +101,46 @@ impl Archive {
         true
     }
 
-    /// Applies the retention options, and starts compression in the background if it is enabled. A
+    /// Returns the directory of `rotate.pattern` for the log at `path`.
+    pub(in crate::local) fn directory(&self, path: &Path) -> Option<PathBuf> {
+        self.rotation.pattern.as_ref().map(|pattern| names::base_of(path, pattern))
+    }
+
+    /// Waits until the background work is done.
+    #[cfg(test)]
+    pub(super) fn wait(&mut self) {
+        self.thread.take().map(Thread::join);
+    }
+
+    fn rename(&self, path: &Path, written_ms: u64, now_ms: u64) -> io::Result<()> {
+        if let Some(Err(error)) = self.rotation.pattern.as_ref().map(|it| names::claim(path, it)) {
+            self.warnings.add(Fault::PatternTaken, &error);
+        }
+        let names = Names::new(path, &self.rotation);
+        let target = names.next(written_ms, now_ms)?;
+        create_directory_of(&target)?;
+        match rename_to_unused(path, &target) {
+            Err(error) if error.kind() == ErrorKind::CrossesDevices => {
+                rename_to_unused(path, &names.next_waiting(written_ms, now_ms)?)
+            }
+            renamed => renamed.map_err(|error| failed("create", &target, &error)),
+        }
+    }
+
+    /// Applies the retention options, and starts compressing and moving in the background. A
     /// failure is reported, and does not stop logging.
     fn maintain(&mut self, path: &Path, now_ms: u64) {
         self.maintain_at = now().after(MAINTENANCE_INTERVAL);
-        if let Err(error) = prune(path, &self.rotation, now_ms) {
-            self.warnings.add(Fault::NotDeleted, &failed("delete old files of", path, &error));
-        }
+        prune(path, &self.rotation, &self.warnings, now_ms);
+        let waiting = Names::new(path, &self.rotation).waiting();
         let mut state = self.state.lock();
-        state.has_work = self.rotation.compresses;
+        state.has_work = self.rotation.compresses || waiting.is_ok_and(|it| !it.is_empty());
         if !state.has_work || state.is_running {
             return;
         }
         let (path, rotation) = (path.to_owned(), self.rotation.clone());
         let (shared, warnings) = (self.state.clone(), self.warnings.clone());
-        let run = move || compress_while_there_is_work(&path, &rotation, &shared, &warnings);
+        let run = move || copy_while_there_is_work(&path, &rotation, &shared, &warnings);
         match own_thread::start("logdrive-gzip", run) {
             Ok(thread) => {
                 self.thread = Some(thread);
@@ -145,15 +170,34 @@ fn now() -> Moment {
     Moment(clock::monotonic_nanos())
 }
 
+fn wall_ms() -> u64 {
+    Clock::start().wall_nanos() / 1_000_000
+}
+
 /// Deletes the rotated files beyond `rotate.keep`, `rotate.age` or `rotate.total_bytes`.
-fn prune(path: &Path, rotation: &Rotation, now_ms: u64) -> io::Result<()> {
+fn prune(path: &Path, rotation: &Rotation, warnings: &FileWarnings, now_ms: u64) {
     if rotation.keep.is_none() && rotation.age.is_none() && rotation.total_bytes.is_none() {
-        return Ok(());
+        return;
     }
+    let names = Names::new(path, rotation);
+    // Waiting files are counted apart, because one of them may have its copy already.
+    for files in [names.list(now_ms), names.waiting()] {
+        if let Err(error) = files.and_then(|it| remove_surplus(&names, &it, rotation, now_ms)) {
+            warnings.add(Fault::NotDeleted, &failed("delete old files of", path, &error));
+        }
+    }
+}
+
+fn remove_surplus(
+    names: &Names<'_>,
+    files: &[Rotated],
+    rotation: &Rotation,
+    now_ms: u64,
+) -> io::Result<()> {
     let mut total_bytes = 0;
     let mut outcome = Ok(());
-    for (newer, file) in rotation.list(path, now_ms)?.iter().rev().enumerate() {
-        let Some(metadata) = metadata_of(file) else { continue };
+    for (newer, file) in files.iter().rev().enumerate() {
+        let Some(metadata) = file.metadata().max_by_key(MetadataExt::mtime) else { continue };
         let modified = Duration::from_secs(u64::try_from(metadata.mtime()).unwrap_or(0));
         let age = Duration::from_millis(now_ms).saturating_sub(modified);
         total_bytes += metadata.len();
@@ -163,20 +207,14 @@ fn prune(path: &Path, rotation: &Rotation, now_ms: u64) -> io::Result<()> {
             || rotation.total_bytes.is_some_and(|max| total_bytes > max && newer > 0);
         if is_surplus {
             // A file that cannot be deleted does not keep the others.
-            for path in [&file.plain, &file.compressed()] {
-                let removed = remove_if_exists(path);
-                outcome = outcome.and(removed);
-            }
+            let removed = names.remove(file);
+            outcome = outcome.and(removed);
         }
     }
     outcome
 }
 
-fn metadata_of(file: &Rotated) -> Option<fs::Metadata> {
-    fs::symlink_metadata(&file.plain).or_else(|_| fs::symlink_metadata(file.compressed())).ok()
-}
-
-fn compress_while_there_is_work(
+fn copy_while_there_is_work(
     path: &Path,
     rotation: &Rotation,
     state: &Mutex<State>,
@@ -188,37 +226,51 @@ fn compress_while_there_is_work(
         state.is_running
     };
     while take_work() {
-        match compress_all(path, rotation, &|| state.lock().is_cancelled) {
-            Err(error) if error.kind() != io::ErrorKind::Interrupted => {
-                warnings.add(Fault::NotCompressed, &failed("compress old files of", path, &error));
+        match copy_all(path, rotation, warnings, &|| state.lock().is_cancelled) {
+            Err(error) if error.kind() != ErrorKind::Interrupted => {
+                let error = failed("compress or move old files of", path, &error);
+                warnings.add(Fault::NotCompressed, &error);
             }
             _done_or_cancelled => {}
         }
     }
 }
 
-/// Compresses all rotated files except the newest, whose end a program that tails the log may not
-/// have read yet.
-fn compress_all(
+/// Moves the waiting files. Then compresses all rotated files except the newest, whose end a
+/// program that tails the log may not have read yet.
+fn copy_all(
     path: &Path,
     rotation: &Rotation,
+    warnings: &FileWarnings,
     is_cancelled: &dyn Fn() -> bool,
 ) -> io::Result<()> {
-    let now_ms = Clock::start().wall_nanos() / 1_000_000;
+    let names = Names::new(path, rotation);
     // During a rotation the log is missing for a moment.
-    let of_newest = || metadata_of(rotation.list(path, now_ms).ok()?.last()?);
-    let compressor = Compressor::lock(path, fs::metadata(path).ok().or_else(of_newest))?;
-    let mut files = rotation.list(path, now_ms)?;
+    let of_newest = || names.list(wall_ms()).ok()?.last()?.metadata().next();
+    let model = fs::metadata(path).ok().or_else(of_newest);
+    let copier = Copier::lock(path, model, &names, is_cancelled)?;
+    // A failure ends the moves, so that the indexes stay in order.
+    let mut outcome = names.waiting()?.iter().try_for_each(|file| {
+        unless_gone(file, copier.relocate(file))?;
+        prune(path, rotation, warnings, wall_ms());
+        Ok(())
+    });
+    let mut files = if rotation.compresses { names.list(wall_ms())? } else { Vec::new() };
     files.pop();
     // The oldest comes first, so that an interrupted file is the next one again.
-    let mut outcome = Ok(());
     for file in files {
-        match compressor.compress(&file, is_cancelled) {
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => return Err(error),
-            Err(error) if error.kind() != io::ErrorKind::NotFound => outcome = Err(error),
-            _compressed_or_gone => {}
+        if is_cancelled() {
+            break;
         }
+        outcome = outcome.and(unless_gone(&file, copier.compress(&file)));
     }
-    compressor.remove_partial()?;
-    outcome
+    if is_cancelled() {
+        return Err(ErrorKind::Interrupted.into());
+    }
+    outcome.and(names.remove_partials())
+}
+
+/// Ignores the failure to copy a `file` that is compressed already, or was deleted meanwhile.
+fn unless_gone(file: &Rotated, outcome: io::Result<()>) -> io::Result<()> {
+    outcome.or_else(|error| if FileId::at(&file.plain).is_some() { Err(error) } else { Ok(()) })
 }

@@ -181,11 +181,9 @@ impl Tail {
             .map_err(|error| format!("{}: {error}", self.path.texts().join(", ")).into())
     }
 
-    /// Excludes the destination's own output file, which would otherwise be read back endlessly.
-    pub(crate) fn exclude_output(&mut self, path: &std::path::Path) {
-        let glob = path.to_string_lossy().replace(['*', '[', ']', '{', '}'], "?");
-        let own = [format!("{glob}.????-??-??T*"), glob];
-        self.exclude = Globs::Many([self.exclude.texts(), &own].concat());
+    /// Excludes the destination's own output files, which would otherwise be read back endlessly.
+    pub(crate) fn exclude_output(&mut self, own: &[String]) {
+        self.exclude = Globs::Many([self.exclude.texts(), own].concat());
     }
 
     /// Describes patterns that are valid, but look like the syntax of another log shipper.

@@ -32,6 +32,15 @@ pub(crate) fn deallocate(file: &File, length: off_t) -> io::Result<()> {
     result(unsafe { libc::fallocate(file.as_raw_fd(), mode, 0, length) })
 }
 
+/// Renames a file, unless `to` exists.
+pub(crate) fn rename_to_unused(from: &CStr, to: &CStr) -> io::Result<()> {
+    let (here, flags) = (libc::AT_FDCWD, libc::RENAME_NOREPLACE);
+    // SAFETY: both names end with a zero. glibc has had a wrapper only since 2.28.
+    let code =
+        unsafe { libc::syscall(libc::SYS_renameat2, here, from.as_ptr(), here, to.as_ptr(), flags) };
+    result(code as c_int)
+}
+
 /// Calls `madvise`. Fails with `EINVAL` if the kernel lacks the request. Async-signal-safe.
 ///
 /// # Safety

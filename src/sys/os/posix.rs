@@ -29,6 +29,11 @@ pub(crate) fn deallocate(_file: &File, _length: off_t) -> io::Result<()> {
     Err(io::Error::from_raw_os_error(libc::ENOSYS))
 }
 
+/// Fails with `ENOSYS`, because `renameat2` is specific to Linux. The caller checks the name first.
+pub(crate) fn rename_to_unused(_from: &CStr, _to: &CStr) -> io::Result<()> {
+    Err(io::Error::from_raw_os_error(libc::ENOSYS))
+}
+
 /// Fails with `EINVAL`, because these `madvise` requests are specific to Linux. Callers then fault
 /// pages in by touching them, and detect forks with `pthread_atfork`.
 ///

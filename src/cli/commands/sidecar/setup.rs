@@ -16,7 +16,7 @@ use serde::Deserialize;
 
 use crate::cli::commands::sidecar::arguments::Arguments;
 use crate::cli::target::{Defaults, Target};
-use crate::local::LocalTarget;
+use crate::local::{LocalTarget, log_globs};
 use crate::sidecar::files::config::Tail;
 use crate::sidecar::journal::Journal;
 use crate::sidecar::listen::{Listen, Protocol};
@@ -181,9 +181,9 @@ fn setup(file: File) -> Result<Setup, Box<dyn Error>> {
         tail.warnings().iter().for_each(|text| service::warn(text));
         tail.rules(None)?;
         let destination = find(&mut setup, &tail.destination)?;
-        if let Some(LocalTarget::File(path)) = destination.client.config()?.settings()?.local.place
-        {
-            tail.exclude_output(&path);
+        let local = destination.client.config()?.settings()?.local;
+        if let Some(LocalTarget::File(path)) = &local.place {
+            tail.exclude_output(&log_globs(path, &local.rotation()));
         }
         destination.files.push(tail);
     }

@@ -1,0 +1,369 @@
+//! The calendar, the names, and retention and compression on real files.
+
+use std::fs;
+use std::io::{Read, Write};
+use std::os::unix::fs::{MetadataExt, symlink};
+use std::path::{Path, PathBuf};
+use std::time::SystemTime;
+
+use proptest::prelude::*;
+use tempfile::TempDir;
+
+use super::archive::Archive;
+use super::copy::Copier;
+use super::names::Names;
+use super::*;
+use crate::config::Config;
+use crate::local::Companion;
+use crate::local::warnings::FileWarnings;
+use crate::sys::file_id::FileId;
+
+const NOW: &str = "2027-01-01T00:00Z";
+
+fn unix_ms(time: &str) -> u64 {
+    time.parse::<jiff::Timestamp>().unwrap().as_millisecond().cast_unsigned()
+}
+
+fn parse(options: &str) -> Result<Rotation, String> {
+    let settings = Config::from_url(&format!("file:///a?{options}")).and_then(|it| it.settings());
+    settings.map(|it| it.local.rotation()).map_err(|error| error.to_string())
+}
+
+fn write(path: &Path, bytes: impl AsRef<[u8]>, time: &str) {
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    fs::write(path, bytes).unwrap();
+    let modified = SystemTime::UNIX_EPOCH + Duration::from_millis(unix_ms(time));
+    fs::File::options().append(true).open(path).unwrap().set_modified(modified).unwrap();
+}
+
+fn gzip(text: &str) -> Vec<u8> {
+    let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+    encoder.write_all(text.as_bytes()).unwrap();
+    encoder.finish().unwrap()
+}
+
+/// Returns `path=text` for each visible file below `dir`, and `path/` for an empty directory.
+fn tree(dir: &Path) -> Vec<String> {
+    let mut found = Vec::new();
+    for entry in dir.read_dir().unwrap().map(Result::unwrap) {
+        let (name, path) = (entry.file_name().into_string().unwrap(), entry.path());
+        if path.is_dir() {
+            let below =
+                Some(tree(&path)).filter(|it| !it.is_empty()).unwrap_or(vec![String::new()]);
+            found.extend(below.iter().map(|rest| format!("{name}/{rest}")));
+        } else if name.ends_with(GZIP) {
+            let mut text = String::new();
+            let file = fs::File::open(path).unwrap();
+            flate2::read::MultiGzDecoder::new(file).read_to_string(&mut text).unwrap();
+            found.push(format!("{name}={text}"));
+        } else if !name.starts_with('.') {
+            found.push(format!("{name}={}", fs::read_to_string(path).unwrap()));
+        }
+    }
+    found.sort();
+    found
+}
+
+struct Site {
+    dir: TempDir,
+    log: PathBuf,
+}
+
+impl Site {
+    fn new() -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        Self { log: dir.path().join("app.log"), dir }
+    }
+
+    fn add(&self, name: &str, bytes: impl AsRef<[u8]>, time: &str) {
+        write(&self.dir.path().join(name), bytes, time);
+    }
+
+    /// Rotates a log that got `text` at `time`, waits for the background work, and returns the
+    /// warnings.
+    fn rotate(&self, options: &str, text: &str, time: &str) -> Vec<String> {
+        write(&self.log, text, time);
+        fs::write(Companion::RedoLog.path(&self.log), "").unwrap();
+        let warnings = FileWarnings::default();
+        let mut archive = Archive::new(parse(options).unwrap(), warnings.clone());
+        let id = FileId::at(&self.log).unwrap();
+        assert!(
+            archive.rotate(&self.log, id, unix_ms(time), unix_ms(NOW)),
+            "{:?}",
+            warnings.take()
+        );
+        archive.wait();
+        warnings.take()
+    }
+
+    /// Rotates one log for each time. Its text is its position.
+    fn rotate_all(&self, options: &str, times: &[&str]) -> Vec<String> {
+        for (number, time) in times.iter().enumerate() {
+            assert_eq!(self.rotate(options, &number.to_string(), time), [""; 0]);
+        }
+        tree(self.dir.path())
+    }
+}
+
+#[test]
+fn patterns_name_the_files_of_an_interval_in_order() {
+    let times = ["2026-11-30T10:00Z", "2026-12-31T08:00Z", "2026-12-31T09:30Z"];
+    for (options, expected) in [
+        ("1d&rotate.pattern=old/app-%Y-%m-%d.log", "old/app-2026-12-31.1.log"),
+        ("1d&rotate.pattern=old%2Fapp%20%C3%A9-%25Y%25m%25d.log", "old/app é-20261231.1.log"),
+        ("1d&rotate.pattern=%Y/%m/app-%d.%i.log", "2026/12/app-31.1.log"),
+        ("1d&rotate.pattern=%F/app.log", "2026-12-31/app.1.log"),
+        ("1d&rotate.pattern=app.log.%F", "app.log.2026-12-31.1"),
+        ("1d&rotate.pattern=100%%20 %d%b%y%03i", "100%20 31Dec26001"),
+        ("1d&rotate.pattern=app.%i.log", "app.2.log"),
+        ("1h&rotate.pattern=%Y%j_%T.txt", "2026365_09:00:00.txt"),
+        ("1w&rotate.pattern=%G-W%V.log", "2026-W53.1.log"),
+        ("1w&rotate.pattern=%F", "2026-12-28.1"),
+        ("0&rotate.bytes=1MiB&rotate.pattern=%F_%H%M", "2026-12-31_0930"),
+        ("1mo&rotate.pattern=%Y-%m.log", "2026-12.1.log"),
+        ("3mo&rotate.name=period", "app.log.2026-10.2"),
+        ("1d&rotate.at=9:00&rotate.name=period", "app.log.2026-12-31"),
+    ] {
+        let options = format!("rotate.interval={options}");
+        assert_eq!(Site::new().rotate_all(&options, &times).len(), 3, "{options}");
+        let newest = Site::new().rotate_all(&format!("{options}&rotate.keep=1"), &times);
+        assert_eq!(newest, [format!("{expected}=2")], "{options}");
+    }
+}
+
+#[test]
+fn a_bad_pattern_is_explained() {
+    for (pattern, expected) in [
+        ("old/app.log", "a date or an index"),
+        ("app-%d{yyyy-MM-dd}.log", "without braces"),
+        ("app_{time}.log", "without braces"),
+        ("app-%m-%d.log", "add the year"),
+        ("app-%Y-%M-%d.log", "the month is %m"),
+        ("app-%Y-W%V.log", "(%G)"),
+        ("%Y/%G-W%V.log", "overlap"),
+        ("app-%F-%a.log", "in place of `%a`"),
+        ("app-%F%", "in place of `%`"),
+        ("%i/app.log", "not in a directory"),
+        ("%i.%i", "only one"),
+        ("%F/", "a file's path"),
+        ("%F/../a", "a file's path"),
+        ("app-%F.zip", "only gzip"),
+    ] {
+        let error = parse(&format!("rotate.interval=1d&rotate.pattern={pattern}")).unwrap_err();
+        assert!(error.contains("rotate.pattern") && error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn only_our_files_are_deleted_compressed_or_replaced() {
+    let site = Site::new();
+    let foreign = ["2020-01/app-02.log.bak", "2020-01/app-32.log", "2020-01/app-3.log"];
+    for name in foreign.into_iter().chain(["2020-01/app-04.log"]) {
+        site.add(name, "foreign", "2020-01-01T00:00Z");
+    }
+    fs::write(Companion::RedoLog.path(&site.dir.path().join("2020-01/app-04.log")), "").unwrap();
+    fs::create_dir(site.dir.path().join("2026-12")).unwrap();
+    symlink("../2020-01/app-3.log", site.dir.path().join("2026-12/app-02.log")).unwrap();
+    let mut expected = tree(site.dir.path());
+    let times = ["2026-11-30T10:00Z", "2026-12-01T10:00Z", "2026-12-02T10:00Z"];
+    let found =
+        site.rotate_all("rotate.at=0:00&rotate.keep=2&rotate.pattern=%Y-%m/app-%d.log.gz", &times);
+    expected.extend(["2026-12/app-01.log.gz=1", "2026-12/app-02.1.log=2"].map(str::to_owned));
+    expected.sort();
+    assert_eq!(found, expected);
+}
+
+#[cfg(feature = "cli")]
+#[test]
+fn globs_cover_the_rotated_files_and_no_other_logs() {
+    let rotation = parse("rotate.interval=1d&rotate.pattern=./%b%y%%d*.log").unwrap();
+    let expected = [".????-??*", ""].map(|it| format!("/logs/a{it}")).into_iter().chain(
+        [".log", ".log.gz", ".[0-9]*.log", ".[0-9]*.log.gz"]
+            .map(|it| format!("/logs/???[0-9][0-9]%d?{it}")),
+    );
+    assert_eq!(log_globs("/logs/a".as_ref(), &rotation), Vec::from_iter(expected));
+}
+
+#[test]
+fn two_logs_never_share_the_names_of_a_pattern() {
+    let mut site = Site::new();
+    let options = "rotate.interval=1d&rotate.keep=1&rotate.pattern=old/%F.log";
+    site.rotate_all(options, &["2026-12-01T10:00Z"]);
+    let first_redo_log = Companion::RedoLog.path(&site.log);
+    site.log.set_file_name("other.log");
+    let warnings = site.rotate(options, "other", "2026-12-02T10:00Z");
+    assert!(warnings[0].contains("has the same rotate.pattern as"), "{warnings:?}");
+    let expected = ["old/2026-12-01.log=0", "other.log.2026-12-02T10-00-00.000Z=other"];
+    assert_eq!(tree(site.dir.path()), expected);
+    fs::remove_file(first_redo_log).unwrap();
+    assert_eq!(site.rotate_all(options, &["2026-12-03T10:00Z"]), ["old/2026-12-03.log=0"]);
+}
+
+#[test]
+fn files_of_earlier_options_are_subject_to_retention() {
+    let site = Site::new();
+    let options =
+        ["1mo&rotate.name=period", "1h&rotate.name=period", "1h", "1d&rotate.name=period"];
+    let options = options.into_iter().chain(["1d&rotate.pattern=old/%F"]);
+    for (hour, options) in options.enumerate() {
+        let options = format!("rotate.keep=1&rotate.interval={options}");
+        site.rotate(&options, &hour.to_string(), &format!("2026-12-18T0{hour}:00Z"));
+        let found = tree(site.dir.path());
+        assert!(found.len() == 1 && found[0].ends_with(&format!("={hour}")), "{found:?}");
+    }
+}
+
+#[test]
+fn compression_never_replaces_a_different_archive() {
+    let site = Site::new();
+    for (day, archived) in [(1, "same"), (2, "other"), (3, "sam")] {
+        site.add(&format!("app.log.2026-12-0{day}"), "same", NOW);
+        site.add(&format!("app.log.2026-12-0{day}.gz"), gzip(archived), NOW);
+    }
+    let options = "rotate.interval=1d&rotate.name=period&rotate.compress=true";
+    let warnings = site.rotate(options, "new", "2026-12-04T00:00Z");
+    assert!(warnings[0].contains("02.gz exists with other lines"), "{warnings:?}");
+    let expected = ["1.gz=same", "2.gz=other", "2=same", "3.gz=sam", "3=same", "4=new"];
+    assert_eq!(tree(site.dir.path()), expected.map(|it| format!("app.log.2026-12-0{it}")));
+}
+
+fn on_another_file_system(site: &Site) -> TempDir {
+    let device = |path: &Path| path.metadata().unwrap().dev();
+    let mut roots = ["/dev/shm", env!("CARGO_MANIFEST_DIR")].into_iter();
+    tempfile::tempdir_in(roots.find(|it| device(it.as_ref()) != device(site.dir.path())).unwrap())
+        .unwrap()
+}
+
+#[test]
+fn files_are_moved_to_another_file_system() {
+    let site = Site::new();
+    let other = on_another_file_system(&site);
+    let pattern = format!("{}/%Y-%m/%d.%i.log.gz", other.path().display());
+    let times = ["2026-11-30T10:00Z", "2026-12-01T10:00Z", "2026-12-01T11:00Z"];
+    let options = format!("rotate.interval=1d&rotate.keep=2&rotate.pattern={pattern}");
+    assert_eq!(site.rotate_all(&options, &times), [""; 0]);
+    assert_eq!(tree(other.path()), ["2026-12/01.0.log.gz=1", "2026-12/01.1.log=2"]);
+}
+
+#[test]
+fn an_interrupted_copy_is_continued_and_keeps_the_modification_time() {
+    let text = String::from_iter((0..50_000).map(|number| format!("line {number}\n")));
+    let rotation = parse("rotate.interval=1d&rotate.pattern=%F").unwrap();
+    for (name, result) in
+        [("2020-01-01", "2020-01-01.gz"), ("app.log.2020-01-01T00-00-00.moving", "2020-01-01")]
+    {
+        let site = Site::new();
+        site.add(name, &text, NOW);
+        let names = Names::new(&site.log, &rotation);
+        let waiting = names.waiting().unwrap();
+        // Each run is cancelled after two reads, so it completes only if it continues the last one.
+        let runs = (0..20).position(|_| {
+            let checks = std::cell::Cell::new(0);
+            let is_cancelled = || checks.replace(checks.get() + 1) >= 2;
+            let copier = Copier::lock(&site.log, None, &names, &is_cancelled).unwrap();
+            match waiting.first() {
+                Some(file) => copier.relocate(file).is_ok(),
+                None => copier.compress(&names.list(unix_ms(NOW)).unwrap()[0]).is_ok(),
+            }
+        });
+        assert!(runs > Some(1), "{runs:?}");
+        assert!(tree(site.dir.path()) == [format!("{result}={text}")]);
+        let modified = site.dir.path().join(result).metadata().unwrap().mtime();
+        assert_eq!(modified.cast_unsigned() * 1000, unix_ms(NOW));
+    }
+}
+
+#[test]
+fn a_move_that_was_interrupted_before_its_last_step_is_not_repeated() {
+    let site = Site::new();
+    site.add("app.log.2020-01-01T00-00-00.moving", "lines", NOW);
+    let rotation = parse("rotate.interval=1d&rotate.pattern=%F").unwrap();
+    let names = Names::new(&site.log, &rotation);
+    let file = names.waiting().unwrap().remove(0);
+    let checks = std::cell::Cell::new(0);
+    let is_cancelled = || checks.replace(checks.get() + 1) == 1 || checks.get() == 3;
+    let copier = Copier::lock(&site.log, None, &names, &is_cancelled).unwrap();
+    copier.relocate(&file).unwrap_err();
+    fs::rename(names.partial_for(&file), site.dir.path().join("2020-01-01")).unwrap();
+    copier.relocate(&file).unwrap();
+    assert_eq!(tree(site.dir.path()), ["2020-01-01=lines"]);
+}
+
+/// Only the command's build is certain to have a time zone database.
+#[cfg(feature = "cli")]
+mod zones {
+    use super::*;
+
+    #[test]
+    fn files_of_the_repeated_hour_are_deleted_in_the_order_of_writing() {
+        let options = "time_zone=Europe/Berlin&rotate.interval=10m&rotate.keep=1";
+        let times = ["2026-10-25T00:55Z", "2026-10-25T01:05Z"];
+        for (names, expected) in [
+            ("name=period", "app.log.2026-10-25T02-00=1"),
+            ("pattern=%F_%H%M", "2026-10-25_0200=1"),
+        ] {
+            let found = Site::new().rotate_all(&format!("{options}&rotate.{names}"), &times);
+            assert_eq!(found, [expected]);
+        }
+    }
+
+    #[test]
+    fn an_interval_ends_once_at_its_local_time_or_when_the_clock_skips_that() {
+        for (options, time, end) in [
+            ("at=02:30", "2026-03-28T12:00Z", "2026-03-29T01:00Z"),
+            ("at=02:30", "2026-03-29T01:00Z", "2026-03-30T00:30Z"),
+            ("at=02:30", "2026-10-24T12:00Z", "2026-10-25T00:30Z"),
+            ("at=02:30", "2026-10-25T01:10Z", "2026-10-26T01:30Z"),
+            ("at=Sun%206:00", "2026-10-20T00:00Z", "2026-10-25T05:00Z"),
+            ("at=0:15&rotate.interval=6h", "2026-01-01T00:00Z", "2026-01-01T05:15Z"),
+            ("interval=1mo", "2028-02-29T22:59Z", "2028-02-29T23:00Z"),
+            ("interval=1mo&rotate.at=3:00", "2026-03-01T02:00Z", "2026-04-01T01:00Z"),
+            ("interval=12mo", "2026-06-01T00:00Z", "2026-12-31T23:00Z"),
+        ] {
+            let rotation = parse(&format!("time_zone=Europe/Berlin&rotate.{options}")).unwrap();
+            assert_eq!(
+                rotation.end_of_period(unix_ms(time)),
+                Some(unix_ms(end)),
+                "{options} {time}"
+            );
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn periods_ascend_and_end_exactly_where_the_next_begins(
+            zone in prop::sample::select(&["Europe/Berlin", "America/Havana", "Australia/Lord_Howe"]),
+            interval in prop::sample::select(&["1h", "90m", "1d", "1w", "1mo"]),
+            (hour, minute) in (0..4, 0..60),
+            changes in 1..5,
+            before_ms in 1..7_200_000_u64,
+        ) {
+            let options = format!("rotate.interval={interval}&rotate.at={hour}:{minute}");
+            let rotation = parse(&format!("time_zone={zone}&{options}")).unwrap();
+            let next_change = |ms, _| rotation.zone.next_change_ms(ms).unwrap();
+            let mut time_ms = (0..changes).fold(unix_ms(NOW), next_change) - before_ms;
+            for _ in 0..4 {
+                let end_ms = rotation.end_of_period(time_ms).unwrap();
+                for inside_ms in [time_ms.midpoint(end_ms - 1), end_ms - 1] {
+                    prop_assert_eq!(rotation.period_of(inside_ms), rotation.period_of(time_ms));
+                }
+                prop_assert!(rotation.period_of(end_ms) > rotation.period_of(time_ms));
+                time_ms = end_ms;
+            }
+        }
+    }
+}
+
+proptest! {
+    #[test]
+    fn every_name_of_an_accepted_pattern_is_recognized(
+        text in "(%Y|%y|%m|%b|%d|%j|%F|%F|%G%V|%H|%M|%T|%i|%02i|%%|[-./ 1aé|]){1,6}",
+        local_ms in 0..3_000_000_000_000_i64,
+        index in 0..2000_u32,
+    ) {
+        if let Ok(pattern) = Pattern::parse(&text) {
+            let name = pattern.name(local_ms, index);
+            prop_assert_eq!(pattern.read(&name).map(|it| it.1), Some(index), "{}", name);
+        }
+    }
+}
