@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use crate::config::value::{ByName, Confidential, OptionValue, display_duration};
 use crate::config::{Codec, Compression, Config, ConfigError, Directives, SpoolSync, URL};
+use crate::local::RotationInterval;
 use crate::primitives::event::Event;
 use crate::primitives::warning::Warning;
-use crate::local::RotationInterval;
 use crate::record::Severity;
 
 /// A chainable configuration with one typed method per option. Sizes are in bytes.

@@ -60,7 +60,6 @@ pub use crate::config::option::OptionSpec;
 #[doc(hidden)]
 pub use crate::config::settings::Role;
 pub use crate::config::settings::Settings;
-pub use crate::local::RotationInterval;
 pub use crate::config::table::{
     BatchSettings, ClientSettings, FleetSettings, OPTIONS, RingSettings, SaslSettings,
     SessionSettings, SpoolSettings, TlsSettings, TransportSettings,
@@ -71,6 +70,7 @@ pub use crate::config::value::parse_bytes;
 #[doc(hidden)]
 pub use crate::config::value::parse_duration;
 pub use crate::config::value::{Accepts, Kind, OptionValue};
+pub use crate::local::RotationInterval;
 use crate::local::line::Layout;
 use crate::primitives::ids::DESTINATIONS_MAX;
 use crate::primitives::vec_map::VecMap;

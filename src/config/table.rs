@@ -9,13 +9,13 @@ use std::time::Duration;
 use crate::batch::Codec;
 use crate::config::accepted::{
     self, ATTRIBUTES, CLIENT_ID, COMMAND, DIRECTIVES, HOSTS, HTTP_HEADERS, HTTP_PATH, HTTP_QUERY,
-    MODE, NAME, PATTERN, ROTATE_AT, PLACES, PROXY, RATE, RECORDED, REDACT, SASL_EXTENSIONS, SERVER_NAME,
-    SEVERITY, TIME_ZONE, TOPIC, USERNAME, VARIABLE, ZOOKEEPER_PATH, bytes, choice, count, duration,
-    micros, range,
+    MODE, NAME, PATTERN, PLACES, PROXY, RATE, RECORDED, REDACT, ROTATE_AT, SASL_EXTENSIONS,
+    SERVER_NAME, SEVERITY, TIME_ZONE, TOPIC, USERNAME, VARIABLE, ZOOKEEPER_PATH, bytes, choice,
+    count, duration, micros, range,
 };
 use crate::config::choices::{
-    Compression, Console, Control, Discovery, Format, MONTHS, RingFull, RotatedName, SYNCS, SaslMechanism,
-    SpoolFull, SpoolOrder, SpoolStore, Template, Timestamps,
+    Compression, Console, Control, Discovery, Format, MONTHS, RingFull, RotatedName, SYNCS,
+    SaslMechanism, SpoolFull, SpoolOrder, SpoolStore, Template, Timestamps,
 };
 use crate::config::endpoint::{Api, escape_query};
 use crate::config::error::{ConfigError, excerpt};

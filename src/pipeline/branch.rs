@@ -30,6 +30,8 @@ pub(super) struct Prepared {
     pub(super) stores: Stores,
     pub(super) shared: DestinationContext,
     slot_dirs: SlotDirs,
+    /// Whether the directories held no slot before ours.
+    was_vacant: bool,
     encoders: Vec<Encoder>,
 }
 
@@ -60,7 +62,10 @@ impl Prepared {
     ) -> Result<Self, StartError> {
         let slot_dirs = SlotDirs::of(&settings);
         let counters = Arc::<Counters>::default();
-        reclaim::run(&slot_dirs, &settings, &clock, &counters.batch);
+        let was_vacant = slot_dirs.is_vacant(None);
+        if !was_vacant {
+            reclaim::run(&slot_dirs, &settings, &clock, &counters.batch);
+        }
         let topic_metadata = prepare::topic_metadata(&settings);
         let encoder = |_| Encoder::new(settings.clone(), topic_metadata.clone(), pid);
         let encoders = (0..workers::encoder_count(&settings.batch)).map(encoder);
@@ -68,7 +73,7 @@ impl Prepared {
         let (stores, ()) = Stores::make(&slot_dirs, &settings, add)?;
         let shared =
             stores.share(settings, clock, topic_metadata, FlushTracker::default(), counters);
-        Ok(Self { stores, shared, slot_dirs, encoders })
+        Ok(Self { stores, shared, slot_dirs, was_vacant, encoders })
     }
 
     /// Builds this destination's batcher, which reads from `rings`, and its sender. Returns the
@@ -82,7 +87,7 @@ impl Prepared {
         mut others: Vec<Box<dyn RecordSource>>,
         warnings: Arc<Warnings>,
     ) -> Branch {
-        let Self { stores, shared, slot_dirs, mut encoders } = self;
+        let Self { stores, shared, slot_dirs, was_vacant, mut encoders } = self;
         encoders.iter_mut().for_each(|encoder| encoder.set_arena_bytes(arena.bytes()));
         let telemetry = Telemetry::new(&shared, arena, &stores.writer, warnings);
         let workers = Workers::new(encoders, shared.counters.clone());
@@ -94,15 +99,18 @@ impl Prepared {
         );
         let durability =
             DurabilityWarnings::new(&shared, &stores.writer.disk_status(), &stores.slot);
-        let has_orphans = slot_dirs.has_orphans();
+        let has_orphans = !was_vacant && slot_dirs.has_orphans();
         let starts_now = has_orphans || !others.is_empty();
         if !others.is_empty() {
             orphan::keep_positions(&slot_dirs, &stores.adopt_options(&shared.settings));
             others.iter_mut().for_each(|source| source.count_in(&shared.counters));
             others.iter_mut().for_each(|source| source.begin(&stores.slot, shared.clock));
         }
-        let (writer, sender, adoption) =
+        let (writer, sender, mut adoption) =
             stores.assemble(&shared, slot_dirs.clone(), Some(arena.clone()), RejectionMode::Split);
+        if was_vacant {
+            adoption.count_as_scanned();
+        }
         let backpressure = Backpressure::new(shared.instance, slot_dirs, shared.notifier.clone());
         let mut batcher = Batcher::new(
             shared.clone(),

@@ -1,15 +1,21 @@
 //! The time zone of log lines and of file rotation.
 
+use std::io::ErrorKind;
 use std::panic::AssertUnwindSafe;
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use jiff::fmt::strtime::{self, BrokenDownTime, Config, PosixCustom};
 use jiff::tz::{Offset, TimeZone};
 use jiff::{Timestamp, ZonedDateTime};
 
+use crate::sys::file::read_short;
+
 /// When daylight saving time begins and ends if `TZ` names it without a rule. The C library also
 /// uses the dates of the United States.
 const DEFAULT_RULE: &str = "M3.2.0,M11.1.0";
+const ZONES_DIR: &str = "/usr/share/zoneinfo";
+const SYSTEM_ZONE: &str = "/etc/localtime";
 
 /// A time zone, with the rules that it had when it was loaded. The default is UTC.
 #[derive(Clone, Debug, Default)]
@@ -29,7 +35,7 @@ impl Zone {
         } else if name.eq_ignore_ascii_case("local") {
             local()
         } else {
-            TimeZone::get(name).map_err(|_| {
+            by_name(name).ok_or({
                 "utc, local, or a zone of the system's time zone database (tzdata), such as \
                  Europe/Berlin"
             })?
@@ -56,7 +62,8 @@ impl Zone {
     pub(crate) fn highest_local_ms(&self, unix_ms: u64) -> i64 {
         let next = Timestamp::from_millisecond(unix_ms.cast_signed().saturating_add(1)).ok();
         let change = self.rules().zip(next).and_then(|(rules, next)| rules.preceding(next).next());
-        let before_ms = change.and_then(|it| u64::try_from(it.timestamp().as_millisecond() - 1).ok());
+        let before_ms =
+            change.and_then(|it| u64::try_from(it.timestamp().as_millisecond() - 1).ok());
         self.local_ms(unix_ms).max(before_ms.map_or(i64::MIN, |ms| self.local_ms(ms)))
     }
 
@@ -96,7 +103,7 @@ impl RuntimeZone {
     /// Loads the zone by its name, or else returns one with its current offset.
     pub(crate) fn load(&self) -> Zone {
         let offset = Offset::from_seconds(self.offset_seconds).unwrap_or(Offset::UTC);
-        Zone::with_rules(TimeZone::get(&self.name).unwrap_or_else(|_| TimeZone::fixed(offset)))
+        Zone::with_rules(by_name(&self.name).unwrap_or_else(|| TimeZone::fixed(offset)))
     }
 }
 
@@ -104,17 +111,43 @@ impl RuntimeZone {
 pub(crate) fn local() -> TimeZone {
     // jiff caches the system's zone for minutes, but frameworks such as Django set `TZ` while they
     // start.
-    let named = std::env::var("TZ").ok().and_then(|value| parse_tz(&value));
+    let named = match std::env::var("TZ") {
+        Ok(value) if value.trim_start_matches(':') != SYSTEM_ZONE => parse_tz(&value),
+        _ => linked_system_zone(),
+    };
     named.or_else(|| TimeZone::try_system().ok()).unwrap_or(TimeZone::UTC)
+}
+
+fn linked_system_zone() -> Option<TimeZone> {
+    match std::fs::read_link(SYSTEM_ZONE) {
+        Ok(target) => read_zone_file(target.to_str()?.rsplit_once("zoneinfo/")?.1),
+        Err(error) => (error.kind() == ErrorKind::NotFound).then_some(TimeZone::UTC),
+    }
+}
+
+fn by_name(name: &str) -> Option<TimeZone> {
+    read_zone_file(name).or_else(|| TimeZone::get(name).ok())
+}
+
+/// Reads a zone whose name is spelled exactly. jiff's lookup would first list the whole database.
+fn read_zone_file(name: &str) -> Option<TimeZone> {
+    let is_legal = |c: char| c.is_ascii_alphanumeric() || "/_+-".contains(c);
+    if !name.starts_with(char::is_uppercase) || !name.chars().all(is_legal) {
+        return None;
+    }
+    let dir = std::env::var_os("TZDIR").filter(|dir| !dir.is_empty());
+    let dir = dir.map_or_else(|| ZONES_DIR.into(), PathBuf::from);
+    TimeZone::tzif(name, &read_short(dir.join(name)).ok()?).ok()
 }
 
 /// Parses a value of `TZ` that is a zone's name, or a POSIX definition such as `CET-1CEST`.
 fn parse_tz(value: &str) -> Option<TimeZone> {
     let value = value.trim_start_matches(':');
-    TimeZone::get(value.trim_start_matches("posix/"))
-        .or_else(|_| TimeZone::posix(value))
-        .or_else(|_| TimeZone::posix(&format!("{value},{DEFAULT_RULE}")))
-        .ok()
+    let name = value.trim_start_matches("posix/");
+    read_zone_file(name)
+        .or_else(|| TimeZone::posix(value).ok())
+        .or_else(|| TimeZone::get(name).ok())
+        .or_else(|| TimeZone::posix(&format!("{value},{DEFAULT_RULE}")).ok())
 }
 
 /// Parses what a clock shows, in a `strftime` format that has at least a date, into milliseconds

@@ -7,8 +7,8 @@ use std::{fs, io};
 
 use crate::primitives::ids::InstanceId;
 use crate::slots::files::{
-    ARENA_FILE, CLIENT_PREFIX, DESTINATION_FILE, NEW_SLOT_FILE, SCAN_MARK_PREFIX, SLOT_FILE,
-    SPOOL_DIR_FILE, application_dir, is_empty_but_for_the_lock,
+    ARENA_FILE, DESTINATION_FILE, NEW_SLOT_FILE, SLOT_FILE, SPOOL_DIR_FILE, application_dir,
+    is_empty_but_for_the_lock, is_marker,
 };
 use crate::slots::stats_file;
 use crate::sys::file::remove_if_exists;
@@ -66,25 +66,28 @@ fn remove_unused_above(slot_dir: &Path) {
         stats_file::remove(application_dir, instance);
     }
     for dir in slot_dir.ancestors().skip(1).take_while(|dir| dir.starts_with(application_dir)) {
-        remove_leftover_markers(dir);
+        let is_gone =
+            || fs::remove_dir(dir).err().is_none_or(|it| it.kind() == io::ErrorKind::NotFound);
         // This fails while other slots exist.
-        let _other_slots = fs::remove_dir(dir);
+        if !(is_gone() || remove_leftover_markers(dir) && is_gone()) {
+            return;
+        }
     }
 }
 
 /// Empties `dir` if it contains no slots, only the marker files that record the last scan for
-/// orphans and the client's name. The directory can then be removed.
-fn remove_leftover_markers(dir: &Path) {
-    let entries = || fs::read_dir(dir).into_iter().flatten().flatten();
-    let is_mark = |entry: fs::DirEntry| {
-        let has_prefix =
-            |it: &&str| entry.file_name().as_encoded_bytes().starts_with(it.as_bytes());
-        [SCAN_MARK_PREFIX, CLIENT_PREFIX].iter().any(has_prefix)
-    };
-    if entries().all(is_mark) {
-        // A marker that is created concurrently keeps the directory until the next cleanup.
-        entries().for_each(|mark| drop(fs::remove_file(mark.path())));
+/// orphans and the client's name. Returns whether it did.
+fn remove_leftover_markers(dir: &Path) -> bool {
+    let mut marks = Vec::new();
+    for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
+        if !is_marker(&entry.file_name()) {
+            return false;
+        }
+        marks.push(entry.path());
     }
+    // A marker that is created concurrently keeps the directory until the next cleanup.
+    marks.iter().for_each(|mark| drop(fs::remove_file(mark)));
+    true
 }
 
 fn is_gone_or_not_empty(error: &io::Error) -> bool {

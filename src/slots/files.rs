@@ -81,6 +81,12 @@ pub(super) fn marked_client(folder: &Path) -> Option<String> {
     entries.find_map(|it| Some(it.file_name().to_str()?.strip_prefix(CLIENT_PREFIX)?.to_owned()))
 }
 
+/// Returns whether `name` is that of a marker of the last scan for orphans, or of a client.
+pub(super) fn is_marker(name: &OsStr) -> bool {
+    let has_prefix = |prefix: &&str| name.as_encoded_bytes().starts_with(prefix.as_bytes());
+    [SCAN_MARK_PREFIX, CLIENT_PREFIX].iter().any(has_prefix)
+}
+
 /// Returns the application directory, `<root>/<name>`, that contains `slot_dir`.
 pub(crate) fn application_dir(slot_dir: &Path) -> &Path {
     let above = |dir: &Path| dir.parent().filter(|dir| dir.ends_with(SLOTS_DIR)).is_some();

@@ -144,7 +144,7 @@ impl Slot {
         let lock = SlotLock::acquire(&fresh)?.ok_or(io::ErrorKind::NotFound)?;
         self.mark_client(&fresh)?;
         write_destination(&fresh, self.destination.as_ref())?;
-        write_slot_file(&fresh, &self.ring_dir, &self.owner, &self.notes)?;
+        fs::write(fresh.join(SLOT_FILE), names(&self.ring_dir, &self.owner, &self.notes))?;
         fs::rename(&fresh, &self.spool_dir)?;
         self.spool_locks.push(lock);
         Ok(())
@@ -269,13 +269,17 @@ impl Slot {
             remove_empty(&self.ring_dir)?;
         }
         // This directory remains if the disk was too full to finish creating it.
-        remove_unused(&self.unfinished_dir())?;
+        if self.spool_locks.is_empty() || self.unfinished_dir().exists() {
+            remove_unused(&self.unfinished_dir())?;
+        }
         loss_files::remove(&self.spool_dir)?;
         remove_if_exists(&self.spool_dir.join(SLOT_FILE))?;
         crash_point(Point::SlotEmptied);
         remove_empty(&self.spool_dir)?;
         (self.ring_lock, self.spool_locks) = (None, Vec::new());
-        [&self.ring_dir, &self.spool_dir].into_iter().for_each(|dir| remove_emptied(dir));
+        self.dirs().for_each(remove_emptied);
+        // No file is left that dropping would have to release.
+        NO_OWNER.clone_into(&mut self.owner);
         Ok(())
     }
 }

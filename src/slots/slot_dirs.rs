@@ -4,6 +4,7 @@
 //! removes directories whose creation never finished, and turns rings that have lost their spool
 //! into slots of their own. [`Slot`] manages a slot once it is owned.
 
+use std::ffi::OsStr;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,11 +18,12 @@ use crate::slots::control::CONTROL_FILE;
 use crate::slots::files::{
     ARENA_FILE, DAMAGED_ARENA_FILE, DESTINATION_FILE, NO_OWNER, POSITIONS_FILE, SLOT_FILE,
     SLOTS_DIR, SPOOL_DIR_FILE, UNREADABLE_ARENA_FILE, application_dir, client_mark,
-    holds_slot_files, instances_in, is_empty_but_for_the_lock, read_destination, read_names,
-    sync_destination, write_slot_file,
+    holds_slot_files, instances_in, is_empty_but_for_the_lock, is_marker, read_destination,
+    read_names, sync_destination, write_slot_file,
 };
 use crate::slots::notes::Notes;
 use crate::slots::slot::{UNFINISHED_EXTENSION, random_instance, unfinished_extension};
+use crate::slots::stats_file::STATS_DIR;
 use crate::slots::{Slot, SlotError, StatsFileWriter, loss_files};
 use crate::spool;
 use crate::spool::BLOCK_BYTES;
@@ -243,6 +245,21 @@ impl SlotDirs {
                     || self.ring_dir(instance).join(ARENA_FILE).exists()
             }
         }
+    }
+
+    /// Returns whether the [searched](Self::searched) directories are known to hold no slot, not even
+    /// an unfinished one, other than `own`. This is the usual case, and cheaper to find than orphans.
+    pub(crate) fn is_vacant(&self, own: Option<InstanceId>) -> bool {
+        let own = own.map(|own| own.to_string());
+        let is_ours = |name: &OsStr| is_marker(name) || own.as_deref().is_some_and(|it| name == it);
+        let is_vacant = |root: &Path| {
+            let dir = root.join(&self.name);
+            holds_only(&dir, &|name| match name == SLOTS_DIR {
+                true => holds_only(&dir.join(name), &is_ours),
+                false => name == STATS_DIR || name == CONTROL_FILE,
+            })
+        };
+        is_vacant(&self.spool) && (self.ring == self.spool || is_vacant(&self.ring))
     }
 
     /// Lists all slots of the application, including those of running processes.
@@ -538,6 +555,14 @@ impl SlotDirs {
     }
 }
 
+/// Returns whether `dir` is known to be missing, or to have only entries that are expected.
+fn holds_only(dir: &Path, is_expected: &dyn Fn(&OsStr) -> bool) -> bool {
+    match fs::read_dir(dir) {
+        Ok(mut entries) => entries.all(|entry| entry.is_ok_and(|it| is_expected(&it.file_name()))),
+        Err(error) => error.kind() == io::ErrorKind::NotFound,
+    }
+}
+
 /// Returns true only if `dir` is known not to exist. An I/O error proves nothing.
 fn is_gone(dir: &Path) -> bool {
     matches!(dir.try_exists(), Ok(false))
@@ -588,6 +613,11 @@ pub(crate) fn check_chosen(
 /// An orphan whose arena was already recovered and removed is not counted, since it needs almost no
 /// space beyond its records.
 pub(crate) fn count_beside(dir: &Path) -> u64 {
+    // On tmpfs, a directory has two links, and one more for each directory in it.
+    let has_one_directory = |dir: &Path| fs::metadata(dir).is_ok_and(|it| it.nlink() == 3);
+    if dir.ancestors().skip(1).take(3).all(has_one_directory) {
+        return 1;
+    }
     let root = application_dir(dir).parent().map(fs::read_dir);
     let names = root.into_iter().flatten().flatten().flatten().map(|name| name.path());
     let folders = names.flat_map(|name| [name.join(SLOTS_DIR), name]);

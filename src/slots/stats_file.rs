@@ -57,9 +57,7 @@ impl StatsFileWriter {
         if text.len() > TEXT_BYTES_MAX {
             return Err(io::ErrorKind::FileTooLarge.into());
         }
-        let is_there = |file: &Descriptor<File>| {
-            file.get().and_then(File::metadata).is_ok_and(|metadata| metadata.nlink() > 0)
-        };
+        let is_there = |file: &Descriptor<File>| file.metadata().is_ok_and(|it| it.nlink() > 0);
         let file = match self.file.take().filter(is_there) {
             Some(file) => file,
             None => Descriptor::at(create(&self.path)?, &self.path),

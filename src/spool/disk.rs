@@ -59,6 +59,10 @@ pub(crate) trait DiskFile: FileExt + Debug + Send + std::marker::Sync {
     fn truncate(&self, bytes: u64) -> io::Result<()>;
     /// Syncs the file's data to the disk.
     fn sync(&self) -> io::Result<()>;
+    /// Maps the first `bytes` of a file from [`Disk::allocate`].
+    fn map(&self, _bytes: u64) -> io::Result<Mapping> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 }
 
 /// The real file system.
@@ -147,6 +151,10 @@ impl DiskFile for ReopeningFile {
 
     fn sync(&self) -> io::Result<()> {
         self.with(File::sync)
+    }
+
+    fn map(&self, bytes: u64) -> io::Result<Mapping> {
+        self.with(|file| Mapping::of_file(file, bytes))
     }
 }
 

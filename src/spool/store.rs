@@ -83,7 +83,7 @@ impl Store {
         let disk = &directory.disk;
         let file = disk.allocate(path, bytes)?;
         let store = match directory.store {
-            StoreKind::Mapped => disk.map(path).and_then(|mapping| {
+            StoreKind::Mapped => file.map(bytes).and_then(|mapping| {
                 mapping.populate(0..mapping.len())?;
                 Ok(Store::Mapped(mapping))
             }),

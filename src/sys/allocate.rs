@@ -24,9 +24,7 @@ const PIECE_BYTES: usize = 1 << 20;
 /// Those of `open` and `fallocate`, or `FileTooLarge` if `bytes` exceeds `RLIMIT_FSIZE`, where the
 /// kernel would send a fatal signal.
 pub(crate) fn create_allocated(path: &Path, bytes: u64) -> io::Result<File> {
-    let options = &mut OpenOptions::new();
-    let file = open_private(path, options.read(true).write(true).create_new(true))?;
-    crash_point(Point::SegmentCreated);
+    let file = create_empty(path)?;
     match preallocate(&file, bytes) {
         Ok(()) => Ok(file),
         Err(error) => {
@@ -36,12 +34,19 @@ pub(crate) fn create_allocated(path: &Path, bytes: u64) -> io::Result<File> {
     }
 }
 
+/// Creates an empty file with mode 0600. It must not exist yet.
+pub(super) fn create_empty(path: &Path) -> io::Result<File> {
+    let file = open_private(path, OpenOptions::new().read(true).write(true).create_new(true))?;
+    crash_point(Point::SegmentCreated);
+    Ok(file)
+}
+
 /// Like [`create_allocated`], but allocates no blocks.
 pub(super) fn create_sparse(path: &Path, bytes: u64) -> io::Result<File> {
     if bytes > file_bytes_limit()? {
         return Err(io::Error::from_raw_os_error(libc::EFBIG));
     }
-    let file = create_allocated(path, 0)?;
+    let file = create_empty(path)?;
     file.set_len(bytes).inspect_err(|_| discard(&file, path))?;
     Ok(file)
 }

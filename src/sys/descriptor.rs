@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use crate::sys::file_id::FileId;
 
 /// logdrive moves its descriptors to numbers from three quarters of this value upwards (768), or of
-/// `RLIMIT_NOFILE` if that is lower. Higher numbers would enlarge the kernel's descriptor table,
+/// `RLIMIT_NOFILE` if that leaves none. Higher numbers would enlarge the kernel's descriptor table,
 /// which every `fork` copies.
 const NUMBER_RANGE: libc::rlim_t = 1024;
 
@@ -48,9 +48,9 @@ impl<T: AsFd + From<OwnedFd>> Descriptor<T> {
     /// opened. This detects that the application has closed and reused the descriptor number even
     /// before this call. No other process may replace the file at `path`.
     pub(crate) fn at(inner: T, path: &Path) -> Self {
-        let mut descriptor = Self::new(inner);
-        descriptor.id = FileId::at(path).or(descriptor.id);
-        descriptor
+        let Some(id) = FileId::at(path) else { return Self::new(inner) };
+        let inner = duplicate_high(inner.as_fd()).map_or(inner, T::from);
+        Self { inner: ManuallyDrop::new(inner), id: Some(id), is_lost: AtomicBool::new(false) }
     }
 }
 
@@ -157,10 +157,23 @@ pub(crate) fn duplicate_appending(id: FileId) -> Option<File> {
 }
 
 pub(super) fn duplicate_high(original: BorrowedFd<'_>) -> Option<OwnedFd> {
+    duplicate_within(original, NUMBER_RANGE).or_else(|| duplicate_within(original, number_limit()))
+}
+
+/// Returns `RLIMIT_NOFILE`, but at most [`NUMBER_RANGE`].
+fn number_limit() -> libc::rlim_t {
     let mut limit = libc::rlimit { rlim_cur: NUMBER_RANGE, rlim_max: 0 };
     // SAFETY: `limit` has room for the result, and keeps its value after a failure.
     unsafe { libc::getrlimit(libc::RLIMIT_NOFILE, &raw mut limit) };
-    let lowest = (limit.rlim_cur.min(NUMBER_RANGE) / 4 * 3) as RawFd;
+    limit.rlim_cur.min(NUMBER_RANGE)
+}
+
+fn lowest_number(range: libc::rlim_t) -> RawFd {
+    (range / 4 * 3) as RawFd
+}
+
+fn duplicate_within(original: BorrowedFd<'_>, range: libc::rlim_t) -> Option<OwnedFd> {
+    let lowest = lowest_number(range);
     if original.as_raw_fd() >= lowest {
         return None;
     }

@@ -3,8 +3,8 @@
 //! Every function here may block on the disk.
 
 use std::ffi::CString;
-use std::fs::{DirBuilder, File, OpenOptions, Permissions};
-use std::io;
+use std::fs::{DirBuilder, File, Metadata, OpenOptions, Permissions};
+use std::io::{self, Read};
 use std::mem::MaybeUninit;
 use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStrExt;
@@ -27,6 +27,9 @@ pub enum Sync {
 }
 
 const PRIVATE_MODE: u32 = 0o700;
+/// The first buffer of [`read_short`], and its limit.
+const SHORT_BYTES: usize = 4 << 10;
+const SHORT_BYTES_MAX: usize = 1 << 20;
 
 /// Creates the directory `path` and its missing parents with mode 0700, or checks the existing one.
 ///
@@ -38,9 +41,6 @@ const PRIVATE_MODE: u32 = 0o700;
 /// `PermissionDenied` if the directory belongs to another user, because files that others can
 /// modify are not safe to map. `NotADirectory` or a loop error if it is a file or a symbolic link.
 pub fn create_private_directory(path: &Path) -> io::Result<()> {
-    if let Some(parent) = path.parent() {
-        create_parents(parent, PRIVATE_MODE)?;
-    }
     create_directory(path, PRIVATE_MODE)?;
     check_private_directory(path)
 }
@@ -52,6 +52,12 @@ pub fn create_private_directory(path: &Path) -> io::Result<()> {
 ///
 /// As for [`create_private_directory`], and `NotFound` if it does not exist.
 pub(crate) fn check_private_directory(path: &Path) -> io::Result<()> {
+    let is_private = |it: Metadata| {
+        it.is_dir() && it.mode() & 0o777 == PRIVATE_MODE && it.uid() == effective_user()
+    };
+    if std::fs::symlink_metadata(path).is_ok_and(is_private) {
+        return Ok(());
+    }
     let directory = open_directory(path)?;
     let metadata = directory.metadata()?;
     if metadata.uid() != effective_user() {
@@ -127,11 +133,21 @@ fn check_access(path: &Path, access: libc::c_int) -> io::Result<()> {
     if is_denied { Err(error) } else { Ok(()) }
 }
 
-/// Creates the directory `path`. Returns false if it already exists.
+/// Creates the directory `path`, and its parents as [`create_parents`] does. Returns false if the
+/// name already exists.
 fn create_directory(path: &Path, mode: u32) -> io::Result<bool> {
-    match DirBuilder::new().mode(mode).create(path) {
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
-        created => created.map(|()| true),
+    let create = || DirBuilder::new().mode(mode).create(path);
+    let created = match (create(), path.parent()) {
+        (Err(error), Some(above)) if error.kind() == io::ErrorKind::NotFound => {
+            create_parents(above, mode)?;
+            create()
+        }
+        (created, _) => created,
+    };
+    match created {
+        Ok(()) => Ok(true),
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists || path.is_dir() => Ok(false),
+        Err(error) => Err(error),
     }
 }
 
@@ -139,12 +155,15 @@ fn create_directory(path: &Path, mode: u32) -> io::Result<bool> {
 /// the owner of the directory above them.
 pub(crate) fn create_parents(path: &Path, mode: u32) -> io::Result<()> {
     let Some(above) = path.parent() else { return Ok(()) };
-    if path.as_os_str().is_empty() || path.is_dir() {
+    if !create_directory(path, mode)? {
         return Ok(());
     }
-    create_parents(above, mode)?;
+    // The group has no access to a private directory, so only its owner matters.
+    let stays_roots =
+        || mode == PRIVATE_MODE && std::fs::metadata(above).is_ok_and(|it| it.uid() == 0);
     // A descriptor is used because the parent's owner could replace the path with a symbolic link.
-    if create_directory(path, mode)?
+    if !stays_roots()
+        && effective_user() == 0
         && let Ok(directory) = open_directory(path)
     {
         give_to_owner_of(&directory, above);
@@ -227,18 +246,23 @@ pub(crate) struct FileSystem {
 impl FileSystem {
     /// Returns the file system of the existing directory `path`.
     pub(crate) fn of(path: &Path) -> io::Result<FileSystem> {
-        Self::of_file(&File::open(path)?)
+        let name = CString::new(path.as_os_str().as_bytes())?;
+        // SAFETY: the name ends with a zero, and `status` has room for the result.
+        Self::query(|status| unsafe { libc::statfs(name.as_ptr(), status) })
     }
 
     /// Returns the file system of an open file or directory.
     pub(crate) fn of_file(file: &File) -> io::Result<FileSystem> {
-        let mut status = MaybeUninit::<libc::statfs>::uninit();
         // SAFETY: the descriptor is open for the whole call and `status` has room for the result.
-        let result = unsafe { libc::fstatfs(file.as_raw_fd(), status.as_mut_ptr()) };
-        if result != 0 {
+        Self::query(|status| unsafe { libc::fstatfs(file.as_raw_fd(), status) })
+    }
+
+    fn query(statfs: impl FnOnce(*mut libc::statfs) -> libc::c_int) -> io::Result<FileSystem> {
+        let mut status = MaybeUninit::<libc::statfs>::uninit();
+        if statfs(status.as_mut_ptr()) != 0 {
             return Err(io::Error::last_os_error());
         }
-        // SAFETY: `fstatfs` returned 0, so it filled in the structure.
+        // SAFETY: the call returned 0, so it filled in the structure.
         let status = unsafe { status.assume_init() };
         let block_bytes = u64::try_from(status.f_bsize).unwrap_or(0);
         Ok(FileSystem {
@@ -289,6 +313,24 @@ pub(crate) fn open_private(path: &Path, options: &mut OpenOptions) -> io::Result
     options.mode(0o600).custom_flags(flags).open(path)
 }
 
+/// Reads a small system file, usually with one call. It must be a file whose reads come short only
+/// at its end, as a regular one or one that the kernel formats in one piece.
+pub(crate) fn read_short(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
+    let file = File::open(path)?;
+    let mut bytes = vec![0; SHORT_BYTES];
+    let length = (&file).read(&mut bytes)?;
+    bytes.truncate(length);
+    if length == SHORT_BYTES {
+        file.take(SHORT_BYTES_MAX as u64).read_to_end(&mut bytes)?;
+    }
+    Ok(bytes)
+}
+
+/// Like [`read_short`], for text. Returns `None` after any error.
+pub(crate) fn read_short_text(path: impl AsRef<Path>) -> Option<String> {
+    String::from_utf8(read_short(path).ok()?).ok()
+}
+
 /// Removes a file if it exists.
 pub(crate) fn remove_if_exists(path: &Path) -> io::Result<()> {
     match std::fs::remove_file(path) {
@@ -320,13 +362,12 @@ pub(crate) fn rename_to_unused(from: &Path, to: &Path) -> io::Result<()> {
 /// As [`open_private`]; `PermissionDenied` for a special file or another user's.
 pub(crate) fn open_own_file(path: &Path) -> io::Result<File> {
     let file = open_private(path, OpenOptions::new().read(true).write(true))?;
-    check_own_file(&file, path)?;
+    check_own_file(&file.metadata()?, path)?;
     Ok(file)
 }
 
-/// Fails unless `file` is a regular file that this user owns. `path` is for the error message.
-pub(super) fn check_own_file(file: &File, path: &Path) -> io::Result<()> {
-    let metadata = file.metadata()?;
+/// Fails unless `metadata` is that of a regular file that this user owns. `path` is for the error message.
+pub(super) fn check_own_file(metadata: &Metadata, path: &Path) -> io::Result<()> {
     if !metadata.is_file() || metadata.uid() != effective_user() {
         return Err(denied(format!("{} is not a regular file of ours", path.display())));
     }

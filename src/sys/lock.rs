@@ -106,9 +106,10 @@ pub(crate) fn restore() {
 fn lock_file(dir: &Path, options: &mut OpenOptions) -> io::Result<Option<Descriptor<File>>> {
     let path = dir.join(LOCK_FILE);
     let descriptor = Descriptor::new(open_private(&path, options.read(true).write(true))?);
-    let file = descriptor.get()?;
-    check_own_file(file, &path)?;
-    Ok((try_lock(file)? && is_still_at(file, &path)?).then_some(descriptor))
+    let metadata = descriptor.metadata()?;
+    check_own_file(&metadata, &path)?;
+    let is_locked = try_lock(descriptor.as_last_checked()?)?;
+    Ok((is_locked && is_still_at(&metadata, &path)?).then_some(descriptor))
 }
 
 /// Returns the locks that this process holds. The mutex also serialises opening lock files.
@@ -121,10 +122,9 @@ fn directory_id(dir: &Path) -> io::Result<DirectoryId> {
     Ok((metadata.dev(), metadata.ino()))
 }
 
-/// Whether `path` still names the locked `file`. The slot's previous owner may have removed the
+/// Whether `path` still names the locked file. The slot's previous owner may have removed the
 /// file after we opened it and before we locked it, and a lock on a removed file protects nothing.
-fn is_still_at(file: &File, path: &Path) -> io::Result<bool> {
-    let ours = file.metadata()?;
+fn is_still_at(ours: &fs::Metadata, path: &Path) -> io::Result<bool> {
     match fs::symlink_metadata(path) {
         Ok(there) => Ok((there.dev(), there.ino()) == (ours.dev(), ours.ino())),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),

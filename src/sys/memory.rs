@@ -2,12 +2,25 @@
 //!
 //! It is read when a client opens, to size the arena. An unreadable limit counts as none.
 
-use std::fs;
+use std::time::{Duration, Instant};
+
+use crate::sys::file::read_short_text;
+use crate::sys::mutex::Mutex;
+use crate::sys::per_process::PerProcess;
+
+/// How long a reading is used. Opening a client needs the limit several times.
+const VALIDITY: Duration = Duration::from_secs(1);
 
 /// Returns the lowest cgroup v1 or v2 memory limit in bytes, if there is one.
 pub(crate) fn limit_bytes() -> Option<u64> {
-    let groups = fs::read_to_string("/proc/self/cgroup").ok()?;
-    groups.lines().filter_map(limit_of_line).min()
+    static LATEST: PerProcess<Mutex<Option<(Instant, Option<u64>)>>> = PerProcess::new();
+    let mut latest = LATEST.get_or_init(Mutex::default).lock();
+    latest.take_if(|(read_at, _)| read_at.elapsed() >= VALIDITY);
+    latest.get_or_insert_with(|| (Instant::now(), read_limit_bytes())).1
+}
+
+fn read_limit_bytes() -> Option<u64> {
+    read_short_text("/proc/self/cgroup")?.lines().filter_map(limit_of_line).min()
 }
 
 /// Returns the limit for one line of `/proc/self/cgroup`: `hierarchy:controllers:path`.
@@ -26,7 +39,7 @@ fn limit_of_line(line: &str) -> Option<u64> {
     let mut tightest: Option<u64> = None;
     let mut group = path.trim_end_matches('/');
     loop {
-        let text = fs::read_to_string(format!("{root}{group}/{file}")).unwrap_or_default();
+        let text = read_short_text(format!("{root}{group}/{file}")).unwrap_or_default();
         if let Ok(limit) = text.trim().parse::<u64>() {
             tightest = Some(tightest.map_or(limit, |tighter| tighter.min(limit)));
         }

@@ -6,7 +6,7 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 
-use crate::sys::file::effective_user;
+use crate::sys::file::{effective_user, read_short_text};
 use crate::sys::os;
 use crate::sys::per_process::PerProcess;
 
@@ -55,7 +55,7 @@ struct Stat {
 
 impl Stat {
     fn of(pid: u32) -> Option<Self> {
-        let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
+        let stat = read_short_text(format!("/proc/{pid}/stat"))?;
         let namespace = fs::metadata("/proc/self/ns/pid").map_or(0, |metadata| metadata.ino());
         Some(Self::parse(pid, &stat, namespace))
     }
@@ -80,7 +80,7 @@ impl Stat {
 /// Returns this process's effective user ID as seen from outside its user namespace, for example
 /// outside a rootless container. If the ID has no mapping, it is returned unchanged.
 pub(crate) fn user_outside() -> String {
-    let map = fs::read_to_string("/proc/self/uid_map").unwrap_or_default();
+    let map = read_short_text("/proc/self/uid_map").unwrap_or_default();
     let user = u64::from(effective_user());
     map.lines().find_map(|line| outside(line, user)).unwrap_or(user).to_string()
 }

@@ -29,7 +29,7 @@ impl ReopeningFile {
     /// Creates a preallocated file like [`allocate::create_allocated`]. The allocation takes
     /// milliseconds, and is retried if the application closes the descriptor meanwhile.
     pub(crate) fn create_allocated(path: &Path, bytes: u64) -> io::Result<Self> {
-        let created = Self::new(allocate::create_allocated(path, 0)?, path);
+        let created = Self::new(allocate::create_empty(path)?, path);
         if let Err(error) = created.with(|file| allocate::preallocate(file, bytes)) {
             // ext4 keeps the blocks of a failed allocation until the file shrinks.
             let _best_effort = (created.with(|file| file.set_len(0)), fs::remove_file(path));

@@ -8,10 +8,14 @@ use std::mem::MaybeUninit;
 
 use crate::sys::os;
 
+/// The highest signal number on any supported system.
+const SIGNAL_MAX: libc::c_int = 64;
+
 /// Restores the calling thread's mask when dropped.
 #[must_use = "the mask is restored when this is dropped"]
 pub struct Blocked {
-    previous: libc::sigset_t,
+    /// `None` if the mask has not changed.
+    previous: Option<libc::sigset_t>,
 }
 
 /// Blocks all asynchronous signals in the calling thread. Threads that it starts inherit the mask.
@@ -30,16 +34,21 @@ pub fn block_all() -> Blocked {
     // fail.
     unsafe { libc::pthread_sigmask(libc::SIG_SETMASK, mask.as_ptr(), previous.as_mut_ptr()) };
     // SAFETY: `pthread_sigmask` wrote the previous mask.
-    Blocked { previous: unsafe { previous.assume_init() } }
+    let (mask, previous) = unsafe { (mask.assume_init(), previous.assume_init()) };
+    // SAFETY: the set is initialised.
+    let has = |set: &libc::sigset_t, signal| unsafe { libc::sigismember(set, signal) } == 1;
+    // The kernel never blocks these two.
+    let mut signals = (1..=SIGNAL_MAX).filter(|it| ![libc::SIGKILL, libc::SIGSTOP].contains(it));
+    let has_changed = signals.any(|signal| has(&mask, signal) != has(&previous, signal));
+    Blocked { previous: has_changed.then_some(previous) }
 }
 
 impl Drop for Blocked {
     fn drop(&mut self) {
+        let Some(previous) = &self.previous else { return };
         // SAFETY: `previous` came from the kernel; a null pointer means that the old mask is not
         // wanted.
-        unsafe {
-            libc::pthread_sigmask(libc::SIG_SETMASK, &raw const self.previous, std::ptr::null_mut())
-        };
+        unsafe { libc::pthread_sigmask(libc::SIG_SETMASK, previous, std::ptr::null_mut()) };
     }
 }
 
@@ -72,7 +81,7 @@ pub(crate) fn block_file_size_signal() -> FileSizeGuard {
         unsafe { (set.assume_init(), pending.assume_init(), previous.assume_init()) };
     // SAFETY: `pending` is initialised and the signal's number is valid.
     let waited = unsafe { libc::sigismember(&raw const pending, libc::SIGXFSZ) } == 1;
-    FileSizeGuard { ours: (!waited).then_some(set), _blocked: Blocked { previous } }
+    FileSizeGuard { ours: (!waited).then_some(set), _blocked: Blocked { previous: Some(previous) } }
 }
 
 impl Drop for FileSizeGuard {

@@ -5,14 +5,13 @@
 
 use std::io::{self, Read};
 use std::mem::ManuallyDrop;
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use mio::net::TcpStream;
+use mio::net::{TcpStream, UnixStream};
 use mio::unix::SourceFd;
 use mio::{Events, Interest, Poll, Token};
-use socket2::{Domain, Type};
 
 use crate::primitives::own_thread;
 use crate::sys::descriptor::{self, Descriptor};
@@ -60,10 +59,8 @@ struct Queue {
 impl Queue {
     /// Creates the event queue, and returns it with the sending end of its waker.
     fn open() -> io::Result<(Self, End)> {
-        let ends: [_; 2] = socket2::Socket::pair(Domain::UNIX, Type::STREAM, None)?.into();
-        let [waker, woken] = ends.map(Descriptor::new);
-        waker.get()?.set_nonblocking(true)?;
-        woken.get()?.set_nonblocking(true)?;
+        let ends: [_; 2] = UnixStream::pair()?.into();
+        let [waker, woken] = ends.map(|end| Descriptor::new(OwnedFd::from(end).into()));
         let poll = Poll::new()?;
         poll.registry().register(&mut SourceFd(&woken.number()), WAKER, Interest::READABLE)?;
         Ok((Self { poll: ManuallyDrop::new(poll), woken }, waker))
@@ -92,10 +89,13 @@ impl Queue {
         }
     }
 
-    fn discard_wake_ups(&self) {
+    /// Returns whether there were any.
+    fn discard_wake_ups(&self) -> bool {
         let mut bytes = [0; 512];
         let mut read = || self.woken.get().and_then(|mut end| end.read(&mut bytes));
-        while read().is_ok_and(|count| count == 512) {}
+        let first = read().unwrap_or(0);
+        while first == 512 && read().is_ok_and(|count| count == 512) {}
+        first > 0
     }
 }
 
@@ -171,7 +171,7 @@ impl Poller {
         self.closed.drain(..).for_each(|index| handle(Ready { index, readable: true }));
         for event in &self.events {
             match event.token() {
-                WAKER => self.queue.iter().for_each(Queue::discard_wake_ups),
+                WAKER => _ = self.queue.as_ref().is_some_and(Queue::discard_wake_ups),
                 Token(index) => handle(Ready {
                     index,
                     readable: event.is_readable() || event.is_read_closed() || event.is_error(),
@@ -188,6 +188,11 @@ impl Poller {
         // `epoll_wait` would not notice a close, because epoll forgets a closed descriptor.
         if let Some(queue) = self.queue.as_ref().filter(|_| timeout_ms != 0) {
             descriptor::wait_readable([queue.woken.number(), queue.poll.as_raw_fd()], timeout_ms)?;
+            // Without sockets, the kernel's queue can only report the wake-up.
+            if self.sockets.is_empty() && queue.discard_wake_ups() {
+                self.events.clear();
+                return Ok(());
+            }
         }
         self.queue()?;
         let Self { queue, events, .. } = self;

@@ -84,6 +84,11 @@ impl Adoption {
         }
     }
 
+    /// Takes the place of the first scan, for a caller that has just found no other slot.
+    pub(crate) fn count_as_scanned(&mut self) {
+        self.listed_at = Some(self.shared.clock.moment());
+    }
+
     /// Scans `slot_dirs` from now on, and forgets the orphans queued from the previous directories.
     pub(crate) fn move_to(&mut self, slot_dirs: SlotDirs) {
         self.searched = slot_dirs.searched();
@@ -188,13 +193,7 @@ impl Adoption {
     }
 
     fn list(&mut self, now: Moment) {
-        self.slot_dirs.make_slots_of_lost_rings();
-        let mut candidates = Vec::new();
-        for (index, slot_dirs) in self.searched.iter().enumerate() {
-            slot_dirs.remove_unfinished();
-            let orphans = slot_dirs.orphans().into_iter();
-            candidates.extend(orphans.map(|instance| Candidate::new(index, instance)));
-        }
+        let mut candidates = self.find_orphans();
         let is_there = |instance: &InstanceId| candidates.iter().any(|c| c.instance == *instance);
         self.postponed.retain(|instance, at| is_there(instance) && now.since(*at) < RETRY_AFTER);
         candidates.retain(|candidate| !self.postponed.contains_key(&candidate.instance));
@@ -209,6 +208,20 @@ impl Adoption {
         self.with_arena = with_arena;
         self.waiting.extend(without_arena);
         self.report_foreign(others);
+    }
+
+    fn find_orphans(&self) -> Vec<Candidate> {
+        let mut candidates = Vec::new();
+        if self.slot_dirs.is_vacant(Some(self.shared.instance)) {
+            return candidates;
+        }
+        self.slot_dirs.make_slots_of_lost_rings();
+        for (index, slot_dirs) in self.searched.iter().enumerate() {
+            slot_dirs.remove_unfinished();
+            let orphans = slot_dirs.orphans().into_iter();
+            candidates.extend(orphans.map(|instance| Candidate::new(index, instance)));
+        }
+        candidates
     }
 
     fn is_ours(&self, candidate: &Candidate) -> bool {

@@ -142,7 +142,8 @@ impl Mapping {
         Ok(Mapping { guarded: Guarded::default(), map: map.into(), file_id, allocation })
     }
 
-    fn of_file(file: &File, bytes: u64) -> io::Result<Mapping> {
+    /// Maps the first `bytes` of a file that this user has created.
+    pub(crate) fn of_file(file: &File, bytes: u64) -> io::Result<Mapping> {
         let map = MmapOptions::new().len(mappable(bytes)?).map_raw(file)?;
         let file_id = FileId::of(&file.metadata()?);
         let guarded = Guarded::new(map.as_ptr(), map.len());

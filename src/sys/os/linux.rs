@@ -4,6 +4,7 @@ use std::ffi::CStr;
 use std::fs::File;
 use std::io;
 use std::os::fd::{AsRawFd, FromRawFd};
+use std::os::unix::fs::MetadataExt;
 use std::sync::atomic::{AtomicU32, AtomicU64};
 use std::time::Duration;
 
@@ -164,6 +165,11 @@ pub(crate) fn has_at_most_threads(count: usize) -> bool {
         let flags = fields.split_whitespace().nth(6).map(str::parse::<u32>);
         flags.is_some_and(|flags| flags.is_ok_and(|it| it.cast_signed() & libc::PF_EXITING != 0))
     };
+    // The directory has two links, and one more for each thread.
+    let links = std::fs::metadata("/proc/self/task").map_or(0, |it| it.nlink() as usize);
+    if (3..=count + 2).contains(&links) {
+        return true;
+    }
     let Ok(tasks) = std::fs::read_dir("/proc/self/task") else { return false };
     let tasks = Vec::from_iter(tasks.flatten());
     tasks.len() <= count || tasks.iter().filter(|task| !is_exiting(task)).nth(count).is_none()
