@@ -18,7 +18,7 @@ use crate::local::redo_log::{Intent, Receipt, RedoLog};
 use crate::local::rotation::archive::Archive;
 use crate::local::target::links;
 use crate::local::warnings::{Fault, FileWarnings};
-use crate::local::{Companion, FileOptions, RecordId, create_directory_of, failed};
+use crate::local::{Companion, FileOptions, RecordId, create_directory_of, failed, moved};
 use crate::primitives::clock::Clock;
 use crate::sys::file::{check_appendable, sync_parents};
 use crate::sys::file_id::FileId;
@@ -37,6 +37,10 @@ pub(super) struct LogFile {
     /// The log file and the redo log between writes.
     log: Option<OpenLog>,
     redo_log: Option<RedoLog>,
+    /// The metadata of a deleted log that was closed, from which the next one gets its permissions.
+    deleted: Option<fs::Metadata>,
+    /// Whether the path could not be opened last time, so that waiting for a new file is in vain.
+    is_displaced: bool,
     /// Identifies the last completely written batch by the ID that follows its last record. The
     /// redo log no longer needs that batch's entry to prevent duplicates, so the next write may
     /// reuse the entry.
@@ -67,6 +71,8 @@ impl LogFile {
             path: PathBuf::new(),
             log: None,
             redo_log: None,
+            deleted: None,
+            is_displaced: false,
             obsolete: None,
             is_redo_log_full: false,
         }
@@ -75,6 +81,13 @@ impl LogFile {
     /// Sets the file to continue with if the path cannot be opened.
     pub(super) fn keep(&mut self, log: OpenLog) {
         self.log = Some(log);
+    }
+
+    /// Closes the log if it was deleted, which frees its space.
+    pub(super) fn close_if_deleted(&mut self) {
+        if let Some(log) = self.log.take_if(|log| log.refresh().is_ok() && log.is_deleted()) {
+            self.deleted = Some(log.metadata);
+        }
     }
 
     pub(super) fn finish_batch(&mut self, end: RecordId) {
@@ -217,7 +230,10 @@ impl LogFile {
             let id = self.open_log().id;
             let is_rotated =
                 self.archive.rotate(&self.path, id, plan.written_ms, plan.receipt.time_ms);
-            self.current_log()?;
+            match is_rotated {
+                true => self.reopen_log()?,
+                false => self.current_log()?,
+            };
             redo_log.check()?;
             room = if is_rotated { self.room() } else { usize::MAX };
         }
@@ -306,13 +322,24 @@ impl LogFile {
 
     /// Returns the file that the path leads to now, or else the one that it led to before.
     fn current_log(&mut self) -> io::Result<&mut OpenLog> {
-        let mut kept = self.log.take();
-        kept.take_if(|log| log.refresh().is_err());
-        if let Some(log) = kept.take_if(|log| FileId::at(&self.path) == Some(log.id)) {
+        self.log.take_if(|log| log.refresh().is_err());
+        if let Some(log) = self.log.take_if(|log| FileId::at(&self.path) == Some(log.id)) {
             return Ok(self.log.insert(log));
         }
-        let predecessor = kept.as_ref().map(|log| &log.metadata);
-        let log = match (OpenLog::create(&self.path, self.options.mode, predecessor), kept) {
+        if !self.is_displaced && (self.log.is_some() || self.deleted.is_some()) {
+            moved::await_replacement(&self.path);
+            self.log.take_if(|log| log.refresh().is_err());
+        }
+        self.reopen_log()
+    }
+
+    /// Like [`LogFile::current_log`], once the path is known to lead elsewhere.
+    fn reopen_log(&mut self) -> io::Result<&mut OpenLog> {
+        let kept = self.log.take();
+        let predecessor = kept.as_ref().map(|log| &log.metadata).or(self.deleted.as_ref());
+        let opened = OpenLog::create(&self.path, self.options.mode, predecessor);
+        self.is_displaced = opened.is_err();
+        let log = match (opened, kept) {
             (Ok(log), _) => log,
             (Err(error), Some(log)) if !log.is_deleted() => {
                 self.warnings.add(Fault::NotReopened, &error);
@@ -321,6 +348,7 @@ impl LogFile {
             // Nobody could read a deleted file, so its records must stay in the spool.
             (Err(error), _) => return Err(error),
         };
+        self.deleted = None;
         Ok(self.log.insert(log))
     }
 
@@ -334,7 +362,9 @@ impl LogFile {
         let rest = &lines[intent.skipped as usize..];
         let mut renamed = None;
         if self.current_log()?.id != intent.file {
-            renamed = OpenLog::find(&writer.path, intent.file).transpose()?;
+            let archive = self.archive.directory(&self.path);
+            let found = moved::find(&self.path, archive.as_deref(), intent.file);
+            renamed = found.as_deref().map(OpenLog::open).transpose()?;
         }
         // Without the original, the current file is used, since it may be a copy of that.
         let log = match &mut renamed {

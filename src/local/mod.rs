@@ -12,6 +12,7 @@
 mod file;
 pub(crate) mod line;
 mod lines;
+mod moved;
 mod open_log;
 mod output;
 mod printer;
@@ -33,12 +34,12 @@ use std::{fs, io};
 pub(crate) use open_log::OpenLog;
 pub(crate) use output::Output;
 pub(crate) use printer::StoredBatch;
-pub(crate) use target::LocalTarget;
-pub(crate) use writer::{Job, Outcome, Writer, WriterOptions};
 pub use rotation::RotationInterval;
 #[cfg(feature = "cli")]
 pub(crate) use rotation::log_globs;
 pub(crate) use rotation::{Pattern, Rotation, RotationStart};
+pub(crate) use target::LocalTarget;
+pub(crate) use writer::{IDLE_INTERVAL, Job, Outcome, Writer, WriterOptions};
 
 use crate::primitives::ids::InstanceId;
 use crate::sys::file::create_parents;

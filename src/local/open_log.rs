@@ -3,7 +3,7 @@
 //! A process may lose the ability to open the file again, by dropping its privileges or by using up
 //! its descriptors. It then continues with the file that it has.
 
-use std::fs::{self, File, Metadata, OpenOptions, Permissions};
+use std::fs::{File, Metadata, OpenOptions, Permissions};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
@@ -90,14 +90,6 @@ impl OpenLog {
         }
         log.refresh()?;
         Ok(log)
-    }
-
-    /// Searches the directory of `path` for the file with the identity `id`, which may have been
-    /// renamed, and opens it.
-    pub(super) fn find(path: &Path, id: FileId) -> Option<io::Result<Self>> {
-        let siblings = fs::read_dir(directory(path)).into_iter().flatten().flatten();
-        let found = siblings.map(|it| it.path()).find(|path| FileId::at(path) == Some(id))?;
-        Some(Self::open(&found))
     }
 
     fn over(opened: io::Result<File>, path: &Path) -> io::Result<Self> {

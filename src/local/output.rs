@@ -115,6 +115,10 @@ impl Output {
         *self.log_file.lock() = Some(log);
     }
 
+    pub(crate) fn has_log_file(&self) -> bool {
+        self.log_file.lock().is_some()
+    }
+
     pub(crate) fn take_log_file(&self) -> Option<OpenLog> {
         self.log_file.lock().take()
     }

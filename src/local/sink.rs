@@ -36,6 +36,11 @@ impl Sink {
         self.file.keep(log);
     }
 
+    /// Closes the log file if it was deleted.
+    pub(super) fn close_if_deleted(&mut self) {
+        self.file.close_if_deleted();
+    }
+
     /// Writes one or more records from the start of `run`, the first of which has the ID `first`.
     /// Returns how many are now written, or 0 if the call is cancelled.
     pub(super) fn write(

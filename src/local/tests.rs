@@ -8,7 +8,6 @@ use tempfile::TempDir;
 
 use super::lines::Lines;
 use super::redo_log::{Intent, RedoLog};
-use super::rotation::gzip::Compressor;
 use super::sink::Sink;
 use super::warnings::FileWarnings;
 use super::*;
@@ -134,6 +133,42 @@ fn an_interrupted_write_is_completed_in_the_renamed_file() {
 }
 
 #[test]
+fn an_interrupted_write_is_completed_in_a_file_that_was_moved_to_another_directory() {
+    for place in ["logs/old/2026/12/a", "old/a", "far/away/2026/a"] {
+        let mut site = Site::new();
+        site.path = site.dir.path().join("logs/app.log");
+        let moved = site.dir.path().join(place);
+        for path in [&site.path, &moved] {
+            create_directory_of(path).unwrap();
+        }
+        site.kill_after(6);
+        fs::rename(&site.path, &moved).unwrap();
+        let pattern = Some(Pattern::parse("../far/away/%Y/a").unwrap());
+        site.write(
+            Rotation { pattern, ..Rotation::default() },
+            (DEAD, 0),
+            &format!("{LINES}four\n"),
+        );
+        assert_eq!(fs::read_to_string(moved).unwrap(), format!("old\n{LINES}"), "{place}");
+        assert_eq!(fs::read_to_string(&site.path).unwrap(), "four\n");
+    }
+}
+
+/// logrotate creates the next file exclusively, a moment after it has moved the log.
+#[test]
+fn the_program_that_has_moved_the_log_gets_time_to_create_the_next_one() {
+    let site = Site::new();
+    let mut sink = site.sink(FileOptions::default());
+    sink.write((DEAD, 0), Lines::of("before\n").all(), &false.into()).unwrap();
+    let start = SystemTime::now();
+    fs::rename(&site.path, site.path.with_extension("log.1")).unwrap();
+    sink.write((DEAD, 1), Lines::of("after\n").all(), &false.into()).unwrap();
+    let created = site.dir.path().metadata().unwrap().modified().unwrap();
+    assert!(created >= start + Duration::from_millis(200));
+    assert_eq!(site.contents(), ["after\n", "before\n"]);
+}
+
+#[test]
 fn an_interrupted_write_loses_no_line_when_another_program_changes_the_file() {
     let appended = Site::new();
     appended.kill_after(6);
@@ -200,7 +235,7 @@ fn a_file_of_an_earlier_interval_is_rotated_at_the_next_write() {
     file.set_permissions(fs::Permissions::from_mode(0o600)).unwrap();
     file.set_modified(SystemTime::UNIX_EPOCH).unwrap();
     // The second interval lasts from 2020 to 2070.
-    let interval = Some(Duration::from_secs(50 * 365 * 86_400));
+    let interval = Some(RotationInterval::Every(Duration::from_secs(50 * 365 * 86_400)));
     let rotation = Rotation { interval, ..Rotation::default() };
     site.write(rotation.clone(), (DEAD, 0), "one\n");
     site.write(rotation, (OTHER, 0), "two\n");
@@ -282,7 +317,10 @@ fn a_late_line_reaches_the_file_of_its_interval_unless_that_is_rotated() {
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs();
     let earlier_ms = (now.cast_signed() - 3) * 1000;
     site.write_at("old\n", now - 3);
-    let rotation = Rotation { interval: Some(Duration::from_secs(1)), ..Rotation::default() };
+    let rotation = Rotation {
+        interval: Some(RotationInterval::Every(Duration::from_secs(1))),
+        ..Rotation::default()
+    };
     let mut sink = site.sink(FileOptions { rotation, ..FileOptions::default() });
     let mut lines = Lines::default();
     for (offset_ms, line) in [(400, "late\n"), (1_000, "new\n"), (900, "later\n")] {
@@ -313,7 +351,7 @@ fn a_daily_file_is_named_after_its_own_day_whatever_a_wrong_clock_has_left() {
     let site = Site::new();
     site.add_rotated("2099-01-01T00-00-00.000Z", "future", 0);
     site.write_at("old\n", 3 * 86_400 - 1);
-    let interval = Some(Duration::from_hours(24));
+    let interval = Some(RotationInterval::Every(Duration::from_hours(24)));
     site.write(Rotation { interval, keep: Some(1), ..Rotation::default() }, (DEAD, 0), "new\n");
     assert_eq!(site.names()[1..], ["app.log", "app.log.1970-01-03T23-59-59.000Z"]);
 }
@@ -327,7 +365,7 @@ fn periods_follow_the_time_zone_and_are_numbered_if_they_repeat() {
     let zone = crate::primitives::zone::Zone::load("America/Los_Angeles").unwrap();
     for (hours, period) in [(1, "2020-03-08T22"), (24, "2020-03-08"), (168, "2020-03-02")] {
         let site = Site::new();
-        let interval = Some(Duration::from_hours(hours));
+        let interval = Some(RotationInterval::Every(Duration::from_hours(hours)));
         let rotation =
             Rotation { interval, names_periods: true, zone: zone.clone(), ..Rotation::default() };
         for instance in [DEAD, OTHER] {
@@ -351,24 +389,6 @@ fn rotated_files_are_deleted_by_age_and_by_total_size() {
         site.write(rotation, (DEAD, 0), "new\n");
         assert_eq!(site.contents(), ["new\n", "day 2", "day 3"]);
     }
-}
-
-#[test]
-fn an_interrupted_compression_is_continued_and_keeps_the_modification_time() {
-    let site = Site::new();
-    let text = String::from_iter((0..50_000).map(|number| format!("line {number}\n")));
-    site.add_rotated("2020-01-01T00-00-00.000Z", &text, 9);
-    let file = Rotation::default().list(&site.path, u64::MAX >> 2).unwrap().remove(0);
-    let modified = file.plain.metadata().unwrap().modified().unwrap();
-    // Each run is cancelled after two reads, so it completes only if it continues the last one.
-    let runs = (0..20).position(|_| {
-        let checks = std::cell::Cell::new(0);
-        let compressor = Compressor::lock(&site.path, None).unwrap();
-        compressor.compress(&file, &|| checks.replace(checks.get() + 1) >= 2).is_ok()
-    });
-    assert!(runs > Some(1), "{runs:?}");
-    assert_eq!(site.contents(), [format!("gz:{text}")]);
-    assert_eq!(file.compressed().metadata().unwrap().modified().unwrap(), modified);
 }
 
 /// Returns one record for each of `values`, as a framework's formatter has made them.

@@ -26,6 +26,8 @@ use crate::transport::Waker;
 
 /// How long stopping the writer waits for a blocked write or for compression to finish.
 const STOP_TIMEOUT: Duration = Duration::from_millis(1500);
+/// How often an idle writer checks whether its file was deleted.
+pub(crate) const IDLE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Where and how a writer thread writes.
 pub(crate) struct WriterOptions {
@@ -176,7 +178,23 @@ impl Worker {
 
     fn next_job(&self) -> Option<Job> {
         let is_idle = |job: &mut Option<Job>| job.is_none() && !self.shared.is_cancelled();
-        self.shared.changed.wait_while(self.shared.job.lock(), is_idle).take()
+        loop {
+            let job = self.shared.job.lock();
+            let job = self.shared.changed.wait_timeout_while(job, IDLE_INTERVAL, is_idle).take();
+            if job.is_some() || self.shared.is_cancelled() {
+                return job;
+            }
+            self.ready(&mut self.output.lock_parts()).sink.close_if_deleted();
+        }
+    }
+
+    /// Creates `parts` if necessary, and gives them the file that the application has opened.
+    fn ready<'a>(&self, parts: &'a mut Option<Parts>) -> &'a mut Parts {
+        let parts = parts.get_or_insert_with(|| self.new_parts());
+        if let Some(log) = self.output.take_log_file() {
+            parts.sink.keep(log);
+        }
+        parts
     }
 
     fn new_parts(&self) -> Parts {
@@ -201,10 +219,7 @@ impl Worker {
     fn write(&self, job: Job) -> io::Result<Outcome> {
         let Job { instance, records, frame, is_own, former_file, former_style } = job;
         let mut parts = self.output.lock_parts();
-        let Parts { sink, renderer, printer } = parts.get_or_insert_with(|| self.new_parts());
-        if let Some(log) = self.output.take_log_file() {
-            sink.keep(log);
-        }
+        let Parts { sink, renderer, printer } = self.ready(&mut parts);
         if !frame.is_intact() {
             return Ok(Outcome::Unreadable);
         }

@@ -13,7 +13,7 @@ use std::time::Duration;
 use crate::config::{Adopter, Settings, writer_settings};
 use crate::coordination::flush_tracker::OutputState;
 use crate::local::line::LineStyle;
-use crate::local::{FileOptions, Job, LocalTarget, Outcome, Writer, WriterOptions};
+use crate::local::{FileOptions, IDLE_INTERVAL, Job, LocalTarget, Outcome, Writer, WriterOptions};
 use crate::primitives::ids::{InstanceId, Moment};
 use crate::primitives::warning::CLOSED_PIPE;
 use crate::sender::backoff::{Backoff, RETRY};
@@ -43,6 +43,7 @@ pub(super) struct LocalRouter {
     pinned: Option<Arc<PinnedStream>>,
     /// The writer thread, which is started when there is a first frame to write.
     writer: Option<Writer>,
+    first_dispatch_at: Option<Moment>,
     in_flight: Option<InFlight>,
     backoff: Backoff,
     retry_at: Moment,
@@ -61,6 +62,7 @@ impl LocalRouter {
             place,
             pinned: settings.local.stream.map(|stream| Arc::new(PinnedStream::new(stream))),
             writer: None,
+            first_dispatch_at: None,
             in_flight: None,
             backoff: Backoff::default(),
             retry_at: Moment(0),
@@ -86,6 +88,7 @@ impl LocalRouter {
         if self.in_flight.is_none() && cx.settlements.is_empty() && cx.is_due(self.retry_at) {
             self.submit(cx);
         }
+        self.hand_over_unused_file(cx);
         if self.in_flight.is_some() {
             cx.wake_by(cx.now.after(PROGRESS_INTERVAL));
         } else if cx.backlog.queues().next().is_none() && !self.backoff.has_failed() {
@@ -139,6 +142,18 @@ impl LocalRouter {
         self.writer.iter_mut().for_each(Writer::stop);
         self.collect(cx);
         self.report_warnings(cx);
+    }
+
+    /// Starts the writer thread for an open file that gets no records, since only that thread closes
+    /// a deleted file.
+    fn hand_over_unused_file(&mut self, cx: &SenderContext) {
+        let unused_for = cx.now.since(*self.first_dispatch_at.get_or_insert(cx.now));
+        let output = cx.backlog.mailbox().local_output();
+        if self.writer.is_none() && unused_for >= IDLE_INTERVAL && output.has_log_file() {
+            let options = self.writer_options(&cx.settings);
+            // The first frame tries again, and reports a failure.
+            self.writer = Writer::start(Arc::clone(output), options, cx.pool.waker()).ok();
+        }
     }
 
     fn submit(&mut self, cx: &mut SenderContext) {

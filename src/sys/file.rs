@@ -123,7 +123,8 @@ fn check_writable(dir: &Path) -> io::Result<()> {
     check_access(dir, libc::W_OK | libc::X_OK)
 }
 
-fn check_access(path: &Path, access: libc::c_int) -> io::Result<()> {
+/// Fails if we lack the permissions in `access`. Any other obstacle passes.
+pub(crate) fn check_access(path: &Path, access: libc::c_int) -> io::Result<()> {
     let name = CString::new(path.as_os_str().as_bytes())?;
     // SAFETY: the name is NUL-terminated and outlives the call.
     let result =

@@ -46,6 +46,30 @@ fn input(env: &TestEnv, text: &str) -> String {
 }
 
 #[test]
+fn an_idle_client_closes_a_deleted_log_and_the_next_one_keeps_its_mode() {
+    use std::os::unix::fs::PermissionsExt;
+
+    let env = TestEnv::new();
+    let path = env.file("app.log");
+    let log = Client::open(&file_url(&env, &path, "")).unwrap();
+    log.info("before");
+    log.flush(TIMEOUT).unwrap();
+    let is_open = || {
+        let descriptors = fs::read_dir("/proc/self/fd").unwrap().flatten();
+        let mut targets = descriptors.filter_map(|it| fs::read_link(it.path()).ok());
+        targets.any(|it| it.to_string_lossy().starts_with(&*path.to_string_lossy()))
+    };
+    assert!(is_open());
+    fs::set_permissions(&path, fs::Permissions::from_mode(0o600)).unwrap();
+    fs::remove_file(&path).unwrap();
+    wait::until("the deleted log is closed", || !is_open());
+    log.info("after");
+    log.close(TIMEOUT).unwrap();
+    assert_eq!(untimed(&read(&path)), ["INFO after"]);
+    assert_eq!(path.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+}
+
+#[test]
 fn a_file_gets_one_line_per_record_in_each_format() {
     let env = TestEnv::new();
     for format in ["text", "ecs"] {
