@@ -285,8 +285,11 @@ const OTHER_FILES: [&str; 3] = [NEW_SEGMENT_FILE, COPY_FILE, LEDGER_FILE];
 /// Removes every file of a spool except the quarantine and the lock. The ledger goes last, so that
 /// the counts stay correct after a crash in between.
 pub(crate) fn remove_files(directory: &Directory) -> Result<(), SpoolError> {
+    let listed = directory.disk.list(&directory.path);
+    let listed = listed.map_err(SpoolError::io("list", &directory.path))?;
     let others = OTHER_FILES.map(|name| directory.path.join(name));
-    for path in segments(directory)?.iter().chain(&others) {
+    let segments = listed.iter().filter(|path| is_segment(path));
+    for path in segments.chain(others.iter().filter(|path| listed.contains(path))) {
         remove(directory, path)?;
     }
     crash_point(Point::SpoolRemoved);

@@ -13,7 +13,7 @@ declare -A system_packages=(
     [browser]=chromium
     # HTTP servers for the examples, {fmt}, and the oldest supported spdlog and glog.
     [c]='g++ libmicrohttpd-dev libcpp-httplib-dev libfmt-dev pkg-config cmake valgrind libspdlog-dev
-        libgoogle-glog-dev'
+        libgoogle-glog-dev strace'
     # Clang 19 is the first compiler of Debian 12 with <format>.
     [clang]='clang clang-19 libc++-19-dev libc++abi-19-dev'
     [faketime]=libfaketime

@@ -107,7 +107,7 @@ fn open_shared(url: Option<&str>) -> Result<*mut ClientHandle, Error> {
     config.load_environment(std::env::vars_os())?;
     // A lazy start would create the files in the first log call, which may be a crash handler's.
     let lease = Client::lease(&config, Start::Now, None)?;
-    stale::follow_options(&config);
+    stale::follow_options(lease.client());
     let open = lease.client().clone();
     let sharing = Sharing { url: url.map(str::to_owned), _lease: lease };
     Ok(handles::add_client(open, Some(sharing))?)
@@ -117,7 +117,7 @@ fn open_shared(url: Option<&str>) -> Result<*mut ClientHandle, Error> {
 /// `client` points to a writable pointer, if it is not NULL.
 unsafe fn open(config: &Config, client: *mut *mut ClientHandle) -> Result<(), Error> {
     let opened = Client::start(config)?;
-    stale::follow_options(config);
+    stale::follow_options(&opened);
     let handle = handles::add_client(opened, None)?;
     // SAFETY: promised by the caller.
     unsafe { arguments::store(client, handle) }.map_err(Error::from)

@@ -1,4 +1,4 @@
-//! Runs a correct program under the sanitizers and Valgrind, without suppressions.
+//! Runs a correct program under the sanitizers and Valgrind, without suppressions, and under strace.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
 mod support;
@@ -63,4 +63,35 @@ fn a_closed_client_leaves_no_memory_behind() {
     let receiver = Receiver::start();
     let program = support::compile("c/reopen.c", &[], receiver.path());
     support::succeed(Checker::Valgrind.command(&program).arg(receiver.url()));
+}
+
+/// The limit leaves room for the calls that vary with the host, such as those for its control groups.
+#[test]
+fn a_program_with_one_line_makes_few_system_calls() {
+    const CALLS_MAX: usize = 450;
+    let dir = tempfile::tempdir().unwrap();
+    let memory = tempfile::tempdir_in("/dev/shm").unwrap();
+    let program = support::compile("c/one_line.c", &[], dir.path());
+    let count = |arguments: &[&str]| {
+        let trace = dir.path().join("trace");
+        let mut strace = Command::new("strace");
+        // The number of waits depends on the machine's load.
+        strace.args(["-fqq", "--trace=!futex", "-o"]).arg(&trace);
+        support::succeed(strace.arg(&program).args(arguments));
+        // A debug build of the standard library checks each descriptor before it closes it.
+        let is_call = |line: &&str| !line.contains(" resumed>") && !line.contains("F_GETFD");
+        std::fs::read_to_string(trace).unwrap().lines().filter(is_call).count()
+    };
+    let log = dir.path().join("logs/app.log");
+    let url = format!(
+        "file://{}?time_zone=local&ring.dir={}/rings",
+        log.display(),
+        memory.path().display()
+    );
+    let of_loader = count(&[]);
+    for run in 1..=2 {
+        let calls = count(&[&url]) - of_loader;
+        assert!(calls <= CALLS_MAX, "{calls} system calls in run {run}");
+        assert_eq!(std::fs::read_to_string(&log).unwrap().lines().count(), run);
+    }
 }

@@ -21,6 +21,8 @@ pub struct RecordOptions {
     /// Whether a destination writes the line of a framework's formatter as it is. Such a record
     /// then needs the attribute `logdrive.line`.
     pub writes_lines: bool,
+    /// Whether a call that yields no record may be reported (the option `warnings`).
+    pub warns: bool,
     /// The names in the `redact` option.
     pub redacted: Option<Names>,
 }
@@ -37,6 +39,7 @@ impl RecordOptions {
             shows_location: settings.has_layout(Layout::shows_location),
             shows_thread: settings.has_layout(Layout::shows_thread),
             writes_lines,
+            warns: settings.client.warnings,
             redacted: settings.batch.redact.as_deref().map(Names::new),
         }
     }
