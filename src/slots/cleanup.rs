@@ -86,7 +86,9 @@ fn remove_leftover_markers(dir: &Path) -> bool {
         marks.push(entry.path());
     }
     // A marker that is created concurrently keeps the directory until the next cleanup.
-    marks.iter().for_each(|mark| drop(fs::remove_file(mark)));
+    for mark in marks {
+        let _stays = fs::remove_file(mark);
+    }
     true
 }
 

@@ -277,7 +277,9 @@ impl Slot {
         crash_point(Point::SlotEmptied);
         remove_empty(&self.spool_dir)?;
         (self.ring_lock, self.spool_locks) = (None, Vec::new());
-        self.dirs().for_each(remove_emptied);
+        for dir in self.dirs() {
+            remove_emptied(dir);
+        }
         // No file is left that dropping would have to release.
         NO_OWNER.clone_into(&mut self.owner);
         Ok(())

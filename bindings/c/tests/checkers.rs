@@ -1,4 +1,4 @@
-//! Runs a correct program under the sanitizers and Valgrind, without suppressions, and under strace.
+//! Runs a correct program under the sanitizers and Valgrind (without suppressions) and strace.
 #![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
 
 mod support;
@@ -65,7 +65,7 @@ fn a_closed_client_leaves_no_memory_behind() {
     support::succeed(Checker::Valgrind.command(&program).arg(receiver.url()));
 }
 
-/// The limit leaves room for the calls that vary with the host, such as those for its control groups.
+/// The limit leaves room for calls that vary with the host, as with its control groups.
 #[test]
 fn a_program_with_one_line_makes_few_system_calls() {
     const CALLS_MAX: usize = 450;
