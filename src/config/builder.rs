@@ -171,6 +171,18 @@ mod tests {
     }
 
     #[test]
+    fn the_rotation_interval_is_a_duration_or_months() {
+        let file = || Builder::default().url("file:///a");
+        let read = |builder: Builder| builder.build().unwrap().settings().unwrap().local.rotation();
+        let (hour, month) = (Duration::from_hours(1), RotationInterval::Months(1));
+        assert_eq!(
+            read(file().rotate_interval(hour)).interval,
+            Some(RotationInterval::Every(hour))
+        );
+        assert_eq!(read(file().rotate_interval(month)).interval, Some(month));
+    }
+
+    #[test]
     fn level_accepts_directives() {
         let client = |builder: Builder| builder.build().map(|it| it.settings().unwrap().client);
         let from_url = client(Builder::default().url("memory://?level=warn,db=debug")).unwrap();

@@ -51,6 +51,29 @@ mod tests {
     }
 
     #[test]
+    fn rotation_options_are_read_from_a_url_with_or_without_escapes() {
+        use crate::local::{Pattern, RotationInterval};
+
+        let rotation = |options: &str| {
+            let config = crate::Config::from_url(&format!("file:///a?{options}"));
+            config.unwrap().settings().unwrap().local.rotation()
+        };
+        for (text, pattern) in [
+            ("old%2F%C3%A9%20%25Y%25m%25d.gz", "old/é %Y%m%d.gz"),
+            ("100%%20%20%Y%b%da%03i%26.gz", "100%%20 %Y%b%da%03i&.gz"),
+        ] {
+            let found = rotation(&format!("rotate.interval=3mo&rotate.pattern={text}"));
+            assert_eq!(found.pattern, Some(Pattern::parse(pattern).unwrap()));
+            assert_eq!(found.interval, Some(RotationInterval::Months(3)));
+            assert!(found.compresses);
+        }
+        for (start, interval) in [("2:30", "1d"), ("Sun+2:30", "1w")] {
+            let explicit = rotation(&format!("rotate.at={start}&rotate.interval={interval}"));
+            assert_eq!(rotation(&format!("rotate.at={start}")), explicit);
+        }
+    }
+
+    #[test]
     fn a_local_url_selects_a_file_or_stream_and_needs_no_topic() {
         let relative = std::env::current_dir().unwrap().join("logs/a.log");
         for (url, place) in [

@@ -144,8 +144,8 @@ impl LocalRouter {
         self.report_warnings(cx);
     }
 
-    /// Starts the writer thread for an open file that gets no records, since only that thread closes
-    /// a deleted file.
+    /// Starts the writer thread for an open file that gets no records, since only that thread
+    /// closes a deleted file.
     fn hand_over_unused_file(&mut self, cx: &SenderContext) {
         let unused_for = cx.now.since(*self.first_dispatch_at.get_or_insert(cx.now));
         let output = cx.backlog.mailbox().local_output();

@@ -247,8 +247,8 @@ impl SlotDirs {
         }
     }
 
-    /// Returns whether the [searched](Self::searched) directories are known to hold no slot, not even
-    /// an unfinished one, other than `own`. This is the usual case, and cheaper to find than orphans.
+    /// Returns whether the [searched](Self::searched) directories are known to hold no slot other
+    /// than `own`, not even an unfinished one. This is cheaper than a search for orphans.
     pub(crate) fn is_vacant(&self, own: Option<InstanceId>) -> bool {
         let own = own.map(|own| own.to_string());
         let is_ours = |name: &OsStr| is_marker(name) || own.as_deref().is_some_and(|it| name == it);

@@ -367,7 +367,7 @@ pub(crate) fn open_own_file(path: &Path) -> io::Result<File> {
     Ok(file)
 }
 
-/// Fails unless `metadata` is that of a regular file that this user owns. `path` is for the error message.
+/// Fails unless the file at `path`, which has `metadata`, is a regular one that this user owns.
 pub(super) fn check_own_file(metadata: &Metadata, path: &Path) -> io::Result<()> {
     if !metadata.is_file() || metadata.uid() != effective_user() {
         return Err(denied(format!("{} is not a regular file of ours", path.display())));

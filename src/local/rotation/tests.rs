@@ -13,7 +13,6 @@ use super::archive::Archive;
 use super::copy::Copier;
 use super::names::Names;
 use super::*;
-use crate::config::Config;
 use crate::local::Companion;
 use crate::local::warnings::FileWarnings;
 use crate::sys::file_id::FileId;
@@ -24,9 +23,32 @@ fn unix_ms(time: &str) -> u64 {
     time.parse::<jiff::Timestamp>().unwrap().as_millisecond().cast_unsigned()
 }
 
-fn parse(options: &str) -> Result<Rotation, String> {
-    let settings = Config::from_url(&format!("file:///a?{options}")).and_then(|it| it.settings());
-    settings.map(|it| it.local.rotation()).map_err(|error| error.to_string())
+/// Builds a rotation from options that are written as in a URL, without `rotate.` or escapes.
+fn parse(options: &str) -> Rotation {
+    let mut rotation = Rotation::default();
+    for (name, value) in options.split('&').map(|pair| pair.split_once('=').unwrap()) {
+        match name {
+            "interval" => rotation.interval = Some(interval(value)),
+            "at" => rotation.start = Some(RotationStart::parse(value).unwrap()),
+            "name" => rotation.names_periods = true,
+            "pattern" => rotation.pattern = Some(Pattern::parse(value).unwrap()),
+            "keep" => rotation.keep = Some(value.parse().unwrap()),
+            "compress" => rotation.compresses = true,
+            "time_zone" => rotation.zone = Zone::load(value).unwrap(),
+            other => panic!("{other}"),
+        }
+    }
+    rotation.interval = rotation.interval.or(rotation.start.map(RotationStart::recurrence));
+    rotation.compresses |= rotation.pattern.as_ref().is_some_and(|it| it.compresses);
+    rotation
+}
+
+fn interval(text: &str) -> RotationInterval {
+    let (count, unit) = text.split_at(text.find(char::is_alphabetic).unwrap());
+    let count: u8 = count.parse().unwrap();
+    let units = [("m", 1), ("h", 60), ("d", 24 * 60), ("w", 7 * 24 * 60)];
+    let span = units.iter().find(|it| it.0 == unit).map(|it| Duration::from_mins(it.1));
+    span.map_or(RotationInterval::Months(count), |it| RotationInterval::Every(it * count.into()))
 }
 
 fn write(path: &Path, bytes: impl AsRef<[u8]>, time: &str) {
@@ -85,7 +107,7 @@ impl Site {
         write(&self.log, text, time);
         fs::write(Companion::RedoLog.path(&self.log), "").unwrap();
         let warnings = FileWarnings::default();
-        let mut archive = Archive::new(parse(options).unwrap(), warnings.clone());
+        let mut archive = Archive::new(parse(options), warnings.clone());
         let id = FileId::at(&self.log).unwrap();
         assert!(
             archive.rotate(&self.log, id, unix_ms(time), unix_ms(NOW)),
@@ -109,24 +131,23 @@ impl Site {
 fn patterns_name_the_files_of_an_interval_in_order() {
     let times = ["2026-11-30T10:00Z", "2026-12-31T08:00Z", "2026-12-31T09:30Z"];
     for (options, expected) in [
-        ("1d&rotate.pattern=old/app-%Y-%m-%d.log", "old/app-2026-12-31.1.log"),
-        ("1d&rotate.pattern=old%2Fapp%20%C3%A9-%25Y%25m%25d.log", "old/app é-20261231.1.log"),
-        ("1d&rotate.pattern=%Y/%m/app-%d.%i.log", "2026/12/app-31.1.log"),
-        ("1d&rotate.pattern=%F/app.log", "2026-12-31/app.1.log"),
-        ("1d&rotate.pattern=app.log.%F", "app.log.2026-12-31.1"),
-        ("1d&rotate.pattern=100%%20 %d%b%y%03i", "100%20 31Dec26001"),
-        ("1d&rotate.pattern=app.%i.log", "app.2.log"),
-        ("1h&rotate.pattern=%Y%j_%T.txt", "2026365_09:00:00.txt"),
-        ("1w&rotate.pattern=%G-W%V.log", "2026-W53.1.log"),
-        ("1w&rotate.pattern=%F", "2026-12-28.1"),
-        ("0&rotate.bytes=1MiB&rotate.pattern=%F_%H%M", "2026-12-31_0930"),
-        ("1mo&rotate.pattern=%Y-%m.log", "2026-12.1.log"),
-        ("3mo&rotate.name=period", "app.log.2026-10.2"),
-        ("1d&rotate.at=9:00&rotate.name=period", "app.log.2026-12-31"),
+        ("interval=1d&pattern=old/app-%Y-%m-%d.log", "old/app-2026-12-31.1.log"),
+        ("interval=1d&pattern=old/app é-%Y%m%d.log", "old/app é-20261231.1.log"),
+        ("interval=1d&pattern=%Y/%m/app-%d.%i.log", "2026/12/app-31.1.log"),
+        ("interval=1d&pattern=%F/app.log", "2026-12-31/app.1.log"),
+        ("interval=1d&pattern=app.log.%F", "app.log.2026-12-31.1"),
+        ("interval=1d&pattern=100%%20 %d%b%y%03i", "100%20 31Dec26001"),
+        ("interval=1d&pattern=app.%i.log", "app.2.log"),
+        ("interval=1h&pattern=%Y%j_%T.txt", "2026365_09:00:00.txt"),
+        ("interval=1w&pattern=%G-W%V.log", "2026-W53.1.log"),
+        ("interval=1w&pattern=%F", "2026-12-28.1"),
+        ("pattern=%F_%H%M", "2026-12-31_0930"),
+        ("interval=1mo&pattern=%Y-%m.log", "2026-12.1.log"),
+        ("interval=3mo&name=period", "app.log.2026-10.2"),
+        ("interval=1d&at=9:00&name=period", "app.log.2026-12-31"),
     ] {
-        let options = format!("rotate.interval={options}");
-        assert_eq!(Site::new().rotate_all(&options, &times).len(), 3, "{options}");
-        let newest = Site::new().rotate_all(&format!("{options}&rotate.keep=1"), &times);
+        assert_eq!(Site::new().rotate_all(options, &times).len(), 3, "{options}");
+        let newest = Site::new().rotate_all(&format!("{options}&keep=1"), &times);
         assert_eq!(newest, [format!("{expected}=2")], "{options}");
     }
 }
@@ -149,8 +170,8 @@ fn a_bad_pattern_is_explained() {
         ("%F/../a", "a file's path"),
         ("app-%F.zip", "only gzip"),
     ] {
-        let error = parse(&format!("rotate.interval=1d&rotate.pattern={pattern}")).unwrap_err();
-        assert!(error.contains("rotate.pattern") && error.contains(expected), "{error}");
+        let error = Pattern::parse(pattern).unwrap_err();
+        assert!(error.contains(expected), "{error}");
     }
 }
 
@@ -166,8 +187,7 @@ fn only_our_files_are_deleted_compressed_or_replaced() {
     symlink("../2020-01/app-3.log", site.dir.path().join("2026-12/app-02.log")).unwrap();
     let mut expected = tree(site.dir.path());
     let times = ["2026-11-30T10:00Z", "2026-12-01T10:00Z", "2026-12-02T10:00Z"];
-    let found =
-        site.rotate_all("rotate.at=0:00&rotate.keep=2&rotate.pattern=%Y-%m/app-%d.log.gz", &times);
+    let found = site.rotate_all("at=0:00&keep=2&pattern=%Y-%m/app-%d.log.gz", &times);
     expected.extend(["2026-12/app-01.log.gz=1", "2026-12/app-02.1.log=2"].map(str::to_owned));
     expected.sort();
     assert_eq!(found, expected);
@@ -176,7 +196,7 @@ fn only_our_files_are_deleted_compressed_or_replaced() {
 #[cfg(feature = "cli")]
 #[test]
 fn globs_cover_the_rotated_files_and_no_other_logs() {
-    let rotation = parse("rotate.interval=1d&rotate.pattern=./%b%y%%d*.log").unwrap();
+    let rotation = parse("interval=1d&pattern=./%b%y%%d*.log");
     let expected = [".????-??*", ""].map(|it| format!("/logs/a{it}")).into_iter().chain(
         [".log", ".log.gz", ".[0-9]*.log", ".[0-9]*.log.gz"]
             .map(|it| format!("/logs/???[0-9][0-9]%d?{it}")),
@@ -187,7 +207,7 @@ fn globs_cover_the_rotated_files_and_no_other_logs() {
 #[test]
 fn two_logs_never_share_the_names_of_a_pattern() {
     let mut site = Site::new();
-    let options = "rotate.interval=1d&rotate.keep=1&rotate.pattern=old/%F.log";
+    let options = "interval=1d&keep=1&pattern=old/%F.log";
     site.rotate_all(options, &["2026-12-01T10:00Z"]);
     let first_redo_log = Companion::RedoLog.path(&site.log);
     site.log.set_file_name("other.log");
@@ -202,11 +222,10 @@ fn two_logs_never_share_the_names_of_a_pattern() {
 #[test]
 fn files_of_earlier_options_are_subject_to_retention() {
     let site = Site::new();
-    let options =
-        ["1mo&rotate.name=period", "1h&rotate.name=period", "1h", "1d&rotate.name=period"];
-    let options = options.into_iter().chain(["1d&rotate.pattern=old/%F"]);
+    let options = ["1mo&name=period", "1h&name=period", "1h", "1d&name=period"];
+    let options = options.into_iter().chain(["1d&pattern=old/%F"]);
     for (hour, options) in options.enumerate() {
-        let options = format!("rotate.keep=1&rotate.interval={options}");
+        let options = format!("keep=1&interval={options}");
         site.rotate(&options, &hour.to_string(), &format!("2026-12-18T0{hour}:00Z"));
         let found = tree(site.dir.path());
         assert!(found.len() == 1 && found[0].ends_with(&format!("={hour}")), "{found:?}");
@@ -220,7 +239,7 @@ fn compression_never_replaces_a_different_archive() {
         site.add(&format!("app.log.2026-12-0{day}"), "same", NOW);
         site.add(&format!("app.log.2026-12-0{day}.gz"), gzip(archived), NOW);
     }
-    let options = "rotate.interval=1d&rotate.name=period&rotate.compress=true";
+    let options = "interval=1d&name=period&compress=true";
     let warnings = site.rotate(options, "new", "2026-12-04T00:00Z");
     assert!(warnings[0].contains("02.gz exists with other lines"), "{warnings:?}");
     let expected = ["1.gz=same", "2.gz=other", "2=same", "3.gz=sam", "3=same", "4=new"];
@@ -240,7 +259,7 @@ fn files_are_moved_to_another_file_system() {
     let other = on_another_file_system(&site);
     let pattern = format!("{}/%Y-%m/%d.%i.log.gz", other.path().display());
     let times = ["2026-11-30T10:00Z", "2026-12-01T10:00Z", "2026-12-01T11:00Z"];
-    let options = format!("rotate.interval=1d&rotate.keep=2&rotate.pattern={pattern}");
+    let options = format!("interval=1d&keep=2&pattern={pattern}");
     assert_eq!(site.rotate_all(&options, &times), [""; 0]);
     assert_eq!(tree(other.path()), ["2026-12/01.0.log.gz=1", "2026-12/01.1.log=2"]);
 }
@@ -248,7 +267,7 @@ fn files_are_moved_to_another_file_system() {
 #[test]
 fn an_interrupted_copy_is_continued_and_keeps_the_modification_time() {
     let text = String::from_iter((0..50_000).map(|number| format!("line {number}\n")));
-    let rotation = parse("rotate.interval=1d&rotate.pattern=%F").unwrap();
+    let rotation = parse("interval=1d&pattern=%F");
     for (name, result) in
         [("2020-01-01", "2020-01-01.gz"), ("app.log.2020-01-01T00-00-00.moving", "2020-01-01")]
     {
@@ -277,7 +296,7 @@ fn an_interrupted_copy_is_continued_and_keeps_the_modification_time() {
 fn a_move_that_was_interrupted_before_its_last_step_is_not_repeated() {
     let site = Site::new();
     site.add("app.log.2020-01-01T00-00-00.moving", "lines", NOW);
-    let rotation = parse("rotate.interval=1d&rotate.pattern=%F").unwrap();
+    let rotation = parse("interval=1d&pattern=%F");
     let names = Names::new(&site.log, &rotation);
     let file = names.waiting().unwrap().remove(0);
     let checks = std::cell::Cell::new(0);
@@ -296,13 +315,13 @@ mod zones {
 
     #[test]
     fn files_of_the_repeated_hour_are_deleted_in_the_order_of_writing() {
-        let options = "time_zone=Europe/Berlin&rotate.interval=10m&rotate.keep=1";
+        let options = "time_zone=Europe/Berlin&interval=10m&keep=1";
         let times = ["2026-10-25T00:55Z", "2026-10-25T01:05Z"];
         for (names, expected) in [
             ("name=period", "app.log.2026-10-25T02-00=1"),
             ("pattern=%F_%H%M", "2026-10-25_0200=1"),
         ] {
-            let found = Site::new().rotate_all(&format!("{options}&rotate.{names}"), &times);
+            let found = Site::new().rotate_all(&format!("{options}&{names}"), &times);
             assert_eq!(found, [expected]);
         }
     }
@@ -314,13 +333,13 @@ mod zones {
             ("at=02:30", "2026-03-29T01:00Z", "2026-03-30T00:30Z"),
             ("at=02:30", "2026-10-24T12:00Z", "2026-10-25T00:30Z"),
             ("at=02:30", "2026-10-25T01:10Z", "2026-10-26T01:30Z"),
-            ("at=Sun%206:00", "2026-10-20T00:00Z", "2026-10-25T05:00Z"),
-            ("at=0:15&rotate.interval=6h", "2026-01-01T00:00Z", "2026-01-01T05:15Z"),
+            ("at=Sun 6:00", "2026-10-20T00:00Z", "2026-10-25T05:00Z"),
+            ("at=0:15&interval=6h", "2026-01-01T00:00Z", "2026-01-01T05:15Z"),
             ("interval=1mo", "2028-02-29T22:59Z", "2028-02-29T23:00Z"),
-            ("interval=1mo&rotate.at=3:00", "2026-03-01T02:00Z", "2026-04-01T01:00Z"),
+            ("interval=1mo&at=3:00", "2026-03-01T02:00Z", "2026-04-01T01:00Z"),
             ("interval=12mo", "2026-06-01T00:00Z", "2026-12-31T23:00Z"),
         ] {
-            let rotation = parse(&format!("time_zone=Europe/Berlin&rotate.{options}")).unwrap();
+            let rotation = parse(&format!("time_zone=Europe/Berlin&{options}"));
             assert_eq!(
                 rotation.end_of_period(unix_ms(time)),
                 Some(unix_ms(end)),
@@ -338,8 +357,8 @@ mod zones {
             changes in 1..5,
             before_ms in 1..7_200_000_u64,
         ) {
-            let options = format!("rotate.interval={interval}&rotate.at={hour}:{minute}");
-            let rotation = parse(&format!("time_zone={zone}&{options}")).unwrap();
+            let options = format!("interval={interval}&at={hour}:{minute}");
+            let rotation = parse(&format!("time_zone={zone}&{options}"));
             let next_change = |ms, _| rotation.zone.next_change_ms(ms).unwrap();
             let mut time_ms = (0..changes).fold(unix_ms(NOW), next_change) - before_ms;
             for _ in 0..4 {

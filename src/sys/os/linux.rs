@@ -36,9 +36,9 @@ pub(crate) fn deallocate(file: &File, length: off_t) -> io::Result<()> {
 /// Renames a file, unless `to` exists.
 pub(crate) fn rename_to_unused(from: &CStr, to: &CStr) -> io::Result<()> {
     let (here, flags) = (libc::AT_FDCWD, libc::RENAME_NOREPLACE);
+    let (from, to) = (from.as_ptr(), to.as_ptr());
     // SAFETY: both names end with a zero. glibc has had a wrapper only since 2.28.
-    let code =
-        unsafe { libc::syscall(libc::SYS_renameat2, here, from.as_ptr(), here, to.as_ptr(), flags) };
+    let code = unsafe { libc::syscall(libc::SYS_renameat2, here, from, here, to, flags) };
     result(code as c_int)
 }
 
