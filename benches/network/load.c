@@ -6,7 +6,7 @@
  * is no warm-up, and each record starts with its number. `kill` ends the process with SIGKILL
  * after the last call. With the variable SHAPES, a record has a 100-byte message and five typed
  * attributes, with that many different sets of names. With the variable DURATION, logging also ends
- * after that many seconds.
+ * after that many seconds. With CONTEXT=1, a named logger writes the records, in a scope.
  */
 #include <inttypes.h>
 #include <signal.h>
@@ -87,6 +87,22 @@ static void require(int is_met, const char *problem) {
     exit(1);
 }
 
+/* Gives the records what a service's usually have. franz-go sends the same headers. */
+static void add_context(void) {
+    for (long topic = 0; topic < topics; topic++) {
+        require(!logdrive_logger_named(loggers[topic], "shop.orders", &loggers[topic]),
+                "cannot name a logger");
+    }
+    const logdrive_attribute request = {.struct_size = sizeof request,
+                                        .kind = LOGDRIVE_KIND_TEXT,
+                                        .name = "request_id",
+                                        .name_length = 10,
+                                        .text = "5f2c9a1e7b3d4c68",
+                                        .text_length = 16};
+    uint64_t scope;
+    require(!logdrive_scope_enter(&request, 1, &scope), "cannot enter a scope");
+}
+
 int main(int argc, char **argv) {
     require(argc >= 8, "see the top of load.c for the arguments");
     FILE *file = fopen(argv[2], "r");
@@ -113,6 +129,7 @@ int main(int argc, char **argv) {
         snprintf(text, sizeof text, "%s%ld", argv[3], topic);
         require(!logdrive_stream(client, text, &loggers[topic]), "cannot open a topic");
     }
+    if (getenv("CONTEXT") && atoi(getenv("CONTEXT"))) add_context();
     if (!is_numbered) {
         for (long number = 0; number < WARM_UP; number++) log_record(number);
         require(!logdrive_flush(client, FLUSH_MS), "the warm-up was not delivered");

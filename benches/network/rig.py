@@ -10,6 +10,16 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 PEERS = Path(os.environ.get("PEERS_DIR", ROOT / "target/peers"))
+# As in load.c.
+RECORD_BYTES = 200
+
+
+def with_accents(text: bytes) -> bytes:
+    """Puts a character that is not ASCII into every tenth record."""
+    corpus, accent = bytearray(text), "é".encode()
+    for start in range(50, len(corpus) - RECORD_BYTES, 10 * RECORD_BYTES):
+        corpus[start : start + len(accent)] = accent
+    return bytes(corpus)
 
 
 class Child:
@@ -43,7 +53,7 @@ class Rig(contextlib.ExitStack):
         self.dir = Path(self.enter_context(tempfile.TemporaryDirectory()))
         self.corpus, self.peer = self.dir / "corpus", self.dir / "network"
         logs = b"".join(path.read_bytes() for path in sorted(loghub.glob("*.log")))
-        self.corpus.write_bytes(logs.replace(b"\n", b""))
+        self.corpus.write_bytes(with_accents(logs.replace(b"\n", b"")))
         go = ["go", "build", "-buildvcs=false", "-o", str(self.peer), "./network"]
         subprocess.run(go, cwd=ROOT / "benches/compare/go", check=True)
         self.loads = {str(prefix): self.dir / f"load{n}" for n, prefix in enumerate(prefixes)}

@@ -19,8 +19,9 @@ from pathlib import Path
 
 from rig import Child, Kafka, Rig
 
-# Without a rate limit the caller waits for room, as it does in franz-go.
-BLOCK = "ring.full=block&spool.full=block&ring.full_deadline=1m"
+# Without a rate limit the caller waits for room, as it does in franz-go. This is the recipe of
+# docs/guarantees.md.
+BLOCK = "spool.full=block&ring.full=block"
 FRANZ = "franz-go"
 # The count of a run that ends after a time. Its numbers must fit in ten digits.
 UNLIMITED = 4_000_000_000
@@ -49,6 +50,8 @@ class Case:
     warm_up: int = 0
     # 1: franz-go also sends the severity header that logdrive's records have.
     header: int = 0
+    # 1: a named logger writes the records, in a scope. The peer sends the same two attributes.
+    context: int = 1
     # Records have five attributes, with this many different sets of names. The peer uses zerolog.
     shapes: int = 0
     format: str = "text"
@@ -95,6 +98,7 @@ class Bench:
         case, rig, hosts = self.case, self.rig, ",".join(self.addresses)
         load = [rig.corpus, self.topic, case.topics, case.keys, records, case.rate, *more]
         env = ["env", f"SHAPES={case.shapes}", f"FORMAT={case.format}", f"DURATION={seconds}"]
+        env.append(f"CONTEXT={case.context}")
         if client == FRANZ:
             command = [*env, f"SEVERITY_HEADER={case.header}", rig.peer, "produce", hosts]
             child = rig.start(*command, *load, *[rig.certificate] * self.tls)

@@ -13,13 +13,18 @@ import (
 const messageBytes = 100
 
 // documents returns a function that builds with zerolog the documents of load.c's `log_shape`.
-func documents(format string, shapes int) func(number int, line []byte) []byte {
+func documents(format string, shapes int, hasContext bool) func(number int, line []byte) []byte {
 	var out bytes.Buffer
 	context := zerolog.New(&out).With()
 	timestamp, level, severity, message := "timestamp", "severity_text", "severity_number", "body"
+	loggerField := "otel.scope.name"
 	if format == "ecs" {
+		loggerField = "log.logger"
 		timestamp, level, severity, message = "@timestamp", "log.level", "event.severity", "message"
 		context = context.Str("ecs.version", "8.11")
+	}
+	if hasContext {
+		context = context.Str(loggerField, loggerName).Str("request_id", requestID)
 	}
 	zerolog.TimeFieldFormat, zerolog.TimestampFieldName = time.RFC3339Nano, timestamp
 	logger := context.Str("host.name", orExit(os.Hostname())).Int("process.pid", os.Getpid()).Logger()

@@ -17,6 +17,7 @@ import (
 
 // The same as in load.c.
 const recordBytes, lines, warmUp, numberDigits = 200, 16384, 2000, 10
+const loggerName, requestID = "shop.orders", "5f2c9a1e7b3d4c68"
 
 // produce uses logdrive's default codec and linger, and a buffer that does not limit the rate.
 func produce(args []string) {
@@ -42,8 +43,13 @@ func produce(args []string) {
 	if os.Getenv("SEVERITY_HEADER") == "1" {
 		headers = []kgo.RecordHeader{{Key: "severity", Value: []byte("INFO")}}
 	}
-	shapes := integer(os.Getenv("SHAPES"))
-	document := documents(os.Getenv("FORMAT"), shapes)
+	shapes, hasContext := integer(os.Getenv("SHAPES")), os.Getenv("CONTEXT") == "1"
+	if hasContext && shapes == 0 {
+		headers = append(headers,
+			kgo.RecordHeader{Key: "logger", Value: []byte(loggerName)},
+			kgo.RecordHeader{Key: "request_id", Value: []byte(requestID)})
+	}
+	document := documents(os.Getenv("FORMAT"), shapes, hasContext)
 	var lost atomic.Int64
 	acknowledged := func(_ *kgo.Record, err error) {
 		if err != nil {
