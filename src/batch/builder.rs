@@ -342,7 +342,7 @@ impl Builder {
         base_timestamp: i64,
     ) -> Result<(), RecordProblem> {
         while !records.is_empty() {
-            let mut rest = reader::take_bytes(&mut records)?;
+            let mut rest = reader::take_record(&mut records)?;
             let attributes = *rest.split_off_first().ok_or(RecordProblem::NoAttributes)?;
             let timestamp_ms = base_timestamp.wrapping_add(varint::read_i64(&mut rest)?);
             let _old_offset_delta = varint::read_i32(&mut rest)?;

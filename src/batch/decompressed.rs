@@ -46,7 +46,7 @@ impl DecompressedBatch {
         for index in 0..count {
             let record = match rest.is_empty() {
                 true => Err(RecordProblem::Missing),
-                false => reader::take_bytes(&mut rest),
+                false => reader::take_record(&mut rest),
             };
             record.map_err(|problem| RecordError { index, problem })?;
             offsets.push((raw.len() - rest.len()) as u32);

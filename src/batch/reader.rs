@@ -180,8 +180,9 @@ impl<'a> Iterator for Headers<'a> {
 }
 
 /// Returns the key of an encoded record, without parsing its value and headers.
+#[inline]
 pub(super) fn parse_key(mut input: &[u8]) -> Result<Option<&[u8]>, RecordProblem> {
-    let mut rest = take_bytes(&mut input)?;
+    let mut rest = take_record(&mut input)?;
     rest.split_off_first().ok_or(RecordProblem::NoAttributes)?;
     varint::read_i64(&mut rest)?;
     varint::read_i32(&mut rest)?;
@@ -209,8 +210,7 @@ fn parse_up_to_headers<'a>(
     input: &mut &'a [u8],
     base_timestamp: i64,
 ) -> Result<RecordView<'a>, RecordProblem> {
-    let mut rest =
-        take_any_length_inline(input)?.ok_or(RecordProblem::NegativeLength { length: -1 })?;
+    let mut rest = take_record(input)?;
     // Record attributes are unused, and brokers ignore them.
     rest.split_off_first().ok_or(RecordProblem::NoAttributes)?;
     // The addition wraps, as in Java's client and as the builder's subtraction does.
@@ -231,9 +231,15 @@ fn take_header<'a>(rest: &mut &'a [u8]) -> Result<RecordHeader<'a>, RecordProble
     Ok((take_bytes(rest)?, take_nullable(rest)?))
 }
 
+/// Reads one record, and returns it without its length. Few records are as short as a header.
+#[inline(always)]
+pub(super) fn take_record<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], RecordProblem> {
+    take_any_length_inline(rest)?.ok_or(RecordProblem::NegativeLength { length: -1 })
+}
+
 /// Reads a length-prefixed byte string.
 #[inline(always)]
-pub(super) fn take_bytes<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], RecordProblem> {
+fn take_bytes<'a>(rest: &mut &'a [u8]) -> Result<&'a [u8], RecordProblem> {
     take_nullable(rest)?.ok_or(RecordProblem::NegativeLength { length: -1 })
 }
 

@@ -21,7 +21,7 @@ pub(crate) type Narrow =
 
 /// The encoder for blocks of 256 KiB, which compresses better than `Narrow`. A match cannot reach
 /// back beyond the start of its block, so larger blocks make more use of LZ4's 64 KiB window. It
-/// also finds matches from five bytes on, instead of eight.
+/// also finds matches from seven bytes on, instead of eight.
 pub(crate) type Wide =
     Encoder<{ (256 << 10) + SPARE_BYTES }, { (512 << 10) + SPARE_BYTES }, { 1 << 15 }>;
 
@@ -162,9 +162,12 @@ impl<const IN: usize, const OUT: usize, const SLOTS: usize> Block<'_, IN, OUT, S
         let mut from = (self.done + SKIP_BYTES).max(MATCH_BYTES_MIN);
         while let Some((at, before)) = self.table.find(self.input, from, last) {
             self.push_match(at, before, seed_bytes(IN));
-            // The next line is more likely to repeat this occurrence than the earlier one.
-            for inside in [self.done - 2, self.done - 4, at + 1, at + 2] {
-                self.table.insert(self.input, inside);
+            // The next line is more likely to repeat this occurrence than the earlier one. Wide
+            // blocks have enough candidates without it.
+            if !is_wide(IN) {
+                for inside in [self.done - 2, self.done - 4, at + 1, at + 2] {
+                    self.table.insert(self.input, inside);
+                }
             }
             from = self.done + SKIP_BYTES;
         }
@@ -320,7 +323,7 @@ const fn is_wide(input_bytes: usize) -> bool {
 /// shortest match that the search finds. It depends on `input_bytes`, the size of the encoder's
 /// input array.
 const fn seed_bytes(input_bytes: usize) -> usize {
-    if is_wide(input_bytes) { 5 } else { 8 }
+    if is_wide(input_bytes) { 7 } else { 8 }
 }
 
 #[inline(always)]
