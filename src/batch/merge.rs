@@ -35,6 +35,11 @@ impl Merger {
         self.builder.clear();
     }
 
+    /// Frees the memory of the records, and keeps the compressor.
+    pub(crate) fn release(&mut self) {
+        self.builder.release();
+    }
+
     /// Appends the records of `batch` whose indices are in `records`, changed as `rewrite` says.
     /// Returns `false` if they would take a non-empty batch beyond `RAW_BYTES_MAX`, or if one is
     /// malformed. After a malformed record, some may have been appended, so the merger must be

@@ -137,6 +137,7 @@ impl Settings {
         let mut destinations = self.destinations.iter().zip(&other.destinations);
         self.client.is_close_deadline_set.0 == other.client.is_close_deadline_set.0
             && self.ring.is_full_set.0 == other.ring.is_full_set.0
+            && self.batch.is_workers_set.0 == other.batch.is_workers_set.0
             && destinations.all(|(own, other)| own.sets_same_defaults_as(other))
     }
 

@@ -203,8 +203,9 @@ options! {
             Kind::Bytes(MIB, GIB),
             "automatic: 64 MiB, or 1/16 of a lower memory limit, but at least 8 MiB",
         ));
-        /// Number of compression threads. Record order is preserved. `codec=none` with
-        /// `format=text` always uses one. HTTP outputs start as many again to encode requests.
+        /// Fixes the number of threads that format and compress records, whose order is kept.
+        /// Unless it is set, up to 8 run while records wait for the CPU and cores are free. HTTP
+        /// outputs start this many again to encode requests.
         workers: u32 = ("workers", "1", count(1, 64));
         /// Ring polling interval under load. Lower values cost CPU and slow log calls through cache
         /// contention.
@@ -216,6 +217,8 @@ options! {
     and {
         /// The codec of batches that are compressed.
         codec: Codec = Codec::Lz4;
+        /// Whether `workers` is set, rather than left at its default.
+        is_workers_set: IsSet = IsSet(false);
         /// What `format` was set to, if the output builds documents when it sends.
         documents: Option<Format> = None;
         /// Attributes from `OTEL_*` variables that `attributes` does not set.

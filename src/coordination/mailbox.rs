@@ -13,6 +13,7 @@ use thiserror::Error;
 
 use crate::coordination::losses::Losses;
 use crate::coordination::space::{Inventory, Occasion};
+use crate::coordination::work_queue::WorkQueue;
 use crate::local::Output;
 use crate::primitives::ids::InstanceId;
 use crate::primitives::loss::{Cause, DropReason, Loss};
@@ -129,6 +130,7 @@ pub(crate) struct Mailbox {
     /// epoch, or 0 if there is none. Topics that have been undeliverable for a while are ignored,
     /// unless the whole destination is unreachable.
     oldest_flowing_ms: AtomicU64,
+    work_queue: Arc<WorkQueue>,
 }
 
 /// Tracks the adopted spools that are temporarily closed, so that at most `adoption.slots_max` are
@@ -175,7 +177,12 @@ impl Mailbox {
             adopted_slots: AtomicUsize::new(0),
             parking: Mutex::default(),
             oldest_flowing_ms: AtomicU64::new(0),
+            work_queue: Arc::default(),
         }
+    }
+
+    pub(crate) fn work_queue(&self) -> &Arc<WorkQueue> {
+        &self.work_queue
     }
 
     /// Returns the state of the destination's file or standard stream. Other outputs leave it unused.

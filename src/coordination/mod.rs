@@ -1,5 +1,5 @@
 //! State shared between the background threads: flush requests, adopted spools, losses, spool
-//! space, topic metadata and events.
+//! space, topic metadata, events and the workers' jobs.
 //!
 //! Each file covers one subject, and `supervise` restarts a thread after a panic. Nothing here
 //! depends on the batcher or the sender, so both can use it.
@@ -11,3 +11,4 @@ pub(crate) mod notifier;
 pub(crate) mod space;
 pub(crate) mod supervise;
 pub(crate) mod topic_metadata;
+pub(crate) mod work_queue;

@@ -6,7 +6,7 @@ use crate::config::{Settings, SpoolFull};
 use crate::coordination::flush_tracker::FlushTracker;
 use crate::pipeline::assembly::Stores;
 use crate::pipeline::batching::batcher::Batcher;
-use crate::pipeline::batching::workers::{self, Workers};
+use crate::pipeline::batching::workers::{self, NewEncoder, Workers};
 use crate::pipeline::context::DestinationContext;
 use crate::pipeline::encode::Encoder;
 use crate::pipeline::losses::durability::DurabilityWarnings;
@@ -24,7 +24,7 @@ use crate::sender::RejectionMode;
 use crate::slots::{Slot, SlotDirs};
 use crate::stats::Counters;
 
-/// One destination of a client that is starting. Its slot, spool and encoders exist, but it is not
+/// One destination of a client that is starting. Its slot, spool and encoder exist, but it is not
 /// connected to the rings yet.
 pub(super) struct Prepared {
     pub(super) stores: Stores,
@@ -32,7 +32,8 @@ pub(super) struct Prepared {
     slot_dirs: SlotDirs,
     /// Whether the directories held no slot before ours.
     was_vacant: bool,
-    encoders: Vec<Encoder>,
+    encoder: Box<Encoder>,
+    new_encoder: NewEncoder,
 }
 
 #[derive(Clone)]
@@ -45,7 +46,7 @@ pub(super) struct Branch {
 }
 
 impl Prepared {
-    /// Creates a destination's slot, spool and encoders. `add` is called once the slot exists and
+    /// Creates a destination's slot, spool and encoder. `add` is called once the slot exists and
     /// before the spool does, to create further files such as the arena.
     ///
     /// `pid` is the process ID to attach to the records, or `None` if they come from other
@@ -67,13 +68,12 @@ impl Prepared {
             reclaim::run(&slot_dirs, &settings, &clock, &counters.batch);
         }
         let topic_metadata = prepare::topic_metadata(&settings);
-        let encoder = |_| Encoder::new(settings.clone(), topic_metadata.clone(), pid);
-        let encoders = (0..workers::encoder_count(&settings.batch)).map(encoder);
-        let encoders = encoders.collect::<Result<_, _>>()?;
+        let encoder = Box::new(Encoder::new(settings.clone(), topic_metadata.clone(), pid)?);
         let (stores, ()) = Stores::make(&slot_dirs, &settings, add)?;
         let shared =
             stores.share(settings, clock, topic_metadata, FlushTracker::default(), counters);
-        Ok(Self { stores, shared, slot_dirs, was_vacant, encoders })
+        let new_encoder = workers::further_encoders(&shared, pid);
+        Ok(Self { stores, shared, slot_dirs, was_vacant, encoder, new_encoder })
     }
 
     /// Builds this destination's batcher, which reads from `rings`, and its sender. Returns the
@@ -87,10 +87,9 @@ impl Prepared {
         mut others: Vec<Box<dyn RecordSource>>,
         warnings: Arc<Warnings>,
     ) -> Branch {
-        let Self { stores, shared, slot_dirs, was_vacant, mut encoders } = self;
-        encoders.iter_mut().for_each(|encoder| encoder.set_arena_bytes(arena.bytes()));
+        let Self { stores, shared, slot_dirs, was_vacant, encoder, new_encoder } = self;
         let telemetry = Telemetry::new(&shared, arena, &stores.writer, warnings);
-        let workers = Workers::new(encoders, shared.counters.clone());
+        let workers = Workers::new(&shared, *encoder, new_encoder, arena.bytes());
         let publisher = StatsPublisher::new(
             telemetry.clone(),
             &slot_dirs,

@@ -1,7 +1,7 @@
 //! Turns a slice of records into sealed batches: parse, map, encode and compress.
 //!
 //! An encoder owns one batch builder per stream and an estimate of the compression ratio. It does
-//! no I/O, so several can run in parallel if `workers` is above 1.
+//! no I/O, so several can run in parallel on the workers.
 //!
 //! Invariants: every record of the slice is in exactly one batch of the group, as a placeholder if
 //! it is malformed. Record numbers have no gaps.

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use memmap2::MmapMut;
 
 use crate::batch::RawRecords;
+use crate::sender::window::Footprint;
 use crate::sys::mutex::Mutex;
 
 /// The sizes of mappings are multiples of this. Smaller buffers come from the heap.
@@ -33,6 +34,15 @@ struct Buffer {
     pages: Option<MmapMut>,
     length: usize,
     spares: Arc<Mutex<Vec<Spare>>>,
+}
+
+/// Returns the memory that a buffer of `length` bytes takes. A reused mapping can be up to an
+/// eighth larger.
+pub(super) fn footprint(length: usize) -> Footprint {
+    match length < STEP_BYTES {
+        true => Footprint { mapped_bytes: 0, heap_bytes: length },
+        false => Footprint { mapped_bytes: length.next_multiple_of(STEP_BYTES), heap_bytes: 0 },
+    }
 }
 
 impl BufferPool {

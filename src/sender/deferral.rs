@@ -9,31 +9,83 @@ use std::ops::Range;
 use std::time::Duration;
 
 use crate::batch::Codec;
-use crate::config::{RingFull, SpoolFull};
+use crate::config::{RingFull, Settings, SpoolFull};
+use crate::primitives::ids::Moment;
 use crate::sender::context::SenderContext;
 use crate::sender::quota;
 use crate::spool::{Frame, QueueClass};
 
 /// The sender keeps up while no record has been in a spool for this long.
 const LAG_MAX: Duration = Duration::from_secs(1);
+/// Log calls count as waiting for room only if `ring.full_deadline` is at least this. A shorter one
+/// would end before a stalled sender has compressed its backlog.
+const DEADLINE_MIN: Duration = Duration::from_millis(200);
 /// Uncompressed records may fill the spool only if half of it holds this much for each partition.
 /// Smaller batches cost the broker more than the second compression costs the client.
 const PARTITION_BYTES_MIN: u64 = 128 << 10;
 
-/// Tells the batcher whether to store keyed records uncompressed, and compresses those that
-/// crowd the spool of a sender that is behind.
-pub(super) fn maintain(cx: &mut SenderContext) {
-    if cx.payloads.keyed_codec == Codec::None {
-        return;
+#[derive(Default)]
+pub(super) struct Deferral {
+    /// The number of the own spool's oldest full segment with pending records, and since when.
+    oldest_segment: u64,
+    released_at: Moment,
+}
+
+impl Deferral {
+    /// Tells the batcher whether to store keyed records uncompressed, and compresses those that
+    /// crowd the spool of a sender that is behind.
+    pub(super) fn maintain(&mut self, cx: &mut SenderContext) {
+        if cx.payloads.keyed_codec == Codec::None {
+            return;
+        }
+        let keeps_up = self.keeps_up(cx);
+        // On a disk, the additional writes would cost more than the compression.
+        let defers = keeps_up && cx.settings.spool.dir.is_none() && has_room(cx);
+        cx.topic_metadata.set_defers_compression(defers);
+        if !keeps_up && cx.backlog.own().reader.is_crowded() && compress_any(cx) {
+            cx.wake_by(cx.now);
+        }
     }
-    let lag = cx.backlog.lag(cx.pool.wall_ms(), |_| true);
-    let keeps_up = cx.pool.connections().any(|it| it.is_open) && lag < Some(LAG_MAX);
-    // On a disk, the additional writes would cost more than the compression.
-    let defers = keeps_up && cx.settings.spool.dir.is_none() && has_room(cx);
-    cx.topic_metadata.set_defers_compression(defers);
-    if !keeps_up && cx.backlog.own().reader.is_crowded() && compress_any(cx) {
-        cx.wake_by(cx.now);
+
+    fn keeps_up(&mut self, cx: &mut SenderContext) -> bool {
+        if !cx.pool.connections().any(|it| it.is_open) {
+            return false;
+        }
+        let Some(lag) = cx.backlog.lag(cx.pool.wall_ms(), |_| true) else { return true };
+        if !calls_wait(&cx.settings) {
+            return lag < LAG_MAX;
+        }
+        let segments = cx.backlog.own().reader.sealed_segments();
+        let oldest_segment = segments.first().map_or(0, |(number, _)| *number);
+        let stalls_at = self.stalls_at(&cx.settings, cx.now, lag, oldest_segment);
+        // This sets a timer, since neither a stalled broker nor a full spool wakes the sender.
+        !cx.is_due(stalls_at)
     }
+
+    /// Returns when the sender counts as stalled, if log calls wait for room.
+    ///
+    /// A lag does no harm to those calls while the spool keeps releasing segments. Once that stops,
+    /// compression must make room before their deadline.
+    fn stalls_at(
+        &mut self,
+        settings: &Settings,
+        now: Moment,
+        lag: Duration,
+        oldest_segment: u64,
+    ) -> Moment {
+        if oldest_segment != self.oldest_segment {
+            self.oldest_segment = oldest_segment;
+            self.released_at = now;
+        }
+        let patience = LAG_MAX.min(settings.ring.full_deadline / 4 * 3);
+        now.after(patience.saturating_sub(lag)).max(self.released_at.after(patience))
+    }
+}
+
+fn calls_wait(settings: &Settings) -> bool {
+    settings.ring.full == RingFull::Block
+        && settings.spool.full == SpoolFull::Block
+        && settings.ring.full_deadline >= DEADLINE_MIN
 }
 
 /// Whether the spool can take more uncompressed records.
@@ -49,11 +101,8 @@ fn has_room(cx: &mut SenderContext) -> bool {
         }
     }
     let half_bytes = cx.backlog.own().reader.crowded_above_bytes();
-    // A call must outwait the time after which a stalled sender compresses the backlog.
-    let calls_wait = cx.settings.ring.full == RingFull::Block
-        && cx.settings.spool.full == SpoolFull::Block
-        && cx.settings.ring.full_deadline > LAG_MAX;
-    stored_bytes < half_bytes / 2 || calls_wait && partitions * PARTITION_BYTES_MIN <= half_bytes
+    stored_bytes < half_bytes / 2
+        || calls_wait(&cx.settings) && partitions * PARTITION_BYTES_MIN <= half_bytes
 }
 
 /// Compresses the keyed records of one segment. Returns false if no segment has uncompressed ones.
@@ -72,4 +121,34 @@ pub(super) fn compress_any(cx: &mut SenderContext) -> bool {
         }
     }
     false
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::Config;
+
+    fn settings(options: &str) -> Settings {
+        Config::from_url(&format!("kafka://broker/logs?{options}")).unwrap().settings().unwrap()
+    }
+
+    #[test]
+    fn calls_wait_with_the_default_deadline() {
+        assert!(calls_wait(&settings("spool.full=block&ring.full=block")));
+        assert!(!calls_wait(&settings("spool.full=block&ring.full=block&ring.full_deadline=10ms")));
+        assert!(!calls_wait(&settings("ring.full=block")));
+    }
+
+    #[test]
+    fn a_sender_stalls_only_if_it_frees_no_room_but_before_a_call_gives_up() {
+        let settings = settings("spool.full=block&ring.full=block");
+        let at = |ms| Moment(0).after(Duration::from_millis(ms));
+        let mut deferral = Deferral::default();
+        let mut stalls_at = |now_ms, lag_ms, oldest_segment| {
+            deferral.stalls_at(&settings, at(now_ms), Duration::from_millis(lag_ms), oldest_segment)
+        };
+        assert_eq!(stalls_at(5_000, 100, 0), at(5_650));
+        assert_eq!(stalls_at(9_000, 3_000, 1), at(9_750));
+        assert_eq!(stalls_at(9_700, 3_700, 1), at(9_750));
+    }
 }

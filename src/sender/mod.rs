@@ -63,6 +63,7 @@ mod key_hold;
 pub(crate) mod load_balancer;
 mod local;
 mod loss_keeper;
+mod mergers;
 mod number_ranges;
 mod options;
 mod partitioned;
@@ -112,6 +113,7 @@ pub(crate) use context::RejectionMode;
 use context::{Rejection, SenderContext, Settlement};
 use credentials::CredentialReloader;
 use dead_letters::{DeadLetters, REJECTED_HEADER};
+use deferral::Deferral;
 use events::EventEmitter;
 use key_hold::KeyHold;
 use loss_keeper::LossKeeper;
@@ -175,6 +177,7 @@ pub(crate) struct Sender {
     router: Router,
     cx: SenderContext,
     compactor: Compactor,
+    deferral: Deferral,
     /// `None` in a relay, which has no records of its own and so reports nothing.
     loss_keeper: Option<LossKeeper>,
     /// Whether the batcher could write loss reports at the last check, and whether any were due.
@@ -245,6 +248,7 @@ impl Sender {
             router: Router::new(&settings, seed, arena.is_none()),
             cx,
             compactor: Compactor::default(),
+            deferral: Deferral::default(),
             loss_keeper: arena.is_some().then(LossKeeper::default),
             report_state: [false; 2],
             dead_letters,
@@ -582,7 +586,7 @@ impl Sender {
 impl Sender {
     fn maintain_spools(&mut self) {
         let now = self.cx.now;
-        deferral::maintain(&mut self.cx);
+        self.deferral.maintain(&mut self.cx);
         self.journal_losses();
         if let Some(keeper) = &mut self.loss_keeper {
             keeper.maintain(&mut self.cx, &self.mailbox);

@@ -13,11 +13,16 @@ use crate::config::{Compression, Settings};
 use crate::outputs::session::Routing;
 use crate::sender::backlog::Backlog;
 use crate::sender::batch::Encoding;
-use crate::sender::buffers::BufferPool;
+use crate::sender::buffers::{self, BufferPool};
+use crate::sender::mergers::{MergeOrder, Mergers};
 use crate::sender::ratio::CompressionRatio;
 use crate::sender::selection::{Selection, SpoolId};
-use crate::sender::window::{Charge, Window};
+use crate::sender::window::{Charge, Footprint, Window};
 use crate::spool::{Frame, MIXED_KEYS, Unavailable};
+
+/// The heap memory of a frame besides its records and their offsets: an [`UnpackedFrame`], its
+/// small allocations, and the spool's copy of its outcomes.
+const FRAME_OVERHEAD_BYTES: usize = size_of::<UnpackedFrame>() + 320;
 
 /// The bytes of a batch, which stay in memory until they are written to the connection.
 pub(crate) enum Payload {
@@ -105,6 +110,21 @@ impl UnpackedFrame {
         (records.start - self.records.start) as u32..(records.end - self.records.start) as u32
     }
 
+    /// Makes the frame count towards `window` until it is freed. `run_bytes` is the memory with
+    /// which the partitions track its records.
+    pub(super) fn into_window(self, window: &Window, run_bytes: usize) -> Arc<Self> {
+        let mut footprint = self.footprint();
+        footprint.heap_bytes += run_bytes;
+        Arc::new(Self { _charge: Some(window.charge(footprint)), ..self })
+    }
+
+    fn footprint(&self) -> Footprint {
+        let raw_bytes = self.unpacked.raw_bytes(&(0..self.unpacked.record_count()));
+        let mut footprint = buffers::footprint(raw_bytes);
+        footprint.heap_bytes += FRAME_OVERHEAD_BYTES + self.unpacked.memory_bytes() - raw_bytes;
+        footprint
+    }
+
     fn holds(&self, spool: SpoolId, records: &Range<u64>) -> bool {
         self.spool == spool
             && self.records.start <= records.start
@@ -114,6 +134,7 @@ impl UnpackedFrame {
 
 pub(super) struct PayloadBuilder {
     merger: Merger,
+    pub(super) mergers: Mergers,
     pub(super) window: Window,
     buffers: BufferPool,
     /// The output of decompression, before it is copied to a buffer of the right size.
@@ -125,7 +146,7 @@ pub(super) struct PayloadBuilder {
     /// true if a frame holds records with different keys. Such a frame is cached for longer,
     /// because retries for other partitions need it too.
     recent: VecDeque<(Arc<UnpackedFrame>, bool)>,
-    recent_bytes: usize,
+    recent_footprint: Footprint,
     /// Codecs that the destination has refused.
     pub(super) refused_codecs: Vec<Codec>,
     pub(super) ratio: CompressionRatio,
@@ -139,34 +160,16 @@ impl PayloadBuilder {
         };
         Self {
             merger: Merger::default(),
+            mergers: Mergers::default(),
             window: Window::new(settings),
             buffers: BufferPool::default(),
             scratch: Vec::new(),
             keyed_codec,
             recent: VecDeque::new(),
-            recent_bytes: 0,
+            recent_footprint: Footprint::default(),
             refused_codecs: Vec::new(),
             ratio: CompressionRatio::default(),
         }
-    }
-
-    /// Decompresses a spool frame of keyed records, or returns `None` if it is corrupt.
-    ///
-    /// Until the result is freed, it counts towards the window. The partitions' queues need memory
-    /// to track these records too, so an estimate for that is added. `piece_bytes` is the size of
-    /// one entry in such a queue.
-    pub(super) fn unpack_for_window(
-        &mut self,
-        spool: SpoolId,
-        frame: &Frame,
-        codec: Codec,
-        piece_bytes: usize,
-    ) -> Option<Arc<UnpackedFrame>> {
-        let unpacked = self.unpack(spool, frame, codec)?;
-        let pieces = (frame.record_count() as usize).min(1 + frame.body().len() / 256);
-        let bytes =
-            unpacked.unpacked.memory_bytes() + size_of::<UnpackedFrame>() + pieces * piece_bytes;
-        Some(Arc::new(UnpackedFrame { _charge: Some(self.window.charge(bytes)), ..unpacked }))
     }
 
     /// Estimates the size that the records of `frame` will have in batches with `codec`.
@@ -181,16 +184,18 @@ impl PayloadBuilder {
     /// returns the memory that has been idle since the last call.
     pub(super) fn trim(&mut self) {
         self.recent = VecDeque::new();
-        self.recent_bytes = 0;
+        self.recent_footprint = Footprint::default();
+        self.mergers.clear();
         self.buffers.trim();
         if !self.buffers.has_spares() {
             self.scratch = Vec::new();
+            self.merger.release();
         }
     }
 
     /// Whether [`PayloadBuilder::trim`] has memory to return.
     pub(super) fn has_spare_memory(&self) -> bool {
-        !self.recent.is_empty() || self.buffers.has_spares()
+        !self.recent.is_empty() || self.buffers.has_spares() || !self.mergers.is_empty()
     }
 
     /// Returns the codec with which the records of `frame`, which is in `spool`, are to be sent.
@@ -234,6 +239,28 @@ impl PayloadBuilder {
             }
         }
         self.merge(backlog, selection, encoding, None, unpacked)
+    }
+
+    /// Returns how any thread can build what [`PayloadBuilder::build`] would. Returns `None` if
+    /// that needs the spool: a frame is missing in `unpacked`, or may be sent as it is stored.
+    pub(super) fn order(
+        &self,
+        selection: &Selection,
+        encoding: Encoding,
+        unpacked: &[Option<Arc<UnpackedFrame>>],
+    ) -> Option<MergeOrder> {
+        let mut parts = Vec::with_capacity(unpacked.len());
+        for (index, records) in selection.ranges.iter().enumerate() {
+            let frame = unpacked.get(index)?.as_ref()?;
+            if selection.ranges.len() == 1 && frame.records == *records {
+                return None;
+            }
+            parts.push((Arc::clone(frame), frame.indices(records)));
+        }
+        let codec = parts.iter().map(|(frame, _)| frame.codec).find(|codec| *codec != Codec::None);
+        let codec =
+            encoding.codec.unwrap_or_else(|| self.accepted_codec(codec.unwrap_or(Codec::None)));
+        Some(MergeOrder { parts, times: encoding.times, codec })
     }
 
     /// Builds a dead letter from the records in `selection`: an uncompressed batch in which each
@@ -338,23 +365,28 @@ impl PayloadBuilder {
         let unpacked = Arc::new(unpacked);
         // Only the latest frame without mixed keys is cached, as it may yield several dead letters.
         if let Some((other, _)) = self.recent.pop_back_if(|(_, is_mixed)| !*is_mixed) {
-            self.recent_bytes -= other.unpacked.memory_bytes();
+            self.recent_footprint.subtract(other.footprint());
         }
-        self.recent_bytes += unpacked.unpacked.memory_bytes();
+        self.recent_footprint.add(unpacked.footprint());
         self.recent.push_back((Arc::clone(&unpacked), frame.partition() == MIXED_KEYS));
         // A batch can have records of every frame of a window. With a smaller cache, the retry of
         // each partition would decompress them all again.
-        while self.recent_bytes > self.window.bytes_max() / 4 * 5
+        while !self.window.could_hold(self.recent_footprint)
             && let Some((oldest, _)) = self.recent.pop_front()
         {
-            self.recent_bytes -= oldest.unpacked.memory_bytes();
+            self.recent_footprint.subtract(oldest.footprint());
         }
         Ok(unpacked)
     }
 
     /// Decompresses a spool frame, or returns `None` if it is corrupt. The checksum is verified
     /// here because a rebuilt batch gets a new one, which would hide the corruption.
-    fn unpack(&mut self, spool: SpoolId, frame: &Frame, codec: Codec) -> Option<UnpackedFrame> {
+    pub(super) fn unpack(
+        &mut self,
+        spool: SpoolId,
+        frame: &Frame,
+        codec: Codec,
+    ) -> Option<UnpackedFrame> {
         if !frame.is_intact() {
             return None;
         }

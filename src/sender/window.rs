@@ -3,12 +3,16 @@
 //! The spool stores the records of different partitions together, so they are decompressed into the
 //! *window* and wait there until their partition sends a batch. During a backlog, a typical batch
 //! is therefore the window's size divided by the number of partitions.
+//!
+//! An allocator rarely returns freed memory to the system, so the part of the window that is on the
+//! heap has a lower limit. Small frames, and frames whose records are not sorted by partition,
+//! reach that first.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::config::Settings;
 use crate::sys::memory;
+use crate::sys::mutex::Mutex;
 
 /// The size of the window with few partitions.
 pub(super) const BYTES_MIN: usize = 8 << 20;
@@ -18,19 +22,47 @@ const BYTES_MAX_DEFAULT: u64 = 64 << 20;
 const MEMORY_DIVISOR: u64 = 16;
 /// Each partition adds `batch.bytes` times this, which usual records need to fill a batch.
 const BYTES_PER_BATCH_BYTE: usize = 4;
+/// Only the largest window divided by this, or `BYTES_MIN`, may be on the heap.
+const HEAP_DIVISOR: usize = 8;
+
+/// An amount of memory, by where it comes from.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Footprint {
+    /// In mappings, which go back to the system.
+    pub(super) mapped_bytes: usize,
+    /// In small buffers and bookkeeping, which the allocator may keep after they are freed.
+    pub(super) heap_bytes: usize,
+}
+
+impl Footprint {
+    pub(super) fn add(&mut self, other: Self) {
+        self.mapped_bytes += other.mapped_bytes;
+        self.heap_bytes += other.heap_bytes;
+    }
+
+    pub(super) fn subtract(&mut self, other: Self) {
+        self.mapped_bytes -= other.mapped_bytes;
+        self.heap_bytes -= other.heap_bytes;
+    }
+
+    fn bytes(self) -> usize {
+        self.mapped_bytes + self.heap_bytes
+    }
+}
 
 pub(super) struct Window {
-    used_bytes: Arc<AtomicUsize>,
+    used: Arc<Mutex<Footprint>>,
     /// The size for the current number of partitions.
     bytes: usize,
     bytes_max: usize,
+    heap_bytes_max: usize,
     partition_bytes: usize,
 }
 
 /// Memory that counts as part of the window until this is dropped.
 pub(super) struct Charge {
-    used_bytes: Arc<AtomicUsize>,
-    bytes: usize,
+    used: Arc<Mutex<Footprint>>,
+    footprint: Footprint,
 }
 
 impl Window {
@@ -39,9 +71,10 @@ impl Window {
         let bytes_max = configured.unwrap_or_else(|| default_bytes_max(memory::limit_bytes()));
         let bytes_max = bytes_max as usize;
         Self {
-            used_bytes: Arc::default(),
+            used: Arc::default(),
             bytes: BYTES_MIN.min(bytes_max),
             bytes_max,
+            heap_bytes_max: BYTES_MIN.max(bytes_max / HEAP_DIVISOR),
             partition_bytes: BYTES_PER_BATCH_BYTE * settings.batch.bytes as usize,
         }
     }
@@ -56,31 +89,31 @@ impl Window {
         self.bytes
     }
 
-    pub(super) fn bytes_max(&self) -> usize {
-        self.bytes_max
-    }
-
     pub(super) fn used_bytes(&self) -> usize {
-        // Relaxed: only the sender thread uses the counter.
-        self.used_bytes.load(Ordering::Relaxed)
+        self.used.lock().bytes()
     }
 
     /// Whether no more records may be read. The last frame may have exceeded the size.
     pub(super) fn is_full(&self) -> bool {
-        self.used_bytes() >= self.bytes
+        let used = *self.used.lock();
+        used.bytes() >= self.bytes || used.heap_bytes >= self.heap_bytes_max
     }
 
-    pub(super) fn charge(&self, bytes: usize) -> Charge {
-        // Relaxed: as in `used_bytes`.
-        self.used_bytes.fetch_add(bytes, Ordering::Relaxed);
-        Charge { used_bytes: Arc::clone(&self.used_bytes), bytes }
+    /// Whether frames of this footprint could all have been in the window at once. A quarter is
+    /// allowed for the last frame.
+    pub(super) fn could_hold(&self, frames: Footprint) -> bool {
+        frames.bytes() <= self.bytes_max / 4 * 5 && frames.heap_bytes <= self.heap_bytes_max / 4 * 5
+    }
+
+    pub(super) fn charge(&self, footprint: Footprint) -> Charge {
+        self.used.lock().add(footprint);
+        Charge { used: Arc::clone(&self.used), footprint }
     }
 }
 
 impl Drop for Charge {
     fn drop(&mut self) {
-        // Relaxed: as in `Window::used_bytes`.
-        self.used_bytes.fetch_sub(self.bytes, Ordering::Relaxed);
+        self.used.lock().subtract(self.footprint);
     }
 }
 
@@ -102,10 +135,21 @@ mod tests {
             window.resize(partitions);
             assert_eq!(window.bytes(), mebibytes << 20);
         }
-        let charge = window.charge(8 << 20);
+        let charge = window.charge(Footprint { mapped_bytes: 8 << 20, heap_bytes: 0 });
         assert!(window.is_full());
         drop(charge);
         assert_eq!(window.used_bytes(), 0);
+    }
+
+    #[test]
+    fn the_heap_holds_only_a_small_part_of_the_window() {
+        let config = Config::from_url("kafka://broker/logs?batch.window_bytes_max=64MiB").unwrap();
+        let mut window = Window::new(&config.settings().unwrap());
+        window.resize(64);
+        let _large = window.charge(Footprint { mapped_bytes: 32 << 20, heap_bytes: 7 << 20 });
+        assert!(!window.is_full());
+        let _small = window.charge(Footprint { mapped_bytes: 0, heap_bytes: 1 << 20 });
+        assert!(window.is_full());
     }
 
     #[test]

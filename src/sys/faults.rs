@@ -3,6 +3,7 @@
 //! These functions do nothing unless the `crash_points` feature is enabled; `.ci/faults-absent`
 //! checks that a release build has no trace of them. The environment selects a fault:
 //! `LOGDRIVE_CRASH_AT=NAME`, or `NAME:N` for the Nth pass from 1, and `LOGDRIVE_CANARY=NAME`.
+//! `LOGDRIVE_FREE_CORES=N` pretends that the machine has so many free cores.
 
 /// Declares an enum whose variants each have a string name, by which an environment variable
 /// selects them.
@@ -121,10 +122,19 @@ pub(crate) fn is_broken(_canary: Canary) -> bool {
     false
 }
 
+/// Returns the number of free cores that a test pretends. Always `None` in this build, which lacks
+/// the `crash_points` feature.
+#[cfg(not(feature = "crash_points"))]
+pub(crate) fn pretended_free_cores() -> Option<f64> {
+    None
+}
+
 #[cfg(feature = "crash_points")]
 pub(crate) use enabled::crash_point;
 #[cfg(feature = "crash_points")]
 pub(crate) use enabled::is_broken;
+#[cfg(feature = "crash_points")]
+pub(crate) use enabled::pretended_free_cores;
 
 #[cfg(feature = "crash_points")]
 mod enabled {
@@ -136,6 +146,7 @@ mod enabled {
     struct Selection {
         crash_at: Option<(Point, u32)>,
         canary: Option<Canary>,
+        free_cores: Option<f64>,
     }
 
     static SELECTION: OnceLock<Selection> = OnceLock::new();
@@ -151,7 +162,9 @@ mod enabled {
             let canary = std::env::var("LOGDRIVE_CANARY").ok().map(|name| {
                 *Canary::ALL.iter().find(|canary| canary.name() == name).expect("a known canary")
             });
-            Selection { crash_at, canary }
+            let free_cores = std::env::var("LOGDRIVE_FREE_CORES").ok();
+            let free_cores = free_cores.map(|count| count.parse().expect("a number of cores"));
+            Selection { crash_at, canary, free_cores }
         })
     }
 
@@ -166,6 +179,10 @@ mod enabled {
                 std::thread::park();
             }
         }
+    }
+
+    pub(crate) fn pretended_free_cores() -> Option<f64> {
+        selection().free_cores
     }
 
     pub(crate) fn is_broken(canary: Canary) -> bool {

@@ -2,9 +2,10 @@
 //!
 //! It is read when a client opens, to size the arena. An unreadable limit counts as none.
 
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-use crate::sys::file::read_short_text;
+use crate::sys::cgroup::{self, Group};
 use crate::sys::mutex::Mutex;
 use crate::sys::per_process::PerProcess;
 
@@ -20,43 +21,9 @@ pub(crate) fn limit_bytes() -> Option<u64> {
 }
 
 fn read_limit_bytes() -> Option<u64> {
-    read_short_text("/proc/self/cgroup")?.lines().filter_map(limit_of_line).min()
+    cgroup::groups(Path::new(cgroup::SYSTEM_ROOT), "memory").iter().filter_map(limit_of).min()
 }
 
-/// Returns the limit for one line of `/proc/self/cgroup`: `hierarchy:controllers:path`.
-fn limit_of_line(line: &str) -> Option<u64> {
-    let mut fields = line.splitn(3, ':');
-    let (_hierarchy, controllers, path) = (fields.next()?, fields.next()?, fields.next()?);
-    let (root, file) = if controllers.is_empty() {
-        ("/sys/fs/cgroup", "memory.max")
-    } else if controllers.split(',').any(|controller| controller == "memory") {
-        ("/sys/fs/cgroup/memory", "memory.limit_in_bytes")
-    } else {
-        return None;
-    };
-    // The limits of all ancestors apply too. In a container the path may not be visible, and the
-    // root of the mount is then our own group.
-    let mut tightest: Option<u64> = None;
-    let mut group = path.trim_end_matches('/');
-    loop {
-        let text = read_short_text(format!("{root}{group}/{file}")).unwrap_or_default();
-        if let Ok(limit) = text.trim().parse::<u64>() {
-            tightest = Some(tightest.map_or(limit, |tighter| tighter.min(limit)));
-        }
-        match group.rsplit_once('/') {
-            Some((parent, _)) => group = parent,
-            None => return tightest,
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn lines_of_other_controllers_have_no_limit() {
-        assert_eq!(limit_of_line("4:cpuset:/x"), None);
-        assert_eq!(limit_of_line("rubbish"), None);
-    }
+fn limit_of(group: &Group) -> Option<u64> {
+    group.number(if group.is_unified() { "memory.max" } else { "memory.limit_in_bytes" })
 }

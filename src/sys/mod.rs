@@ -7,7 +7,9 @@
 pub(crate) mod allocate;
 pub(crate) mod append;
 pub(crate) mod cancel;
+pub(crate) mod cgroup;
 pub(crate) mod constants;
+pub(crate) mod cpu;
 pub(crate) mod descriptor;
 #[cfg(feature = "cli")]
 pub(crate) mod directory;

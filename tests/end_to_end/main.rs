@@ -37,3 +37,6 @@ mod signals;
 mod snapshots;
 mod threads;
 mod topics;
+mod window;
+#[cfg(feature = "crash_points")]
+mod workers;

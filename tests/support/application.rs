@@ -38,7 +38,9 @@ const PANICS_SLOT: usize = THREADS + 3;
 const NOTE_BLOCKED_SLOT: usize = THREADS + 4;
 /// The first of one slot per thread: the last record that a full spool refused, counted from 1.
 const BLOCKED_SLOTS: usize = THREADS + 5;
-const SLOTS: usize = BLOCKED_SLOTS + THREADS;
+/// The slot that the test sets to make the application stop logging, without closing.
+const PAUSE_SLOT: usize = BLOCKED_SLOTS + THREADS;
+const SLOTS: usize = PAUSE_SLOT + 1;
 
 /// A running application; killed when dropped.
 pub struct Application {
@@ -96,6 +98,20 @@ impl Application {
         let text = std::fs::read_to_string(format!("/proc/{}/{file}", self.child.id())).unwrap();
         let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
         line.unwrap().split_whitespace().next().unwrap().parse().unwrap()
+    }
+
+    /// Counts the threads whose names start with `prefix`.
+    #[allow(dead_code, reason = "each test binary uses its part")]
+    pub fn count_threads(&self, prefix: &str) -> usize {
+        let tasks = std::fs::read_dir(format!("/proc/{}/task", self.child.id())).unwrap();
+        let names = tasks.flatten().flat_map(|it| std::fs::read_to_string(it.path().join("comm")));
+        names.filter(|name| name.starts_with(prefix)).count()
+    }
+
+    /// Makes the application log nothing more until it is stopped.
+    #[allow(dead_code, reason = "each test binary uses its part")]
+    pub fn pause(&self) {
+        self.counters.store(PAUSE_SLOT, 1);
     }
 
     /// Waits until `count` records were accepted.
@@ -217,6 +233,9 @@ fn log_all(client: &Client, counters: &SharedCounters, run: u32, thread: usize, 
     let mut texts = Payloads::new(run, thread as u16);
     let side = std::env::var(SIDE_TOPIC).ok().map(|topic| client.stream(&topic).unwrap());
     for sequence in 0..records {
+        if counters.read(PAUSE_SLOT) != 0 {
+            wait::until("the test stops the application", || counters.read(STOP_SLOT) != 0);
+        }
         if counters.read(STOP_SLOT) != 0 {
             return;
         }

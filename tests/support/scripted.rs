@@ -80,6 +80,7 @@ struct State {
     rejects_timestamps: AtomicBool,
     closes_on_unknown_version: AtomicBool,
     cluster: Mutex<Option<String>>,
+    partitions: Mutex<Option<i32>>,
     /// The number of producer IDs assigned, across all cluster names.
     producer_ids: AtomicI64,
     connections: Mutex<Vec<TcpStream>>,
@@ -128,6 +129,12 @@ impl ScriptedReceiver {
             // The client may already have closed it.
             let _ended = connection.shutdown(Shutdown::Both);
         }
+    }
+
+    /// Reports `count` partitions for each topic, instead of one.
+    #[allow(dead_code, reason = "each test binary uses its part")]
+    pub fn set_partitions(&self, count: i32) {
+        *self.state.partitions.lock().unwrap() = Some(count);
     }
 
     /// Answers [`REQUEST_TIMED_OUT`] to batches whose first record starts with this prefix. `None`
@@ -272,6 +279,9 @@ impl State {
             if let Some(name) = &*self.cluster.lock().unwrap() {
                 set_response_cluster_id(&frame, &mut out, name);
             }
+            if let Some(count) = *self.partitions.lock().unwrap() {
+                edit_metadata(&frame, &mut out, None, count);
+            }
             stream.write_all(&out)?;
         }
     }
@@ -314,6 +324,12 @@ pub fn read_frame(stream: &mut TcpStream) -> std::io::Result<Vec<u8>> {
 
 /// Sets the cluster ID in `answer` if it is a Metadata response.
 pub fn set_response_cluster_id(request: &[u8], answer: &mut Vec<u8>, name: &str) {
+    edit_metadata(request, answer, Some(name), 1);
+}
+
+/// If `answer` is a Metadata response, sets its cluster ID, and adds copies of each topic's first
+/// partition until there are `partitions`.
+fn edit_metadata(request: &[u8], answer: &mut Vec<u8>, cluster: Option<&str>, partitions: i32) {
     let number = |at: usize| i16::from_be_bytes([request[at], request[at + 1]]);
     let (api, version) = (number(0), number(2));
     if api != ApiKey::Metadata.number() {
@@ -323,7 +339,14 @@ pub fn set_response_cluster_id(request: &[u8], answer: &mut Vec<u8>, name: &str)
     let mut reader = Reader::new(&original[4..]);
     let correlation_id = reader.i32().unwrap();
     let mut response = metadata::Response::decode(version, &mut reader).unwrap();
-    response.cluster_id = Some(name);
+    response.cluster_id = cluster.or(response.cluster_id);
+    for topic in &mut response.topics {
+        let Some(first) = topic.partitions.first().cloned() else { continue };
+        let indices = topic.partitions.len() as i32..partitions;
+        topic
+            .partitions
+            .extend(indices.map(|index| metadata::Partition { index, ..first.clone() }));
+    }
     let mut writer = Writer::frame(answer);
     writer.i32(correlation_id);
     response.encode(version, &mut writer);

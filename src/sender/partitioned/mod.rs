@@ -7,6 +7,7 @@
 
 mod cluster;
 mod partition;
+mod run_queue;
 mod topic;
 
 use std::collections::{BTreeMap, HashMap};
@@ -29,7 +30,7 @@ use crate::sender::load_balancer::LaneState;
 use crate::sender::payload::{BuildError, Payload, UnpackedFrame};
 use crate::sender::producer::{Idempotence, ProducerIdManager};
 use crate::sender::retry::{self, DENIED_PAUSE, NO_TIME, Verdict};
-use crate::sender::selection::Selection;
+use crate::sender::selection::{Position, Selection};
 use crate::sender::window;
 use crate::spool::{DropReason, QueueClass, Resolution};
 use crate::stats::Notice;
@@ -84,6 +85,14 @@ const REQUEST_LIMIT_BYTES_MIN: usize = 16 << 10;
 /// connections, and two more for each halving of its size. The largest record in a request thus
 /// goes first, which clears the others.
 const RECORD_CUTS_MIN: u32 = 6;
+/// With workers, the batches of several partitions are built together: about this many full ones
+/// for each thread, so that all finish at about the same time.
+const TOGETHER_PER_THREAD: usize = 2;
+/// The limits on the number and the compressed size of the batches that are built together.
+const TOGETHER_BATCHES_MAX: usize = 64;
+const TOGETHER_BYTES_MAX: usize = 4 << 20;
+/// Less than this is built sooner than a worker wakes.
+const TOGETHER_BYTES_MIN: usize = 16 << 10;
 const NO_LEADER: &str = "the partition has no leader";
 const LEADER_UNREACHABLE: &str = "the leader of the partition is unreachable";
 const NO_IDEMPOTENCE: &str = "sending without idempotence, so a retry can duplicate records";
@@ -104,6 +113,26 @@ struct Leader {
 /// `Selection::ranges`. An entry is `None` if its frame belongs to a single partition, and so did
 /// not need to be decompressed.
 type UnpackedFrames = Vec<Option<Arc<UnpackedFrame>>>;
+
+/// A batch that is about to be sent.
+struct Departure {
+    partition: i32,
+    /// The batch's index in its partition.
+    batch: usize,
+    /// The lane that has reserved room for the batch, and the token of the attempt.
+    reserved: (LaneId, u64),
+    unpacked: UnpackedFrames,
+    /// The batch's bytes, if they are already built.
+    payload: Option<Payload>,
+}
+
+/// Batches of different partitions of one topic, which are built together.
+#[derive(Default)]
+struct Departures {
+    batches: Vec<Departure>,
+    /// Their estimated compressed size.
+    bytes: usize,
+}
 
 pub(super) struct PartitionedRouter {
     topics: BTreeMap<Arc<str>, Topic>,
@@ -480,6 +509,8 @@ impl PartitionedRouter {
         let in_turn = topic.partitions.range(first..).chain(topic.partitions.range(..first));
         let with_records = in_turn.filter(|(_, it)| it.has_records()).map(|(index, _)| *index);
         let (mut has_sent, mut skipped) = (false, None);
+        let together_bytes = together_bytes(cx, topic);
+        let mut departures = Departures::default();
         for index in Vec::from_iter(with_records) {
             let partition = &topic.partitions[&index];
             let Some((leader, turn)) = self.next_batch_of(cx, topic, partition, QueueClass::Keyed)
@@ -488,7 +519,7 @@ impl PartitionedRouter {
             };
             let bytes = match turn {
                 NextBatch::New if partition.queued.is_empty() => continue,
-                NextBatch::New => partition.queued.iter().take(RANGES_MAX).map(|it| it.bytes).sum(),
+                NextBatch::New => partition.queued.bytes(),
                 NextBatch::Waiting(_) => partition.unacknowledged_bytes(),
             };
             if turn == NextBatch::New && may_grow(cx, topic, partition, bytes) {
@@ -504,9 +535,47 @@ impl PartitionedRouter {
                 NextBatch::Waiting(batch) => (batch, Vec::new()),
                 NextBatch::New => form_keyed(cx, topic, index, reserved.0),
             };
-            has_sent |= self.send(cx, topic, (index, batch), &unpacked, reserved);
+            let departure =
+                Departure { partition: index, batch, reserved, unpacked, payload: None };
+            departures.batches.push(departure);
+            departures.bytes += bytes.min(cx.settings.batch.bytes as usize);
+            if departures.bytes >= together_bytes
+                || departures.batches.len() == TOGETHER_BATCHES_MAX
+            {
+                has_sent |= self.send_together(cx, topic, std::mem::take(&mut departures));
+            }
         }
         topic.next_partition = skipped.unwrap_or(first);
+        has_sent | self.send_together(cx, topic, departures)
+    }
+
+    /// Builds the batches, with the help of the workers, and then sends them one after the other.
+    /// Returns whether any was sent.
+    fn send_together(
+        &mut self,
+        cx: &mut SenderContext,
+        topic: &mut Topic,
+        Departures { mut batches, bytes }: Departures,
+    ) -> bool {
+        if batches.is_empty() {
+            return false;
+        }
+        let start = cx.pool.now();
+        if batches.len() > 1 && bytes >= TOGETHER_BYTES_MIN {
+            build_together(cx, topic, &mut batches);
+        }
+        let idempotence = self.idempotence(topic);
+        let mut has_sent = false;
+        for departure in batches {
+            // An earlier batch may have used up the producer ID. The others need a new one.
+            if self.idempotence(topic) == idempotence {
+                has_sent |= self.send(cx, topic, departure);
+            } else {
+                let (lane, token) = departure.reserved;
+                cx.pool.handle_returned(cx.now, lane, token);
+            }
+        }
+        cx.backlog.mailbox().work_queue().add_sender_effort(cx.pool.now().since(start));
         has_sent
     }
 
@@ -555,7 +624,12 @@ impl PartitionedRouter {
         cx.backlog.acquire(&selection);
         let batch = new_batch(cx, topic, selection, first_ms);
         let batch = topic.partition(index).push(batch);
-        self.send(cx, topic, (index, batch), &[], reserved)
+        let unpacked = Vec::new();
+        self.send(
+            cx,
+            topic,
+            Departure { partition: index, batch, reserved, unpacked, payload: None },
+        )
     }
 
     /// Chooses one of the candidate partitions in `places`, and reserves room for a batch of about
@@ -581,23 +655,19 @@ impl PartitionedRouter {
         Some(((lane, reservation.token), partitions[place]))
     }
 
-    /// Encodes batch `batch_index` of partition `partition_index`, assigns its sequence numbers if
-    /// it has none, and sends it on `lane`, where room was reserved under `token`.
+    /// Encodes a batch, assigns its sequence numbers if it has none, and sends it.
     ///
     /// Returns false, and cancels the reservation, if the batch cannot be sent now.
-    fn send(
-        &mut self,
-        cx: &mut SenderContext,
-        topic: &mut Topic,
-        (partition_index, batch_index): (i32, usize),
-        unpacked: &[Option<Arc<UnpackedFrame>>],
-        (lane, token): (LaneId, u64),
-    ) -> bool {
+    fn send(&mut self, cx: &mut SenderContext, topic: &mut Topic, departure: Departure) -> bool {
+        let Departure { partition: partition_index, batch: batch_index, .. } = departure;
+        let (lane, token) = departure.reserved;
         let (name, cluster_topic, state) =
             (Arc::clone(&topic.name), topic.cluster_topic, self.idempotence(topic));
         let partition = topic.partition(partition_index);
-        let may_send = !partition.follows_other_spool(batch_index);
-        let mut payload = may_send.then(|| build(cx, partition, batch_index, unpacked)).flatten();
+        let mut payload = match partition.follows_other_spool(batch_index) {
+            true => None,
+            false => build(cx, partition, departure),
+        };
         if payload.is_some()
             && partition.batch(batch_index).sequence().is_none()
             && let Idempotence::Enabled(producer) = state
@@ -626,6 +696,31 @@ impl PartitionedRouter {
         self.in_flight.insert(token, (name, partition_index));
         cx.wake_by(cx.now.after(SILENCE_MAX));
         true
+    }
+}
+
+/// Returns the compressed size of the batches that are collected before they are built. It is 0 if
+/// each is sent by itself: without workers, and while one batch probes a topic that denies writes.
+fn together_bytes(cx: &SenderContext, topic: &Topic) -> usize {
+    let workers = cx.backlog.mailbox().work_queue().threads();
+    if workers == 0 || topic.probe_at.is_some() {
+        return 0;
+    }
+    let batches = TOGETHER_PER_THREAD * (workers + 1);
+    (batches * cx.settings.batch.bytes as usize).min(TOGETHER_BYTES_MAX)
+}
+
+/// Builds the payloads of those `departures` whose records are in the window. The others, and any
+/// that fails, are left to [`build`].
+fn build_together(cx: &mut SenderContext, topic: &mut Topic, departures: &mut [Departure]) {
+    let mut orders = Vec::with_capacity(departures.len());
+    for departure in departures.iter() {
+        let batch = &topic.partition(departure.partition).batch(departure.batch).batch;
+        orders.push(cx.payloads.order(&batch.selection, batch.encoding, &departure.unpacked));
+    }
+    let built = cx.payloads.mergers.build(cx.backlog.mailbox().work_queue(), orders);
+    for (departure, batch) in departures.iter_mut().zip(built) {
+        departure.payload = batch.map(Payload::Built);
     }
 }
 
@@ -722,27 +817,28 @@ fn form_keyed(
     lane: LaneId,
 ) -> (usize, UnpackedFrames) {
     let (bytes_max, queue) = (batch_bytes(cx, topic, lane), topic.queue(QueueClass::Keyed));
-    let queued = &mut topic.partition(index).queued;
-    let mut selection = Selection { spool: queued[0].spool, queue, ranges: Vec::new() };
-    let (mut bytes, mut records, mut unpacked) = (0, 0, UnpackedFrames::new());
-    while let Some(piece) = queued.pop_front_if(|next| {
-        (bytes, records) = (bytes + next.bytes, records + (next.records.end - next.records.start));
-        selection.ranges.last().is_none_or(|last| {
-            (next.spool == selection.spool && next.records.start >= last.end)
-                && (bytes <= bytes_max && records <= cx.settings.batch.records_max.into())
-                && selection.ranges.len() < RANGES_MAX
-        })
-    }) {
-        selection.ranges.push(piece.records);
-        unpacked.push(piece.frame);
-    }
+    let records_max = u64::from(cx.settings.batch.records_max);
+    let (mut bytes, mut records, mut count) = (0, 0, 0);
+    let mut previous_end: Option<Position> = None;
+    let runs = topic.partition(index).queued.take_while(|next| {
+        bytes += next.bytes;
+        records += next.records.end - next.records.start;
+        count += 1;
+        let has_room = bytes <= bytes_max && records <= records_max && count <= RANGES_MAX;
+        let previous = previous_end.replace((next.spool, next.records.end));
+        previous
+            .is_none_or(|(spool, end)| has_room && next.spool == spool && next.records.start >= end)
+    });
+    let spool = runs[0].spool;
+    let (ranges, unpacked): (_, UnpackedFrames) =
+        runs.into_iter().map(|run| (run.records, run.frame)).unzip();
+    let selection = Selection { spool, queue, ranges };
     let first_ms = unpacked[0].as_ref().map_or(i64::MAX, |it| it.unpacked.header().base_timestamp);
     let batch = new_batch(cx, topic, selection, first_ms);
     (topic.partition(index).push(batch), unpacked)
 }
 
-/// Builds the payload of the partition's batch at `index`. `unpacked` holds the spool frames that
-/// are already decompressed, in the order of the batch's record ranges.
+/// Returns the payload of a batch of `partition`, and builds it unless `departure` has it.
 ///
 /// A batch without sequence numbers is first split until it fits or cannot be split further. One
 /// with numbers is split once, and `None` is returned, because the parts may need new numbers. The
@@ -751,14 +847,17 @@ fn form_keyed(
 fn build(
     cx: &mut SenderContext,
     partition: &mut Partition,
-    index: usize,
-    mut unpacked: &[Option<Arc<UnpackedFrame>>],
+    departure: Departure,
 ) -> Option<Payload> {
+    let Departure { batch: index, mut unpacked, payload: mut prebuilt, .. } = departure;
     loop {
         let pending = partition.batch(index);
         let has_numbers = pending.sequence().is_some();
         let PendingBatch { selection, encoding, .. } = &pending.batch;
-        let built = cx.payloads.build(&mut cx.backlog, selection, *encoding, unpacked);
+        let built = match prebuilt.take() {
+            Some(payload) => Ok(payload),
+            None => cx.payloads.build(&mut cx.backlog, selection, *encoding, &unpacked),
+        };
         let is_single = selection.ranges.len() == 1;
         let count = match built {
             Ok(payload) => match fit(cx, pending, payload.bytes()) {
@@ -797,8 +896,7 @@ fn build(
             cx.wake_by(cx.now);
             return None;
         }
-        unpacked =
-            &unpacked[..unpacked.len().min(partition.batch(index).batch.selection.ranges.len())];
+        unpacked.truncate(partition.batch(index).batch.selection.ranges.len());
     }
 }
 

@@ -24,8 +24,6 @@
 //!    batch of keyed records is in flight. Retries are sent alone, as with numbers.
 
 use std::collections::VecDeque;
-use std::ops::Range;
-use std::sync::Arc;
 use std::time::Duration;
 
 use crate::outputs::session::Producer;
@@ -34,9 +32,9 @@ use crate::sender::backlog::Backlog;
 use crate::sender::backoff::RETRY;
 use crate::sender::batch::{Encoding, PendingBatch};
 use crate::sender::context::SenderContext;
-use crate::sender::payload::UnpackedFrame;
+use crate::sender::partitioned::run_queue::{KeyedRun, RunQueue};
 use crate::sender::producer::{Idempotence, Sequence};
-use crate::sender::selection::{OWN, Position, Selection, SpoolId};
+use crate::sender::selection::{OWN, Position, Selection};
 use crate::spool::send_log::{EntryId, Evidence, SavedBatch};
 use crate::spool::{ClusterTopicId, QueueClass, QueueKey, Resolution};
 
@@ -55,17 +53,6 @@ const CUTS_MAX: u32 = 3;
 /// A lower leader epoch is normally stale metadata. After this many in a row, the cluster's epochs
 /// have gone back, as when it is restored. franz-go has the same limit.
 const EPOCH_REWINDS_MAX: u32 = 5;
-
-/// Consecutive keyed records of one spool frame that belong to the same partition, and are not in a
-/// batch yet.
-pub(super) struct KeyedRun {
-    pub(super) spool: SpoolId,
-    pub(super) records: Range<u64>,
-    /// The estimated compressed size of the records in bytes: that of their spool frame, scaled by
-    /// the fraction of its records that they make up.
-    pub(super) bytes: usize,
-    pub(super) frame: Option<Arc<UnpackedFrame>>,
-}
 
 /// The sequence numbers of a batch, the cluster and topic for which they are valid, and what is
 /// known about whether the broker has appended the batch. This is saved in the spool's send log, so
@@ -225,7 +212,7 @@ pub(super) struct Partition {
     batches: VecDeque<PartitionBatch>,
     /// Records whose keys map to this partition, and that are not in a batch yet. They are sent
     /// after `batches`.
-    pub(super) queued: VecDeque<KeyedRun>,
+    pub(super) queued: RunQueue,
     /// Whether the partition takes more keyed records from the spool into memory. It does not while
     /// it is retrying a batch, while its leader is unreachable or slow, or while writes are denied.
     pub(super) is_accepting: bool,
@@ -793,7 +780,7 @@ impl Partition {
     /// Discards the buffered keyed records that are not in a batch yet, to free their memory. They
     /// stay in the spool, and are read again when the partition can take them.
     pub(super) fn requeue_buffered(&mut self, backlog: &mut Backlog, keyed: &QueueKey) {
-        for KeyedRun { spool, records, .. } in std::mem::take(&mut self.queued) {
+        for KeyedRun { spool, records, .. } in self.queued.take_while(|_| true) {
             self.leave_behind(
                 backlog,
                 &Selection { spool, queue: keyed.clone(), ranges: vec![records] },

@@ -18,7 +18,8 @@ use crate::primitives::ids::Moment;
 use crate::sender::backlog::Offer;
 use crate::sender::context::SenderContext;
 use crate::sender::hosts::broker_endpoint;
-use crate::sender::partitioned::partition::{KeyedRun, Partition};
+use crate::sender::partitioned::partition::Partition;
+use crate::sender::partitioned::run_queue::{KeyedRun, RUN_BYTES};
 use crate::sender::payload::UnpackedFrame;
 use crate::sender::retry::NO_TIME;
 use crate::spool::{ClusterTopicId, DropReason, MIXED_KEYS, QueueClass, QueueKey, Resolution};
@@ -313,8 +314,7 @@ impl Topic {
             let codec = cx.payloads.codec_of(&mut cx.backlog, spool, frame);
             frame_bytes = cx.payloads.compressed_bytes(frame, codec);
             if mark == Some(MIXED_KEYS) {
-                unpacked =
-                    cx.payloads.unpack_for_window(spool, frame, codec, size_of::<KeyedRun>());
+                unpacked = cx.payloads.unpack(spool, frame, codec);
             }
         }
         self.burst_bytes = self.burst_bytes.saturating_add(frame_bytes);
@@ -333,6 +333,8 @@ impl Topic {
                 Vec::new()
             }
         };
+        let unpacked =
+            unpacked.map(|it| it.into_window(&cx.payloads.window, runs.len() * RUN_BYTES));
         let mut taken = selection.with(Vec::with_capacity(runs.len()));
         for (index, records) in runs {
             let partition = self.partition(index);
@@ -342,12 +344,7 @@ impl Topic {
                 let share = (records.end - records.start) * frame_bytes as u64;
                 let bytes = (share / u64::from(entry.record_count)) as usize;
                 taken.ranges.push(records.clone());
-                partition.queued.push_back(KeyedRun {
-                    spool,
-                    records,
-                    bytes,
-                    frame: unpacked.clone(),
-                });
+                partition.queued.push(KeyedRun { spool, records, bytes, frame: unpacked.clone() });
             } else if !is_catching_up {
                 partition.fall_behind((spool, records.start));
             }

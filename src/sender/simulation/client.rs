@@ -15,6 +15,7 @@ use super::cluster::topic_name;
 use crate::config::{Config, Settings, SpoolStore};
 use crate::coordination::mailbox::{Mailbox, SpoolHandle};
 use crate::coordination::notifier::Notifier;
+use crate::coordination::work_queue::WorkerThreads;
 use crate::pipeline::context::DestinationContext;
 use crate::pipeline::encode::{Encoder, Ticket};
 use crate::pipeline::prepare;
@@ -77,6 +78,8 @@ pub(super) struct Client<E> {
     /// When the sender's current wait ends at the latest; `None` for not waiting at all.
     deadline: Arc<Mutex<Option<u64>>>,
     _poller: Poller,
+    /// The sender waits for what it shares with them, so they do not disturb virtual time.
+    _workers: WorkerThreads,
 }
 
 impl<E: Environment + 'static> Client<E> {
@@ -134,6 +137,7 @@ impl<E: Environment + 'static> Client<E> {
         let adoption =
             Adoption::new(shared.clone(), slot_dirs, orphan::Options::new(settings, options));
         let (groups, _poller) = (0, poller);
+        let _workers = start_workers(&shared);
         Self {
             sender,
             writer,
@@ -145,6 +149,7 @@ impl<E: Environment + 'static> Client<E> {
             network,
             deadline,
             _poller,
+            _workers,
         }
     }
 
@@ -232,6 +237,15 @@ impl<E: Environment + 'static> Client<E> {
         let stats = self.shared.counters.sender();
         stats.adoption_done && stats.stored == 0
     }
+}
+
+fn start_workers(shared: &DestinationContext) -> WorkerThreads {
+    let queue = shared.mailbox.work_queue().clone();
+    let mut threads = WorkerThreads::new(queue, shared.counters.clone(), shared.clock);
+    if shared.settings.batch.workers > 1 {
+        threads.resize(shared.settings.batch.workers as usize);
+    }
+    threads
 }
 
 fn settings(application: &Application, dir: &Path) -> Settings {

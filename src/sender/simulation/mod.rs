@@ -23,6 +23,7 @@ mod service;
 mod service_tests;
 mod storage;
 mod trace;
+mod worker_tests;
 
 use std::collections::BTreeMap;
 

@@ -195,7 +195,10 @@ const FAULT_KINDS: usize = 22;
 impl Scenario {
     pub(super) fn generate(seed: u64) -> Self {
         let rng = &mut Rng::with_seed(seed);
-        let setup = Setup::generate(rng, Service::generate(seed));
+        let mut setup = Setup::generate(rng, Service::generate(seed));
+        if seed % 4 == 3 {
+            setup.options += "&workers=2";
+        }
         let duration_ms = rng.u64(5_000..DURATION_MS_MAX);
         let mut generator = Generator { rng, setup: &setup, duration_ms, steps: Vec::new() };
         generator.workload();

@@ -276,6 +276,7 @@ impl Batcher {
             self.sources.rotate_left(1);
         }
         self.auto_codec.on_drained(more);
+        self.workers.on_drained(more);
         let drained = self.slice.records() - before;
         self.shared.counters.records().on_drained(drained.into(), !more && !has_skipped);
         if drained > 0 {
@@ -585,6 +586,8 @@ impl Batcher {
         }
         self.admit();
         self.count_waiting();
+        self.workers.adapt(now);
+        self.spare_slices.truncate(self.workers.slices_max());
         self.writer.prepare(now);
         if self.writer.sync_due(now).is_err() {
             // Commits since the last sync still survive a crash, but perhaps not a power failure.
@@ -619,10 +622,10 @@ impl Batcher {
         }
     }
 
-    /// Counts the accepted records that are still in the rings or other sources because the batcher
-    /// cannot take more.
+    /// Counts the accepted records that are still in the rings or other sources because the spool
+    /// takes no more. Busy workers are no reason: they have room again sooner than a count ends.
     fn count_waiting(&mut self) {
-        if !self.can_drain() || self.backpressure.is_closed() {
+        if self.blocked.is_some() || self.backpressure.is_closed() {
             let waiting = self.sources.iter_mut().map(|source| source.waiting_records()).sum();
             self.shared.counters.records().on_waiting(waiting);
         }

@@ -9,6 +9,7 @@ use super::*;
 use crate::config::Config;
 use crate::coordination::flush_tracker::FlushTracker;
 use crate::pipeline::assembly::Stores;
+use crate::pipeline::batching::workers::further_encoders;
 use crate::pipeline::encode::Encoder;
 use crate::pipeline::prepare;
 use crate::pipeline::recovery::orphan::Options;
@@ -97,7 +98,7 @@ impl Process {
             shared.clone(),
             vec![Box::new(lines), Box::new(rings)],
             arena.clone(),
-            Workers::new(vec![encoder], shared.counters.clone()),
+            Workers::new(&shared, encoder, further_encoders(&shared, None), arena.bytes()),
             stores.writer,
             backpressure,
             durability,
@@ -184,4 +185,38 @@ fn an_arena_has_a_time_anchor_before_the_batcher_runs() {
     let lines = Lines { file, next: 0 };
     let process = Process::start(&slot_dirs(dir.path()), lines, "");
     assert!(process.arena.time_anchor().unwrap().wall_nanos >= before);
+}
+
+#[test]
+fn records_are_committed_in_order_while_workers_start_and_end() {
+    let dir = tempfile::tempdir().unwrap();
+    let slot_dirs = slot_dirs(dir.path());
+    let file = Arc::new(Mutex::new(File { end: 5_000, kills: false }));
+    let options = "workers=1&codec=none&batch.records_max=50";
+    let mut process = Process::start(&slot_dirs, Lines { file, next: 0 }, options);
+    let mut random = fastrand::Rng::with_seed(1);
+    while process.batcher.writer.next_record() < 5_000 {
+        process.batcher.step(false);
+        if random.u8(..8) == 0 {
+            process.batcher.workers.resize(random.usize(1..5));
+        }
+    }
+    assert_eq!(process.die(&slot_dirs), Vec::from_iter(0..5_000));
+}
+
+#[test]
+fn the_rings_are_not_counted_merely_because_the_workers_are_busy() {
+    let dir = tempfile::tempdir().unwrap();
+    let file = Arc::new(Mutex::new(File { end: 0, kills: false }));
+    let options = "workers=1&batch.records_max=10";
+    let mut process = Process::start(&slot_dirs(dir.path()), Lines { file, next: 0 }, options);
+    let mut ring_writer = RingWriter::obtain(process.arena.clone()).unwrap();
+    log(&mut ring_writer, 0..100, 100);
+    let batcher = &mut process.batcher;
+    batcher.drain();
+    batcher.submit();
+    assert!(!batcher.workers.has_room());
+    batcher.count_waiting();
+    batcher.shared.counters.records().on_batcher_stopped();
+    assert_eq!(batcher.shared.counters.records().left_in_rings(), batcher.next_record);
 }
