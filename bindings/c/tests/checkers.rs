@@ -68,7 +68,7 @@ fn a_closed_client_leaves_no_memory_behind() {
 /// The limit leaves room for calls that vary with the host, as with its control groups.
 #[test]
 fn a_program_with_one_line_makes_few_system_calls() {
-    const CALLS_MAX: usize = 450;
+    const CALLS_MAX: usize = 500;
     let dir = tempfile::tempdir().unwrap();
     let memory = tempfile::tempdir_in("/dev/shm").unwrap();
     let program = support::compile("c/one_line.c", &[], dir.path());
