@@ -98,8 +98,9 @@ pub mod outputs {
 }
 
 pub mod record {
-    pub use crate::primitives::names::LINE_NAME;
+    pub use crate::local::Margins;
     pub use crate::record::Structured;
+    pub use crate::record::given_line::push_line;
     pub use crate::record::tag::{SiteTag, Tag};
     pub mod directives {
         pub use crate::record::directives::{Origin, Threshold};

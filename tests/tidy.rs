@@ -75,6 +75,7 @@ const INNER_LAYERS: &[(&str, &[&str])] = &[
             "site_writer",
             "handle",
             "level_control",
+            "formatters",
         ],
     ),
 ];

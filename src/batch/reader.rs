@@ -4,11 +4,15 @@
 //! batch must have exactly as many records as its header says, with no bytes after them. The
 //! iterator ends after the first error.
 
+use std::borrow::Cow;
+
 use thiserror::Error;
 
 use crate::batch::format::Header;
 use crate::batch::varint::VarintError;
 use crate::batch::{RecordHeader, varint};
+use crate::primitives::names::{LINE_NAME, VERBATIM};
+use crate::record::given_line::message_of;
 
 /// The error for a malformed record in a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
@@ -85,6 +89,19 @@ impl<'a> RecordView<'a> {
     /// Returns an iterator over the names and values of the record's headers, in order.
     pub fn headers(&self) -> Headers<'a> {
         self.headers.clone()
+    }
+
+    /// Returns the value. A formatter's line, from the spool of a file or stream, is converted to
+    /// what other destinations get as the message.
+    #[inline]
+    pub(crate) fn message(&self) -> Cow<'a, [u8]> {
+        let value = self.value.unwrap_or_default();
+        let marker = (LINE_NAME.as_bytes(), Some(VERBATIM));
+        let may_differ = matches!(value, [.., b'\n' | 0] | [.., 0, _]);
+        match may_differ && self.headers().any(|header| header == marker) {
+            true => message_of(value),
+            false => value.into(),
+        }
     }
 }
 

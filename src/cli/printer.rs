@@ -112,7 +112,7 @@ impl Style {
         }
         match self.format {
             Format::Text => {
-                out.write_all(record.view.value.unwrap_or_default())?;
+                out.write_all(&record.view.message())?;
                 out.write_all(b"\n")
             }
             Format::Json => record_json::write(out, record, origin),
@@ -133,7 +133,7 @@ fn log_line(out: &mut String, record: &RecordView<'_>) {
     let severity = places[0].and_then(|place| record.headers().nth(place)?.1);
     let attributes = record.headers().enumerate().filter(|(at, _)| !places.contains(&Some(*at)));
     let attributes = attributes.map(|(_, attribute)| attribute);
-    let (time, text) = (UtcMillis(record.timestamp_ms), record.value.unwrap_or_default());
-    line::append(out, time, severity, text, attributes);
+    let (time, text) = (UtcMillis(record.timestamp_ms), record.message());
+    line::append(out, time, severity, &text, attributes);
     out.push('\n');
 }

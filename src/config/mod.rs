@@ -70,6 +70,7 @@ pub use crate::config::value::parse_bytes;
 #[doc(hidden)]
 pub use crate::config::value::parse_duration;
 pub use crate::config::value::{Accepts, Kind, OptionValue};
+use crate::local::Formatting;
 pub use crate::local::RotationInterval;
 use crate::local::line::Layout;
 use crate::primitives::ids::DESTINATIONS_MAX;
@@ -388,6 +389,8 @@ impl Config {
         settings.local.compile()?;
         check::check(&settings)?;
         settings.local.identify_stream();
+        settings.local.formatting = Formatting::new(settings.local.place.clone());
+        settings.client.ignored_variables.extend(settings.local.remove_foreign_layout());
         if settings.local.compiled_layout.as_ref().is_some_and(Layout::shows_microseconds) {
             settings.batch.timestamps = Timestamps::Nanoseconds;
         }

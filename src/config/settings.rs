@@ -198,6 +198,12 @@ impl Settings {
         self.local.place.is_some() || self.destinations.iter().any(|it| it.has_local_output())
     }
 
+    /// Returns the settings of each destination of this client, the main one first.
+    pub(crate) fn all_destinations(&self) -> impl Iterator<Item = &Self> {
+        let only = self.destinations.is_empty().then_some(self);
+        only.into_iter().chain(self.destinations.iter().map(|it| &**it))
+    }
+
     /// Returns whether any destination has a layout for which `is_match` holds.
     pub(crate) fn has_layout(&self, is_match: fn(&Layout) -> bool) -> bool {
         self.local.compiled_layout.as_ref().is_some_and(is_match)

@@ -24,8 +24,8 @@ use crate::config::option::{IsSet, OptionSpec, options};
 use crate::config::percent::decode;
 use crate::config::target::{Target, parse_proxy};
 use crate::config::value::{Accepts, ByName, Confidential, GIB, KIB, Kind, MIB, Value};
-use crate::local::line::Layout;
-use crate::local::{LocalTarget, Pattern, Rotation, RotationInterval, RotationStart};
+use crate::local::line::{Layout, foreign_layout};
+use crate::local::{Formatting, LocalTarget, Pattern, Rotation, RotationInterval, RotationStart};
 use crate::outputs::kafka::client::Acks;
 use crate::outputs::request::HttpOptions;
 use crate::outputs::sasl::Secret;
@@ -485,6 +485,8 @@ options! {
         compiled_layout: Option<Layout> = None;
         /// The parsed `rotate.pattern`.
         compiled_pattern: Option<Pattern> = None;
+        /// What is known of the formatter of an adapter.
+        formatting: Formatting = Formatting::default();
         /// What `local` means, until `time_zone` is loaded.
         runtime_zone: Option<RuntimeZone> = None;
         /// The loaded `time_zone`.
@@ -620,6 +622,17 @@ impl LocalSettings {
         self.place = self.place.take().map(LocalTarget::resolved);
         let number = self.place.as_ref().and_then(LocalTarget::number);
         self.stream = number.map(|number| StandardStream::identify(number, self.is_stream_private));
+    }
+
+    /// Removes a parsed layout that is in another library's syntax, and returns a warning.
+    pub(super) fn remove_foreign_layout(&mut self) -> Option<String> {
+        let correction = foreign_layout::correction(self.layout.as_deref()?)?;
+        let pattern = excerpt(&self.layout.take()?);
+        self.compiled_layout = None;
+        Some(format!(
+            "ignoring the layout `{pattern}`, whose lines would lack the message or the time: \
+             placeholders are in braces and times in strftime's format; set {correction}"
+        ))
     }
 
     /// Parses the layout and `rotate.pattern`, and loads the time zone.

@@ -60,6 +60,7 @@ pub(crate) fn apply(line: &str, own: &Settings) -> Settings {
     if settings.local.compile().is_err() || settings.local.time_zone == own.local.time_zone {
         settings.local.zone = own.local.zone.clone();
     }
+    let _warned_by_its_writer = settings.local.remove_foreign_layout();
     settings
 }
 

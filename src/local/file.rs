@@ -129,7 +129,7 @@ impl LogFile {
         let Some(log) = self.log.as_mut().filter(|_| !is_pending && !is_moved) else {
             return Ok(0);
         };
-        if log.refresh().is_err() || FileId::at(&self.path) != Some(log.id) {
+        if log.refresh().is_err() || FileId::at(&self.path) != Some(log.id) || log.size == 0 {
             return Ok(0);
         }
         let plan = self.plan(redo_log, first, run)?;
@@ -199,6 +199,8 @@ impl LogFile {
     fn write_at_least_once(&mut self, run: Run<'_>) -> io::Result<usize> {
         let path = self.path.clone();
         let syncs = self.options.syncs;
+        self.current_log()?;
+        self.write_header()?;
         let log = self.current_log()?;
         log.reserve(run.bytes().len())?;
         if !run.has_verbatim() {
@@ -225,19 +227,36 @@ impl LogFile {
         if plan.receipt.records.end > first.1 {
             return Ok(run.count().min((plan.receipt.records.end - first.1) as usize));
         }
-        let mut room = self.room();
+        let mut is_overdue = false;
         if self.is_rotation_due(&plan) {
             let id = self.open_log().id;
             let is_rotated =
                 self.archive.rotate(&self.path, id, plan.written_ms, plan.receipt.time_ms);
-            match is_rotated {
-                true => self.reopen_log()?,
-                false => self.current_log()?,
-            };
+            if is_rotated {
+                self.write_footer()?;
+                self.reopen_log()?;
+            } else {
+                self.current_log()?;
+            }
             redo_log.check()?;
-            room = if is_rotated { self.room() } else { usize::MAX };
+            is_overdue = !is_rotated;
         }
-        self.append(redo_log, &plan, room)
+        self.write_header()?;
+        self.append(redo_log, &plan, if is_overdue { usize::MAX } else { self.room() })
+    }
+
+    /// Starts an empty file with the header of the adapter's formatter.
+    fn write_header(&mut self) -> io::Result<()> {
+        match self.log.as_mut().filter(|log| log.size == 0) {
+            Some(log) => log.append(&self.options.formatting.margins().header),
+            None => Ok(()),
+        }
+    }
+
+    /// Ends the file that has just been rotated with the footer of the adapter's formatter.
+    fn write_footer(&mut self) -> io::Result<()> {
+        let footer = self.options.formatting.margins().footer;
+        self.log.as_mut().map_or(Ok(()), |log| log.append(&footer))
     }
 
     fn plan<'a>(

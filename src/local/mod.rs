@@ -10,6 +10,7 @@
 //! renames, deletes and compresses old files. Writes need a thread that has all signals blocked.
 
 mod file;
+mod formatting;
 pub(crate) mod line;
 mod lines;
 mod moved;
@@ -31,6 +32,8 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+pub(crate) use formatting::Formatting;
+pub use formatting::Margins;
 pub(crate) use open_log::OpenLog;
 pub(crate) use output::Output;
 pub(crate) use printer::StoredBatch;
@@ -62,6 +65,8 @@ pub(crate) struct FileOptions {
     pub(crate) mode: Option<u32>,
     /// Whether lines count as written only once they are synced to disk.
     pub(crate) syncs: bool,
+    /// Has the header and footer.
+    pub(crate) formatting: Formatting,
 }
 
 /// A hidden file beside a log file.

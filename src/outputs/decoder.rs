@@ -1,5 +1,7 @@
 //! Reads the records of a stored batch as typed records.
 
+use std::borrow::Cow;
+
 use crate::batch::reader::{Headers, RecordView};
 use crate::outputs::records;
 use crate::primitives::clock::parse_rfc3339;
@@ -22,12 +24,14 @@ pub(crate) struct Decoder {
     resource_headers: Vec<u8>,
     /// Holds the parsed top-level members if the record's message is itself a JSON document.
     document: FieldsBuf,
+    /// The message, if it was stored in another charset.
+    converted: Vec<u8>,
 }
 
 impl Default for Decoder {
     fn default() -> Self {
         let [fields, resource, document] = [(); 3].map(|()| FieldsBuf::unbounded());
-        Self { fields, resource, resource_headers: Vec::new(), document }
+        Self { fields, resource, resource_headers: Vec::new(), document, converted: Vec::new() }
     }
 }
 
@@ -66,7 +70,13 @@ impl Decoder {
         let millis = u64::try_from(record.timestamp_ms).unwrap_or(0);
         let time = time.and_then(|digits| str::from_utf8(digits).ok()?.parse().ok());
         let mut nanos = time.unwrap_or(millis.saturating_mul(NANOS_PER_MILLI));
-        let mut text = record.value.unwrap_or_default();
+        let mut text = match record.message() {
+            Cow::Borrowed(text) => text,
+            Cow::Owned(text) => {
+                self.converted = text;
+                &self.converted
+            }
+        };
         if !has_resource {
             self.resource.clear();
             self.resource_headers.clear();

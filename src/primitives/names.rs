@@ -11,13 +11,14 @@ pub(crate) const SEVERITY_HEADER: &[u8] = b"severity";
 pub(crate) const TIME_HEADER: &[u8] = b"time_ns";
 /// The attribute that holds a statement's format string; only with the `template` option.
 pub(crate) const TEMPLATE_NAME: &str = "template";
-/// The attribute with which an adapter passes the line that its framework's formatter has made. An
-/// empty value stands for the message. In a stored batch, a header with this name says that the
-/// record's value is a finished line.
-pub const LINE_NAME: &str = "logdrive.line";
+/// The attribute with which an adapter passes the line that its framework's formatter has made. In
+/// a stored batch, a header with this name says that the record's value is a finished line.
+pub(crate) const LINE_NAME: &str = "logdrive.line";
 /// The value of a stored [`LINE_NAME`] header whose record is written exactly as it is, without a
 /// newline or any escape.
 pub(crate) const VERBATIM: &[u8] = b"verbatim";
+/// The attribute with the exact bytes that end a formatter's line; see `record::given_line`.
+pub(crate) const LINE_END_NAME: &str = "logdrive.end";
 /// The attribute in which older versions listed, separated by commas, the names of the attributes
 /// whose values are JSON. It is still read from their rings and spools.
 pub(crate) const TYPED_NAME: &str = "logdrive.typed";
@@ -54,7 +55,13 @@ pub(crate) fn is_reserved(name: &[u8]) -> bool {
 /// Returns whether an adapter may not pass an attribute with this name.
 #[inline]
 pub(crate) fn is_refused(name: &[u8]) -> bool {
-    is_reserved(name) && name != LINE_NAME.as_bytes()
+    is_reserved(name) && !is_of_line(name)
+}
+
+/// Returns whether the attribute holds a part of a formatter's line.
+#[inline]
+pub(crate) fn is_of_line(name: &[u8]) -> bool {
+    name == LINE_NAME.as_bytes() || name == LINE_END_NAME.as_bytes()
 }
 
 /// Returns whether the attribute `own` replaces the client-wide attribute `common`.

@@ -56,24 +56,6 @@ pub(crate) fn append_indented(out: &mut String, text: &[u8]) {
     }
 }
 
-/// Like [`append_indented`], for the line of an adapter's formatter. A JSON object stays valid,
-/// because the characters that JSON allows in a string get its own escapes.
-pub(crate) fn append_given(out: &mut String, text: &[u8]) {
-    let is_object = |it: &&str| it.starts_with('{') && it.trim_end().ends_with('}');
-    let Some(object) = str::from_utf8(text).ok().filter(is_object) else {
-        return append_indented(out, text);
-    };
-    let mut escaped = String::with_capacity(object.len());
-    for character in object.chars() {
-        if character >= ' ' && controls_terminal(character) {
-            let _infallible = write!(escaped, "\\u{:04x}", u32::from(character));
-        } else {
-            escaped.push(character);
-        }
-    }
-    append_indented(out, escaped.as_bytes());
-}
-
 fn is_escaped_in_message(character: char) -> bool {
     character != '\t' && controls_terminal(character)
 }
@@ -202,13 +184,6 @@ mod tests {
         let mut line = String::new();
         append(&mut line, UtcMillis(1_797_609_255_373), severity, text, attributes.iter().copied());
         line
-    }
-
-    #[test]
-    fn the_json_object_of_a_formatter_stays_valid() {
-        let mut line = String::new();
-        append_given(&mut line, "{\"user\": \"\u{2068}Zoé\u{7f}\"}\n".as_bytes());
-        assert_eq!(line, r#"{"user": "\u2068Zoé\u007f"}"#);
     }
 
     #[test]

@@ -41,6 +41,7 @@ pub(crate) mod directives;
 pub(crate) mod entry;
 #[cfg(any(test, fuzzing))]
 pub(crate) mod fuzz;
+pub(crate) mod given_line;
 pub(crate) mod json;
 pub(crate) mod limits;
 pub(crate) mod line;
@@ -58,6 +59,7 @@ pub(crate) mod stored;
 pub(crate) mod tag;
 pub(crate) mod text;
 pub(crate) mod truncate;
+pub(crate) mod utf16;
 pub(crate) mod value;
 pub(crate) mod volume;
 

@@ -196,6 +196,7 @@ impl LocalRouter {
                 rotation: settings.local.rotation(),
                 mode: settings.local.mode(),
                 syncs: settings.spool.sync != Sync::None,
+                formatting: settings.local.formatting.clone(),
             },
             style: line_style(settings),
         }
@@ -292,6 +293,7 @@ fn line_style(settings: &Settings) -> LineStyle {
         json: settings.batch.json_style(),
         layout: settings.local.compiled_layout.clone(),
         zone: settings.local.zone.clone(),
+        formatting: settings.local.formatting.clone(),
     }
 }
 

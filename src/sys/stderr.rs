@@ -46,16 +46,5 @@ pub(crate) fn write(bytes: &[u8]) -> io::Result<()> {
 /// Like `write`, but for an application's thread, which must neither hang nor get SIGPIPE.
 /// Fails if standard error has no reader, or is not writable within `timeout`.
 pub fn write_within(text: &str, timeout: Duration) -> io::Result<()> {
-    let timeout_ms = libc::c_int::try_from(timeout.as_millis()).unwrap_or(libc::c_int::MAX);
-    // A writable pipe has room for this many bytes.
-    for piece in text.as_bytes().chunks(libc::PIPE_BUF) {
-        let mut entry = libc::pollfd { fd: libc::STDERR_FILENO, events: libc::POLLOUT, revents: 0 };
-        // SAFETY: `entry` is one valid entry.
-        unsafe { libc::poll(&raw mut entry, 1, timeout_ms) };
-        if entry.revents != libc::POLLOUT {
-            return Err(io::ErrorKind::WouldBlock.into());
-        }
-        write(piece)?;
-    }
-    Ok(())
+    stream::write_when_ready(libc::STDERR_FILENO, text.as_bytes(), timeout, write)
 }

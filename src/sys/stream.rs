@@ -2,6 +2,7 @@
 //! that we cannot make it non-blocking.
 
 use std::fs::File;
+use std::io;
 use std::mem::ManuallyDrop;
 use std::os::fd::{AsRawFd, FromRawFd, RawFd};
 use std::os::unix::fs::{FileTypeExt, MetadataExt};
@@ -15,7 +16,7 @@ const ROOM_PAUSE: Duration = Duration::from_millis(1);
 
 /// Wraps descriptor `number` in a `File` that is never closed. It is not duplicated, because
 /// closing the duplicate would release the application's `fcntl` locks on the file.
-pub(super) fn borrow(number: RawFd) -> ManuallyDrop<File> {
+pub(crate) fn borrow(number: RawFd) -> ManuallyDrop<File> {
     // SAFETY: the file is never dropped, and calls on a closed number fail with `EBADF`.
     ManuallyDrop::new(unsafe { File::from_raw_fd(number) })
 }
@@ -44,6 +45,28 @@ pub(crate) fn wait_writable(stream: &File, bytes: usize, timeout_ms: libc::c_int
         std::thread::sleep(ROOM_PAUSE);
     }
     is_ready
+}
+
+/// Passes `bytes` to `write` in pieces that the descriptor `number` takes without blocking. Fails
+/// if it has no reader, or is not writable within `timeout`.
+pub(crate) fn write_when_ready(
+    number: RawFd,
+    bytes: &[u8],
+    timeout: Duration,
+    write: impl Fn(&[u8]) -> io::Result<()>,
+) -> io::Result<()> {
+    let timeout_ms = libc::c_int::try_from(timeout.as_millis()).unwrap_or(libc::c_int::MAX);
+    // A writable pipe has room for this many bytes.
+    for piece in bytes.chunks(libc::PIPE_BUF) {
+        let mut entry = libc::pollfd { fd: number, events: libc::POLLOUT, revents: 0 };
+        // SAFETY: `entry` is one valid entry.
+        unsafe { libc::poll(&raw mut entry, 1, timeout_ms) };
+        if entry.revents != libc::POLLOUT {
+            return Err(io::ErrorKind::WouldBlock.into());
+        }
+        write(piece)?;
+    }
+    Ok(())
 }
 
 fn fits(stream: &File, bytes: usize) -> bool {

@@ -135,10 +135,88 @@ fn the_line_of_a_formatter_is_written_as_it_is_unless_there_is_a_layout_or_json(
     log.log_borrowed(Severity::Warn, None, None, b"paid", &attributes).unwrap();
     log.close(TIMEOUT).unwrap();
     let first = "[main] failed\n\t\tat pay\n\tFATAL \\u{1b}\n";
-    assert_eq!(read(&paths[0]), format!("{first}[shop] paid with [REDACTED]\n"));
+    let own = "[main] failed\n\tat pay\nFATAL \x1b\n[shop] paid with [REDACTED]\n";
+    assert_eq!(read(&paths[0]), own);
     assert_eq!(read(&paths[1]), format!("INFO {first}WARN paid card=[REDACTED]\n"));
     let json = read(&paths[2]);
     assert!(json.ends_with("\"message\":\"paid\",\"card\":\"[REDACTED]\"}\n"), "{json}");
+}
+
+#[test]
+fn a_formatters_line_is_cut_only_by_its_own_size() {
+    let env = TestEnv::new();
+    let path = env.file("app.log");
+    let log = Client::open(&file_url(&env, &path, "record.bytes_max=4KiB&redact=card")).unwrap();
+    let text = "x".repeat(3000);
+    let line = format!("[shop] {text} 4111111111");
+    let attributes = [
+        ("hidden", Value::String(text.as_bytes())),
+        ("card", Value::String(b"4111111111")),
+        ("logdrive.line", Value::String(line.as_bytes())),
+        ("logdrive.end", Value::String(b"\r\n")),
+    ];
+    log.log_borrowed(Severity::Warn, None, Some(1), text.as_bytes(), &attributes).unwrap();
+    log.close(TIMEOUT).unwrap();
+    assert_eq!(read(&path), format!("[shop] {text} [REDACTED]\r\n"));
+}
+
+#[test]
+fn a_notice_is_json_after_a_json_line_and_before_a_formatters_first_line() {
+    for (earlier, has_formatter, is_json) in [
+        ("{\"from\":\"an earlier run\"}\n", false, true),
+        ("text\n", true, false),
+        ("", true, true),
+        ("", false, false),
+    ] {
+        let env = TestEnv::new();
+        let path = env.file("app.log");
+        fs::write(&path, earlier).unwrap();
+        let log = Client::open(&file_url(&env, &path, "")).unwrap();
+        let _writer = has_formatter.then(|| logdrive::facade::Writer::new(&log));
+        log.warn("logdrive: set level=debug");
+        log.close(TIMEOUT).unwrap();
+        let notice = read(&path).split_off(earlier.len());
+        assert!(notice.contains("set level=debug"), "{notice}");
+        assert_eq!(serde_json::from_str::<serde_json::Value>(&notice).is_ok(), is_json, "{notice}");
+    }
+}
+
+#[test]
+fn a_json_output_converts_the_stored_lines_of_a_formatter() {
+    let env = TestEnv::new();
+    let path = env.file("logs/app.log");
+    let log = Client::open(&file_url(&env, &path, "warnings=false")).unwrap();
+    obstruct(&env.file("logs"));
+    for line in [&b"one\r\n"[..], b"\xff\xfe\xe9\0\n\0"] {
+        let attributes =
+            [("logdrive.line", Value::String(line)), ("logdrive.end", Value::String(b""))];
+        log.log_borrowed(Severity::Warn, None, None, b"", &attributes).unwrap();
+    }
+    log.flush(Duration::ZERO).unwrap_err();
+    wait::until("the records are stored", || log.stats().sender.stored == 2);
+    log.close(Duration::ZERO).unwrap_err();
+    fs::remove_file(env.file("logs")).unwrap();
+    let log = Client::open(&file_url(&env, &path, "format=json")).unwrap();
+    wait::until("the records are written", || read(&path).lines().count() == 2);
+    log.close(TIMEOUT).unwrap();
+    let parse = |line| serde_json::from_str::<serde_json::Value>(line).unwrap()["message"].clone();
+    assert_eq!(Vec::from_iter(read(&path).lines().map(parse)), ["one", "é"]);
+}
+
+#[test]
+fn a_layout_in_another_syntax_gives_a_warning_and_the_default_line() {
+    let env = TestEnv::new();
+    let path = env.file("app.log");
+    let config = Client::builder().url(&file_url(&env, &path, ""));
+    let config = config.set("layout", "%(asctime)s %(message)s");
+    let (sender, warnings) = std::sync::mpsc::channel();
+    let config = config.on_warning(move |warning| _ = sender.send(warning.message.clone()));
+    let log = config.open().unwrap();
+    log.info("hello");
+    log.close(TIMEOUT).unwrap();
+    assert_eq!(untimed(&read(&path)), ["INFO hello"]);
+    let mut warnings = std::iter::from_fn(|| warnings.recv_timeout(TIMEOUT).ok());
+    assert!(warnings.any(|warning| warning.ends_with("set layout={time} {message}")));
 }
 
 #[test]

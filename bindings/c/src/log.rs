@@ -204,13 +204,26 @@ pub extern "C" fn logdrive_enabled(logger: *const LoggerHandle, severity: i32) -
 }
 
 /// Returns 1 if a destination writes the line of a framework's formatter as it is, and otherwise 0.
-/// Pass that line as the string attribute "logdrive.line", or an empty one if the message is the
-/// line. Other destinations ignore the attribute.
+/// Pass that line as the string attribute "logdrive.line", and its terminator, which may be empty,
+/// as "logdrive.end". Leave out the former if the message is the line. Without the latter, a
+/// missing newline is added, and an empty line stands for the message. Other outputs ignore both.
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_writes_lines(logger: *const LoggerHandle) -> i32 {
     guard::value(0, || {
         let writes_lines =
             handles::with_logger(logger, |logger| Ok(Inlet::of(logger).options().writes_lines));
         i32::from(writes_lines == Ok::<bool, Code>(true))
+    })
+}
+
+/// Says that a sink has a formatter. Until its first line shows the format, the library writes its
+/// own notices as JSON.
+#[unsafe(no_mangle)]
+pub extern "C" fn logdrive_expect_lines(logger: *const LoggerHandle) -> i32 {
+    guard::code(|| {
+        handles::with_logger(logger, |logger| {
+            Inlet::of(logger).formatter().announce();
+            Ok(())
+        })
     })
 }

@@ -197,12 +197,15 @@ fn quills_default_line_is_recognized_and_its_mdc_is_split_into_attributes() {
 }
 
 #[test]
-fn a_flush_of_spdlog_waits_for_the_file() {
+fn a_flush_of_spdlog_waits_for_the_file_unless_that_is_turned_off() {
     let dir = tempfile::tempdir().unwrap();
     let program = compile("spdlog_flush", &support::package_flags("spdlog"), dir.path());
-    support::succeed(Command::new(program).arg(file_url(dir.path()) + "&linger=10s"));
-    let text = fs::read_to_string(dir.path().join("out.log")).unwrap();
-    assert!(text.contains("ERROR the reason"), "{text}");
+    let url = file_url(dir.path()) + "&linger=10s";
+    let read = || fs::read_to_string(dir.path().join("out.log")).unwrap();
+    support::succeed(Command::new(&program).arg(&url));
+    assert!(read().contains("ERROR the reason") && !read().contains("no wait"), "{}", read());
+    support::succeed(Command::new(&program).arg(&url).arg("recover"));
+    assert_eq!(read().matches("ERROR no wait").count(), 1, "{}", read());
 }
 
 #[test]
@@ -226,7 +229,7 @@ fn a_file_gets_the_lines_of_spdlogs_patterns_and_levels_apply_by_logger() {
     support::succeed(command.arg(file_url(dir.path()) + &options).arg(dir.path().join("own.log")));
 
     let (ours, own) = (read("out.log"), read("own.log"));
-    assert_eq!(own.lines().count(), 4);
+    assert_eq!(own.lines().count(), 7);
     let by_factory = ours.strip_prefix(&own).unwrap_or_else(|| panic!("{ours}"));
     let details = by_factory.matches("Z DEBUG detail logger=db ").count();
     // Each second in which the program logs has its own summary.
@@ -237,7 +240,7 @@ fn a_file_gets_the_lines_of_spdlogs_patterns_and_levels_apply_by_logger() {
     assert_eq!(by_factory.lines().count(), details + suppressed.len(), "{by_factory}");
     let json = read("json.log");
     let records = Vec::from_iter(json.lines().map(|it| serde_json::from_str::<Value>(it).unwrap()));
-    assert_eq!([&records[0]["message"], &records[3]["message"]], ["Zoë", "<custom>"]);
+    assert_eq!([&records[0]["message"], &records[5]["message"]], ["Zoë", "<custom>"]);
     assert!(!json.contains("logdrive.line"));
 }
 

@@ -1,6 +1,6 @@
 //! Collects the attributes of one record.
 
-use logdrive_core::internals::record::LINE_NAME;
+use logdrive_core::internals::record::push_line;
 use logdrive_core::internals::record::value::{Fields, FieldsBuf, Value};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
@@ -75,6 +75,21 @@ impl<'a> Attributes<'a> {
         Ok(())
     }
 
+    /// Adds the source location of a direct call with `keywords`, or of an adapter's `origin`.
+    #[cold]
+    pub(crate) fn put_location(
+        &mut self,
+        py: Python<'_>,
+        keywords: Option<&Bound<'_, PyDict>>,
+        origin: Option<&Bound<'_, PyDict>>,
+    ) -> PyResult<()> {
+        let helpers = statics::import(py, "logdrive._location");
+        match helpers.and_then(|it| it.call_method1("of_call", (keywords, origin))) {
+            Ok(location) => self.extend(location.cast()?),
+            Err(error) => self.defects.keep(py, error),
+        }
+    }
+
     /// Adds all entries. Iterates over a copy, because another thread may resize the dictionary.
     pub(crate) fn extend(&mut self, entries: &Bound<'_, PyDict>) -> PyResult<()> {
         entries.copy()?.into_iter().try_for_each(|(name, value)| self.put_entry(&name, &value))
@@ -112,9 +127,9 @@ impl<'a> Attributes<'a> {
         values::push_typed(self.fields, self.defects, name, value)
     }
 
-    /// Marks the message as a finished line.
-    pub(crate) fn mark_as_line(&mut self) {
-        self.fields.push(LINE_NAME, Value::String(b""));
+    /// Gives files and streams exactly `line` for the record with this `message`.
+    pub(crate) fn put_line(&mut self, message: &[u8], line: &[u8]) {
+        push_line(self.fields, message, line);
     }
 
     /// Adds `trace_id` and `span_id` from `ids`, a `TRACE-SPAN` string from [`crate::trace`]. Does

@@ -6,7 +6,7 @@ use std::time::Duration;
 use logdrive_core::internals::client::Inlet;
 use logdrive_core::internals::client::site::Envelope;
 use logdrive_core::internals::record::value::{Fields, FieldsBuf};
-use logdrive_core::internals::record::{Structured, Tag};
+use logdrive_core::internals::record::{Margins, Structured, Tag};
 use logdrive_core::internals::sys::forced_unwind;
 use logdrive_core::{Code, Severity};
 use pyo3::exceptions::{PyTypeError, PyValueError};
@@ -207,9 +207,11 @@ impl Logger {
         let origin = origin.as_ref();
         let record = Structured { fields: Fields::default(), time: None, text: text.bytes() };
         let is_line = self.marks_lines && keywords.is_none_or(|it| it.is_empty());
-        let written = if keywords.is_none() && span.is_none() && !is_line {
+        let shows_location = self.inlet().options().shows_location;
+        let written = if keywords.is_none() && span.is_none() && !is_line && !shows_location {
             self.write(severity, key, (record, origin))
         } else if let (Some(keywords), None, None) = (keywords, key, &span)
+            && !shows_location
             && let Some(written) = self.write_registered(severity, record.text, keywords)
         {
             written.map(|()| true)
@@ -223,7 +225,10 @@ impl Logger {
                 attributes.put_span(span);
             }
             if is_line {
-                attributes.mark_as_line();
+                attributes.put_line(record.text, &[record.text, b"\n"].concat());
+            }
+            if shows_location {
+                attributes.put_location(py, keywords, origin)?;
             }
             self.write(
                 severity,
@@ -454,6 +459,10 @@ impl Logger {
         attributes: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<bool> {
         forced_unwind::park_instead();
+        if self.marks_lines && attributes.is_none_or(|it| it.is_empty()) {
+            // The framework has rendered the exception.
+            return self.log_call(Severity::Error, None, (arguments, 0), None);
+        }
         let py = arguments.py();
         let attributes = attributes.map_or_else(|| Ok(PyDict::new(py)), |given| given.copy())?;
         if !attributes.contains(intern!(py, "exc_info"))? {
@@ -622,6 +631,23 @@ impl Logger {
     #[getter]
     fn _sends_types(&self) -> bool {
         self.inlet().options().sends_types
+    }
+
+    #[getter]
+    fn _writes_lines(&self) -> bool {
+        self.inlet().options().writes_lines
+    }
+
+    /// Notes that an adapter has a formatter, before its first line.
+    fn _expect_lines(&self) {
+        self.inlet().formatter().announce();
+    }
+
+    /// Starts each empty file with `header`.
+    fn _begin_lines(&self, py: Python<'_>, header: Vec<u8>) -> PyResult<()> {
+        forced_unwind::park_instead();
+        let margins = Margins { header, ..Margins::default() };
+        Ok(py.detach(|| self.inlet().formatter().begin(&margins))?)
     }
 
     #[getter]

@@ -102,17 +102,19 @@ impl RecordHandler {
     }
 
     /// Sends a record, with `text` as its message. `is_line` says that a formatter has made
-    /// it a whole line. Raises what its message or values raise.
-    #[pyo3(signature = (record, text, sends_extras = true, is_line = false))]
+    /// it a whole line, and `line` is what files and streams get. Raises what its message or values
+    /// raise.
+    #[pyo3(signature = (record, text, sends_extras = true, is_line = false, line = None))]
     fn _write(
         slf: &Bound<'_, Self>,
         record: &Bound<'_, PyAny>,
         text: &Bound<'_, PyString>,
         sends_extras: bool,
         is_line: bool,
+        line: Option<&Bound<'_, PyAny>>,
     ) -> PyResult<()> {
         forced_unwind::park_instead();
-        write(slf, record, Message::Formatted { text, is_line }, sends_extras)
+        write(slf, record, Message::Formatted { text, is_line, line }, sends_extras)
     }
 
     /// Sends an event that has no `LogRecord`. `fields` are named as in one. Returns the arguments
@@ -122,7 +124,7 @@ impl RecordHandler {
         fields: &Bound<'py, PyDict>,
         text: Bound<'py, PyAny>,
         extra: &Bound<'py, PyDict>,
-        is_line: bool,
+        line: Option<&Bound<'py, PyAny>>,
     ) -> PyResult<Option<(&'static str, Bound<'py, PyAny>)>> {
         forced_unwind::park_instead();
         let output = Output::reopened(slf)?;
@@ -130,14 +132,17 @@ impl RecordHandler {
         let problem =
             output.send(level, created(fields), Some(fields), |options, attributes| {
                 output.put_origin(fields, level, attributes)?;
-                attributes.extend(extra)?;
+                match line.is_some() && options.writes_only_lines {
+                    true => put_secrets(extra, options, attributes)?,
+                    false => attributes.extend(extra)?,
+                }
                 if options.sends_types
                     && let Some(span) = trace::current(slf.py())?
                 {
                     attributes.put_span(&span);
                 }
-                if is_line && options.writes_lines {
-                    attributes.mark_as_line();
+                if let Some(line) = line {
+                    attributes.put_line(Text::of(&text)?.bytes(), Text::of(line)?.bytes());
                 }
                 Ok(Content::Object(text))
             })?;
@@ -168,8 +173,12 @@ impl RecordHandler {
     #[inline]
     pub(crate) fn sends_message_unchanged(slf: &Bound<'_, Self>) -> bool {
         let Some(originals) = slf.get().originals.get() else { return false };
+        let writes_lines = || {
+            let target = slf.get().target(slf.py());
+            target.is_ok_and(|(it, _)| Inlet::of(&it.get().client().core).options().writes_lines)
+        };
         let is_plain = |formatter: Bound<'_, PyAny>| {
-            formatter.is_none() || originals.is_plain(&formatter) == Some(true)
+            formatter.is_none() || !writes_lines() && originals.is_plain(&formatter) == Some(true)
         };
         has_no_filters(slf)
             && slf.getattr(intern!(slf.py(), "formatter")).is_ok_and(is_plain)
@@ -318,7 +327,12 @@ impl<'a, 'py> Output<'a, 'py> {
 #[derive(Clone, Copy)]
 enum Message<'a, 'py> {
     /// The result of `Handler.emit`'s formatting.
-    Formatted { text: &'a Bound<'py, PyString>, is_line: bool },
+    Formatted {
+        text: &'a Bound<'py, PyString>,
+        is_line: bool,
+        /// The bytes for files and streams.
+        line: Option<&'a Bound<'py, PyAny>>,
+    },
     /// The record itself, on the fast path.
     OfRecord(&'a Originals),
 }
@@ -337,7 +351,13 @@ fn write<'py>(
     let level = level_number(&fields)?;
     let problem = output.send(level, created(&fields), Some(&fields), |options, attributes| {
         output.put_origin(&fields, level, attributes)?;
-        if sends_extras {
+        let is_only_line = options.writes_only_lines
+            && matches!(message, Message::Formatted { line: Some(_), .. });
+        if sends_extras && is_only_line {
+            if options.redacted.is_some() {
+                put_secrets(&extras_of(&fields)?, options, attributes)?;
+            }
+        } else if sends_extras {
             put_exception(record, &fields, message, attributes)?;
             put_extras(&fields, attributes)?;
             if options.sends_templates
@@ -351,8 +371,8 @@ fn write<'py>(
         {
             attributes.put_span(&span);
         }
-        if matches!(message, Message::Formatted { is_line: true, .. }) && options.writes_lines {
-            attributes.mark_as_line();
+        if let Message::Formatted { text, line: Some(line), .. } = message {
+            attributes.put_line(Text::of(text)?.bytes(), Text::of(line)?.bytes());
         }
         Ok(Content::Object(match message {
             Message::Formatted { text, .. } => text.clone().into_any(),
@@ -461,6 +481,43 @@ fn put_extras(fields: &Bound<'_, PyDict>, attributes: &mut Attributes<'_>) -> Py
         }
     }
     Ok(())
+}
+
+/// Returns a copy of a record's `fields` without those of a blank `LogRecord`.
+fn extras_of<'py>(fields: &Bound<'py, PyDict>) -> PyResult<Bound<'py, PyDict>> {
+    let extras = fields.copy()?;
+    for name in standard_fields(fields.py())? {
+        if extras.contains(&name)? {
+            extras.del_item(name)?;
+        }
+    }
+    Ok(extras)
+}
+
+/// Adds only the `entries` with a name in the `redact` option. No destination shows them, but the
+/// core removes their values from the formatter's line.
+fn put_secrets(
+    entries: &Bound<'_, PyDict>,
+    options: &RecordOptions,
+    attributes: &mut Attributes<'_>,
+) -> PyResult<()> {
+    let Some(names) = &options.redacted else { return Ok(()) };
+    let py = entries.py();
+    let put = |entries: &Bound<'_, PyDict>, attributes: &mut Attributes<'_>| {
+        for (name, value) in entries.copy()? {
+            let is_secret = Text::of(&name).is_ok_and(|name| names.contains(name.bytes()));
+            if is_secret {
+                attributes.put_entry(&name, &value)?;
+            }
+        }
+        PyResult::Ok(())
+    };
+    put(entries, attributes)?;
+    // See `put_extra`.
+    match entries.get_item(intern!(py, "extra"))?.map(Bound::cast_into::<PyDict>) {
+        Some(Ok(nested)) => put(&nested, attributes),
+        Some(Err(_)) | None => Ok(()),
+    }
 }
 
 /// Adds one entry of `extra=`.

@@ -222,7 +222,7 @@ def test_structlog_and_loguru_follow_a_rule():
             logger_factory=logdrive.structlog.LoggerFactory(client),
         )
         loguru.logger.remove()
-        loguru.logger.add(logdrive.loguru.Sink(client), level="INFO", format="{message}")
+        loguru.logger.add(logdrive.loguru.Sink(client), level="INFO", format="{level} {message}")
         structlog.get_logger("db").info("started")
         for arguments, text in [(["db=debug,__main__=debug"], "raised"), (["--reset"], "hidden")]:
             assert "but" not in tool("level", *arguments)
@@ -248,7 +248,8 @@ def test_the_application_sets_rules_and_asks_for_a_dump():
 
 def test_recorded_calls_stay_disabled_for_the_application():
     log = run("""
-        logging.basicConfig(level=logging.INFO, format="%(message)s", handlers=[logdrive.Handler(URL, recorder="debug")])
+        logging.root.setLevel(logging.INFO)
+        logging.root.addHandler(logdrive.Handler(URL, recorder="debug"))
         logging.Handler.handleError = lambda *_: os._exit(1)
         log = logging.getLogger("db")
         log.debug("reserved", extra={"filename": "a"})
@@ -291,7 +292,8 @@ def test_an_error_ships_only_its_request_without_sent_attributes(begin, extra):
 def test_structlog_feeds_the_recorder_through_filter_by_level():
     log = run("""
         import structlog
-        logging.basicConfig(level=logging.INFO, format="%(message)s", handlers=[logdrive.Handler(URL, recorder="debug")])
+        logging.root.setLevel(logging.INFO)
+        logging.root.addHandler(logdrive.Handler(URL, recorder="debug"))
         structlog.configure(
             processors=[structlog.stdlib.filter_by_level, structlog.stdlib.render_to_log_kwargs],
             logger_factory=structlog.stdlib.LoggerFactory(),

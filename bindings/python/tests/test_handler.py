@@ -210,30 +210,6 @@ def test_a_layout_gets_the_thread_and_location_that_it_shows(tmp_path, log):
     assert (tmp_path / "app.log").read_text() == "WARN MainThread app.module test_handler.py: slow\n"
 
 
-def test_a_file_gets_exactly_the_line_of_a_formatter(tmp_path, log):
-    plain = f"file://{tmp_path}/plain.log"
-    handlers = [logdrive.Handler(f"file://{tmp_path}/app.log"), logdrive.Handler(plain)]
-    for handler, pattern in zip(handlers, ["[%(levelname)s] %(name)s: %(message)s", "%(message)s"]):
-        handler.setFormatter(logging.Formatter(pattern))
-        log.addHandler(handler)
-    log.error("first\nsecond", exc_info=ValueError("bad"), extra={"ms": 7})
-    for handler in handlers:
-        handler.close()
-    assert (tmp_path / "app.log").read_text() == "[ERROR] app.module: first\n\tsecond\n\tValueError: bad\n"
-    assert "Z ERROR first\\nsecond" in (tmp_path / "plain.log").read_text()
-
-
-def test_a_file_gets_exactly_the_line_of_loguru(tmp_path):
-    from loguru import logger
-
-    from logdrive.loguru import Sink
-
-    sink = logger.add(Sink(f"file://{tmp_path}/app.log"), format="{level: <8} | {message}")
-    logger.bind(ms=7).warning("slow")
-    logger.remove(sink)
-    assert (tmp_path / "app.log").read_text() == "WARNING  | slow\n"
-
-
 def test_levels_and_filters_of_the_handler(client, receiver, log, handler):
     handler.setLevel(logging.WARNING)
     log.info("below")

@@ -6,9 +6,8 @@ use crate::client::Client;
 use crate::client::facade::adapter::{Adapter, Admission};
 use crate::client::facade::upstream::Upstream;
 use crate::primitives::error::Error;
-use crate::primitives::names::LINE_NAME;
 use crate::record::Severity;
-use crate::record::value::Value;
+use crate::record::given_line::push_line;
 
 /// Text that has no line end yet is logged when it reaches this size.
 const PENDING_BYTES_MAX: usize = 1 << 20;
@@ -17,8 +16,9 @@ const PENDING_BYTES_MAX: usize = 1 << 20;
 /// env_logger.
 ///
 /// A record ends with each write that ends in a newline, so a multi-line event stays one record.
-/// The newline is removed. Writes never fail, and `flush` does not wait for the network. A
-/// file or stream without a `layout` gets the text as its line, without a second time and level.
+/// A file or stream without a `layout` gets exactly the written bytes. Other destinations get them
+/// as the message, without the newline. Writes never fail, and `flush` does not wait for the
+/// network.
 ///
 /// With the feature `tracing`, it is also a `MakeWriter` that keeps each event's level.
 #[derive(Debug)]
@@ -33,7 +33,9 @@ impl Writer {
     pub fn new(client: &Client) -> Self {
         let advice = "lower the filter of the formatter that writes to it, or use an adapter";
         let upstream = Upstream::new("facade::Writer", advice);
-        Self { adapter: Adapter::behind(client, upstream), line: Line::new(Severity::Info) }
+        let adapter = Adapter::behind(client, upstream);
+        adapter.inlet().formatter().announce();
+        Self { adapter, line: Line::new(Severity::Info) }
     }
 
     /// Writes to the stream (Kafka topic) `name` instead of the one in the client's URL.
@@ -114,7 +116,7 @@ impl Line {
         adapter.log(admission, |scratch| {
             scratch.text.push_str(&String::from_utf8_lossy(text));
             if adapter.inlet().options().writes_lines {
-                scratch.attributes.push(LINE_NAME, Value::String(b""));
+                push_line(&mut scratch.attributes, scratch.text.as_bytes(), line);
             }
         });
     }

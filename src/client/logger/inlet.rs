@@ -17,6 +17,7 @@ use std::cell::Cell;
 
 use crate::client::logger::Logger;
 use crate::client::logger::borrowed::Borrowed;
+use crate::client::logger::formatters::FormatterControl;
 use crate::client::logger::handle::Handle;
 use crate::client::logger::level_control::LevelControl;
 use crate::client::logger::options::RecordOptions;
@@ -90,6 +91,11 @@ impl<'l> Inlet<'l> {
     #[inline]
     pub fn levels(self) -> LevelControl<'l> {
         LevelControl { writer: &self.logger.writer }
+    }
+
+    /// Returns the destinations of an adapter's formatter.
+    pub fn formatter(self) -> FormatterControl<'l> {
+        FormatterControl { writer: &self.logger.writer }
     }
 
     /// Returns the ID of the logger's stream, for code such as the sidecar that builds records

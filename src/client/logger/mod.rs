@@ -16,6 +16,7 @@
 mod borrowed;
 mod call_filter;
 pub(crate) mod context;
+pub(crate) mod formatters;
 pub(crate) mod frameworks;
 pub(crate) mod handle;
 pub(crate) mod inlet;

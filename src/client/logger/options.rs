@@ -1,6 +1,6 @@
 //! What a client's options ask of the code that builds a record.
 
-use crate::config::{Settings, Template};
+use crate::config::{Console, Settings, Template};
 use crate::local::line::Layout;
 use crate::record::redact::Names;
 
@@ -19,8 +19,10 @@ pub struct RecordOptions {
     /// Whether a `layout` shows the thread, so that an adapter's records need its name.
     pub shows_thread: bool,
     /// Whether a destination writes the line of a framework's formatter as it is. Such a record
-    /// then needs the attribute `logdrive.line`.
+    /// then needs the attributes of `push_line`.
     pub writes_lines: bool,
+    /// Whether all destinations do, so that nothing else of such a record is shown.
+    pub writes_only_lines: bool,
     /// Whether a call that yields no record may be reported (the option `warnings`).
     pub warns: bool,
     /// The names in the `redact` option.
@@ -29,8 +31,6 @@ pub struct RecordOptions {
 
 impl RecordOptions {
     pub(super) fn new(settings: &Settings) -> Self {
-        let writes_lines = settings.writes_adapter_lines()
-            || settings.destinations.iter().any(|it| it.writes_adapter_lines());
         Self {
             sends_types: settings.sends_types(),
             sends_templates: settings.batch.template != Template::None,
@@ -38,8 +38,10 @@ impl RecordOptions {
             sends_thread: settings.ring.record_thread,
             shows_location: settings.has_layout(Layout::shows_location),
             shows_thread: settings.has_layout(Layout::shows_thread),
-            writes_lines,
             warns: settings.client.warnings,
+            writes_lines: settings.all_destinations().any(Settings::writes_adapter_lines),
+            writes_only_lines: settings.all_destinations().all(Settings::writes_adapter_lines)
+                && settings.batch.console == Console::None,
             redacted: settings.batch.redact.as_deref().map(Names::new),
         }
     }

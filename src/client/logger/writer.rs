@@ -321,6 +321,16 @@ impl RecordWriter {
         let redacted = names.map(|names| names.redacted(fields, inherited, text));
         let (fields, text) = redacted.as_ref().map_or((fields, text), |it| (it.0.fields(), &it.1));
         let keeps_end = redacted.is_some() || self.core.options.redacted.is_none();
+        // Before redaction, a hidden attribute may be needed to find its value in the line.
+        let may_reduce = keeps_end && self.core.options.writes_only_lines;
+        let reduced = may_reduce.then(|| truncate::to_line(text, fields)).flatten();
+        let (mut fields, mut text) = (fields, text);
+        if let Some(line) = &reduced {
+            (fields, text, context) = (line.attributes.fields(), &line.body, Section::EMPTY);
+            if with(context, fields, text).encoded_bytes() <= self.encoded_bytes_max() {
+                return self.push_structured(&with(context, fields, text), caller);
+            }
+        }
         let short = truncate::fit(text, fields, budget(context), keeps_end);
         match &short {
             Some(short) => {

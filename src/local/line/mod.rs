@@ -6,6 +6,7 @@
 //! The batcher formats the lines of a layout or an adapter, and they are only copied here. The
 //! default line, and a layout on a terminal or in a relay, are made from the stored attributes.
 
+pub(crate) mod foreign_layout;
 mod formatter;
 mod layout;
 
@@ -16,17 +17,20 @@ pub(crate) use formatter::{Event, Formatter, Pattern};
 pub(crate) use layout::Layout;
 
 use crate::batch::RecordView;
+use crate::local::formatting::{Formatting, LineForm};
 use crate::local::line::formatter::EVENT_TIME;
 use crate::local::lines::Lines;
 use crate::primitives::clock::{UtcMillis, UtcNanos};
 use crate::primitives::names::{LINE_NAME, SEVERITY_HEADER, TIME_HEADER, VERBATIM, is_reserved};
 use crate::primitives::time_format::NANOS_PER_SECOND;
 use crate::primitives::zone::Zone;
-use crate::record::json::{Encoder, Style};
+use crate::record::json::{Encoder, Schema, Style};
 use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::record::{Entry, line};
 
 const RESET: &str = "\x1b[0m";
+/// How the message of each record that logdrive itself adds begins.
+const NOTICE_PREFIX: &[u8] = b"logdrive: ";
 
 /// How the lines of an output look.
 #[derive(Clone, Default)]
@@ -35,6 +39,7 @@ pub(crate) struct LineStyle {
     pub(crate) json: Option<Style>,
     pub(crate) layout: Option<Layout>,
     pub(crate) zone: Zone,
+    pub(crate) formatting: Formatting,
 }
 
 /// What shows the lines.
@@ -51,6 +56,7 @@ pub(super) struct Renderer {
     /// The formatter of a layout. Without one, text has the default line.
     formatter: Option<Formatter>,
     zone: Zone,
+    formatting: Formatting,
     pid: u32,
     surroundings: Surroundings,
     fields: FieldsBuf,
@@ -101,13 +107,14 @@ impl Surroundings {
 
 impl Renderer {
     pub(super) fn new(style: LineStyle, display: Display) -> Self {
-        let LineStyle { json, layout, zone } = style;
+        let LineStyle { json, layout, zone, formatting } = style;
         let Display { is_terminal, has_colour } = display;
         let layout = layout.or_else(|| is_terminal.then(Layout::for_terminal));
         Self {
             json: json.map(|style| (style, Encoder::new(style))),
             formatter: layout.map(|layout| Formatter::new(layout, &zone, has_colour)),
             zone,
+            formatting,
             pid: std::process::id(),
             surroundings: Surroundings::default(),
             fields: FieldsBuf::unbounded(),
@@ -121,18 +128,51 @@ impl Renderer {
     pub(super) fn append(&mut self, lines: &mut Lines, record: &RecordView<'_>, is_own: bool) {
         let out = &mut lines.bytes;
         let value = record.value.unwrap_or_default();
+        let start = out.len();
         let form = if self.json.is_some() { Form::Message } else { form_of(record) };
         match form {
             Form::Verbatim => {
                 out.extend_from_slice(value);
                 lines.has_verbatim = true;
+                self.formatting.note(LineForm::of(value));
                 return lines.end_record(record.timestamp_ms);
+            }
+            _ if value.starts_with(NOTICE_PREFIX) && self.json.is_none() => {
+                return self.append_notice(lines, record, is_own);
             }
             Form::Finished if is_own => out.extend_from_slice(value),
             Form::Finished => line::append_finished(out, value),
             Form::Message => self.format(out, record, is_own),
         }
+        self.formatting.note(LineForm::of_utf8(&out[start..]));
         out.push(b'\n');
+        lines.end_record(record.timestamp_ms);
+    }
+
+    /// Appends a record of logdrive's own to a text output, in the form of the lines around it.
+    #[cold]
+    fn append_notice(&mut self, lines: &mut Lines, record: &RecordView<'_>, is_own: bool) {
+        let LineForm { is_json, utf16 } = self.formatting.form_of_notice();
+        let mut notice = Vec::new();
+        match form_of(record) {
+            // The formatter here belongs to a terminal or a relay.
+            Form::Message if self.formatter.is_some() => self.format(&mut notice, record, is_own),
+            _ if is_json => {
+                let json = Some(Style { schema: Schema::Plain, ..Style::default() });
+                let style = LineStyle { json, ..LineStyle::default() };
+                Self::new(style, Display::default()).format(&mut notice, record, false);
+            }
+            Form::Message => self.format(&mut notice, record, is_own),
+            Form::Finished | Form::Verbatim => {
+                line::append_finished(&mut notice, record.value.unwrap_or_default());
+            }
+        }
+        notice.push(b'\n');
+        if let Some(order) = utf16 {
+            notice = order.encode(&notice);
+            lines.has_verbatim = true;
+        }
+        lines.bytes.extend_from_slice(&notice);
         lines.end_record(record.timestamp_ms);
     }
 
@@ -148,8 +188,9 @@ impl Renderer {
                 }
                 None => self.append_text(out, record),
             },
-            Some((style, _)) if is_own || is_document(value, *style, &mut self.fields) => {
-                append_json(out, value);
+            Some(_) if is_own => append_json(out, value),
+            Some((style, _)) if is_document(&record.message(), *style, &mut self.fields) => {
+                append_json(out, &record.message());
             }
             Some((_, encoder)) => {
                 let (severity, nanos, attributes) = parts(record);
@@ -160,7 +201,7 @@ impl Renderer {
                 let millis = u64::try_from(record.timestamp_ms).unwrap_or(0);
                 let nanos = nanos.unwrap_or(millis.saturating_mul(1_000_000));
                 let (fields, resource) = (self.fields.fields(), Fields::default());
-                let entry = Entry { nanos, severity, text: value, fields, resource };
+                let entry = Entry { nanos, severity, text: &record.message(), fields, resource };
                 self.document.clear();
                 encoder.write(&mut self.document, &entry);
                 append_json(out, &self.document);
@@ -316,7 +357,6 @@ mod tests {
     use super::*;
     use crate::batch::{Builder, Compressor, DecompressedBatch, Record};
     use crate::primitives::ids::{BatchIdentity, InstanceId};
-    use crate::record::json::Schema;
 
     fn render(renderer: Renderer, value: &str, headers: &[(&str, &str)]) -> String {
         render_all(renderer, value, &[(5, None, headers)])

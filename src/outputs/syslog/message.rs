@@ -66,7 +66,8 @@ impl Format {
     ) {
         let header = Header::of(record, self.facility, &self.host, topic);
         let parameters = parameters::collect(records::attributes(record), &header, self.is_bsd);
-        let whole = Part { parameters, text: record.value.unwrap_or_default() };
+        let text = record.message();
+        let whole = Part { parameters, text: &text };
         header.write(message, self.is_bsd);
         let header_bytes = message.len();
         self.write_content(message, "", &whole);

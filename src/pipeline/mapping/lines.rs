@@ -10,11 +10,12 @@ use crate::batch::{Builder, CommonHeaders, Record, RecordHeader, varint};
 use crate::local::line::{Event, Formatter, Pattern};
 use crate::pipeline::mapping::resource::{self, Resource};
 use crate::pipeline::mapping::{millis, severity_of};
-use crate::primitives::names::{LINE_NAME, is_reserved};
+use crate::primitives::names::{LINE_NAME, VERBATIM, is_reserved};
 use crate::primitives::time_format::{NANOS_PER_SECOND, TimeFormat};
+use crate::record::given_line::GivenLine;
 use crate::record::plan::{Compiler, Outline};
 use crate::record::value::{Fields, FieldsBuf};
-use crate::record::{RecordView, Severity, line};
+use crate::record::{RecordView, Severity};
 
 /// Writes the lines of a destination with a `layout`.
 #[derive(Debug)]
@@ -102,33 +103,31 @@ impl Lines {
     }
 }
 
-/// Writes the lines that the formatter of a logging framework has made.
+/// Writes the lines that the formatter of a logging framework has made, byte for byte.
 #[derive(Debug)]
 pub(super) struct AdapterLines {
-    line: String,
+    line: Vec<u8>,
     headers: [CommonHeaders; Severity::ALL.len()],
 }
 
 impl AdapterLines {
     pub(super) fn new() -> Self {
-        Self { line: String::new(), headers: common_headers() }
+        let marker = (LINE_NAME.as_bytes(), Some(VERBATIM));
+        let headers = |severity| CommonHeaders::new(once(marker).chain(severity_of(severity)));
+        Self { line: Vec::new(), headers: Severity::ALL.map(headers) }
     }
 
-    /// Appends `record`, whose `logdrive.line` attribute has the value `given`.
     pub(super) fn push(
         &mut self,
         builder: &mut Builder,
-        record: &RecordView<'_>,
-        given: &[u8],
+        severity: Severity,
+        given: GivenLine<'_>,
         nanos: u64,
     ) {
-        let mut text = if given.is_empty() { record.body } else { given };
-        if !line::is_printable_ascii(text) {
-            self.line.clear();
-            line::append_given(&mut self.line, text);
-            text = self.line.as_bytes();
-        }
-        builder.push_plain(millis(nanos), text, &self.headers[record.severity as usize]);
+        self.line.clear();
+        self.line.extend_from_slice(given.text);
+        self.line.extend_from_slice(given.end);
+        builder.push_plain(millis(nanos), &self.line, &self.headers[severity as usize]);
     }
 }
 

@@ -33,8 +33,9 @@ use crate::pipeline::mapping::resource::Resource;
 use crate::pipeline::template::{self, Digits};
 use crate::primitives::clock::Calibration;
 use crate::primitives::loss;
-use crate::primitives::names::{LINE_NAME, SEVERITY_HEADER, TEMPLATE_NAME, is_reserved};
+use crate::primitives::names::{SEVERITY_HEADER, TEMPLATE_NAME, is_of_line, is_reserved};
 use crate::record::context::Shared;
+use crate::record::given_line::GivenLine;
 use crate::record::json::{self, Encoder, Schema, Style};
 use crate::record::plan::{Compiler, Inherited, Outline, Placeholder, Plan, Renderer};
 use crate::record::redact::Screen;
@@ -215,7 +216,7 @@ impl RecordMapper {
             return None;
         }
         let (shape, inherited) = self.contexts.get(context, &mut self.plans, screen)?;
-        if self.adapter_lines.is_some() && matches!(fields.get(LINE_NAME), Some(Value::String(_))) {
+        if self.adapter_lines.is_some() && GivenLine::of(fields, record.body).is_some() {
             // The line of an adapter's formatter shows no context.
             self.push(builder, record, calibration);
             return Some(());
@@ -264,14 +265,14 @@ impl RecordMapper {
                 return builder.push_rendered(millis(nanos), record.key, &rendered);
             }
         }
-        let Some(Value::String(line)) = fields.get(LINE_NAME) else {
+        let Some(line) = GivenLine::of(fields, record.body) else {
             return self.layout.push(builder, record, fields, nanos, is_repeated);
         };
         if let Some(lines) = &mut self.adapter_lines {
-            return lines.push(builder, record, line, nanos);
+            return lines.push(builder, record.severity, line, nanos);
         }
         self.without_line.clear();
-        for (name, value) in fields.filter(|(name, _)| *name != LINE_NAME.as_bytes()) {
+        for (name, value) in fields.filter(|(name, _)| !is_of_line(name)) {
             self.without_line.push(name, value);
         }
         let fields = self.without_line.fields();

@@ -6,6 +6,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::batch::{Codec, Compressor, Header, RecordIter};
 use crate::primitives::ids::{BatchIdentity, InstanceId, StreamId};
+use crate::primitives::names::LINE_NAME;
 use crate::record::context::{InContext, Section};
 use crate::record::line::controls_terminal;
 use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw, SiteBody};

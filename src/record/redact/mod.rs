@@ -17,6 +17,7 @@ use crate::record::RecordView;
 use crate::record::redact::arguments::SecretArguments;
 pub(crate) use crate::record::redact::screen::Screen;
 use crate::record::text::Text;
+use crate::record::utf16::Utf16;
 use crate::record::value::{Fields, FieldsBuf, Kind, Value};
 
 /// The maximum length in bytes of the `redact` option's list of names.
@@ -153,8 +154,9 @@ impl Redactor {
             } else if let Value::String(line) = value
                 && name == LINE_NAME.as_bytes()
             {
-                let line = fields::redact(&self.names, b"", line);
-                let line = self.without_echoes(line, attributes, context);
+                let has_secret = *body != *message;
+                let line = self.redact_line(line, has_secret, attributes, context);
+                let line = line.unwrap_or_else(|| [&body[..], b"\n"].concat().into());
                 self.attributes.push(name, Value::String(&line));
             } else if !is_reserved && self.names.contains(name) {
                 self.attributes.push(name, Value::String(REDACTED.as_bytes()));
@@ -177,6 +179,32 @@ impl Redactor {
         }
         self.body.clear();
         self.body.extend_from_slice(&body);
+    }
+
+    /// Redacts a formatter's line. Returns `None` if the message `has_secret` and the line is in a
+    /// charset in which that cannot be found.
+    fn redact_line<'a>(
+        &self,
+        line: &'a [u8],
+        has_secret: bool,
+        attributes: Fields<'_>,
+        context: Fields<'_>,
+    ) -> Option<Cow<'a, [u8]>> {
+        let redact = |text: &[u8]| {
+            let redacted = fields::redact(&self.names, b"", text);
+            let redacted = self.without_echoes(redacted, attributes, context);
+            (*redacted != *text).then(|| redacted.into_owned())
+        };
+        let in_utf16 = || {
+            let order = Utf16::of(line)?;
+            Some(order.encode(&redact(order.decode(line).as_bytes())?))
+        };
+        if let Some(redacted) = redact(line).or_else(in_utf16) {
+            return Some(redacted.into());
+        }
+        // The formatter may have masked the secret, or not shown the message.
+        let is_legible = !line.contains(&0) && str::from_utf8(line).is_ok();
+        (is_legible || !has_secret).then_some(line.into())
     }
 
     fn redact_template<'a>(

@@ -201,7 +201,7 @@ impl<'a> Descriptor<'a> {
 
     /// Returns whether the descriptor is valid for a log call. `values` is the call's total number
     /// of format arguments and attributes. The descriptor must have one name for each, and no name
-    /// but `logdrive.line` may have the reserved prefix.
+    /// but those of a line may have the reserved prefix.
     pub(crate) fn is_valid(&self, values: usize) -> bool {
         self.names.len() == values
             && self.arguments <= values

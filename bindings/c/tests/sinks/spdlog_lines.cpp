@@ -36,6 +36,11 @@ int main(int, char **arguments) {
   // For this event, it writes the same as the default.
   log.set_pattern("[%Y-%m-%d %H:%M:%S.%e] [%n] [%l] %v");
   say(log, spdlog::level::info, "spelled out");
+  for (const char *terminator : {"", "\r\n"}) {
+    const auto local = spdlog::pattern_time_type::local;
+    log.set_formatter(std::make_unique<spdlog::pattern_formatter>("%v", local, terminator));
+    say(log, spdlog::level::info, "\t\x1b[31mfirst\nsecond");
+  }
   log.set_formatter(std::make_unique<bracketing>());
   say(log, spdlog::level::info, "custom");
 

@@ -1,7 +1,7 @@
 //! The native methods through which appenders share a client.
 
 use jni_sys::{JNIEnv, jboolean, jbyteArray, jclass, jint, jlong};
-use logdrive::internals::client::Start;
+use logdrive::internals::client::{Inlet, Start};
 use logdrive::{Client, Code, Error};
 use logdrive_bindings::client::OpenClient;
 use logdrive_bindings::guard;
@@ -20,6 +20,7 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_lease(
     _class: jclass,
     options: jbyteArray,
     stream: jbyteArray,
+    has_formatter: jboolean,
     error: jbyteArray,
 ) -> jlong {
     guard::handle(|| {
@@ -29,7 +30,7 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_lease(
         let bytes = |array| unsafe { environment.bytes(array) };
         let stream = if stream.is_null() { None } else { Some(bytes(stream)?) };
         let stream = stream.as_deref().map(String::from_utf8_lossy);
-        take(&bytes(options)?, stream.as_deref()).map_err(|reason| {
+        take(&bytes(options)?, stream.as_deref(), has_formatter).map_err(|reason| {
             // SAFETY: promised by the caller.
             unsafe { environment.put(error, reason.to_string().as_bytes()) };
             reason.code()
@@ -37,9 +38,12 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_lease(
     })
 }
 
-fn take(options: &[u8], stream: Option<&str>) -> Result<i64, Error> {
+fn take(options: &[u8], stream: Option<&str>, has_formatter: bool) -> Result<i64, Error> {
     let config = client::config_of(options)?;
     let lease = Client::lease(&config, Start::Now, stream)?;
+    if has_formatter {
+        Inlet::of(lease.client()).formatter().announce();
+    }
     let open = OpenClient::over(lease.client().clone(), &config)?;
     Ok(handles::add_lease(lease, open))
 }

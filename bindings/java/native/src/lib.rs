@@ -15,6 +15,7 @@ pub mod control;
 mod handles;
 pub mod lease;
 pub mod log;
+pub mod margins;
 pub mod reports;
 pub mod stats;
 mod templates;

@@ -50,7 +50,7 @@ class Logger:
 
     _client: Client
     _topic: str
-    _sends_types = _shows_location = _shows_thread = False
+    _sends_types = _shows_location = _shows_thread = _writes_lines = False
     _recorder = "off"
     _bound: Mapping[str, str] = MappingProxyType({})
 
@@ -132,6 +132,9 @@ class Logger:
 
     def _level_override(self, may_start: bool) -> str | None:
         return None
+
+    def _expect_lines(self) -> None:
+        pass
 
     def _follow(self) -> None:
         return None
@@ -236,7 +239,9 @@ class RecordHandler:
     def _enable_fast_path(self, originals: object) -> None:
         pass
 
-    def _write(self, record: logging.LogRecord, text: str, sends_extras: bool = True, is_line: bool = False) -> None:
+    def _write(
+        self, record: logging.LogRecord, text: str, sends_extras: bool = True, is_line: bool = False, line: None = None
+    ) -> None:
         if self._logger._client.closed:
             self._open_again()  # type: ignore[attr-defined]
         if self._logger.is_enabled(record.levelno) and not self._logger._client.closed:
@@ -248,7 +253,7 @@ class RecordHandler:
                 attributes.update(_exceptions.of_record(record, text, is_line))
             self._logger._print(_severity(record.levelno), text, attributes)
 
-    def _write_event(self, fields: dict[str, Any], text: str, extra: dict[Any, Any], is_line: bool) -> None:
+    def _write_event(self, fields: dict[str, Any], text: str, extra: dict[Any, Any], line: None) -> None:
         record = logging.makeLogRecord(fields)
         vars(record).update((name, value) for name, value in extra.items() if name not in _formatting.STANDARD_FIELDS)
         self._write(record, text)

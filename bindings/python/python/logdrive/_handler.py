@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import contextlib
 import copy
 import logging
 import sys
@@ -31,8 +32,8 @@ class Handler(_native.RecordHandler, logging.Handler):
     `format` may hide data, so extras and exception details are then omitted. Set `extras` to True
     or False to decide explicitly.
 
-    A file or stream without a `layout` gets exactly the formatter's line, unless its format is
-    `%(message)s`.
+    With a formatter, a file or stream without a `layout` gets the same bytes as from a
+    `logging.FileHandler` with this `encoding` (default: UTF-8), `errors` and `terminator`.
 
     Oversized records are truncated. Formatting errors and refused records go to `handleError`;
     refusals are reported once a minute per reason.
@@ -40,6 +41,8 @@ class Handler(_native.RecordHandler, logging.Handler):
     `dictConfig` and `fileConfig` close all handlers. Like `logging.FileHandler`, a closed handler
     reopens on its next record.
     """
+
+    terminator = "\n"
 
     def __init__(
         self,
@@ -50,9 +53,13 @@ class Handler(_native.RecordHandler, logging.Handler):
         thread_name: bool = False,
         extras: bool | None = None,
         flush_timeout: float | None = None,
+        encoding: str | None = None,
+        errors: str | None = None,
         **options: Any,
     ) -> None:
         self._own: SharedClient | None = None
+        self._encoding = (encoding or "utf-8", errors or "backslashreplace") if encoding or errors else None
+        self._byte_order_mark = "".encode(encoding or "utf-8")
         if target is None or isinstance(target, str):
             target = self._own = SharedClient(target, **options)
         elif not isinstance(target, Logger):
@@ -69,7 +76,10 @@ class Handler(_native.RecordHandler, logging.Handler):
         self._extras = extras
         self._redacts = target._redacts
         self._thread_name = thread_name
+        self._writes_lines = target._writes_lines
+        self._has_begun = False
         self._bind(target, location)
+        self._announce_formatter()
         needs_emit = extras is False or self._redacts or thread_name or IS_SUBINTERPRETER
         if not needs_emit and not self._has_late_mixin() and (originals := _originals.of_fast_path(_HANDLE, _EMIT)):
             self._enable_fast_path(originals)
@@ -81,6 +91,27 @@ class Handler(_native.RecordHandler, logging.Handler):
         """Returns whether a subclass has a base whose `handle` the native one would shadow."""
         bases = type(self).__mro__
         return bases[bases.index(_native.RecordHandler) + 1] is not logging.Handler
+
+    def setFormatter(self, fmt: logging.Formatter | None) -> None:  # noqa: N802
+        """Sets the formatter, whose output is the line of a file or stream."""
+        super().setFormatter(fmt)
+        if hasattr(self, "target"):
+            self._announce_formatter()
+
+    def _announce_formatter(self) -> None:
+        if self.formatter or _originals.has_custom_format(self):
+            self.target._expect_lines()
+
+    def _encoded(self, line: str) -> str | bytes:
+        """Returns a formatter's line in the handler's encoding. A byte order mark starts each file instead."""
+        if self._encoding is None:
+            return line
+        if self._byte_order_mark and not self._has_begun:
+            self._has_begun = True
+            # The record waits in the spool while the file cannot be written, and the client warns.
+            with contextlib.suppress(OSError):
+                self.target._begin_lines(self._byte_order_mark)
+        return line.encode(*self._encoding)[len(self._byte_order_mark) :]
 
     def emit(self, record: logging.LogRecord) -> None:
         """Formats and sends a record."""
@@ -96,10 +127,11 @@ class Handler(_native.RecordHandler, logging.Handler):
             text = self.format(shown) if is_formatted else shown.getMessage()
             sends_extras = not is_custom if self._extras is None else self._extras
             is_line = is_custom or not _originals.is_plain(self.formatter or _originals.default_formatter())
+            line = self._encoded(text + self.terminator) if is_formatted and self._writes_lines else None
             if self._thread_name:
-                self._write(_with_thread(record, sends_extras), text, True, is_line)
+                self._write(_with_thread(record, sends_extras), text, True, is_line, line)
             else:
-                self._write(record, text, sends_extras, is_line)
+                self._write(record, text, sends_extras, is_line, line)
         except Exception:
             self.handleError(record)
 
@@ -152,6 +184,8 @@ class Handler(_native.RecordHandler, logging.Handler):
             if self._own is not None and self._own.closed:
                 self.target = self._own = self._own._opened_again()
                 self._bind(self.target, self._location)
+                self._has_begun = False
+                self._announce_formatter()
                 _levels.register(self)
         finally:
             self.release()

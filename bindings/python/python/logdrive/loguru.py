@@ -35,12 +35,16 @@ def _calling_object(module: str) -> object:
 class Sink:
     """A loguru sink. It takes the arguments of `logdrive.Handler`.
 
-    With `format="{message}"`, bound values and exception details become attributes. Any other format
-    may hide data, so only its output is sent, and a file gets exactly that line.
+    A file or stream without a `layout` gets exactly loguru's output. For other destinations, bound
+    values and exception details become attributes with `format="{message}"`. Any other format may
+    hide data, so only its output is sent.
     """
 
     def __init__(self, target: Logger | str | None = None, **options: Any) -> None:
         self._handler = Handler(target, **options)
+        self._handler.target._expect_lines()
+        # loguru reads this. Without it, a traceback has only ASCII, unlike one in loguru's own files.
+        self.encoding = (options.get("encoding") or "utf8") if self._handler._writes_lines else None
         # loguru's wrapper of this sink that called last, and whether its handler has a custom format.
         self._known_format: tuple[object, bool] = (None, False)
         # The level that the application has given the sink, once that has been lowered.
@@ -50,7 +54,8 @@ class Sink:
     def write(self, message: Any) -> None:
         """Sends a message, which is the formatted text with loguru's record as an attribute."""
         event, handler = message.record, self._handler
-        text, extra, is_line = self._content(str(message), event)
+        formatted = str(message)
+        text, extra = self._content(formatted, event)
         if handler._extras is False:
             extra = {}
         if handler._thread_name:
@@ -74,27 +79,28 @@ class Sink:
             self._has_written = True
             _levels.update()
         try:
-            problem = handler._write_event(fields, text, extra, is_line)
+            line = handler._encoded(formatted) if handler._writes_lines else None
+            problem = handler._write_event(fields, text, extra, line)
         except Exception:
             handler.handleError(logging.makeLogRecord({**fields, "msg": text}))
             return
         if problem is not None:
             handler._report(logging.makeLogRecord({**fields, "msg": text}), *problem)
 
-    def _content(self, formatted: str, event: dict[str, Any]) -> tuple[str, dict[str, Any], bool]:
-        """Returns the text, the attributes, and whether the text is a whole line."""
+    def _content(self, formatted: str, event: dict[str, Any]) -> tuple[str, dict[str, Any]]:
+        """Returns the message and the attributes."""
         text, extra, exception = event["message"], event["extra"], event["exception"]
         is_plain = not (extra or exception) or not self._has_custom_format()
         if is_plain and formatted in (text, text + "\n"):
-            return text, extra, False
+            return text, extra
         if is_plain and exception and formatted.startswith(text + "\n"):
             # Only the formatted text has the frames: loguru's queue drops the traceback object.
             trace = formatted[len(text) :].strip("\n")
-            return text, {**_exceptions.described(exception.type, exception.value, trace), **extra}, False
+            return text, {**_exceptions.described(exception.type, exception.value, trace), **extra}
         # The core needs the values of redacted names, to remove them from the text.
         is_redacted = self._handler.target._is_redacted
         secrets = {name: value for name, value in extra.items() if is_redacted(str(name))}
-        return formatted.removesuffix("\n"), secrets, True
+        return formatted.removesuffix("\n"), secrets
 
     def _has_custom_format(self) -> bool:
         """Returns whether the loguru handler that is calling has a format other than `{message}`.

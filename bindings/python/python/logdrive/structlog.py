@@ -66,6 +66,7 @@ class LoggerFactory:
     def __init__(self, target: Logger) -> None:
         self.target = target
         self._loggers: dict[str, NamedLogger] = {}
+        target._expect_lines()
         _levels.register(self)
 
     def __reduce__(self) -> tuple[Any, ...]:
@@ -106,4 +107,10 @@ def _find_origin(name: str) -> dict[str, object]:
         find_frame = getattr(sys.modules.get("structlog._frames"), "_find_first_app_frame_and_name", None)
         frame = None if find_frame is None else find_frame(["logdrive."])[0]
     file, line = ("", 0) if frame is None else (frame.f_code.co_filename, frame.f_lineno)
-    return {"name": name, "pathname": file, "lineno": line, OWN_LEVEL_FIELD: _structlog_levels.own_level}
+    return {
+        "name": name,
+        "pathname": file,
+        "lineno": line,
+        "funcName": "" if frame is None else frame.f_code.co_name,
+        OWN_LEVEL_FIELD: _structlog_levels.own_level,
+    }

@@ -124,6 +124,24 @@ public final class Attributes {
     return this;
   }
 
+  /** Like {@link #markAsLine()}, but the line is exactly the message and then {@code terminator}. */
+  public Attributes markAsLine(String terminator) {
+    if (admits()) {
+      fields.endString(fields.begin("logdrive.end"), terminator);
+    }
+    return this;
+  }
+
+  /** Like {@link #markAsLine()}, but files and streams get these bytes in place of the message. */
+  public Attributes putLine(byte[] line) {
+    if (admits()) {
+      int field = fields.begin("logdrive.line");
+      fields.append(line, 0, line.length);
+      fields.end(field, Fields.STRING);
+    }
+    return markAsLine("");
+  }
+
   /**
    * For adapters whose client has a flight recorder: the later attributes are not sent, and only
    * identify the event's request.

@@ -40,11 +40,16 @@ public final class Lease {
    * @param warnings receives the client's warnings while this is its newest lease
    */
   public static Lease take(Map<String, String> options, String stream, Consumer<String> warnings) {
+    return take(options, stream, false, warnings);
+  }
+
+  /** Like {@link #take(Map, String, Consumer)}, and says whether the appender has a formatter. */
+  public static Lease take(Map<String, String> options, String stream, boolean hasFormatter, Consumer<String> warnings) {
     if (NativeLibrary.failure() != null) {
       return new Lease(0, new Holders(Logdrive.fromEnvironment(options)), stream, warnings);
     }
     byte[] name = stream == null ? null : stream.getBytes(StandardCharsets.UTF_8);
-    long handle = Logdrive.handleOf(options, (words, error) -> Native.lease(words, name, error));
+    long handle = Logdrive.handleOf(options, (words, error) -> Native.lease(words, name, hasFormatter, error));
     try {
       return new Lease(handle, holdersOf(Native.leasedClient(handle)), stream, warnings);
     } catch (RuntimeException closedMeanwhile) {
@@ -99,6 +104,35 @@ public final class Lease {
   /** Returns the ordinal of the flight recorder's severity, or a higher number if it is off. */
   public int recorderLevel() {
     return holders.client.recorderLevel;
+  }
+
+  /**
+   * Writes a formatter's header to the files and streams. A rotation writes both parts.
+   *
+   * @param repeatsHeader whether a file that has lines gets the header too
+   */
+  public void beginLines(byte[] header, byte[] footer, boolean repeatsHeader) {
+    if (client().writesLines()) {
+      warnIfFailed("header", Native.beginLines(Native.leasedClient(handle), header, footer, repeatsHeader));
+    }
+  }
+
+  /** Writes a formatter's footer to the files and streams, after their records. */
+  public void endLines(byte[] footer) {
+    if (client().writesLines()) {
+      warnIfFailed("footer", Native.endLines(Native.leasedClient(handle), footer));
+    }
+  }
+
+  /** Passes a warning to this lease's appender. */
+  public void warn(String message) {
+    warnings.accept(message);
+  }
+
+  private void warnIfFailed(String part, byte[] reason) {
+    if (reason != null) {
+      warn("cannot write the formatter's " + part + ": " + new String(reason, StandardCharsets.UTF_8));
+    }
   }
 
   /** Waits for each destination only while it makes progress. */

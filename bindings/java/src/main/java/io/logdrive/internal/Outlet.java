@@ -9,6 +9,8 @@ import io.logdrive.Logdrive;
 import io.logdrive.Logger;
 import io.logdrive.Problem;
 import io.logdrive.Severity;
+import java.nio.charset.Charset;
+import java.nio.charset.StandardCharsets;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.LinkedHashMap;
@@ -39,6 +41,9 @@ public final class Outlet {
   private final ThreadLocal<Boolean> capturing;
 
   private volatile boolean hasCaptured;
+  private volatile boolean hasBegun;
+  /** Null unless a footer is due. */
+  private Margins margins;
 
   private Outlet(Lease lease) {
     sites = new Sites<>(this::atSite);
@@ -69,6 +74,12 @@ public final class Outlet {
    * means the topic of the URL. Throws like {@link Logdrive#open}.
    */
   public static Outlet open(String url, Map<String, String> options, String stream, Consumer<String> warnings) {
+    return open(url, options, stream, false, warnings);
+  }
+
+  /** Like {@link #open(String, Map, String, Consumer)}, and says whether the appender has a formatter. */
+  public static Outlet open(
+      String url, Map<String, String> options, String stream, boolean hasFormatter, Consumer<String> warnings) {
     Map<String, String> all = new LinkedHashMap<>();
     // First, because the other options override those in the URL.
     if (url != null) {
@@ -79,7 +90,7 @@ public final class Outlet {
     if (!isInUrl && System.getenv("LOGDRIVE_RECORD_TRUNCATE") == null) {
       all.putIfAbsent("record.truncate", "true");
     }
-    return new Outlet(Lease.take(all, stream == null || stream.isEmpty() ? null : stream, warnings));
+    return new Outlet(Lease.take(all, stream == null || stream.isEmpty() ? null : stream, hasFormatter, warnings));
   }
 
   /** The client behind it. */
@@ -182,28 +193,83 @@ public final class Outlet {
     return lease.recorderLevel() < Severity.values().length;
   }
 
+  /** Returns whether {@link #beginLines} was called. */
+  public boolean hasBegun() {
+    return hasBegun;
+  }
+
+  /** Writes the formatter's header, and its footer when the outlet ends. Only the first call counts. */
+  public synchronized void beginLines(Margins given) {
+    if (!hasBegun && client.writesLines() && given.begin(lease)) {
+      margins = given;
+    }
+    hasBegun = true;
+  }
+
+  private synchronized void endLines() {
+    Margins begun = margins;
+    margins = null;
+    if (begun != null) {
+      begun.end(lease);
+    }
+  }
+
   /**
-   * Logs what an encoder or a layout made, without the end of the line that many put there.
+   * Logs what an encoder or a layout made. Files and streams get exactly these bytes, and other
+   * destinations get them without the line ending.
    *
+   * @param charset that of {@code encoded}, or null if the framework does not tell
    * @param context the event's MDC, in which the flight recorder finds its request, or null
    */
-  public Code log(Severity severity, String key, byte[] encoded, Attributes attributes, Map<String, String> context) {
+  public Code log(
+      Severity severity, String key, byte[] encoded, Charset charset, Attributes attributes, Map<String, String> context) {
     if (encoded == null) {
       logger.countInvalid();
       return Code.INVALID_ARGUMENT;
     }
-    int length = encoded.length;
-    if (length > 0 && encoded[length - 1] == '\n') {
-      length -= length > 1 && encoded[length - 2] == '\r' ? 2 : 1;
-    }
-    if (client.writesLines()) {
-      attributes.markAsLine();
+    byte[] text = client.writesLines() ? inUtf8(encoded, charset == null ? guessCharset(encoded) : charset) : encoded;
+    String terminator = terminator(text);
+    if (text != encoded) {
+      attributes.putLine(encoded);
+    } else if (client.writesLines()) {
+      attributes.markAsLine(terminator);
     }
     if (context != null) {
       attributes.beginContext();
       context.forEach(attributes::put);
     }
-    return logger.logKeyed(severity, key, encoded, 0, length, attributes);
+    return logger.logKeyed(severity, key, text, 0, text.length - terminator.length(), attributes);
+  }
+
+  private static String terminator(byte[] text) {
+    int length = text.length;
+    if (length == 0 || text[length - 1] != '\n') {
+      return "";
+    }
+    return length > 1 && text[length - 2] == '\r' ? "\r\n" : "\n";
+  }
+
+  /** Returns {@code encoded} itself if it needs no conversion. */
+  private static byte[] inUtf8(byte[] encoded, Charset charset) {
+    if (charset.equals(StandardCharsets.UTF_8)) {
+      return encoded;
+    }
+    for (byte next : encoded) {
+      if (next <= 0) {
+        return new String(encoded, charset).getBytes(StandardCharsets.UTF_8);
+      }
+    }
+    return encoded;
+  }
+
+  /** Redaction and truncation can read the other usual charsets as they are. */
+  private static Charset guessCharset(byte[] encoded) {
+    if (encoded.length < 2 || encoded.length % 2 != 0) {
+      return StandardCharsets.UTF_8;
+    } else if (encoded[0] == 0 || encoded[0] == (byte) 0xfe && encoded[1] == (byte) 0xff) {
+      return StandardCharsets.UTF_16;
+    }
+    return encoded[1] == 0 ? StandardCharsets.UTF_16LE : StandardCharsets.UTF_8;
   }
 
   /** What to report of a record with this code; null for nothing. */
@@ -230,6 +296,7 @@ public final class Outlet {
    */
   public String close() {
     control(null);
+    endLines();
     if (lease.release(true)) {
       return null;
     }
@@ -244,9 +311,10 @@ public final class Outlet {
     return outages.isEmpty() ? null : "cannot reach the destination; records remain in the spool: " + String.join("; ", outages);
   }
 
-  /** Releases the client without any wait. Delivery continues in the background. */
+  /** Releases the client, and waits only to write a footer. Delivery continues in the background. */
   public void release() {
     control(null);
+    endLines();
     lease.release(false);
   }
 

@@ -7,7 +7,7 @@ import io.logdrive.Severity;
 import io.logdrive.internal.EventBuffer;
 import io.logdrive.internal.Outlet;
 import io.logdrive.internal.Texts;
-import java.nio.charset.StandardCharsets;
+import java.io.UnsupportedEncodingException;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.logging.ErrorManager;
@@ -24,8 +24,9 @@ import java.util.logging.SimpleFormatter;
  *
  * <p>It reads these properties, prefixed with its class name: {@code url} (default {@code
  * LOGDRIVE_URL}), {@code stream}, {@code options} ({@code linger=5ms, codec=zstd}), {@code
- * threadName}, {@code location}, {@code level}, {@code filter} and {@code formatter}. JBoss
- * LogManager uses the setters instead. With a formatter, only its output is sent.
+ * threadName}, {@code location}, {@code level}, {@code filter}, {@code formatter} and
+ * {@code encoding}. JBoss LogManager uses the setters instead. With a formatter, only its output is
+ * sent.
  *
  * <p>Errors, outages and losses go to the {@link ErrorManager}. The JVM closes handlers in a
  * shutdown hook, so records from other hooks may be ignored.
@@ -48,6 +49,7 @@ public final class LogdriveHandler extends Handler {
   private boolean isPending;
 
   private volatile Outlet outlet;
+  private volatile FormatterBytes bytes = new FormatterBytes(null);
   private volatile boolean threadName;
   private volatile boolean location;
   /** JBoss LogManager flushes after every record. */
@@ -75,8 +77,12 @@ public final class LogdriveHandler extends Handler {
       if (formatter != null) {
         setFormatter((Formatter) instance(formatter));
       }
+      String encoding = manager.getProperty(prefix + "encoding");
+      if (encoding != null) {
+        setEncoding(encoding.trim());
+      }
       isPending = true;
-    } catch (ReflectiveOperationException | RuntimeException refused) {
+    } catch (ReflectiveOperationException | UnsupportedEncodingException | RuntimeException refused) {
       reportRefusal(refused);
     }
     if (url != null || System.getenv("LOGDRIVE_URL") != null) {
@@ -120,6 +126,13 @@ public final class LogdriveHandler extends Handler {
     this.location = location;
   }
 
+  /** Sets the charset of the formatter's lines. Defaults to UTF-8. */
+  @Override
+  public void setEncoding(String encoding) throws UnsupportedEncodingException {
+    super.setEncoding(encoding);
+    bytes = new FormatterBytes(encoding);
+  }
+
   private void reconfigure(Runnable change) {
     Outlet previous;
     synchronized (lifecycle) {
@@ -160,7 +173,7 @@ public final class LogdriveHandler extends Handler {
   }
 
   private void open() {
-    outlet = Outlet.open(url, options, stream, this::warn);
+    outlet = Outlet.open(url, options, stream, getFormatter() != null, this::warn);
     outlet.control(new JulLevels(this));
     outlet.client().failure().ifPresent(reason -> reportError(reason, null, ErrorManager.OPEN_FAILURE));
   }
@@ -188,6 +201,7 @@ public final class LogdriveHandler extends Handler {
     }
     Severity severity = severity(record.getLevel());
     Formatter formatter = getFormatter();
+    beginLines(open);
     open = open.admit(severity, record.getLoggerName(), record.getMessage(), formatter != null);
     if (open == null) {
       return;
@@ -201,7 +215,7 @@ public final class LogdriveHandler extends Handler {
       Code code =
           formatter == null
               ? open.log(severity, null, text(record, jboss), describe(record, jboss, time, open, buffer.attributes))
-              : open.log(severity, null, formatter.format(record).getBytes(StandardCharsets.UTF_8), buffer.attributes, null);
+              : open.log(severity, null, bytes.of(formatter.format(record)), bytes.charset, buffer.attributes, null);
       // Closed meanwhile by the JVM's hook: nobody's error.
       String report = code == Code.CLOSED ? null : open.report(code);
       if (report != null) {
@@ -211,6 +225,14 @@ public final class LogdriveHandler extends Handler {
       Texts.rethrowIfFatal(defect);
       open.countFailure();
       reportError(null, as(defect), ErrorManager.FORMAT_FAILURE);
+    }
+  }
+
+  /** Like a {@code StreamHandler}, writes the header before the first record or the footer. */
+  private void beginLines(Outlet open) {
+    Formatter formatter = open.hasBegun() ? null : getFormatter();
+    if (formatter != null) {
+      open.beginLines(bytes.margins(formatter, this));
     }
   }
 
@@ -232,6 +254,9 @@ public final class LogdriveHandler extends Handler {
     Outlet previous;
     synchronized (lifecycle) {
       previous = detach(false);
+    }
+    if (previous != null) {
+      beginLines(previous);
     }
     close(previous);
   }

@@ -5,9 +5,11 @@ import io.logdrive.Client;
 import io.logdrive.Code;
 import io.logdrive.Severity;
 import io.logdrive.internal.EventBuffer;
+import io.logdrive.internal.Margins;
 import io.logdrive.internal.Outlet;
 import io.logdrive.internal.Texts;
 import java.io.Serializable;
+import java.nio.charset.Charset;
 import java.util.Map;
 import java.util.TreeMap;
 import java.util.concurrent.TimeUnit;
@@ -17,6 +19,7 @@ import org.apache.logging.log4j.core.Appender;
 import org.apache.logging.log4j.core.Core;
 import org.apache.logging.log4j.core.Layout;
 import org.apache.logging.log4j.core.LogEvent;
+import org.apache.logging.log4j.core.StringLayout;
 import org.apache.logging.log4j.core.appender.AbstractAppender;
 import org.apache.logging.log4j.core.appender.AppenderLoggingException;
 import org.apache.logging.log4j.core.config.Configuration;
@@ -96,7 +99,8 @@ public final class LogdriveAppender extends AbstractAppender {
         code = log(event, severity, key, describe(event, time, outlet, buffer), outlet, buffer.text);
       } else {
         Map<String, String> context = outlet.hasRecorder() ? event.getContextData().toMap() : null;
-        code = outlet.log(severity, key, layout.toByteArray(event), buffer.attributes, context);
+        Charset charset = layout instanceof StringLayout ? ((StringLayout) layout).getCharset() : null;
+        code = outlet.log(severity, key, layout.toByteArray(event), charset, buffer.attributes, context);
       }
     } catch (RuntimeException | Error defect) {
       // Log4j reports it, according to ignoreExceptions.
@@ -132,6 +136,10 @@ public final class LogdriveAppender extends AbstractAppender {
 
   @Override
   public void start() {
+    Layout<? extends Serializable> layout = getLayout();
+    if (layout != null) {
+      manager.outlet.beginLines(new Margins(layout::getHeader, layout::getFooter, false));
+    }
     manager.outlet.control(new Log4jLevels(configuration, this, manager.outlet));
     super.start();
   }
@@ -246,7 +254,7 @@ public final class LogdriveAppender extends AbstractAppender {
         options.put(property.getName(), property.getValue());
       }
       try {
-        LogdriveManager manager = LogdriveManager.of(url, options, stream);
+        LogdriveManager manager = LogdriveManager.of(url, options, stream, getLayout() != null);
         LogdriveAppender appender = new LogdriveAppender(this, manager);
         manager.outlet.client().failure().ifPresent(appender::reportFailure);
         return appender;

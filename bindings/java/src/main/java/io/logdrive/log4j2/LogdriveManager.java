@@ -18,10 +18,12 @@ final class LogdriveManager extends AbstractManager {
   }
 
   /** Throws as {@code Logdrive.open}. */
-  static LogdriveManager of(String url, Map<String, String> options, String stream) {
+  static LogdriveManager of(String url, Map<String, String> options, String stream, boolean hasLayout) {
     String name = "logdrive " + url + " " + options + " " + stream;
     return getManager(
-        name, (key, nothing) -> new LogdriveManager(key, Outlet.open(url, options, stream, LogdriveManager::warn)), (Object) null);
+        name,
+        (key, nothing) -> new LogdriveManager(key, Outlet.open(url, options, stream, hasLayout, LogdriveManager::warn)),
+        (Object) null);
   }
 
   /** By default, the status logger shows nothing below ERROR. */

@@ -27,7 +27,7 @@ public class LogdriveAccessAppender<E> extends LogdriveAppenderBase<E> {
       return Code.OK;
     }
     try (EventBuffer buffer = open.buffer(0)) {
-      return open.log(Severity.INFO, null, encoder.encode(event), buffer.attributes, null);
+      return open.log(Severity.INFO, null, encoder.encode(event), charset(), buffer.attributes, null);
     }
   }
 }

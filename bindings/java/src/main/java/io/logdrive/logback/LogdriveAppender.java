@@ -73,7 +73,7 @@ public class LogdriveAppender extends LogdriveAppenderBase<ILoggingEvent> {
       String key = mdcKey == null ? null : event.getMDCPropertyMap().get(mdcKey);
       if (encoder != null) {
         Map<String, String> context = open.hasRecorder() ? event.getMDCPropertyMap() : null;
-        return open.log(severity, key, encoder.encode(event), buffer.attributes, context);
+        return open.log(severity, key, encoder.encode(event), charset(), buffer.attributes, context);
       }
       Attributes attributes = describe(event, time, open, buffer.attributes);
       Code code = null;

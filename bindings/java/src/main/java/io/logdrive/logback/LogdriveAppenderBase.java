@@ -9,8 +9,10 @@ import ch.qos.logback.core.encoder.LayoutWrappingEncoder;
 import ch.qos.logback.core.status.Status;
 import io.logdrive.Code;
 import io.logdrive.internal.FrameworkLevels;
+import io.logdrive.internal.Margins;
 import io.logdrive.internal.Outlet;
 import io.logdrive.internal.Texts;
+import java.nio.charset.Charset;
 import java.nio.charset.StandardCharsets;
 import java.util.Collections;
 import java.util.HashMap;
@@ -124,7 +126,7 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
     warnOfUndefined(stream);
     options.values().forEach(this::warnOfUndefined);
     try {
-      outlet = Outlet.open(url, options, stream, this::warn);
+      outlet = Outlet.open(url, options, stream, encoder != null, this::warn);
     } catch (RuntimeException refused) {
       refuse(refused.getMessage(), refused);
       return;
@@ -132,8 +134,20 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
     outlet.client().failure()
         .map(reason -> "appender '" + getName() + "' writes to standard error: " + reason)
         .ifPresent(failFast ? this::addError : this::addWarn);
+    if (encoder != null) {
+      outlet.beginLines(new Margins(encoder::headerBytes, encoder::footerBytes, true));
+    }
     outlet.control(levels(outlet));
     super.start();
+  }
+
+  /** Returns the encoder's charset, or null if it does not tell. */
+  Charset charset() {
+    if (!(encoder instanceof LayoutWrappingEncoder)) {
+      return null;
+    }
+    Charset charset = ((LayoutWrappingEncoder<E>) encoder).getCharset();
+    return charset == null ? Charset.defaultCharset() : charset;
   }
 
   /** The levels that {@code logdrive level} changes, or null. */

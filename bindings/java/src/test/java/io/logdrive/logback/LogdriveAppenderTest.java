@@ -167,7 +167,7 @@ class LogdriveAppenderTest {
     logger.warn("slow", new IllegalStateException("outer"));
     context.stop();
     List<String> lines = Files.readAllLines(file);
-    assertEquals(List.of("WARN  shop.Cart - slow", "\tjava.lang.IllegalStateException: outer"), lines.subList(0, 2));
+    assertEquals(List.of("WARN  shop.Cart - slow", "java.lang.IllegalStateException: outer"), lines.subList(0, 2));
     assertEquals(3, lines.size());
   }
 

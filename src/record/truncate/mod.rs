@@ -1,13 +1,20 @@
-//! Shrinks an oversized record by shortening its longest values.
+//! Shrinks an oversized record by shortening its longest values. JSON in a value stays valid.
+
+mod json;
 
 use std::borrow::Cow;
 
+use crate::primitives::names::{LINE_NAME, is_of_line};
+use crate::record::given_line::GivenLine;
+use crate::record::line::without_line_ending;
+use crate::record::utf16::Utf16;
 use crate::record::value::{FIELD_HEAD_BYTES, Fields, FieldsBuf, Value};
 
 /// The attribute that is added to a truncated record.
 const FLAG: (&[u8], Value<'_>) = (b"truncated", Value::String(b"true"));
 /// The text that replaces the bytes removed from a value.
 const MARKER: &[u8] = b"...[truncated]...";
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 /// Values are not shortened below this length. Attributes that still do not fit are omitted.
 const VALUE_BYTES_MIN: usize = 64;
 
@@ -29,25 +36,46 @@ pub(crate) fn fit<'a>(
 ) -> Option<Truncated<'a>> {
     let budget = budget.checked_sub(size(&FLAG, usize::MAX))?;
     let mut spare = budget.checked_sub(body.len().min(VALUE_BYTES_MIN))?;
-    let mut kept = Vec::from_iter(attributes);
+    // A formatter's line comes first, so that it is never omitted.
+    let mut kept = Vec::from_iter(attributes.filter(|(name, _)| is_of_line(name)));
+    kept.extend(attributes.filter(|(name, _)| !is_of_line(name)));
     kept.retain(|pair| {
         spare.checked_sub(size(pair, VALUE_BYTES_MIN)).inspect(|rest| spare = *rest).is_some()
     });
-    // Binary search for the largest length limit at which everything fits.
-    let (mut limit, mut too_large) = (VALUE_BYTES_MIN, budget + 1);
+    let limit = largest_limit(budget, |limit| {
+        body.len().min(limit) + kept.iter().map(|it| size(it, limit)).sum::<usize>() <= budget
+    });
+    kept.push(FLAG);
+    let mut attributes = FieldsBuf::unbounded();
+    kept.into_iter().for_each(|field| copy(&mut attributes, field, limit, keeps_end));
+    Some(Truncated { body: shorten(body, limit, keeps_end), attributes })
+}
+
+/// Returns the largest length limit of a value, up to `limit_max`, at which everything `fits`. It
+/// is at least [`VALUE_BYTES_MIN`].
+fn largest_limit(limit_max: usize, fits: impl Fn(usize) -> bool) -> usize {
+    let (mut limit, mut too_large) = (VALUE_BYTES_MIN, limit_max + 1);
     while limit + 1 < too_large {
         let middle = limit.midpoint(too_large);
-        let bytes = body.len().min(middle) + kept.iter().map(|it| size(it, middle)).sum::<usize>();
-        if bytes <= budget {
+        if fits(middle) {
             limit = middle;
         } else {
             too_large = middle;
         }
     }
-    kept.push(FLAG);
-    let mut attributes = FieldsBuf::unbounded();
-    kept.into_iter().for_each(|field| copy(&mut attributes, field, limit, keeps_end));
-    Some(Truncated { body: shorten(body, limit, keeps_end), attributes })
+    limit
+}
+
+/// Returns a record without what a file or stream does not show beside a formatter's line, or
+/// `None` if it has no such line.
+pub(crate) fn to_line<'a>(body: &'a [u8], attributes: Fields<'_>) -> Option<Truncated<'a>> {
+    let is_shown = GivenLine::of(attributes, body)?.is_message;
+    let mut kept = FieldsBuf::unbounded();
+    for (name, value) in attributes.filter(|(name, _)| is_of_line(name)) {
+        kept.push(name, value);
+    }
+    let body = if is_shown { body } else { MARKER }.into();
+    Some(Truncated { body, attributes: kept })
 }
 
 fn size((name, value): &(&[u8], Value<'_>), limit: usize) -> usize {
@@ -58,6 +86,9 @@ fn size((name, value): &(&[u8], Value<'_>), limit: usize) -> usize {
 /// keeps its first members. If `keeps_end` is set, a string loses its middle instead of its end.
 fn copy(out: &mut FieldsBuf, (name, value): (&[u8], Value<'_>), limit: usize, keeps_end: bool) {
     match value {
+        Value::String(line) if name == LINE_NAME.as_bytes() && line.len() > limit => {
+            out.push(name, Value::String(&shorten_line(line, limit, keeps_end)));
+        }
         Value::String(text) => out.push(name, Value::String(&shorten(text, limit, keeps_end))),
         Value::Bytes(bytes) => out.push(name, Value::Bytes(&shorten(bytes, limit, keeps_end))),
         Value::Array(members) | Value::Map(members) => {
@@ -78,9 +109,26 @@ fn copy(out: &mut FieldsBuf, (name, value): (&[u8], Value<'_>), limit: usize, ke
     }
 }
 
+/// Like [`shorten`], but keeps the charset and line ending of a formatter's `line`.
+fn shorten_line(line: &[u8], limit: usize, keeps_end: bool) -> Vec<u8> {
+    let shorten_text = |line: &[u8], limit: usize| {
+        let start = if line.starts_with(BYTE_ORDER_MARK) { BYTE_ORDER_MARK } else { b"" };
+        let (text, end) = line.split_at(without_line_ending(line).len());
+        let room = limit - start.len() - end.len();
+        [start, &shorten(&text[start.len()..], room, keeps_end), end].concat()
+    };
+    match Utf16::of(line) {
+        Some(order) => order.encode(&shorten_text(order.decode(line).as_bytes(), limit / 2)),
+        None => shorten_text(line, limit),
+    }
+}
+
 fn shorten(value: &[u8], limit: usize, keeps_end: bool) -> Cow<'_, [u8]> {
     if value.len() <= limit {
         return value.into();
+    }
+    if let Some(document) = json::shorten(value, limit, keeps_end) {
+        return document.into();
     }
     let room = limit - MARKER.len();
     let tail_bytes = if keeps_end { room / 4 } else { 0 };
@@ -122,6 +170,16 @@ mod tests {
                 prop_assert_eq!(name == b"map", value.kind().is_nested());
             }
         }
+    }
+
+    #[test]
+    fn a_line_keeps_its_charset_and_ending() {
+        let line = format!("\u{feff}{{\"message\":\"{}\"}}\r\n", "é".repeat(900));
+        for order in [Utf16::Little, Utf16::Big] {
+            let short = order.decode(&shorten_line(&order.encode(line.as_bytes()), 100, false));
+            assert_eq!(short, "\u{feff}{\"truncated\":\"true\"}\r\n");
+        }
+        assert!(shorten_line(&[&[0xe9; 900][..], b"\r\n"].concat(), 64, false).ends_with(b".\r\n"));
     }
 
     #[test]

@@ -1,0 +1,50 @@
+package io.logdrive.internal;
+
+import io.logdrive.Lease;
+import java.util.function.Supplier;
+
+/** The header and footer of a framework's formatter. Not public API. */
+public final class Margins {
+  private static final byte[] NONE = {};
+
+  private final Supplier<byte[]> header;
+  private final Supplier<byte[]> footer;
+  private final boolean repeatsHeader;
+
+  /**
+   * The suppliers may return null.
+   *
+   * @param repeatsHeader whether the framework also writes the header when it continues a file
+   */
+  public Margins(Supplier<byte[]> header, Supplier<byte[]> footer, boolean repeatsHeader) {
+    this.header = header;
+    this.footer = footer;
+    this.repeatsHeader = repeatsHeader;
+  }
+
+  /** Returns whether there is a header or footer, and {@link #end} is therefore needed. */
+  boolean begin(Lease lease) {
+    byte[] first = bytes(header, lease);
+    byte[] last = bytes(footer, lease);
+    boolean exists = first.length + last.length > 0;
+    if (exists) {
+      lease.beginLines(first, last, repeatsHeader);
+    }
+    return exists;
+  }
+
+  void end(Lease lease) {
+    lease.endLines(bytes(footer, lease));
+  }
+
+  private static byte[] bytes(Supplier<byte[]> supplier, Lease lease) {
+    try {
+      byte[] bytes = supplier.get();
+      return bytes == null ? NONE : bytes;
+    } catch (RuntimeException defect) {
+      // The records do not depend on it.
+      lease.warn("the formatter cannot make its header or footer: " + Texts.of(defect));
+      return NONE;
+    }
+  }
+}
