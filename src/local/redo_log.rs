@@ -23,6 +23,7 @@ const HEADER_BYTES: usize = 128;
 /// The size of one `Receipt` (a range of written records) in the redo log file. It divides the page
 /// size, so killing the process cannot leave a partly written entry.
 const RECEIPT_BYTES: usize = 64;
+const RECEIPT_USED_BYTES: usize = 40;
 /// The number of `Receipt` entries (ranges of written records) in a redo log. When all are in use,
 /// the least recently updated one is replaced.
 const RECEIPTS_MAX: usize = 1024;
@@ -39,9 +40,12 @@ pub(super) struct Receipt {
 }
 
 impl Receipt {
-    fn encode(&self) -> Vec<u8> {
+    fn encode(&self) -> [u8; RECEIPT_USED_BYTES] {
         let numbers = [self.records.start, self.records.end, self.time_ms].map(u64::to_le_bytes);
-        [&self.instance.0, numbers.as_flattened()].concat()
+        let mut bytes = [0; RECEIPT_USED_BYTES];
+        bytes[..16].copy_from_slice(&self.instance.0);
+        bytes[16..].copy_from_slice(numbers.as_flattened());
+        bytes
     }
 
     fn decode(bytes: &[u8]) -> Self {
@@ -73,13 +77,15 @@ pub(super) struct Intent {
 }
 
 impl Intent {
-    fn encode(&self) -> Vec<u8> {
+    fn encode(&self) -> [u8; HEADER_BYTES] {
         let Self { offset, skipped, index, length, crc, .. } = *self;
         let numbers = [self.is_pending.into(), offset, skipped, index, length, crc];
         let numbers = numbers.map(u64::to_le_bytes);
-        let body = [numbers.as_flattened(), &self.file.0, &self.receipt.encode()].concat();
-        let mut header = [&MAGIC[..], &[0; 4], &body].concat();
-        header.resize(HEADER_BYTES, 0);
+        let mut header = [0; HEADER_BYTES];
+        header[..4].copy_from_slice(&MAGIC);
+        header[8..56].copy_from_slice(numbers.as_flattened());
+        header[56..72].copy_from_slice(&self.file.0);
+        header[72..][..RECEIPT_USED_BYTES].copy_from_slice(&self.receipt.encode());
         let crc = crc32c(&header[8..]);
         header[4..8].copy_from_slice(&crc.to_le_bytes());
         header

@@ -237,6 +237,11 @@ enum Form {
 
 #[inline(always)]
 fn form_of(record: &RecordView<'_>) -> Form {
+    /// The encoded header `logdrive.line` without a value.
+    const FINISHED: &[u8] = b"\x1alogdrive.line\x01";
+    if record.headers().as_bytes().starts_with(FINISHED) {
+        return Form::Finished;
+    }
     // A batch's first record begins with other reserved headers.
     for (name, value) in record.headers() {
         if name == LINE_NAME.as_bytes() {
