@@ -185,7 +185,7 @@ impl Mailbox {
         &self.work_queue
     }
 
-    /// Returns the state of the destination's file or standard stream. Other outputs leave it unused.
+    /// Returns the state of the destination's file or standard stream. Other outputs ignore it.
     pub(crate) fn local_output(&self) -> &Arc<Output> {
         &self.local_output
     }

@@ -451,8 +451,8 @@ impl Appender {
     }
 }
 
-/// Returns the length of the leading lines that fit into `bytes_max`, without separating a line from
-/// an indented one that follows it.
+/// Returns the length of the leading lines that fit into `bytes_max`, without separating a line
+/// from an indented one that follows it.
 fn whole_lines(lines: &[u8], bytes_max: usize) -> usize {
     let is_end = |at: &usize| lines[*at] == b'\n' && lines.get(at + 1) != Some(&b'\t');
     (0..lines.len().min(bytes_max)).rfind(is_end).map_or(0, |at| at + 1)

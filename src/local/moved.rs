@@ -4,9 +4,11 @@ use std::collections::VecDeque;
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::local::directory;
+use crate::primitives::clock;
+use crate::primitives::ids::Moment;
 use crate::sys::file::check_access;
 use crate::sys::file_id::FileId;
 
@@ -26,8 +28,9 @@ pub(super) fn await_replacement(path: &Path) {
     let is_ready = || check_access(path, libc::R_OK | libc::W_OK).is_ok() && path.exists();
     let Ok(changed) = fs::metadata(directory(path)).and_then(|it| it.modified()) else { return };
     let timeout = REPLACEMENT_TIMEOUT.saturating_sub(changed.elapsed().unwrap_or_default());
-    let start = Instant::now();
-    while start.elapsed() < timeout && !is_ready() {
+    let now = || Moment(clock::monotonic_nanos());
+    let deadline = now().after(timeout);
+    while now() < deadline && !is_ready() {
         std::thread::sleep(REPLACEMENT_POLL);
     }
 }

@@ -55,8 +55,8 @@ pub(crate) struct Written {
 }
 
 impl Output {
-    /// Writes the `count` records of `batch`, the first of which is `first`, as far as that needs no
-    /// wait. Returns whether all are written; the sender takes care of any others.
+    /// Writes the `count` records of `batch`, the first of which is `first`, as far as that needs
+    /// no wait. Returns whether all are written; the sender takes care of any others.
     pub(crate) fn write_at_once(
         &self,
         first: RecordId,

@@ -76,8 +76,8 @@ impl Printer {
         self.lines.all().count() == wanted.len()
     }
 
-    /// Passes the rendered lines to `write` until all are written, or until it returns 0. `first` is
-    /// the ID of their first record, and `on_written` gets the records and bytes of each write.
+    /// Passes the rendered lines to `write` until all are written, or until it returns 0. `first`
+    /// is the ID of their first record, and `on_written` gets the records and bytes of each write.
     ///
     /// Returns whether all are written.
     pub(super) fn print(

@@ -160,7 +160,7 @@ fn the_program_that_has_moved_the_log_gets_time_to_create_the_next_one() {
     let site = Site::new();
     let mut sink = site.sink(FileOptions::default());
     sink.write((DEAD, 0), Lines::of("before\n").all(), &false.into()).unwrap();
-    let start = SystemTime::now();
+    let start = SystemTime::UNIX_EPOCH + SystemTime::UNIX_EPOCH.elapsed().unwrap();
     fs::rename(&site.path, site.path.with_extension("log.1")).unwrap();
     sink.write((DEAD, 1), Lines::of("after\n").all(), &false.into()).unwrap();
     let created = site.dir.path().metadata().unwrap().modified().unwrap();

@@ -109,7 +109,7 @@ impl LockFile {
         unsafe { libc::fcntl(file.as_raw_fd(), libc::F_SETLK, std::ptr::from_ref(request)) == 0 }
     }
 
-    /// Returns the file on the terms of [`Descriptor::as_last_checked`]. Taking the lock is a check.
+    /// Returns the file on the terms of [`Descriptor::as_last_checked`]. Locking is a check.
     pub(crate) fn file_as_last_checked(&self) -> io::Result<&File> {
         self.file.as_last_checked()
     }

@@ -3,21 +3,28 @@
 //! It is read when a client opens, to size the arena. An unreadable limit counts as none.
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use crate::sys::cgroup::{self, Group};
 use crate::sys::mutex::Mutex;
 use crate::sys::per_process::PerProcess;
+use crate::sys::uptime;
 
 /// How long a reading is used. Opening a client needs the limit several times.
 const VALIDITY: Duration = Duration::from_secs(1);
 
+struct Reading {
+    at: Duration,
+    limit_bytes: Option<u64>,
+}
+
 /// Returns the lowest cgroup v1 or v2 memory limit in bytes, if there is one.
 pub(crate) fn limit_bytes() -> Option<u64> {
-    static LATEST: PerProcess<Mutex<Option<(Instant, Option<u64>)>>> = PerProcess::new();
+    static LATEST: PerProcess<Mutex<Option<Reading>>> = PerProcess::new();
+    let now = uptime::now();
     let mut latest = LATEST.get_or_init(Mutex::default).lock();
-    latest.take_if(|(read_at, _)| read_at.elapsed() >= VALIDITY);
-    latest.get_or_insert_with(|| (Instant::now(), read_limit_bytes())).1
+    latest.take_if(|reading| now.saturating_sub(reading.at) >= VALIDITY);
+    latest.get_or_insert_with(|| Reading { at: now, limit_bytes: read_limit_bytes() }).limit_bytes
 }
 
 fn read_limit_bytes() -> Option<u64> {

@@ -176,8 +176,8 @@ impl Renderer {
         lines.end_record(record.timestamp_ms);
     }
 
-    /// Appends `record` as text or JSON. A value that is already a suitable JSON document is used as
-    /// the line of a JSON output.
+    /// Appends `record` as text or JSON. A value that is already a suitable JSON document is used
+    /// as the line of a JSON output.
     #[inline(never)]
     fn format(&mut self, out: &mut Vec<u8>, record: &RecordView<'_>, is_own: bool) {
         let value = record.value.unwrap_or_default();

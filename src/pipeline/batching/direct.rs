@@ -47,8 +47,8 @@ impl DirectWrites {
         })
     }
 
-    /// Writes what it can of `group`, which must be committed and not yet published. Returns whether
-    /// the sender can hear of the group later.
+    /// Writes what it can of `group`, which must be committed and not yet published. Returns
+    /// whether the sender can hear of the group later.
     pub(super) fn write(&mut self, output: &Output, group: &SealedGroup) -> bool {
         self.safe_end = None;
         if group.bytes_out > GROUP_BYTES_MAX {
@@ -71,7 +71,7 @@ impl DirectWrites {
         self.unsettled_bytes < self.unsettled_bytes_max
     }
 
-    /// Returns whether all records below `next_record` are in the file, and stay there exactly once.
+    /// Returns whether all records below `next_record` are in the file, with a receipt.
     pub(super) fn has_written(&self, next_record: u64) -> bool {
         self.safe_end == Some(next_record)
     }
