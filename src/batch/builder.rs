@@ -504,7 +504,7 @@ impl Builder {
 
     /// Appends `bytes[..count]`. It copies all of `bytes` and then truncates: callers pass a slice
     /// of constant length, so after inlining the copy needs no `memcpy` call.
-    #[inline]
+    #[inline(always)]
     fn append_start(&mut self, bytes: &[u8], count: usize) {
         let start = self.records.len();
         self.records.extend_from_slice(bytes);

@@ -516,6 +516,23 @@ impl Encoder {
         reader: &mut Reader,
         group: &mut SealedGroup,
     ) -> Result<(), EncodeError> {
+        // The usual call has its own copy of `push_call`, in which most fields are constants.
+        match Call::parse_plain(encoded.record) {
+            Some(call) if !self.writes_placeholders => {
+                let is_pushed = self.push_call(&call, encoded, reader, group)?;
+                if is_pushed { Ok(()) } else { self.push_read(encoded, reader, group) }
+            }
+            Some(_) | None => self.push_other(encoded, reader, group),
+        }
+    }
+
+    #[inline(never)]
+    fn push_other(
+        &mut self,
+        encoded: Encoded<'_>,
+        reader: &mut Reader,
+        group: &mut SealedGroup,
+    ) -> Result<(), EncodeError> {
         if self.writes_placeholders {
             return self.push_placeholder(group);
         }
@@ -554,7 +571,7 @@ impl Encoder {
 
     /// Appends a formatted record without merging its context into its attributes. Returns false
     /// if no plan applies.
-    #[inline(never)]
+    #[inline]
     fn push_in_context(
         &mut self,
         Encoded { record, context }: Encoded<'_>,

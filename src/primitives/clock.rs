@@ -47,6 +47,7 @@ impl Calibration {
 
     /// Converts a reading of the tick counter to nanoseconds since 1970. The result saturates
     /// instead of overflowing.
+    #[inline]
     pub fn wall_nanos_of(&self, ticks: u64) -> u64 {
         let scale = |delta: u64| {
             u64::try_from((u128::from(delta) * u128::from(self.nanos_per_tick)) >> 32)

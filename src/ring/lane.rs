@@ -1,4 +1,4 @@
-//! Copies the records of one ring to a slice, one at a time, so that rings can be merged.
+//! Copies the records of one ring to a slice, up to a given time, so that rings can be merged.
 //!
 //! The arena is untrusted. Each frame's head is read once, and the slice gets the checked value.
 
@@ -8,10 +8,12 @@ use crate::ring::arena::{Arena, DestinationInfo};
 use crate::ring::chain::{Chain, Chunk, PAYLOAD};
 use crate::ring::layout::{self, FRAME_HEAD_BYTES, kind};
 use crate::ring::position::SingleWriterAtomic;
-use crate::ring::slice::{Damaged, Limits, SharedContext, Slice};
+use crate::ring::slice::{Alike, Damaged, Limits, SharedContext, Slice, TICKS_AT};
 
-/// The offset of a record's ticks in its frame.
-const TICKS_AT: usize = FRAME_HEAD_BYTES + record::HEAD_BYTES - size_of::<u64>();
+/// After this many consecutive records with one context, more are likely to follow.
+const ALIKE_MIN: u32 = 4;
+/// The size of the blocks in which those are copied. What turns out not to fit is discarded.
+const BLOCK_BYTES: u64 = 2048;
 /// The number of entries in [`CopiedContexts`].
 const CONTEXTS_MAX: usize = 512;
 
@@ -137,6 +139,8 @@ pub(super) struct Lane {
     /// The kind of the latest frame in `chunk`, and the context that it refers to.
     known_kind: u32,
     known_context: SharedContext,
+    /// The number of consecutive frames of that kind that the current run has copied.
+    alike: u32,
 }
 
 impl Lane {
@@ -153,6 +157,7 @@ impl Lane {
             ticks: 0,
             known_kind: kind::WHOLE,
             known_context: SharedContext::default(),
+            alike: 0,
         }
     }
 
@@ -183,9 +188,43 @@ impl Lane {
         }
     }
 
-    /// Copies the record that [`Lane::seek`] has found.
+    /// Copies the record that [`Lane::seek`] has found. Continues while the next is below the
+    /// position `end`, is not later than the ticks `until`, and fits. Returns the ticks of the next
+    /// record, if there is one.
+    #[inline(never)]
+    pub(super) fn copy_run(
+        &mut self,
+        transfer: &mut Transfer<'_>,
+        until: u64,
+        end: u64,
+    ) -> Result<Option<u64>, Damaged> {
+        self.alike = 0;
+        loop {
+            self.copy(transfer)?;
+            if self.alike >= ALIKE_MIN && transfer.filter.is_none() {
+                self.copy_block(transfer, until, end);
+            }
+            let Some(ticks) = self.seek(transfer)? else { return Ok(None) };
+            if ticks > until || self.position >= end || transfer.is_full() {
+                return Ok(Some(ticks));
+            }
+        }
+    }
+
+    /// Continues a run with the frames of the known kind in the next block.
+    #[inline(never)]
+    fn copy_block(&mut self, transfer: &mut Transfer<'_>, until: u64, end: u64) {
+        let bytes = self.stop.min(end).saturating_sub(self.position).min(BLOCK_BYTES);
+        let start = transfer.slice.bytes.len();
+        transfer.arena.memory().read(self.at, bytes as usize, &mut transfer.slice.bytes);
+        let alike = Alike { kind: self.known_kind, context: self.known_context, until };
+        let kept = transfer.slice.keep_alike(start, alike, transfer.limits);
+        self.position += kept as u64;
+        self.at += kept;
+    }
+
     #[inline(always)]
-    pub(super) fn copy(&mut self, transfer: &mut Transfer<'_>) -> Result<(), Damaged> {
+    fn copy(&mut self, transfer: &mut Transfer<'_>) -> Result<(), Damaged> {
         let (found, mut bytes) = layout::frame_parts(self.head);
         let start = transfer.slice.bytes.len();
         let mut context = SharedContext::default();
@@ -248,7 +287,9 @@ impl Lane {
                 None => SharedContext::default(),
             };
             self.known_kind = found;
+            self.alike = 0;
         }
+        self.alike += 1;
         Ok(self.known_context)
     }
 

@@ -143,7 +143,7 @@ impl Merger {
             let end = if self.due_lanes > 0 { lane.end } else { round.due[lane.ring.0 as usize] };
             let is_late = late_ring == Some(lane.ring);
             transfer.slice.begin_run(if is_late { Run::Trails } else { Run::Rings });
-            let next = copy_until(lane, transfer, until, end).unwrap_or_else(|Damaged| {
+            let next = lane.copy_run(transfer, until, end).unwrap_or_else(|Damaged| {
                 skip_damage(lane, transfer);
                 None
             });
@@ -156,24 +156,6 @@ impl Merger {
                 None => None,
             };
             current = current.or_else(|| self.waiting.pop());
-        }
-    }
-}
-
-/// Copies at least one record, and continues while the next is below the position `end`, is not
-/// later than the ticks `until`, and fits. Returns the ticks of the next record, if there is one.
-#[inline(always)]
-fn copy_until(
-    lane: &mut Lane,
-    transfer: &mut Transfer<'_>,
-    until: u64,
-    end: u64,
-) -> Result<Option<u64>, Damaged> {
-    loop {
-        lane.copy(transfer)?;
-        let Some(ticks) = lane.seek(transfer)? else { return Ok(None) };
-        if ticks > until || lane.position >= end || transfer.is_full() {
-            return Ok(Some(ticks));
         }
     }
 }

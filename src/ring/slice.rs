@@ -23,6 +23,9 @@ use crate::ring::layout::kind;
 /// The name of the attribute that says why a record of the flight recorder was delivered.
 const RECORDER_NAME: &str = "flight_recorder";
 
+/// The offset of a record's ticks in its frame.
+pub(super) const TICKS_AT: usize = layout::FRAME_HEAD_BYTES + record::HEAD_BYTES - size_of::<u64>();
+
 /// A ring's frames or chunk links are corrupt.
 pub(super) struct Damaged;
 
@@ -52,6 +55,14 @@ pub(super) enum Run {
 pub(super) struct SharedContext {
     number: u32,
     bytes: u32,
+}
+
+/// The ring frames of one `kind`, which refers to `context`, up to the ticks `until`.
+#[derive(Clone, Copy)]
+pub(super) struct Alike {
+    pub(super) kind: u32,
+    pub(super) context: SharedContext,
+    pub(super) until: u64,
 }
 
 /// The state to which [`Slice::roll_back`] returns.
@@ -151,6 +162,36 @@ impl Slice {
         self.inherited_bytes += context.bytes as usize;
         self.records += 1;
         self.oldest_ticks.get_or_insert(ticks);
+    }
+
+    /// Keeps the leading whole frames that are `alike` among the untrusted bytes from the offset
+    /// `start` on, as far as `limits` allow, and removes the rest. Returns their size.
+    /// The slice must have an earlier record.
+    #[inline]
+    pub(super) fn keep_alike(&mut self, start: usize, alike: Alike, limits: Limits) -> usize {
+        let (mut at, mut inherited_bytes, mut records) =
+            (start, self.inherited_bytes, self.records);
+        let all = self.bytes.as_mut_slice();
+        let end = all.len();
+        while at + inherited_bytes < limits.bytes
+            && records < limits.records
+            && let Some((head, rest)) = all[at..].split_first_chunk_mut()
+            && let Some(ticks) = ticks_of(rest)
+        {
+            let (kind, bytes) = layout::frame_parts(u64::from_le_bytes(*head));
+            let next = at + layout::FRAME_HEAD_BYTES + layout::aligned(bytes);
+            if kind != alike.kind || next > end || ticks > alike.until {
+                break;
+            }
+            *head = layout::frame_head(alike.context.number, bytes).to_le_bytes();
+            at = next;
+            inherited_bytes += alike.context.bytes as usize;
+            records += 1;
+        }
+        self.bytes.truncate(at);
+        self.inherited_bytes = inherited_bytes;
+        self.records = records;
+        at - start
     }
 
     /// Appends a record without a shared context. `append` appends it to its argument.
@@ -414,6 +455,7 @@ fn merge_key(frame: &[u8]) -> (u64, usize) {
 
 /// Returns the timestamp of an encoded record as a raw clock reading (ticks), or `None` if the
 /// record is too short to have one.
+#[inline]
 pub(crate) fn ticks_of(record: &[u8]) -> Option<u64> {
     let ticks = record.get(record::HEAD_BYTES - 8..)?.first_chunk::<8>()?;
     Some(u64::from_le_bytes(*ticks))

@@ -311,7 +311,7 @@ fn calls_that_follow_each_other_keep_their_order_through_full_slices() {
         };
         let mut thread = 0;
         for ticks in 0..1_000 {
-            thread = if rng.u8(..4) == 0 { rng.usize(..4) } else { thread };
+            thread = if rng.u64(..=seed) == 0 { rng.usize(..4) } else { thread };
             // After the second size, a record that spans chunks has its time in its second part.
             let sizes = [rng.usize(..200), chunk_filler().len() - 16, 20_000];
             let body = vec![0; sizes[rng.usize(..12).saturating_sub(9)]];
@@ -325,6 +325,40 @@ fn calls_that_follow_each_other_keep_their_order_through_full_slices() {
         }
         while drain(&mut consumer, rng) {}
         assert_eq!(found, Vec::from_iter(0..1_000), "seed {seed}");
+    }
+}
+
+#[test]
+#[cfg(not(miri))]
+fn lines_logged_under_one_mutex_keep_their_order_and_their_contexts() {
+    const LINES: u32 = 8_000;
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().display();
+    let url = format!(
+        "file://{path}/log?ring.dir={path}/ring&workers=2&batch.records_max=300\
+         &layout={{message}} {{fields}}"
+    );
+    let client = crate::Client::start(&crate::Config::from_url(&url).unwrap()).unwrap();
+    let loggers = [0, 1, 2].map(|part| client.with(&crate::Context::new().with("part", part)));
+    let part_of = |number: u32| (if number % 200 < 100 { number } else { number / 40 }) % 3;
+    let next = std::sync::Mutex::new(0);
+    let log = || {
+        for _ in 0..LINES / 4 {
+            let mut number = next.lock().unwrap();
+            loggers[part_of(*number) as usize].log(Severity::Info, number.to_string()).unwrap();
+            *number += 1;
+        }
+    };
+    std::thread::scope(|scope| {
+        for _ in 0..4 {
+            scope.spawn(log);
+        }
+    });
+    client.close(std::time::Duration::from_secs(60)).unwrap();
+    let text = std::fs::read_to_string(dir.path().join("log")).unwrap();
+    assert_eq!(text.lines().count(), LINES as usize);
+    for (number, line) in (0..).zip(text.lines()) {
+        assert_eq!(line, format!("{number} part={}", part_of(number)));
     }
 }
 

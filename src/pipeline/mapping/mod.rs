@@ -178,15 +178,17 @@ impl RecordMapper {
             self.contexts.get(context, &mut self.plans, self.screen.as_ref())?;
         let nanos = wall_nanos(call.time, calibration);
         let variant = self.layout.variant(call.severity, call.time, nanos, shape);
-        let compile = |sites: &mut Table| {
-            if self.screen.as_ref().is_some_and(|screen| sites.may_have_secret(call.index, screen))
-            {
+        let (index, layout, screen) = (call.index, &mut self.layout, self.screen.as_ref());
+        let template = self.template;
+        // References to local variables would keep those out of registers.
+        let compile = move |sites: &mut Table| {
+            if screen.is_some_and(|screen| sites.may_have_secret(index, screen)) {
                 return None;
             }
-            let (mut outline, format) = sites.outline(call.index)?;
-            outline.push_context(Fields::parse(context.fields)?)?;
-            add_constant_template(&mut outline, self.template, format)?;
-            self.layout.compile(&outline, variant)
+            let (mut outline, format) = sites.outline(index)?;
+            outline.push_context(Fields::parse(inherited.bytes)?)?;
+            add_constant_template(&mut outline, template, format)?;
+            layout.compile(&outline, variant)
         };
         let (plan, variable) = self.plans.of_call(call, variant, sites, compile)?;
         let rendered = self.renderer.call(plan, call, variable, inherited, nanos)?;

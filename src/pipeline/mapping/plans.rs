@@ -129,7 +129,7 @@ impl Plans {
         } else {
             self.shapes.get_tagged(variant.context.tag(Some(call.index)), &[], Variants::default)
         };
-        Some((variants.get(variant, &mut self.budget, || compile(table))?, variable))
+        Some((variants.get(variant, &mut self.budget, move || compile(table))?, variable))
     }
 
     /// Adds the call site of `call` to `self.sites` if it is new, and returns its index there.

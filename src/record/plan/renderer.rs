@@ -8,6 +8,7 @@ use crate::record::column::Column;
 use crate::record::json::{self, TimeText};
 use crate::record::line;
 use crate::record::plan::line_time::LineTime;
+use crate::record::plan::verbatim::special_bits;
 use crate::record::plan::{
     Form, Framing, INHERITED_AT, Mark, OUTPUT_BYTES_MAX, PIECE_BYTES, Placeholder, Plan, STEPS_MAX,
     Step, WINDOW_BYTES, digits, verbatim,
@@ -297,6 +298,9 @@ impl SlowPath {
 
 /// Appends bytes to the buffer `window`, of which the first `end` bytes are already written. A
 /// method that returns `None` leaves `end` unchanged.
+///
+/// The methods for a record's time and message are not inlined. Their input is the same in every
+/// step, so the compiler would compute all of them before the first step of any plan.
 struct Output<'a> {
     window: &'a mut [u8; WINDOW_BYTES + PIECE_BYTES],
     end: usize,
@@ -367,17 +371,12 @@ impl Output<'_> {
             | Shortcut::Integer(_)
             | Shortcut::DecimalColumn(_)
             | Shortcut::MessageEnd(_) => return None,
-            Shortcut::Nanos => self.copy(itoa::Buffer::new().format(input.nanos).as_bytes())?,
-            Shortcut::Timestamp => {
-                let start = times.json.start(input.nanos);
-                self.put((start, start.len()));
-                self.put((digits::decimals(input.nanos % NANOS_PER_SECOND, 9), 10));
-                self.put((*b"Z\"", 2));
-            }
+            Shortcut::Nanos => self.nanos(input.nanos)?,
+            Shortcut::Timestamp => self.timestamp(&mut times.json, input.nanos),
             Shortcut::Time(index) => {
                 self.time(times.lines.get_mut(usize::from(index))?, input.nanos)?
             }
-            Shortcut::Message => self.text(step.framing, input.message)?,
+            Shortcut::Message => self.message(step.framing, input.message)?,
             Shortcut::Text => self.text(step.framing, input.text(step, word)?)?,
             Shortcut::TextColumn(column) => self.column(column, input.text(step, word)?)?,
             Shortcut::PaddedText { width, is_left } => {
@@ -407,7 +406,25 @@ impl Output<'_> {
         Some(())
     }
 
-    #[inline(always)]
+    #[inline(never)]
+    fn nanos(&mut self, nanos: u64) -> Option<()> {
+        self.copy(itoa::Buffer::new().format(nanos).as_bytes())
+    }
+
+    #[inline(never)]
+    fn timestamp(&mut self, time: &mut TimeText, nanos: u64) {
+        let start = time.start(nanos);
+        self.put((start, start.len()));
+        self.put((digits::decimals(nanos % NANOS_PER_SECOND, 9), 10));
+        self.put((*b"Z\"", 2));
+    }
+
+    #[inline(never)]
+    fn message(&mut self, framing: Framing, message: &[u8]) -> Option<()> {
+        self.text(framing, message)
+    }
+
+    #[inline(never)]
     fn time(&mut self, time: &mut LineTime, nanos: u64) -> Option<()> {
         let parts = time.parts(nanos / NANOS_PER_SECOND)?;
         let fraction = nanos % NANOS_PER_SECOND;
@@ -435,10 +452,17 @@ impl Output<'_> {
 
     #[inline(always)]
     fn unicode(&mut self, framing: Framing, text: &[u8]) -> Option<()> {
-        if self.ascii(framing, text).is_some() {
-            return Some(());
-        }
-        verbatim::characters(framing, text, usize::MAX)?;
+        self.ascii(framing, text).or_else(|| self.beyond_ascii(framing, text))
+    }
+
+    #[inline(never)]
+    fn beyond_ascii(&mut self, framing: Framing, text: &[u8]) -> Option<()> {
+        let is_verbatim = match framing {
+            // The usual case is compiled separately.
+            Framing::Line => verbatim::is_verbatim(Framing::Line, text),
+            _ => verbatim::is_verbatim(framing, text),
+        };
+        is_verbatim.then_some(())?;
         self.ascii(Framing::None, text)
     }
 
@@ -447,28 +471,31 @@ impl Output<'_> {
     #[inline(always)]
     fn ascii(&mut self, framing: Framing, text: &[u8]) -> Option<()> {
         let (start, end) = (self.end, self.end + text.len());
-        let special = |word: &[u8; 8]| verbatim::special_bits(framing, u64::from_le_bytes(*word));
         let bits = if text.len() > PIECE_BYTES {
             verbatim::is_ascii(framing, text).then_some(())?;
             return self.copy(text);
         } else if let Some((first, last)) = text.first_chunk::<16>().zip(text.last_chunk::<16>()) {
             self.store(start, first);
             self.store(end - 16, last);
-            let words = first.as_chunks().0.iter().chain(last.as_chunks().0);
-            words.fold(0, |bits, word| bits | special(word))
+            let (first, last) = (u128::from_le_bytes(*first), u128::from_le_bytes(*last));
+            special_bits(framing, first as u64)
+                | special_bits(framing, (first >> 64) as u64)
+                | special_bits(framing, last as u64)
+                | special_bits(framing, (last >> 64) as u64)
         } else if let Some((first, last)) = text.first_chunk().zip(text.last_chunk()) {
             self.store(start, first);
             self.store(end - 8, last);
-            special(first) | special(last)
+            special_bits(framing, u64::from_le_bytes(*first))
+                | special_bits(framing, u64::from_le_bytes(*last))
         } else if let Some((first, last)) = text.first_chunk().zip(text.last_chunk()) {
             self.store(start, first);
             self.store(end - 4, last);
-            let [low, high] = [*first, *last].map(u32::from_le_bytes).map(u64::from);
-            special(&(low | high << 32).to_le_bytes())
+            let (low, high) = (u32::from_le_bytes(*first), u32::from_le_bytes(*last));
+            special_bits(framing, u64::from(low) | u64::from(high) << 32)
         } else if let Some((first, last)) = text.first().zip(text.last()) {
             let word = [*first, text[text.len() / 2], *last, b'a', b'a', b'a', b'a', b'a'];
             self.store(start, &word);
-            special(&word)
+            special_bits(framing, u64::from_le_bytes(word))
         } else {
             0
         };
@@ -506,7 +533,7 @@ impl Output<'_> {
     }
 
     /// Appends `value`, cut and padded, if the part that is shown needs no escape.
-    #[inline(always)]
+    #[inline(never)]
     fn column(&mut self, column: Column, value: &[u8]) -> Option<()> {
         let value = column.shown(value);
         let ascii = value.get(..column.characters_max()).unwrap_or(value);
@@ -518,7 +545,7 @@ impl Output<'_> {
     }
 
     /// Pads the text that begins at the offset `start`. Returns `None` if it must be cut.
-    #[inline(always)]
+    #[inline(never)]
     fn pad_from(&mut self, start: usize, column: Column) -> Option<()> {
         let text = self.window.get(start..self.end)?;
         let count = match text.is_ascii() {

@@ -39,6 +39,41 @@ pub(super) fn is_ascii(framing: Framing, text: &[u8]) -> bool {
     }
 }
 
+/// Returns whether `text` is valid UTF-8 that `framing` leaves as it is.
+#[inline(always)]
+pub(super) fn is_verbatim(framing: Framing, text: &[u8]) -> bool {
+    is_alphabetic(framing, text) || characters(framing, text, usize::MAX).is_some()
+}
+
+/// Returns whether `text` has only ASCII that `framing` leaves as it is, and characters from U+00C0
+/// to U+07FF. Those include accented Latin, Greek and Cyrillic, and none is ever escaped.
+#[inline(always)]
+fn is_alphabetic(framing: Framing, text: &[u8]) -> bool {
+    const LETTERS: u64 = b'a' as u64 * ONES;
+    let (mut words, rest) = text.as_chunks();
+    let mut wrong = 0;
+    // The high bits of the bytes that must continue a character.
+    let mut expected = 0;
+    loop {
+        let next = words.split_off_first();
+        let word = match next {
+            Some(word) => u64::from_le_bytes(*word),
+            None => last_word(rest) | LETTERS << (8 * rest.len()),
+        };
+        let high = word & HIGH_BITS;
+        let leads = high & word << 1;
+        let is_c3_to_df = ((word & (0x1f * ONES)) + 0x7d * ONES) & !(word << 2);
+        wrong |= leads & !is_c3_to_df;
+        wrong |= (high ^ leads) ^ (expected | leads << 8);
+        expected = leads >> 56;
+        let others = (high >> 7) * 0xff;
+        wrong |= special_bits(framing, word & !others | LETTERS & others);
+        if next.is_none() {
+            return wrong == 0;
+        }
+    }
+}
+
 /// Returns the size in bytes and the number of the first `count_max` characters of `text`. Returns
 /// `None` unless they are valid UTF-8 that `framing` leaves as it is.
 #[inline(always)]
@@ -124,12 +159,15 @@ mod tests {
         for _ in 0..20_000 {
             let mut text = vec![b'a'; rng.usize(..10)];
             for _ in 0..rng.usize(1..4) {
-                let character = match rng.u8(..5) {
-                    0 => rng.char(..='\u{ff}'),
+                let character = match rng.u8(..7) {
+                    0 | 3 => rng.char(..='\u{ff}'),
+                    4 => rng.char(..='\u{8ff}'),
                     1 => rng.char('\u{2000}'..='\u{206f}'),
                     2 => rng.char(..),
                     _ => {
-                        text.push(rng.choice([0xc1, 0xe0, 0xed, 0xf0, 0xf4, 0xf5]).unwrap());
+                        text.push(
+                            rng.choice([0xa9, 0xc1, 0xc3, 0xe0, 0xed, 0xf0, 0xf4, 0xf5]).unwrap(),
+                        );
                         text.extend((0..rng.usize(..4)).map(|_| rng.choice(edges).unwrap()));
                         continue;
                     }
@@ -139,6 +177,9 @@ mod tests {
             for framing in [Framing::Line, Framing::Word, Framing::Escaped] {
                 let count = String::from_utf8_lossy(&text).chars().count();
                 let expected = (general(framing, &text) == text).then_some((text.len(), count));
+                let is_short = text.iter().all(|byte| *byte != 0xc2 && *byte < 0xe0);
+                let is_expected = expected.is_some() && is_short;
+                assert_eq!(is_alphabetic(framing, &text), is_expected, "{framing:?} {text:x?}");
                 assert_eq!(
                     characters(framing, &text, usize::MAX),
                     expected,

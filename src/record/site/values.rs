@@ -43,10 +43,22 @@ impl<'a> Call<'a> {
     /// Parses a statement of a registered call site. Returns `None` for any other record.
     #[inline(always)]
     pub(crate) fn parse(record: &'a [u8]) -> Option<Self> {
+        if record.get(1)? & FLAG_STATEMENT == 0 {
+            return None;
+        }
+        Self::parse_plain(record).or_else(|| Self::parse_parts(record))
+    }
+
+    /// Like [`Call::parse`], but only for a record without a key, a context or an event time.
+    #[inline(always)]
+    pub(crate) fn parse_plain(record: &'a [u8]) -> Option<Self> {
         let (head, body) = record.split_first_chunk::<{ record::HEAD_BYTES }>()?;
-        let &[severity, FLAG_STATEMENT, low, high, 0, 0, 0, 0, ticks @ ..] = head else {
-            return if head[1] & FLAG_STATEMENT == 0 { None } else { Self::parse_parts(record) };
+        let &[severity, FLAG_STATEMENT, low, high, a, b, c, d, ticks @ ..] = head else {
+            return None;
         };
+        if u32::from_le_bytes([a, b, c, d]) != 0 {
+            return None;
+        }
         let (index, words, bytes) = split_body(body)?;
         Some(Self {
             severity: Severity::from_number(severity)?,

@@ -103,7 +103,7 @@ fn quiet_threads_lose_nothing_in_storms_of_any_severity() {
                 let case = format!("{severity:?} in {storms} of {storm:?} in {mib} MiB");
                 assert_eq!(quiet.push(&record(severity, &[1; 2000])), Ok(()), "{case}");
                 assert_eq!(claim().push(&record(severity, &LINE)), Ok(()), "{case}");
-                // The limit lets the consumer visit every ring once, so it frees the quiet ones.
+                // The consumer frees only a part of the backlog before the storm continues.
                 let mut slice = Slice::default();
                 let limits = Limits { bytes: (storms + 1) * (256 << 10), records: u32::MAX };
                 consumer.drain(&mut slice, limits);
