@@ -76,4 +76,3 @@ CONTENDERS = {
         "C++, five named loggers", defines=("FIVE_LOGGERS",), context="named", peer="quill-five"
     ),
 }
-SPDLOG = Contender("spdlog", "spdlog")

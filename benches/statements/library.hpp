@@ -17,9 +17,17 @@ struct totals {
   std::uint64_t wire_bytes;
 };
 
-// The target is a URL for logdrive, and a file for a peer. The context is `plain`, `named` for
-// loggers whose lines show their names, or `scoped` for a scope of three fields.
+// The target is a URL for logdrive, and a file for a peer. The context is `plain`, or:
+//
+//   named     loggers whose lines show their names
+//   accented  the same, with an é in each name
+//   scoped    a scope of three fields
+//   usual     named loggers and that scope, in a line with padded columns
 void open_log(const char *target, const std::string &context);
+
+inline std::string logger_name(unsigned at, const std::string &context) {
+  return std::string(context == "accented" ? "café." : "") + logger_names[at];
+}
 
 // Waits until all accepted records are written, and exits if one was dropped.
 totals flush_log();

@@ -3,6 +3,8 @@
 //     load TARGET CONTEXT SITES RECORDS
 //
 // library.hpp explains TARGET and CONTEXT. The first SITES call sites take turns.
+#include <pthread.h>
+
 #include <ctime>
 
 #include "library.hpp"
@@ -34,6 +36,7 @@ int main(int count, char **arguments) {
   const unsigned used = std::stoul(arguments[3]);
   const unsigned records = std::stoul(arguments[4]);
   require(used > 0 && used <= sites.count && records > 1, "SITES or RECORDS is out of range");
+  pthread_setname_np(pthread_self(), "main");
   open_log(arguments[1], arguments[2]);
   loop(used, records);
 }

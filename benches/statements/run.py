@@ -4,13 +4,16 @@
 
 Contenders take turns, and each figure is the median of the rounds. The cases:
 
-    sustained  a loop that waits for room, then a flush; Quill writes a file on tmpfs
+    sustained  the usual load to a receiver, then a flush; Quill writes a file on tmpfs
     file       the same into a file on tmpfs, also beside spdlog's asynchronous logger
-    layout     the same with Quill's line: local time, level, logger, location and message
+    layout     one named logger with Quill's line: local time, level, logger, location, message
     flushed    that line with flush_on=trace, so that each call waits until it is written
     burst      a loop of 1,000,000 statements with default options
 
-timing.py and counts.py measure the cost of a single call.
+The usual load has five named loggers, a scope of three fields and padded columns. One line in ten is
+not ASCII. Calls wait for room. In a file, all contenders must write the same lines.
+
+timing.py and counts.py measure the cost of a single call, and line_counts.py that of a line.
 """
 
 import argparse
@@ -23,10 +26,10 @@ import tempfile
 from pathlib import Path
 
 import programs
-from contenders import CONTENDERS, SPDLOG
+from loads import BLOCK, NAMED, PLAIN, USUAL, Load
 
-BLOCK = "&ring.full=block&spool.full=block&ring.full_deadline=1m"
-LAYOUT = "&time_zone=local&layout={time:%F %T%.6f} {level:<5} {logger} {file}:{line} {message}"
+COMPARED_LINES = 1000
+TIME_BYTES = len("2026-12-27 05:21:28.987000")
 COLUMNS = {
     "time": "Time per line, µs",
     "rate": "Million records/s",
@@ -40,37 +43,38 @@ COLUMNS = {
 class Case:
     records: int
     columns: tuple[str, ...]
-    # Pairs of a context of library.hpp and a format.
-    variants: tuple[tuple[str, str], ...]
+    load: Load
     options: str = ""
     peers: tuple[str, ...] = ("Quill",)
     writes_file: bool = False
 
+    @property
+    def formats(self) -> tuple[str, ...]:
+        return ("text",) if self.writes_file else ("text", "ecs")
 
-FORMATS = (("plain", "text"), ("plain", "ecs"))
-NAMED = (("named", "text"),)
+
 CASES = {
-    "sustained": Case(3_000_000, ("rate", "cpu", "bytes"), FORMATS, BLOCK),
-    "file": Case(3_000_000, ("rate", "cpu"), FORMATS[:1], BLOCK, ("Quill", "spdlog"), True),
-    "layout": Case(3_000_000, ("rate", "cpu"), NAMED, BLOCK + LAYOUT, writes_file=True),
-    "flushed": Case(20_000, ("time", "cpu"), NAMED, f"{LAYOUT}&flush_on=trace", (), True),
+    "sustained": Case(3_000_000, ("rate", "cpu", "bytes"), USUAL, BLOCK),
+    "file": Case(3_000_000, ("rate", "cpu"), USUAL, BLOCK, ("Quill", "spdlog"), True),
+    "layout": Case(3_000_000, ("rate", "cpu"), NAMED, BLOCK, writes_file=True),
+    "flushed": Case(20_000, ("time", "cpu"), NAMED, "&flush_on=trace", (), True),
     # Quill's queue grows instead of refusing.
-    "burst": Case(1_000_000, ("refused",), FORMATS, peers=()),
+    "burst": Case(1_000_000, ("refused",), PLAIN, peers=()),
 }
 
 
-@dataclasses.dataclass(frozen=True)
+@dataclasses.dataclass
 class Runner:
     name: str
     program: Path
-    context: str = "plain"
     # None for a peer.
     format: str | None = None
+    # The first lines of the latest file, without their times.
+    lines: tuple[bytes, ...] = ()
 
     def measure(self, case: Case, arguments: argparse.Namespace) -> dict[str, float]:
         def run(target: str) -> dict[str, float]:
-            context = "named" if case.variants == NAMED else self.context
-            load = [target, context, str(arguments.sites), str(case.records)]
+            load = [target, case.load.context, str(arguments.sites), str(case.records)]
             # Standard error has expected notices: Quill's queue growth, and refusals in a burst.
             done = subprocess.run([self.program, *load], check=False, capture_output=True)
             if done.returncode:
@@ -79,13 +83,17 @@ class Runner:
             return figures
 
         with tempfile.TemporaryDirectory(dir="/dev/shm") as directory:
-            places = f"ring.dir={directory}/ring&spool.dir={directory}/spool"
+            places = f"ring.dir={directory}/ring"
             if self.format is None or case.writes_file:
                 file = Path(directory, "log")
-                figures = run(f"file://{file}?{places}{case.options}" if self.format else str(file))
+                url = f"file://{file}?{places}{case.options}{case.load.layout}"
+                figures = run(url if self.format else str(file))
                 figures.pop("bytes", None)
-                if file.read_bytes().count(b"\n") != case.records:
+                text = file.read_bytes()
+                if text.count(b"\n") != case.records:
                     raise SystemExit(f"{self.name} did not write {case.records} lines")
+                first_lines = text.split(b"\n", COMPARED_LINES)[:-1]
+                self.lines = tuple(line[TIME_BYTES:] for line in first_lines)
                 return figures
             receive = [arguments.binary, "receive", "--listen=127.0.0.1:0", f"--dir={directory}/in"]
             with subprocess.Popen(
@@ -113,11 +121,28 @@ def cell(runs: tuple[dict[str, float], ...], column: str) -> str:
 def report(name: str, contenders: list[Runner], arguments: argparse.Namespace) -> None:
     case = CASES[name]
     rounds = [[it.measure(case, arguments) for it in contenders] for _ in range(arguments.rounds)]
+    if case.writes_file and len({it.lines for it in contenders}) > 1:
+        raise SystemExit(f"{name}: the contenders did not write the same lines")
     print(f"\n| {name.capitalize()} |", *(f"{COLUMNS[column]} |" for column in case.columns))
     print("|---" * (1 + len(case.columns)) + "|")
     for contender, runs in zip(contenders, zip(*rounds, strict=True), strict=True):
         cells = (f"{cell(runs, column)} |" for column in case.columns)
         print(f"| {contender.name} |", *cells, flush=True)
+
+
+def runners(case: Case, arguments: argparse.Namespace) -> list[Runner]:
+    def build(name: str, library: programs.Library) -> Path:
+        return programs.build("load", case.load.contender(name), library, arguments.work)
+
+    found = []
+    for prefix in arguments.prefix:
+        source = f" ({prefix.name})" if len(arguments.prefix) > 1 else ""
+        program = build("logdrive", programs.logdrive(prefix))
+        found += [Runner(f"C++, {output}{source}", program, output) for output in case.formats]
+    for peer in case.peers if arguments.quill else ():
+        library = programs.quill(arguments.quill) if peer == "Quill" else programs.spdlog()
+        found.append(Runner(peer, build(peer.lower(), library)))
+    return found
 
 
 def main() -> None:
@@ -132,22 +157,9 @@ def main() -> None:
     arguments = parser.parse_args()
     if unknown := set(arguments.cases) - set(CASES):
         parser.error(f"unknown cases: {', '.join(sorted(unknown))}")
-    peers = []
-    if arguments.quill:
-        quill = programs.quill(arguments.quill)
-        for peer, library in (CONTENDERS["quill"], quill), (SPDLOG, programs.spdlog()):
-            peers.append(Runner(peer.label, programs.build("load", peer, library, arguments.work)))
-    built = {
-        prefix: programs.build("load", CONTENDERS["cpp"], programs.logdrive(prefix), arguments.work)
-        for prefix in arguments.prefix
-    }
-    for name in (arguments.cases or CASES) if arguments.rounds else ():
-        contenders = []
-        for prefix, program in built.items():
-            source = f" ({prefix.name})" if len(built) > 1 else ""
-            for context, output in CASES[name].variants:
-                contenders.append(Runner(f"C++, {output}{source}", program, context, output))
-        report(name, contenders + [it for it in peers if it.name in CASES[name].peers], arguments)
+    built = {name: runners(CASES[name], arguments) for name in arguments.cases or CASES}
+    for name in built if arguments.rounds else ():
+        report(name, built[name], arguments)
 
 
 main()

@@ -3,6 +3,8 @@
 //   -DTHOUSAND      1,000 sites instead of 50
 //   -DFIVE_LOGGERS  the loggers take turns
 //   -DSTRUCTURED    the values have names
+//   -DACCENTED      each string has an é
+//   -DSOME_UNICODE  one line in ten has a string that is not ASCII
 #include "library.hpp"
 
 #ifdef FIVE_LOGGERS

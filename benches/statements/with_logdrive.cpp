@@ -14,15 +14,15 @@ void open_log(const char *url, [[maybe_unused]] const std::string &context) {
   require(static_cast<bool>(client), std::string(client.error()));
   for (logdrive::logger &logger : loggers) logger = client.logger();
 #ifdef LOGDRIVE_CHILD_LOGGERS_MAX  // Released versions, which run.py also measures, have no context.
-  if (context == "scoped") {
+  if (context == "scoped" || context == "usual") {
     using logdrive::kv;
     static const logdrive::scope request(kv("user", "ada"), kv("order", 4711), kv("shard", 3));
     require(static_cast<bool>(request), "the scope was not entered");
   }
-  if (context == "named") {
+  if (context != "plain" && context != "scoped") {
     static logdrive::child_logger children[logger_count];
     for (unsigned at = 0; at < logger_count; ++at) {
-      children[at] = client.logger().named(logger_names[at]);
+      children[at] = client.logger().named(logger_name(at, context).c_str());
       loggers[at] = logdrive::logger(children[at].handle());
     }
   }
