@@ -60,7 +60,8 @@ fn tokens(mut rest: &[u8]) -> impl Iterator<Item = Token<'_>> {
 fn check(text: &[u8]) -> Option<bool> {
     let start = text.trim_ascii_start();
     let is_object = start.strip_prefix(b"{").is_some_and(|it| it.trim_ascii().starts_with(b"\""));
-    if !is_object && !(start.starts_with(b"[") && start.trim_ascii_end().ends_with(b"]")) {
+    let is_array = start.starts_with(b"[") && start.trim_ascii_end().ends_with(b"]");
+    if !is_object && !is_array {
         return None;
     }
     let (mut depth, mut is_whole) = (0, false);
