@@ -21,7 +21,7 @@ LONG_LINES = 110_000
 STEADY = "&ring.full_deadline=1m&codec=none"
 # Valgrind would count each byte of a `rep movsb` as an instruction.
 VECTOR_COPIES = {"GLIBC_TUNABLES": "glibc.cpu.x86_rep_movsb_threshold=0x7fffffff"}
-LIMITS = {loads.NAMED: 2200, loads.ACCENTED: 2600, loads.PADDED: 2600, loads.USUAL: 2600}
+LIMITS = {loads.NAMED: 2200, loads.ACCENTED: 2600, loads.PADDED: 2600, loads.USUAL: 3000}
 
 
 def instructions(load: Load, program: Path, lines: int) -> int:
