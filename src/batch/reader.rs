@@ -147,6 +147,31 @@ impl<'a> RecordIter<'a> {
         parse_up_to_headers(&mut self.rest, self.base_timestamp).ok()
     }
 
+    /// Like [`RecordIter::next_unvalidated`], but returns only the timestamp and the value. It
+    /// returns `None` without advancing unless the record has no key, and `first_header` encodes
+    /// its first header.
+    #[inline(always)]
+    pub(crate) fn next_value_with(&mut self, first_header: &[u8]) -> Option<(i64, &'a [u8])> {
+        /// The zig-zag encoding of -1.
+        const NULL: u8 = 1;
+        let mut after = self.rest;
+        let length = varint::read_i32(&mut after).ok()?;
+        let mut fields = after.split_off(..length as usize)?.get(1..)?;
+        let timestamp_ms = self.base_timestamp.wrapping_add(varint::read_i64(&mut fields).ok()?);
+        varint::read_i32(&mut fields).ok()?;
+        fields = fields.strip_prefix(&[NULL])?;
+        let length = varint::read_i32(&mut fields).ok()?;
+        let (value, headers) = fields.split_at_checked(length as usize)?;
+        // A count of up to 63 headers takes one byte.
+        let [0..0x80, headers @ ..] = headers else { return None };
+        if !headers.starts_with(first_header) {
+            return None;
+        }
+        self.rest = after;
+        self.index += 1;
+        Some((timestamp_ms, value))
+    }
+
     fn parse_next(&mut self) -> Option<Result<RecordView<'a>, RecordProblem>> {
         if self.index == self.record_count {
             let bytes = self.rest.len();

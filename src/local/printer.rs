@@ -61,14 +61,19 @@ impl Printer {
             body = &self.decompressed;
         }
         let mut records = RecordIter::new(&header, body);
-        for position in 0..wanted.end {
+        if wanted.start > 0 {
+            records.nth(wanted.start - 1);
+        }
+        let reaches_end = i32::try_from(wanted.end) == Ok(header.record_count);
+        while self.lines.all().count() < wanted.len() {
             let record = match is_own {
                 true => records.next_unvalidated(),
                 false => records.next().and_then(Result::ok),
             };
             let Some(record) = record else { break };
-            if position >= wanted.start {
-                renderer.append(&mut self.lines, &record, is_own);
+            renderer.append(&mut self.lines, &record, is_own);
+            if is_own && reaches_end && renderer.has_layout() {
+                renderer.append_finished(&mut self.lines, &mut records);
             }
         }
         self.decompressed.clear();

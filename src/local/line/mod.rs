@@ -16,7 +16,7 @@ use std::io::Write as _;
 pub(crate) use formatter::{Event, Formatter, Pattern};
 pub(crate) use layout::Layout;
 
-use crate::batch::RecordView;
+use crate::batch::{RecordIter, RecordView};
 use crate::local::formatting::{Formatting, LineForm};
 use crate::local::line::formatter::EVENT_TIME;
 use crate::local::lines::Lines;
@@ -149,6 +149,36 @@ impl Renderer {
         lines.end_record(record.timestamp_ms);
     }
 
+    pub(super) fn has_layout(&self) -> bool {
+        self.formatter.is_some() && self.json.is_none()
+    }
+
+    /// Appends the leading `records` as long as they are lines of a layout, which this process must
+    /// have made. It is a faster [`Renderer::append`] for the usual record.
+    #[inline(never)]
+    pub(super) fn append_finished(&self, lines: &mut Lines, records: &mut RecordIter<'_>) {
+        /// The encoded header `logdrive.line` without a value.
+        const FINISHED: &[u8] = b"\x1alogdrive.line\x01";
+        let mut rest = records.clone();
+        let mut last = None;
+        loop {
+            let mut next = rest.clone();
+            let Some((timestamp_ms, line)) = next.next_value_with(FINISHED) else { break };
+            if line.starts_with(NOTICE_PREFIX) {
+                break;
+            }
+            lines.bytes.extend_from_slice(line);
+            lines.bytes.push(b'\n');
+            lines.end_record(timestamp_ms);
+            last = Some(line);
+            rest = next;
+        }
+        *records = rest;
+        if let Some(line) = last {
+            self.formatting.note(LineForm::of_utf8(line));
+        }
+    }
+
     /// Appends a record of logdrive's own to a text output, in the form of the lines around it.
     #[cold]
     fn append_notice(&mut self, lines: &mut Lines, record: &RecordView<'_>, is_own: bool) {
@@ -237,11 +267,6 @@ enum Form {
 
 #[inline(always)]
 fn form_of(record: &RecordView<'_>) -> Form {
-    /// The encoded header `logdrive.line` without a value.
-    const FINISHED: &[u8] = b"\x1alogdrive.line\x01";
-    if record.headers().as_bytes().starts_with(FINISHED) {
-        return Form::Finished;
-    }
     // A batch's first record begins with other reserved headers.
     for (name, value) in record.headers() {
         if name == LINE_NAME.as_bytes() {

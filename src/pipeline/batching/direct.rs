@@ -76,6 +76,11 @@ impl DirectWrites {
         self.safe_end == Some(next_record)
     }
 
+    /// Returns whether the batcher has written the latest group to a log file.
+    pub(super) fn has_written_to_file(&self) -> bool {
+        self.safe_end.is_some()
+    }
+
     /// Returns how long the sender may stay asleep, or `None` if it has no outcomes to store.
     pub(super) fn until_settling(&self, now: Moment) -> Option<Duration> {
         let rest = SETTLE_INTERVAL.saturating_sub(now.since(self.sender_woken_at));

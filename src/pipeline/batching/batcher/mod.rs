@@ -57,6 +57,9 @@ const LOW_USAGE: f64 = 0.125;
 const POLLS_PER_LINGER: u32 = 4;
 /// While a slice is smaller than this, the batcher polls only once per `linger` period.
 const QUIET_BYTES: usize = 32 << 10;
+/// For a log file, it polls once in this many periods. Each write costs more than its lines, and
+/// nobody waits for a file as for a terminal.
+const LINGERS_PER_FILE_POLL: u32 = 3;
 /// Nearly full rings (see [`PRESSURE`]) only cut the `linger` wait short if the slice has at least
 /// this many bytes. Committing a smaller slice would free too little ring space.
 const PRESSURE_BYTES_MIN: usize = 64 * 1024;
@@ -296,7 +299,14 @@ impl Batcher {
         }
         // Other sources do not wake the batcher.
         let is_quiet = !more && self.slice.bytes() < QUIET_BYTES && self.sources.len() == 1;
-        let pause = if is_quiet { batch.linger } else { batch.linger / POLLS_PER_LINGER };
+        let is_file = self.direct_writes.as_ref().is_some_and(DirectWrites::has_written_to_file);
+        let pause = if !is_quiet {
+            batch.linger / POLLS_PER_LINGER
+        } else if is_file && self.console.is_none() {
+            batch.linger * LINGERS_PER_FILE_POLL
+        } else {
+            batch.linger
+        };
         pause.min(batch.poll_idle).max(batch.poll_busy)
     }
 
