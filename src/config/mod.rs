@@ -70,9 +70,9 @@ pub use crate::config::value::parse_bytes;
 #[doc(hidden)]
 pub use crate::config::value::parse_duration;
 pub use crate::config::value::{Accepts, Kind, OptionValue};
-use crate::local::Formatting;
 pub use crate::local::RotationInterval;
 use crate::local::line::Layout;
+use crate::local::{Formatting, Margins};
 use crate::primitives::ids::DESTINATIONS_MAX;
 use crate::primitives::vec_map::VecMap;
 use crate::primitives::zone::RuntimeZone;
@@ -310,6 +310,14 @@ impl Config {
             Some(RuntimeZone { name: name.to_owned(), offset_seconds });
     }
 
+    /// Sets the header and footer of an adapter's formatter, for the files that the client starts
+    /// before the adapter does.
+    #[doc(hidden)]
+    pub fn expect_margins(&mut self, margins: Margins) {
+        self.groups.local.formatting = Formatting::default();
+        self.groups.local.formatting.expect_margins(margins);
+    }
+
     /// Makes `record.truncate` apply to the records of adapters, which are otherwise always
     /// truncated. This is meant for a binding whose frameworks can report a refused record.
     #[doc(hidden)]
@@ -389,8 +397,12 @@ impl Config {
         settings.local.compile()?;
         check::check(&settings)?;
         settings.local.identify_stream();
-        settings.local.formatting = Formatting::new(settings.local.place.clone());
         settings.client.ignored_variables.extend(settings.local.remove_foreign_layout());
+        let margins = settings.local.formatting.margins();
+        settings.local.formatting = Formatting::new(settings.local.place.clone());
+        if settings.writes_adapter_lines() {
+            settings.local.formatting.expect_margins(margins);
+        }
         if settings.local.compiled_layout.as_ref().is_some_and(Layout::shows_microseconds) {
             settings.batch.timestamps = Timestamps::Nanoseconds;
         }
@@ -617,6 +629,7 @@ impl Config {
         (*batch, *spool) = (main.groups.batch.clone(), main.groups.spool.clone());
         local.is_stream_private = main.groups.local.is_stream_private;
         local.runtime_zone.clone_from(&main.groups.local.runtime_zone);
+        local.formatting.clone_from(&main.groups.local.formatting);
         local.time_zone = local.time_zone.take().or_else(|| main.groups.local.time_zone.clone());
         client.ignored_variables.clear();
         (client.is_in_memory, batch.console) = (false, Console::None);

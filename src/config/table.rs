@@ -624,11 +624,10 @@ impl LocalSettings {
         self.stream = number.map(|number| StandardStream::identify(number, self.is_stream_private));
     }
 
-    /// Removes a parsed layout that is in another library's syntax, and returns a warning.
+    /// Removes a layout that is in another library's syntax, and returns a warning.
     pub(super) fn remove_foreign_layout(&mut self) -> Option<String> {
         let correction = foreign_layout::correction(self.layout.as_deref()?)?;
         let pattern = excerpt(&self.layout.take()?);
-        self.compiled_layout = None;
         Some(format!(
             "ignoring the layout `{pattern}`, whose lines would lack the message or the time: \
              placeholders are in braces and times in strftime's format; set {correction}"
@@ -641,7 +640,8 @@ impl LocalSettings {
             let value = excerpt(value);
             move |allowed| ConfigError::InvalidValue { option, value, allowed }
         };
-        if let Some(pattern) = &self.layout {
+        let is_own = |pattern: &&String| foreign_layout::correction(pattern).is_none();
+        if let Some(pattern) = self.layout.as_ref().filter(is_own) {
             self.compiled_layout =
                 Some(Layout::parse(pattern).map_err(invalid("layout", pattern))?);
         }

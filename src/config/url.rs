@@ -178,8 +178,10 @@ fn parse_query(query: &str) -> Result<Vec<(String, String)>, ConfigError> {
         }
         let escape =
             if name.ends_with("rotate.pattern") { escape_fields } else { escape_time_formats };
+        // Another library's pattern is full of `%` signs, and gets a warning of its own.
+        let literal = name.ends_with("layout").then(|| value.to_owned());
         // The value may be a credential, so the error omits it.
-        let Ok(value) = decode(&escape(value)) else {
+        let Some(value) = decode(&escape(value)).ok().or(literal) else {
             return problem(format!("the value of `{}` has an invalid % escape", excerpt(&name)));
         };
         parameters.push((name, value));

@@ -247,10 +247,7 @@ impl LogFile {
 
     /// Starts an empty file with the header of the adapter's formatter.
     fn write_header(&mut self) -> io::Result<()> {
-        match self.log.as_mut().filter(|log| log.size == 0) {
-            Some(log) => log.append(&self.options.formatting.margins().header),
-            None => Ok(()),
-        }
+        self.log.as_mut().map_or(Ok(()), |log| self.options.formatting.start_file(log))
     }
 
     /// Ends the file that has just been rotated with the footer of the adapter's formatter.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, Ordering};
 use std::time::Duration;
 
-use crate::local::LocalTarget;
+use crate::local::{LocalTarget, OpenLog};
 use crate::record::given_line::message_of;
 use crate::record::utf16::Utf16;
 use crate::sys::mutex::Mutex;
@@ -21,6 +21,9 @@ use crate::sys::stream;
 const TAIL_BYTES_MAX: u64 = 1 << 20;
 /// How long a header or footer waits for a slow reader.
 const STREAM_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The number of notices that may wait to become warnings.
+const DIVERTED_MAX: usize = 16;
 
 /// What a formatter puts around the lines of each file.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,23 +41,26 @@ pub struct Margins {
 pub(crate) struct LineForm {
     pub(crate) is_json: bool,
     pub(crate) utf16: Option<Utf16>,
+    /// Whether the formatter separates its records by something other than a newline.
+    pub(crate) is_unterminated: bool,
 }
 
 impl LineForm {
     /// The bit of an encoded form that tells it from none.
     const KNOWN: u8 = 8;
+    const UNTERMINATED: u8 = 16;
 
     /// Returns the form of a line in one of our layouts.
     #[inline]
     pub(super) fn of_utf8(line: &[u8]) -> Self {
-        Self { is_json: is_object(line), utf16: None }
+        Self { is_json: is_object(line), ..Self::default() }
     }
 
     #[inline]
     pub(super) fn of(line: &[u8]) -> Self {
         let utf16 = Utf16::of(line);
         let is_json = if utf16.is_some() { is_object(&message_of(line)) } else { is_object(line) };
-        Self { is_json, utf16 }
+        Self { is_json, utf16, is_unterminated: utf16.is_none() && !line.ends_with(b"\n") }
     }
 
     #[inline]
@@ -64,7 +70,8 @@ impl LineForm {
             Some(Utf16::Little) => 2,
             Some(Utf16::Big) => 4,
         };
-        Self::KNOWN | order | u8::from(self.is_json)
+        let ending = if self.is_unterminated { Self::UNTERMINATED } else { 0 };
+        Self::KNOWN | ending | order | u8::from(self.is_json)
     }
 
     fn decode(bits: u8) -> Option<Self> {
@@ -73,7 +80,8 @@ impl LineForm {
             4 => Some(Utf16::Big),
             _ => None,
         };
-        (bits & Self::KNOWN != 0).then_some(Self { is_json: bits & 1 != 0, utf16 })
+        let is_unterminated = bits & Self::UNTERMINATED != 0;
+        (bits & Self::KNOWN != 0).then_some(Self { is_json: bits & 1 != 0, utf16, is_unterminated })
     }
 }
 
@@ -90,6 +98,10 @@ struct Shared {
     has_margins: AtomicBool,
     margins: Mutex<Margins>,
     last_form: AtomicU8,
+    /// The notices that the output has no place for.
+    diverted: Mutex<Vec<String>>,
+    /// Spares the lock in the same way.
+    has_diverted: AtomicBool,
 }
 
 impl std::fmt::Debug for Formatting {
@@ -109,6 +121,15 @@ impl Formatting {
         Self(Arc::new(Shared { place, ..Shared::default() }))
     }
 
+    /// Sets the margins before the formatter begins, for the files that recovery starts meanwhile.
+    pub(crate) fn expect_margins(&self, margins: Margins) {
+        if margins != Margins::default() {
+            *self.0.margins.lock() = margins;
+            // Relaxed: see `begin`.
+            self.0.has_margins.store(true, Ordering::Relaxed);
+        }
+    }
+
     /// Notes that an adapter has a formatter.
     pub(crate) fn expect_formatter(&self) {
         // Relaxed: the flag guards no data.
@@ -123,7 +144,9 @@ impl Formatting {
     /// Writes the header where it is due, and keeps `margins` for the files after a rotation.
     /// `mode` is that of a new file.
     pub(crate) fn begin(&self, margins: &Margins, mode: Option<u32>) -> io::Result<()> {
-        self.0.margins.lock().clone_from(margins);
+        // The lock keeps the writer from starting the same file.
+        let mut kept = self.0.margins.lock();
+        kept.clone_from(margins);
         // Relaxed: the lock guards the margins.
         self.0.has_margins.store(true, Ordering::Relaxed);
         self.append(mode, |size| match size == 0 || margins.repeats_header {
@@ -141,7 +164,44 @@ impl Formatting {
         })
     }
 
-    pub(super) fn margins(&self) -> Margins {
+    /// Writes the header to `log`, if that is still empty.
+    pub(super) fn start_file(&self, log: &mut OpenLog) -> io::Result<()> {
+        // Relaxed: see `begin`.
+        if log.size > 0 || !self.0.has_margins.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        let margins = self.0.margins.lock();
+        log.refresh()?;
+        if log.size == 0 { log.append(&margins.header) } else { Ok(()) }
+    }
+
+    /// Returns whether a notice after a line of this `form` would corrupt the output. A header or
+    /// footer makes the file one document, such as a JSON array or a CSV table.
+    pub(super) fn excludes_notices(&self, form: LineForm) -> bool {
+        let Margins { header, footer, .. } = self.margins();
+        // A byte order mark does not count.
+        form.is_unterminated || header.iter().chain(&footer).any(u8::is_ascii_graphic)
+    }
+
+    /// Keeps `notice` for the application's warnings.
+    pub(super) fn divert(&self, notice: &[u8]) {
+        let mut diverted = self.0.diverted.lock();
+        if diverted.len() < DIVERTED_MAX {
+            diverted.push(String::from_utf8_lossy(notice).into_owned());
+        }
+        // Relaxed: the lock guards the notices.
+        self.0.has_diverted.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn take_diverted(&self) -> Vec<String> {
+        // Relaxed: see `divert`.
+        match self.0.has_diverted.swap(false, Ordering::Relaxed) {
+            true => std::mem::take(&mut self.0.diverted.lock()),
+            false => Vec::new(),
+        }
+    }
+
+    pub(crate) fn margins(&self) -> Margins {
         // Relaxed: see `begin`.
         match self.0.has_margins.load(Ordering::Relaxed) {
             true => self.0.margins.lock().clone(),
@@ -183,7 +243,8 @@ impl Formatting {
             Some(LocalTarget::File(path)) if path.is_file() => form_of_file(path),
             Some(_) | None => None,
         };
-        last.or_else(stored).unwrap_or(LineForm { is_json: self.has_formatter(), utf16: None })
+        last.or_else(stored)
+            .unwrap_or(LineForm { is_json: self.has_formatter(), ..LineForm::default() })
     }
 }
 
@@ -203,5 +264,5 @@ fn form_of_file(path: &Path) -> Option<LineForm> {
     let utf16 = Utf16::of(&tail);
     let text = message_of(&tail);
     let line = text.rsplit(|byte| *byte == b'\n').find(|line| !line.is_empty())?;
-    Some(LineForm { utf16, ..LineForm::of(line) })
+    Some(LineForm { utf16, ..LineForm::of_utf8(line) })
 }

@@ -333,6 +333,17 @@ fn a_late_line_reaches_the_file_of_its_interval_unless_that_is_rotated() {
 }
 
 #[test]
+fn backups_that_another_program_has_numbered_are_deleted_by_age() {
+    let site = Site::new();
+    for number in 1..=3 {
+        site.add_rotated(&number.to_string(), &format!("{number} days"), number);
+    }
+    let pattern = Pattern::parse("app.log.%i").ok();
+    site.write(Rotation { pattern, keep: Some(2), ..Rotation::default() }, (DEAD, 0), "new\n");
+    assert_eq!(site.contents(), ["new\n", "1 days", "2 days"]);
+}
+
+#[test]
 fn a_file_that_cannot_be_deleted_does_not_keep_older_ones() {
     let site = Site::new();
     site.add_rotated("2020-01-01T00-00-00.000Z", "oldest", 3);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use crate::local::line::{Display, LineStyle, Renderer};
+use crate::local::line::{Display, LineStyle, Renderer, allows_colour};
 use crate::local::lines::Run;
 use crate::local::output::Parts;
 use crate::local::printer::{Printer, StoredBatch};
@@ -98,11 +98,9 @@ impl Writer {
         options: WriterOptions,
         sender: Waker,
     ) -> io::Result<Self> {
-        let variable = |name: &str| std::env::var_os(name).unwrap_or_default();
         let is_terminal =
             options.pinned.as_ref().is_some_and(|it| it.get().is_ok_and(|it| it.is_terminal()));
-        let has_colour =
-            is_terminal && variable("NO_COLOR").is_empty() && variable("TERM") != "dumb";
+        let has_colour = is_terminal && allows_colour();
         let shared = Arc::<WriterState>::default();
         let warnings = FileWarnings::default();
         let worker = Worker {

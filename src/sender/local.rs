@@ -220,6 +220,9 @@ impl LocalRouter {
 
     /// Passes on the faults that do not stop the output, such as a failed rotation.
     fn report_warnings(&mut self, cx: &mut SenderContext) {
+        for notice in cx.settings.local.formatting.take_diverted() {
+            cx.backlog.mailbox().add_warning(notice);
+        }
         for reason in self.writer.iter().flat_map(Writer::take_warnings) {
             self.stats.last_failure.clone_from(&reason);
             cx.backlog.mailbox().add_warning(reason.clone());

@@ -207,8 +207,7 @@ fn a_json_output_converts_the_stored_lines_of_a_formatter() {
 fn a_layout_in_another_syntax_gives_a_warning_and_the_default_line() {
     let env = TestEnv::new();
     let path = env.file("app.log");
-    let config = Client::builder().url(&file_url(&env, &path, ""));
-    let config = config.set("layout", "%(asctime)s %(message)s");
+    let config = Client::builder().url(&file_url(&env, &path, "layout=%d{ISO8601} %m%n"));
     let (sender, warnings) = std::sync::mpsc::channel();
     let config = config.on_warning(move |warning| _ = sender.send(warning.message.clone()));
     let log = config.open().unwrap();
@@ -216,7 +215,7 @@ fn a_layout_in_another_syntax_gives_a_warning_and_the_default_line() {
     log.close(TIMEOUT).unwrap();
     assert_eq!(untimed(&read(&path)), ["INFO hello"]);
     let mut warnings = std::iter::from_fn(|| warnings.recv_timeout(TIMEOUT).ok());
-    assert!(warnings.any(|warning| warning.ends_with("set layout={time} {message}")));
+    assert!(warnings.any(|warning| warning.ends_with("set layout={time:%FT%T,%3f} {message}")));
 }
 
 #[test]

@@ -216,6 +216,17 @@ pub extern "C" fn logdrive_writes_lines(logger: *const LoggerHandle) -> i32 {
     })
 }
 
+/// Returns 1 if all destinations are terminals that show the colours of a formatter's line, and
+/// otherwise 0.
+#[unsafe(no_mangle)]
+pub extern "C" fn logdrive_shows_colour(logger: *const LoggerHandle) -> i32 {
+    guard::value(0, || {
+        let shows_colour =
+            handles::with_logger(logger, |logger| Ok(Inlet::of(logger).options().shows_colour));
+        i32::from(shows_colour == Ok::<bool, Code>(true))
+    })
+}
+
 /// Says that a sink has a formatter. Until its first line shows the format, the library writes its
 /// own notices as JSON.
 #[unsafe(no_mangle)]

@@ -634,6 +634,11 @@ impl Logger {
     }
 
     #[getter]
+    fn _shows_colour(&self) -> bool {
+        self.inlet().options().shows_colour
+    }
+
+    #[getter]
     fn _writes_lines(&self) -> bool {
         self.inlet().options().writes_lines
     }

@@ -127,6 +127,24 @@ def test_loguru_writes_what_its_file_sink_writes(tmp_path: Path, options: dict[s
     assert (tmp_path / "app.log").read_bytes() == (tmp_path / "own.log").read_bytes()
 
 
+def test_loguru_has_its_colours_on_a_terminal_only(programs: Programs) -> None:
+    source = """
+        import os
+        from loguru import logger
+        from logdrive.loguru import Sink
+        os.environ["TERM"] = "xterm"
+        os.environ.pop("NO_COLOR", None)
+        for read, write in (os.openpty(), os.pipe()):
+            os.dup2(write, 2)
+            logger.remove()
+            logger.add(Sink("stderr://"), format="<level>{message}</level>")
+            logger.warning("slow")
+            logger.remove()
+            print(os.read(read, 100).strip())
+    """
+    assert programs.run(source).splitlines() == [r"b'\x1b[33m\x1b[1mslow\x1b[0m'", "b'slow'"]
+
+
 def test_structlog_writes_what_its_own_logger_writes(tmp_path: Path) -> None:
     with logdrive.Client(f"file://{tmp_path}/app.log") as client, open(tmp_path / "own.log", "w", newline="") as own:
         for output in (LoggerFactory(client)(), structlog.WriteLogger(own)):

@@ -1,7 +1,7 @@
 //! What a client's options ask of the code that builds a record.
 
 use crate::config::{Console, Settings, Template};
-use crate::local::line::Layout;
+use crate::local::line::{Layout, allows_colour};
 use crate::record::redact::Names;
 
 /// The options that decide what a record contains. They are fixed when the client is opened.
@@ -23,6 +23,8 @@ pub struct RecordOptions {
     pub writes_lines: bool,
     /// Whether all destinations do, so that nothing else of such a record is shown.
     pub writes_only_lines: bool,
+    /// Whether all destinations are terminals that show the colours of such a line.
+    pub shows_colour: bool,
     /// Whether a call that yields no record may be reported (the option `warnings`).
     pub warns: bool,
     /// The names in the `redact` option.
@@ -31,7 +33,11 @@ pub struct RecordOptions {
 
 impl RecordOptions {
     pub(super) fn new(settings: &Settings) -> Self {
+        let is_terminal = |it: &Settings| {
+            it.writes_adapter_lines() && it.local.stream.is_some_and(|stream| stream.is_terminal())
+        };
         Self {
+            shows_colour: settings.all_destinations().all(is_terminal) && allows_colour(),
             sends_types: settings.sends_types(),
             sends_templates: settings.batch.template != Template::None,
             sends_location: settings.sends_location(),

@@ -1,6 +1,9 @@
 //! Recognizes a `layout` in another library's syntax, and translates it for the warning.
 //!
 //! Such a pattern is mostly plain text to our parser, so its lines would lack the message or time.
+//! Refusing it instead would leave many applications without any log.
+
+use crate::local::line::Layout;
 
 /// A directive of some syntax, and our text for it.
 type Table = &'static [(&'static str, &'static str)];
@@ -35,6 +38,8 @@ const NAMED: Table = &[
     ("funcName", "{function}"),
     ("caller_function", "{function}"),
     ("named_args", "{fields}"),
+    ("extra", "{fields}"),
+    ("exception", ""),
 ];
 
 /// Logback and Log4j.
@@ -63,6 +68,9 @@ const JAVA: Table = &[
     ("mdc", "{fields}"),
     ("kvp", "{fields}"),
     ("ex", ""),
+    ("xEx", ""),
+    ("wEx", ""),
+    ("exception", ""),
     ("throwable", ""),
     ("n", ""),
 ];
@@ -94,6 +102,10 @@ const STRFTIME: &str = "aAbBYmdHIMSpRTDz";
 
 /// The parts of a time format of loguru or Java, each before those that it starts with.
 const TIME_PARTS: Table = &[
+    ("ISO8601", "%FT%T,%3f"),
+    ("DEFAULT", "%F %T,%3f"),
+    ("ABSOLUTE", "%T,%3f"),
+    ("XXX", "%:z"),
     ("YYYY", "%Y"),
     ("yyyy", "%Y"),
     ("YY", "%y"),
@@ -118,10 +130,14 @@ const TIME_PARTS: Table = &[
     ("'", ""),
 ];
 
+/// Fractions of a second in the otherwise `strftime` formats of spdlog and Quill.
+const FRACTIONS: Table =
+    &[("%S.%e", "%S.%3f"), ("%T.%e", "%T.%3f"), ("%Qms", "%3f"), ("%Qus", "%6f"), ("%Qns", "%9f")];
+
 const DEFAULT_PATTERN: &str = "{time} {level} {message} {fields}";
 
 /// Returns the option that was probably meant, if `pattern` has no placeholder or states its time
-/// or message only in another syntax. `pattern` must have passed `Layout::parse`.
+/// or message only in another syntax. A mistake in our own syntax gives `None`.
 pub(crate) fn correction(pattern: &str) -> Option<String> {
     let name = pattern.trim().to_ascii_lowercase();
     if ["json", "ecs", "otel", "text"].contains(&name.as_str()) {
@@ -129,6 +145,12 @@ pub(crate) fn correction(pattern: &str) -> Option<String> {
     }
     let own = pattern.replace("{{", "");
     let translated = translate(pattern);
+    if Layout::parse(pattern).is_err() {
+        let is_foreign = translated != pattern && translated.contains("{message");
+        let is_usable = Layout::parse(&translated).is_ok();
+        let layout = if is_usable { &translated } else { DEFAULT_PATTERN };
+        return is_foreign.then(|| format!("layout={layout}"));
+    }
     let has_time = |pattern: &str| {
         let mut placeholders = pattern.split("{time").skip(1);
         placeholders.any(|rest| !rest.split_once('}').is_some_and(|it| is_foreign_time(it.0)))
@@ -142,25 +164,29 @@ pub(crate) fn correction(pattern: &str) -> Option<String> {
     Some(format!("layout={}", if is_usable { &translated } else { DEFAULT_PATTERN }))
 }
 
-/// Returns whether the text after `time` in a placeholder is a format without any conversion.
+/// Returns whether the text after `time` in a placeholder is not a `strftime` format.
 fn is_foreign_time(rest: &str) -> bool {
-    !rest.contains('%') && rest.contains(char::is_alphabetic)
+    let has_no_conversion = !rest.contains('%') && rest.contains(char::is_alphabetic);
+    has_no_conversion || FRACTIONS.iter().any(|(foreign, _)| rest.contains(foreign))
 }
 
 fn translate(pattern: &str) -> String {
     let is_spdlog = ["%v", "%+", "%Y", "%H", "%T"]
         .iter()
         .any(|flag| pattern.split(['{', '}']).step_by(2).any(|outside| outside.contains(flag)));
+    let is_invalid = Layout::parse(pattern).is_err();
     let (mut out, mut rest) = (String::new(), pattern);
     while let Some(first) = rest.chars().next() {
         // As in `100%done`, a sign after a digit is text.
         let may_be_directive = !out.ends_with(|last: char| last.is_ascii_digit());
         let directive = match first {
             '{' => placeholder(rest),
+            '$' if is_invalid && rest.starts_with("${") => placeholder(&rest[1..]),
             '$' => word(NAMED, &rest[1..]),
+            '<' => markup(rest),
             '%' if rest.starts_with("%(") => named(&rest[2..]),
             '%' if is_spdlog => spdlog_flag(without_width(&rest[1..])),
-            '%' if may_be_directive => word(JAVA, without_width(&rest[1..])),
+            '%' if may_be_directive => conversion(without_width(&rest[1..])),
             _ => None,
         };
         let (text, after) =
@@ -193,18 +219,79 @@ fn placeholder(rest: &str) -> Directive<'_> {
         return Some(("{{".to_owned(), after));
     }
     let (inside, after) = rest[1..].split_once('}')?;
-    let Some(format) = inside.strip_prefix("time:").filter(|it| is_foreign_time(it)) else {
-        return Some((format!("{{{inside}}}"), after));
+    if let Some(format) = inside.strip_prefix("time:").filter(|it| is_foreign_time(it)) {
+        return Some((time(format), after));
+    }
+    renamed_placeholder(rest).or_else(|| Some((format!("{{{inside}}}"), after)))
+}
+
+/// Translates a placeholder of Python or loguru that is not valid for us, such as `{name: <8}`.
+fn renamed_placeholder(rest: &str) -> Directive<'_> {
+    let (inside, after) = rest[1..].split_once('}')?;
+    let own = format!("{{{inside}}}");
+    if Layout::parse(&own).is_ok() {
+        return None;
+    }
+    let (name, width) = inside.split_once(':').unwrap_or((inside, ""));
+    let field = name.strip_prefix("extra[").and_then(|it| it.strip_suffix(']'));
+    let text = match field {
+        Some(field) => format!("{{field:{field}}}"),
+        // loguru's fill character.
+        None if width.starts_with(' ') => find(NAMED, name).unwrap_or(format!("{{{name}}}")),
+        None => find(NAMED, name)?,
     };
-    let (mut out, mut format) = (String::new(), format);
+    Some((text, after))
+}
+
+fn time(mut format: &str) -> String {
+    let table = if format.contains('%') { FRACTIONS } else { TIME_PARTS };
+    let mut out = String::new();
     while let Some(first) = format.chars().next() {
-        let part = TIME_PARTS.iter().find(|(foreign, _)| format.starts_with(foreign));
+        let part = table.iter().find(|(foreign, _)| format.starts_with(foreign));
         let own = &format[..first.len_utf8()];
         let (foreign, own) = part.copied().unwrap_or((own, own));
         out.push_str(own);
         format = &format[foreign.len()..];
     }
-    Some((if out.contains('%') { format!("{{time:{out}}}") } else { "{time}".to_owned() }, after))
+    if out.contains('%') { format!("{{time:{out}}}") } else { "{time}".to_owned() }
+}
+
+/// Removes a colour tag of loguru.
+fn markup(rest: &str) -> Directive<'_> {
+    const TAGS: [&str; 9] =
+        ["level", "green", "cyan", "red", "blue", "yellow", "magenta", "white", "bold"];
+    let (tag, after) = rest[1..].split_once('>')?;
+    TAGS.contains(&tag.trim_start_matches('/')).then(|| (String::new(), after))
+}
+
+/// Translates a conversion of Logback or Log4j, such as `d{HH:mm}` or `highlight(%level)`.
+fn conversion(rest: &str) -> Directive<'_> {
+    let end = rest.find(|it: char| !it.is_ascii_alphabetic()).unwrap_or(rest.len());
+    let (name, after) = rest.split_at(end);
+    let Some(text) = find(JAVA, name) else {
+        // A wrapper, which adds a colour or replaces text.
+        let (inside, after) = enclosed(after, '(', ')').or_else(|| enclosed(after, '{', '}'))?;
+        let after = enclosed(after, '{', '}').map_or(after, |(_, after)| after);
+        return inside.starts_with('%').then(|| (translate(inside), after));
+    };
+    let Some((option, after)) = enclosed(after, '{', '}') else { return Some((text, after)) };
+    let text = match text.as_str() {
+        "{time}" => time(option),
+        "{fields}" => format!("{{field:{}}}", option.split(':').next().unwrap_or(option)),
+        _ => text,
+    };
+    Some((text, after))
+}
+
+/// Splits `text`, which must begin with `open`, into what the brackets enclose and what follows.
+fn enclosed(text: &str, open: char, close: char) -> Option<(&str, &str)> {
+    let inside = text.strip_prefix(open)?;
+    let mut depth = 1;
+    let end = inside.find(|it| {
+        depth += i32::from(it == open) - i32::from(it == close);
+        depth == 0
+    })?;
+    Some((&inside[..end], &inside[end + 1..]))
 }
 
 fn named(rest: &str) -> Directive<'_> {
@@ -237,7 +324,6 @@ fn find(table: Table, name: &str) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::local::line::Layout;
 
     #[test]
     fn a_pattern_of_another_library_is_corrected() {
@@ -260,12 +346,34 @@ mod tests {
             ("{time} %msg", "{time} {message}"),
             ("{{.Time}} {{.Message}}", DEFAULT_PATTERN),
             ("logfmt", DEFAULT_PATTERN),
+            (
+                "%d{HH:mm:ss.SSS} [%thread] %-5level %logger{36} - %msg%n",
+                "{time:%H:%M:%S.%3f} [{thread}] {level} {logger} - {message}",
+            ),
+            ("%d{ISO8601} %X{user} %m%n", "{time:%FT%T,%3f} {field:user} {message}"),
+            ("%d %highlight(%-5level) %style{%c{1}}{cyan} %m", "{time} {level} {logger} {message}"),
+            (
+                "<green>{time:HH:mm}</green> | {level: <8} | {name}:{line} {extra[id]} {message}",
+                "{time:%H:%M} | {level} | {logger}:{line} {field:id} {message}",
+            ),
+            ("{asctime} {levelname:8} {message}", "{time} {level} {message}"),
+            ("${asctime} ${message}", "{time} {message}"),
+            ("{asctime} {custom} {message}", DEFAULT_PATTERN),
+            ("{time:%H:%M:%S.%e} {message}", "{time:%H:%M:%S.%3f} {message}"),
+            ("{time:%T.%Qus} {message}", "{time:%T.%6f} {message}"),
         ] {
-            assert!(Layout::parse(pattern).is_ok() && Layout::parse(expected).is_ok(), "{pattern}");
+            assert!(Layout::parse(expected).is_ok(), "{pattern}");
             assert_eq!(correction(pattern), Some(format!("layout={expected}")));
             assert_eq!(correction(expected), None);
         }
         assert_eq!(correction("JSON").unwrap(), "format=json");
+    }
+
+    #[test]
+    fn a_mistake_in_our_syntax_is_left_to_the_parser() {
+        for pattern in ["{time} {levle} {message}", "{time} {mesage}", "{level:<x} {message}"] {
+            assert_eq!(correction(pattern), None, "{pattern}");
+        }
     }
 
     #[test]

@@ -49,6 +49,12 @@ pub(super) struct Display {
     pub(super) has_colour: bool,
 }
 
+/// Returns whether the environment lets a terminal show colours.
+pub(crate) fn allows_colour() -> bool {
+    let variable = |name: &str| std::env::var_os(name).unwrap_or_default();
+    variable("NO_COLOR").is_empty() && variable("TERM") != "dumb"
+}
+
 /// Formats records as lines of text or JSON for the local outputs.
 pub(super) struct Renderer {
     /// The JSON style and its encoder, or `None` if the output is plain text.
@@ -182,7 +188,13 @@ impl Renderer {
     /// Appends a record of logdrive's own to a text output, in the form of the lines around it.
     #[cold]
     fn append_notice(&mut self, lines: &mut Lines, record: &RecordView<'_>, is_own: bool) {
-        let LineForm { is_json, utf16 } = self.formatting.form_of_notice();
+        let form = self.formatting.form_of_notice();
+        if self.formatting.excludes_notices(form) {
+            self.formatting.divert(&record.value.unwrap_or_default()[NOTICE_PREFIX.len()..]);
+            lines.has_verbatim = true;
+            return lines.end_record(record.timestamp_ms);
+        }
+        let LineForm { is_json, utf16, .. } = form;
         let mut notice = Vec::new();
         match form_of(record) {
             // The formatter here belongs to a terminal or a relay.
@@ -386,6 +398,7 @@ fn append_json(out: &mut Vec<u8>, json: &[u8]) {
 mod tests {
     use super::*;
     use crate::batch::{Builder, Compressor, DecompressedBatch, Record};
+    use crate::local::Margins;
     use crate::primitives::ids::{BatchIdentity, InstanceId};
 
     fn render(renderer: Renderer, value: &str, headers: &[(&str, &str)]) -> String {
@@ -469,6 +482,19 @@ mod tests {
     fn a_verbatim_line_gets_neither_an_escape_nor_a_newline() {
         let line = "\t\x1b[31ma\r\nb";
         assert_eq!(in_layout("{level} {message}", line, &[(LINE_NAME, "verbatim")]), line);
+    }
+
+    #[test]
+    fn a_notice_becomes_a_warning_where_it_would_corrupt_the_output() {
+        let array = Formatting::default();
+        array.expect_margins(Margins { header: b"[".into(), ..Margins::default() });
+        let null_delimited = Formatting::default();
+        null_delimited.note(LineForm::of(b"{}\0"));
+        for formatting in [array, null_delimited] {
+            let style = LineStyle { formatting: formatting.clone(), ..LineStyle::default() };
+            assert_eq!(render(Renderer::new(style, Display::default()), "logdrive: a", &[]), "");
+            assert_eq!(formatting.take_diverted(), ["a"]);
+        }
     }
 
     #[test]

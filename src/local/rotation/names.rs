@@ -97,7 +97,11 @@ impl<'a> Names<'a> {
             files.extend(self.by_pattern(pattern)?);
         }
         files.retain(|file| !self.is_log(&file.plain));
+        // Other programs number their files from the newest, so an index alone gives no order.
+        let are_only_numbered =
+            files.iter().all(|it| it.naming == Naming::Pattern && it.time_ms == files[0].time_ms);
         let are_names_in_order = files.iter().all(|file| file.naming == files[0].naming)
+            && !are_only_numbered
             && !files.first().is_some_and(|file| self.can_step_back(file.naming));
         sort::by_cached_key(&mut files, |file| {
             let modified = if are_names_in_order { None } else { file.modified() };

@@ -38,7 +38,7 @@ pub(super) fn redact<'a>(names: &Names, parent: &[u8], text: &'a [u8]) -> Cow<'a
         for piece in [&text[copied..value.start], quote, REDACTED.as_bytes(), quote] {
             out.extend_from_slice(piece);
         }
-        copied = value.end;
+        copied = value.start + without_final_colors(&text[value]).len();
     }
     out.extend_from_slice(&text[copied..]);
     out.into()
@@ -180,6 +180,16 @@ fn starts_tuple(before: &[u8]) -> bool {
         return false;
     };
     !outside.last().copied().is_some_and(is_word)
+}
+
+/// Returns `value` without the ANSI color sequences at its end, which belong to the line.
+fn without_final_colors(mut value: &[u8]) -> &[u8] {
+    while let Some(start) = value.iter().rposition(|byte| *byte == 0x1b)
+        && after_colors(value, start) == value.len()
+    {
+        value = &value[..start];
+    }
+    value
 }
 
 /// Returns the offset after any ANSI color sequences that start at offset `at` of `text`.

@@ -44,7 +44,10 @@ fn fields_are_found_in_common_notations() {
         ),
         ("[Password:\"a b\", N:\"1\"]", "[Password:\"#\", N:\"1\"]"),
         ("user[password]=a,b&n=1", "user[password]=#&n=1"),
-        ("\x1b[36mpassword\x1b[0m=\x1b[35ma\x1b[0m n=1", "\x1b[36mpassword\x1b[0m=\x1b[35m# n=1"),
+        (
+            "\x1b[36mpassword\x1b[0m=\x1b[35ma\x1b[0m n=1",
+            "\x1b[36mpassword\x1b[0m=\x1b[35m#\x1b[0m n=1",
+        ),
         ("invalid password: too short", "invalid password: too short"),
     ] {
         assert_eq!(redact(text), expected.replace('#', REDACTED));

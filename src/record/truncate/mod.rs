@@ -127,8 +127,13 @@ fn shorten(value: &[u8], limit: usize, keeps_end: bool) -> Cow<'_, [u8]> {
     if value.len() <= limit {
         return value.into();
     }
-    if let Some(document) = json::shorten(value, limit, keeps_end) {
-        return document.into();
+    // A formatter may put a separator before or after each document.
+    let before = value.strip_prefix(b", ").or_else(|| value.strip_prefix(b","));
+    let (before, document) = value.split_at(value.len() - before.unwrap_or(value).len());
+    let after = document.strip_suffix(b"\0").or_else(|| document.strip_suffix(b","));
+    let (document, after) = document.split_at(after.unwrap_or(document).len());
+    if let Some(document) = json::shorten(document, limit - before.len() - after.len(), keeps_end) {
+        return [before, &document, after].concat().into();
     }
     let room = limit - MARKER.len();
     let tail_bytes = if keeps_end { room / 4 } else { 0 };
@@ -180,6 +185,16 @@ mod tests {
             assert_eq!(short, "\u{feff}{\"truncated\":\"true\"}\r\n");
         }
         assert!(shorten_line(&[&[0xe9; 900][..], b"\r\n"].concat(), 64, false).ends_with(b".\r\n"));
+    }
+
+    #[test]
+    fn a_document_keeps_the_separators_around_it() {
+        for (before, after) in [(", ", "\r\n"), ("", "\0"), ("", ",")] {
+            let line = format!(r#"{before}{{"a":"{}","b":"{0}"}}{after}"#, "x\\n".repeat(900));
+            let short = String::from_utf8(shorten_line(line.as_bytes(), 300, false)).unwrap();
+            let document = short.strip_prefix(before).unwrap().strip_suffix(after).unwrap();
+            assert!(serde_json::from_str::<serde_json::Value>(document).is_ok(), "{short}");
+        }
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use jni_sys::{JNIEnv, jboolean, jbyteArray, jclass, jint, jlong};
 use logdrive::internals::client::{Inlet, Start};
+use logdrive::internals::record::Margins;
 use logdrive::{Client, Code, Error};
 use logdrive_bindings::client::OpenClient;
 use logdrive_bindings::guard;
@@ -21,6 +22,8 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_lease(
     options: jbyteArray,
     stream: jbyteArray,
     has_formatter: jboolean,
+    header: jbyteArray,
+    footer: jbyteArray,
     error: jbyteArray,
 ) -> jlong {
     guard::handle(|| {
@@ -30,7 +33,10 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_lease(
         let bytes = |array| unsafe { environment.bytes(array) };
         let stream = if stream.is_null() { None } else { Some(bytes(stream)?) };
         let stream = stream.as_deref().map(String::from_utf8_lossy);
-        take(&bytes(options)?, stream.as_deref(), has_formatter).map_err(|reason| {
+        let margins =
+            Margins { header: bytes(header)?, footer: bytes(footer)?, repeats_header: false };
+        let formatter = has_formatter.then_some(margins);
+        take(&bytes(options)?, stream.as_deref(), formatter).map_err(|reason| {
             // SAFETY: promised by the caller.
             unsafe { environment.put(error, reason.to_string().as_bytes()) };
             reason.code()
@@ -38,8 +44,10 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_lease(
     })
 }
 
-fn take(options: &[u8], stream: Option<&str>, has_formatter: bool) -> Result<i64, Error> {
-    let config = client::config_of(options)?;
+fn take(options: &[u8], stream: Option<&str>, formatter: Option<Margins>) -> Result<i64, Error> {
+    let mut config = client::config_of(options)?;
+    let has_formatter = formatter.is_some();
+    config.expect_margins(formatter.unwrap_or_default());
     let lease = Client::lease(&config, Start::Now, stream)?;
     if has_formatter {
         Inlet::of(lease.client()).formatter().announce();

@@ -50,7 +50,7 @@ class Logger:
 
     _client: Client
     _topic: str
-    _sends_types = _shows_location = _shows_thread = _writes_lines = False
+    _sends_types = _shows_colour = _shows_location = _shows_thread = _writes_lines = False
     _recorder = "off"
     _bound: Mapping[str, str] = MappingProxyType({})
 

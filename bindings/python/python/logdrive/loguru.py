@@ -51,6 +51,10 @@ class Sink:
         self._own_level: int | None = None
         self._has_written = False
 
+    def isatty(self) -> bool:
+        """Tells loguru whether to add its colours."""
+        return self._handler.target._shows_colour
+
     def write(self, message: Any) -> None:
         """Sends a message, which is the formatted text with loguru's record as an attribute."""
         event, handler = message.record, self._handler

@@ -40,16 +40,20 @@ public final class Lease {
    * @param warnings receives the client's warnings while this is its newest lease
    */
   public static Lease take(Map<String, String> options, String stream, Consumer<String> warnings) {
-    return take(options, stream, false, warnings);
+    return take(options, stream, false, new byte[0], new byte[0], warnings);
   }
 
-  /** Like {@link #take(Map, String, Consumer)}, and says whether the appender has a formatter. */
-  public static Lease take(Map<String, String> options, String stream, boolean hasFormatter, Consumer<String> warnings) {
+  /**
+   * Like {@link #take(Map, String, Consumer)}, and says whether the appender has a formatter. Its
+   * header and footer are for the files that recovery starts before {@link #beginLines}.
+   */
+  public static Lease take(
+      Map<String, String> options, String stream, boolean hasFormatter, byte[] header, byte[] footer, Consumer<String> warnings) {
     if (NativeLibrary.failure() != null) {
       return new Lease(0, new Holders(Logdrive.fromEnvironment(options)), stream, warnings);
     }
     byte[] name = stream == null ? null : stream.getBytes(StandardCharsets.UTF_8);
-    long handle = Logdrive.handleOf(options, (words, error) -> Native.lease(words, name, hasFormatter, error));
+    long handle = Logdrive.handleOf(options, (words, error) -> Native.lease(words, name, hasFormatter, header, footer, error));
     try {
       return new Lease(handle, holdersOf(Native.leasedClient(handle)), stream, warnings);
     } catch (RuntimeException closedMeanwhile) {

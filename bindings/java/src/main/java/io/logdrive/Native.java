@@ -40,7 +40,7 @@ final class Native {
   static native long open(byte[] options, byte[] error);
 
   /** Like {@link #open}, but shares a client, and returns a lease's handle. The stream may be null. */
-  static native long lease(byte[] options, byte[] stream, boolean hasFormatter, byte[] error);
+  static native long lease(byte[] options, byte[] stream, boolean hasFormatter, byte[] header, byte[] footer, byte[] error);
 
   /** Writes a formatter's header, now and in each new file. Null, or the reason for a failure in UTF-8. */
   static native byte[] beginLines(long client, byte[] header, byte[] footer, boolean repeatsHeader);

@@ -138,6 +138,19 @@ class FormatterBytesTest {
     assertSameFiles();
   }
 
+  @Test
+  void aFileThatTheClientStartsBeforeLog4jDoesHasTheHeader() throws Exception {
+    var layout = org.apache.logging.log4j.core.layout.PatternLayout.newBuilder().withPattern("%m%n").withHeader("<header>").build();
+    var drive = io.logdrive.log4j2.LogdriveAppender.newBuilder().setName("drive").setUrl(url()).setLayout(layout).build();
+    Lease early = Lease.take(Map.of("url", url(), "record.truncate", "true"), null, warning -> {});
+    early.client().log(Severity.INFO, "early");
+    early.flush();
+    early.release(false);
+    drive.start();
+    drive.stop();
+    assertTrue(bytesOf(dir.resolve("logs/app.log")).matches("<header>\\S+ INFO early\n"));
+  }
+
   @ParameterizedTest
   @ValueSource(strings = {"UTF-8", "ISO-8859-1", "UTF-16"})
   void julWithItsXmlFormatter(String charset) throws Exception {

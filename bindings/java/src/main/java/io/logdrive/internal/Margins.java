@@ -1,11 +1,14 @@
 package io.logdrive.internal;
 
 import io.logdrive.Lease;
+import java.util.function.Consumer;
 import java.util.function.Supplier;
 
 /** The header and footer of a framework's formatter. Not public API. */
 public final class Margins {
   private static final byte[] NONE = {};
+  /** Those of a formatter that has not started yet. */
+  static final Margins UNKNOWN = new Margins(() -> NONE, () -> NONE, false);
 
   private final Supplier<byte[]> header;
   private final Supplier<byte[]> footer;
@@ -24,8 +27,8 @@ public final class Margins {
 
   /** Returns whether there is a header or footer, and {@link #end} is therefore needed. */
   boolean begin(Lease lease) {
-    byte[] first = bytes(header, lease);
-    byte[] last = bytes(footer, lease);
+    byte[] first = header(lease::warn);
+    byte[] last = footer(lease::warn);
     boolean exists = first.length + last.length > 0;
     if (exists) {
       lease.beginLines(first, last, repeatsHeader);
@@ -34,16 +37,24 @@ public final class Margins {
   }
 
   void end(Lease lease) {
-    lease.endLines(bytes(footer, lease));
+    lease.endLines(footer(lease::warn));
   }
 
-  private static byte[] bytes(Supplier<byte[]> supplier, Lease lease) {
+  byte[] header(Consumer<String> warnings) {
+    return bytes(header, warnings);
+  }
+
+  byte[] footer(Consumer<String> warnings) {
+    return bytes(footer, warnings);
+  }
+
+  private static byte[] bytes(Supplier<byte[]> supplier, Consumer<String> warnings) {
     try {
       byte[] bytes = supplier.get();
       return bytes == null ? NONE : bytes;
     } catch (RuntimeException defect) {
       // The records do not depend on it.
-      lease.warn("the formatter cannot make its header or footer: " + Texts.of(defect));
+      warnings.accept("the formatter cannot make its header or footer: " + Texts.of(defect));
       return NONE;
     }
   }

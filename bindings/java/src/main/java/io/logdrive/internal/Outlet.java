@@ -80,6 +80,11 @@ public final class Outlet {
   /** Like {@link #open(String, Map, String, Consumer)}, and says whether the appender has a formatter. */
   public static Outlet open(
       String url, Map<String, String> options, String stream, boolean hasFormatter, Consumer<String> warnings) {
+    return open(url, options, stream, hasFormatter ? Margins.UNKNOWN : null, warnings);
+  }
+
+  /** Like {@link #open(String, Map, String, Consumer)}, with the formatter's margins, or null if there is no formatter. */
+  public static Outlet open(String url, Map<String, String> options, String stream, Margins margins, Consumer<String> warnings) {
     Map<String, String> all = new LinkedHashMap<>();
     // First, because the other options override those in the URL.
     if (url != null) {
@@ -90,7 +95,9 @@ public final class Outlet {
     if (!isInUrl && System.getenv("LOGDRIVE_RECORD_TRUNCATE") == null) {
       all.putIfAbsent("record.truncate", "true");
     }
-    return new Outlet(Lease.take(all, stream == null || stream.isEmpty() ? null : stream, hasFormatter, warnings));
+    Margins known = margins == null ? Margins.UNKNOWN : margins;
+    String topic = stream == null || stream.isEmpty() ? null : stream;
+    return new Outlet(Lease.take(all, topic, margins != null, known.header(warnings), known.footer(warnings), warnings));
   }
 
   /** The client behind it. */

@@ -134,11 +134,15 @@ public final class LogdriveAppender extends AbstractAppender {
     return outlet.log(severity, key, text, attributes);
   }
 
+  private static Margins marginsOf(Layout<? extends Serializable> layout) {
+    return layout == null ? null : new Margins(layout::getHeader, layout::getFooter, false);
+  }
+
   @Override
   public void start() {
     Layout<? extends Serializable> layout = getLayout();
     if (layout != null) {
-      manager.outlet.beginLines(new Margins(layout::getHeader, layout::getFooter, false));
+      manager.outlet.beginLines(marginsOf(layout));
     }
     manager.outlet.control(new Log4jLevels(configuration, this, manager.outlet));
     super.start();
@@ -254,7 +258,7 @@ public final class LogdriveAppender extends AbstractAppender {
         options.put(property.getName(), property.getValue());
       }
       try {
-        LogdriveManager manager = LogdriveManager.of(url, options, stream, getLayout() != null);
+        LogdriveManager manager = LogdriveManager.of(url, options, stream, marginsOf(getLayout()));
         LogdriveAppender appender = new LogdriveAppender(this, manager);
         manager.outlet.client().failure().ifPresent(appender::reportFailure);
         return appender;

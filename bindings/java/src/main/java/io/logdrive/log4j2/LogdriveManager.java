@@ -1,5 +1,6 @@
 package io.logdrive.log4j2;
 
+import io.logdrive.internal.Margins;
 import io.logdrive.internal.Outlet;
 import java.util.Map;
 import java.util.concurrent.TimeUnit;
@@ -17,12 +18,12 @@ final class LogdriveManager extends AbstractManager {
     this.outlet = outlet;
   }
 
-  /** Throws as {@code Logdrive.open}. */
-  static LogdriveManager of(String url, Map<String, String> options, String stream, boolean hasLayout) {
+  /** {@code margins} is null without a layout. Throws as {@code Logdrive.open}. */
+  static LogdriveManager of(String url, Map<String, String> options, String stream, Margins margins) {
     String name = "logdrive " + url + " " + options + " " + stream;
     return getManager(
         name,
-        (key, nothing) -> new LogdriveManager(key, Outlet.open(url, options, stream, hasLayout, LogdriveManager::warn)),
+        (key, nothing) -> new LogdriveManager(key, Outlet.open(url, options, stream, margins, LogdriveManager::warn)),
         (Object) null);
   }
 
