@@ -105,7 +105,7 @@ const TIME_PARTS: Table = &[
     ("ISO8601", "%FT%T,%3f"),
     ("DEFAULT", "%F %T,%3f"),
     ("ABSOLUTE", "%T,%3f"),
-    ("XXX", "%:z"),
+    ("X", ""),
     ("YYYY", "%Y"),
     ("yyyy", "%Y"),
     ("YY", "%y"),
@@ -298,8 +298,10 @@ fn named(rest: &str) -> Directive<'_> {
     let (inside, after) = rest.split_once(')')?;
     let name = inside.split(':').next()?;
     let text = find(NAMED, name).unwrap_or_else(|| format!("{{field:{name}}}"));
-    let conversion = without_width(after).strip_prefix(['s', 'd', 'f', 'r']);
-    Some((text, conversion.unwrap_or(after)))
+    let after = without_width(after).strip_prefix(['s', 'd', 'f', 'r']).unwrap_or(after);
+    // Our time has its milliseconds already.
+    let millis = after.strip_prefix(['.', ',']).and_then(|it| it.strip_prefix("%(msecs)03d"));
+    Some((text, millis.unwrap_or(after)))
 }
 
 fn word(table: Table, rest: &str) -> Directive<'_> {
@@ -332,6 +334,7 @@ mod tests {
                 "%(asctime)s %(levelname)-8s %(user)s %(message)s",
                 "{time} {level} {field:user} {message}",
             ),
+            ("%(asctime)s.%(msecs)03d %(message)s", "{time} {message}"),
             ("$asctime $message", "{time} {message}"),
             ("%(time) [%(log_level:<9)] %(message)", "{time} [{level}] {message}"),
             ("%d %-5p [%thread] %m%n", "{time} {level} [{thread}] {message}"),
