@@ -24,4 +24,10 @@ impl Route {
     pub fn stream_bits(self) -> u16 {
         self.stream.0
     }
+
+    /// Returns the route that leads this call only to the flight recorder.
+    #[must_use]
+    pub fn recorded(self) -> Self {
+        Self { stream: StreamId(self.stream.0 | StreamId::RECORDED), ..self }
+    }
 }
