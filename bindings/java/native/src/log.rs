@@ -197,7 +197,11 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_route(
                 let is_hidden = severity & HIDDEN != 0;
                 let severity = self::severity(severity & !HIDDEN)?;
                 let call = Call { origin, line: 0, template, is_hidden };
-                let route = Inlet::of(logger).route(severity, call);
+                let inlet = Inlet::of(logger);
+                // A temporary level sets the framework's own, unless the application overrules it.
+                let is_recorded = is_hidden && inlet.levels().recorder_threshold().allows(severity);
+                let route = inlet.route(severity, call);
+                let route = if is_recorded { route.map(Route::recorded) } else { route };
                 Ok(route.map_or(-1, |it| ROUTED | jint::from(it.stream_bits()) << STREAM_SHIFT))
             };
             // SAFETY: promised by the caller.

@@ -2,6 +2,7 @@
 
 use jni_sys::{JNIEnv, jbyteArray, jclass, jlong};
 use logdrive::internals::client::Inlet;
+use logdrive::internals::record::directives::Threshold;
 use logdrive::{Client, Code, Error, Severity};
 use logdrive_bindings::client::timeout_from_ms;
 use logdrive_bindings::guard;
@@ -60,10 +61,10 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_warnings(
     })
 }
 
-/// Returns the client's level settings as three encoded values. The first is the lowest enabled
+/// Returns the client's level settings as four encoded values. The first is the lowest enabled
 /// severity. The second says whether calls of that severity must also be checked by `Native.route`,
-/// because of per-logger levels or a rate limit. The third is the override that was set with the
-/// `logdrive level` command, or an empty string.
+/// because of per-logger levels or a rate limit. The third is the application's default level. The
+/// fourth is the override that was set with the `logdrive level` command, or an empty string.
 ///
 /// # Safety
 /// Called by the JVM.
@@ -86,7 +87,9 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_levels(
             let lowest = Severity::ALL.into_iter().find(|it| client.is_enabled(*it));
             let lowest = lowest.unwrap_or(Severity::Fatal);
             let with_origin = Severity::ALL.into_iter().filter(|it| inlet.needs_origin(*it));
-            reply.long(lowest as u64).long(with_origin.count() as u64).string(&directives);
+            let own = inlet.levels().directives().default_threshold().map_or(0, Threshold::number);
+            reply.long(lowest as u64).long(with_origin.count() as u64).long(own.into());
+            reply.string(&directives);
         })
     })
 }

@@ -30,6 +30,9 @@ public final class Client implements AutoCloseable {
   /** Rules or a rate limit apply to the severities below it. */
   volatile int needsOriginBelow;
 
+  /** The ordinal of the default level that the application has set. */
+  volatile int ownLevel;
+
   /** Whether formatting may be deferred. The core would redact and send a template in its own way. */
   final boolean defersFormatting;
 
@@ -243,6 +246,7 @@ public final class Client implements AutoCloseable {
       // First, so that a lower level never applies without its rules.
       needsOriginBelow = (int) reply.getLong();
       level = lowest;
+      ownLevel = (int) reply.getLong();
       return Native.string(reply);
     }
   }

@@ -105,6 +105,11 @@ public final class Lease {
     holders.client.noteLogger(name);
   }
 
+  /** Returns the ordinal of the client's default level, without a temporary one. */
+  public int level() {
+    return holders.client.ownLevel;
+  }
+
   /** Returns the ordinal of the flight recorder's severity, or a higher number if it is off. */
   public int recorderLevel() {
     return holders.client.recorderLevel;

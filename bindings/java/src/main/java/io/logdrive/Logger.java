@@ -238,7 +238,7 @@ public final class Logger {
 
   /**
    * For adapters: like {@link #admit(Severity, String, String, Attributes)}, for an event that the
-   * application's levels would discard. Only a temporary level or the flight recorder takes it.
+   * application's levels would discard. The flight recorder takes it, or else a temporary level.
    */
   public Logger admitHidden(Severity severity, String loggerName, String template, Attributes scratch) {
     boolean isWanted = handle != 0 && isEnabled(severity);

@@ -62,7 +62,7 @@ final class Native {
   /** A reply with each destination. See {@link DestinationHealth#read}. */
   static native byte[] health(long client);
 
-  /** A reply with the lowest enabled severity, the lowest one that needs no origin, and the level override. */
+  /** A reply with the lowest enabled severity, the lowest one that needs no origin, the own level and the override. */
   static native byte[] levels(long client);
 
   static native int setLevel(long client, int severity);

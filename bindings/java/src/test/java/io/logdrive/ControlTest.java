@@ -71,7 +71,9 @@ class ControlTest {
     Program.await("the levels are set", () -> db.getLevel() == Level.DEBUG && root.getLevel() == Level.WARN);
     db.debug("query");
     root.setLevel(Level.ERROR);
-    Program.await("the change outlasts a reconfiguration", () -> root.getLevel() == Level.WARN);
+    Client client = ((LogdriveAppender) root.iteratorForAppenders().next()).client();
+    Program.await("the application's change is reported", () -> String.valueOf(client.obstacle).contains("set the level of root"));
+    assertEquals(Level.ERROR, root.getLevel());
     level("shop.db=trace");
     Program.await("root is restored", () -> db.getLevel() == Level.TRACE && root.getLevel() == Level.ERROR);
     level("--reset");
@@ -134,16 +136,99 @@ class ControlTest {
       org.apache.logging.log4j.core.Logger other = context.getLogger("other");
       other.setLevel(org.apache.logging.log4j.Level.DEBUG);
       level("warn,db=debug");
-      Program.await("the levels are set", () -> db.isDebugEnabled() && !context.getLogger("web").isInfoEnabled());
+      Program.await("the levels are set", () -> db.isDebugEnabled() && !context.getLogger("web").isInfoEnabled() && other.isDebugEnabled());
       context.getLogger("db.Later").debug("query {}", 1);
       db.atDebug().log("built");
       db.debug(org.apache.logging.log4j.MarkerManager.getMarker("SECRET"), "hidden");
-      boolean isKept = other.isDebugEnabled();
+      boolean isKept = other.isDebugEnabled() && context.getConfiguration().getFilter() == filter;
       level("--reset");
-      Program.await("they are restored", () -> !db.isDebugEnabled() && context.getConfiguration().getFilter() == filter);
+      Program.await("they are restored", () -> !db.isDebugEnabled() && other.isDebugEnabled());
       assertEquals(List.of(true, true), List.of(isKept, other.isDebugEnabled()), "the level that was set in code");
     }
     assertEquals(List.of("query 1 acme []", "built acme []"), texts());
+  }
+
+  private XmlConfiguration log4jFile(org.apache.logging.log4j.core.LoggerContext context) throws IOException {
+    String file =
+        "<Configuration status='OFF'><Appenders><Logdrive name='drive' url='" + url().replace("&", "&amp;") + "'/></Appenders>"
+            + "<Loggers><Logger name='db.pool' level='WARN'/><Root level='INFO'><AppenderRef ref='drive'/></Root></Loggers></Configuration>";
+    return new XmlConfiguration(context, new ConfigurationSource(new ByteArrayInputStream(file.getBytes())));
+  }
+
+  private static void awaitObstacle(org.apache.logging.log4j.core.LoggerContext context, String part) {
+    Client client = context.getConfiguration().<io.logdrive.log4j2.LogdriveAppender>getAppender("drive").client();
+    Program.await(part, () -> String.valueOf(client.obstacle).contains(part));
+  }
+
+  @Test
+  void log4jKeepsTheApplicationsLaterLevelsAndNothingElse() throws Exception {
+    try (org.apache.logging.log4j.core.LoggerContext context = new org.apache.logging.log4j.core.LoggerContext("later")) {
+      context.start(log4jFile(context));
+      level("db=debug,web=debug,jobs=debug");
+      Program.await("the levels are set", () -> context.getLogger("db.pool").isDebugEnabled());
+      context.getLogger("other").atTrace().log("{}", () -> Integer.parseInt("a disabled supplier"));
+      context.getConfiguration().getLoggerConfig("web").setLevel(org.apache.logging.log4j.Level.ERROR);
+      context.updateLoggers();
+      context.getLogger("jobs").setLevel(org.apache.logging.log4j.Level.FATAL);
+      awaitObstacle(context, "set the level of web");
+      assertFalse(context.getLogger("web").isWarnEnabled());
+      level("--reset");
+      Program.await("they are restored", () -> !context.getLogger("db.pool").isInfoEnabled() && !context.getLogger("jobs").isErrorEnabled());
+      assertFalse(context.getLogger("web").isWarnEnabled());
+      assertEquals(java.util.Set.of("", "db.pool", "web"), context.getConfiguration().getLoggers().keySet());
+    }
+    Receiver.awaitClosers();
+  }
+
+  @Test
+  void aReloadEndsTheChangeButAStartDoesNot() throws Exception {
+    try (org.apache.logging.log4j.core.LoggerContext running = new org.apache.logging.log4j.core.LoggerContext("running");
+        org.apache.logging.log4j.core.LoggerContext starting = new org.apache.logging.log4j.core.LoggerContext("starting")) {
+      running.start(log4jFile(running));
+      level("db=debug");
+      Program.await("the level is set", () -> running.getLogger("db").isDebugEnabled());
+      running.setConfiguration(log4jFile(running));
+      awaitObstacle(running, "reloaded");
+      assertFalse(running.getLogger("db").isDebugEnabled());
+      starting.start(log4jFile(starting));
+      assertTrue(starting.getLogger("db").isDebugEnabled());
+    }
+    Receiver.awaitClosers();
+  }
+
+  @Test
+  void logbackStartsUnderAChange() throws Exception {
+    LogdriveHandler earlier = new LogdriveHandler(url(), Map.of(), null);
+    level("started.db=debug");
+    LoggerContext context = new LoggerContext();
+    LogdriveAppender appender = new LogdriveAppender();
+    appender.setContext(context);
+    appender.setUrl(url() + "&linger=5ms");
+    appender.start();
+    context.getLogger("ROOT").setLevel(Level.INFO);
+    assertTrue(context.getLogger("started.db").isDebugEnabled());
+    assertEquals(List.of(), context.getTurboFilterList());
+    appender.stop();
+    earlier.close();
+    Receiver.awaitClosers();
+  }
+
+  @Test
+  void julCanDropALoggerThatHasATemporaryLevel() throws Exception {
+    java.util.logging.Logger[] held = {java.util.logging.Logger.getLogger("dropped.db")};
+    LogdriveHandler handler = new LogdriveHandler(url(), Map.of(), null);
+    level("dropped.db=debug");
+    Program.await("the level is set", () -> held[0].getLevel() != null);
+    java.lang.ref.WeakReference<Object> reference = new java.lang.ref.WeakReference<>(held[0]);
+    held[0] = null;
+    Program.await(
+        "the logger is collected",
+        () -> {
+          System.gc();
+          return reference.get() == null;
+        });
+    handler.close();
+    Receiver.awaitClosers();
   }
 
   @Test
@@ -211,14 +296,14 @@ class ControlTest {
     encoder.start();
     LogdriveAppender appender = new LogdriveAppender();
     appender.setContext(context);
-    appender.setUrl("memory://?recorder=debug");
+    appender.setUrl("memory://?level=info&recorder=debug");
     appender.setEncoder(encoder);
     appender.start();
     ch.qos.logback.classic.AsyncAppender queue = new ch.qos.logback.classic.AsyncAppender();
     queue.setContext(context);
     queue.addAppender(appender);
     queue.start();
-    context.getLogger("ROOT").setLevel(Level.INFO);
+    context.getLogger("ROOT").setLevel(Level.DEBUG);
     context.getLogger("ROOT").addAppender(queue);
     for (String request : List.of("a", "b")) {
       context.getMDCAdapter().put("traceId", request);
@@ -263,7 +348,7 @@ class ControlTest {
       for (int round = 0; round < 10 && !output.contains(" but "); round++) {
         output = new String(dump.start().getInputStream().readAllBytes());
       }
-      assertTrue(output.contains("its appender is behind another"), output);
+      assertTrue(output.contains("which is behind another"), output);
     }
     Receiver.awaitClosers();
   }

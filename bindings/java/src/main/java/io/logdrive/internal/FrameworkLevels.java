@@ -8,24 +8,41 @@ import java.util.IdentityHashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.WeakHashMap;
 import java.util.function.Supplier;
 import java.util.stream.Collectors;
 
-/** Passes the directives of {@code logdrive level} from an appender to its framework. Not API. */
+/** Connects an appender to its framework's levels, for {@code logdrive level} and the flight recorder. Not API. */
 public abstract class FrameworkLevels {
   /** The name that stands for the root logger. */
   public static final String ROOT = "";
 
-  private static final List<String> LEVELS = Arrays.asList("trace", "debug", "info", "warn", "error", "fatal", "off");
-  private static final String OFF = "off";
+  /** The level that enables nothing. */
+  public static final String OFF = "off";
+
+  private static final List<String> LEVELS = Arrays.asList("trace", "debug", "info", "warn", "error", "fatal", OFF);
+  private static final String REMEDY = "; to overrule that, reset the level and set it again";
+  private static final String RELOADED = "the application has since reloaded its configuration" + REMEDY;
 
   /** By framework context, while it has overrides. Shared, so that appenders save no override. */
   private static final Map<Object, Overrides> ACTIVE = new IdentityHashMap<>();
+
+  /**
+   * By {@link #reloadable}, the latest directives that arrived while it was running. A reload ends them.
+   * Those that a process starts with are not here, because Spring Boot reloads during its startup.
+   */
+  private static final Map<Object, String> RECEIVED = new WeakHashMap<>();
 
   private final Supplier<?> contextSource;
   private volatile Object context;
   private volatile boolean isClosed;
   private volatile Lease lease;
+  /** The directives that were in force when the appender started, for as long as they are. */
+  private volatile String inherited = "";
+  /** Whether a reload has ended the inherited directives. */
+  private volatile boolean isReloaded;
+  /** Whether the framework itself passes the recorder's calls on. Guarded by {@link #ACTIVE}. */
+  private boolean isExplicit;
 
   /** The loggers of one framework context. */
   public interface Loggers {
@@ -34,20 +51,24 @@ public abstract class FrameworkLevels {
      * also lowers the levels that the application has set below that name, unless they are off.
      *
      * @param mayRaise false if a flight recorder needs the calls that a rule disables
+     * @param isNew whether the rules are more recent than all of the application's levels
+     * @return a named logger whose level the application has set since, or null
      */
-    void override(Map<String, String> rules, boolean mayRaise);
+    String override(Map<String, String> rules, boolean mayRaise, boolean isNew);
   }
 
   private static final class Overrides {
     final Map<FrameworkLevels, String> directives = new LinkedHashMap<>();
     final Loggers loggers;
+    /** The rules of the latest poll. */
+    Map<String, String> polled;
 
     Overrides(Loggers loggers) {
       this.loggers = loggers;
     }
   }
 
-  /** The source is asked for the owner of the loggers once there is an override. */
+  /** The source is asked for the owner of the loggers once there is an override or a recorder. */
   protected FrameworkLevels(Supplier<?> contextSource) {
     this.contextSource = contextSource;
   }
@@ -66,30 +87,27 @@ public abstract class FrameworkLevels {
     return true;
   }
 
-  /** Returns whether {@link #capture} has an effect. */
-  protected boolean canCapture() {
-    return false;
-  }
+  /** Returns whether this level is enabled on a logger whose events may reach the appender. */
+  protected abstract boolean enables(Object context, String level);
 
-  /** Returns whether no logger passes the calls of this level to the appender, even with {@link #capture}. */
-  protected boolean missesCalls(Object context, String level) {
-    return false;
-  }
+  /**
+   * Passes the disabled calls from this level up to the flight recorder. {@link #OFF} ends that.
+   *
+   * @return a clause that says what is missed or changed, or null
+   */
+  protected abstract String capture(Object context, String level);
 
-  /** Passes the disabled calls from this level up to {@link Outlet#capture}. "off" ends that. */
-  protected void capture(Object context, String level) {}
-
-  /** Returns the rule for a logger or its nearest ancestor, or null. */
-  public static String nearestRule(String name, Map<String, String> rules) {
-    while (!rules.containsKey(name) && !name.equals(ROOT)) {
-      name = parent(name);
-    }
-    return rules.get(name);
-  }
+  /** Runs {@code task} once the framework is configured, and before its next log call if possible. */
+  protected abstract void whenConfigured(Runnable task);
 
   /** Returns a monitor that {@link Loggers} needs and that the framework may hold while it stops an appender. */
   protected Object outerLock(Object context) {
     return ACTIVE;
+  }
+
+  /** Returns the object that a context has in common with the one that replaces it in a reload. */
+  protected Object reloadable(Object context) {
+    return context;
   }
 
   /** Returns the name of a logger's parent, which need not exist. */
@@ -97,25 +115,39 @@ public abstract class FrameworkLevels {
     return name.substring(0, Math.max(name.lastIndexOf('.'), 0));
   }
 
-  /** The framework is still setting its levels, so the calls before the first poll are captured. */
   final void begin(Lease given) {
     lease = given;
-    change("", lower(recorder(), lowest(parse(given.levelOverride()))));
+    inherited = given.levelOverride();
+    if (inherited.isEmpty() && recorder().equals(OFF)) {
+      return;
+    }
+    Object owner = contextSource.get();
+    context = owner;
+    synchronized (ACTIVE) {
+      isReloaded = inherited.equals(RECEIVED.get(reloadable(owner))) && !ACTIVE.containsKey(owner);
+    }
+    whenConfigured(() -> change(isReloaded ? "" : inherited, false));
   }
 
-  /** Called periodically, so that overrides outlast a reconfiguration. Empty directives revert. */
+  /** Called periodically, so that later loggers follow too. Empty directives revert. */
   final void apply(String directives) {
-    change(directives, recorder());
+    if (!directives.equals(inherited)) {
+      inherited = "";
+      isReloaded = false;
+    }
+    String finding = change(isReloaded ? "" : directives, true);
     Object owner = context;
     if (owner == null || directives.isEmpty()) {
-      boolean isMissed = owner != null && !recorder().equals(OFF) && missesCalls(owner, recorder());
-      lease.reportObstacle(isMissed ? "its appender is behind another; attach it to the root logger" : null);
+      lease.reportObstacle(isReloaded ? RELOADED : finding);
       return;
     }
     Map<String, String> rules = parse(directives);
     Collection<String> names = loggerNames(owner);
-    String filter = lowest(rules).equals(OFF) ? null : obstacle(owner, lowest(rules));
-    lease.reportObstacle(filter == null ? unreachable(owner, rules, names) : filter);
+    String obstacle = isReloaded ? RELOADED : finding;
+    if (obstacle == null && !lowest(rules).equals(OFF)) {
+      obstacle = obstacle(owner, lowest(rules));
+    }
+    lease.reportObstacle(obstacle == null ? unreachable(owner, rules, names) : obstacle);
     lease.noteLogger("root");
     lease.noteLogger("ROOT");
     for (String rule : rules.keySet()) {
@@ -138,7 +170,7 @@ public abstract class FrameworkLevels {
 
   final void close() {
     isClosed = true;
-    change("", OFF);
+    change("", true);
   }
 
   private String recorder() {
@@ -149,39 +181,61 @@ public abstract class FrameworkLevels {
     return name.startsWith(ancestor) && (name.length() == ancestor.length() || ".$".indexOf(name.charAt(ancestor.length())) >= 0);
   }
 
-  private void change(String directives, String captured) {
-    boolean isNeeded = !directives.isEmpty() || canCapture() && !captured.equals(OFF);
+  /** Returns what overrules the directives, or without any, the result of {@link #capture}. */
+  private String change(String directives, boolean isPoll) {
+    boolean isNeeded = !isClosed && (!directives.isEmpty() || !recorder().equals(OFF));
     Object owner = context;
     if (owner == null && isNeeded) {
       // Outside the lock, because a framework may take its own.
       context = owner = contextSource.get();
     }
-    if (owner != null) {
-      synchronized (outerLock(owner)) {
-        synchronized (ACTIVE) {
-          update(owner, isClosed ? "" : directives);
-          capture(owner, isClosed ? OFF : captured);
-          if (!isNeeded) {
-            context = null;
-          }
+    if (owner == null) {
+      return null;
+    }
+    synchronized (outerLock(owner)) {
+      synchronized (ACTIVE) {
+        // A temporary level is not the application's.
+        if (!ACTIVE.containsKey(owner)) {
+          isExplicit = lease.level() > lease.recorderLevel() && enables(owner, recorder());
         }
+        String overruled = update(owner, isClosed ? "" : directives, isPoll);
+        String missed = capture(owner, isClosed || isExplicit ? OFF : recorder());
+        if (!isNeeded) {
+          context = null;
+        }
+        if (directives.isEmpty()) {
+          return missed;
+        }
+        return overruled == null ? null : "the application has since set the level of " + (overruled.isEmpty() ? "root" : overruled) + REMEDY;
       }
     }
   }
 
-  private void update(Object owner, String directives) {
+  /** Until the first poll, the application is taken to be still setting its initial levels. */
+  private String update(Object owner, String directives, boolean isPoll) {
+    if (directives.isEmpty() && !ACTIVE.containsKey(owner)) {
+      return null;
+    }
     Overrides overrides = ACTIVE.computeIfAbsent(owner, unused -> new Overrides(loggers(owner)));
     if (directives.isEmpty()) {
       overrides.directives.remove(this);
     } else {
       overrides.directives.put(this, directives);
     }
-    Map<String, String> rules = new HashMap<>();
-    overrides.directives.values().forEach(text -> rules.putAll(parse(text)));
-    overrides.loggers.override(rules, overrides.directives.keySet().stream().allMatch(each -> each.recorder().equals(OFF)));
+    if (!directives.isEmpty() && inherited.isEmpty()) {
+      RECEIVED.put(reloadable(owner), directives);
+    }
     if (overrides.directives.isEmpty()) {
       ACTIVE.remove(owner);
     }
+    Map<String, String> rules = new HashMap<>();
+    overrides.directives.values().forEach(text -> rules.putAll(parse(text)));
+    boolean isNew = !rules.equals(overrides.polled);
+    if (isPoll) {
+      overrides.polled = rules;
+    }
+    boolean mayRaise = overrides.directives.keySet().stream().allMatch(each -> each.recorder().equals(OFF));
+    return overrides.loggers.override(rules, mayRaise, isNew);
   }
 
   /**

@@ -37,10 +37,7 @@ public final class Outlet {
   private final Sites<Outlet> sites;
   /** The text that identifies this outlet's statement, or null. */
   private final String site;
-  /** Set inside {@link #capture}: true until its event has been admitted. */
-  private final ThreadLocal<Boolean> capturing;
 
-  private volatile boolean hasCaptured;
   private volatile boolean hasBegun;
   /** Null unless a footer is due. */
   private Margins margins;
@@ -48,7 +45,6 @@ public final class Outlet {
   private Outlet(Lease lease) {
     sites = new Sites<>(this::atSite);
     site = null;
-    capturing = new ThreadLocal<>();
     this.lease = lease;
     client = lease.client();
     logger = lease.logger();
@@ -59,7 +55,6 @@ public final class Outlet {
 
   private Outlet(Outlet original, Logger logger, String site) {
     sites = null;
-    capturing = null;
     this.site = site;
     this.logger = logger;
     lease = original.lease;
@@ -116,39 +111,17 @@ public final class Outlet {
    *     Reports then do not show it, even if it is a literal.
    */
   public Outlet admit(Severity severity, String loggerName, String template, boolean isMasked) {
+    return admit(severity, loggerName, template, isMasked, false);
+  }
+
+  /** Like {@link #admit(Severity, String, String, boolean)}. A hidden event is a disabled call, for the flight recorder. */
+  public Outlet admit(Severity severity, String loggerName, String template, boolean isMasked, boolean isHidden) {
     if (!logger.isEnabled(severity)) {
       return null;
-    }
-    boolean isHidden = hasCaptured && capturing.get() == Boolean.TRUE;
-    if (isHidden) {
-      capturing.set(Boolean.FALSE);
     }
     boolean needsOrigin = logger.needsOrigin(severity);
     Outlet outlet = sites.find(loggerName, template, isMasked, needsOrigin);
     return isHidden || needsOrigin ? outlet.route(severity, loggerName, isHidden) : outlet;
-  }
-
-  /**
-   * Runs {@code append} for an event that the application's levels would discard. Only a temporary
-   * level or the flight recorder takes it.
-   */
-  public void capture(Runnable append) {
-    if (!hasCaptured) {
-      hasCaptured = true;
-    }
-    // The arguments of the event may log.
-    if (capturing.get() != null) {
-      return;
-    }
-    capturing.set(Boolean.TRUE);
-    try {
-      append.run();
-    } catch (Throwable defect) {
-      // Without logdrive, the call would have done nothing.
-      Texts.rethrowIfFatal(defect);
-    } finally {
-      capturing.set(null);
-    }
   }
 
   private Outlet route(Severity severity, String loggerName, boolean isHidden) {

@@ -4,6 +4,7 @@ import io.logdrive.internal.FrameworkLevels;
 import io.logdrive.internal.SavedLevels;
 import java.util.Collection;
 import java.util.Collections;
+import java.util.Comparator;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -52,26 +53,50 @@ final class JulLevels extends FrameworkLevels {
 
   @Override
   protected Loggers loggers(Object context) {
-    SavedLevels<Logger, Level> saved = new SavedLevels<>(Logger::getLevel, Logger::setLevel);
-    return (rules, mayRaise) -> {
-      Map<String, Logger> loggers = rules.isEmpty() ? Collections.emptyMap() : existing((LogManager) context);
-      Map<String, Level> levels = new HashMap<>();
-      loggers.forEach(
-          (name, logger) -> {
-            String rule = rules.get(name);
-            Level own = saved.own(name, logger);
-            boolean isNamed = rule != null || own == null;
-            if (rule == null && !Level.OFF.equals(own)) {
-              rule = own == null ? ruleOfMissingAncestor(name, rules, loggers) : nearestRule(name, rules);
-            }
-            Level inherited = rule == null ? null : saved.inherited(name, loggers);
-            if (rule != null && (isNamed && mayRaise || inherited == null || level(rule).intValue() < inherited.intValue())) {
-              levels.put(name, level(rule));
-            }
-          });
-      saved.replace(levels, loggers::get);
-    };
+    LogManager manager = (LogManager) context;
+    SavedLevels<Logger, Level> saved =
+        new SavedLevels<Logger, Level>(JulLevels::level, Comparator.comparingInt(Level::intValue)) {
+          @Override
+          protected Level get(Logger logger) {
+            return logger.getLevel();
+          }
+
+          @Override
+          protected void set(Logger logger, Level level) {
+            logger.setLevel(level);
+          }
+
+          @Override
+          protected Level initial(String name) {
+            return parse(manager.getProperty(name + ".level"));
+          }
+        };
+    return (rules, mayRaise, isNew) -> saved.override(existing(manager), rules, mayRaise, isNew);
   }
+
+  private static Level parse(String property) {
+    try {
+      return property == null ? null : Level.parse(property.trim());
+    } catch (IllegalArgumentException ignoredByTheManager) {
+      return null;
+    }
+  }
+
+  @Override
+  protected boolean enables(Object context, String level) {
+    return existing((LogManager) context).values().stream().anyMatch(logger -> logger.isLoggable(level(level)));
+  }
+
+  /** There is no hook for a disabled call. */
+  @Override
+  protected String capture(Object context, String level) {
+    boolean isMissed = !level.equals(OFF) && !enables(context, level);
+    return isMissed ? "java.util.logging discards the calls below a logger's level before any handler gets them" : null;
+  }
+
+  /** The log manager may be creating the handler, so the first poll comes soon enough. */
+  @Override
+  protected void whenConfigured(Runnable task) {}
 
   private static Map<String, Logger> existing(LogManager manager) {
     Map<String, Logger> loggers = new HashMap<>();
@@ -82,15 +107,6 @@ final class JulLevels extends FrameworkLevels {
     // Not every log manager lists the root.
     loggers.computeIfAbsent(ROOT, manager::getLogger);
     return loggers;
-  }
-
-  private static String ruleOfMissingAncestor(String name, Map<String, String> rules, Map<String, Logger> loggers) {
-    for (String above = parent(name); !above.equals(ROOT) && !loggers.containsKey(above); above = parent(above)) {
-      if (rules.containsKey(above)) {
-        return rules.get(above);
-      }
-    }
-    return null;
   }
 
   private static Level level(String name) {

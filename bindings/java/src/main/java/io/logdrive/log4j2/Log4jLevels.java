@@ -1,14 +1,12 @@
 package io.logdrive.log4j2;
 
 import io.logdrive.internal.FrameworkLevels;
-import io.logdrive.internal.Outlet;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.List;
 import org.apache.logging.log4j.Level;
 import org.apache.logging.log4j.core.Filter;
 import org.apache.logging.log4j.core.LoggerContext;
-import org.apache.logging.log4j.core.appender.AbstractAppender;
 import org.apache.logging.log4j.core.appender.AsyncAppender;
 import org.apache.logging.log4j.core.config.AppenderRef;
 import org.apache.logging.log4j.core.config.Configuration;
@@ -17,19 +15,21 @@ import org.apache.logging.log4j.core.filter.ThresholdFilter;
 
 /** The levels of a Log4j configuration. */
 final class Log4jLevels extends FrameworkLevels {
-  private final AbstractAppender appender;
-  private final CaptureFilter filter;
+  private final LogdriveAppender appender;
+  /** Null until there is a recorder to feed. */
+  private CaptureFilter filter;
+
+  private boolean isStarting;
 
   /** An appender that was built in code may have no configuration. */
-  Log4jLevels(Configuration own, AbstractAppender appender, Outlet outlet) {
+  Log4jLevels(Configuration own, LogdriveAppender appender) {
     super(() -> own == null ? LoggerContext.getContext(false).getConfiguration() : own);
     this.appender = appender;
-    filter = new CaptureFilter(appender, outlet);
   }
 
   @Override
   protected Loggers loggers(Object context) {
-    return new OverrideFilter((Configuration) context);
+    return new TemporaryLevels((Configuration) context);
   }
 
   @Override
@@ -53,7 +53,7 @@ final class Log4jLevels extends FrameworkLevels {
     for (LoggerConfig logger : ((Configuration) context).getLoggers().values()) {
       for (AppenderRef each : logger.getAppenderRefs()) {
         if (each.getRef().equals(appender.getName())) {
-          if (CaptureFilter.passes(each, level) && !hides(each.getFilter(), level)) {
+          if (Dispatch.passes(each, level) && !hides(each.getFilter(), level)) {
             return null;
           }
           isHidden = true;
@@ -80,22 +80,32 @@ final class Log4jLevels extends FrameworkLevels {
   }
 
   @Override
-  protected boolean canCapture() {
-    return true;
+  protected boolean enables(Object context, String name) {
+    return new Dispatch((Configuration) context, appender).enables(Level.valueOf(name));
   }
 
   @Override
-  protected boolean missesCalls(Object context, String level) {
-    Configuration configuration = (Configuration) context;
-    List<LoggerConfig> loggers = new ArrayList<>(configuration.getLoggers().values());
-    loggers.add(configuration.getRootLogger());
-    Level wanted = Level.valueOf(level);
-    return loggers.stream().noneMatch(it -> wanted.isMoreSpecificThan(it.getLevel()) || it.getAppenders().containsValue(appender));
+  protected String capture(Object context, String name) {
+    if (filter == null && !name.equals(OFF)) {
+      filter = new CaptureFilter((Configuration) context, appender);
+    }
+    // Code may attach the appender after it has started it.
+    boolean mayBeAttached = isStarting && ((Configuration) context).isStarted();
+    return filter == null ? null : filter.captureFrom(Level.valueOf(name), mayBeAttached);
+  }
+
+  /** Log4j starts the appenders of a file last. */
+  @Override
+  protected void whenConfigured(Runnable task) {
+    isStarting = true;
+    task.run();
+    isStarting = false;
   }
 
   @Override
-  protected void capture(Object context, String level) {
-    filter.captureFrom((Configuration) context, Level.valueOf(level));
+  protected Object reloadable(Object context) {
+    LoggerContext owner = ((Configuration) context).getLoggerContext();
+    return owner == null ? context : owner;
   }
 
   /** Both {@code addFilter} and {@code removeAppender} lock the configuration. */

@@ -81,38 +81,41 @@ public final class LogdriveAppender extends AbstractAppender {
 
   @Override
   public void append(LogEvent event) {
+    Code code = log(event, false);
+    if (code != Code.OK && code != Code.UNAVAILABLE && !ignoreExceptions()) {
+      throw new AppenderLoggingException("logdrive: " + code.text());
+    }
+    String report = manager.outlet.report(code);
+    if (report != null) {
+      error("appender '" + getName() + "' " + report);
+    }
+  }
+
+  /** A hidden event is a disabled call that {@link CaptureFilter} has copied. */
+  Code log(LogEvent event, boolean isHidden) {
     Severity severity = severity(event.getLevel());
     Layout<? extends Serializable> layout = getLayout();
     String template = Messages.template(event.getMessage());
     boolean isMasked = template != null && (layout != null || Messages.isMasked(event.getMessage()));
-    Outlet outlet = manager.outlet.admit(severity, event.getLoggerName(), template, isMasked);
+    Outlet outlet = manager.outlet.admit(severity, event.getLoggerName(), template, isMasked, isHidden);
     if (outlet == null) {
-      return;
+      return Code.OK;
     }
     Object keyValue = mdcKey == null ? null : event.getContextData().getValue(mdcKey);
     String key = keyValue == null ? null : Texts.of(keyValue);
     Instant instant = event.getInstant();
     long time = Outlet.nanos(instant.getEpochSecond(), instant.getNanoOfSecond());
-    Code code;
     try (EventBuffer buffer = outlet.buffer(time)) {
       if (layout == null) {
-        code = log(event, severity, key, describe(event, time, outlet, buffer), outlet, buffer.text);
-      } else {
-        Map<String, String> context = outlet.hasRecorder() ? event.getContextData().toMap() : null;
-        Charset charset = layout instanceof StringLayout ? ((StringLayout) layout).getCharset() : null;
-        code = outlet.log(severity, key, layout.toByteArray(event), charset, buffer.attributes, context);
+        return log(event, severity, key, describe(event, time, outlet, buffer), outlet, buffer.text);
       }
+      Map<String, String> context = outlet.hasRecorder() ? event.getContextData().toMap() : null;
+      Charset charset = layout instanceof StringLayout ? ((StringLayout) layout).getCharset() : null;
+      return outlet.log(severity, key, layout.toByteArray(event), charset, buffer.attributes, context);
     } catch (RuntimeException | Error defect) {
       // Log4j reports it, according to ignoreExceptions.
       outlet.countFailure();
       throw defect;
-    }
-    if (code != Code.OK && code != Code.UNAVAILABLE && !ignoreExceptions()) {
-      throw new AppenderLoggingException("logdrive: " + code.text());
-    }
-    String report = outlet.report(code);
-    if (report != null) {
-      error("appender '" + getName() + "' " + report);
     }
   }
 
@@ -144,7 +147,7 @@ public final class LogdriveAppender extends AbstractAppender {
     if (layout != null) {
       manager.outlet.beginLines(marginsOf(layout));
     }
-    manager.outlet.control(new Log4jLevels(configuration, this, manager.outlet));
+    manager.outlet.control(new Log4jLevels(configuration, this));
     super.start();
   }
 

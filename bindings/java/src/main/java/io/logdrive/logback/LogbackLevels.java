@@ -5,46 +5,44 @@ import ch.qos.logback.classic.Logger;
 import ch.qos.logback.classic.LoggerContext;
 import ch.qos.logback.classic.filter.ThresholdFilter;
 import ch.qos.logback.classic.spi.ILoggingEvent;
-import ch.qos.logback.classic.spi.LoggingEvent;
-import ch.qos.logback.core.Appender;
 import ch.qos.logback.core.filter.Filter;
 import ch.qos.logback.core.spi.FilterReply;
 import io.logdrive.internal.FrameworkLevels;
 import io.logdrive.internal.Outlet;
 import io.logdrive.internal.SavedLevels;
 import java.util.Collection;
-import java.util.Collections;
+import java.util.Comparator;
 import java.util.HashMap;
 import java.util.Map;
 
 /** The levels of a Logback context. Later loggers inherit them, or follow at the next poll. */
 final class LogbackLevels extends FrameworkLevels {
-  private final Appender<ILoggingEvent> appender;
+  private final LogdriveAppender appender;
+  private final Dispatch dispatch;
   private final CaptureFilter filter;
 
-  LogbackLevels(LoggerContext context, Appender<ILoggingEvent> appender, Outlet outlet) {
+  LogbackLevels(LoggerContext context, LogdriveAppender appender, Dispatch dispatch, Outlet outlet) {
     super(() -> context);
     this.appender = appender;
-    filter = new CaptureFilter(context, appender, outlet);
+    this.dispatch = dispatch;
+    filter = new CaptureFilter(context, dispatch, event -> appender.log(outlet, event, true));
   }
 
   @Override
   protected Loggers loggers(Object context) {
-    SavedLevels<Logger, Level> saved = new SavedLevels<>(Logger::getLevel, Logger::setLevel);
-    return (rules, mayRaise) -> {
-      Map<String, Logger> loggers = rules.isEmpty() ? Collections.emptyMap() : existing(context);
-      Map<String, Level> levels = new HashMap<>();
-      loggers.forEach(
-          (name, logger) -> {
-            Level own = saved.own(name, logger);
-            boolean isNamed = rules.containsKey(name);
-            String rule = isNamed || own != null && own != Level.OFF ? nearestRule(name, rules) : null;
-            if (rule != null && (isNamed && mayRaise || !level(rule).isGreaterOrEqual(saved.inherited(name, loggers)))) {
-              levels.put(name, level(rule));
-            }
-          });
-      saved.replace(levels, loggers::get);
-    };
+    SavedLevels<Logger, Level> saved =
+        new SavedLevels<Logger, Level>(LogbackLevels::level, Comparator.comparingInt(Level::toInt)) {
+          @Override
+          protected Level get(Logger logger) {
+            return logger.getLevel();
+          }
+
+          @Override
+          protected void set(Logger logger, Level level) {
+            logger.setLevel(level);
+          }
+        };
+    return (rules, mayRaise, isNew) -> saved.override(existing(context), rules, mayRaise, isNew);
   }
 
   private static Map<String, Logger> existing(Object context) {
@@ -67,10 +65,8 @@ final class LogbackLevels extends FrameworkLevels {
 
   @Override
   protected String obstacle(Object context, String level) {
-    LoggingEvent probe = new LoggingEvent();
-    probe.setLevel(level(level));
     for (Filter<ILoggingEvent> each : appender.getCopyOfAttachedFiltersList()) {
-      if (each.getClass() == ThresholdFilter.class && each.decide(probe) == FilterReply.DENY) {
+      if (each.getClass() == ThresholdFilter.class && Dispatch.decide(each, level(level)) == FilterReply.DENY) {
         return "the ThresholdFilter of its appender '" + appender.getName() + "' hides it; set the level on the logger instead";
       }
     }
@@ -79,26 +75,24 @@ final class LogbackLevels extends FrameworkLevels {
 
   @Override
   protected boolean reachesLogdrive(Object context, String name) {
-    return CaptureFilter.reaches((LoggerContext) context, name, each -> each instanceof LogdriveAppenderBase);
+    Logger logger = ((LoggerContext) context).getLogger(name.equals(ROOT) ? Logger.ROOT_LOGGER_NAME : name);
+    return dispatch.reaches(logger, each -> each instanceof LogdriveAppenderBase);
   }
 
   @Override
-  protected boolean canCapture() {
-    return true;
+  protected boolean enables(Object context, String level) {
+    return dispatch.enables(level(level));
   }
 
   @Override
-  protected boolean missesCalls(Object context, String level) {
-    for (Logger logger : ((LoggerContext) context).getLoggerList()) {
-      if (level(level).isGreaterOrEqual(logger.getEffectiveLevel()) || CaptureFilter.has(logger, each -> each == appender)) {
-        return false;
-      }
-    }
-    return true;
-  }
-
-  @Override
-  protected void capture(Object context, String level) {
+  protected String capture(Object context, String level) {
     filter.captureFrom(level(level));
+    return level.equals(OFF) ? null : dispatch.unrecorded(level(level));
+  }
+
+  /** Logback starts the appenders of a file before it sets the levels. */
+  @Override
+  protected void whenConfigured(Runnable task) {
+    filter.runAtFirstCall(task);
   }
 }

@@ -7,6 +7,7 @@ import ch.qos.logback.classic.spi.IThrowableProxy;
 import ch.qos.logback.classic.spi.LoggingEvent;
 import ch.qos.logback.classic.spi.LoggingEventVO;
 import ch.qos.logback.classic.spi.ThrowableProxyUtil;
+import ch.qos.logback.core.filter.Filter;
 import io.logdrive.Attributes;
 import io.logdrive.Code;
 import io.logdrive.Severity;
@@ -33,10 +34,14 @@ import org.slf4j.event.KeyValuePair;
  */
 public class LogdriveAppender extends LogdriveAppenderBase<ILoggingEvent> {
   /** Logback 1.3 added instants, key-values and marker lists to its events. */
-  private static final boolean IS_BEFORE_1_3 = !hasMethod(ILoggingEvent.class, "getInstant");
+  static final boolean IS_BEFORE_1_3 = !hasMethod(ILoggingEvent.class, "getInstant");
 
   private String mdcKey;
   private boolean location;
+  /** Null outside a logger context. */
+  private Dispatch dispatch;
+  /** Whether a subclass or a filter sees each event before {@link #log}. */
+  private volatile boolean mayMask = getClass() != LogdriveAppender.class;
 
   /** Sets the name of the MDC entry whose value becomes the record key. */
   public void setMdcKey(String mdcKey) {
@@ -56,14 +61,20 @@ public class LogdriveAppender extends LogdriveAppenderBase<ILoggingEvent> {
 
   @Override
   FrameworkLevels levels(Outlet open) {
-    return getContext() instanceof LoggerContext ? new LogbackLevels((LoggerContext) getContext(), this, open) : null;
+    dispatch = getContext() instanceof LoggerContext ? new Dispatch((LoggerContext) getContext(), this) : null;
+    return dispatch == null ? null : new LogbackLevels((LoggerContext) getContext(), this, dispatch, open);
   }
 
   @Override
   Code log(Outlet outlet, ILoggingEvent event) {
+    return log(outlet, event, false);
+  }
+
+  /** A hidden event is a disabled call that {@link CaptureFilter} has copied. */
+  Code log(Outlet outlet, ILoggingEvent event, boolean isHidden) {
     Severity severity = severity(event.getLevel());
     boolean isMasked = encoder != null || isOfApplication(event);
-    Outlet open = outlet.admit(severity, event.getLoggerName(), event.getMessage(), isMasked);
+    Outlet open = outlet.admit(severity, event.getLoggerName(), event.getMessage(), isMasked, isHidden);
     if (open == null) {
       return Code.OK;
     }
@@ -77,11 +88,24 @@ public class LogdriveAppender extends LogdriveAppenderBase<ILoggingEvent> {
       }
       Attributes attributes = describe(event, time, open, buffer.attributes);
       Code code = null;
-      if (key == null && Unformatted.is(event)) {
+      if (key == null && (isHidden || isUnformatted(event))) {
         code = open.logDeferred(severity, event.getLoggerName(), event.getMessage(), event.getArgumentArray(), attributes);
       }
       return code != null ? code : open.log(severity, key, event.getFormattedMessage(), attributes);
     }
+  }
+
+  /** Once Logback has formatted a message, that text counts: a filter or another appender may have masked it. */
+  private boolean isUnformatted(ILoggingEvent event) {
+    boolean hasArguments = event.getClass() == LoggingEvent.class && event.getArgumentArray() != null;
+    return hasArguments && !mayMask && dispatch != null && dispatch.isFirstReader(event.getLoggerName());
+  }
+
+  /** Notes that events may be masked before they are appended. */
+  @Override
+  public void addFilter(Filter<ILoggingEvent> filter) {
+    mayMask |= !Dispatch.readsOnlyLevel(filter);
+    super.addFilter(filter);
   }
 
   /** An application's own event class can mask the formatted message, but not the template. */

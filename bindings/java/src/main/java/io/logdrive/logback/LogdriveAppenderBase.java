@@ -16,8 +16,10 @@ import java.nio.charset.Charset;
 import java.nio.charset.StandardCharsets;
 import java.util.Collections;
 import java.util.HashMap;
+import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
@@ -41,6 +43,8 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
 
   /** The last status before Logback began to configure this appender. */
   private Status statusBefore;
+
+  private Set<Status> earlierReloads = Collections.emptySet();
 
   LogdriveAppenderBase() {}
 
@@ -137,6 +141,7 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
     if (encoder != null) {
       outlet.beginLines(new Margins(encoder::headerBytes, encoder::footerBytes, true));
     }
+    earlierReloads = reloads();
     outlet.control(levels(outlet));
     super.start();
   }
@@ -197,13 +202,19 @@ public abstract class LogdriveAppenderBase<E> extends UnsynchronizedAppenderBase
   }
 
   /** Whether {@code scan="true"} is reloading the file. Meanwhile Logback discards all events. */
-  private static boolean isReloading() {
-    for (StackTraceElement frame : new Throwable().getStackTrace()) {
-      if (frame.getClassName().equals("ch.qos.logback.classic.joran.ReconfigureOnChangeTask")) {
-        return true;
+  private boolean isReloading() {
+    return !earlierReloads.containsAll(reloads());
+  }
+
+  /** Returns the statuses with which Logback has announced a reload. Their {@code equals} compares texts. */
+  private Set<Status> reloads() {
+    Set<Status> reloads = Collections.newSetFromMap(new IdentityHashMap<>());
+    for (Status status : statuses()) {
+      if (String.valueOf(status.getMessage()).startsWith(CoreConstants.RESET_MSG_PREFIX)) {
+        reloads.add(status);
       }
     }
-    return false;
+    return reloads;
   }
 
   @Override

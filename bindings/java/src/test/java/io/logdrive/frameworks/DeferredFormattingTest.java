@@ -1,12 +1,16 @@
 package io.logdrive.frameworks;
 
+import static org.junit.jupiter.api.Assertions.assertDoesNotThrow;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNotNull;
 import static org.junit.jupiter.api.Assertions.assertNull;
 
 import ch.qos.logback.classic.Level;
 import ch.qos.logback.classic.LoggerContext;
+import ch.qos.logback.classic.spi.ILoggingEvent;
 import ch.qos.logback.classic.spi.LoggingEvent;
+import ch.qos.logback.core.filter.Filter;
+import ch.qos.logback.core.spi.FilterReply;
 import io.logdrive.Client;
 import io.logdrive.Code;
 import io.logdrive.LoggedRecord;
@@ -103,6 +107,7 @@ class DeferredFormattingTest {
     appender.setUrl(url);
     appender.start();
     stops.add(appender::stop);
+    context.getLogger("ROOT").addAppender(appender);
     return appender;
   }
 
@@ -198,13 +203,27 @@ class DeferredFormattingTest {
     assertNotNull(formattedMessage().get(event));
   }
 
-  @Test
-  void aMessageThatAFilterHasMaskedStaysMasked() throws Exception {
+  @ParameterizedTest
+  @ValueSource(booleans = {true, false})
+  void aMessageThatAFilterHasMaskedStaysMasked(boolean isOwnFilter) throws Exception {
+    var earlier = new ch.qos.logback.core.helpers.NOPAppender<ILoggingEvent>();
+    earlier.start();
+    if (!isOwnFilter) {
+      context.getLogger("shop").addAppender(earlier);
+    }
     var appender = logback("memory://");
+    Field field = formattedMessage();
+    (isOwnFilter ? appender : earlier)
+        .addFilter(
+            new Filter<>() {
+              @Override
+              public FilterReply decide(ILoggingEvent event) {
+                assertDoesNotThrow(() -> field.set(event, "card ****"));
+                return FilterReply.NEUTRAL;
+              }
+            });
     for (int number = 0; number < 3; number++) {
-      LoggingEvent event = event("card {}", new Object[] {"4111"}, Map.of());
-      formattedMessage().set(event, "card ****");
-      appender.doAppend(event);
+      context.getLogger("shop.Cart").callAppenders(event("card {}", new Object[] {"4111"}, Map.of()));
     }
     assertEquals(List.of("card ****"), appender.client().takeRecords().stream().map(LoggedRecord::text).distinct().toList());
   }
