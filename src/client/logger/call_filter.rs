@@ -96,8 +96,13 @@ impl<'l> CallFilter<'l> {
         if levels.override_enables(severity, self.named(label.origin)) {
             return self.route_labelled(severity, label);
         }
-        let is_recorded = levels.recorder.allows(severity)
-            && self.directives_enable(Severity::Fatal, label.origin);
+        self.route_to_recorder(severity, label.origin)
+    }
+
+    /// Routes a call that only the flight recorder may keep.
+    pub(super) fn route_to_recorder(self, severity: Severity, origin: Origin<'_>) -> Option<Route> {
+        let is_recorded = self.writer.core.levels.recorder.allows(severity)
+            && self.directives_enable(Severity::Fatal, origin);
         is_recorded.then_some(Route {
             severity,
             stream: StreamId(self.writer.stream.0 | StreamId::RECORDED),

@@ -119,6 +119,18 @@ impl<'l> Inlet<'l> {
         self.route_labelled(severity, &label, call.is_hidden)
     }
 
+    /// Like [`Inlet::route`], for a call that only the flight recorder may keep, whatever
+    /// `logdrive level` has enabled.
+    pub fn route_to_recorder(self, severity: Severity, origin: Origin<'_>) -> Option<Route> {
+        self.logger.call_filter().route_to_recorder(severity, origin)
+    }
+
+    /// Ships the flight recorder's records as an ERROR with this `tag` would, without logging one.
+    pub fn ship_trail(self, tag: Tag) {
+        let route = Route { severity: Severity::Error, stream: self.logger.writer.stream };
+        self.logger.writer.ship_trail_if_error(route, tag, |_| {});
+    }
+
     /// Like [`Inlet::route`], for a call whose origin is among its attributes.
     #[inline]
     pub fn route_fields(self, severity: Severity, fields: Fields<'_>) -> Option<Route> {

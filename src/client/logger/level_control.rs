@@ -124,8 +124,7 @@ impl LevelControl<'_> {
     }
 
     /// Returns whether the `logdrive level` command has enabled `severity` for `origin`.
-    #[cfg(feature = "tracing")]
-    pub(crate) fn override_enables(self, severity: Severity, origin: Origin<'_>) -> bool {
+    pub fn override_enables(self, severity: Severity, origin: Origin<'_>) -> bool {
         self.writer.core.levels.override_enables(severity, origin)
     }
 
