@@ -1,5 +1,5 @@
-//! Replaces `logging.Logger._log`, so that a call whose only reader is a `logdrive.Handler` creates
-//! no `LogRecord`.
+//! Replaces `logging.Logger._log`, so that a call whose only readers are logdrive's handlers
+//! creates no `LogRecord`.
 //!
 //! Any code may add a reader at any time, and the stable ABI has no notification for that. Every
 //! call therefore checks again, before it runs any of the application's code, and otherwise goes to
@@ -8,14 +8,16 @@
 use logdrive_core::internals::sys::forced_unwind;
 use pyo3::exceptions::PyException;
 use pyo3::prelude::*;
-use pyo3::sync::critical_section::with_critical_section;
 use pyo3::types::{PyDict, PyString, PyTuple, PyType};
 
 use crate::bypass::Bypass;
-use crate::logger::severity_from_number;
-use crate::records::{self, Content, Output, Problem};
+use crate::calls::{self, Call};
+use crate::obstacle::Obstacle;
+use crate::origin::Location;
+use crate::originals::Object;
+use crate::records::{self, Content, Output, Problem, RecordHandler, Style};
 use crate::statics::{self, intern};
-use crate::{percent, trace, values};
+use crate::{percent, values};
 
 /// The descriptor that takes the place of `logging.Logger._log`.
 #[pyclass(frozen, dict, module = "logdrive._native")]
@@ -34,14 +36,21 @@ struct BoundAccelerator {
 }
 
 /// The arguments of a call of `_log` that needs neither a traceback nor a level name.
-struct Call<'a, 'py> {
+struct Arguments<'a, 'py> {
     level: i64,
     message: &'a Bound<'py, PyAny>,
     arguments: &'a Bound<'py, PyTuple>,
-    extra: Entries<'py>,
+    extra: Option<Bound<'py, PyDict>>,
+    /// Whether the call's location is that of an outer frame.
+    has_stacklevel: bool,
 }
 
-type Entries<'py> = Vec<(Bound<'py, PyAny>, Bound<'py, PyAny>)>;
+/// The handlers of a call that needs no `LogRecord`.
+struct Readers<'py> {
+    handlers: Vec<Bound<'py, RecordHandler>>,
+    needs_location: bool,
+    redacts: bool,
+}
 
 #[pymethods]
 impl Accelerator {
@@ -157,68 +166,95 @@ impl Accelerator {
     ) -> PyResult<bool> {
         let py = logger.py();
         let Ok((level, message, arguments)) = positional.extract() else { return Ok(false) };
-        let Some(call) = Call::parse(&level, &message, &arguments, keywords) else {
+        let Some(given) = Arguments::parse(&level, &message, &arguments, keywords) else {
             return Ok(false);
         };
-        let Some(handler) = self.bypass.only_reader(logger, call.level) else { return Ok(false) };
-        let output = Output::of(&handler)?;
-        if !output.can_omit_record(severity_from_number(call.level)) {
+        let Ok(logger) = Object::of(logger.clone()) else { return Ok(false) };
+        let Ok(readers) = self.readers(&logger, given.level) else { return Ok(false) };
+        let Ok(logger_name) = &logger.get(intern!(py, "name")) else { return Ok(false) };
+        // `emit` hides named arguments.
+        if readers.needs_location && given.has_stacklevel
+            || readers.redacts && self.may_be_named(given.arguments)
+        {
             return Ok(false);
         }
-        let name = logger.getattr(intern!(py, "name"))?;
-        let (method, arguments) = match self.send(&output, &name, &call) {
-            Ok(None) => return Ok(true),
-            Ok(Some(Problem { kind, error })) => ("_report", (kind, error).into_pyobject(py)?),
-            Err(error) if error.is_instance_of::<PyException>(py) => {
-                ("_fail", (error,).into_pyobject(py)?)
-            }
-            Err(other) => return Err(other),
+        let location = match readers.needs_location {
+            true => Some(Location::of(&self.bypass.caller(py, 1, None)?)?),
+            false => None,
         };
-        // `handleError` takes a record.
-        let collector = statics::import(py, "logdrive._accelerate")?
-            .call_method1(intern!(py, "RecordCollector"), (logger,))?;
-        self.original_of(&collector)?.call(positional, keywords)?;
-        let record = collector.getattr(intern!(py, "record"))?;
-        let arguments = Vec::from_iter(std::iter::once(record).chain(arguments));
-        handler.call_method1(method, PyTuple::new(py, arguments)?)?;
+        let call = Call {
+            level: given.level,
+            logger_name,
+            template: (!given.arguments.is_empty()).then_some(given.message),
+            extra: given.extra.as_ref(),
+            location: location.as_ref(),
+            time: self.bypass.now(py)?,
+            is_disabled: false,
+        };
+        for handler in &readers.handlers {
+            let sent = call.send(&Output::of(handler)?, || self.format(&given));
+            if !matches!(sent, Ok(None)) {
+                let record = || self.record_of(&logger.object, positional, keywords);
+                report(handler, sent, record)?;
+            }
+        }
         Ok(true)
     }
 
-    /// Logs what `records::write` logs for the record of this call.
+    /// Returns the handlers of a call of this `level`, unless its record is needed.
     #[inline]
-    fn send<'py>(
+    fn readers<'py>(
         &self,
-        output: &Output<'_, 'py>,
-        name: &Bound<'py, PyAny>,
-        call: &Call<'_, 'py>,
-    ) -> PyResult<Option<Problem<'py>>> {
-        let py = name.py();
-        let time = self.bypass.now(py)?;
-        output.send(call.level, time, None, |options, attributes| {
-            if !name.is_none() {
-                attributes.put(b"logger", name)?;
+        logger: &Object<'py>,
+        level: i64,
+    ) -> Result<Readers<'py>, Obstacle<'py>> {
+        let handlers = self.bypass.readers(logger, level)?;
+        self.bypass.check_dispatch(logger)?;
+        self.bypass.check_making(logger)?;
+        let (mut needs_location, mut redacts) = (false, false);
+        for handler in &handlers {
+            if let Style::Emit(obstacle) = RecordHandler::style(handler)? {
+                return Err(obstacle);
             }
-            for (name, value) in &call.extra {
-                records::put_extra(name, value, attributes)?;
+            let output = Output::of(handler).map_err(|_| Obstacle::Unusual)?;
+            if output.client().is_closed() {
+                return Err(Obstacle::HandlerClosed);
             }
-            if options.sends_templates
-                && !call.arguments.is_empty()
-                && call.message.is_instance_of::<PyString>()
-            {
-                attributes.put(b"template", call.message)?;
-            }
-            if options.sends_types
-                && let Some(span) = trace::current(py)?
-            {
-                attributes.put_span(&span);
-            }
-            self.format(call)
-        })
+            needs_location |= calls::needs_location(&output, level);
+            redacts |= output.options().redacted.is_some();
+        }
+        if needs_location {
+            self.bypass.check_find_caller(logger)?;
+        }
+        Ok(Readers { handlers, needs_location, redacts })
+    }
+
+    /// Returns the record that the original method makes of a call.
+    #[cold]
+    fn record_of<'py>(
+        &self,
+        logger: &Bound<'py, PyAny>,
+        positional: &Bound<'py, PyTuple>,
+        keywords: Option<&Bound<'py, PyDict>>,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        let py = logger.py();
+        let collector = statics::import(py, "logdrive._accelerate")?
+            .call_method1(intern!(py, "RecordCollector"), (logger,))?;
+        self.original_of(&collector)?.call(positional, keywords)?;
+        collector.getattr(intern!(py, "record"))
+    }
+
+    #[inline]
+    fn may_be_named(&self, arguments: &Bound<'_, PyTuple>) -> bool {
+        let Ok(first) = arguments.get_borrowed_item(0) else { return false };
+        arguments.len() == 1
+            && values::common_scalar(&first).is_none()
+            && first.is_instance(self.mapping.bind(first.py())).unwrap_or(true)
     }
 
     /// Like `LogRecord.getMessage`.
     #[inline]
-    fn format<'py>(&self, call: &Call<'_, 'py>) -> PyResult<Content<'py>> {
+    fn format<'py>(&self, call: &Arguments<'_, 'py>) -> PyResult<Content<'py>> {
         if call.arguments.is_empty() {
             return Ok(Content::Object(call.message.str()?.into_any()));
         }
@@ -227,16 +263,33 @@ impl Accelerator {
         }
         let template = call.message.str()?;
         let first = call.arguments.get_borrowed_item(0)?;
-        let is_named = call.arguments.len() == 1
-            && values::common_scalar(&first).is_none()
-            && first.is_instance(self.mapping.bind(first.py()))?
-            && first.is_truthy()?;
+        let is_named = self.may_be_named(call.arguments) && first.is_truthy()?;
         let text = if is_named { template.rem(first) } else { template.rem(call.arguments) };
         text.map(Content::Object)
     }
 }
 
-impl<'a, 'py> Call<'a, 'py> {
+/// Passes the failure of a call to the handler, whose `handleError` takes a record.
+#[cold]
+fn report<'py>(
+    handler: &Bound<'py, RecordHandler>,
+    sent: PyResult<Option<Problem<'py>>>,
+    record: impl FnOnce() -> PyResult<Bound<'py, PyAny>>,
+) -> PyResult<()> {
+    match sent {
+        Ok(None) => return Ok(()),
+        Ok(Some(Problem { kind, error })) => {
+            handler.call_method1("_report", (record()?, kind, error))?
+        }
+        Err(error) if error.is_instance_of::<PyException>(handler.py()) => {
+            handler.call_method1("_fail", (record()?, error))?
+        }
+        Err(other) => return Err(other),
+    };
+    Ok(())
+}
+
+impl<'a, 'py> Arguments<'a, 'py> {
     /// Returns `None` for any other call, including one that the original method refuses.
     #[inline]
     fn parse(
@@ -247,14 +300,14 @@ impl<'a, 'py> Call<'a, 'py> {
     ) -> Option<Self> {
         let level = level.extract().ok().filter(|level| records::is_standard_level(*level))?;
         let arguments = arguments.cast_exact().ok()?;
-        let mut call = Self { level, message, arguments, extra: Vec::new() };
+        let mut call = Self { level, message, arguments, extra: None, has_stacklevel: false };
         let Some(keywords) = keywords else { return Some(call) };
         for (name, value) in keywords {
             match name.cast::<PyString>().ok()?.to_str().ok()? {
                 "extra" | "exc_info" if value.is_none() => {}
-                "extra" => call.extra = ordinary_extra(&value)?,
+                "extra" => call.extra = Some(ordinary_extra(&value)?),
                 "exc_info" | "stack_info" if value.extract().ok() == Some(false) => {}
-                "stacklevel" if value.extract::<i64>().is_ok() => {}
+                "stacklevel" => call.has_stacklevel = value.extract::<i64>().ok()? != 1,
                 _ => return None,
             }
         }
@@ -262,16 +315,14 @@ impl<'a, 'py> Call<'a, 'py> {
     }
 }
 
-/// Returns the entries of `extra`, which other code may change meanwhile. Returns `None` if it is
-/// not a plain dictionary, or if one of its names has a meaning in a `LogRecord`.
+/// Returns a copy of `extra`, which other code may change meanwhile. Returns `None` if it is not a
+/// plain dictionary, or if one of its names has a meaning in a `LogRecord`.
 #[inline]
-fn ordinary_extra<'py>(extra: &Bound<'py, PyAny>) -> Option<Entries<'py>> {
-    let dictionary = extra.cast_exact::<PyDict>().ok()?;
-    // PyO3's iterator panics if another thread resizes the dictionary.
-    let entries: Entries<'py> = with_critical_section(extra, || dictionary.iter().collect());
+fn ordinary_extra<'py>(extra: &Bound<'py, PyAny>) -> Option<Bound<'py, PyDict>> {
+    let entries = extra.cast_exact::<PyDict>().ok()?.copy().ok()?;
     let standard = records::standard_fields(extra.py()).ok()?;
     let is_ordinary = |name: &Bound<'py, PyAny>| {
         name.is_exact_instance_of::<PyString>() && standard.contains(name).is_ok_and(|has| !has)
     };
-    entries.iter().all(|(name, _)| is_ordinary(name)).then_some(entries)
+    entries.iter().all(|(name, _)| is_ordinary(&name)).then_some(entries)
 }

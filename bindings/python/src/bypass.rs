@@ -1,105 +1,148 @@
-//! Decides whether anything but one `logdrive.Handler` could observe the record of a `logging`
-//! call. If an attribute is missing or has an unexpected type, the answer is yes.
+//! Decides whether anything but logdrive's handlers could observe the record of a `logging` call.
+//! If an attribute is missing or has an unexpected type, the answer is yes.
+//!
+//! It reads the `__dict__` of loggers and handlers, so it runs none of their properties.
 
 use pyo3::prelude::*;
-use pyo3::types::{PyBool, PyDict, PyList, PyString};
+use pyo3::types::{PyBool, PyDict, PyInt, PyList, PyString};
 
-use crate::originals::{Attribute, Methods};
+use crate::obstacle::Obstacle;
+use crate::originals::{Attribute, Methods, Object};
 use crate::records::{self, RecordHandler};
 use crate::statics::intern;
 use crate::trace;
 
 /// Ends the search in a hierarchy of loggers that has a cycle.
-const ANCESTORS_MAX: usize = 64;
+pub(crate) const ANCESTORS_MAX: usize = 64;
 
-/// The native form of `logdrive._accelerate.Bypass`, which describes the fields.
+/// The native form of `logdrive._originals.Bypass`, which describes the fields.
 #[derive(FromPyObject)]
 pub(crate) struct Bypass {
-    of_logger: Methods,
+    of_making: Methods,
+    of_dispatch: Methods,
+    log_method: Methods,
+    find_caller: Methods,
     of_null_handler: Methods,
     null_handler_class: Py<PyAny>,
     record_class: Py<PyAny>,
     record_init: Attribute,
     logging_globals: Py<PyDict>,
+    get_frame: Py<PyAny>,
     has_nanosecond_clock: bool,
 }
 
 impl Bypass {
-    /// Returns the handler, if it alone would see a record of this `level` from `logger`, and would
-    /// send it unchanged.
+    /// Returns the handlers of a record of this `level` from `logger`, if all are logdrive's.
     #[inline]
-    pub(crate) fn only_reader<'py>(
+    pub(crate) fn readers<'py>(
         &self,
-        logger: &Bound<'py, PyAny>,
+        logger: &Object<'py>,
         level: i64,
-    ) -> Option<Bound<'py, RecordHandler>> {
-        let py = logger.py();
-        let handler = self.only_handler(logger, level)?;
-        let filters = logger.getattr(intern!(py, "filters")).ok()?;
-        let is_unobserved = filters.cast_exact::<PyList>().ok()?.is_empty()
-            && !flag(logger, intern!(py, "disabled"))?
-            && self.of_logger.are_in_place(logger)
-            && self.record_init.is_in_place(py)
-            && self.record_init.owner_lacks(intern!(py, "__setattr__"))
-            && self.has_plain_factory(py)?
-            && RecordHandler::sends_message_unchanged(&handler);
-        is_unobserved.then_some(handler)
+    ) -> Result<Vec<Bound<'py, RecordHandler>>, Obstacle<'py>> {
+        let mut readers = Vec::new();
+        visit_handlers(logger, level, |handler| {
+            if let Ok(ours) = handler.object.cast::<RecordHandler>() {
+                readers.push(ours.clone());
+            } else if !self.is_null_handler(&handler) {
+                return Err(Obstacle::OtherHandler(handler.object));
+            }
+            Ok(())
+        })?;
+        if readers.is_empty() { Err(Obstacle::NoHandler) } else { Ok(readers) }
     }
 
-    /// Visits the handlers as `Logger.callHandlers` does.
+    /// Checks that `logger` passes its records to its handlers as the framework does.
     #[inline]
-    fn only_handler<'py>(
-        &self,
-        logger: &Bound<'py, PyAny>,
-        level: i64,
-    ) -> Option<Bound<'py, RecordHandler>> {
-        let py = logger.py();
-        let mut found = None;
-        let mut logger = logger.clone();
-        for _ in 0..ANCESTORS_MAX {
-            let handlers = logger.getattr(intern!(py, "handlers")).ok()?;
-            for handler in handlers.cast_exact::<PyList>().ok()? {
-                let lowest: i64 = handler.getattr(intern!(py, "level")).ok()?.extract().ok()?;
-                if level < lowest || self.is_null_handler(&handler) {
-                    continue;
-                }
-                if found.is_some() {
-                    return None;
-                }
-                found = Some(handler.cast_into().ok()?);
-            }
-            let parent = logger.getattr(intern!(py, "parent")).ok()?;
-            if parent.is_none() || !flag(&logger, intern!(py, "propagate"))? {
-                return found;
-            }
-            logger = parent;
+    pub(crate) fn check_dispatch<'py>(&self, logger: &Object<'py>) -> Result<(), Obstacle<'py>> {
+        if flag(logger, intern!(logger.py(), "disabled"))? {
+            return Err(Obstacle::Disabled);
         }
-        None
+        self.of_dispatch.check(logger).map_err(Obstacle::LoggerMethod)
+    }
+
+    /// Checks that `_log` is the original, for a caller that does not come through it.
+    #[inline]
+    pub(crate) fn check_log_method<'py>(&self, logger: &Object<'py>) -> Result<(), Obstacle<'py>> {
+        self.log_method.check(logger).map_err(Obstacle::LoggerMethod)
+    }
+
+    /// Checks that `logger` finds a call's source location as the framework does.
+    pub(crate) fn check_find_caller<'py>(&self, logger: &Object<'py>) -> Result<(), Obstacle<'py>> {
+        self.find_caller.check(logger).map_err(Obstacle::LoggerMethod)
+    }
+
+    /// Checks that only the framework takes part in making and filtering the records of `logger`.
+    #[inline]
+    pub(crate) fn check_making<'py>(&self, logger: &Object<'py>) -> Result<(), Obstacle<'py>> {
+        let py = logger.py();
+        self.of_making.check(logger).map_err(Obstacle::LoggerMethod)?;
+        if has_filters(logger) {
+            return Err(Obstacle::LoggerFilter);
+        }
+        let init = &self.record_init;
+        if !init.is_in_place(py) || !init.owner_lacks(intern!(py, "__setattr__")) {
+            return Err(Obstacle::RecordClass);
+        }
+        if self.has_plain_factory(py) == Some(true) { Ok(()) } else { Err(Obstacle::RecordFactory) }
     }
 
     #[inline]
-    fn is_null_handler(&self, handler: &Bound<'_, PyAny>) -> bool {
-        handler.get_type().is(&self.null_handler_class)
-            && self.of_null_handler.are_in_place(handler)
+    fn is_null_handler(&self, handler: &Object<'_>) -> bool {
+        handler.object.get_type().is(&self.null_handler_class)
+            && self.of_null_handler.check(handler).is_ok()
     }
 
-    /// Returns whether the record factory is `LogRecord`, or our wrapper of it that adds the span.
+    /// Returns whether the record factory is `LogRecord`, or our wrapper of it.
     #[inline]
     fn has_plain_factory(&self, py: Python<'_>) -> Option<bool> {
-        let globals = self.logging_globals.bind(py);
-        let factory = globals.get_item(intern!(py, "_logRecordFactory")).ok()??;
+        let factory = self.global(intern!(py, "_logRecordFactory"))?;
         if factory.is(&self.record_class) {
             return Some(true);
         }
-        let helpers = trace::loaded_module(intern!(py, "logdrive._trace"))?;
+        let helpers = trace::loaded_module(intern!(py, "logdrive._creation"))?;
         Some(factory.is(helpers.getattr(intern!(py, "plain_factory")).ok()?))
+    }
+
+    /// Returns a variable of the module `logging`.
+    #[inline]
+    pub(crate) fn global<'py>(&self, name: &Bound<'py, PyString>) -> Option<Bound<'py, PyAny>> {
+        self.logging_globals.bind(name.py()).get_item(name).ok()?
+    }
+
+    /// Returns the innermost frame outside `logging` and any module that starts with `skipped`, or
+    /// the one that is `stacklevel - 1` such frames above it.
+    pub(crate) fn caller<'py>(
+        &self,
+        py: Python<'py>,
+        stacklevel: i64,
+        skipped: Option<&str>,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        let mut frame = self.get_frame.bind(py).call0()?;
+        let mut remaining = stacklevel;
+        loop {
+            let globals = frame.getattr(intern!(py, "f_globals"))?;
+            let is_in = |prefix| {
+                let name = globals.get_item(intern!(py, "__name__"));
+                name.is_ok_and(|it| it.extract::<&str>().is_ok_and(|it| it.starts_with(prefix)))
+            };
+            if !globals.is(&self.logging_globals) && !skipped.is_some_and(is_in) {
+                remaining -= 1;
+                if remaining <= 0 {
+                    return Ok(frame);
+                }
+            }
+            let outer = frame.getattr(intern!(py, "f_back"))?;
+            if outer.is_none() {
+                return Ok(frame);
+            }
+            frame = outer;
+        }
     }
 
     /// Reads the clock that `LogRecord` reads, which tests often replace.
     #[inline]
     pub(crate) fn now(&self, py: Python<'_>) -> PyResult<Option<u64>> {
-        let globals = self.logging_globals.bind(py);
-        let Some(time) = globals.get_item(intern!(py, "time"))? else { return Ok(None) };
+        let Some(time) = self.global(intern!(py, "time")) else { return Ok(None) };
         let seconds = if self.has_nanosecond_clock {
             time.call_method0(intern!(py, "time_ns"))?.extract().map(|nanos: f64| nanos / 1e9)
         } else {
@@ -109,12 +152,52 @@ impl Bypass {
     }
 }
 
+/// Visits the handlers that accept `level`, as `Logger.callHandlers` does.
 #[inline]
-fn flag(owner: &Bound<'_, PyAny>, name: &Bound<'_, PyString>) -> Option<bool> {
-    let value = owner.getattr(name).ok()?;
+pub(crate) fn visit_handlers<'py>(
+    logger: &Object<'py>,
+    level: i64,
+    mut visit: impl FnMut(Object<'py>) -> Result<(), Obstacle<'py>>,
+) -> Result<(), Obstacle<'py>> {
+    let py = logger.py();
+    let mut logger = logger.clone();
+    for _ in 0..ANCESTORS_MAX {
+        let handlers = logger.get(intern!(py, "handlers"))?;
+        for handler in handlers.cast_exact::<PyList>().map_err(|_| Obstacle::Unusual)? {
+            let handler = Object::of(handler)?;
+            if level >= number(&handler.get(intern!(py, "level"))?)? {
+                visit(handler)?;
+            }
+        }
+        let parent = logger.get(intern!(py, "parent"))?;
+        if parent.is_none() || !flag(&logger, intern!(py, "propagate"))? {
+            return Ok(());
+        }
+        logger = Object::of(parent)?;
+    }
+    Err(Obstacle::Unusual)
+}
+
+/// Returns `true` also if the filters of a logger or handler cannot be read.
+#[inline]
+pub(crate) fn has_filters(owner: &Object<'_>) -> bool {
+    let filters = owner.get(intern!(owner.py(), "filters"));
+    !filters.is_ok_and(|filters| filters.cast_exact::<PyList>().is_ok_and(|list| list.is_empty()))
+}
+
+/// Converts an `int`, without calling the `__index__` of any other object.
+#[inline]
+pub(crate) fn number<'py>(value: &Bound<'py, PyAny>) -> Result<i64, Obstacle<'py>> {
+    let number = value.cast::<PyInt>().map_err(|_| Obstacle::Unusual)?;
+    number.extract().map_err(|_| Obstacle::Unusual)
+}
+
+#[inline]
+fn flag<'py>(owner: &Object<'py>, name: &Bound<'py, PyString>) -> Result<bool, Obstacle<'py>> {
+    let value = owner.get(name)?;
     match value.cast::<PyBool>() {
-        Ok(flag) => Some(flag.is_true()),
+        Ok(flag) => Ok(flag.is_true()),
         // `fileConfig` sets `propagate` to a number.
-        Err(_) => value.extract().ok().map(|number: i64| number != 0),
+        Err(_) => Ok(number(&value)? != 0),
     }
 }

@@ -3,7 +3,8 @@
 //!
 //! `handle` wraps the core's client, and `logger` and `client` are the Python
 //! classes. `attributes`, `values` and `text` convert Python objects, `records` converts
-//! `logging.LogRecord`s, `accelerator` and `bypass` skip them, and `notices` reports warnings.
+//! `logging.LogRecord`s, `accelerator`, `bypass` and `calls` skip them, `hook` and `stand_ins`
+//! record disabled calls, and `notices` reports warnings.
 //!
 //! Invariants: logdrive's threads never touch the interpreter, every blocking call detaches from
 //! it, and a log call raises no `Exception`.
@@ -18,17 +19,22 @@ mod accelerator;
 mod attributes;
 mod bound;
 mod bypass;
+mod calls;
 mod client;
 mod errors;
 mod following;
 mod handle;
+mod hook;
 mod logger;
 mod notices;
+mod obstacle;
 mod origin;
 mod originals;
 mod percent;
 mod records;
+mod requests;
 mod shapes;
+mod stand_ins;
 mod statics;
 mod stats;
 mod text;
@@ -39,10 +45,10 @@ mod values;
 #[pymodule]
 mod _native {
     use logdrive_core::internals::client::set_wait_hook;
-    use logdrive_core::internals::sys::forced_unwind;
+    use logdrive_core::internals::sys::{forced_unwind, fork};
     use pyo3::prelude::*;
 
-    use crate::{handle, statics};
+    use crate::{handle, logger, requests, statics};
 
     #[pymodule_export]
     use crate::accelerator::Accelerator;
@@ -50,6 +56,8 @@ mod _native {
     use crate::client::Client;
     #[pymodule_export]
     use crate::following::Following;
+    #[pymodule_export]
+    use crate::hook::Hook;
     #[pymodule_export]
     use crate::logger::Logger;
     #[pymodule_export]
@@ -81,6 +89,27 @@ mod _native {
     #[pyfunction]
     fn _dump_for_exception() {
         logdrive_core::Client::dump_all_for_exception();
+    }
+
+    /// Notes that records may have the ID of a request from now on.
+    #[pyfunction]
+    fn _expect_request_ids() {
+        requests::expect_ids();
+    }
+
+    /// Sleeps like `time.sleep`, which tests replace.
+    #[pyfunction]
+    fn _pause(py: Python<'_>, seconds: f64) -> PyResult<()> {
+        forced_unwind::park_instead();
+        let duration = logger::deadline(seconds)?;
+        py.detach(|| std::thread::sleep(duration));
+        Ok(())
+    }
+
+    /// Returns a number that differs from that of each ancestor process.
+    #[pyfunction]
+    fn _process_number() -> u64 {
+        fork::generation()
     }
 
     /// Returns whether `_flush_at_exit` was called in this process.

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use logdrive_core::internals::client::Inlet;
 use logdrive_core::internals::client::site::Envelope;
-use logdrive_core::internals::record::value::{Fields, FieldsBuf};
+use logdrive_core::internals::record::directives::{Origin, Threshold};
+use logdrive_core::internals::record::value::{Fields, FieldsBuf, Value};
 use logdrive_core::internals::record::{Margins, Structured, Tag};
 use logdrive_core::internals::sys::forced_unwind;
 use logdrive_core::{Code, Severity};
@@ -19,9 +20,11 @@ use crate::bound::BoundFields;
 use crate::errors::exception;
 use crate::following::Following;
 use crate::handle::Handle;
+use crate::origin::Source;
+use crate::requests::{self, ID_NAME, Request};
 use crate::statics::{self, intern};
 use crate::text::{Defects, Text};
-use crate::{origin, shapes, stats, trace};
+use crate::{shapes, stats, trace};
 
 /// The longest timeout in seconds, about thirty years.
 const TIMEOUT_MAX: f64 = 1e9;
@@ -43,7 +46,7 @@ pub(crate) struct Logger {
     /// truncates oversized records, and by default waits for room in the ring.
     is_adapter: bool,
     /// An adapter's function that returns the logger name, file and line of the current call, as
-    /// the `fields` of [`Logger::write`].
+    /// for [`Source::Record`].
     find_origin: Option<Py<PyAny>>,
     /// Whether a message without keywords is a finished line, which a destination writes as it is.
     marks_lines: bool,
@@ -75,32 +78,37 @@ impl Logger {
     /// Logs `record` with the attributes from `bind`.
     ///
     /// Returns `Ok(false)` if a per-logger level or the rate limit filters the record out. An error
-    /// means that the record was refused, and has already been counted in the statistics. `fields`
-    /// is the `__dict__` of the `logging.LogRecord`, if the record came from one.
+    /// means that the record was refused, and has already been counted in the statistics.
     #[inline]
-    pub(crate) fn write(
+    pub(crate) fn write<'py>(
         &self,
+        py: Python<'py>,
         severity: Severity,
         key: Option<&[u8]>,
-        (record, fields): (Structured<'_>, Option<&Bound<'_, PyDict>>),
+        (record, source): (Structured<'_>, Source<'_, 'py>),
     ) -> Result<bool, Code> {
         let inlet = self.inlet();
-        let merged;
+        let (merged, mut with_id);
         let mut record = record;
         if !self.bound.is_empty() {
             merged = self.bound.merged(record.fields);
             record.fields = merged.fields();
         }
-        let route = match fields.is_some() || inlet.needs_origin(severity) {
-            true => match origin::route(inlet, severity, record.fields, fields) {
+        let has_origin = !matches!(source, Source::Direct(_));
+        let route = match has_origin || inlet.needs_origin(severity) {
+            true => match source.route(inlet, severity, record.fields) {
                 None => return Ok(false),
                 route => route,
             },
             false => None,
         };
-        let is_plain =
-            key.is_none() && record.fields.is_empty() && record.time.is_none() && !self.is_adapter;
-        let (route, tag) = match route {
+        let needs_request = self.needs_request();
+        let is_plain = key.is_none()
+            && record.fields.is_empty()
+            && record.time.is_none()
+            && !self.is_adapter
+            && !needs_request;
+        let (route, mut tag) = match route {
             Some(routed) => routed,
             None if is_plain => return self.native.log(severity, record.text).map(|()| true),
             None => match inlet.route_fields(severity, record.fields) {
@@ -108,7 +116,29 @@ impl Logger {
                 None => return Ok(true),
             },
         };
+        if needs_request {
+            let request = Request::of(py, source).unwrap_or_default();
+            if self.has_recorder() {
+                tag = request.tagged(tag, source.values(), self.bound.fields()).unwrap_or(tag);
+            }
+            if let Some(id) = request.id().filter(|_| record.fields.get(ID_NAME).is_none()) {
+                with_id = FieldsBuf::unbounded();
+                with_id.extend(record.fields);
+                with_id.push(ID_NAME, Value::String(id));
+                record.fields = with_id.fields();
+            }
+        }
         inlet.write_message(route, key, record, self.is_adapter, tag).map(|()| true)
+    }
+
+    #[inline]
+    fn has_recorder(&self) -> bool {
+        self.inlet().levels().recorder_threshold() != Threshold::OFF
+    }
+
+    #[inline]
+    fn needs_request(&self) -> bool {
+        self.has_recorder() || requests::have_ids()
     }
 
     #[inline]
@@ -126,7 +156,8 @@ impl Logger {
         keywords: &Bound<'_, PyDict>,
     ) -> Option<Result<(), Code>> {
         let inlet = self.inlet();
-        if self.is_adapter || !self.bound.is_empty() || inlet.needs_origin(severity) {
+        let is_general = self.is_adapter || !self.bound.is_empty() || self.needs_request();
+        if is_general || inlet.needs_origin(severity) {
             return None;
         }
         shapes::with_values(text, keywords, inlet.options().sends_types, |id, values| {
@@ -205,11 +236,12 @@ impl Logger {
         let origin = self.origin(py);
         let origin = origin.or_else(|error| defects.keep(py, error).map(|()| None))?;
         let origin = origin.as_ref();
+        let source = origin.map_or(Source::Direct(keywords), Source::Record);
         let record = Structured { fields: Fields::default(), time: None, text: text.bytes() };
         let is_line = self.marks_lines && keywords.is_none_or(|it| it.is_empty());
         let shows_location = self.inlet().options().shows_location;
         let written = if keywords.is_none() && span.is_none() && !is_line && !shows_location {
-            self.write(severity, key, (record, origin))
+            self.write(py, severity, key, (record, source))
         } else if let (Some(keywords), None, None) = (keywords, key, &span)
             && !shows_location
             && let Some(written) = self.write_registered(severity, record.text, keywords)
@@ -230,11 +262,8 @@ impl Logger {
             if shows_location {
                 attributes.put_location(py, keywords, origin)?;
             }
-            self.write(
-                severity,
-                key,
-                (Structured { fields: attributes.fields(), ..record }, origin),
-            )
+            let record = Structured { fields: attributes.fields(), ..record };
+            self.write(py, severity, key, (record, source))
         };
         if let Some(error) = defects.value {
             self.client.tolerate(py, *error)?;
@@ -605,6 +634,24 @@ impl Logger {
             true => self.inlet().levels().level_override().to_string(),
             false => self.inlet().levels().read_level_override().to_string(),
         })
+    }
+
+    /// Returns whether `logdrive level` has enabled this level for a logger or source file.
+    fn _override_enables(&self, level: i64, logger: &str, file: &Bound<'_, PyString>) -> bool {
+        let origin = Origin { file: crate::origin::bytes(file), ..Origin::logger(logger) };
+        self.inlet().levels().override_enables(severity_from_number(level), origin)
+    }
+
+    /// Ships the flight recorder's records of the request with this number.
+    fn _ship_trail(&self, request: u64) {
+        forced_unwind::park_instead();
+        self.inlet().ship_trail(Tag::default().in_span(request));
+    }
+
+    /// A number that only the loggers of the same client in the core have.
+    #[getter]
+    fn _client_number(&self) -> usize {
+        std::ptr::from_ref(self.inlet().options()).addr()
     }
 
     fn _follow(&self) -> Following {

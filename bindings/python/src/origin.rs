@@ -1,73 +1,126 @@
-//! Tells the core where a record comes from, for level directives, the rate limit and
-//! `logdrive sites`.
+//! Tells the core where a record comes from, for level directives, the rate limit,
+//! `logdrive sites` and the flight recorder.
 
 use logdrive_core::Severity;
 use logdrive_core::internals::client::levels::Route;
 use logdrive_core::internals::client::{Call, Inlet};
-use logdrive_core::internals::record::directives::{Origin, Threshold};
-use logdrive_core::internals::record::value::{Fields, FieldsBuf, Value};
+use logdrive_core::internals::record::directives::Origin;
+use logdrive_core::internals::record::value::{Fields, Value};
 use logdrive_core::internals::record::{SiteTag, Tag};
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
 
-use crate::statics::{self, intern};
+use crate::statics::intern;
 
 /// The field that holds the application's own level, if the framework may have passed on a record
-/// below it only for logdrive.
+/// below it only for logdrive. Only records that no other handler sees have it.
 pub(crate) const OWN_LEVEL_FIELD: &str = "_logdrive_own_level";
+/// The value of that field for a call that only the flight recorder may keep.
+const DISABLED: u32 = 1001;
 
-/// Applies the per-logger levels and the rate limit to a record. Returns `None` if they filter it
-/// out, and otherwise the arguments for `Inlet::write_message`.
-///
-/// The file and line come from `fields`, which are named as in a `logging.LogRecord`. So does the
-/// logger name, unless the record has the attribute `logger`.
-#[inline(never)]
-pub(crate) fn route(
+/// What a record is made of.
+#[derive(Clone, Copy)]
+pub(crate) enum Source<'a, 'py> {
+    /// A call of a `logdrive.Logger`, with its keywords.
+    Direct(Option<&'a Bound<'py, PyDict>>),
+    /// The `__dict__` of a `logging.LogRecord`, or an adapter's fields with the same names.
+    Record(&'a Bound<'py, PyDict>),
+    /// A call of `logging` that has no `LogRecord`.
+    Call {
+        location: Option<&'a Location<'py>>,
+        extra: Option<&'a Bound<'py, PyDict>>,
+        /// Whether the application has disabled it, so that only the flight recorder keeps it.
+        is_disabled: bool,
+    },
+}
+
+/// The place of a call in the source.
+pub(crate) struct Location<'py> {
+    pub(crate) file: Bound<'py, PyString>,
+    pub(crate) line: u32,
+    pub(crate) function: Bound<'py, PyAny>,
+}
+
+impl<'py> Location<'py> {
+    pub(crate) fn of(frame: &Bound<'py, PyAny>) -> PyResult<Self> {
+        let py = frame.py();
+        let code = frame.getattr(intern!(py, "f_code"))?;
+        Ok(Self {
+            file: code.getattr(intern!(py, "co_filename"))?.cast_into()?,
+            line: frame.getattr(intern!(py, "f_lineno"))?.extract().unwrap_or(0),
+            function: code.getattr(intern!(py, "co_name"))?,
+        })
+    }
+}
+
+impl<'a, 'py> Source<'a, 'py> {
+    /// Returns the values that the application has passed by name, and possibly others.
+    pub(crate) fn values(self) -> Option<&'a Bound<'py, PyDict>> {
+        match self {
+            Self::Direct(values) | Self::Call { extra: values, .. } => values,
+            Self::Record(fields) => Some(fields),
+        }
+    }
+
+    /// Applies the per-logger levels and the rate limit to a record. Returns `None` if they filter
+    /// it out, and otherwise the arguments for `Inlet::write_message`.
+    ///
+    /// The attribute `logger` comes before the source's own logger name.
+    #[inline(never)]
+    pub(crate) fn route(
+        self,
+        inlet: Inlet<'_>,
+        severity: Severity,
+        attributes: Fields<'_>,
+    ) -> Option<(Route, Tag)> {
+        let logger = match attributes.get("logger") {
+            Some(Value::String(name)) => Some(name),
+            _ => None,
+        };
+        let (location, is_disabled) = match self {
+            Self::Record(fields) => return route_record(inlet, severity, logger, fields),
+            Self::Direct(_) => (None, false),
+            Self::Call { location, is_disabled, .. } => (location, is_disabled),
+        };
+        let file = location.map_or(&[][..], |it| bytes(&it.file));
+        let origin = Origin { logger: logger.unwrap_or_default(), module: b"", file };
+        let line = location.map_or(0, |it| it.line);
+        let route = match is_disabled {
+            true => inlet.route_to_recorder(severity, origin)?,
+            false => inlet.route(severity, Call { origin, line, ..Call::default() })?,
+        };
+        let site = location.map_or(SiteTag::default(), |_| SiteTag::new(origin, line, b""));
+        Some((route, site.into()))
+    }
+}
+
+fn route_record(
     inlet: Inlet<'_>,
     severity: Severity,
-    attributes: Fields<'_>,
-    fields: Option<&Bound<'_, PyDict>>,
+    logger: Option<&[u8]>,
+    fields: &Bound<'_, PyDict>,
 ) -> Option<(Route, Tag)> {
-    let own_name = match attributes.get("logger") {
-        Some(Value::String(name)) => Some(name),
-        _ => None,
-    };
-    let Some(fields) = fields else {
-        let origin = Origin { logger: own_name.unwrap_or_default(), ..Origin::default() };
-        let route = inlet.route(severity, Call { origin, ..Call::default() })?;
-        return Some((route, Tag::default()));
-    };
     let py = fields.py();
     let text = |name| fields.get_item(name).ok()??.cast_into::<PyString>().ok();
     let number = |name| fields.get_item(name).ok()??.extract::<u32>().ok();
-    let name = own_name.is_none().then(|| text(intern!(py, "name"))).flatten();
+    let name = logger.is_none().then(|| text(intern!(py, "name"))).flatten();
     let file = text(intern!(py, "pathname"));
-    let [name, file] = [&name, &file].map(|it| it.as_ref()?.to_str().ok().map(str::as_bytes));
-    let [name, file] = [own_name.or(name), file].map(Option::unwrap_or_default);
-    let origin = Origin { logger: name, module: b"", file };
+    let logger = logger.or(name.as_ref().map(bytes)).unwrap_or_default();
+    let origin = Origin { logger, module: b"", file: file.as_ref().map_or(&[], bytes) };
     let line = number(intern!(py, "lineno")).unwrap_or(0);
     let own_level = number(intern!(py, OWN_LEVEL_FIELD));
-    let is_hidden = own_level.is_some_and(|own| severity as u32 * 10 < own);
-    let route = inlet.route(severity, Call { origin, line, template: b"", is_hidden })?;
-    let tag = Tag::from(SiteTag::new(origin, line, b""));
-    if inlet.levels().recorder_threshold() == Threshold::OFF {
-        return Some((route, tag));
-    }
-    Some((route, with_request(tag, fields).unwrap_or(tag)))
+    let route = match own_level {
+        Some(DISABLED) => inlet.route_to_recorder(severity, origin)?,
+        _ => {
+            let is_hidden = own_level.is_some_and(|own| severity as u32 * 10 < own);
+            inlet.route(severity, Call { origin, line, template: b"", is_hidden })?
+        }
+    };
+    Some((route, SiteTag::new(origin, line, b"").into()))
 }
 
-/// Adds the request of a record to its `tag`. With a custom formatter, the record's attributes do
-/// not show it.
-fn with_request(tag: Tag, fields: &Bound<'_, PyDict>) -> PyResult<Tag> {
-    let py = fields.py();
-    let requests = statics::import(py, "logdrive._requests")?;
-    if let Some(number) = requests.call_method0(intern!(py, "current"))?.extract()? {
-        return Ok(tag.in_span(number));
-    }
-    let mut texts = FieldsBuf::default();
-    let candidates = requests.call_method1(intern!(py, "possible_ids"), (fields,))?;
-    for (name, text) in candidates.extract::<Vec<(String, String)>>()? {
-        texts.push(&name, Value::String(text.as_bytes()));
-    }
-    Ok(tag.in_request(texts.fields()))
+/// Returns the UTF-8 of a name or path, or nothing if it has a lone surrogate.
+#[inline]
+pub(crate) fn bytes<'a>(text: &'a Bound<'_, PyString>) -> &'a [u8] {
+    text.to_str().map_or(&[], str::as_bytes)
 }

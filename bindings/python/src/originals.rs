@@ -6,21 +6,54 @@
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
 
+use crate::accelerator::Accelerator;
+use crate::obstacle::Obstacle;
 use crate::statics::intern;
+
+/// An object with its `__dict__`.
+#[derive(Clone)]
+pub(crate) struct Object<'py> {
+    pub(crate) object: Bound<'py, PyAny>,
+    pub(crate) attributes: Bound<'py, PyDict>,
+}
+
+impl<'py> Object<'py> {
+    #[inline]
+    pub(crate) fn of(object: Bound<'py, PyAny>) -> Result<Self, Obstacle<'py>> {
+        let attributes = attributes_of(&object).ok_or(Obstacle::Unusual)?;
+        Ok(Self { object, attributes })
+    }
+
+    #[inline]
+    pub(crate) fn py(&self) -> Python<'py> {
+        self.object.py()
+    }
+
+    /// Returns an attribute of the object itself, and not of its class.
+    #[inline]
+    pub(crate) fn get(
+        &self,
+        name: &Bound<'py, PyString>,
+    ) -> Result<Bound<'py, PyAny>, Obstacle<'py>> {
+        self.attributes.get_item(name).ok().flatten().ok_or(Obstacle::Unusual)
+    }
+}
 
 /// The name and original function of some methods of a class.
 #[derive(FromPyObject)]
 pub(crate) struct Methods(Vec<(Py<PyString>, Py<PyAny>)>);
 
 impl Methods {
-    /// Returns whether neither `object` nor its class has replaced any of the methods.
+    /// Fails with the name of a method that `object` or its class has replaced.
     #[inline]
-    pub(crate) fn are_in_place(&self, object: &Bound<'_, PyAny>) -> bool {
-        let class = object.get_type();
-        let Some(attributes) = attributes_of(object) else { return false };
-        self.0.iter().all(|(name, original)| {
-            attributes.contains(name).is_ok_and(|has| !has) && has(&class, name, original)
-        })
+    pub(crate) fn check<'py>(&self, object: &Object<'py>) -> Result<(), Bound<'py, PyString>> {
+        let class = object.object.get_type();
+        for (name, original) in &self.0 {
+            if object.attributes.contains(name).unwrap_or(true) || !has(&class, name, original) {
+                return Err(name.bind(object.py()).clone());
+            }
+        }
+        Ok(())
     }
 }
 
@@ -58,23 +91,23 @@ pub(crate) struct Originals {
 }
 
 impl Originals {
-    /// Returns whether `handler` and the `logging` module have all the original methods.
+    /// Returns whether `handler` and the `logging` module have the original methods for locks and
+    /// tracebacks.
     #[inline]
-    pub(crate) fn are_in_place(&self, handler: &Bound<'_, PyAny>) -> bool {
-        let py = handler.py();
-        self.keep_messages(handler)
-            && self.of_locking.are_in_place(handler)
-            && self.of_traces.iter().all(|attribute| attribute.is_in_place(py))
+    pub(crate) fn keep_the_rest(&self, handler: &Object<'_>) -> bool {
+        self.of_locking.check(handler).is_ok()
+            && self.of_traces.iter().all(|attribute| attribute.is_in_place(handler.py()))
     }
 
-    /// Like [`Originals::are_in_place`], for the methods that see a record without a traceback.
+    /// Checks the methods that see a record without a traceback.
     #[inline]
-    pub(crate) fn keep_messages(&self, handler: &Bound<'_, PyAny>) -> bool {
+    pub(crate) fn check_messages<'py>(&self, handler: &Object<'py>) -> Result<(), Obstacle<'py>> {
         let py = handler.py();
-        self.of_handler.are_in_place(handler)
-            && self.default_formatter.is_in_place(py)
+        self.of_handler.check(handler).map_err(Obstacle::HandlerMethod)?;
+        let are_in_place = self.default_formatter.is_in_place(py)
             && self.formatter_attributes.bind(py).len() == self.formatter_attribute_count
-            && self.of_messages.iter().all(|attribute| attribute.is_in_place(py))
+            && self.of_messages.iter().all(|attribute| attribute.is_in_place(py));
+        if are_in_place { Ok(()) } else { Err(Obstacle::Formatting) }
     }
 
     /// Returns whether `formatter` is an unmodified `logging.Formatter("%(message)s")`.
@@ -102,7 +135,8 @@ fn attributes_of<'py>(object: &Bound<'py, PyAny>) -> Option<Bound<'py, PyDict>> 
     object.getattr(intern!(object.py(), "__dict__")).ok()?.cast_into().ok()
 }
 
+/// An `Accelerator` behaves as the original does.
 #[inline]
 fn has(owner: &Bound<'_, PyAny>, name: &Py<PyString>, original: &Py<PyAny>) -> bool {
-    owner.getattr(name).is_ok_and(|current| current.is(original))
+    owner.getattr(name).is_ok_and(|it| it.is(original) || it.is_exact_instance_of::<Accelerator>())
 }

@@ -4,10 +4,9 @@
 //! goes to the handler's `_fail`, which follows `logging.Handler.handleError`. Refusals and altered
 //! values go to its `_report`, which suppresses repeats.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{OnceLock, PoisonError, RwLock};
 
-use logdrive_core::Severity;
 use logdrive_core::internals::client::{Inlet, RecordOptions};
 use logdrive_core::internals::record::Structured;
 use logdrive_core::internals::record::value::FieldsBuf;
@@ -16,14 +15,17 @@ use logdrive_core::internals::sys::{forced_unwind, fork};
 use pyo3::IntoPyObjectExt;
 use pyo3::exceptions::{PyException, PyTypeError};
 use pyo3::prelude::*;
-use pyo3::types::{PyDict, PyFrozenSet, PyList, PyString, PyTuple};
+use pyo3::types::{PyDict, PyFrozenSet, PyString, PyTuple};
 
 use crate::attributes::Attributes;
+use crate::handle::Handle;
 use crate::logger::{Logger, severity_from_number};
-use crate::originals::Originals;
+use crate::obstacle::Obstacle;
+use crate::origin::Source;
+use crate::originals::{Object, Originals};
 use crate::statics::{self, intern};
 use crate::text::{Defects, Text};
-use crate::{origin, trace, values};
+use crate::{bypass, origin, trace, values};
 
 static STANDARD: SetOnce<(usize, Py<PyFrozenSet>)> = SetOnce::new();
 
@@ -34,11 +36,44 @@ pub(crate) struct RecordHandler {
     /// only briefly and with the GIL, so a forked child never inherits it locked.
     target: RwLock<Option<Target>>,
     /// What the fast path skips. If it is unset, every record goes through `Handler.emit`.
-    originals: OnceLock<Originals>,
+    fast_path: OnceLock<FastPath>,
+    /// The fields of [`Wanted`].
+    recorder: AtomicI64,
+    paths: AtomicI64,
     /// Identifies the process, by its `fork::generation`, in which this handler last subscribed to
     /// changes from the `logdrive level` command. It is 0 until then. A forked child sees a
     /// mismatch and subscribes again.
     followed_in: AtomicU64,
+}
+
+struct FastPath {
+    originals: Originals,
+    /// Whether the handler has an option that only its `emit` supports.
+    needs_emit: bool,
+}
+
+/// The lowest levels of the disabled calls that a handler wants.
+#[derive(Clone, Copy)]
+pub(crate) struct Wanted {
+    /// For the flight recorder's automatic form.
+    pub(crate) recorder: i64,
+    /// For a temporary rule that names a source file.
+    pub(crate) paths: i64,
+}
+
+impl Wanted {
+    #[inline]
+    pub(crate) fn lowest(self) -> i64 {
+        self.recorder.min(self.paths)
+    }
+}
+
+/// How a handler that runs none of the application's code writes a record without a traceback.
+pub(crate) enum Style<'py> {
+    /// As its message and extras.
+    Message,
+    /// In a way that only `Handler.emit` supports, for this reason.
+    Emit(Obstacle<'py>),
 }
 
 struct Target {
@@ -55,7 +90,9 @@ impl RecordHandler {
         forced_unwind::park_instead();
         Self {
             target: RwLock::new(None),
-            originals: OnceLock::new(),
+            fast_path: OnceLock::new(),
+            recorder: AtomicI64::new(i64::MAX),
+            paths: AtomicI64::new(i64::MAX),
             followed_in: AtomicU64::new(0),
         }
     }
@@ -75,10 +112,18 @@ impl RecordHandler {
     }
 
     /// Lets `handle` bypass `emit` while these methods are in place.
-    fn _enable_fast_path(&self, originals: &Bound<'_, PyAny>) -> PyResult<()> {
+    fn _enable_fast_path(&self, originals: &Bound<'_, PyAny>, needs_emit: bool) -> PyResult<()> {
         forced_unwind::park_instead();
-        let _set_by_an_earlier_init = self.originals.set(originals.extract()?);
+        let fast_path = FastPath { originals: originals.extract()?, needs_emit };
+        let _set_by_an_earlier_init = self.fast_path.set(fast_path);
         Ok(())
+    }
+
+    /// Sets the levels of [`Wanted`].
+    fn _want_disabled(&self, recorder: i64, paths: i64) {
+        // Relaxed, both: the levels guard no other data.
+        self.recorder.store(recorder, Ordering::Relaxed);
+        self.paths.store(paths, Ordering::Relaxed);
     }
 
     /// Like `logging.Handler.handle`. The fast path takes no lock.
@@ -88,7 +133,7 @@ impl RecordHandler {
     ) -> PyResult<Bound<'py, PyAny>> {
         forced_unwind::park_instead();
         let py = slf.py();
-        let Some(originals) = Self::fast_path(slf, record)? else {
+        let Some(originals) = Self::fast_path(slf, record) else {
             return slf.call_method1(intern!(py, "_handle_formatted"), (record,));
         };
         match write(slf, record, Message::OfRecord(originals), true) {
@@ -129,8 +174,11 @@ impl RecordHandler {
         forced_unwind::park_instead();
         let output = Output::reopened(slf)?;
         let level = level_number(fields)?;
-        let problem =
-            output.send(level, created(fields), Some(fields), |options, attributes| {
+        let problem = output.send(
+            level,
+            created(fields),
+            Source::Record(fields),
+            |options, attributes| {
                 output.put_origin(fields, level, attributes)?;
                 match line.is_some() && options.writes_only_lines {
                     true => put_secrets(extra, options, attributes)?,
@@ -145,7 +193,8 @@ impl RecordHandler {
                     attributes.put_line(Text::of(&text)?.bytes(), Text::of(line)?.bytes());
                 }
                 Ok(Content::Object(text))
-            })?;
+            },
+        )?;
         Ok(problem.map(|Problem { kind, error }| (kind, error)))
     }
 }
@@ -153,36 +202,52 @@ impl RecordHandler {
 impl RecordHandler {
     /// Returns the methods that the fast path skips, or `None` if `record` cannot take it.
     #[inline]
-    fn fast_path<'a>(
-        slf: &'a Bound<'_, Self>,
-        record: &Bound<'_, PyAny>,
-    ) -> PyResult<Option<&'a Originals>> {
+    fn fast_path<'a>(slf: &'a Bound<'_, Self>, record: &Bound<'_, PyAny>) -> Option<&'a Originals> {
         let py = slf.py();
-        let Some(originals) = slf.get().originals.get() else { return Ok(None) };
-        // `emit` unpacks the event dictionaries of structlog.
-        let is_dictionary = |message: Bound<'_, PyAny>| message.is_instance_of::<PyDict>();
-        let applies = has_no_filters(slf)
-            && slf.getattr(intern!(py, "formatter"))?.is_none()
-            && originals.are_in_place(slf)
-            && !record.getattr(intern!(py, "msg")).is_ok_and(is_dictionary);
-        Ok(applies.then_some(originals))
+        let originals = &slf.get().fast_path.get()?.originals;
+        let handler = Object::of(slf.clone().into_any()).ok()?;
+        let applies = handler.get(intern!(py, "formatter")).ok()?.is_none()
+            && matches!(Self::style(slf), Ok(Style::Message))
+            && originals.keep_the_rest(&handler)
+            // `emit` unpacks the event dictionaries of structlog.
+            && !record.getattr(intern!(py, "msg")).ok()?.is_instance_of::<PyDict>();
+        let redacts = || Output::of(slf).is_ok_and(|output| output.options().redacted.is_some());
+        // `emit` hides named arguments.
+        let is_positional = || {
+            record.get_type().is(&originals.record_class)
+                && record
+                    .getattr(intern!(py, "args"))
+                    .is_ok_and(|it| it.is_instance_of::<PyTuple>())
+        };
+        (applies && (!redacts() || is_positional())).then_some(originals)
     }
 
-    /// Returns whether the handler would send a record without a traceback as its message and
-    /// extras, without showing it to the application's code.
+    /// Fails if the handler would show a record without a traceback to the application's code,
+    /// other than its formatter.
     #[inline]
-    pub(crate) fn sends_message_unchanged(slf: &Bound<'_, Self>) -> bool {
-        let Some(originals) = slf.get().originals.get() else { return false };
-        let writes_lines = || {
-            let target = slf.get().target(slf.py());
-            target.is_ok_and(|(it, _)| Inlet::of(&it.get().client().core).options().writes_lines)
-        };
-        let is_plain = |formatter: Bound<'_, PyAny>| {
-            formatter.is_none() || !writes_lines() && originals.is_plain(&formatter) == Some(true)
-        };
-        has_no_filters(slf)
-            && slf.getattr(intern!(slf.py(), "formatter")).is_ok_and(is_plain)
-            && originals.keep_messages(slf)
+    pub(crate) fn style<'py>(slf: &Bound<'py, Self>) -> Result<Style<'py>, Obstacle<'py>> {
+        let FastPath { originals, needs_emit } =
+            slf.get().fast_path.get().ok_or(Obstacle::HandlerOption)?;
+        let handler = Object::of(slf.clone().into_any())?;
+        if bypass::has_filters(&handler) {
+            return Err(Obstacle::HandlerFilter);
+        }
+        originals.check_messages(&handler)?;
+        if *needs_emit {
+            return Ok(Style::Emit(Obstacle::HandlerOption));
+        }
+        let formatter = handler.get(intern!(slf.py(), "formatter"))?;
+        let is_plain = formatter.is_none()
+            || Output::of(slf).is_ok_and(|output| !output.options().writes_lines)
+                && originals.is_plain(&formatter) == Some(true);
+        Ok(if is_plain { Style::Message } else { Style::Emit(Obstacle::Formatter) })
+    }
+
+    #[inline]
+    pub(crate) fn wanted(&self) -> Wanted {
+        // Relaxed, both: see `_want_disabled`.
+        let recorder = self.recorder.load(Ordering::Relaxed);
+        Wanted { recorder, paths: self.paths.load(Ordering::Relaxed) }
     }
 
     /// Returns the logger, and whether to add source locations.
@@ -194,12 +259,6 @@ impl RecordHandler {
             None => Err(PyTypeError::new_err("the handler was not initialised")),
         }
     }
-}
-
-#[inline]
-fn has_no_filters(handler: &Bound<'_, RecordHandler>) -> bool {
-    let filters = handler.getattr(intern!(handler.py(), "filters"));
-    filters.is_ok_and(|filters| filters.cast_exact::<PyList>().is_ok_and(|list| list.is_empty()))
 }
 
 /// Why a record was refused or altered, for the handler's `_report`.
@@ -240,23 +299,29 @@ impl<'a, 'py> Output<'a, 'py> {
         Self::of(handler)
     }
 
-    /// Returns whether the client is open, and needs no source location for this severity.
     #[inline]
-    pub(crate) fn can_omit_record(&self, severity: Severity) -> bool {
-        let client = self.logger.get().client();
-        let needs_origin =
-            client.core.is_enabled(severity) && Inlet::of(&client.core).needs_origin(severity);
-        !(self.sends_location || needs_origin || client.is_closed())
+    pub(crate) fn client(&self) -> &Handle {
+        self.logger.get().client()
+    }
+
+    #[inline]
+    pub(crate) fn options(&self) -> &RecordOptions {
+        Inlet::of(&self.client().core).options()
+    }
+
+    #[inline]
+    pub(crate) fn sends_location(&self) -> bool {
+        self.sends_location
     }
 
     /// Logs a record if its `level` is enabled. `describe` adds its attributes and returns its
-    /// message. `time` is in Unix nanoseconds, and `fields` are as for `Logger::write`.
+    /// message. `time` is in Unix nanoseconds.
     #[inline]
     pub(crate) fn send(
         &self,
         level: i64,
         time: Option<u64>,
-        fields: Option<&Bound<'py, PyDict>>,
+        source: Source<'_, 'py>,
         describe: impl FnOnce(&RecordOptions, &mut Attributes<'_>) -> PyResult<Content<'py>>,
     ) -> PyResult<Option<Problem<'py>>> {
         let py = self.handler.py();
@@ -275,16 +340,17 @@ impl<'a, 'py> Output<'a, 'py> {
             Content::Utf8(bytes) => Text::Borrowed(bytes),
         };
         let structured = Structured { fields: attributes.fields(), time, text: text.bytes() };
-        let written = logger.write(severity, None, (structured, fields));
+        let written = logger.write(py, severity, None, (structured, source));
         let (followed_in, process) = (&self.handler.get().followed_in, fork::generation());
         // Relaxed: a repeated call is harmless.
-        if client.follows_control
-            && written != Ok(false)
-            && followed_in.load(Ordering::Relaxed) != process
-        {
+        if followed_in.load(Ordering::Relaxed) != process && written != Ok(false) {
             // Relaxed: as above.
             followed_in.store(process, Ordering::Relaxed);
             self.handler.call_method0(intern!(py, "_follow_levels"))?;
+        }
+        if matches!(source, Source::Call { is_disabled: true, .. }) {
+            // A warning could run the application's callback.
+            return Ok(None);
         }
         client.poll_warnings(py)?;
         let (kind, error) = match (written, defects.value, defects.name) {
@@ -314,9 +380,7 @@ impl<'a, 'py> Output<'a, 'py> {
             put(b"code.line.number", intern!(py, "lineno"))?;
             put(b"code.function.name", intern!(py, "funcName"))?;
         }
-        if !is_standard_level(level)
-            && Inlet::of(&self.logger.get().client().core).options().sends_types
-        {
+        if !is_standard_level(level) && self.options().sends_types {
             put(b"level_name", intern!(py, "levelname"))?;
         }
         Ok(())
@@ -349,7 +413,8 @@ fn write<'py>(
     let output = Output::reopened(handler)?;
     let fields = record.getattr(intern!(py, "__dict__"))?.cast_into::<PyDict>()?;
     let level = level_number(&fields)?;
-    let problem = output.send(level, created(&fields), Some(&fields), |options, attributes| {
+    let source = Source::Record(&fields);
+    let problem = output.send(level, created(&fields), source, |options, attributes| {
         output.put_origin(&fields, level, attributes)?;
         let is_only_line = options.writes_only_lines
             && matches!(message, Message::Formatted { line: Some(_), .. });
@@ -560,7 +625,6 @@ fn find_standard_fields(py: Python<'_>) -> PyResult<(usize, Py<PyFrozenSet>)> {
     }
     // A filter may replace this method on a single record.
     blank.set_item("getMessage", py.None())?;
-    blank.set_item(trace::RECORD_FIELD, py.None())?;
     blank.set_item(origin::OWN_LEVEL_FIELD, py.None())?;
     Ok((count, PyFrozenSet::new(py, blank.keys())?.unbind()))
 }

@@ -7,35 +7,28 @@ use pyo3::types::{PyDict, PyString};
 
 use crate::statics::{self, intern};
 
-/// The `LogRecord` attribute in which `logdrive._trace` saves the IDs of the OpenTelemetry span
-/// that was active when the record was created.
-pub(crate) const RECORD_FIELD: &str = "_logdrive_trace";
-
 static MODULES: SetOnce<Py<PyDict>> = SetOnce::new();
 
 /// Returns the IDs of the active OpenTelemetry span as the string `TRACE-SPAN`, if there is one.
 #[inline]
 pub(crate) fn current(py: Python<'_>) -> PyResult<Option<Bound<'_, PyAny>>> {
-    call(intern!(py, "current"))
+    let ids = helpers(py).map(|it| it.call_method0(intern!(py, "current"))).transpose()?;
+    Ok(ids.filter(|ids| !ids.is_none()))
 }
 
 /// Returns the IDs of the OpenTelemetry span in which a `LogRecord` was created, as the string
 /// `TRACE-SPAN`. `fields` is the record's `__dict__`.
 pub(crate) fn of_record<'py>(fields: &Bound<'py, PyDict>) -> PyResult<Option<Bound<'py, PyAny>>> {
     let py = fields.py();
-    match fields.get_item(intern!(py, RECORD_FIELD))? {
-        None => call(intern!(py, "of_unmarked_record")),
-        stored => Ok(stored),
-    }
+    let ids = helpers(py).map(|it| it.call_method1(intern!(py, "of_record"), (fields,)));
+    Ok(ids.transpose()?.filter(|ids| !ids.is_none()))
 }
 
+/// Returns `logdrive._trace` if the application uses OpenTelemetry.
 #[inline]
-fn call<'py>(function: &Bound<'py, PyString>) -> PyResult<Option<Bound<'py, PyAny>>> {
-    let py = function.py();
-    let helpers = loaded_module(intern!(py, "opentelemetry.trace"))
-        .and_then(|_| loaded_module(intern!(py, "logdrive._trace")));
-    let ids = helpers.map(|helpers| helpers.call_method0(function)).transpose()?;
-    Ok(ids.filter(|ids| !ids.is_none()))
+fn helpers(py: Python<'_>) -> Option<Bound<'_, PyAny>> {
+    loaded_module(intern!(py, "opentelemetry.trace"))?;
+    loaded_module(intern!(py, "logdrive._trace"))
 }
 
 /// Looks up a module without importing it. Interpreter shutdown replaces modules with `None`.

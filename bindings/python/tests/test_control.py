@@ -71,7 +71,8 @@ def test_a_change_sets_the_levels_of_logging_and_the_reset_restores_them(shop, r
         wait_until(lambda: effective(root, shop, db) == (40, 30, 10), "the levels are set")
         db.debug("query")
         shop.setLevel(15)
-        assert effective(shop) == (30,), "the change outlasts a reconfiguration"
+        assert "applied" in level("error,control=warn,control.db=debug")
+        assert effective(shop) == (15,), "the application's later change wins"
         level("--reset")
         wait_until(lambda: effective(root, shop, db) == (root_level, 15, 15), "they are restored")
         assert not db.isEnabledFor(logging.DEBUG)
@@ -111,7 +112,7 @@ def test_later_loggers_get_their_class_and_their_level():
         logging.setLoggerClass(Verbose)
         db, pool, quiet = map(logging.getLogger, ["db", "web.client.pool", "web.quiet"])
         quiet.setLevel(logging.CRITICAL + 1)
-        assert type(db) is Verbose and db.level == logging.NOTSET
+        assert type(db) is Verbose
         assert db.isEnabledFor(logging.DEBUG) and pool.isEnabledFor(logging.DEBUG)
         assert not quiet.isEnabledFor(logging.INFO) and not logging.getLogger("webs").isEnabledFor(logging.INFO)
     """)
@@ -275,12 +276,8 @@ def test_recorded_calls_stay_disabled_for_the_application():
 def test_an_error_ships_only_its_request_without_sent_attributes(begin, extra):
     log = run(f"""
         import celery.signals, structlog
-        class Custom(logging.Formatter):
-            def format(self, record):
-                return record.getMessage()
         handler = logdrive.Handler(URL, recorder="debug")
-        handler.setFormatter(Custom())
-        logging.basicConfig(level=logging.INFO, handlers=[handler])
+        logging.basicConfig(level=logging.INFO, handlers=[handler], format="%(message)s")
         for request in "ab":
             {begin}
             logging.debug("query of %s", request, extra={extra})
@@ -289,19 +286,78 @@ def test_an_error_ships_only_its_request_without_sent_attributes(begin, extra):
     assert sorted(log.splitlines()) == ["failed", "query of b"]
 
 
-def test_structlog_feeds_the_recorder_through_filter_by_level():
+def test_structlog_feeds_the_recorder_through_logging():
     log = run("""
         import structlog
         logging.root.setLevel(logging.INFO)
         logging.root.addHandler(logdrive.Handler(URL, recorder="debug"))
-        structlog.configure(
-            processors=[structlog.stdlib.filter_by_level, structlog.stdlib.render_to_log_kwargs],
-            logger_factory=structlog.stdlib.LoggerFactory(),
-        )
-        structlog.get_logger("db").debug("query")
+        for last in (structlog.stdlib.render_to_log_kwargs, structlog.stdlib.ProcessorFormatter.wrap_for_formatter):
+            structlog.configure([last], logger_factory=structlog.stdlib.LoggerFactory())
+            structlog.get_logger("db").debug("query", rows=[1])
         structlog.get_logger("db").error("failed")
     """)
-    assert "DEBUG query logger=db flight_recorder=error" in log
+    assert log.count("DEBUG query logger=db rows=<list> flight_recorder=error") == 2
+
+
+def test_a_rule_for_a_file_or_logger_formats_no_other_call():
+    log = run("""
+        import structlog, logdrive.structlog
+        class Loud:
+            def __str__(self):
+                os._exit(1)
+        other = logging.FileHandler(os.environ["LOGDRIVE_RING_DIR"] + ".log", delay=True)
+        logging.root.handlers = [logdrive.Handler(URL), other]
+        structlog.configure(
+            processors=[lambda _, __, event: str(event["event"])],
+            wrapper_class=structlog.make_filtering_bound_logger(logging.INFO),
+            logger_factory=logdrive.structlog.LoggerFactory(logging.root.handlers[0].target),
+        )
+        logging.root.handlers[0].target.info("started")
+        tool("level", "named.py=debug,db=debug")
+        calls = "logging.getLogger('web').debug('%s', value); structlog.get_logger('web').debug(value)"
+        for file, value in [("/app/named.py", ["enabled"]), ("/app/other.py", Loud())]:
+            exec(compile(calls, file, "exec"))
+        assert other.stream is None
+    """)
+    assert log.count("['enabled']") == 2
+
+
+def test_a_change_replaces_no_method_and_leaves_nothing_behind():
+    run("""
+        import gc, weakref
+        logging.root.addHandler(logdrive.Handler(URL))
+        db, web, dropped = map(logging.getLogger, ["db", "web", "db.dropped"])
+        dropped.setLevel(logging.INFO)
+        logging.warning("started")
+        methods, attributes = dict(vars(logging.Logger)), set(vars(db.manager))
+        tool("level", "db=debug")
+        assert (db.level, dropped.level, web.level, logging.root.level) == (10, 10, 0, 30)
+        assert dict(vars(logging.Logger)) == methods
+        saved, dropped = db.level, weakref.ref(db.manager.loggerDict.pop("db.dropped"))
+        gc.collect()
+        assert dropped() is None
+        tool("level", "--reset")
+        assert set(vars(db.manager)) == attributes
+        db.setLevel(saved)
+        deadline = time.monotonic() + 20
+        while db.level != logging.NOTSET:
+            assert time.monotonic() < deadline, "a saved temporary level stays"
+            time.sleep(0.01)
+    """)
+
+
+def test_a_process_that_starts_during_a_change_follows_despite_its_configuration():
+    level("debug")
+    log = run("""
+        logging.basicConfig(level=logging.INFO, handlers=[logdrive.Handler(URL, recorder="debug")])
+        log = logging.getLogger("db")
+        assert log.isEnabledFor(logging.DEBUG)
+        log.debug("followed")
+        logging.root.setLevel(logging.INFO)
+        tool("level", "debug")
+        log.debug("disabled again")
+    """)
+    assert "followed" in log and "disabled again" not in log
 
 
 def test_the_command_reports_a_logger_whose_records_reach_no_handler_of_ours():

@@ -9,6 +9,8 @@ Use `logdrive.Handler` with the `logging` module, `logdrive.structlog` with stru
 `logdrive.loguru` with loguru.
 """
 
+from typing import TYPE_CHECKING
+
 from logdrive import _backend  # noqa: F401 (must precede every import of _native)
 from logdrive._accelerate import accelerate
 from logdrive._client import Client
@@ -25,7 +27,11 @@ from logdrive._native import VERSION as __version__
 from logdrive._native import Logger
 from logdrive._types import DeliveryWarning, LoggedRecord
 
+if TYPE_CHECKING:
+    from logdrive._middleware import ASGIMiddleware, WSGIMiddleware, request_id
+
 __all__ = [
+    "ASGIMiddleware",
     "Client",
     "ConfigurationError",
     "DeliveryWarning",
@@ -37,6 +43,16 @@ __all__ = [
     "StorageError",
     "TooManyStreamsError",
     "UnavailableError",
+    "WSGIMiddleware",
     "__version__",
     "accelerate",
+    "request_id",
 ]
+
+
+def __getattr__(name: str) -> object:
+    if name not in ("ASGIMiddleware", "WSGIMiddleware", "request_id"):
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    from logdrive import _middleware
+
+    return getattr(_middleware, name)

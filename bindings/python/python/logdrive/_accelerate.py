@@ -4,24 +4,8 @@ from __future__ import annotations
 
 import functools
 import logging
-import sys
-from typing import NamedTuple
 
 from logdrive import _native, _originals
-
-
-class Bypass(NamedTuple):
-    """What an accelerated call skips, besides the handler's own `Originals`."""
-
-    # The name and function of each method.
-    of_logger: list[tuple[str, object]]
-    of_null_handler: list[tuple[str, object]]
-    null_handler_class: type[logging.NullHandler]
-    record_class: type[logging.LogRecord]
-    record_init: _originals.Attribute
-    logging_globals: dict[str, object]
-    # Whether `LogRecord` calls `time.time_ns` instead of `time.time`.
-    has_nanosecond_clock: bool
 
 
 class RecordCollector:
@@ -48,15 +32,6 @@ def accelerate() -> None:
     # Either this has run before, or another library has wrapped the method and sees every call.
     if not _originals.is_original(original):
         return
-    bypass = Bypass(
-        of_logger=_originals.methods(logging.Logger, "isEnabledFor", "makeRecord", "handle", "filter", "callHandlers"),
-        of_null_handler=_originals.methods(logging.NullHandler, "handle"),
-        null_handler_class=logging.NullHandler,
-        record_class=logging.LogRecord,
-        record_init=_originals.attribute("LogRecord.__init__"),
-        logging_globals=vars(logging),
-        has_nanosecond_clock=sys.version_info >= (3, 13),
-    )
-    accelerator = _native.Accelerator(original, bypass)
+    accelerator = _native.Accelerator(original, _originals.Bypass())
     if accelerator is not original:
         setattr(logging.Logger, "_log", functools.update_wrapper(accelerator, original))

@@ -20,7 +20,7 @@ from types import MappingProxyType
 from typing import Any
 from urllib.parse import parse_qs
 
-from logdrive import _exceptions, _formatting
+from logdrive import _exceptions, _formatting, _requests
 from logdrive._types import DeliveryWarning
 
 try:
@@ -136,6 +136,9 @@ class Logger:
     def _expect_lines(self) -> None:
         pass
 
+    def _ship_trail(self, request: int) -> None:
+        pass
+
     def _follow(self) -> None:
         return None
 
@@ -146,7 +149,10 @@ class Logger:
         """Writes one line, followed by any stack traces."""
         self._client._count += 1
         text = self._redact(text)
+        request = _requests.of_middleware.get()
         attributes = {**self._bound, **attributes}
+        if request is not None:
+            attributes.setdefault("request_id", request[1])
         values = {
             name: _formatting.REDACTED if self._is_redacted(name) else self._redact(_formatting.text(value))
             for name, value in zip(map(_formatting.text, attributes), attributes.values(), strict=True)
@@ -236,7 +242,10 @@ class RecordHandler:
     def _bind(self, logger: Logger, sends_location: bool) -> None:
         self._logger, self._sends_location = logger, sends_location
 
-    def _enable_fast_path(self, originals: object) -> None:
+    def _enable_fast_path(self, originals: object, needs_emit: bool) -> None:
+        pass
+
+    def _want_disabled(self, recorder: int, paths: int) -> None:
         pass
 
     def _write(
@@ -287,6 +296,14 @@ def _warn_once() -> None:
 
 
 def _dump_for_exception() -> None:
+    pass
+
+
+def _process_number() -> int:
+    return os.getpid()
+
+
+def _expect_request_ids() -> None:
     pass
 
 

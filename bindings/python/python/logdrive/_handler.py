@@ -15,7 +15,6 @@ from logdrive._errors import Error
 from logdrive._interpreter import IS_SUBINTERPRETER
 from logdrive._native import Logger
 from logdrive._reports import Reports
-from logdrive._wanted import OFF
 
 # `logging.shutdown` waits for one handler after the other, and blocks all logging meanwhile.
 _SHUTDOWN_TIMEOUT_SECONDS_MAX = 0.5
@@ -80,9 +79,11 @@ class Handler(_native.RecordHandler, logging.Handler):
         self._has_begun = False
         self._bind(target, location)
         self._announce_formatter()
-        needs_emit = extras is False or self._redacts or thread_name or IS_SUBINTERPRETER
-        if not needs_emit and not self._has_late_mixin() and (originals := _originals.of_fast_path(_HANDLE, _EMIT)):
-            self._enable_fast_path(originals)
+        self._is_automatic = False
+        self._has_records = False
+        if not self._has_late_mixin() and _originals.is_plain(_originals.default_formatter()):
+            needs_emit = extras is False or thread_name or IS_SUBINTERPRETER
+            self._enable_fast_path(_originals.Originals(_HANDLE, _EMIT), needs_emit)
         _levels.register(self)
         if target._sends_types:
             _trace.capture_at_creation()
@@ -118,22 +119,25 @@ class Handler(_native.RecordHandler, logging.Handler):
         try:
             if IS_SUBINTERPRETER:
                 _levels.poll()
-            is_custom = _originals.has_custom_format(self)
-            if not is_custom:
-                record = _events.unpacked(record)
-            # The core needs the original values, to remove them from the message too.
-            shown = _formatting.redact_record(record, self.target._is_redacted) if self._redacts else record
-            is_formatted = self.formatter or is_custom or not _originals.is_plain(_originals.default_formatter())
-            text = self.format(shown) if is_formatted else shown.getMessage()
-            sends_extras = not is_custom if self._extras is None else self._extras
-            is_line = is_custom or not _originals.is_plain(self.formatter or _originals.default_formatter())
-            line = self._encoded(text + self.terminator) if is_formatted and self._writes_lines else None
-            if self._thread_name:
-                self._write(_with_thread(record, sends_extras), text, True, is_line, line)
-            else:
-                self._write(record, text, sends_extras, is_line, line)
+            self._send(record)
         except Exception:
             self.handleError(record)
+
+    def _send(self, record: logging.LogRecord) -> None:
+        is_custom = _originals.has_custom_format(self)
+        if not is_custom:
+            record = _events.unpacked(record)
+        # The core needs the original values, to remove them from the message too.
+        shown = _formatting.redact_record(record, self.target._is_redacted) if self._redacts else record
+        is_formatted = self.formatter or is_custom or not _originals.is_plain(_originals.default_formatter())
+        text = self.format(shown) if is_formatted else shown.getMessage()
+        sends_extras = not is_custom if self._extras is None else self._extras
+        is_line = is_custom or not _originals.is_plain(self.formatter or _originals.default_formatter())
+        line = self._encoded(text + self.terminator) if is_formatted and self._writes_lines else None
+        if self._thread_name:
+            self._write(_with_thread(record, sends_extras), text, True, is_line, line)
+        else:
+            self._write(record, text, sends_extras, is_line, line)
 
     def flush(self) -> None:
         """Waits for each destination while it makes progress, but not during a stall or an outage.
@@ -190,16 +194,15 @@ class Handler(_native.RecordHandler, logging.Handler):
         finally:
             self.release()
 
-    def handleError(self, record: logging.LogRecord) -> None:  # noqa: N802
-        """Reports nothing for a call that the application has disabled."""
-        if getattr(record, _formatting.OWN_LEVEL_FIELD, None) != OFF:
-            super().handleError(record)
-
     def _follow_levels(self) -> None:
-        _levels.start_thread()
+        self._has_records = True
+        _levels.note_first_record()
 
     def _report(self, record: logging.LogRecord, kind: str, error: Exception | str) -> None:
         """Of a record that was refused, or that did not travel as it was given."""
+        if hasattr(record, _formatting.OWN_LEVEL_FIELD):
+            # The application has disabled the call.
+            return
         self.acquire()
         try:
             count = self._reports.due(kind)
@@ -240,7 +243,7 @@ def _with_thread(record: logging.LogRecord, keeps_extras: bool) -> logging.LogRe
     record = copy.copy(record)
     fields = vars(record)
     if not keeps_extras:
-        for name in fields.keys() - _formatting.STANDARD_FIELDS - {_trace._FIELD}:
+        for name in fields.keys() - _formatting.STANDARD_FIELDS:
             del fields[name]
         fields.update(args=None, exc_info=None, exc_text=None, stack_info=None)
     extra = fields.get("extra", {})

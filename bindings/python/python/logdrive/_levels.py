@@ -1,19 +1,16 @@
-"""Applies the directives of `logdrive level` to the logging frameworks.
-
-The first directive wraps `Logger.getEffectiveLevel`. No logger is created or modified, so loggers
-that appear later follow at once, and a revert has nothing to restore.
+"""Applies the directives of `logdrive level` and the flight recorder's level to the logging frameworks.
 
 A thread polls the directives, from the creation of a handler and in each forked child. Where there
 is none, directives may only lower levels, because nothing would revert a raised one. That is so in
 the master of uWSGI, and in a subinterpreter, whose records call `poll`.
+
+The thread calls no function that a test would patch, such as those of `time`, `os` and `logging`.
 """
 
 from __future__ import annotations
 
 import _thread
 import contextlib
-import functools
-import logging
 import os
 import re
 import sys
@@ -21,13 +18,26 @@ import time
 import warnings
 import weakref
 from collections.abc import Callable
-from typing import Any, final
+from logging import root
+from typing import Any
 
-from logdrive import _exit, _loguru_levels, _obstacles, _recording, _requests, _structlog_levels
+from logdrive import (
+    _exit,
+    _loguru_levels,
+    _native,
+    _obstacles,
+    _recording,
+    _requests,
+    _structlog_levels,
+    _temporary,
+)
 from logdrive._interpreter import IS_SUBINTERPRETER
 from logdrive._wanted import NUMBERS, OFF, Wanted, is_path, parse
 
 _INTERVAL_SECONDS = 0.25
+_UPDATE_WAIT_SECONDS_MAX = 0.25
+# The core takes one clause about the recorder at a time, and warns of one that lasts.
+_POLLS_PER_CLAUSE = 16
 _FORK_WARNING = r"This process \(pid=\d+\) is multi-threaded, use of fork"
 
 
@@ -37,31 +47,22 @@ def _unpatched(module: Any, name: str) -> Any:
     return monkey.get_original(module.__name__, name) if monkey else getattr(module, name)
 
 
-@final
-class _Temporary(int):
-    """An overridden level. A logger that is set to it has the application's level `own` instead."""
-
-    own: int
-
-
 # Each applies the wanted levels to another framework, and returns what still hides them.
 _FRAMEWORKS = (_structlog_levels.apply, _loguru_levels.apply)
 
 _allocate_lock = _unpatched(_thread, "allocate_lock")
+_start_new_thread = _unpatched(_thread, "start_new_thread")
 # The `Following` of each handler or factory, which has a `target`. `logging` holds its locks while
-# it calls us, so nothing here waits for a lock. Single operations and `list` are atomic, but before
+# it calls us, so no wait here is without a limit. Single operations and `list` are atomic, but before
 # Python 3.12 `copy` is not: it can start a garbage collection, which removes entries.
 _sources: dict[weakref.ref[Any], Any] = {}
-# By logger name, "" for the root: the level, and whether it may be higher than the application's.
-# Replaced as a whole, under `_updating`.
-_overrides: dict[str, tuple[int, bool]] = {}
-_is_wrapped = False
 # The process that the locks belong to. A server may fork without running Python's hooks.
-_pid = os.getpid()
+_process = _native._process_number()
 _updating = _allocate_lock()
 # Held while the thread runs.
 _running = _allocate_lock()
 _next_poll = 0.0
+_polls_with_clauses = 0
 _has_uwsgi_hook = False
 
 
@@ -71,18 +72,27 @@ def register(source: Any) -> None:
 
     # A subinterpreter polls too rarely for the command to wait for it.
     _sources[weakref.ref(source, forget)] = None if IS_SUBINTERPRETER else source.target._follow()
+    # The application has yet to attach the handler and to set its levels.
+    _recording.before_next_call(update)
+    if update():
+        start_thread()
+
+
+def note_first_record() -> None:
+    """Follows the application's set-up, which is complete by now."""
+    _temporary.end_start()
     if update():
         start_thread()
 
 
 def start_thread() -> None:
     """Starts the polling thread, unless this process has one or must not have one."""
-    if _pid != os.getpid():
+    if _process != _native._process_number():
         _forget_parent()
     if IS_SUBINTERPRETER or _defers_to_uwsgi_workers() or not _running.acquire(blocking=False):
         return
     try:
-        _unpatched(_thread, "start_new_thread")(_run, ())
+        _start_new_thread(_run, ())
     except RuntimeError:
         # The interpreter is shutting down, or has no thread to spare.
         _running.release()
@@ -117,24 +127,34 @@ def poll() -> None:
 
 
 def _run() -> None:
-    sleep = _unpatched(time, "sleep")
     while True:
         # A child that only calls `exec` is gone before the first poll.
-        sleep(_INTERVAL_SECONDS)
-        if not update(may_start=True):
+        _native._pause(_INTERVAL_SECONDS)
+        if not _update_in_thread():
             _running.release()
             # A handler may have been created just before the release.
-            if not (update() and _running.acquire(blocking=False)):
+            if not (_update_in_thread() and _running.acquire(blocking=False)):
                 return
+
+
+def _update_in_thread() -> bool:
+    try:
+        return update(may_start=True)
+    except Exception:
+        # A test may have put mocks among the loggers. Without the thread, nothing would revert a change.
+        return True
 
 
 def update(may_start: bool = False) -> bool:
     """Applies the current directives. Returns whether the thread is needed.
 
-    With `may_start`, a directive starts its client's threads.
+    With `may_start`, which the thread passes, a directive starts its client's threads.
     """
+    if _process != _native._process_number():
+        _forget_parent()
     updating = _updating
-    if not updating.acquire(blocking=False):
+    # The holder may be this thread, or wait for a lock of `logging` that this thread has.
+    if not updating.acquire(timeout=0 if may_start else _UPDATE_WAIT_SECONDS_MAX):
         return True
     try:
         return _update(may_start)
@@ -143,39 +163,87 @@ def update(may_start: bool = False) -> bool:
 
 
 def _update(may_start: bool) -> bool:
+    sources = []
     followers = []
     levels: dict[str, int] = {}
-    recorder = OFF
     for reference in list(_sources):
         source = reference()
         if source is None:
             continue
+        sources.append(source)
         following = _sources.get(reference)
-        recorder = min(recorder, NUMBERS[source.target._recorder])
         directives = source.target._level_override(may_start)
-        if directives is None:
+        if directives is not None:
+            levels.update(parse(directives))
+        elif source.target._recorder == "off":
             # The command must not wait for a closed handler.
             _sources[reference] = None
-        else:
-            followers.append((source, following, directives))
-            levels.update(parse(directives))
-    overrides = {name: (level, _running.locked()) for name, level in levels.items() if not is_path(name)}
-    if overrides != _overrides:
-        _apply(overrides)
-    paths = min((level for name, level in levels.items() if is_path(name)), default=OFF)
-    wanted = Wanted(levels.get("", OFF), paths, min(levels.values(), default=OFF), recorder)
-    _recording.apply(wanted)
-    if recorder < OFF:
-        _requests.follow_frameworks()
-    obstacles = [_apply_to(framework, wanted) for framework in _FRAMEWORKS]
-    obstacles.append(_obstacles.find([source for source, _, _ in followers], levels, wanted))
+            continue
+        followers.append((source, following, directives or ""))
+    _temporary.apply({name: level for name, level in levels.items() if not is_path(name)}, _running.locked())
+    automatic = _find_automatic(sources)
+    wanted = Wanted(levels, min(map(_recorder_level, automatic), default=OFF))
+    _capture(sources, automatic, wanted, may_start)
+    clauses = list(filter(None, [_apply_to(framework, wanted) for framework in _FRAMEWORKS]))
+    if levels:
+        obstacle = clauses[0] if clauses else _obstacles.of_levels([source for source, _, _ in followers], levels)
+    else:
+        obstacle = _take_turns(clauses + _obstacles.of_recorder(automatic, wanted.recorder) if automatic else [], may_start)
     known = _find_origins(levels)
-    for _, following, directives in followers:
+    for source, following, directives in followers:
         if following is not None:
             for logger, file in known:
                 following.note(logger, file)
-            following.report(directives, next(filter(None, obstacles), None))
-    return bool(followers) or recorder < OFF
+            following.report(directives, obstacle if levels or source in automatic else None)
+    return bool(followers)
+
+
+def _recorder_level(source: Any) -> int:
+    return NUMBERS[source.target._recorder]
+
+
+def _find_automatic(sources: list[Any]) -> list[Any]:
+    """Returns the sources whose clients have the automatic form of the flight recorder."""
+    recording = [source for source in sources if _recorder_level(source) < OFF]
+    explicit = {source.target._client_number for source in recording if _is_explicit(source)}
+    return [source for source in recording if source.target._client_number not in explicit]
+
+
+def _is_explicit(source: Any) -> bool:
+    """Returns whether the application passes on calls that its client's own level leaves to the recorder."""
+    level = _recorder_level(source)
+    if source.target._level * 10 <= level:
+        return False
+    if not isinstance(source, _native.RecordHandler):
+        return _structlog_levels.is_fed(level)
+    return _obstacles.is_fed(source, level) if _obstacles.is_of_logging(source) else _loguru_levels.is_fed(source, level)
+
+
+def _capture(sources: list[Any], automatic: list[Any], wanted: Wanted, is_poll: bool) -> None:
+    """Makes `logging` pass on the disabled calls that are wanted, each with its request."""
+    lowest = OFF
+    for source in sources:
+        if _recorder_level(source) < OFF:
+            _requests.follow_frameworks()
+        # A new handler is on no logger either, until the application attaches it.
+        if is_poll and _requests.middleware_code and _obstacles.is_wrapped(source):
+            _requests.follow_queues()
+        if not isinstance(source, _native.RecordHandler):
+            continue
+        source._is_automatic = source in automatic  # type: ignore[attr-defined]
+        recorder = _recorder_level(source) if source in automatic else OFF
+        source._want_disabled(recorder, wanted.paths)
+        if min(recorder, wanted.paths) < OFF and _obstacles.is_of_logging(source):
+            lowest = min(lowest, recorder, wanted.paths)
+    _recording.apply(lowest)
+
+
+def _take_turns(clauses: list[str], is_poll: bool) -> str | None:
+    global _polls_with_clauses
+    if not clauses:
+        return None
+    _polls_with_clauses += is_poll
+    return clauses[_polls_with_clauses // _POLLS_PER_CLAUSE % len(clauses)]
 
 
 def _apply_to(framework: Callable[[Wanted], str | None], wanted: Wanted) -> str | None:
@@ -195,58 +263,10 @@ def _find_origins(levels: dict[str, int]) -> list[tuple[str, str]]:
             files = [vars(module).get("__file__") for module in modules]
             part = max(name.split("*"), key=len)
             known += [("", file) for file in files if isinstance(file, str) and part in file and file.isprintable()]
-        elif name in logging.root.manager.loggerDict or (name in sys.modules and "loguru" in sys.modules):
+        elif name in root.manager.loggerDict or (name in sys.modules and "loguru" in sys.modules):
             # loguru names its loggers after modules.
             known.append((name, ""))
     return known
-
-
-def _apply(wanted: dict[str, tuple[int, bool]]) -> None:
-    global _overrides, _is_wrapped
-    if not _is_wrapped:
-        _is_wrapped = True
-        _wrap_effective_level()
-    _overrides = wanted
-    # Loggers cache the results of `isEnabledFor`.
-    getattr(logging.root.manager, "_clear_cache")()
-
-
-def _wrap_effective_level() -> None:
-    """Never undone, because another library may wrap the method in turn."""
-    original = logging.Logger.getEffectiveLevel
-
-    @functools.wraps(original)
-    def effective_level(self: logging.Logger) -> int:
-        own, overrides = original(self), _overrides
-        if isinstance(own, _Temporary):
-            own = own.own
-        override = _find_override(self, overrides) if overrides else None
-        if override is None:
-            return own
-        level, may_raise = override
-        temporary = _Temporary(level if may_raise else min(level, own))
-        temporary.own = own
-        return temporary
-
-    setattr(logging.Logger, "getEffectiveLevel", effective_level)
-
-
-def _find_override(start: logging.Logger, overrides: dict[str, tuple[int, bool]]) -> tuple[int, bool] | None:
-    """Returns the nearest override. It only lowers the level of a logger below it that has its own."""
-    if start is not logging.root and logging.root.manager.loggerDict.get(start.name) is not start:
-        # The revert could not clear the cache of an unregistered logger.
-        return None
-    name, has_own = "" if start is logging.root else start.name, False
-    while name not in overrides:
-        if not name:
-            return None
-        own = getattr(logging.root.manager.loggerDict.get(name), "level", logging.NOTSET)
-        if own > logging.CRITICAL and not has_own:
-            # A logger that is off may hold secrets.
-            return None
-        name, has_own = name.rpartition(".")[0], has_own or own != logging.NOTSET
-    level, may_raise = overrides[name]
-    return level, may_raise and not has_own
 
 
 def _before_fork() -> None:
@@ -260,17 +280,14 @@ def _before_fork() -> None:
 
 
 def _forget_parent() -> None:
-    global _pid, _updating, _running
-    _pid, _updating, _running = os.getpid(), _allocate_lock(), _allocate_lock()
+    global _process, _updating, _running
+    _process, _updating, _running = _native._process_number(), _allocate_lock(), _allocate_lock()
 
 
 def _after_fork() -> None:
     _forget_parent()
     for client in _exit.clients():
         client._level_override(False)
-    if _is_wrapped:
-        # The fork may have interrupted `_apply`.
-        _apply(_overrides)
     # A `preexec_fn` may need to be alone in its process, for example to enter a namespace.
     caller = sys._getframe().f_back
     if update() and (caller is None or caller.f_globals.get("__name__") != "subprocess"):

@@ -1,10 +1,14 @@
-"""Lowers the levels of the loguru handlers whose sinks are logdrive's, or restores them."""
+"""Lowers the levels of the loguru handlers whose sinks are logdrive's, or restores them.
+
+loguru has no way to change a handler's level, so this uses its private `_core`. A version without
+that keeps its levels.
+"""
 
 from __future__ import annotations
 
 import functools
-import logging
 import sys
+from logging import DEBUG
 from typing import Any
 
 from logdrive import _native
@@ -12,10 +16,12 @@ from logdrive._wanted import OFF, Wanted
 
 
 def apply(wanted: Wanted) -> str | None:
-    """Returns what still hides the temporary level, or without one, the calls for the recorder."""
+    """Returns what still hides the temporary level, or without one, a clause about the recorder."""
     ours = _our_handlers()
     if not ours:
-        return None
+        is_unknown = "logdrive.loguru" in sys.modules and "loguru" in sys.modules and _core() is None
+        is_wanted = min(wanted.of_modules, wanted.recorder) < OFF
+        return "this version of loguru keeps its levels" if is_unknown and is_wanted else None
     core = _core()
     # The caller may be inside loguru. The next poll tries again.
     if not core.lock.acquire(blocking=False):
@@ -26,6 +32,11 @@ def apply(wanted: Wanted) -> str | None:
     finally:
         core.lock.release()
     return next(filter(None, obstacles), None)
+
+
+def is_fed(source: Any, level: int) -> bool:
+    """Returns whether the application has given loguru this handler of `logging` for this level."""
+    return any(_target_of(handler) is source and _own_level(handler) <= level for handler in _our_handlers())
 
 
 def feeds(sources: list[Any]) -> bool:
@@ -45,21 +56,31 @@ def _our_handlers() -> list[Any]:
 
 def _target_of(handler: Any) -> Any:
     """Returns the handler of `logging` that is the sink, or that a `logdrive.loguru.Sink` has."""
-    return getattr(getattr(handler._sink, "_stream", handler._sink), "_handler", None)
+    sink = getattr(handler, "_sink", None)
+    return getattr(getattr(sink, "_stream", sink), "_handler", None) if hasattr(handler, "_levelno") else None
+
+
+def _own_level(handler: Any) -> int:
+    own = getattr(getattr(handler._sink, "_stream", None), "_own_level", None)
+    return int(handler._levelno if own is None else own)
 
 
 def _lower(handler: Any, wanted: Wanted) -> str | None:
-    lowest = max(wanted.recorder if wanted.lowest == OFF else wanted.lowest, logging.DEBUG)
+    recorder = wanted.recorder if _target_of(handler)._is_automatic else OFF
+    lowest = max(recorder if wanted.lowest == OFF else wanted.of_modules, DEBUG)
     sink: Any = getattr(handler._sink, "_stream", None)
     if sink is None:
         return "loguru's level hides it; use logdrive.loguru.Sink" if lowest < handler._levelno else None
-    own = handler._levelno if sink._own_level is None else sink._own_level
-    level = min(own, wanted.lowest, wanted.recorder)
+    own = _own_level(handler)
+    level = min(own, wanted.of_modules, recorder)
     if level != handler._levelno:
         sink._own_level, handler._levelno = own, level
-    if isinstance(handler._filter, functools.partial):
+    by_name = getattr(handler, "_filter", None)
+    if isinstance(by_name, functools.partial):
         # loguru makes this of `filter={...}`. False stands for a module that is off.
-        by_module = handler._filter.keywords.get("level_per_module", {})
+        by_module = by_name.keywords.get("level_per_module", {})
         if lowest < OFF and "" in by_module and all(number is False or number > lowest for number in by_module.values()):
             return "the `filter` of its loguru sink hides it; use `level` instead"
+    if wanted.lowest == OFF and level < own:
+        return "logdrive has lowered the level of its loguru sink, so loguru formats its disabled calls"
     return None

@@ -2,44 +2,48 @@
 
 from __future__ import annotations
 
-import logging
+from logging import DEBUG, NOTSET, Logger, root
 from typing import Any
 
-from logdrive import _loguru_levels, _native
-from logdrive._recording import handlers_of
-from logdrive._wanted import OFF, Wanted, is_path
+from logdrive import _loguru_levels, _native, _temporary
+from logdrive._wanted import NUMBERS, OFF, is_path
+
+_REASONS_MAX = 8
+
+# The first logger that was not recorded for each reason.
+_unrecorded: dict[str, str] = {}
 
 
-def find(sources: list[Any], levels: dict[str, int], wanted: Wanted) -> str | None:
-    """Returns the obstacle to the temporary `levels`, or without any, to the flight recorder."""
-    lowest = max(wanted.lowest if levels else wanted.recorder, logging.DEBUG)
+def note_unrecorded(logger: str, reason: str) -> None:
+    """Notes that the disabled calls of a logger are skipped."""
+    if len(_unrecorded) < _REASONS_MAX:
+        _unrecorded.setdefault(reason, logger)
+
+
+def of_recorder(sources: list[Any], level: int) -> list[str]:
+    """Returns what keeps calls of this level from the automatic form of the flight recorder."""
+    found = [_of_thresholds(sources, max(level, DEBUG))]
+    if any(is_wrapped(source) for source in sources):
+        found.append("it does not record for a logdrive.Handler that is on no logger, such as one behind a queue")
+    for reason, logger in list(_unrecorded.items()):
+        found.append(f"it does not record loggers such as `{logger}`, because {reason}")
+    return [clause for clause in found if clause]
+
+
+def of_levels(sources: list[Any], levels: dict[str, int]) -> str | None:
+    """Returns the obstacle to these temporary levels."""
+    lowest = max(min(levels.values()), DEBUG)
     if lowest >= OFF:
         return None
-    # One handler may take only errors, as long as another takes the rest.
-    level = min((getattr(source, "level", logging.NOTSET) for source in sources), default=logging.NOTSET)
-    if level > lowest:
-        return f"its logdrive.Handler has the level {logging.getLevelName(level)}; set the level on the logger instead"
-    if logging.root.manager.disable >= lowest:
-        return "logging.disable hides it"
-    if not all(isinstance(source, logging.Handler) for source in sources) or _loguru_levels.feeds(sources):
-        return None
-    loggers = [it for it in list(logging.root.manager.loggerDict.values()) if isinstance(it, logging.Logger)]
-    loggers.append(logging.root)
-    attached = [source for source in sources if any(source in logger.handlers for logger in loggers)]
-    if levels:
-        return _find_unreachable(loggers, levels, are_attached=len(attached) == len(sources))
-    is_captured = any(source.target._recorder != "off" for source in attached)
-    if not is_captured and all(logger.getEffectiveLevel() > lowest for logger in loggers):
-        return "its logdrive.Handler is on no logger; add it to the root logger, without a queue"
-    return None
-
-
-def _find_unreachable(loggers: list[logging.Logger], levels: dict[str, int], are_attached: bool) -> str | None:
+    threshold = _of_thresholds(sources, lowest)
+    if threshold or not all(map(is_of_logging, sources)):
+        return threshold
+    loggers, are_attached = _temporary.loggers(), not any(map(is_wrapped, sources))
     for name, level in levels.items():
         if is_path(name) or level >= OFF:
             continue
         within = [it for it in loggers if not name or it.name == name or it.name.startswith(name + ".")]
-        if within and not any(_reaches(logger, max(level, logging.DEBUG), are_attached) for logger in within):
+        if within and not any(_reaches_any(logger, max(level, DEBUG), are_attached) for logger in within):
             return (
                 f"no logdrive.Handler gets the records of {name or 'any logger'}; check `propagate`, "
                 "`disable_existing_loggers` and the levels of the handlers in between"
@@ -47,9 +51,51 @@ def _find_unreachable(loggers: list[logging.Logger], levels: dict[str, int], are
     return None
 
 
-def _reaches(logger: logging.Logger, level: int, are_attached: bool) -> bool:
-    """A handler of ours that is on no logger may be behind another, such as a `QueueHandler`."""
-    handlers = [] if logger.disabled else handlers_of(logger, level)
+def is_of_logging(source: Any) -> bool:
+    """Returns whether a source gets its records from `logging`, and not from another framework."""
+    return isinstance(source, _native.RecordHandler) and not _loguru_levels.feeds([source])
+
+
+def is_wrapped(source: Any) -> bool:
+    """A handler that is on no logger may be behind another, such as a `QueueHandler`."""
+    return is_of_logging(source) and not any(source in logger.handlers for logger in _temporary.loggers())
+
+
+def is_fed(handler: Any, level: int) -> bool:
+    """Returns whether the application has enabled this level on a logger that reaches the handler."""
+    enabled = [it for it in _temporary.loggers() if _temporary.own_effective_level(it) <= level]
+    if is_wrapped(handler):
+        # Without any record, it may be yet to be attached.
+        return bool(handler._has_records) and any(_reaches_any(it, level, are_attached=False) for it in enabled)
+    return any(handler in _handlers_of(logger, level) for logger in enabled)
+
+
+def _of_thresholds(sources: list[Any], lowest: int) -> str | None:
+    # One handler may take only errors, as long as another takes the rest.
+    level = min((getattr(source, "level", NOTSET) for source in sources), default=NOTSET)
+    if level > lowest:
+        name = next((name.upper() for name, number in NUMBERS.items() if number == level), level)
+        return f"its logdrive.Handler has the level {name}; set the level on the logger instead"
+    return "logging.disable hides it" if root.manager.disable >= lowest else None
+
+
+def _handlers_of(start: Logger, level: int) -> list[Any]:
+    """Returns the handlers that get a logger's records of this level."""
+    found = []
+    logger: Logger | None = None if start.disabled else start
+    while logger is not None:
+        found += [it for it in list(logger.handlers) if isinstance(it.level, int) and level >= it.level]
+        logger = logger.parent if logger.propagate else None
+    return found
+
+
+def _reaches_any(logger: Logger, level: int, are_attached: bool) -> bool:
+    handlers = _handlers_of(logger, level)
     if are_attached:
         return any(isinstance(handler, _native.RecordHandler) for handler in handlers)
-    return any(not isinstance(handler, (logging.StreamHandler, logging.NullHandler)) for handler in handlers)
+    return any(map(_may_wrap, handlers))
+
+
+def _may_wrap(handler: object) -> bool:
+    # By name, because tests replace these classes.
+    return not any(base.__name__ in ("StreamHandler", "NullHandler") for base in type(handler).__mro__)

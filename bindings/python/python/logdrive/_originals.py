@@ -6,9 +6,12 @@ import gc
 import logging
 import operator
 import sys
+import time
 from collections.abc import Callable
+from logging import Logger
 from types import FunctionType
-from typing import NamedTuple
+
+from logdrive import _native
 
 _FORMATTER_METHODS = ("format", "formatMessage", "formatException", "formatStack")
 # What turns a record into text, as paths from the `logging` module.
@@ -19,6 +22,8 @@ _FORMATTING = (
     "PercentStyle._format",
 )
 _TRACES = ("Formatter.formatException", "Formatter.formatStack")
+_STYLES = (logging.PercentStyle, logging.StrFormatStyle, logging.StringTemplateStyle)
+_SCALARS = (str, int, float, bool, type(None))
 # Stands for an original that had already been replaced. No attribute is identical to it.
 _UNKNOWN = object()
 
@@ -26,40 +31,46 @@ _UNKNOWN = object()
 Attribute = tuple[dict[str, object], str, object]
 
 
-class Originals(NamedTuple):
-    """What the native `handle` skips. It takes its fast path only while all of it is unchanged."""
+class Originals:
+    """What the native `handle` skips. It takes its fast path only while all of it is unchanged.
 
-    # The name and function of each method of the handler that sees a record, and of the others.
-    of_handler: list[tuple[str, object]]
-    of_locking: list[tuple[str, object]]
-    # What else sees every record, and what sees only those with a traceback.
-    of_messages: list[Attribute]
-    of_traces: list[Attribute]
-    default_formatter: Attribute
-    # The `__dict__` of the default formatter and its size, which a patched method increases.
-    formatter_attributes: dict[str, object]
-    formatter_attribute_count: int
-    style_class: type[logging.PercentStyle]
-    record_class: type[logging.LogRecord]
+    The arguments are the handler's original methods.
+    """
+
+    def __init__(self, handle: Callable[..., object], emit: Callable[..., None]) -> None:
+        # The name and function of each method of the handler that sees a record, and of the others.
+        self.of_handler = [("handle", handle), ("emit", emit), *methods(logging.Handler, "filter", "format")]
+        self.of_locking = methods(logging.Handler, "acquire", "release")
+        # What else sees every record, and what sees only those with a traceback.
+        of_messages = ("Handler.handle", "LogRecord.getMessage", *(path for path in _FORMATTING[1:] if path not in _TRACES))
+        self.of_messages = [attribute(path) for path in of_messages]
+        self.of_traces = [attribute(path) for path in _TRACES]
+        formatter = default_formatter()
+        self.default_formatter = (vars(logging), "_defaultFormatter", formatter)
+        # The `__dict__` of the default formatter and its size, which a patched method increases.
+        self.formatter_attributes = vars(formatter)
+        self.formatter_attribute_count = len(vars(formatter))
+        self.style_class = logging.PercentStyle
+        self.record_class = logging.LogRecord
 
 
-def of_fast_path(handle: Callable[..., object], emit: Callable[..., None]) -> Originals | None:
-    """Returns None if the default formatter was changed. The arguments are the handler's original methods."""
-    formatter = default_formatter()
-    if not is_plain(formatter):
-        return None
-    of_messages = ("Handler.handle", "LogRecord.getMessage", *(path for path in _FORMATTING[1:] if path not in _TRACES))
-    return Originals(
-        of_handler=[("handle", handle), ("emit", emit), *methods(logging.Handler, "filter", "format")],
-        of_locking=methods(logging.Handler, "acquire", "release"),
-        of_messages=[attribute(path) for path in of_messages],
-        of_traces=[attribute(path) for path in _TRACES],
-        default_formatter=(vars(logging), "_defaultFormatter", formatter),
-        formatter_attributes=vars(formatter),
-        formatter_attribute_count=len(vars(formatter)),
-        style_class=logging.PercentStyle,
-        record_class=logging.LogRecord,
-    )
+class Bypass:
+    """What a call without a `LogRecord` skips, besides the handler's own `Originals`."""
+
+    def __init__(self) -> None:
+        # The name and function of each method: those that see a record, and those that could drop one.
+        self.of_making = methods(Logger, "makeRecord", "filter")
+        self.of_dispatch = methods(Logger, "handle", "callHandlers")
+        self.log_method = methods(Logger, "_log")
+        self.find_caller = methods(Logger, "findCaller")
+        self.of_null_handler = methods(logging.NullHandler, "handle")
+        self.null_handler_class = logging.NullHandler
+        self.record_class = logging.LogRecord
+        self.record_init = attribute("LogRecord.__init__")
+        self.logging_globals = vars(logging)
+        self.get_frame = sys._getframe
+        # Whether `LogRecord` calls `time.time_ns` instead of `time.time`.
+        self.has_nanosecond_clock = sys.version_info >= (3, 13)
 
 
 def methods(owner: type, *names: str) -> list[tuple[str, object]]:
@@ -98,6 +109,24 @@ def has_custom_format(handler: logging.Handler) -> bool:
     return not (all(map(operator.is_, current, _AT_IMPORT)) or all(map(is_original, current)))
 
 
+def is_framework_code(formatter: logging.Formatter | None) -> bool:
+    """Returns whether a formatter, if there is one, runs none of the application's code for a record."""
+    if formatter is None:
+        return True
+    style = getattr(formatter, "_style", None)
+    if not _is_standard_formatter(formatter) or type(style) not in _STYLES:
+        return False
+    of_formatter = [getattr(formatter, name) for name in ("usesTime", "formatTime")]
+    of_style = [getattr(style, name, None) for name in ("usesTime", "format", "_format")]
+    defaults = getattr(style, "_defaults", None) or {}
+    return (
+        all(is_original(getattr(method, "__func__", None)) for method in of_formatter + of_style)
+        and getattr(formatter.converter, "__self__", None) is time
+        and type(defaults) is dict
+        and all(type(value) in _SCALARS for value in defaults.values())
+    )
+
+
 def _is_standard_formatter(formatter: logging.Formatter) -> bool:
     return type(formatter) is logging.Formatter and vars(formatter).keys().isdisjoint(_FORMATTER_METHODS)
 
@@ -108,9 +137,18 @@ def is_original(method: object) -> bool:
 
 
 def _original(owner: object, name: str) -> object:
-    method = getattr(owner, name, None)
+    """Returns the original method, even if a patch is in force now that was not at import."""
+    method = _KNOWN.get((owner, name)) or getattr(owner, name, None)
+    if type(method) is _native.Accelerator:
+        method = getattr(method, "__wrapped__")
     return method if is_original(method) else _UNKNOWN
 
 
+_KNOWN: dict[tuple[object, str], object] = {
+    (owner, name): method
+    for owner in (Logger, logging.LoggerAdapter, logging.LogRecord, logging.NullHandler)
+    for name, method in vars(owner).items()
+    if is_original(method)
+}
 _formatting_methods = operator.attrgetter(*_FORMATTING)
 _AT_IMPORT = [method if is_original(method) else _UNKNOWN for method in _formatting_methods(logging)]

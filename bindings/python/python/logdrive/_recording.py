@@ -1,151 +1,134 @@
 """Passes the calls of `logging` that are below their logger's level to logdrive's handlers alone.
 
-The flight recorder needs them, and so does a temporary rule for a source file. To the application
-they stay disabled: its other handlers do not see them, and they raise nothing.
+The flight recorder's automatic form needs them, and so does a temporary rule for a source file. To
+the application they stay disabled: its other handlers do not see them, and they raise nothing.
+
+A native `Hook` takes the place of each log method, and does the work of each call. This module
+installs the hooks, and has their uncommon cases.
 """
 
 from __future__ import annotations
 
-import contextlib
 import functools
-import logging
 import sys
 from collections.abc import Callable, Mapping
-from types import FrameType
+from logging import Logger, LoggerAdapter, LogRecord
+from types import FrameType, MethodType
 from typing import Any
 
-from logdrive import _native
+from logdrive import _native, _obstacles, _originals
 from logdrive._formatting import OWN_LEVEL_FIELD
-from logdrive._wanted import OFF, Wanted
+from logdrive._wanted import OFF
 
-# The methods of `Logger` and `LoggerAdapter` that check the level, and then only log.
-_LOG_METHODS = ("debug", "info", "warning", "error", "critical", "log")
-# Its messages have a template's whole context: the user's data, and query sets that run when printed.
-_UNSAFE_LOGGER = "django.template"
+# The class, name and level of each log method. The others call these.
+_METHODS = (
+    (Logger, "debug", 10),
+    (Logger, "info", 20),
+    (Logger, "warning", 30),
+    (Logger, "error", 40),
+    (Logger, "critical", 50),
+    (Logger, "log", None),
+    (LoggerAdapter, "log", None),
+)
+_SKIPPED_LOGGERS_MAX = 4096
+# The own level of a record that only the flight recorder may keep.
+_DISABLED = OFF + 1
 
-_wanted = Wanted()
-# The original and the wrapper of each method that is replaced.
-_wrapped: dict[str, tuple[Any, Any]] = {}
-
-
-def apply(wanted: Wanted) -> None:
-    """Wraps the methods of `logging.Logger` only while it is necessary, because that slows each call."""
-    global _wanted
-    _wanted = wanted
-    if min(wanted.paths, wanted.recorder) < OFF:
-        _wrap("isEnabledFor", _capturing)
-        _wrap("getEffectiveLevel", _lowering)
-    else:
-        _unwrap("isEnabledFor")
-        _unwrap("getEffectiveLevel")
-
-
-def _wrap(name: str, make: Callable[[Any], Callable[..., Any]]) -> None:
-    if name not in _wrapped:
-        original = getattr(logging.Logger, name)
-        _wrapped[name] = (original, functools.wraps(original)(make(original)))
-        setattr(logging.Logger, name, _wrapped[name][1])
+# The original and the hook of each method that is replaced.
+_hooks: dict[tuple[type, str], tuple[Any, Any]] = {}
+# The names of the loggers whose obstacle is known.
+_skipped: set[str] = set()
+# What the next disabled call runs first.
+_pending: list[Callable[[], object]] = []
 
 
-def _unwrap(name: str) -> None:
-    """Does nothing if the method has been wrapped in turn."""
-    if name in _wrapped and getattr(logging.Logger, name) is _wrapped[name][1]:
-        setattr(logging.Logger, name, _wrapped.pop(name)[0])
+class Capture:
+    """What the hooks need, as the native `Capture` reads it."""
+
+    def __init__(self) -> None:
+        self.bypass = _originals.Bypass()
+        self.level_check = _originals.methods(Logger, "isEnabledFor")
+        self.adapter_class = LoggerAdapter
+        self.adapter_level_check = _originals.methods(LoggerAdapter, "isEnabledFor")
+        self.of_adapter = _originals.methods(LoggerAdapter, "process")
+        self.method_class = MethodType
+        self.skipped = _skipped
+        self.pending = _pending
+        self.note = _note
+        self.record_formatted = _record_formatted
+        self.pass_on = _pass_on
 
 
-def _capturing(original: Callable[[logging.Logger, int], bool]) -> Callable[..., bool]:
-    def is_enabled_for(self: logging.Logger, level: int) -> bool:
-        if original(self, level):
-            return True
-        if not _is_wanted(self, level):
-            return False
-        caller = sys._getframe(1)
-        if _is_structlog_filter(caller):
-            return True
-        with contextlib.suppress(Exception):
-            _capture(self, level, caller)
-        return False
-
-    return is_enabled_for
+def apply(lowest: int) -> None:
+    """Hooks the methods of this level and above, and no others, because a hook slows each call."""
+    for owner, name, level in _METHODS:
+        if lowest < OFF and (level is None or level >= lowest):
+            _hook(owner, name, level)
+        else:
+            _unhook(owner, name)
 
 
-def _lowering(original: Callable[[logging.Logger], int]) -> Callable[..., int]:
-    def effective_level(self: logging.Logger) -> int:
-        own = original(self)
-        caller = sys._getframe(1)
-        # A temporary level wraps this method too.
-        if _is_structlog_filter(caller) or _is_structlog_filter(caller.f_back):
-            wanted = min(_wanted.paths, _wanted.recorder)
-            if wanted < own and _is_wanted(self, wanted):
-                return wanted
-        return own
-
-    return effective_level
+def before_next_call(function: Callable[[], object]) -> None:
+    """Has the next disabled call run `function` first."""
+    _pending[:] = [function]
 
 
-def _is_structlog_filter(frame: FrameType | None) -> bool:
-    """What that filter passes goes on to a method such as `Logger.debug`, which checks again."""
-    if frame is None or frame.f_code.co_name != "filter_by_level":
-        return False
-    return frame.f_globals.get("__name__") == "structlog.stdlib"
-
-
-def _is_wanted(logger: logging.Logger, level: int) -> bool:
-    wanted = _wanted
-    if level < wanted.paths and (level < wanted.recorder or _is_silenced(logger)):
-        return False
-    return not logger.disabled and level > logger.manager.disable and bool(_handlers(logger, level))
-
-
-def _is_silenced(logger: logging.Logger) -> bool:
-    """Returns whether the recorder must skip a logger, as one that the application has set above INFO."""
-    if logger.name == _UNSAFE_LOGGER:
-        return True
-    while logger.parent is not None:
-        if logger.level != logging.NOTSET:
-            return logger.level > logging.INFO
-        logger = logger.parent
-    return False
-
-
-def handlers_of(start: logging.Logger, level: int) -> list[logging.Handler]:
-    """Returns the handlers that get a logger's records of this level."""
-    found = []
-    logger: logging.Logger | None = start
-    while logger is not None:
-        found += [handler for handler in logger.handlers if level >= handler.level]
-        logger = logger.parent if logger.propagate else None
-    return found
-
-
-def _handlers(logger: logging.Logger, level: int) -> list[Any]:
-    return [handler for handler in handlers_of(logger, level) if isinstance(handler, _native.RecordHandler)]
-
-
-def _capture(logger: logging.Logger, level: int, caller: FrameType) -> None:
-    """Logs the call whose method has asked for the level. Any other question is left alone."""
-    while caller.f_globals is vars(logging) and caller.f_code.co_name == "isEnabledFor" and caller.f_back:
-        caller = caller.f_back
-    if caller.f_globals is not vars(logging) or caller.f_code.co_name not in _LOG_METHODS:
+def _hook(owner: type, name: str, level: int | None) -> None:
+    original = vars(owner).get(name)
+    # The end of a patch may have put the original back.
+    if (owner, name) in _hooks and original is not _hooks[owner, name][0]:
         return
-    variables = caller.f_locals
-    target = variables["self"]
-    message = variables["msg"]
-    options: Any = dict(variables["kwargs"])
-    while isinstance(target, logging.LoggerAdapter):
+    if not _originals.is_original(original):
+        _obstacles.note_unrecorded("root", f"`{owner.__name__}.{name}` is patched")
+        return
+    hook = _native.Hook(original, level, Capture())
+    _hooks[owner, name] = (original, functools.update_wrapper(hook, original))  # type: ignore[arg-type]
+    setattr(owner, name, hook)
+
+
+def _unhook(owner: type, name: str) -> None:
+    """Does nothing if the hook has been wrapped in turn."""
+    if (owner, name) in _hooks and vars(owner).get(name) is _hooks[owner, name][1]:
+        setattr(owner, name, _hooks.pop((owner, name))[0])
+
+
+def _note(name: str, reason: str) -> None:
+    if len(_skipped) < _SKIPPED_LOGGERS_MAX:
+        _skipped.add(name)
+    _obstacles.note_unrecorded(name, reason)
+
+
+def _record_formatted(
+    handler: Any, name: str, level: int, text: str, extra: dict[str, object], caller: FrameType
+) -> None:
+    """Records a call that needs the handler's `emit`. Its values are scalars by now."""
+    if not _originals.is_framework_code(handler.formatter):
+        _note(name, "the formatter of its logdrive.Handler is customized")
+        return
+    code = caller.f_code
+    record = LogRecord(name, level, code.co_filename, caller.f_lineno, text, (), None, code.co_name)
+    vars(record).update(extra)
+    setattr(record, OWN_LEVEL_FIELD, _DISABLED)
+    handler._send(record)
+
+
+def _pass_on(
+    target: Any, handlers: list[Any], level: int, call: tuple[Any, ...], options: Any, caller: FrameType
+) -> None:
+    """Logs a call that a rule for its source file enables, as `Logger._log` would."""
+    message, options = call[0], dict(options or {})
+    while isinstance(target, LoggerAdapter):
         message, options = target.process(message, options)
         target = target.logger
-    record = _make_record(logger, level, message, variables["args"], caller, **options)
-    filtered = logger.filter(record)
+    record = _make_record(target, level, message, call[1:], caller, **options)
+    filtered = target.filter(record)
     if filtered:
-        record = filtered if isinstance(filtered, logging.LogRecord) else record
-        setattr(record, OWN_LEVEL_FIELD, OFF)
-        for handler in _handlers(logger, level):
-            handler.handle(record)
+        for handler in handlers:
+            handler.handle(filtered if isinstance(filtered, LogRecord) else record)
 
 
 def _make_record(
-    logger: logging.Logger,
+    logger: Logger,
     level: int,
     message: object,
     arguments: Any,
@@ -154,13 +137,8 @@ def _make_record(
     *,
     exc_info: Any = None,
     extra: Mapping[str, object] | None = None,
-    stacklevel: int = 1,
     **_: object,
-) -> logging.LogRecord:
-    while stacklevel > 0 and frame.f_back is not None:
-        frame = frame.f_back
-        if frame.f_globals.get("__name__", "").partition(".")[0] not in ("logging", "structlog"):
-            stacklevel -= 1
+) -> LogRecord:
     if isinstance(exc_info, BaseException):
         exc_info = (type(exc_info), exc_info, exc_info.__traceback__)
     elif exc_info and not isinstance(exc_info, tuple):

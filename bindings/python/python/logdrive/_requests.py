@@ -1,52 +1,148 @@
-"""Tells the flight recorder which request a record belongs to, where its attributes do not."""
+"""Tells which request a record belongs to, so that an error ships no record of another one.
+
+In this order, the request is: the one of logdrive's middleware; the one that a framework has
+announced; the one that an ID among the record's fields names; or the task or greenlet.
+"""
 
 from __future__ import annotations
 
-import contextvars
 import itertools
 import sys
-import uuid
+import threading
+import weakref
+from contextvars import ContextVar
+from types import CodeType
 from typing import Any
 
-# The module and name of each signal that a framework sends before a request or task.
-_SIGNALS = (("django.core.signals", "request_started"), ("celery.signals", "task_prerun"))
+from logdrive import _creation
 
-_number: contextvars.ContextVar[int | None] = contextvars.ContextVar("logdrive_request", default=None)
+# A request's number or 0, its ID from the middleware, and the context variables that may hold an ID.
+# The latter are None if the number is final. Otherwise an ID comes before the number.
+Request = tuple[int, str | None, dict[str, Any] | None]
+
+# The module and name of each signal that a framework sends before a request or task.
+_SIGNALS = (
+    ("django.core.signals", "request_started"),
+    ("flask.signals", "request_started"),
+    ("celery.signals", "task_prerun"),
+)
+_NO_VARIABLES: dict[str, Any] = {}
+_UNKNOWN: Request = (0, None, _NO_VARIABLES)
+
+of_middleware: ContextVar[Request | None] = ContextVar("logdrive_request", default=None)
+# The functions of the middleware that have the variable `request`.
+middleware_code: set[CodeType] = set()
+_announced: ContextVar[Request | None] = ContextVar("logdrive_announced", default=None)
+# A context is inherited, so this also names the task or thread that it was set for.
+_implied: ContextVar[tuple[weakref.ref[Any] | int, Request]] = ContextVar("logdrive_task", default=(0, _UNKNOWN))
 _numbers = itertools.count(1)
 _connected: set[str] = set()
+_modules = sys.modules
+_get_ident = threading.get_ident
+_MAIN_THREAD = threading.main_thread().ident
 
 
-def current() -> int | None:
-    """Returns the number of the current request."""
-    # Under ASGI, Django sends its signal in a task of its own. But each request has this object.
-    bridge = getattr(sys.modules.get("asgiref.sync"), "SyncToAsync", None)
-    variable = getattr(bridge, "thread_sensitive_context", None)
+def new(identifier: str | None = None) -> Request:
+    """Returns a request with a number of its own."""
+    return next(_numbers), identifier, None
+
+
+def identify(record: dict[str, Any] | None) -> Request:
+    """Returns the request of the record with this `__dict__`, or of the current call."""
+    if record is not None and (request := _of_record(record)):
+        return request
+    request = of_middleware.get() or _announced.get()
+    if request is not None:
+        return request
+    if "asgiref.sync" in _modules and (request := _of_asgiref()):
+        return request
+    request = _of_task() if "asyncio" in _modules or "greenlet" in _modules else _UNKNOWN
+    if "structlog.contextvars" in _modules or "asgi_correlation_id" in _modules:
+        return request[0], None, _variables()
+    return request
+
+
+def _of_record(record: dict[str, Any]) -> Request | None:
+    """Returns None if the record belongs to the current context."""
+    request: Request | None = _creation.recall("request", record)
+    if request is not None:
+        return request
+    thread = record.get("thread")
+    is_foreign = type(thread) is int and thread != threading.get_ident()
+    if record.get("exc_info") and (is_foreign or of_middleware.get() is None):
+        request = _of_exception(record["exc_info"])
+    if request is None and is_foreign:
+        return abs(hash((thread, record.get("taskName")))), None, _NO_VARIABLES
+    return request
+
+
+def _of_exception(exc_info: Any) -> Request | None:
+    """A server logs an exception after the middleware has returned, but its frame is in the traceback."""
+    trace = exc_info[-1] if type(exc_info) is tuple and middleware_code else None
+    request = None
+    while trace is not None:
+        if trace.tb_frame.f_code in middleware_code:
+            request = trace.tb_frame.f_locals.get("request", request)
+        trace = trace.tb_next
+    return request
+
+
+def _of_asgiref() -> Request | None:
+    """Under ASGI, Django sends its signal in a task of its own. But each request has this object."""
+    variable = getattr(getattr(_modules["asgiref.sync"], "SyncToAsync", None), "thread_sensitive_context", None)
     context = None if variable is None else variable.get(None)
     if not hasattr(context, "__dict__"):
-        return _number.get()
-    number: int = vars(context).setdefault("_logdrive_request", next(_numbers))
-    return number
+        return None
+    request: Request = vars(context).get("_logdrive_request") or vars(context).setdefault("_logdrive_request", new())
+    return request
+
+
+def _of_task() -> Request:
+    """Each greenlet has a context of its own, and so has each job that an event loop gives to a thread."""
+    try:
+        asyncio = _modules["asyncio"]
+        loop = asyncio._get_running_loop()
+        task = None if loop is None else asyncio.current_task(loop)
+    except (AttributeError, KeyError):
+        task = None
+    owner, request = _implied.get()
+    if task is None:
+        thread = _get_ident()
+        if owner == thread:
+            return request
+        if thread == _MAIN_THREAD and "greenlet" not in _modules:
+            return _UNKNOWN
+    elif not isinstance(owner, int) and owner() is task:
+        return request
+    request = (next(_numbers), None, _NO_VARIABLES)
+    _implied.set((thread if task is None else weakref.ref(task), request))
+    return request
+
+
+def _variables() -> dict[str, Any]:
+    """A renderer of structlog leaves its context only in the text."""
+    variables: dict[str, Any] = getattr(_modules.get("structlog.contextvars"), "get_contextvars", dict)()
+    correlation_id = getattr(_modules.get("asgi_correlation_id"), "correlation_id", None)
+    if correlation_id is not None:
+        variables.setdefault("correlation_id", correlation_id.get())
+    return variables
 
 
 def follow_frameworks() -> None:
     """Numbers the requests of the frameworks that are imported."""
     for module, name in _SIGNALS:
-        signal = getattr(sys.modules.get(module), name, None)
-        if signal is not None and module not in _connected:
+        connect = getattr(getattr(_modules.get(module), name, None), "connect", None)
+        # Flask's signals are stubs without blinker.
+        if connect is not None and module not in _connected and (module != "flask.signals" or "blinker" in _modules):
             _connected.add(module)
-            signal.connect(_begin)
+            connect(_begin)
 
 
-def _begin(**_: Any) -> None:
-    _number.set(next(_numbers))
+def follow_queues() -> None:
+    """Keeps the middleware's request for records that reach a handler through another."""
+    if not _creation.is_remembered("request"):
+        _creation.remember("request", of_middleware.get)
 
 
-def possible_ids(fields: dict[Any, Any]) -> list[tuple[str, str]]:
-    """Returns the fields of a record that may be IDs. The core knows their names."""
-    # A renderer of structlog leaves its context only in the text.
-    get_context = getattr(sys.modules.get("structlog.contextvars"), "get_contextvars", dict)
-    found = []
-    for name, value in {**get_context(), **fields}.items():
-        if type(value) in (str, int, uuid.UUID) and isinstance(name, str) and name[-2:].lower() == "id":
-            found.append((name, str(value)))
-    return found
+def _begin(*_: Any, **__: Any) -> None:
+    _announced.set(new())

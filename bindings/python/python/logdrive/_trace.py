@@ -2,22 +2,10 @@
 
 from __future__ import annotations
 
-import logging
 import sys
-from collections.abc import Callable
-from importlib.util import find_spec
 from typing import Any
 
-# Set only on records that are created inside a span. The value is a string, because other
-# handlers may pickle or serialise it.
-_FIELD = "_logdrive_trace"
-
-_Factory = Callable[..., logging.LogRecord]
-
-# The record factory that was last seen to call ours: that one itself, or a wrapper of it.
-_capturing: _Factory | None = None
-# Our record factory, if it wraps `LogRecord` itself. Accelerated calls skip that one.
-plain_factory: _Factory | None = None
+from logdrive import _creation
 
 
 def current() -> str | None:
@@ -33,31 +21,15 @@ def current() -> str | None:
         return None
 
 
-def of_unmarked_record() -> str | None:
-    """Falls back to the current span if the application has replaced our record factory."""
-    return None if _capturing is logging.getLogRecordFactory() else current()
+def of_record(fields: dict[str, Any]) -> str | None:
+    """Returns the span in which the record with this `__dict__` was created, or else the current one."""
+    span: str | None = _creation.recall("span", fields)
+    return span if span or _creation.is_remembered("span") else current()
 
 
 def capture_at_creation() -> None:
-    """Stores the span in new records, which may reach the handler later or on another thread."""
-    global _capturing, plain_factory
-    previous = logging.getLogRecordFactory()
-    if previous is _capturing or not _is_installed():
-        return
+    """Remembers the span of new records, if OpenTelemetry is installed."""
+    from importlib.util import find_spec
 
-    def factory(*arguments: Any, **keywords: Any) -> logging.LogRecord:
-        global _capturing
-        _capturing = logging.getLogRecordFactory()
-        record = previous(*arguments, **keywords)
-        if ids := current():
-            setattr(record, _FIELD, ids)
-        return record
-
-    if previous is logging.LogRecord:
-        plain_factory = factory
-    _capturing = factory
-    logging.setLogRecordFactory(factory)
-
-
-def _is_installed() -> bool:
-    return "opentelemetry" in sys.modules or find_spec("opentelemetry") is not None
+    if "opentelemetry" in sys.modules or find_spec("opentelemetry") is not None:
+        _creation.remember("span", current)

@@ -2,20 +2,25 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
+import sys
 
 OFF = 1000
 NUMBERS = {"trace": 1, "debug": 10, "info": 20, "warn": 30, "error": 40, "fatal": 50, "off": OFF}
 
 
-class Wanted(NamedTuple):
+class Wanted:
     """The lowest levels that are wanted. `OFF` stands for none."""
 
-    # What `logdrive level` has set for all loggers, for source files, and at all.
-    default: int = OFF
-    paths: int = OFF
-    lowest: int = OFF
-    recorder: int = OFF
+    def __init__(self, levels: dict[str, int], recorder: int) -> None:
+        # What `logdrive level` has set for all loggers, for source files, and at all.
+        self.default = levels.get("", OFF)
+        self.paths = min((level for name, level in levels.items() if is_path(name)), default=OFF)
+        self.lowest = min(levels.values(), default=OFF)
+        # What it has set for a framework whose loggers are named after modules.
+        of_modules = (level for name, level in levels.items() if name in sys.modules)
+        self.of_modules = min(self.default, self.paths, *of_modules)
+        # The level of the flight recorder's automatic form.
+        self.recorder = recorder
 
 
 def is_path(name: str) -> bool:

@@ -73,6 +73,8 @@ class Sink:
             "lineno": event["line"],
             "funcName": event["function"],
             "created": event["time"].timestamp(),
+            "thread": event["thread"].id,
+            "extra": event["extra"],
         }
         if self._own_level is not None and level.no < self._own_level:
             fields[OWN_LEVEL_FIELD] = OFF
@@ -86,7 +88,8 @@ class Sink:
             line = handler._encoded(formatted) if handler._writes_lines else None
             problem = handler._write_event(fields, text, extra, line)
         except Exception:
-            handler.handleError(logging.makeLogRecord({**fields, "msg": text}))
+            if OWN_LEVEL_FIELD not in fields:
+                handler.handleError(logging.makeLogRecord({**fields, "msg": text}))
             return
         if problem is not None:
             handler._report(logging.makeLogRecord({**fields, "msg": text}), *problem)

@@ -51,6 +51,9 @@ class NamedLogger:
     def __reduce__(self) -> tuple[Any, ...]:
         return NamedLogger, (self._target, self.name)
 
+    def _is_named_by_rule(self, level: int, file: str) -> bool:
+        return self._target._override_enables(level, self.name, file)
+
     def isEnabledFor(self, level: int) -> bool:
         """Returns whether the client logs this level."""
         return self._target.is_enabled(level)

@@ -1,0 +1,83 @@
+"""Remembers the span and the request in which a `LogRecord` was created.
+
+A record may reach the handler later or on another thread. The record itself stays as it is, because
+other handlers export its attributes. It is recognized by the `float` object in `relativeCreated`,
+which is its own, and which the copy that a `QueueHandler` makes shares.
+"""
+
+from __future__ import annotations
+
+import logging
+import sys
+from collections.abc import Callable
+from typing import Any
+
+_Factory = Callable[..., logging.LogRecord]
+# The table is cleaned when it has grown by this many entries, or has doubled.
+_GROWTH_MIN = 256
+
+# What is remembered, by name. Each function returns None if there is nothing.
+_readers: dict[str, Callable[[], Any]] = {}
+# By the `id` of a record's `float`: that object, and the readers' values.
+_contexts: dict[int, tuple[float, dict[str, Any]]] = {}
+_clean_at = _GROWTH_MIN
+# The record factory that was last seen to call ours: that one itself, or a wrapper of it.
+_capturing: _Factory | None = None
+# Our record factory, if it wraps `LogRecord` itself. Calls without a record skip that one.
+plain_factory: _Factory | None = None
+_get_factory, _set_factory = logging.getLogRecordFactory, logging.setLogRecordFactory
+
+
+def remember(name: str, read: Callable[[], Any]) -> None:
+    """From now on, keeps what `read` returns at the creation of each record."""
+    global _capturing, plain_factory
+    _readers[name] = read
+    previous = _get_factory()
+    if previous is _capturing:
+        return
+
+    def factory(*arguments: Any, **keywords: Any) -> logging.LogRecord:
+        global _capturing
+        _capturing = _get_factory()
+        record = previous(*arguments, **keywords)
+        _store(getattr(record, "relativeCreated", None))
+        return record
+
+    if previous is logging.LogRecord:
+        plain_factory = factory
+    _capturing = factory
+    _set_factory(factory)
+
+
+def is_remembered(name: str) -> bool:
+    """Returns False unless `remember` was called, or if the application has replaced our factory."""
+    return name in _readers and _capturing is _get_factory()
+
+
+def recall(name: str, fields: dict[str, Any]) -> Any:
+    """Returns what was remembered for the record with this `__dict__`, or None."""
+    entry = _contexts.get(id(fields.get("relativeCreated")))
+    return None if entry is None else entry[1].get(name)
+
+
+def _store(key: object) -> None:
+    values = {name: read() for name, read in list(_readers.items())}
+    if type(key) is float and any(values.values()):
+        _contexts[id(key)] = (key, values)
+        if len(_contexts) >= _clean_at:
+            _clean()
+
+
+def _clean() -> None:
+    """Removes the entries of records that no longer exist, so live records bound the table."""
+    global _clean_at
+    unshared = _references((float(len(_contexts)), {}))
+    for key in list(_contexts):
+        entry = _contexts.get(key)
+        if entry is not None and _references(entry) <= unshared:
+            _contexts.pop(key, None)
+    _clean_at = max(2 * len(_contexts), _GROWTH_MIN)
+
+
+def _references(entry: tuple[float, dict[str, Any]]) -> int:
+    return sys.getrefcount(entry[0])

@@ -1,0 +1,154 @@
+"""Sets the levels of `logdrive level` on the loggers of `logging`, with `setLevel`.
+
+A temporary level is an `int` that remembers the application's level, so the revert needs no table.
+Any other level on a logger is the application's later change, even an equal one, and it stays.
+
+No logger is created: `dictConfig` would disable it, and `setLoggerClass` would miss it.
+"""
+
+from __future__ import annotations
+
+import weakref
+from logging import CRITICAL, NOTSET, Logger, root
+from typing import Any
+
+from logdrive import _originals
+
+
+class _Change:
+    """The levels of one command by logger name, with "" for the root."""
+
+    def __init__(self, levels: dict[str, int], may_raise: bool) -> None:
+        self.levels = levels
+        # Whether a level may be higher than the application's.
+        self.may_raise = may_raise
+        # The loggers whose further changes are the application's.
+        self.followed: weakref.WeakSet[Logger] = weakref.WeakSet()
+
+
+class _Level(int):
+    """A temporary level of the logger `name`, with the application's `own` and `effective` levels."""
+
+    change: _Change
+    name: str
+    own: int
+    effective: int
+
+    def __reduce__(self) -> tuple[type[int], tuple[int]]:
+        return int, (int(self),)
+
+
+_SET_LEVEL = Logger.setLevel if _originals.is_original(Logger.setLevel) else None
+
+_change = _Change({}, False)
+# The earlier changes whose levels still exist. The application may have saved one, and set it again.
+_earlier: weakref.WeakSet[_Change] = weakref.WeakSet()
+# Whether the change is older than the first handler, and that has had no record. The levels that the
+# application sets meanwhile are its configuration, not a later change. None before the first handler.
+_is_starting: bool | None = None
+
+
+def loggers() -> list[Logger]:
+    """Returns the root logger and all named ones."""
+    entries: list[Any] = list(root.manager.loggerDict.values())
+    return [root, *(it for it in entries if issubclass(type(it), Logger))]
+
+
+def own_level(logger: Logger) -> int:
+    """Returns the level that the application has set."""
+    level = logger.level
+    if type(level) is not _Level:
+        return level
+    return level.own if level.name == logger.name else level.effective
+
+
+def own_effective_level(start: Logger) -> int:
+    """Returns the effective level without any temporary one."""
+    logger: Logger | None = start
+    while logger is not None and own_level(logger) == NOTSET:
+        logger = logger.parent
+    return NOTSET if logger is None else own_level(logger)
+
+
+def apply(levels: dict[str, int], may_raise: bool) -> None:
+    """Sets these levels, and restores the application's on all other loggers."""
+    global _change, _is_starting
+    if levels != _change.levels:
+        if _change.levels:
+            _earlier.add(_change)
+        _change = _Change(levels, may_raise)
+        _is_starting = _is_starting is None
+        _watch_new_loggers(bool(levels))
+    _is_starting = bool(_is_starting)
+    _change.may_raise = may_raise
+    if levels or _earlier:
+        for logger in loggers():
+            _follow(logger)
+
+
+def end_start() -> None:
+    """Notes that the application has configured its levels."""
+    global _is_starting
+    if _is_starting:
+        apply(_change.levels, _change.may_raise)
+        _is_starting = False
+
+
+def _follow(logger: Logger) -> None:
+    change, current = _change, logger.level
+    is_temporary = type(current) is _Level
+    if not is_temporary and not _is_starting and logger in change.followed:
+        return
+    wanted = _wanted_level(logger, change)
+    if wanted is None:
+        if is_temporary:
+            _set(logger, own_level(logger))
+    elif type(current) is not _Level or current != wanted or current.change is not change:
+        level = _Level(wanted)
+        level.change, level.name = change, logger.name
+        level.own, level.effective = own_level(logger), own_effective_level(logger)
+        _set(logger, level)
+    if change.levels:
+        change.followed.add(logger)
+
+
+def _set(logger: Logger, level: int) -> None:
+    (_SET_LEVEL or Logger.setLevel)(logger, level)
+
+
+def _wanted_level(logger: Logger, change: _Change) -> int | None:
+    """Returns None if the logger keeps its own level, or inherits the temporary one."""
+    name = rule = _name_of(logger)
+    while rule not in change.levels:
+        if not rule:
+            return None
+        rule = rule.rpartition(".")[0]
+    level, own = change.levels[rule], own_level(logger)
+    if rule != name and own != NOTSET:
+        # A logger that is off may hold secrets.
+        return level if level < own <= CRITICAL else None
+    if rule != name and len(_name_of(logger.parent or root)) >= len(rule):
+        return None
+    return level if change.may_raise else min(level, own_effective_level(logger))
+
+
+def _name_of(logger: Logger) -> str:
+    return "" if logger is root else logger.name
+
+
+def _watch_new_loggers(is_on: bool) -> None:
+    """Without this, a new logger would follow only at the next poll."""
+    attributes = vars(root.manager)
+    if is_on:
+        attributes.setdefault("getLogger", _get_logger)
+    elif attributes.get("getLogger") is _get_logger:
+        del attributes["getLogger"]
+
+
+def _get_logger(name: str) -> Any:
+    logger = type(root.manager).getLogger(root.manager, name)
+    if _is_starting:
+        _follow(root)
+    if issubclass(type(logger), Logger):
+        _follow(logger)
+    return logger

@@ -1,0 +1,458 @@
+//! Replaces a log method of `logging`, such as `Logger.debug`, to pass its disabled calls to
+//! logdrive's handlers.
+//!
+//! A disabled call runs none of the application's code. It is skipped if that code would take part
+//! in its dispatch, because it could mask or drop the record. An enabled call goes to the original
+//! method, which finds the same caller as usual, because native code has no frame.
+
+use logdrive_core::Severity;
+use logdrive_core::internals::client::Inlet;
+use logdrive_core::internals::record::directives::Origin;
+use logdrive_core::internals::sys::forced_unwind;
+use pyo3::exceptions::PyException;
+use pyo3::prelude::*;
+use pyo3::types::{PyDict, PyInt, PyList, PySet, PyString, PyTuple, PyType};
+
+use crate::bypass::{self, ANCESTORS_MAX, Bypass};
+use crate::calls::Call;
+use crate::logger::severity_from_number;
+use crate::obstacle::Obstacle;
+use crate::origin::{self, Location};
+use crate::originals::{Methods, Object};
+use crate::records::{self, Content, Output, RecordHandler, Style};
+use crate::stand_ins;
+use crate::statics::intern;
+
+/// The recorder skips a logger that the application has set above this level.
+const INFO: i64 = 20;
+/// Its messages have a template's whole context, with the user's data.
+const UNSAFE_LOGGER: &str = "django.template";
+/// The keys of a structlog event that may hold its message.
+const MESSAGE_NAMES: [&str; 3] = ["event", "message", "msg"];
+
+/// The descriptor that takes the place of a log method.
+#[pyclass(frozen, dict, module = "logdrive._native")]
+pub(crate) struct Hook {
+    original: Py<PyAny>,
+    /// The method's level, or `None` if that is its first argument.
+    level: Option<i64>,
+    capture: Capture,
+}
+
+/// The native form of `logdrive._recording.Capture`.
+#[derive(FromPyObject)]
+struct Capture {
+    bypass: Bypass,
+    level_check: Methods,
+    adapter_class: Py<PyType>,
+    adapter_level_check: Methods,
+    of_adapter: Methods,
+    method_class: Py<PyAny>,
+    skipped: Py<PySet>,
+    pending: Py<PyList>,
+    note: Py<PyAny>,
+    record_formatted: Py<PyAny>,
+    pass_on: Py<PyAny>,
+}
+
+/// A call that the application has disabled.
+struct Disabled<'a, 'py> {
+    /// The logger or adapter whose method was called.
+    target: &'a Bound<'py, PyAny>,
+    /// The adapters from `target` to `logger`.
+    adapters: Vec<Object<'py>>,
+    logger: Object<'py>,
+    level: i64,
+    /// The message, and then its arguments.
+    arguments: &'a [Bound<'py, PyAny>],
+    keywords: Option<&'a Bound<'py, PyDict>>,
+}
+
+/// Why a disabled call was not captured.
+enum Failure<'py> {
+    Obstacle(Obstacle<'py>),
+    Raised(PyErr),
+}
+
+impl<'py> From<Obstacle<'py>> for Failure<'py> {
+    fn from(obstacle: Obstacle<'py>) -> Self {
+        Self::Obstacle(obstacle)
+    }
+}
+
+impl From<PyErr> for Failure<'_> {
+    fn from(error: PyErr) -> Self {
+        Self::Raised(error)
+    }
+}
+
+#[pymethods]
+impl Hook {
+    #[new]
+    fn new(original: Py<PyAny>, level: Option<i64>, capture: Capture) -> Self {
+        Self { original, level, capture }
+    }
+
+    fn __get__<'py>(
+        slf: Bound<'py, Self>,
+        target: Option<&Bound<'py, PyAny>>,
+        _class: Option<&Bound<'py, PyAny>>,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        forced_unwind::park_instead();
+        let Some(target) = target else { return Ok(slf.into_any()) };
+        slf.get().capture.method_class.bind(slf.py()).call1((&slf, target))
+    }
+
+    #[pyo3(signature = (*positional, **keywords))]
+    fn __call__<'py>(
+        &self,
+        positional: &Bound<'py, PyTuple>,
+        keywords: Option<&Bound<'py, PyDict>>,
+    ) -> PyResult<Bound<'py, PyAny>> {
+        forced_unwind::park_instead();
+        let py = positional.py();
+        let mut arguments = Vec::from_iter(positional);
+        if arguments.len() == 1 + usize::from(self.level.is_none()) {
+            // structlog passes the message by name.
+            arguments.extend(keywords.and_then(|it| it.get_item(intern!(py, "msg")).ok()?));
+        }
+        let Some(call) = self.as_disabled(&arguments, keywords)? else {
+            return self.original.bind(py).call(positional, keywords);
+        };
+        let outcome = match self.capture.capture(&call) {
+            Ok(()) | Err(Failure::Obstacle(Obstacle::Disabled)) => Ok(()),
+            Err(Failure::Obstacle(obstacle)) => self.capture.note(&call.logger, &obstacle),
+            Err(Failure::Raised(error)) => Err(error),
+        };
+        match outcome {
+            Err(error) if !error.is_instance_of::<PyException>(py) => Err(error),
+            Ok(()) | Err(_) => Ok(py.None().into_bound(py)),
+        }
+    }
+
+    /// `inspect` and `unittest.mock` recognize a function by `isinstance`, which reads this.
+    #[getter(__class__)]
+    fn class<'py>(&self, py: Python<'py>) -> Bound<'py, PyType> {
+        forced_unwind::park_instead();
+        self.original.bind(py).get_type()
+    }
+
+    /// Gives it the attributes of a function, such as `__code__`.
+    fn __getattr__<'py>(&self, name: &Bound<'py, PyString>) -> PyResult<Bound<'py, PyAny>> {
+        forced_unwind::park_instead();
+        self.original.bind(name.py()).getattr(name)
+    }
+
+    /// Pickles it by name, like a function.
+    fn __reduce__<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
+        forced_unwind::park_instead();
+        self.original.bind(py).getattr(intern!(py, "__qualname__"))
+    }
+}
+
+impl Hook {
+    /// Returns `None` for a call that is enabled, or whose level only the original method may test.
+    #[inline]
+    fn as_disabled<'a, 'py>(
+        &self,
+        positional: &'a [Bound<'py, PyAny>],
+        keywords: Option<&'a Bound<'py, PyDict>>,
+    ) -> PyResult<Option<Disabled<'a, 'py>>> {
+        let (target, level, arguments) = match (self.level, positional) {
+            (Some(level), [target, arguments @ ..]) => (target, level, arguments),
+            (None, [target, level, arguments @ ..]) if level.is_exact_instance_of::<PyInt>() => {
+                let Ok(level) = level.extract() else { return Ok(None) };
+                (target, level, arguments)
+            }
+            _ => return Ok(None),
+        };
+        let Ok((adapters, logger)) = self.capture.unwrapped(target) else { return Ok(None) };
+        if let Err(obstacle) = self.capture.check_level_test(&adapters, &logger) {
+            return self.capture.note(&logger, &obstacle).map(|()| None);
+        }
+        let is_enabled_for = intern!(target.py(), "isEnabledFor");
+        if arguments.is_empty()
+            || logger.object.call_method1(is_enabled_for, (level,))?.is_truthy()?
+        {
+            return Ok(None);
+        }
+        Ok(Some(Disabled { target, adapters, logger, level, arguments, keywords }))
+    }
+}
+
+impl Capture {
+    /// Returns the adapters from `target` on, and their logger.
+    #[inline]
+    fn unwrapped<'py>(
+        &self,
+        target: &Bound<'py, PyAny>,
+    ) -> Result<(Vec<Object<'py>>, Object<'py>), Obstacle<'py>> {
+        let py = target.py();
+        let mut adapters = Vec::new();
+        let mut current = Object::of(target.clone())?;
+        while current.object.get_type().is_subclass(self.adapter_class.bind(py)).unwrap_or(false) {
+            if adapters.len() == ANCESTORS_MAX {
+                return Err(Obstacle::Unusual);
+            }
+            let inner = Object::of(current.get(intern!(py, "logger"))?)?;
+            adapters.push(std::mem::replace(&mut current, inner));
+        }
+        Ok((adapters, current))
+    }
+
+    #[inline]
+    fn check_level_test<'py>(
+        &self,
+        adapters: &[Object<'py>],
+        logger: &Object<'py>,
+    ) -> Result<(), Obstacle<'py>> {
+        for adapter in adapters {
+            self.adapter_level_check.check(adapter).map_err(Obstacle::AdapterMethod)?;
+        }
+        self.level_check.check(logger).map_err(Obstacle::LoggerMethod)
+    }
+
+    /// Tells `logdrive._recording` of the first obstacle of each logger.
+    #[cold]
+    fn note(&self, logger: &Object<'_>, obstacle: &Obstacle<'_>) -> PyResult<()> {
+        let py = logger.py();
+        let name = logger.get(intern!(py, "name")).ok();
+        if let Some(name) = name.filter(PyAnyMethods::is_exact_instance_of::<PyString>)
+            && !self.skipped.bind(py).contains(&name)?
+        {
+            self.note.bind(py).call1((name, obstacle.to_string()))?;
+        }
+        Ok(())
+    }
+
+    /// Passes `call` to the handlers that want it.
+    #[inline]
+    fn capture<'py>(&self, call: &Disabled<'_, 'py>) -> Result<(), Failure<'py>> {
+        let (py, logger) = (call.target.py(), &call.logger);
+        if !self.pending.bind(py).is_empty() {
+            self.pending.bind(py).call_method0(intern!(py, "pop"))?.call0()?;
+        }
+        let (handlers, earlier_filter) = wanting_handlers(call)?;
+        if handlers.is_empty() || self.is_disabled_globally(call)? {
+            return Ok(());
+        }
+        let (ruled, mut recording) = self.split_by_rule(call, handlers)?;
+        recording.retain(|handler| call.level >= handler.get().wanted().recorder);
+        if !recording.is_empty() && is_silenced(logger)? {
+            recording.clear();
+        }
+        if ruled.is_empty() && recording.is_empty() {
+            return Ok(());
+        }
+        self.bypass.check_dispatch(logger)?;
+        self.bypass.check_log_method(logger)?;
+        if let Some(handler) = earlier_filter {
+            return Err(Obstacle::EarlierFilter(handler).into());
+        }
+        if !ruled.is_empty() {
+            let arguments = PyTuple::new(py, call.arguments)?;
+            let caller = self.caller(call)?;
+            let arguments = (call.target, ruled, call.level, arguments, call.keywords, caller);
+            self.pass_on.bind(py).call1(arguments)?;
+        }
+        if recording.is_empty() { Ok(()) } else { self.record(call, &recording) }
+    }
+
+    /// Returns whether `logging.disable` applies.
+    #[inline]
+    fn is_disabled_globally(&self, call: &Disabled<'_, '_>) -> PyResult<bool> {
+        let py = call.target.py();
+        let manager = call.logger.object.getattr(intern!(py, "manager"))?;
+        Ok(manager.getattr(intern!(py, "disable"))?.extract::<i64>()? >= call.level)
+    }
+
+    /// Returns the handlers for which a temporary rule for the call's source file enables it, and
+    /// the others.
+    #[inline]
+    fn split_by_rule<'py>(
+        &self,
+        call: &Disabled<'_, 'py>,
+        handlers: Handlers<'py>,
+    ) -> Result<(Handlers<'py>, Handlers<'py>), Failure<'py>> {
+        if handlers.iter().all(|handler| call.level < handler.get().wanted().paths) {
+            return Ok((Vec::new(), handlers));
+        }
+        let location = Location::of(&self.caller(call)?)?;
+        let name = call.logger.get(intern!(call.target.py(), "name"))?;
+        let logger = name.cast::<PyString>().map_or(&[][..], origin::bytes);
+        let severity = severity_from_number(call.level);
+        Ok(handlers.into_iter().partition(|handler| {
+            Output::of(handler).is_ok_and(|output| {
+                let levels = Inlet::of(&output.client().core).levels();
+                let enables =
+                    |file| levels.override_enables(severity, Origin { logger, module: b"", file });
+                // Under any other rule, the application's own later level has disabled the call.
+                enables(origin::bytes(&location.file)) && !enables(b"")
+            })
+        }))
+    }
+
+    fn caller<'py>(&self, call: &Disabled<'_, 'py>) -> PyResult<Bound<'py, PyAny>> {
+        let py = call.target.py();
+        let stacklevel = call.keyword(intern!(py, "stacklevel"));
+        let stacklevel = stacklevel.and_then(|it| bypass::number(&it).ok());
+        self.bypass.caller(py, stacklevel.unwrap_or(1), Some("structlog"))
+    }
+
+    /// Copies `call` to the flight recorders of `handlers`.
+    #[inline]
+    fn record<'py>(
+        &self,
+        call: &Disabled<'_, 'py>,
+        handlers: &[Bound<'py, RecordHandler>],
+    ) -> Result<(), Failure<'py>> {
+        let py = call.target.py();
+        self.bypass.check_making(&call.logger)?;
+        for adapter in &call.adapters {
+            self.of_adapter.check(adapter).map_err(Obstacle::AdapterMethod)?;
+        }
+        let logger_name = &call.logger.get(intern!(py, "name"))?;
+        if !logger_name.is_exact_instance_of::<PyString>() {
+            return Err(Obstacle::Unusual.into());
+        }
+        let (message, extra) = call.message_and_extra()?;
+        let arguments = &call.arguments[1..];
+        let is_template = !arguments.is_empty() && message.is_exact_instance_of::<PyString>();
+        for handler in handlers {
+            let style = RecordHandler::style(handler)?;
+            let output = Output::of(handler)?;
+            let inlet = Inlet::of(&output.client().core);
+            let text = stand_ins::message(&message, arguments, inlet.options().redacted.as_ref())?;
+            if matches!(style, Style::Emit(_)) || !records::is_standard_level(call.level) {
+                let text = String::from_utf8_lossy(&text);
+                let extra = extra.clone().unwrap_or_else(|| PyDict::new(py));
+                let caller = self.caller(call)?;
+                let arguments = (handler, logger_name, call.level, text, extra, caller);
+                self.record_formatted.bind(py).call1(arguments)?;
+                continue;
+            }
+            // Only a rule that turns a file off keeps a call from the recorder.
+            let location = match output.sends_location() || inlet.needs_origin(Severity::Fatal) {
+                true => Some(Location::of(&self.caller(call)?)?),
+                false => None,
+            };
+            let recorded = Call {
+                level: call.level,
+                logger_name,
+                template: is_template.then_some(&message),
+                extra: extra.as_ref(),
+                location: location.as_ref(),
+                time: None,
+                is_disabled: true,
+            };
+            recorded.send(&output, || Ok(Content::Utf8(text)))?;
+        }
+        Ok(())
+    }
+}
+
+type Handlers<'py> = Vec<Bound<'py, RecordHandler>>;
+
+/// Returns logdrive's handlers that want disabled calls of this level, and any handler before one
+/// of them that has a filter.
+#[inline]
+fn wanting_handlers<'py>(
+    call: &Disabled<'_, 'py>,
+) -> Result<(Handlers<'py>, Option<Bound<'py, PyAny>>), Obstacle<'py>> {
+    let mut wanting = Vec::new();
+    let mut filtering = None;
+    let mut earlier_filter = None;
+    bypass::visit_handlers(&call.logger, call.level, |handler| {
+        match handler.object.cast::<RecordHandler>() {
+            Ok(ours) if call.level >= ours.get().wanted().lowest() => {
+                wanting.push(ours.clone());
+                earlier_filter.clone_from(&filtering);
+            }
+            _ if bypass::has_filters(&handler) => filtering = Some(handler.object),
+            _ => {}
+        }
+        Ok(())
+    })?;
+    Ok((wanting, earlier_filter))
+}
+
+/// Returns whether the recorder must skip a logger, as one that the application has set above INFO.
+#[inline]
+fn is_silenced<'py>(logger: &Object<'py>) -> Result<bool, Obstacle<'py>> {
+    let py = logger.py();
+    let name = logger.get(intern!(py, "name"))?;
+    if name.cast::<PyString>().is_ok_and(|name| name == UNSAFE_LOGGER) {
+        return Ok(true);
+    }
+    let mut logger = logger.clone();
+    for _ in 0..ANCESTORS_MAX {
+        let parent = logger.get(intern!(py, "parent"))?;
+        if parent.is_none() {
+            return Ok(false);
+        }
+        let mut level = logger.get(intern!(py, "level"))?;
+        if !level.is_exact_instance_of::<PyInt>() {
+            // A temporary level has the application's.
+            let own = Object::of(level.clone()).and_then(|it| it.get(intern!(py, "own")));
+            level = own.unwrap_or(level);
+        }
+        match bypass::number(&level)? {
+            0 => logger = Object::of(parent)?,
+            level => return Ok(level > INFO),
+        }
+    }
+    Err(Obstacle::Unusual)
+}
+
+impl<'py> Disabled<'_, 'py> {
+    #[inline]
+    fn keyword(&self, name: &Bound<'py, PyString>) -> Option<Bound<'py, PyAny>> {
+        self.keywords?.get_item(name).ok()?
+    }
+
+    /// Returns the message, and the attributes with stand-ins.
+    #[inline]
+    fn message_and_extra(&self) -> PyResult<(Bound<'py, PyAny>, Option<Bound<'py, PyDict>>)> {
+        let py = self.target.py();
+        let mut message = self.arguments[0].clone();
+        if self.keywords.is_none() && self.adapters.is_empty() {
+            return Ok((message, None));
+        }
+        let extra = PyDict::new(py);
+        let mut given = self.keyword(intern!(py, "extra"));
+        if let Some(event) = structlog_event(&message, given.as_ref()) {
+            let find = |name: &'static str| Some((name, stand_ins::find(&event, name.as_bytes())?));
+            stand_ins::put_extra(&extra, &event)?;
+            if let Some((name, text)) = MESSAGE_NAMES.into_iter().find_map(find) {
+                extra.call_method1(intern!(py, "pop"), (name, py.None()))?;
+                message = text;
+            }
+        }
+        for adapter in &self.adapters {
+            let is_true = |flag: Bound<'py, PyAny>| bypass::number(&flag).is_ok_and(|it| it != 0);
+            if !adapter.get(intern!(py, "merge_extra")).is_ok_and(is_true) {
+                given = None;
+                extra.clear();
+            }
+            if let Ok(own) = adapter.get(intern!(py, "extra")) {
+                stand_ins::put_extra(&extra, &own)?;
+            }
+        }
+        if let Some(given) = given {
+            stand_ins::put_extra(&extra, &given)?;
+        }
+        if let Some(exc_info) = self.keyword(intern!(py, "exc_info")) {
+            stand_ins::put_exception(&extra, exc_info)?;
+        }
+        Ok((message, Some(extra)))
+    }
+}
+
+/// Returns the event of a call that comes from `ProcessorFormatter.wrap_for_formatter`.
+fn structlog_event<'py>(
+    message: &Bound<'py, PyAny>,
+    extra: Option<&Bound<'py, PyAny>>,
+) -> Option<Bound<'py, PyDict>> {
+    let event = message.cast_exact::<PyDict>().ok()?;
+    stand_ins::find(extra?.cast_exact().ok()?, b"_logger").map(|_| event.clone())
+}

@@ -1,0 +1,90 @@
+//! Finds the request of a record, with `logdrive._requests`.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use logdrive_core::internals::record::Tag;
+use logdrive_core::internals::record::value::{Fields, FieldsBuf, Value};
+use logdrive_core::internals::sys::set_once::SetOnce;
+use pyo3::prelude::*;
+use pyo3::types::{PyDict, PyString};
+
+use crate::origin::Source;
+use crate::text::Text;
+use crate::{stand_ins, statics};
+
+/// The attribute that holds the ID which the middleware has given a request.
+pub(crate) const ID_NAME: &str = "request_id";
+
+static HAVE_IDS: AtomicBool = AtomicBool::new(false);
+static IDENTIFY: SetOnce<Py<PyAny>> = SetOnce::new();
+
+/// The native form of `logdrive._requests.Request`.
+#[derive(Default, FromPyObject)]
+pub(crate) struct Request<'py>(u64, Option<Bound<'py, PyString>>, Option<Bound<'py, PyDict>>);
+
+/// Notes that the application uses logdrive's middleware.
+pub(crate) fn expect_ids() {
+    // Relaxed, here and below: the flag guards no other data.
+    HAVE_IDS.store(true, Ordering::Relaxed);
+}
+
+#[inline]
+pub(crate) fn have_ids() -> bool {
+    // Relaxed: as above.
+    HAVE_IDS.load(Ordering::Relaxed)
+}
+
+impl<'py> Request<'py> {
+    pub(crate) fn of(py: Python<'py>, source: Source<'_, 'py>) -> PyResult<Self> {
+        let record = match source {
+            Source::Record(fields) => Some(fields),
+            Source::Direct(_) | Source::Call { .. } => None,
+        };
+        let identify = statics::get_or_create(&IDENTIFY, || {
+            Ok(statics::import(py, "logdrive._requests")?.getattr("identify")?.unbind())
+        })?;
+        identify.bind(py).call1((record,))?.extract()
+    }
+
+    /// Returns the ID that the middleware has given it.
+    pub(crate) fn id(&self) -> Option<&[u8]> {
+        self.1.as_ref()?.to_str().ok().map(str::as_bytes)
+    }
+
+    /// Adds it to the `tag` of a record with these `fields`, which a formatter may not send, and
+    /// the attributes that are `bound` to its logger.
+    pub(crate) fn tagged(
+        &self,
+        tag: Tag,
+        fields: Option<&Bound<'py, PyDict>>,
+        bound: Fields<'_>,
+    ) -> PyResult<Tag> {
+        let Self(number, _, variables) = self;
+        let mut ids = FieldsBuf::default();
+        if let Some(variables) = variables {
+            fields.map_or(Ok(()), |fields| put_ids(&mut ids, fields, true))?;
+            ids.extend(bound);
+            put_ids(&mut ids, variables, false)?;
+        }
+        let named = tag.in_request(ids.fields());
+        Ok(if named == tag && *number != 0 { tag.in_span(*number) } else { named })
+    }
+}
+
+/// Adds the entries that may be IDs, whose names the core knows. With `has_extra`, it also adds
+/// those of the entry `extra`, in which loguru has its values.
+fn put_ids(ids: &mut FieldsBuf, entries: &Bound<'_, PyDict>, has_extra: bool) -> PyResult<()> {
+    if entries.is_empty() {
+        return Ok(());
+    }
+    for (name, value) in entries.copy()? {
+        let Ok(Ok(name)) = name.cast::<PyString>().map(|name| name.to_str()) else { continue };
+        let ending = name.as_bytes().last_chunk::<2>();
+        if ending.is_some_and(|it| it.eq_ignore_ascii_case(b"id")) && stand_ins::is_scalar(&value) {
+            ids.push(name, Value::String(Text::of(&value)?.bytes()));
+        } else if let ("extra", true, Ok(nested)) = (name, has_extra, value.cast_exact()) {
+            put_ids(ids, nested, false)?;
+        }
+    }
+    Ok(())
+}

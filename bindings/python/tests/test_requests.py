@@ -1,0 +1,211 @@
+"""An error ships the recorded calls of its own request, and none of another."""
+
+from __future__ import annotations
+
+import asyncio
+import concurrent.futures
+import contextvars
+import io
+import logging
+import logging.handlers
+import queue
+import wsgiref.util
+from collections.abc import Callable, Iterator
+from typing import Any
+
+import pytest
+from conftest import Programs, wait_until
+
+import logdrive
+from logdrive import _creation
+
+log = logging.getLogger("requests_of_a_server")
+
+
+@pytest.fixture(params=["automatic", "explicit"])
+def client(request: pytest.FixtureRequest) -> Iterator[logdrive.Client]:
+    with logdrive.Client("memory://?level=info&recorder=debug") as client:
+        log.setLevel(logging.INFO if request.param == "automatic" else logging.DEBUG)
+        log.propagate = False
+        log.handlers = [logdrive.Handler(client)]
+        yield client
+        log.handlers = []
+
+
+def shipped(client: logdrive.Client) -> list[tuple[str, str | None]]:
+    return sorted((record.text, record.attributes.get("request_id")) for record in client.take_records())
+
+
+def texts(client: logdrive.Client) -> list[str]:
+    return [text for text, _ in shipped(client)]
+
+
+async def asgi_app(scope: dict[str, Any], receive: Any, send: Any) -> None:
+    log.debug("%s begins", scope["path"])
+    await asyncio.to_thread(log.debug, "%s in a thread", scope["path"])
+    if scope["path"] == "bad":
+        raise ValueError
+
+
+@pytest.mark.parametrize("kind", ["http", "websocket"])
+@pytest.mark.parametrize("server_logs", ["nothing", "afterwards", "on another thread"])
+def test_an_asgi_request_ships_its_own_records(client: logdrive.Client, kind: str, server_logs: str) -> None:
+    async def serve(path: str) -> None:
+        scope = {"type": kind, "path": path, "headers": [(b"x-request-id", f"id-{path}".encode())]}
+        try:
+            await logdrive.ASGIMiddleware(asgi_app)(scope, None, None)
+        except ValueError as error:
+            assert logdrive.request_id() is None
+            if server_logs == "afterwards":
+                log.error("failed", exc_info=error)
+            elif server_logs == "on another thread":
+                await asyncio.to_thread(log.error, "failed", exc_info=error)
+
+    async def main() -> None:
+        await asyncio.gather(*map(serve, ["a", "bad", "b"]))
+
+    asyncio.run(main())
+    expected = ["bad begins", "bad in a thread", *["failed"] * (server_logs != "nothing")]
+    assert shipped(client) == [(text, "id-bad") for text in expected]
+
+
+def test_the_lifespan_is_no_request() -> None:
+    async def app(*_: object) -> None:
+        found.append(logdrive.request_id())
+
+    found: list[str | None] = []
+    asyncio.run(logdrive.ASGIMiddleware(app)({"type": "lifespan"}, None, None))
+    assert found == [None]
+
+
+@pytest.mark.parametrize("header", [None, "", "-", "a b", "a\n", 'a"', "é", "a" * 129])
+def test_an_unusable_header_is_replaced(header: str | None) -> None:
+    app = logdrive.WSGIMiddleware(lambda *_: [logdrive.request_id()])
+    environ = {} if header is None else {"HTTP_X_REQUEST_ID": header}
+    [first], [second] = app(environ, None), app(environ, None)
+    assert len(first) == 32 and first != second
+
+
+@pytest.mark.parametrize("failing_step", ["call", "body", "close"])
+def test_a_wsgi_request_lasts_until_its_body_is_closed(client: logdrive.Client, failing_step: str) -> None:
+    steps = ["call", "body", "close"]
+
+    def app(environ: dict[str, Any], _: object) -> Iterator[bytes]:
+        def step(name: str) -> None:
+            log.debug(name)
+            if (name, environ["HTTP_X_REQUEST_ID"]) == (failing_step, "bad"):
+                raise ValueError
+
+        def body() -> Iterator[bytes]:
+            step("body")
+            try:
+                yield b""
+            finally:
+                step("close")
+
+        step("call")
+        return body()
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        for request in ("a", "bad", "b"):
+            try:
+                body = logdrive.WSGIMiddleware(app)({"HTTP_X_REQUEST_ID": request}, None)
+                assert pool.submit(next, iter(body)).result() == b""
+                log.debug("between")
+                body.close()
+            except ValueError:
+                log.exception("failed")
+    expected = sorted([*steps[: steps.index(failing_step) + 1], "failed"])
+    assert shipped(client) == [(text, "bad") for text in expected]
+
+
+def test_a_server_still_recognizes_a_file_or_list() -> None:
+    for body in ([b"a"], wsgiref.util.FileWrapper(io.BytesIO())):
+        assert logdrive.WSGIMiddleware(lambda *_: body)({"wsgi.file_wrapper": wsgiref.util.FileWrapper}, None) is body
+
+
+def test_direct_calls_belong_to_the_request_and_keep_an_id_of_their_own(client: logdrive.Client) -> None:
+    def app(environ: dict[str, Any], _: object) -> list[bytes]:
+        client.debug("step", number=1)
+        if environ["HTTP_X_REQUEST_ID"] == "bad":
+            client.info("own", request_id="own")
+            client.error("failed")
+        return []
+
+    for request in ("a", "bad"):
+        logdrive.WSGIMiddleware(app)({"HTTP_X_REQUEST_ID": request}, None)
+    assert shipped(client) == [("failed", "bad"), ("own", "own"), ("step", "bad")]
+
+
+def test_a_request_stays_with_its_records_behind_a_queue(client: logdrive.Client) -> None:
+    def app(environ: dict[str, Any], _: object) -> list[bytes]:
+        log.log(environ["level"], "step")
+        return []
+
+    records: queue.SimpleQueue[logging.LogRecord] = queue.SimpleQueue()
+    middleware, handler = logdrive.WSGIMiddleware(app), log.handlers[0]
+    log.handlers = [logging.handlers.QueueHandler(records)]
+    log.setLevel(logging.DEBUG)
+    wait_until(lambda: _creation.is_remembered("request"), "the queue is noticed")
+    for request, level in [("a", logging.DEBUG), ("bad", logging.DEBUG), ("bad", logging.ERROR)]:
+        middleware({"HTTP_X_REQUEST_ID": request, "level": level}, None)
+    listener = logging.handlers.QueueListener(records, handler)
+    listener.start()
+    listener.stop()
+    assert shipped(client) == [("step", "bad")] * 2
+
+
+def work(name: str) -> None:
+    log.debug(name)
+    if name == "bad":
+        log.error("failed")
+
+
+def in_tasks(names: list[str]) -> None:
+    async def job(name: str) -> None:
+        work(name)
+
+    async def main() -> None:
+        log.debug("the parent")
+        for name in names:
+            await asyncio.create_task(job(name))
+
+    asyncio.run(main())
+
+
+def in_greenlets(names: list[str]) -> None:
+    import greenlet
+
+    for name in names:
+        greenlet.greenlet(work).switch(name)
+
+
+def in_jobs_of_one_thread(names: list[str]) -> None:
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        for name in names:
+            pool.submit(contextvars.Context().run, work, name).result()
+
+
+@pytest.mark.parametrize("run", [in_tasks, in_greenlets, in_jobs_of_one_thread])
+def test_without_middleware_an_error_ships_only_its_task(client: logdrive.Client, run: Callable[..., None]) -> None:
+    contextvars.Context().run(run, ["a", "b", "bad"])
+    assert texts(client) == ["bad", "failed"]
+
+
+def test_flask_announces_its_requests(programs: Programs) -> None:
+    source = """
+        import logging, flask, logdrive
+        handler = logdrive.Handler("memory://?recorder=debug")
+        logging.root.addHandler(handler)
+        app = flask.Flask("shop")
+
+        @app.get("/<int:number>")
+        def divide(number):
+            app.logger.debug("by %d", number)
+            return str(1 / number)
+
+        for number in (2, 1, 0):
+            app.test_client().get(f"/{number}")
+        print(sorted(record.text for record in handler.target.take_records()))
+    """
+    assert programs.run(source) == "['Exception on /0 [GET]', 'by 0']\n"
