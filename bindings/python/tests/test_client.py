@@ -325,9 +325,9 @@ def test_where_warnings_are_errors_a_refusal_is_still_no_exception(client, monke
     assert seen == [logdrive.DeliveryWarning]
 
 
-def test_waiting_in_vain_says_for_whom(rings):
-    with pytest.warns(RuntimeWarning, match="127.0.0.1:1 .*refused") as said:
-        with logdrive.Client("receivers://127.0.0.1:1/t", close_deadline="1s") as client:
+def test_waiting_in_vain_says_for_whom(down):
+    with pytest.warns(RuntimeWarning, match=f"{down.split('/')[2]} .*refused") as said:
+        with logdrive.Client(down, close_deadline="1s") as client:
             client.info("nobody takes it")
             wait_until(lambda: client.flush(0.1) or len(said), "the outage is reported")
     assert [warning.message.kind for warning in said] == ["outage", "undelivered"]
@@ -405,9 +405,9 @@ def test_a_stream_can_be_pickled():
     assert [record.topic for record in client.take_records()] == ["audit"]
 
 
-def test_timed_waiting_lets_other_threads_run(rings):
+def test_timed_waiting_lets_other_threads_run(down):
     """The interpreter is free during a flush: one thread waits, another one does the counting."""
-    client = logdrive.Client("receivers://127.0.0.1:1/t")
+    client = logdrive.Client(down)
     client.info("nobody takes it")
     done, counted = threading.Event(), 0
     waiter = threading.Thread(target=lambda: (client.flush(1.0), done.set()))
@@ -419,12 +419,12 @@ def test_timed_waiting_lets_other_threads_run(rings):
     assert client.flush(0) is False and client.close(0) is False
 
 
-def test_a_client_that_is_collected_waits_for_no_receiver_that_is_away(rings, programs):
+def test_a_client_that_is_collected_waits_for_no_receiver_that_is_away(down, programs):
     programs.run(
-        """
+        f"""
         import logdrive
         warnings = []
-        client = logdrive.Client("receivers://127.0.0.1:1/t", close_deadline="1h", on_warning=warnings.append)
+        client = logdrive.Client("{down}", close_deadline="1h", on_warning=warnings.append)
         client.info("stored")
         del client
         assert warnings[-1].kind == "undelivered"
@@ -432,9 +432,9 @@ def test_a_client_that_is_collected_waits_for_no_receiver_that_is_away(rings, pr
     )
 
 
-def test_timed_a_full_ring_under_the_waiting_policy_lets_other_threads_run(rings):
+def test_timed_a_full_ring_under_the_waiting_policy_lets_other_threads_run(down):
     client = logdrive.Client(
-        "receivers://127.0.0.1:1/t",
+        down,
         ring_bytes_max="1MiB", ring_full="block", ring_full_deadline="500ms",
         spool_bytes_max="16MiB", spool_full="block", codec="none",
     )

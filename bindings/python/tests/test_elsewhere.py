@@ -28,7 +28,7 @@ if sys.platform == "win32":
 """
 PROGRAM = """
 import logdrive
-with logdrive.Client("receivers://127.0.0.1:9092/hello", linger="5ms") as log:
+with logdrive.Client(sys.argv[1], linger="5ms") as log:
     log.info("hello from %s", "Python", user="ada")
     log.set_level("warn")
     assert not log.info("below the level") and log.log(logging.ERROR, "by number", extra={"tries": 3})
@@ -40,7 +40,7 @@ with logdrive.Client("receivers://127.0.0.1:9092/hello", linger="5ms") as log:
     assert (log.stats()["delivered"], log.stats()["unconfirmed"], log.failure) == (0, 4, None)
 assert log.closed and log.error("closed") is False
 
-logging.basicConfig(handlers=[logdrive.Handler("receivers://127.0.0.1:9092/hello")], format="%(message)s")
+logging.basicConfig(handlers=[logdrive.Handler(sys.argv[1])], format="%(message)s")
 logging.getLogger("app").error("by the module %s", "logging", extra={"port": 8000})
 logging.config.dictConfig({"version": 1, "disable_existing_loggers": False, "incremental": False})
 logging.error("goes on")
@@ -67,9 +67,9 @@ def package(tmp_path):
 
 
 @pytest.mark.parametrize("platform", ["darwin", "win32"])
-def test_records_are_lines_on_the_console_and_one_warning_says_so(programs, package, platform):
+def test_records_are_lines_on_the_console_and_one_warning_says_so(programs, package, platform, down):
     source = PRETEND.format(folder=package, platform=platform) + "import logging.config\n" + PROGRAM
-    program = programs.start(source, stderr=-1)
+    program = programs.start(source, down, stderr=-1)
     _, said = program.communicate(timeout=60)
     assert program.returncode == 0, said
     assert said.count("DeliveryWarning") == 1 and f"there is none for {platform}" in said

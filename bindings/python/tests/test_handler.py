@@ -479,8 +479,8 @@ def test_closing_leaves_a_client_of_others_open(client, receiver, log):
     assert receiver.messages("audit") == ["to the stream"] and receiver.messages() == ["still open"]
 
 
-def test_a_flush_is_bounded(rings, log):
-    handler = logdrive.Handler("receivers://127.0.0.1:1/t", flush_timeout=0.2)
+def test_a_flush_is_bounded(down, log):
+    handler = logdrive.Handler(down, flush_timeout=0.2)
     log.addHandler(handler)
     log.info("nobody takes it")
     begin = time.monotonic()
@@ -499,7 +499,7 @@ def test_wrong_arguments(client):
         logdrive.Handler(client, "LOUD")
 
 
-def test_nothing_of_ours_logs_through_logging(rings, log):
+def test_nothing_of_ours_logs_through_logging(down, log):
     """No feedback: an unreachable receiver makes no record, on any logger."""
     seen = []
     root = logging.getLogger()
@@ -508,7 +508,7 @@ def test_nothing_of_ours_logs_through_logging(rings, log):
     root.addHandler(witness)
     root.setLevel(logging.NOTSET)
     try:
-        handler = logdrive.Handler("receivers://127.0.0.1:1/t", flush_timeout=0.3)
+        handler = logdrive.Handler(down, flush_timeout=0.3)
         root.addHandler(handler)
         logging.getLogger("app").info("the only one")
         handler.flush()

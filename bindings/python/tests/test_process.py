@@ -50,18 +50,19 @@ sys.late = Late()
     receiver.verified()
 
 
-def test_the_end_is_bounded_where_nobody_listens(programs, rings):
+def test_the_end_is_bounded_where_nobody_listens(programs, down):
     output = programs.run(
         """
-        import atexit, logging, logdrive, time
+        import atexit, logging, logdrive, sys, time
         begin = []
         atexit.register(lambda: print(time.monotonic() - begin[0]))
-        logging.basicConfig(handlers=[logdrive.Handler("receivers://127.0.0.1:1/t")])
-        clients = [logdrive.Client("receivers://127.0.0.1:1/t", name=f"client{n}") for n in range(3)]
+        logging.basicConfig(handlers=[logdrive.Handler(sys.argv[1])])
+        clients = [logdrive.Client(sys.argv[1], name=f"client{n}") for n in range(3)]
         for client in clients: client.info("nobody takes it")
         logging.error("nor this")
         begin.append(time.monotonic())
         """,
+        down,
         flags=("-W", "ignore"),
     )
     assert float(output) < 30
@@ -146,12 +147,12 @@ print(len(opened))
     assert programs.run(source, "memory://") == "30\n"
 
 
-def test_a_wait_can_be_interrupted(programs, rings):
+def test_a_wait_can_be_interrupted(programs, down):
     source = """
-import logdrive, os, signal, threading, time
+import logdrive, os, signal, sys, threading, time
 # Ignored where the tests themselves run in the background of a shell.
 signal.signal(signal.SIGINT, signal.default_int_handler)
-client = logdrive.Client("receivers://127.0.0.1:1/t")
+client = logdrive.Client(sys.argv[1])
 client.info("nobody takes it")
 for wait in (client.flush, client.close):
     try:
@@ -161,7 +162,7 @@ for wait in (client.flush, client.close):
         print("interrupted")
 os._exit(0)
 """
-    program = programs.start(source)
+    program = programs.start(source, down)
     output, _ = program.communicate(timeout=PATIENCE_SECONDS)
     assert output.split() == ["interrupted", "interrupted"]
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import weakref
 from logging import CRITICAL, NOTSET, Logger, root
-from typing import Any
+from typing import Any, final
 
 from logdrive import _originals
 
@@ -26,6 +26,7 @@ class _Change:
         self.followed: weakref.WeakSet[Logger] = weakref.WeakSet()
 
 
+@final
 class _Level(int):
     """A temporary level of the logger `name`, with the application's `own` and `effective` levels."""
 
