@@ -7,7 +7,7 @@
 use std::ffi::{CStr, c_char, c_void};
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use arc_swap::ArcSwapOption;
@@ -17,6 +17,7 @@ use logdrive_core::internals::client::Inlet;
 use logdrive_core::internals::client::levels::{Framework, Reach};
 use logdrive_core::internals::record::directives::{Origin, Threshold};
 use logdrive_core::internals::sys::sanitizers;
+use logdrive_core::internals::sys::set_once::SetOnce;
 use logdrive_core::{Code, Logger};
 
 use crate::arguments;
@@ -28,8 +29,13 @@ pub const LOGDRIVE_WANTED_NONE: i32 = 6;
 const WAIT_STEP: Duration = Duration::from_millis(1);
 const WAIT_STEPS_MAX: u32 = 2000;
 
-/// The frameworks that have been added. It is `None` instead of empty, for leak checkers.
-static HOSTS: ArcSwapOption<Vec<Arc<Host>>> = ArcSwapOption::const_empty();
+/// The key of a place without a framework.
+const FREE: usize = usize::MAX;
+/// The key of a place whose framework is being replaced.
+const CLAIMED: usize = usize::MAX - 1;
+
+/// The places of the frameworks. There are as many as the most that were added at one time.
+static PLACES: SetOnce<Place> = SetOnce::new();
 /// The lock that a thread holds while it runs a callback or forks.
 static IS_LOCKED: AtomicBool = AtomicBool::new(false);
 static IS_LOCKED_FOR_FORK: AtomicBool = AtomicBool::new(false);
@@ -57,12 +63,21 @@ pub struct Wanted {
 pub type FollowCallback =
     Option<unsafe extern "C" fn(wanted: *const Wanted, user_data: *mut c_void) -> *const c_char>;
 
+/// The owner of one framework. An exit handler removes that, perhaps in a signal handler that has
+/// interrupted `malloc`. So a removal only changes the key, and the next user frees the framework.
+struct Place {
+    /// The address of the framework's user data, [`FREE`] or [`CLAIMED`].
+    key: AtomicUsize,
+    host: ArcSwapOption<Host>,
+    next: SetOnce<Place>,
+}
+
 struct Host {
     callback: FollowCallback,
     /// The exposed address of the user data.
     user_data: usize,
     logger: AssertUnwindSafe<Logger>,
-    is_removed: AtomicBool,
+    place: AssertUnwindSafe<&'static Place>,
 }
 
 /// What `Wanted::rules` points to.
@@ -71,7 +86,41 @@ struct Rules<'a> {
     logger: &'a Logger,
 }
 
+impl Place {
+    /// Returns a place with the key [`CLAIMED`].
+    fn claim() -> &'static Self {
+        let mut link = &PLACES;
+        loop {
+            let Some(place) = link.get() else {
+                let _set_by_another_thread = link.set(Box::new(Self {
+                    key: AtomicUsize::new(FREE),
+                    host: ArcSwapOption::const_empty(),
+                    next: SetOnce::new(),
+                }));
+                continue;
+            };
+            if place.replace_key(FREE, CLAIMED) {
+                return place;
+            }
+            link = &place.next;
+        }
+    }
+
+    /// Returns `false` if the key was not `old`.
+    fn replace_key(&self, old: usize, new: usize) -> bool {
+        // SeqCst: a thread that sees a key also sees the host that was stored before it.
+        self.key.compare_exchange(old, new, Ordering::SeqCst, Ordering::SeqCst).is_ok()
+    }
+}
+
 impl Host {
+    /// Returns `false` after the removal, also if the place and the user data are in use again.
+    fn is_added(&self) -> bool {
+        // SeqCst: see `Place::replace_key`.
+        self.place.key.load(Ordering::SeqCst) == self.user_data
+            && self.place.host.load().as_deref().is_some_and(|host| std::ptr::eq(host, self))
+    }
+
     fn call(&self, directives: &Directives, recorder: Threshold) -> Reach {
         let rules = Rules { directives, logger: &self.logger };
         let lowest = Inlet::of(&self.logger).levels().directives().lowest();
@@ -87,8 +136,7 @@ impl Host {
             return Reach::Pending;
         }
         let mut reach = Reach::Complete;
-        // Relaxed: the lock orders it.
-        if let Some(callback) = self.callback.filter(|_| !self.is_removed.load(Ordering::Relaxed)) {
+        if let Some(callback) = self.callback.filter(|_| self.is_added()) {
             let user_data = std::ptr::with_exposed_provenance_mut(self.user_data);
             let mut reason = std::ptr::null();
             // SAFETY: the function and its data are valid until they are removed.
@@ -114,7 +162,10 @@ impl Framework for Host {
 
     fn release(&self) {
         self.call(&Directives::default(), Threshold::OFF);
-        remove(self.user_data);
+        if self.is_added() && self.place.replace_key(self.user_data, CLAIMED) {
+            self.place.host.store(None);
+            self.place.replace_key(CLAIMED, FREE);
+        }
     }
 }
 
@@ -165,24 +216,6 @@ extern "C" fn in_child() {
     });
 }
 
-fn change_hosts(change: impl Fn(&mut Vec<Arc<Host>>)) {
-    HOSTS.rcu(|hosts| {
-        let mut hosts = hosts.as_deref().cloned().unwrap_or_default();
-        change(&mut hosts);
-        (!hosts.is_empty()).then(|| Arc::new(hosts))
-    });
-}
-
-/// Prevents further calls with `user_data`.
-fn remove(user_data: usize) {
-    change_hosts(|hosts| {
-        for host in hosts.extract_if(.., |host| host.user_data == user_data) {
-            // Relaxed: see `Host::call`.
-            host.is_removed.store(true, Ordering::Relaxed);
-        }
-    });
-}
-
 /// Makes a logging framework follow `logdrive level` and the flight recorder. The sinks of the C++
 /// headers call it.
 ///
@@ -206,13 +239,15 @@ pub unsafe extern "C" fn logdrive_add_framework(
             // SAFETY: the handlers cannot unwind, and the C library forgets them at an unload.
             unsafe { libc::pthread_atfork(Some(before_fork), Some(in_parent), Some(in_child)) };
         }
+        let place = Place::claim();
         let host = Arc::new(Host {
             callback,
             user_data: user_data.expose_provenance(),
             logger: AssertUnwindSafe(logger.clone()),
-            is_removed: AtomicBool::new(false),
+            place: AssertUnwindSafe(place),
         });
-        change_hosts(|hosts| hosts.push(host.clone()));
+        place.host.store(Some(host.clone()));
+        place.replace_key(CLAIMED, host.user_data);
         Inlet::of(&logger).levels().add_framework(&(host as Arc<dyn Framework>));
         Ok(())
     })
@@ -224,8 +259,14 @@ pub unsafe extern "C" fn logdrive_add_framework(
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_remove_framework(user_data: *mut c_void) -> i32 {
     guard::blocking(|| {
-        remove(user_data.addr());
-        lock().then(unlock).ok_or(Code::DeadlineExceeded)
+        for place in std::iter::successors(PLACES.get(), |place| place.next.get()) {
+            place.replace_key(user_data.addr(), FREE);
+        }
+        if !lock() {
+            return Err(Code::DeadlineExceeded);
+        }
+        unlock();
+        Ok(())
     })
 }
 

@@ -276,6 +276,146 @@ fn abseil_follows_a_temporary_level() {
     assert_follows(&abseil_flags(), "");
 }
 
+/// What a scenario of `sinks/owned.cpp` or `sinks/owned_others.cpp` has written.
+struct Outputs {
+    /// Our file.
+    ours: String,
+    /// The application's own file.
+    own: String,
+    /// Standard error and our file, either of which may get a warning.
+    warnings: String,
+}
+
+impl Outputs {
+    fn assert_only_recorded(&self, text: &str) {
+        let lines = Vec::from_iter(self.ours.lines().filter(|line| line.contains(text)));
+        assert!(lines.len() == 1 && lines[0].contains("flight_recorder=error"), "{}", self.ours);
+        assert!(!self.own.contains(text), "{}", self.own);
+    }
+
+    fn assert_warns_once(&self, text: &str) {
+        assert_eq!(self.warnings.matches(text).count(), 1, "{}", self.warnings);
+    }
+
+    fn assert_no_warning(&self) {
+        assert!(!self.warnings.contains("flight recorder"), "{}", self.warnings);
+    }
+}
+
+/// Runs a scenario, which checks the framework's levels itself.
+fn play(mut program: Command, scenario: &str, options: &str) -> Outputs {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().display();
+    let command = format!("{} level shop --dir {path}/ring", support::tool().display());
+    let url = file_url(dir.path()) + "&name=shop" + options;
+    let output = support::run(program.args([scenario, &url, &command, &path.to_string()]));
+    assert!(output.status.success(), "{scenario}: {output:?}");
+    let read = |name: &str| fs::read_to_string(dir.path().join(name)).unwrap_or_default();
+    let warnings = read("err.log") + &read("out.log");
+    Outputs { ours: read("out.log"), own: read("own.log"), warnings }
+}
+
+/// A scenario's name, its URL options, and the check of its outputs.
+type Scenario = (&'static str, &'static str, fn(&Outputs));
+
+const EXPLICIT: &str = "&level=info&recorder=debug";
+const AUTOMATIC: &str = "&recorder=debug";
+
+/// The scenarios mostly wait for the poll of the control file, so they run at the same time.
+fn play_all(program: impl Fn() -> Command + Sync, scenarios: &[Scenario]) {
+    std::thread::scope(|scope| {
+        for (name, options, check) in scenarios {
+            scope.spawn(|| check(&play(program(), name, options)));
+        }
+    });
+}
+
+fn is_recorded_quietly(outputs: &Outputs) {
+    outputs.assert_only_recorded("detail");
+    outputs.assert_no_warning();
+}
+
+fn is_recorded_with_a_warning(outputs: &Outputs) {
+    outputs.assert_only_recorded("detail");
+    outputs.assert_warns_once("logdrive has ");
+}
+
+fn is_skipped_with_a_warning(outputs: &Outputs) {
+    assert!(!outputs.ours.contains("detail") && !outputs.own.contains("detail"), "{}", outputs.own);
+    outputs.assert_warns_once("it does not record ");
+}
+
+fn has_raised(outputs: &Outputs) {
+    assert!(outputs.ours.contains("raised") && !outputs.own.contains("raised"), "{}", outputs.ours);
+}
+
+#[test]
+fn spdlogs_levels_and_sinks_stay_the_applications() {
+    let dir = tempfile::tempdir().unwrap();
+    let flags = [support::package_flags("spdlog"), vec!["-fsanitize=thread".to_owned()]].concat();
+    let program = compile("owned", &flags, dir.path());
+    let scenarios: &[Scenario] = &[
+        ("explicit", EXPLICIT, is_recorded_quietly),
+        ("automatic", AUTOMATIC, is_recorded_with_a_warning),
+        ("automatic", EXPLICIT, is_recorded_with_a_warning),
+        ("other sink", AUTOMATIC, is_skipped_with_a_warning),
+        ("added sink", AUTOMATIC, |it| assert_eq!(it.own.matches("detail").count(), 1)),
+        ("sessions", AUTOMATIC, |it| it.assert_only_recorded("detail")),
+        ("change", "", has_raised),
+        ("unrelated", "", has_raised),
+        ("unregistered", "", |it| it.assert_warns_once("does not know the logger 'apart'")),
+    ];
+    play_all(|| Checker::Thread.command(&program), scenarios);
+}
+
+const OTHER_FRAMEWORKS: &[Scenario] = &[
+    ("explicit", EXPLICIT, is_recorded_quietly),
+    ("automatic", EXPLICIT, is_recorded_with_a_warning),
+    ("other sink", EXPLICIT, is_skipped_with_a_warning),
+    ("change", "", |it| assert!(it.ours.contains("raised"), "{}", it.ours)),
+];
+
+#[test]
+fn quills_levels_stay_the_applications() {
+    let dir = tempfile::tempdir().unwrap();
+    let program = compile("owned_others", &newest(&["-DQUILL"]), dir.path());
+    play_all(|| Command::new(&program), OTHER_FRAMEWORKS);
+}
+
+#[test]
+fn abseils_verbosity_stays_the_applications() {
+    let dir = tempfile::tempdir().unwrap();
+    let program = compile("owned_others", &abseil_flags(), dir.path());
+    play_all(|| Command::new(&program), OTHER_FRAMEWORKS);
+}
+
+#[test]
+fn a_plugin_can_be_unloaded_during_a_change() {
+    let dir = tempfile::tempdir().unwrap();
+    let exports = support::package().join("tests/c/plugin.map");
+    let exports = format!("-Wl,--version-script={}", exports.display());
+    let shared = ["-shared", "-fPIC", "-fvisibility=hidden", "-fno-gnu-unique", &exports];
+    let spdlog = support::package_flags("spdlog");
+    let flags = [shared.map(str::to_owned).to_vec(), spdlog.clone()].concat();
+    let plugin = compile("spdlog_plugin", &flags, dir.path());
+    let program = compile("spdlog_host", &spdlog, dir.path());
+    let host = || {
+        let mut command = Command::new(&program);
+        command.env("PLUGIN", &plugin);
+        command
+    };
+    play_all(host, &[("its sink", "", has_raised), ("its logger", "", has_raised)]);
+}
+
+#[test]
+fn the_spdlog_sink_uses_no_heap_for_a_first_event_or_at_exit() {
+    let dir = tempfile::tempdir().unwrap();
+    let program = compile("spdlog_heap", &support::package_flags("spdlog"), dir.path());
+    support::succeed(Command::new(program).arg(file_url(dir.path()) + AUTOMATIC));
+    let text = fs::read_to_string(dir.path().join("out.log")).unwrap();
+    assert!(text.contains("first"), "{text}");
+}
+
 #[test]
 fn fatal_records_fit_a_small_signal_stack() {
     let receiver = Receiver::start();

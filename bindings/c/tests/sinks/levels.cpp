@@ -13,15 +13,15 @@
 static void start(const char *url) {
   spdlog::create<logdrive::spdlog_sink>("db", url);
   spdlog::create<logdrive::spdlog_sink>("web", url);
-  spdlog::create<spdlog::sinks::null_sink_mt>("db.apart");
-  const spdlog::sinks_init_list both = {spdlog::get("db")->sinks()[0], spdlog::get("db.apart")->sinks()[0]};
+  spdlog::create<spdlog::sinks::null_sink_mt>("apart");
+  const spdlog::sinks_init_list both = {spdlog::get("db")->sinks()[0], spdlog::get("apart")->sinks()[0]};
   spdlog::register_logger(std::make_shared<spdlog::logger>("both", both));
 }
 static void debug(const char *text) {
   spdlog::get("db")->debug(text);
   spdlog::get("web")->debug("hidden");
-  // The application's other sinks must get nothing more.
-  if (spdlog::get("db.apart")->should_log(spdlog::level::debug) || spdlog::get("both")->should_log(spdlog::level::debug)) {
+  // Neither the rule nor the recorder may show the application's other sinks more.
+  if (spdlog::get("apart")->should_log(spdlog::level::debug) || spdlog::get("both")->should_log(spdlog::level::debug)) {
     std::abort();
   }
   // It holds the registry's lock while it waits for the batcher.
