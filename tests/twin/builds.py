@@ -58,10 +58,11 @@ def build_native_host() -> None:
         (WORK / name).symlink_to(LIBRARY)
     for target, source, *command in [
         ("host.o", "host.cpp", "g++", "-std=c++17", "-fPIC", "-c"),
+        ("host_signals.o", "host_signals.cpp", "g++", "-std=c++17", "-fPIC", "-c"),
         ("liblibrary.so", "library.c", "gcc", "-shared", "-fPIC"),
         ("loader", "loader.c", "gcc"),
     ]:
-        make(WORK / target, [PROGRAMS / source], *command, PROGRAMS / source, "-o", WORK / target)
+        make(WORK / target, [PROGRAMS / source, *sorted(PROGRAMS.glob("*.h*"))], *command, PROGRAMS / source, "-o", WORK / target)
 
 
 def framework_libraries(framework: str) -> list[str]:
@@ -82,7 +83,7 @@ def build_native(framework: str) -> None:
     inputs = [source, *sorted(PROGRAMS.glob("*.h*")), *sorted(INCLUDE.iterdir())]
     make(adapter, inputs, *compiler, *flags, "-c", source, "-o", adapter)
 
-    objects = [WORK / "host.o", adapter]
+    objects = [WORK / "host.o", WORK / "host_signals.o", adapter]
     paths = [f"-L{WORK}", f"-L{loggers}/lib", f"-Wl,-rpath,{WORK}:{loggers}/lib", "-pthread"]
     others = ["-llibrary", *framework_libraries(framework)]
     orders = {"logdrive_last": [*others, "-llogdrive"], "logdrive_first": ["-llogdrive", *others]}

@@ -1,23 +1,30 @@
 """Runs a plan's program, with logdrive or as the twin, and recovers what it has left."""
 
+import collections
 import contextlib
 import dataclasses
 import os
 import pathlib
 import re
 import shutil
-import signal
 import subprocess
 import tempfile
 import time
+from collections.abc import Callable
 
 import builds
 import destinations
-from plan import ROUND, Plan
+from plan import FRAMEWORKS_TO_LOWER, ROUND, Plan, Step
+from processes import Process
 from support import clean_environment
 
-# A program that takes longer hangs.
-TIMEOUT_SECONDS = 120
+# The user to which a daemon changes.
+NOBODY = 65534
+RECORDER_WARNING = "flight recorder: "
+# The manual's limit on the time in which a framework follows, with a margin.
+FOLLOWING_SECONDS = 3
+# Lets logdrive poll, and so undo the application's own change if it has that fault.
+OWN_CHANGE_SECONDS = 0.6
 _LINE = re.compile(r"@@(\w+\.\w+) (\d+) (.*?) @@")
 
 # A line's source, such as `first.main`, and its number within that source.
@@ -33,6 +40,10 @@ class Result:
     returned_before: list[Identity]
     returned_after: list[Identity]
     stderr: str
+    # How often each kind of the application's code has run for each line.
+    calls: collections.Counter[tuple[str, Identity]]
+    # The application's own output.
+    second: str
 
 
 def parse_lines(text: str) -> list[tuple[Identity, str]]:
@@ -41,6 +52,11 @@ def parse_lines(text: str) -> list[tuple[Identity, str]]:
 
 def _identities(entries: str) -> list[Identity]:
     return [(source, int(number)) for source, number in re.findall(r"^(\w+\.\w+) (\d+)\n", entries, re.MULTILINE)]
+
+
+def _calls(entries: str) -> collections.Counter[tuple[str, Identity]]:
+    found = re.findall(r"^call (\S+) (\S+) (\d+)\n", entries, re.MULTILINE)
+    return collections.Counter((kind, (source, int(number))) for kind, source, number in found)
 
 
 class Site:
@@ -71,6 +87,10 @@ class Site:
             options.append(f"close.deadline={plan.close_deadline_ms}ms")
         if plan.flush_on_signal:
             options.append("flush_on_signal=true")
+        if plan.recorder != "none":
+            options.append("recorder=debug")
+        if plan.recorder in ("explicit", "automatic_with_level") or plan.framework in ("c", "cpp"):
+            options.append("level=info")
         return f"{self.outputs[0].url}?{'&'.join(options)}"
 
     def run(self, plan: Plan, role: str = "first", lines: list[str] = ROUND) -> Result:
@@ -78,50 +98,85 @@ class Site:
         (self.directory / "lines").write_text("".join(f"{line}\n" for line in lines))
         journal = self.directory / "journal"
         journal.write_text("")
-        environment = plan.environment(role)
+        environment = plan.environment(role, is_twin=not self.outputs)
         if self.outputs:
             environment["TWIN_URL"] = self.url(plan)
-        status, stderr, end_time = self._execute(builds.command(plan), self.outputs, environment)
+        if plan.daemon in ("setuid", "chroot"):
+            assert os.geteuid() == 0, "this plan's daemon drops root, so the test must run as root"
+            # Python's own handlers reopen their files for a late line.
+            for name in ("own.log", "second.log"):
+                (self.directory / name).touch()
+                os.chown(self.directory / name, NOBODY, NOBODY)
+            os.chown(self.directory, NOBODY, NOBODY)
+        status, stderr, end_time = self._execute(
+            builds.command(plan), self.outputs, environment, lambda process: self._accompany(plan, process)
+        )
         entries = journal.read_text()
-        ending = re.search(r"^ending (\d+)\n", entries, re.MULTILINE)
-        if not ending:
-            return Result(status, None, _identities(entries), [], stderr)
-        before = _identities(entries[: ending.start()])
-        after = _identities(entries[ending.end() :])
-        return Result(status, end_time - int(ending[1]) / 1000, before, after, stderr)
+        endings = list(re.finditer(r"^ending (\d+)\n", entries, re.MULTILINE))
+        split = endings[-1].start() if endings else len(entries)
+        second = self.directory / "second.log"
+        return Result(
+            status,
+            exit_seconds=end_time - int(endings[-1][1]) / 1000 if endings else None,
+            returned_before=_identities(entries[:split]),
+            returned_after=_identities(entries[split:]),
+            stderr=stderr,
+            calls=_calls(entries),
+            second=second.read_text(errors="replace") if second.exists() else "",
+        )
+
+    def _accompany(self, plan: Plan, process: Process) -> None:
+        """Follows the program into its daemon, and takes it through the steps."""
+
+        def noted(pattern: str) -> re.Match | None:
+            return re.search(f"^{pattern}\n", (self.directory / "journal").read_text(), re.MULTILINE)
+
+        if plan.daemon != "none":
+            if process.wait() != 0:
+                return
+            process.follow_daemon(lambda: noted(r"daemon (\d+)"))
+            process.resume()
+        for index, step in enumerate(plan.steps()):
+            if not process.runs_until(lambda: noted(f"waiting {index}")):
+                return
+            if self.outputs:
+                self._take(step, plan, process)
+            process.resume()
+
+    def _take(self, step: Step, plan: Plan, process: Process) -> None:
+        match step.kind:
+            case "settle" if plan.framework in FRAMEWORKS_TO_LOWER:
+                end = time.monotonic() + FOLLOWING_SECONDS
+                process.runs_until(lambda: RECORDER_WARNING in process.stderr() or time.monotonic() > end)
+            case "own":
+                time.sleep(OWN_CHANGE_SECONDS)
+            case "command" | "reset":
+                argument = plan.change if step.kind == "command" else "--reset"
+                command = [builds.BINARY, "level", "twin", argument, "--dir", self.rings]
+                done = subprocess.run(command, capture_output=True, text=True, env=clean_environment())
+                answer = done.stdout + done.stderr
+                # The logger `noisy` never logs, and most programs lack it.
+                is_in_force = done.returncode == 0 or (argument.startswith("noisy=") and ": set " in answer)
+                assert is_in_force, f"logdrive level {argument} ended with {done.returncode}:\n{answer}{process.stderr()}"
 
     def drain(self, output: destinations.Output) -> None:
         name = "twin" if output is self.outputs[0] else "twin-second"
         spool = self.directory / "spool"
         spool.mkdir(mode=0o700, exist_ok=True)
         command = [builds.BINARY, "drain", spool, "--to", output.url, "--name", name, "--set", f"ring.dir={self.rings}"]
-        status, stderr, _ = self._execute(command, [output], {})
+        status, stderr, _ = self._execute(command, [output], {}, lambda _: None)
         assert status == 0, f"drain to {output.url} ended with {status}:\n{stderr}"
 
-    def _execute(self, command: list, used: list[destinations.Output], variables: dict[str, str]) -> tuple[int, str, float]:
+    def _execute(
+        self, command: list, used: list[destinations.Output], variables: dict[str, str], accompany: Callable[[Process], None]
+    ) -> tuple[int, str, float]:
         """Returns the status, the standard error and the time at which the process had ended."""
         with contextlib.ExitStack() as resources:
             stdout = subprocess.DEVNULL
             for output in used:
                 stdout = output.before_run() or stdout
                 resources.callback(output.after_run)
-            stderr = resources.enter_context(tempfile.TemporaryFile("w+", errors="replace"))
-            process = subprocess.Popen(
-                command,
-                cwd=self.directory,
-                env=clean_environment(**variables),
-                stdin=subprocess.DEVNULL,
-                stdout=stdout,
-                stderr=stderr,
-                start_new_session=True,
-            )
-            try:
-                status = process.wait(TIMEOUT_SECONDS)
-            except subprocess.TimeoutExpired:
-                # The group includes a forked child.
-                os.killpg(process.pid, signal.SIGKILL)
-                process.wait()
-                raise AssertionError(f"{command[0]} hangs: it has not ended after {TIMEOUT_SECONDS} s") from None
-            end_time = time.time()
-            stderr.seek(0)
-            return status, stderr.read(), end_time
+            process = resources.enter_context(Process(command, self.directory, clean_environment(**variables), stdout))
+            accompany(process)
+            status = process.wait()
+            return status, process.stderr(), time.time()

@@ -9,7 +9,10 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.locks.LockSupport;
+import sun.misc.Signal;
 
 /** Executes a plan (see ../plan.py) with Logback, Log4j or java.util.logging. */
 public final class Program {
@@ -23,15 +26,51 @@ public final class Program {
   /** The frameworks' own hooks would race with the application's. */
   static final boolean HAS_HOOK = planned("LATE").contains("second_handler");
 
+  static final String ARGUMENT = planned("ARGUMENT");
+  static final String FILTER = planned("FILTER");
+  static final String SECOND = planned("SECOND");
+  static final String LEVEL = planned("LEVEL");
+
+  private static final int SIGNAL_DELIVERIES = 2;
+  private static final int HANDLER_EXIT_STATUS = 4;
+  private static final Signal SIGTERM = new Signal("TERM");
+  private static final Semaphore HANDLED = new Semaphore(0);
+  private static final AtomicInteger HANDLER_CALLS = new AtomicInteger();
+  private static final AtomicInteger FILTER_CALLS = new AtomicInteger();
+  /** The line that this thread is logging. */
+  private static final ThreadLocal<String> IDENTITY = ThreadLocal.withInitial(() -> "no.line 0");
+
+  private static final FileOutputStream JOURNAL = openJournal();
+  private static Program program;
+
   interface Adapter {
     /** The severity is D, I, E or F. */
-    void log(char severity, String text);
+    void log(char severity, Text text);
+
+    /** The level is debug, info, warn or error. */
+    void setLevel(String level);
 
     void close();
   }
 
+  /** A line's text. `toString` counts its calls. */
+  static final class Text {
+    final String plain;
+    private final String identity;
+
+    private Text(String identity, String plain) {
+      this.identity = identity;
+      this.plain = plain;
+    }
+
+    @Override
+    public String toString() {
+      note("call argument " + identity);
+      return plain;
+    }
+  }
+
   private final List<String> lines = Files.readAllLines(Path.of("lines"));
-  private final FileOutputStream journal = new FileOutputStream("journal", true);
   private final Adapter adapter;
 
   private Program() throws IOException {
@@ -47,19 +86,43 @@ public final class Program {
     return System.getenv("TWIN_" + name);
   }
 
-  private void note(String entry) {
+  private static FileOutputStream openJournal() {
     try {
-      journal.write((entry + "\n").getBytes());
+      return new FileOutputStream("journal", true);
     } catch (IOException failure) {
       throw new UncheckedIOException(failure);
     }
+  }
+
+  private static void note(String entry) {
+    try {
+      JOURNAL.write((entry + "\n").getBytes());
+    } catch (IOException failure) {
+      throw new UncheckedIOException(failure);
+    }
+  }
+
+  private static void noteEnding() {
+    note("ending " + System.currentTimeMillis());
+  }
+
+  static void countFilterCall() {
+    note("call filter " + IDENTITY.get());
+  }
+
+  /** Counts the call, and returns whether the planned filter passes it. */
+  static boolean passesFilter() {
+    countFilterCall();
+    return !FILTER.equals("stateful") || FILTER_CALLS.incrementAndGet() % 3 != 0;
   }
 
   private void log(String source, int number) {
     String line = lines.get(number % lines.size());
     String identity = planned("ROLE") + "." + source + " " + number;
     char severity = source.equals("fatal") ? 'F' : line.charAt(0);
-    adapter.log(severity, "@@" + identity + " " + line.substring(2) + " @@");
+    IDENTITY.set(identity);
+    adapter.log(severity, new Text(identity, "@@" + identity + " " + line.substring(2) + " @@"));
+    IDENTITY.remove();
     note(identity);
   }
 
@@ -80,7 +143,7 @@ public final class Program {
 
   /** What a web application does between its deployment and its undeployment. */
   public static void runAsPlugin() throws IOException {
-    Program program = new Program();
+    program = new Program();
     program.logMany("unloaded", Integer.parseInt(planned("COUNT")));
     program.adapter.close();
   }
@@ -96,6 +159,43 @@ public final class Program {
       loader.loadClass("Program").getMethod("runAsPlugin").invoke(null);
     }
     thread.setContextClassLoader(Program.class.getClassLoader());
+  }
+
+  private void takeSteps() throws IOException {
+    String[] levels = planned("STEPS").isEmpty() ? new String[0] : planned("STEPS").split(",");
+    for (int index = 0; index < levels.length; index++) {
+      if (!levels[index].equals("keep")) {
+        adapter.setLevel(levels[index]);
+      }
+      note("waiting " + index);
+      System.in.read();
+      logMany("step" + index, ROUND_LINES);
+    }
+  }
+
+  private static void installSignalAction(String moment) {
+    if (!planned(moment).equals("none")) {
+      Signal.handle(SIGTERM, signal -> handleSignal(moment));
+    }
+  }
+
+  private static void handleSignal(String moment) {
+    int calls = HANDLER_CALLS.incrementAndGet();
+    note("call handler_" + moment + " host.signal " + calls);
+    program.log("handler", calls * ROUND_LINES);
+    if (planned(moment).equals("exit")) {
+      System.exit(HANDLER_EXIT_STATUS);
+    }
+    HANDLED.release();
+  }
+
+  private void causeSignals() throws InterruptedException {
+    for (int delivery = 0; delivery < SIGNAL_DELIVERIES; delivery++) {
+      noteEnding();
+      Signal.raise(SIGTERM);
+      HANDLED.acquire();
+      logMany("survivor" + delivery, ROUND_LINES);
+    }
   }
 
   private void endAs(String end) throws Exception {
@@ -120,10 +220,13 @@ public final class Program {
       loadAndUnload();
       System.gc();
     }
-    Program program = new Program();
+    installSignalAction("BEFORE");
+    program = new Program();
+    installSignalAction("AFTER");
     if (HAS_HOOK) {
       Runtime.getRuntime().addShutdownHook(new Thread(() -> program.logMany("second_handler", ROUND_LINES)));
     }
+    program.takeSteps();
     int threads = Integer.parseInt(planned("THREADS"));
     CountDownLatch busy = new CountDownLatch(threads);
     for (int index = 0; index < threads; index++) {
@@ -134,7 +237,10 @@ public final class Program {
     }
     program.logMany("main", Integer.parseInt(planned("COUNT")));
     busy.await();
-    program.note("ending " + System.currentTimeMillis());
+    if (!planned("SIGNAL").equals("0")) {
+      program.causeSignals();
+    }
+    noteEnding();
     program.endAs(planned("END"));
   }
 }

@@ -13,10 +13,12 @@ namespace {
 
 // Abseil has no file sink of its own.
 struct file_sink final : absl::LogSink {
-  const int file = open("own.log", O_WRONLY | O_APPEND | O_CREAT, 0644);
+  const int file;
+
+  explicit file_sink(const char *path) : file(open(path, O_WRONLY | O_APPEND | O_CREAT, 0644)) {}
 
   void Send(const absl::LogEntry &entry) override {
-    const auto line = entry.text_message_with_prefix_and_newline();
+    const std::string line = std::string(entry.text_message()) + "\n";
     if (write(file, line.data(), line.size()) < 0) {
       _exit(99);
     }
@@ -24,32 +26,52 @@ struct file_sink final : absl::LogSink {
 };
 
 absl::LogSink *sink;
+absl::LogSink *second;
 
 }  // namespace
 
-void adapter_open(const char *url, const char *override_name) {
+void adapter_start_framework() {
   // Abseil stays loaded when a plugin is unloaded, and must be initialized only once.
   if (!absl::log_internal::IsInitialized()) {
     absl::InitializeLog();
   }
-  absl::SetStderrThreshold(absl::LogSeverityAtLeast::kFatal);
-  if (std::string_view(override_name) == "filter") {
-    absl::SetMinLogLevel(absl::LogSeverityAtLeast::kWarning);
-  }
+}
+
+void adapter_create_sink(const char *url) {
   if (url == nullptr) {
-    sink = new file_sink;
+    sink = new file_sink("own.log");
   } else {
     sink = new logdrive::absl_sink(url);
   }
+}
+
+void adapter_connect() {
+  adapter_start_framework();
+  absl::SetStderrThreshold(absl::LogSeverityAtLeast::kFatal);
+  if (plan_has("OVERRIDE", "filter")) {
+    absl::SetMinLogLevel(absl::LogSeverityAtLeast::kWarning);
+  }
   absl::AddLogSink(sink);
+  if (!plan_has("SECOND", "none")) {
+    second = new file_sink("second.log");
+    absl::AddLogSink(second);
+  }
+}
+
+void adapter_set_level(const char *level) {
+  const std::string_view name = level;
+  absl::SetGlobalVLogLevel(name == "debug" ? 1 : 0);
+  if (name == "error") {
+    absl::SetMinLogLevel(absl::LogSeverityAtLeast::kError);
+  }
 }
 
 void adapter_log(char severity, const char *text) {
   switch (severity) {
-    case 'D': VLOG(1) << text; break;
-    case 'I': LOG(INFO) << text; break;
-    case 'E': LOG(ERROR) << text; break;
-    default: LOG(FATAL) << text;
+    case 'D': VLOG(1) << supply(text); break;
+    case 'I': LOG(INFO) << supply(text); break;
+    case 'E': LOG(ERROR) << supply(text); break;
+    default: LOG(FATAL) << supply(text);
   }
 }
 
@@ -58,4 +80,8 @@ void adapter_empty_queue() {}
 void adapter_close() {
   absl::RemoveLogSink(sink);
   delete sink;
+  if (second != nullptr) {
+    absl::RemoveLogSink(second);
+    delete second;
+  }
 }

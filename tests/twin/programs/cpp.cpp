@@ -4,34 +4,28 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include <cstring>
 #include <logdrive.hpp>
 
 #include "adapter.h"
-#include "masked.hpp"
-
-struct confidential {
-  std::string text;
-};
-
-template <>
-struct fmt::formatter<confidential> : fmt::formatter<std::string> {
-  auto format(const confidential &value, format_context &context) const {
-    return fmt::formatter<std::string>::format(masked(value.text), context);
-  }
-};
+#include "formatted.hpp"
 
 namespace {
 
 // Never destroyed, because threads and destructors log.
 logdrive::client *client;
 int file = -1;
-bool has_formatter;
+// The severities that the twin skips.
+const char *disabled = "D";
 
 template <class Text>
 void log_text(char severity, const Text &text) {
   if (client == nullptr) {
+    if (std::strchr(disabled, severity) != nullptr) {
+      return;
+    }
     const std::string line = fmt::format("{}\n", text);
-    if (severity != 'D' && write(file, line.data(), line.size()) < 0) {
+    if (write(file, line.data(), line.size()) < 0) {
       _exit(99);
     }
     return;
@@ -47,22 +41,28 @@ void log_text(char severity, const Text &text) {
 
 }  // namespace
 
-void adapter_open(const char *url, const char *override_name) {
-  has_formatter = std::string_view(override_name) == "formatter";
+void adapter_start_framework() {}
+
+void adapter_create_sink(const char *url) {
   if (url == nullptr) {
     file = open("own.log", O_WRONLY | O_APPEND | O_CREAT, 0644);
     return;
   }
-  client = new logdrive::client(logdrive::client::open(std::string(url) + "&level=info"));
+  client = new logdrive::client(logdrive::client::open(url));
   if (!*client) {
     fmt::print(stderr, "{}\n", client->error());
     _exit(99);
   }
 }
 
+void adapter_connect() {}
+
+void adapter_set_level(const char *level) { disabled = disabled_severities(level); }
+
 void adapter_log(char severity, const char *text) {
-  if (has_formatter) {
-    log_text(severity, confidential{text});
+  const bool is_masked = plan_has("OVERRIDE", "formatter");
+  if (is_masked || plan_has("ARGUMENT", "object")) {
+    log_text(severity, formatted{text, is_masked});
   } else {
     log_text(severity, std::string(text));
   }
