@@ -116,6 +116,10 @@ pub mod record {
             VALUES_MAX, Values,
         };
     }
+    pub mod composed {
+        pub use crate::record::site::composed::{Attribute, Composed, Part, RecurringText};
+        pub use crate::record::width::{Padding, Units, Width};
+    }
     pub mod redact {
         pub use crate::record::redact::Names;
     }

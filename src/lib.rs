@@ -120,6 +120,7 @@
 // call site        A place in the application's code that logs.
 // chunk            A 16 KiB block of an arena. A ring is a linked list of chunks.
 // claim            Room in a ring that the application fills itself, between two calls.
+// composed         Of a descriptor: it lists the parts of a message and of its attributes.
 // context          The attributes that a record inherits from its logger, scope and thread.
 // control file     The file through which `logdrive level` and `dump` reach running processes.
 // descriptor       A call site's format string, attribute names and location, stored once.

@@ -48,11 +48,15 @@ impl<'a> GivenLine<'a> {
     }
 }
 
+/// Returns whether `end` may be passed apart from its line. Redaction and truncation skip a
+/// terminator, so it must not hold any text.
+pub(super) fn is_end(end: &[u8]) -> bool {
+    end.len() <= END_BYTES_MAX && end.iter().all(u8::is_ascii_control)
+}
+
 /// Adds the attributes that give a file or stream exactly `line`, for a record with this `message`.
 pub fn push_line(fields: &mut FieldsBuf, message: &[u8], line: &[u8]) {
-    // Redaction and truncation skip a terminator, so it must not hold any text.
-    let is_end = |end: &&[u8]| end.len() <= END_BYTES_MAX && end.iter().all(u8::is_ascii_control);
-    let end = line.strip_prefix(message).filter(is_end);
+    let end = line.strip_prefix(message).filter(|end| is_end(end));
     if end.is_none() {
         fields.push(LINE_NAME, Value::String(line));
     }

@@ -12,6 +12,7 @@ use crate::record::printf;
 use crate::record::rust_format::Padded;
 use crate::record::shortcut::Shortcut;
 use crate::record::text::{POINT, Text};
+use crate::record::width::Width;
 
 /// How a placeholder turns its argument into text. Whether a conversion fails depends only on the
 /// argument's type, not on its value.
@@ -28,6 +29,8 @@ pub(crate) enum Conversion {
     /// whether to imitate the `fmt` library or `std::format`.
     PlainBraces(Style),
     Braces(Spec, Style),
+    /// A value with a width in a composed descriptor.
+    Fitted(Width),
 }
 
 impl Conversion {
@@ -46,6 +49,7 @@ impl Conversion {
             Self::Braces(spec, style) => {
                 braces::write_field(text, argument, spec, *style).ok_or(fmt::Error)
             }
+            Self::Fitted(width) => width.write(text, argument),
         }
     }
 
@@ -61,6 +65,7 @@ impl Conversion {
             (Self::Printf(conversion), _) => conversion.shortcut(kind),
             (Self::PlainBraces(style), _) => Spec::default().shortcut(kind, *style),
             (Self::Braces(spec, style), _) => spec.shortcut(kind, *style),
+            (Self::Fitted(width), _) => width.shortcut(kind),
         }
     }
 }
@@ -87,8 +92,8 @@ pub(crate) struct Writer<'a> {
 }
 
 impl<'a> Writer<'a> {
-    /// Creates a writer that formats `arguments` into `text`, which must be empty. `point` is the
-    /// decimal point for `printf` conversions.
+    /// Creates a writer that formats `arguments` into `text`, which must be empty for a format
+    /// string. `point` is the decimal point for `printf` conversions.
     pub(crate) fn new(text: &'a mut Text, arguments: &'a [Argument<'a>], point: &'a [u8]) -> Self {
         Self { text, arguments, point, placeholders: None }
     }
@@ -156,6 +161,11 @@ impl Message {
             let end = placeholder.map_or(self.constants.len(), |it| it.offset);
             (&self.constants[std::mem::replace(&mut start, end)..end], placeholder)
         })
+    }
+
+    /// Returns the whole text, if it has no placeholder.
+    pub(super) fn as_constant(&self) -> Option<&[u8]> {
+        self.placeholders.is_empty().then_some(&self.constants)
     }
 
     pub(super) fn write(&self, text: &mut Text, arguments: &[Argument<'_>]) -> Option<()> {

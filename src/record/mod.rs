@@ -62,6 +62,7 @@ pub(crate) mod truncate;
 pub(crate) mod utf16;
 pub(crate) mod value;
 pub(crate) mod volume;
+pub(crate) mod width;
 
 /// The size of a record's fixed header.
 pub const HEAD_BYTES: usize = 16;

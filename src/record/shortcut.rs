@@ -5,6 +5,7 @@
 use crate::record::argument::Kind;
 use crate::record::column::Column;
 use crate::record::text;
+use crate::record::width::Width;
 
 /// Numbers of this many bits have at most 16 decimal digits.
 pub(super) const DECIMAL_BITS_MAX: u32 = 53;
@@ -37,6 +38,8 @@ pub(crate) enum Shortcut {
         width: u8,
         is_left: bool,
     },
+    /// Writes ASCII text, cut and padded with spaces.
+    FittedText(Width),
     /// A string of 1 to 18 decimal digits without a leading zero, which can be copied as a JSON
     /// integer.
     Digits,

@@ -8,8 +8,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::record::directives::Origin;
 use crate::record::request::Ids;
-use crate::record::site::captions;
 use crate::record::site::label::{self, Label};
+use crate::record::site::{SiteId, captions};
 use crate::record::value::Fields;
 use crate::record::{Body, FLAG_TAG, HEAD_BYTES};
 use crate::sys::intern::Interner;
@@ -135,7 +135,7 @@ impl Tag {
     }
 }
 
-/// The body of a formatted record, followed by its tag.
+/// The body of a formatted or composed record, followed by its tag.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Tagged<B> {
     pub(crate) body: B,
@@ -150,7 +150,7 @@ impl<B> Tagged<B> {
 }
 
 impl<B: Body> Body for Tagged<B> {
-    const IS_STATEMENT: bool = false;
+    const IS_STATEMENT: bool = B::IS_STATEMENT;
 
     #[inline(always)]
     fn encoded_bytes(&self) -> usize {
@@ -169,6 +169,11 @@ impl<B: Body> Body for Tagged<B> {
     fn layout(&self) -> (u8, usize) {
         let (flags, attribute_bytes) = self.body.layout();
         (flags | if self.tag.is_empty() { 0 } else { FLAG_TAG }, attribute_bytes)
+    }
+
+    #[inline(always)]
+    fn site(&self) -> Option<SiteId> {
+        self.body.site()
     }
 }
 

@@ -174,6 +174,7 @@ impl SiteCounter {
     #[inline(always)]
     pub(crate) fn count_call(&mut self, call: &Call<'_>, bytes: usize) {
         match call.time {
+            _ if let SiteTag(index @ 1..) = call.site => self.tagged.count(index, bytes),
             Time::Ticks(_) => self.registered.count(call.index, bytes),
             Time::WallNanos(nanos) => self.count_labelled(nanos, bytes, &|| {
                 let label = |id| Label::of_event(id, |at| call.text(id, at));
@@ -310,6 +311,30 @@ mod tests {
         let expected =
             ["web :0 (any message): 4 200", "shop::db a.rs:7 counted: 12 120", " :0 : 8 8"];
         assert_eq!(Vec::from_iter(by_bytes(&counts).into_iter().map(describe)), expected);
+    }
+
+    #[test]
+    fn a_composed_record_counts_for_its_tag_or_else_its_logger() {
+        use crate::record::site::composed::{Attribute, Composed, Part};
+        let attributes = &[Attribute { name: "logger", parts: &[Part::Text(b"web")] }];
+        let composed =
+            Composed { kinds: &[], message: &[], end: None, attributes, template: b"", flags: 0 };
+        let values: &[Raw<'_>] = &[];
+        let body = SiteBody::new(composed.register().unwrap(), values).unwrap().with_time(Some(7));
+        let origin =
+            crate::record::directives::Origin { logger: b"db", module: b"", file: b"a.py" };
+        let site = Tag::from(SiteTag::new(origin, 3, b""));
+        let counts = Arc::new(SiteCounts::default());
+        let mut site_counter = SiteCounter::new(counts.clone());
+        for tag in [site, site, Tag::default()] {
+            let body = crate::record::tag::Tagged { body, tag };
+            let (severity, stream) = (Severity::Info, StreamId(0));
+            let record = Record { severity, stream, ticks: 0, key: None, attributes: &[], body };
+            site_counter.count_call(&Call::parse(&record.encoded()).unwrap(), 10);
+        }
+        site_counter.end_slice();
+        let busiest = by_bytes(&counts).into_iter().map(|it| (it.logger, it.line, it.bytes));
+        assert_eq!(Vec::from_iter(busiest), [("db".to_owned(), 3, 20), ("web".to_owned(), 0, 10)]);
     }
 
     #[test]

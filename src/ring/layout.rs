@@ -15,11 +15,14 @@ use crate::sys::file_id::FileId;
 
 /// The first eight bytes of an arena, which identify its format. A release that does not recognize
 /// them leaves the file's content unchanged and does not recover it.
-pub(crate) const MAGIC: u64 = u64::from_le_bytes(*b"LDRING05");
-/// The magic numbers of earlier formats with the same layout. Neither has context frames, and the
-/// records of the first have no context at all.
-pub(crate) const PREVIOUS_MAGICS: [u64; 2] =
-    [u64::from_le_bytes(*b"LDRING03"), u64::from_le_bytes(*b"LDRING04")];
+pub(crate) const MAGIC: u64 = u64::from_le_bytes(*b"LDRING06");
+/// The magic numbers of earlier formats with the same layout. None has composed descriptors, only
+/// the last has context frames, and the records of the first have no context at all.
+pub(crate) const PREVIOUS_MAGICS: [u64; 3] = [
+    u64::from_le_bytes(*b"LDRING03"),
+    u64::from_le_bytes(*b"LDRING04"),
+    u64::from_le_bytes(*b"LDRING05"),
+];
 /// The magic numbers of the first two arena formats, which have neither call-site descriptors nor
 /// typed attributes. Recovery does not distinguish between the two.
 pub(crate) const OLDER_MAGICS: [u64; 2] =

@@ -130,7 +130,7 @@ fn a_new_arena_has_its_own_magic_and_older_ones_open_without_a_descriptor_table(
     let map = |bytes| Mapping::create(&path, bytes);
     let arena = Arena::create(InstanceId([7; 16]), &options, map).unwrap();
     let mut bytes = std::fs::read(&path).unwrap();
-    assert!(bytes.starts_with(b"LDRING05"));
+    assert!(bytes.starts_with(b"LDRING06"));
     bytes.truncate(arena.description().sites_at());
     drop(arena);
     for (version, table_bytes) in [(b'1', Some(0)), (b'2', Some(0)), (b'3', None), (b'4', None)] {

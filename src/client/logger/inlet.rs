@@ -8,6 +8,7 @@
 //! |---|---|
 //! | A message and encoded attributes | `route` or `route_fields`, then `write_message` |
 //! | A registered call site and raw values | `route_site` or `route_event`, then `write_values` |
+//! | A composed descriptor and raw values | `route`, then `write_composed` |
 //! | A message and a list of attributes | `log_borrowed` |
 //! | A format that may be registered | `log_format` |
 //! | A descriptor that cannot be registered | `log_described` |
@@ -29,7 +30,7 @@ use crate::primitives::error::Code;
 use crate::primitives::ids::StreamId;
 use crate::record::directives::Origin;
 use crate::record::site::label::Label;
-use crate::record::site::{Descriptor, Dialect, Location, SiteId, Values};
+use crate::record::site::{Descriptor, Dialect, Location, Raw, SiteId, Values};
 use crate::record::statement::{Argument, POINT};
 use crate::record::tag::{Tag, Tagged};
 use crate::record::value::{Fields, Value};
@@ -188,6 +189,22 @@ impl<'l> Inlet<'l> {
         envelope: Envelope<'_>,
     ) -> Result<(), Code> {
         self.logger.site_writer(envelope).push(route, id, values)
+    }
+
+    /// Logs an adapter's record as the `values` of the composed descriptor `id`, for a call that
+    /// this logger has routed. `time` is the event's, in Unix nanoseconds. The other arguments are
+    /// as for [`Inlet::write_message`].
+    pub fn write_composed(
+        self,
+        route: Route,
+        id: SiteId,
+        values: &[Raw<'_>],
+        key: Option<&[u8]>,
+        time: u64,
+        tag: Tag,
+    ) -> Result<(), Code> {
+        let envelope = Envelope { key, time: Some(time), ..Envelope::default() };
+        self.logger.site_writer(envelope).push_composed(route, id, values, tag)
     }
 
     /// Logs a message, and copies `attributes` straight to the ring. It allocates only to truncate

@@ -292,6 +292,9 @@ impl Logger {
 
 #[cfg(all(test, not(loom)))]
 mod tests {
+    #[cfg(not(any(loom, miri)))]
+    mod composed;
+
     use super::*;
     use crate::client::lifecycle::fork_chain::ForkChain;
     use crate::config::Config;

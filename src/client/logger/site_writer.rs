@@ -13,6 +13,7 @@ use crate::client::site::Site;
 use crate::primitives::error::Code;
 use crate::primitives::names::TEMPLATE_NAME;
 use crate::record::context::InContext;
+use crate::record::site::composed::{Growth, Program};
 use crate::record::site::{
     self, Descriptor, Dialect, Kind, Raw, SiteBody, SiteId, VALUES_MAX, Values, label,
 };
@@ -20,7 +21,7 @@ use crate::record::statement::{Argument, POINT};
 use crate::record::tag::{Tag, Tagged};
 use crate::record::text::Text;
 use crate::record::value::{FieldsBuf, Value};
-use crate::record::{Severity, Structured};
+use crate::record::{Body, Severity, Structured};
 use crate::ring::Refusal;
 
 /// The size limit in bytes for one string or binary argument, when a log call formats its own
@@ -180,31 +181,85 @@ impl SiteWriter<'_> {
     }
 
     fn push_slowly(&self, route: Route, id: SiteId, values: &[Raw<'_>]) -> Result<(), Code> {
-        let Envelope { key, time, decimal_point, .. } = self.envelope;
-        if let Some(body) = SiteBody::new(id, values).filter(|_| decimal_point == POINT) {
-            let body = body.with_time(time);
-            let mut is_pushed = true;
-            self.writer.in_context(|context| {
-                let record = self.writer.record(route, key, &[], InContext { context, body });
-                self.writer.core.offer_to(
-                    route.stream,
-                    self.envelope.caller(),
-                    true,
-                    |ring_writer| {
-                        is_pushed = ring_writer.push_site(&record)?;
-                        Ok(())
-                    },
-                )
-            })?;
-            if is_pushed {
-                self.writer.core.finish_call(route);
-                return Ok(());
-            }
+        let Envelope { time, decimal_point, .. } = self.envelope;
+        if let Some(body) = SiteBody::new(id, values).filter(|_| decimal_point == POINT)
+            && self.offer(route, Tagged::untagged(body.with_time(time)))?
+        {
+            return Ok(());
         }
         site::decode(id.encoded().unwrap_or_default(), |descriptor, kinds| {
             self.expand_raw(route, descriptor, kinds, values)
         })
         .unwrap_or_else(|| self.writer.refuse(Refusal::Invalid))
+    }
+
+    /// Passes a statement to the ring writer. Returns false if the call must format it instead.
+    #[cold]
+    fn offer(&self, route: Route, body: Tagged<SiteBody<&[Raw<'_>]>>) -> Result<bool, Code> {
+        let mut is_pushed = true;
+        self.writer.in_context(|context| {
+            let body = InContext { context, body };
+            let record = self.writer.record(route, self.envelope.key, &[], body);
+            self.writer.core.offer_to(route.stream, self.envelope.caller(), true, |ring_writer| {
+                is_pushed = ring_writer.push_site(&record)?;
+                Ok(())
+            })
+        })?;
+        if is_pushed {
+            self.writer.core.finish_call(route);
+        }
+        Ok(is_pushed)
+    }
+
+    /// Logs the `values` of the composed descriptor `id`, for a call that has been routed.
+    #[inline]
+    pub(super) fn push_composed(
+        &self,
+        route: Route,
+        id: SiteId,
+        values: &[Raw<'_>],
+        tag: Tag,
+    ) -> Result<(), Code> {
+        let Some(growth) = Growth::of(id) else { return self.writer.refuse(Refusal::Invalid) };
+        let Some(body) = SiteBody::new(id, values) else {
+            return self.writer.refuse(Refusal::Invalid);
+        };
+        // The ring defers a record only if its key and context take less than the other half.
+        if growth.bytes_max(body.encoded_bytes()) > self.writer.encoded_bytes_max() / 2 {
+            return self.compose(route, id, values, tag);
+        }
+        self.writer.ship_trail_if_error(route, tag, |ids| {
+            label::visit_attributes(id, values, &mut |name, value| ids.add(name, value));
+        });
+        let body = Tagged { body: body.with_time(self.envelope.time), tag };
+        let is_logged = self.writer.attempt(
+            route,
+            Some(id),
+            #[inline(always)]
+            |target| target.push_record(self.envelope.key, &[], body),
+        );
+        if is_logged || self.offer(route, body)? {
+            return Ok(());
+        }
+        self.compose(route, id, values, tag)
+    }
+
+    /// Puts the record of a composed descriptor together on the calling thread, and logs it.
+    #[cold]
+    #[inline(never)]
+    fn compose(&self, route: Route, id: SiteId, values: &[Raw<'_>], tag: Tag) -> Result<(), Code> {
+        let Some(program) = Program::of(id) else { return self.writer.refuse(Refusal::Invalid) };
+        let mut arguments = [Argument::Null; VALUES_MAX];
+        if decode_values(program.kinds(), values, &mut arguments).is_none() {
+            return self.writer.refuse(Refusal::Invalid);
+        }
+        let mut text = Text::default();
+        let mut fields = FieldsBuf::default();
+        let sends_types = self.writer.core.options.sends_types;
+        if program.write(&arguments, sends_types, &mut text, &mut fields).is_err() {
+            return self.writer.refuse(Refusal::Invalid);
+        }
+        self.push_formatted(route, text.as_bytes(), &mut fields, program.template, tag)
     }
 
     /// Decodes the raw argument `values` according to their types in `kinds`. It then formats and
@@ -221,11 +276,8 @@ impl SiteWriter<'_> {
             many.resize(kinds.len(), Argument::Null);
             &mut many
         });
-        for (at, (kind, word)) in kinds.iter().zip(values.words()).enumerate() {
-            let Some(argument) = kind.argument(word, || values.bytes(at)) else {
-                return self.writer.refuse(Refusal::Invalid);
-            };
-            arguments[at] = argument;
+        if decode_values(kinds, values, arguments).is_none() {
+            return self.writer.refuse(Refusal::Invalid);
         }
         self.expand(route, descriptor, arguments)
     }
@@ -254,7 +306,7 @@ impl SiteWriter<'_> {
         descriptor: &Descriptor<'_>,
         values: &[Argument<'_>],
     ) -> Result<(), Code> {
-        let Envelope { key, time, decimal_point, .. } = self.envelope;
+        let Envelope { time, decimal_point, .. } = self.envelope;
         if !descriptor.is_valid(values.len()) {
             return self.writer.refuse(Refusal::Invalid);
         }
@@ -274,8 +326,22 @@ impl SiteWriter<'_> {
         for (at, name) in descriptor.attributes(options.sends_types) {
             values[at].write_field(name, options.sends_types, descriptor.flags, &mut fields);
         }
+        self.push_formatted(route, message, &mut fields, descriptor.template(), Tag::default())
+    }
+
+    /// Logs a `message` that the call has formatted from `template`.
+    fn push_formatted(
+        &self,
+        route: Route,
+        message: &[u8],
+        fields: &mut FieldsBuf,
+        template: Option<&[u8]>,
+        tag: Tag,
+    ) -> Result<(), Code> {
+        let Envelope { key, time, .. } = self.envelope;
+        let options = &self.writer.core.options;
         let mut masked = None;
-        if let Some(template) = descriptor.template() {
+        if let Some(template) = template {
             // The batcher will not see the format, so named arguments are redacted here.
             masked = options.redacted.as_ref().and_then(|it| it.mask_arguments(template, message));
             if options.sends_templates {
@@ -284,8 +350,19 @@ impl SiteWriter<'_> {
         }
         let text = masked.as_deref().unwrap_or(message);
         let body = Structured { fields: fields.fields(), time, text };
-        self.writer.push_routed(route, key, &[], Tagged::untagged(body), self.envelope.caller())
+        self.writer.push_routed(route, key, &[], Tagged { body, tag }, self.envelope.caller())
     }
+}
+
+/// Fills `out` with the raw `values`, whose types are `kinds`. Returns `None` if one is malformed.
+fn decode_values<'a>(kinds: &[Kind], values: &[Raw<'a>], out: &mut [Argument<'a>]) -> Option<()> {
+    for ((kind, value), place) in kinds.iter().zip(values).zip(out) {
+        *place = match *value {
+            Raw::Word(word) => kind.argument(word, || None)?,
+            Raw::Bytes(bytes) => kind.argument(bytes.len() as u64, || Some(bytes))?,
+        };
+    }
+    Some(())
 }
 
 /// The types and the raw form of up to `N` values of a call.

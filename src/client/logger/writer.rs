@@ -410,7 +410,7 @@ impl RecordWriter {
     }
 
     #[inline]
-    fn encoded_bytes_max(&self) -> usize {
+    pub(super) fn encoded_bytes_max(&self) -> usize {
         self.core.fork_chain().settings().ring.record_bytes_max as usize + record::HEAD_BYTES
     }
 

@@ -13,7 +13,7 @@ use crate::pipeline::mapping::{millis, severity_of};
 use crate::primitives::names::{LINE_NAME, VERBATIM, is_reserved};
 use crate::primitives::time_format::{NANOS_PER_SECOND, TimeFormat};
 use crate::record::given_line::GivenLine;
-use crate::record::plan::{Compiler, Outline};
+use crate::record::plan::{Compiler, Outline, Plan};
 use crate::record::value::{Fields, FieldsBuf};
 use crate::record::{RecordView, Severity};
 
@@ -54,13 +54,7 @@ impl Lines {
         let attributes = self.strings.fields();
         self.formatter
             .compile(out, &Pattern { outline, attributes, shows_nanos, severity, pid })?;
-        let count = headers(severity).count();
-        out.end_value(count);
-        varint::append(&mut out.constant, varint::zigzag_length(count));
-        for (name, value) in headers(severity) {
-            append_nullable(&mut out.constant, Some(name));
-            append_nullable(&mut out.constant, value);
-        }
+        compile_constant_headers(out, headers(severity));
         Some(())
     }
 
@@ -112,9 +106,19 @@ pub(super) struct AdapterLines {
 
 impl AdapterLines {
     pub(super) fn new() -> Self {
-        let marker = (LINE_NAME.as_bytes(), Some(VERBATIM));
-        let headers = |severity| CommonHeaders::new(once(marker).chain(severity_of(severity)));
+        let headers = |severity| CommonHeaders::new(verbatim_headers(severity));
         Self { line: Vec::new(), headers: Severity::ALL.map(headers) }
+    }
+
+    /// Compiles the plan for lines that consist of the message of `outline` and `end`.
+    #[cold]
+    pub(super) fn compile(outline: &Outline, end: &[u8], severity: Severity) -> Option<Plan> {
+        let mut out = Compiler::default();
+        out.omits_key = true;
+        out.message(outline);
+        out.constant.extend_from_slice(end);
+        compile_constant_headers(&mut out, verbatim_headers(severity));
+        out.finish()
     }
 
     pub(super) fn push(
@@ -133,6 +137,24 @@ impl AdapterLines {
 
 fn headers<'a>(severity: Severity) -> impl Iterator<Item = RecordHeader<'a>> + Clone {
     once((LINE_NAME.as_bytes(), None)).chain(severity_of(severity))
+}
+
+fn verbatim_headers<'a>(severity: Severity) -> impl Iterator<Item = RecordHeader<'a>> + Clone {
+    once((LINE_NAME.as_bytes(), Some(VERBATIM))).chain(severity_of(severity))
+}
+
+/// Ends the value of the plan that `out` is compiling, and appends `headers`.
+fn compile_constant_headers<'a>(
+    out: &mut Compiler,
+    headers: impl Iterator<Item = RecordHeader<'a>> + Clone,
+) {
+    let count = headers.clone().count();
+    out.end_value(count);
+    varint::append(&mut out.constant, varint::zigzag_length(count));
+    for (name, value) in headers {
+        append_nullable(&mut out.constant, Some(name));
+        append_nullable(&mut out.constant, value);
+    }
 }
 
 fn common_headers() -> [CommonHeaders; Severity::ALL.len()] {

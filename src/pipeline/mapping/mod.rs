@@ -10,6 +10,9 @@
 //! Recurring call sites and *shapes* (attribute names and types) are compiled into *plans*, which
 //! write the same bytes as the general encoders.
 
+#[cfg(test)]
+#[cfg(not(miri))]
+mod composed_tests;
 mod contexts;
 mod headers;
 mod lines;
@@ -180,10 +183,16 @@ impl RecordMapper {
         let variant = self.layout.variant(call.severity, call.time, nanos, shape);
         let (index, layout, screen) = (call.index, &mut self.layout, self.screen.as_ref());
         let template = self.template;
+        let adapter_lines = &self.adapter_lines;
         // References to local variables would keep those out of registers.
         let compile = move |sites: &mut Table| {
             if screen.is_some_and(|screen| sites.may_have_secret(index, screen)) {
                 return None;
+            }
+            if adapter_lines.is_some()
+                && let Some((outline, end)) = sites.line(index)
+            {
+                return AdapterLines::compile(&outline, end, variant.severity);
             }
             let (mut outline, format) = sites.outline(index)?;
             outline.push_context(Fields::parse(inherited.bytes)?)?;
@@ -198,7 +207,7 @@ impl RecordMapper {
                 return None;
             }
         }
-        builder.push_rendered(millis(nanos), call.key, &rendered);
+        builder.push_rendered(millis(nanos), call.key.filter(|_| !plan.omits_key), &rendered);
         Some(rendered.message_bytes)
     }
 

@@ -14,8 +14,9 @@ use crate::record::statement::{Argument, POINT};
 use crate::record::text::Text;
 use crate::record::{self, Structured};
 
-const CLOCK: Calibration = Calibration { ticks: 0, wall_nanos: 1 << 60, nanos_per_tick: 1 << 32 };
-const IDENTITY: BatchIdentity =
+pub(super) const CLOCK: Calibration =
+    Calibration { ticks: 0, wall_nanos: 1 << 60, nanos_per_tick: 1 << 32 };
+pub(super) const IDENTITY: BatchIdentity =
     BatchIdentity { instance: InstanceId([1; 16]), batch: 0, first_record: 0, record_count: 1 };
 const SLICES: usize = 4;
 const SLICE_RECORDS: usize = 16;
@@ -242,7 +243,18 @@ fn format_in_call(
 
 fn call_at<'a>(ticks: u64, index: u16, words: &'a [[u8; 8]], bytes: &'a [u8]) -> Call<'a> {
     let (severity, stream, context) = (Severity::Info, StreamId(0), Fields::default());
-    Call { severity, stream, time: Time::Ticks(ticks), key: None, context, index, words, bytes }
+    let site = record::tag::SiteTag::default();
+    Call {
+        severity,
+        stream,
+        time: Time::Ticks(ticks),
+        key: None,
+        context,
+        index,
+        site,
+        words,
+        bytes,
+    }
 }
 
 proptest! {
@@ -253,7 +265,7 @@ proptest! {
 }
 
 /// Appends `encoded` by a plan, as the encoder does. Returns whether one has applied.
-fn push_planned(
+pub(super) fn push_planned(
     mapping: &mut RecordMapper,
     builder: &mut Builder,
     reader: &mut record::Reader,

@@ -26,6 +26,8 @@ pub(crate) struct Compiler {
     /// The constant output bytes that precede the next placeholder. Callers append to this buffer
     /// directly.
     pub(crate) constant: Vec<u8>,
+    /// Whether a record is stored without its key.
+    pub(crate) omits_key: bool,
     steps: Vec<Step>,
     placeholders: Vec<Placeholder>,
     keys: Vec<u16>,
@@ -166,6 +168,7 @@ impl Compiler {
             value_end,
             header_count,
             is_line: self.is_line,
+            omits_key: self.omits_key,
         })
     }
 

@@ -54,6 +54,8 @@ pub(crate) struct Plan {
     header_count: usize,
     /// Whether the value is a line of text, which must not begin with a tab.
     is_line: bool,
+    /// Whether a record is stored without its key.
+    pub(crate) omits_key: bool,
 }
 
 /// One step of a plan: constant bytes, followed by a placeholder for a value.

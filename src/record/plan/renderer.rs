@@ -17,6 +17,7 @@ use crate::record::shortcut::{DECIMAL_BITS_MAX, Integer, Radix, Shortcut, WIDTH_
 use crate::record::site::Call;
 use crate::record::text::{self, Text};
 use crate::record::value::{Fields, Kind};
+use crate::record::width::Width;
 
 /// The output of a plan: the value and the headers of a Kafka record.
 #[derive(Clone, Copy, Debug)]
@@ -386,6 +387,7 @@ impl Output<'_> {
                 let spaces = if is_left { (0, padding) } else { (padding, 0) };
                 self.padded_ascii(Framing::Escaped, text, spaces)?;
             }
+            Shortcut::FittedText(width) => self.fitted(width, input.text(step, word)?)?,
             Shortcut::Digits => match input.text(step, word)? {
                 digits @ [b'1'..=b'9', rest @ ..]
                     if rest.len() < 18 && rest.iter().all(u8::is_ascii_digit) =>
@@ -542,6 +544,13 @@ impl Output<'_> {
         }
         let (bytes, count) = verbatim::characters(Framing::Line, value, column.characters_max())?;
         self.padded_ascii(Framing::None, value.get(..bytes)?, column.padding(count))
+    }
+
+    /// Appends `value`, cut and padded, if the part that is shown is ASCII that no framing changes.
+    #[inline(never)]
+    fn fitted(&mut self, width: Width, value: &[u8]) -> Option<()> {
+        let shown = width.cut_ascii(value);
+        self.padded_ascii(Framing::Escaped, shown, width.padding(shown.len()))
     }
 
     /// Pads the text that begins at the offset `start`. Returns `None` if it must be cut.

@@ -1,10 +1,10 @@
 //! Descriptors for formats that have no call site to cache their ID, as in `logdrive_logf`.
 
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::record::site::SiteId;
 use crate::record::site::label::mix;
-use crate::record::site::{REGISTERED, SiteId};
-use crate::sys::intern::UNIT_BYTES;
+use crate::record::site::quota::Quota;
 
 /// The number of bytes in the process-wide descriptor table that may be used for format strings
 /// passed to a function such as `logdrive_logf`, instead of to a macro. Such strings can be built
@@ -15,19 +15,19 @@ const TABLE_BYTES_MAX: usize = 64 << 10;
 pub(super) const DESCRIPTOR_BYTES_MAX: usize = 512;
 const CACHE_ENTRIES: usize = 2048;
 
-/// Registers descriptors for format strings that are passed to a function such as `logdrive_logf`,
-/// whose caller cannot keep the ID. It caches their IDs, and limits the space that they take in the
-/// process-wide descriptor table.
+pub(super) static QUOTA: Quota = Quota::new(TABLE_BYTES_MAX);
+
+/// Caches the descriptor IDs of format strings that are passed to a function such as
+/// `logdrive_logf`, whose caller cannot keep the ID.
 pub(super) struct DynamicSites {
     /// Recently registered descriptor IDs, indexed by a hash of the format string's address and the
     /// line number.
     cache: [AtomicU64; CACHE_ENTRIES],
-    used_bytes: AtomicUsize,
 }
 
 impl DynamicSites {
     pub(super) const fn new() -> Self {
-        Self { cache: [const { AtomicU64::new(0) }; _], used_bytes: AtomicUsize::new(0) }
+        Self { cache: [const { AtomicU64::new(0) }; _] }
     }
 
     /// Looks up a descriptor ID in the cache by the memory address of `format` and by `line`. On a
@@ -50,19 +50,6 @@ impl DynamicSites {
         cached.filter(|id| is_match(*id)).or_else(|| {
             // Relaxed: as above.
             register().inspect(|id| entry.store(id.to_bits(), Ordering::Relaxed))
-        })
-    }
-
-    /// Returns the index of the encoded descriptor `bytes` in the process-wide table, adding it if
-    /// it is new. Returns `None` if the table is full, or if the descriptors added through this
-    /// method would exceed their limit of 64 KiB.
-    pub(super) fn intern(&self, bytes: &[u8]) -> Option<u16> {
-        REGISTERED.find(bytes).or_else(|| {
-            let size = bytes.len().next_multiple_of(UNIT_BYTES);
-            let add = |used: usize| Some(used + size).filter(|sum| *sum <= TABLE_BYTES_MAX);
-            // Relaxed: a counter that publishes nothing.
-            self.used_bytes.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).ok()?;
-            REGISTERED.intern(bytes)
         })
     }
 }

@@ -6,6 +6,7 @@ use crate::record::alias;
 use crate::record::argument::Argument;
 use crate::record::directives::Origin;
 use crate::record::json::last_word;
+use crate::record::site::composed::{COMPOSED_DIALECT, TEXT_DIALECT};
 use crate::record::site::{self, Descriptor, Kind, SiteId, Values, captions};
 use crate::record::tag::{SiteTag, TEXT_BYTES_MAX};
 use crate::record::value::Value;
@@ -123,7 +124,13 @@ impl<'a> Label<'a> {
                 origin.logger = text_at(at).unwrap_or_default();
             }
         }
-        Self::of_registered(id.index(), origin, &encoded).or_any_message()
+        if encoded.dialect != COMPOSED_DIALECT {
+            return Self::of_registered(id.index(), origin, &encoded).or_any_message();
+        }
+        if origin.logger.is_empty() {
+            origin.logger = site::take_string(&mut encoded.rest).unwrap_or_default();
+        }
+        Self::of_registered(id.index(), origin, &encoded)
     }
 
     fn or_any_message(self) -> Self {
@@ -215,6 +222,9 @@ impl Label<'static> {
 
     fn decode(index: u16) -> Option<Self> {
         let mut encoded = site::Encoded::parse(site::REGISTERED.get(index)?)?;
+        if encoded.dialect == TEXT_DIALECT {
+            return None;
+        }
         while encoded.next_value().is_some() {}
         let module = site::take_string(&mut encoded.rest).unwrap_or_default();
         let origin = Origin { logger: b"", module, file: encoded.location.file };

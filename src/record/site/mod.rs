@@ -11,9 +11,11 @@
 //! ```
 
 pub(crate) mod captions;
+pub(crate) mod composed;
 mod dynamic;
 pub(crate) mod label;
 mod location;
+mod quota;
 mod table;
 #[cfg(test)]
 #[cfg(not(miri))]
@@ -43,6 +45,8 @@ use crate::sys::intern::{Interner, UNIT_BYTES};
 
 /// The maximum number of values (format arguments and attributes) of a registered descriptor.
 pub const VALUES_MAX: usize = 40;
+/// The offset of the dialect in an encoded descriptor.
+const DIALECT_AT: usize = 8;
 /// The largest encoded descriptor.
 const DESCRIPTOR_BYTES_MAX: usize = 2048;
 /// The size in bytes of the process-wide table of call-site descriptors.
@@ -166,7 +170,7 @@ impl<'a> Descriptor<'a> {
 
     #[cold]
     fn intern_dynamic(&self, kinds: &[Kind]) -> Option<SiteId> {
-        let intern = |bytes: &[u8]| DYNAMIC.intern(bytes);
+        let intern = |bytes: &[u8]| dynamic::QUOTA.intern(bytes);
         let id =
             self.register_with(kinds, b"", &mut [0; dynamic::DESCRIPTOR_BYTES_MAX], &intern)?;
         self.mark_if_constant(id);
@@ -191,7 +195,7 @@ impl<'a> Descriptor<'a> {
         }
         let shape = SiteId::without_index(self.dialect, kinds, self.arguments);
         let mut rest = &mut *buffer;
-        self.encode(shape, kinds, &mut rest).ok()?;
+        self.encode(shape, self.dialect as u8, kinds, &mut rest).ok()?;
         if !module.is_empty() {
             write_string(&mut rest, module).ok()?;
         }
@@ -216,9 +220,15 @@ impl<'a> Descriptor<'a> {
         self.names.len() <= VALUES_MAX && (!is_cpp || braces::is_bounded(self.format))
     }
 
-    fn encode(&self, shape: u64, kinds: &[Kind], out: &mut &mut [u8]) -> std::io::Result<()> {
+    fn encode(
+        &self,
+        shape: u64,
+        dialect: u8,
+        kinds: &[Kind],
+        out: &mut &mut [u8],
+    ) -> std::io::Result<()> {
         out.write_all(&shape.to_le_bytes())?;
-        out.write_all(&[self.dialect as u8, self.flags, self.arguments as u8])?;
+        out.write_all(&[dialect, self.flags, self.arguments as u8])?;
         out.write_all(&self.location.line.to_le_bytes())?;
         for text in [self.format, self.location.file, self.location.function] {
             write_string(out, text)?;
@@ -295,6 +305,21 @@ impl<'a> Descriptor<'a> {
             let is_taken = || arguments[..*at].contains(name) || attributes.contains(name);
             *at >= arguments.len() || (sends_types && !name.is_empty() && !is_taken())
         })
+    }
+}
+
+/// The encoded descriptors of this process, or those from a dead process's arena.
+#[derive(Clone, Copy)]
+pub(crate) struct Entries<'a>(Option<&'a [u8]>);
+
+impl<'a> Entries<'a> {
+    const OWN: Self = Self(None);
+
+    /// Returns bytes that begin with the descriptor at `index`.
+    fn get(self, index: u16) -> Option<&'a [u8]> {
+        let Some(table) = self.0 else { return REGISTERED.get(index) };
+        let bytes = table.get(usize::from(index) * UNIT_BYTES..)?;
+        bytes.starts_with(&index.to_le_bytes()).then_some(bytes)
     }
 }
 
@@ -431,6 +456,29 @@ impl SiteId {
     #[inline(always)]
     pub fn has_decimal_point(self) -> bool {
         self.to_bits() & Self::DECIMAL_POINT != 0
+    }
+
+    /// Fills `room` with the values in `packed`, and returns them. `packed` has one little-endian
+    /// word per value, and then the variable-length values. Returns `None` if it does not match
+    /// this ID, or `room` is too small.
+    #[inline]
+    pub fn unpack<'a, 'r>(
+        self,
+        packed: &'a [u8],
+        room: &'r mut [Raw<'a>],
+    ) -> Option<&'r [Raw<'a>]> {
+        let room = room.get_mut(..self.count())?;
+        let (words, mut rest) = packed.split_at_checked(room.len() * values::WORD_BYTES)?;
+        let mut variable = self.to_bits() >> Self::VARIABLE_SHIFT;
+        for (place, word) in room.iter_mut().zip(words.as_chunks().0) {
+            let word = u64::from_le_bytes(*word);
+            *place = match variable & 1 {
+                0 => Raw::Word(word),
+                _ => Raw::Bytes(rest.split_off(..usize::try_from(word).ok()?)?),
+            };
+            variable >>= 1;
+        }
+        rest.is_empty().then_some(room)
     }
 
     /// Returns the descriptor's byte offset in the process-wide descriptor table. An arena keeps a

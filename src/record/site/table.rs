@@ -2,16 +2,21 @@
 
 use std::sync::Arc;
 
+use crate::primitives::names::LINE_END_NAME;
 use crate::record::RecordView;
 use crate::record::argument::{Argument, is_c_text};
 use crate::record::message::Message;
 use crate::record::plan::{Outline, Variable};
 use crate::record::redact::Screen;
+use crate::record::site::composed::{Parts, Program};
 use crate::record::site::values::{HEAD_BYTES, REGISTERED_DIALECT, WORD_BYTES};
-use crate::record::site::{self, Descriptor, Kind, REGISTERED, VALUES_MAX};
+use crate::record::site::{self, Descriptor, Entries, Kind, VALUES_MAX};
 use crate::record::text::Text;
-use crate::record::value::{Fields, FieldsBuf};
-use crate::sys::intern::UNIT_BYTES;
+use crate::record::value::{Fields, FieldsBuf, Value};
+
+/// The limit on the constant text of a table's decoded composed descriptors, each of which has its
+/// own copy of a recurring text. Beyond it, descriptors are decoded anew.
+const COMPOSED_BYTES_MAX: usize = 16 << 20;
 
 /// Formats statements by looking up their call-site descriptors. Each descriptor is decoded once
 /// and then cached.
@@ -24,6 +29,7 @@ pub(crate) struct Table {
     pub(crate) sends_location: bool,
     /// The descriptors that were decoded so far, by their 16-bit index.
     decoded: Vec<Option<Box<Decoded>>>,
+    composed_bytes: usize,
     fields: FieldsBuf,
 }
 
@@ -35,9 +41,58 @@ struct Decoded {
     kinds: Vec<Kind>,
     /// The call site's file, line and function as attributes, in the binary encoding of `Fields`.
     location: Vec<u8>,
-    /// The call site's attributes. Each has its index among the values that the log call passes,
-    /// and its name.
-    attributes: Vec<(usize, String)>,
+    /// The call site's attributes, each with its name.
+    attributes: Vec<(Source, String)>,
+}
+
+/// Where the value of an attribute comes from.
+#[derive(Debug)]
+enum Source {
+    /// The value that the log call passes at this index.
+    Value(usize),
+    /// A string of constant text and values.
+    Text(Message),
+}
+
+impl Decoded {
+    fn of_descriptor(
+        descriptor: &Descriptor<'_>,
+        kinds: &[Kind],
+        sends_types: bool,
+        location: Fields<'_>,
+    ) -> Option<Self> {
+        let samples = samples(&kinds[..descriptor.arguments])?;
+        let attributes = descriptor.attributes(sends_types);
+        Some(Self {
+            message: Message::parse(&samples, |out| descriptor.parse_format(out))?,
+            template: descriptor.template().map(<[u8]>::to_vec),
+            flags: descriptor.flags,
+            kinds: kinds.to_vec(),
+            location: location.as_bytes().to_vec(),
+            attributes: attributes.map(|(at, name)| (Source::Value(at), name.to_owned())).collect(),
+        })
+    }
+
+    fn of_program(program: &Program<'_>) -> Option<Self> {
+        let samples = samples(program.kinds())?;
+        let parse = |parts: Parts<'_>| Message::parse(&samples, |out| parts.write(out));
+        let mut attributes = Vec::new();
+        for (name, parts) in program.attributes() {
+            let source = match parts.single_value() {
+                Some(at) => Source::Value(at),
+                None => Source::Text(parse(parts)?),
+            };
+            attributes.push((source, name.to_owned()));
+        }
+        Some(Self {
+            message: parse(program.message)?,
+            template: program.template.map(<[u8]>::to_vec),
+            flags: program.flags,
+            kinds: program.kinds().to_vec(),
+            location: Vec::new(),
+            attributes,
+        })
+    }
 }
 
 impl Table {
@@ -77,8 +132,16 @@ impl Table {
         if !site.attributes.is_empty() {
             self.fields.clear();
             self.fields.extend(Fields(attributes));
-            for (at, name) in &site.attributes {
-                values[*at].write_field(name, self.sends_types, site.flags, &mut self.fields);
+            for (source, name) in &site.attributes {
+                match source {
+                    Source::Value(at) => {
+                        let fields = &mut self.fields;
+                        values[*at].write_field(name, self.sends_types, site.flags, fields);
+                    }
+                    Source::Text(parts) => self.fields.push_string_with(name.as_bytes(), |out| {
+                        let _only_allocation_fails = parts.write(out, &values);
+                    }),
+                }
             }
             attributes = self.fields.fields().as_bytes();
         }
@@ -107,7 +170,15 @@ impl Table {
         for (name, value) in Fields(&site.location) {
             outline.push(name, value, None)?;
         }
-        for (at, name) in &site.attributes {
+        for (source, name) in &site.attributes {
+            let at = match source {
+                Source::Value(at) => at,
+                Source::Text(_) if name == LINE_END_NAME => continue,
+                Source::Text(parts) => {
+                    outline.push(name.as_bytes(), Value::String(parts.as_constant()?), None)?;
+                    continue;
+                }
+            };
             let (kind, mut field) = (site.kinds[*at], FieldsBuf::default());
             sample(kind)?.write_field(name, sends_types, site.flags, &mut field);
             let is_c_text = is_c_text(sends_types, site.flags);
@@ -115,6 +186,18 @@ impl Table {
             outline.push(name, value, Some(Variable { at: *at as u8, kind, is_c_text }))?;
         }
         Some((outline, site.template.as_deref()))
+    }
+
+    /// If the message of the descriptor at `index` is a formatter's line, returns the input for
+    /// compiling a plan of only that line, and its terminator.
+    pub(crate) fn line(&mut self, index: u16) -> Option<(Outline, &[u8])> {
+        let site = self.get(index)?;
+        match site.attributes.last()? {
+            (Source::Text(end), name) if name == LINE_END_NAME => {
+                Some((Outline::of_message(&site.message, &site.kinds), end.as_constant()?))
+            }
+            _ => None,
+        }
     }
 
     /// Returns whether `redact` may concern a constant part of the descriptor at `index`.
@@ -135,33 +218,32 @@ impl Table {
 
     #[cold]
     fn decode(&mut self, index: u16) -> Option<()> {
-        let at = usize::from(index);
-        let bytes = match &self.stored {
-            Some(table) => {
-                table.get(at * UNIT_BYTES..).filter(|it| it.starts_with(&index.to_le_bytes()))?
+        if self.composed_bytes > COMPOSED_BYTES_MAX {
+            self.decoded.clear();
+            self.composed_bytes = 0;
+        }
+        let entries = Entries(self.stored.as_deref());
+        let bytes = entries.get(index)?;
+        let decoded = match Program::parse(bytes, entries) {
+            Some(program) => {
+                self.composed_bytes += program.growth.bytes_max(0);
+                Decoded::of_program(&program)?
             }
-            None => REGISTERED.get(index)?,
+            None => site::decode(bytes, |descriptor, kinds| {
+                self.fields.clear();
+                descriptor.write_location(self.sends_location, &mut self.fields);
+                Decoded::of_descriptor(descriptor, kinds, self.sends_types, self.fields.fields())
+            })??,
         };
-        let decode = |descriptor: &Descriptor<'_>, kinds: &[Kind]| {
-            let samples = kinds[..descriptor.arguments].iter().map(|kind| sample(*kind));
-            let samples = samples.collect::<Option<Vec<_>>>()?;
-            self.fields.clear();
-            descriptor.write_location(self.sends_location, &mut self.fields);
-            let attributes = descriptor.attributes(self.sends_types);
-            Some(Decoded {
-                message: Message::parse(&samples, |out| descriptor.parse_format(out))?,
-                template: descriptor.template().map(<[u8]>::to_vec),
-                flags: descriptor.flags,
-                kinds: kinds.to_vec(),
-                location: self.fields.fields().as_bytes().to_vec(),
-                attributes: attributes.map(|(at, name)| (at, name.to_owned())).collect(),
-            })
-        };
-        let decoded = site::decode(bytes, decode)??;
+        let at = usize::from(index);
         self.decoded.resize_with(self.decoded.len().max(at + 1), || None);
         self.decoded[at] = Some(Box::new(decoded));
         Some(())
     }
+}
+
+fn samples(kinds: &[Kind]) -> Option<Vec<Argument<'static>>> {
+    kinds.iter().map(|kind| sample(*kind)).collect()
 }
 
 fn sample(kind: Kind) -> Option<Argument<'static>> {

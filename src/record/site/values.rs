@@ -8,6 +8,7 @@
 use crate::primitives::ids::StreamId;
 use crate::record::argument::Raw;
 use crate::record::site::SiteId;
+use crate::record::tag::{SiteTag, Tag};
 use crate::record::value::Fields;
 use crate::record::{self, Body, FLAG_EVENT_TIME, FLAG_STATEMENT, RecordView, Severity, Time};
 
@@ -33,6 +34,8 @@ pub(crate) struct Call<'a> {
     pub(crate) context: Fields<'a>,
     /// The index of the call site's descriptor in the descriptor table.
     pub(crate) index: u16,
+    /// The call site, if the adapter has named it because its descriptor serves several.
+    pub(crate) site: SiteTag,
     pub(crate) words: &'a [Word],
     /// The contents of the call's strings and other variable-length values, concatenated in order.
     /// Their lengths are in `words`.
@@ -49,7 +52,7 @@ impl<'a> Call<'a> {
         Self::parse_plain(record).or_else(|| Self::parse_parts(record))
     }
 
-    /// Like [`Call::parse`], but only for a record without a key, a context or an event time.
+    /// Like [`Call::parse`], but only for a record without a key, context, event time or tag.
     #[inline(always)]
     pub(crate) fn parse_plain(record: &'a [u8]) -> Option<Self> {
         let (head, body) = record.split_first_chunk::<{ record::HEAD_BYTES }>()?;
@@ -67,18 +70,20 @@ impl<'a> Call<'a> {
             key: None,
             context: Fields::default(),
             index,
+            site: SiteTag::default(),
             words,
             bytes,
         })
     }
 
-    /// Parses a statement that has a key, a context or an event time.
+    /// Parses a statement that has a key, a context, an event time or a tag.
     #[inline(never)]
     fn parse_parts(record: &'a [u8]) -> Option<Self> {
         let (view, _, context) = RecordView::split(record).ok()?;
         let (index, words, bytes) = split_body(view.body).filter(|_| !view.has_attributes())?;
         let RecordView { severity, stream, key, .. } = view;
-        Some(Self { severity, stream, time: view.time(), key, context, index, words, bytes })
+        let site = Tag::of_record(record).site();
+        Some(Self { severity, stream, time: view.time(), key, context, index, site, words, bytes })
     }
 
     /// Returns the variable-length value at index `at`. `id` is the call's descriptor.

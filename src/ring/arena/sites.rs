@@ -10,6 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 
 use crate::record::site::SiteId;
+use crate::record::site::composed::Program;
 use crate::ring::arena::allocator::{Allocator, Prefix};
 use crate::ring::position::SingleWriterAtomic;
 use crate::ring::raw::Memory;
@@ -38,7 +39,7 @@ impl SiteTable<'_> {
             && stored <= id.index()
         {
             // Another thread is still registering that descriptor, or was when this process forked.
-            let Some(next) = SiteId::at(stored) else { return self.copy(id) };
+            let Some(next) = SiteId::at(stored) else { return self.copy_with_texts(id) };
             if !self.copy(next) {
                 return false;
             }
@@ -46,6 +47,13 @@ impl SiteTable<'_> {
             self.stored.fetch_max(next.end_index(), Ordering::Release);
         }
         true
+    }
+
+    /// Copies a descriptor out of order, after the recurring texts that it refers to.
+    #[cold]
+    fn copy_with_texts(&self, id: SiteId) -> bool {
+        Program::of(id).is_none_or(|program| program.texts().all(|text| self.copy(text)))
+            && self.copy(id)
     }
 
     fn copy(&self, id: SiteId) -> bool {

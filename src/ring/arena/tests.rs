@@ -120,6 +120,36 @@ fn a_descriptor_is_copied_again_to_the_next_arena() {
 }
 
 #[test]
+#[cfg(not(miri))]
+fn another_process_reads_composed_records_and_their_texts_from_the_arena() {
+    use crate::record::site::SiteBody;
+    use crate::record::site::composed::sample::Sample;
+    let options =
+        Options { bytes: 32 << 20, threads_max: 4, reserve_percent: 0, record_bytes_max: 1 << 18 };
+    let arena = Arena::create(InstanceId([7; 16]), &options, Mapping::anonymous).unwrap();
+    let registry = Registry::new(Arc::new(arena));
+    let mut expected = Vec::new();
+    for number in 0..50 {
+        let sample = Sample::new(number, true);
+        let values = sample.values(&mut fastrand::Rng::with_seed(1), 4);
+        let raw = values.raw();
+        let body = SiteBody::new(sample.id, &raw[..]).unwrap();
+        let (severity, stream) = (Severity::Info, StreamId(0));
+        let record = Record { severity, stream, ticks: 1, key: None, attributes: &[], body };
+        registry.with(|writer| writer.push_site(&record).map(drop)).unwrap();
+        expected.push(sample.formatted(&values, true));
+    }
+    let slice = drain(&mut Consumer::new(registry.arena().clone()));
+    let table = registry.arena().sites().snapshot();
+    let mut reader = crate::record::Reader::new(None).with_sites(Some(table), true);
+    assert_eq!(slice.records(), 50);
+    for (record, (message, fields)) in slice.encoded_records().zip(&expected) {
+        let view = reader.read(record).unwrap();
+        assert_eq!((view.body, view.fields()), (message.as_bytes(), fields.fields()));
+    }
+}
+
+#[test]
 fn an_open_claim_keeps_its_thread_in_an_arena_that_was_replaced() {
     let registry = Registry::new(Arc::new(arena()));
     let mut consumer = Consumer::new(registry.arena().clone());
