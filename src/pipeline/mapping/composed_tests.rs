@@ -22,7 +22,7 @@ const URLS: [&str; 12] = [
     "receivers://localhost/app?timestamps=ns&",
     "otlp://localhost?",
     "elasticsearch://localhost/app?",
-    "syslog://localhost?",
+    "syslog://localhost/app?",
 ];
 
 /// An encoder's state for one destination.
