@@ -21,8 +21,9 @@ from support import clean_environment
 # The user to which a daemon changes.
 NOBODY = 65534
 RECORDER_WARNING = "flight recorder: "
-# The manual's limit on the time in which a framework follows, with a margin.
-FOLLOWING_SECONDS = 3
+# An automatic recorder warns only once the application has had three seconds to set up its framework.
+# Two polls of one second come on top of that, and a margin.
+WARNING_SECONDS = 7
 # Lets logdrive poll, and so undo the application's own change if it has that fault.
 OWN_CHANGE_SECONDS = 0.6
 _LINE = re.compile(r"@@(\w+\.\w+) (\d+) (.*?) @@")
@@ -146,7 +147,7 @@ class Site:
     def _take(self, step: Step, plan: Plan, process: Process) -> None:
         match step.kind:
             case "settle" if plan.framework in FRAMEWORKS_TO_LOWER:
-                end = time.monotonic() + FOLLOWING_SECONDS
+                end = time.monotonic() + WARNING_SECONDS
                 process.runs_until(lambda: RECORDER_WARNING in process.stderr() or time.monotonic() > end)
             case "own":
                 time.sleep(OWN_CHANGE_SECONDS)
