@@ -8,11 +8,13 @@ bindings/java/bench; without it, only the Python rows are measured.
 Each contender is one process with one logging thread, which waits for room instead of dropping.
 Contenders take turns, and each figure is the median over the rounds. A ratio is the median of the
 rounds' ratios. logdrive writes its peer's line through `layout`, or JSON with the same content.
+The contenders that end in `-pattern` have their peer's own encoder or layout instead.
 
 A worker reads `MODE WORKLOAD COUNT`, logs the orders 0 to COUNT - 1, waits until its file has them,
 and prints one number:
 
     rate    records per second of a loop, until the last one is in the file
+    cpu     the process's CPU time per record in ns, in the same loop
     burst   the calling thread's CPU time per call in ns, in bursts that fill no queue
     paced   the time per call in ns at 20,000 calls per second, without the slowest 1%
 """
@@ -35,6 +37,7 @@ PYTHON_LINE = "{time:%Y-%m-%d %H:%M:%S,%3f} {level} {logger} {message} {fields}"
 JAVA_RUNS = {
     ("rate", "message"): 200_000,
     ("rate", "fields"): 100_000,
+    ("cpu", "message"): 400_000,
     ("burst", "message"): 20_000,
     ("burst", "fields"): 20_000,
     ("burst", "exception"): 1_000,
@@ -58,9 +61,14 @@ class Comparison:
     # The lowest ratio of rates and the highest ratio of the caller's CPU time that we accept.
     rate_min: float | None = None
     burst_max: float | None = None
+    # The highest ratios of the process's CPU time, and of the caller's with an exception.
+    cpu_max: float | None = None
+    exception_max: float | None = None
 
 
 COMPARISONS = [
+    Comparison("logdrive-logback-pattern", "logback-async", {}, True, 1.2, cpu_max=0.75),
+    Comparison("logdrive-log4j-pattern", "log4j-async", {}, True, 1.3, exception_max=5),
     Comparison("logdrive-logback", "logback-async", {"layout": JAVA_LINE}, True, 1.0, 1.2),
     Comparison("logdrive-log4j", "log4j-async", {"layout": JAVA_LINE}, True, 1.3, 1.0),
     Comparison("logdrive-logback-ecs", "logback-logstash", {"format": "ecs"}, True, 2),
@@ -106,8 +114,9 @@ class Worker:
 def verdict(comparison: Comparison, mode: str, workload: str, ratio: float) -> str:
     if mode == "rate" and comparison.rate_min:
         return f">= {comparison.rate_min:g} | {'kept' if ratio >= comparison.rate_min else 'MISSED'}"
-    if mode == "burst" and workload != "exception" and comparison.burst_max:
-        return f"<= {comparison.burst_max:g} | {'kept' if ratio <= comparison.burst_max else 'MISSED'}"
+    caller_max = comparison.exception_max if workload == "exception" else comparison.burst_max
+    if limit := {"burst": caller_max, "cpu": comparison.cpu_max}.get(mode):
+        return f"<= {limit:g} | {'kept' if ratio <= limit else 'MISSED'}"
     return "- | -"
 
 

@@ -11,7 +11,6 @@ use logdrive_bindings::guard;
 
 use crate::arrays::Environment;
 use crate::handles;
-use crate::templates::{Event, Template};
 
 /// A flag in the `severity` argument of `Native.log`. It says that the record has already passed
 /// the level and rate checks of `Native.route`, and that the bits from `STREAM_SHIFT` up hold the
@@ -74,8 +73,8 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_log(
             .filter(|_| offset | fields_length | text_length >= 0)
             .ok_or(Code::InvalidArgument)?;
         let time = (epoch_nanos > 0).then_some(epoch_nanos as u64);
-        let site = SiteTag((logger >> SITE_SHIFT) as u16);
-        handles::with_logger(logger & ((1 << SITE_SHIFT) - 1), |logger| {
+        let (logger, site) = logger_and_site(logger);
+        handles::with_logger(logger, |logger| {
             let inlet = Inlet::of(logger);
             let has_context = is_adapter && inlet.levels().recorder_threshold() != Threshold::OFF;
             let log = |bytes: &[u8]| {
@@ -102,70 +101,6 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_log(
             // SAFETY: promised by the caller.
             unsafe { Environment::new(environment).with_bytes(bytes, offset, length, log) }
         })
-    })
-}
-
-/// Registers a logger's message template. Returns its index for `Native.logTemplate`, or -1.
-///
-/// # Safety
-/// Called by the JVM.
-#[unsafe(no_mangle)]
-pub unsafe extern "system" fn Java_io_logdrive_Native_registerTemplate(
-    environment: *mut JNIEnv,
-    _class: jclass,
-    name: jbyteArray,
-    format: jbyteArray,
-) -> jint {
-    guard::value(-1, || {
-        // SAFETY: promised by the caller.
-        let bytes = |array| unsafe { Environment::new(environment).bytes(array) };
-        let (Ok(name), Ok(format)) = (bytes(name), bytes(format)) else { return -1 };
-        let Ok(format) = str::from_utf8(&format) else { return -1 };
-        Template::register(&name, format).map_or(-1, |index| index as jint)
-    })
-}
-
-/// Logs a call of a registered template for an adapter. `bytes` starts with the encoded attributes
-/// and then the encoded arguments. `severity` has the flags of `Native.log`.
-///
-/// # Safety
-/// Called by the JVM, for `io.logdrive.Logger`, which has checked that the array has these bytes.
-#[unsafe(no_mangle)]
-pub unsafe extern "system" fn Java_io_logdrive_Native_logTemplate(
-    environment: *mut JNIEnv,
-    _class: jclass,
-    logger: jlong,
-    severity: jint,
-    epoch_nanos: jlong,
-    template: jint,
-    bytes: jbyteArray,
-    fields_length: jint,
-    length: jint,
-) -> jint {
-    guard::code(|| {
-        let (severity, routed) = severity_and_route(severity)?;
-        let template = Template::get(template as usize).ok_or(Code::InvalidArgument)?;
-        handles::with_logger(logger, |logger| {
-            let log = |bytes: &[u8]| {
-                let Some(event) = parse_event(bytes, fields_length as usize, epoch_nanos) else {
-                    return Inlet::of(logger).refuse_as_invalid();
-                };
-                let route = routed.or_else(|| template.route(logger, severity));
-                route.map_or(Ok(()), |route| template.log(logger, route, event))
-            };
-            // SAFETY: promised by the caller.
-            unsafe { Environment::new(environment).with_bytes(bytes, 0, length, log) }
-        })
-    })
-}
-
-#[inline(always)]
-fn parse_event(bytes: &[u8], fields_length: usize, epoch_nanos: jlong) -> Option<Event<'_>> {
-    let (attributes, arguments) = bytes.split_at_checked(fields_length)?;
-    Some(Event {
-        nanos: u64::try_from(epoch_nanos).ok()?,
-        arguments: Fields::parse(arguments)?,
-        attributes: Fields::parse(attributes)?,
     })
 }
 
@@ -222,9 +157,15 @@ pub extern "system" fn Java_io_logdrive_Native_countInvalid(
     guard::code(|| handles::with_logger(logger, |logger| Inlet::of(logger).refuse_as_invalid()))
 }
 
+/// Splits the `logger` argument of `Native.log`.
+#[inline(always)]
+pub(crate) fn logger_and_site(bits: jlong) -> (jlong, SiteTag) {
+    (bits & ((1 << SITE_SHIFT) - 1), SiteTag((bits >> SITE_SHIFT) as u16))
+}
+
 /// Splits the `severity` argument of `Native.log`. There is a route if the record has one already.
 #[inline(always)]
-fn severity_and_route(bits: jint) -> Result<(Severity, Option<Route>), Code> {
+pub(crate) fn severity_and_route(bits: jint) -> Result<(Severity, Option<Route>), Code> {
     let severity = severity(bits & (ROUTED - 1))?;
     let route = Route::from_parts(severity, (bits >> STREAM_SHIFT) as u16);
     Ok((severity, (bits & ROUTED != 0).then_some(route)))

@@ -187,18 +187,6 @@ public final class Attributes {
     return logger.write(severity, epochNanos, out.bytes, 0, fieldsEnd, textEnd - fieldsEnd, keyLength);
   }
 
-  /** Like {@link #log}, with a template's arguments in place of the message. */
-  Code log(Logger logger, Severity severity, Template template, Object[] arguments) {
-    Fields out = fieldsFor(logger);
-    int before = out.length;
-    appendOmitted(out);
-    int fieldsEnd = out.length;
-    Template.encode(arguments, out);
-    int end = out.length;
-    out.length = before;
-    return logger.write(severity, epochNanos, template, out.bytes, fieldsEnd, end);
-  }
-
   /** Lends the room behind the fields to a call of {@link Logger#route}. The strings may be null. */
   int route(Logger logger, Severity severity, String loggerName, String template) {
     int start = fields.length;
@@ -210,9 +198,14 @@ public final class Attributes {
     return logger.route(severity, fields.bytes, start, nameLength, length);
   }
 
-  /** Returns whether an event time is set. */
-  boolean hasTime() {
-    return epochNanos > 0;
+  long time() {
+    return epochNanos;
+  }
+
+  void copyTo(Utf8Buffer out) {
+    if (fields.length > 0) {
+      out.append(fields.bytes, 0, fields.length);
+    }
   }
 
   /** Returns {@code bound} with these attributes added. */

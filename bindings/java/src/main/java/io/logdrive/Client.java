@@ -34,7 +34,7 @@ public final class Client implements AutoCloseable {
   volatile int ownLevel;
 
   /** Whether formatting may be deferred. The core would redact and send a template in its own way. */
-  final boolean defersFormatting;
+  private final boolean defersFormatting;
 
   /**
    * What a log call gives for a record below the level, and every call where there is no library.
@@ -113,7 +113,8 @@ public final class Client implements AutoCloseable {
     logger = new Logger(this, 0, null);
   }
 
-  private boolean hasLibrary() {
+  /** Returns whether the native library is in use. Otherwise, records go to the console. */
+  public boolean hasLibrary() {
     return handle != 0;
   }
 
@@ -124,6 +125,11 @@ public final class Client implements AutoCloseable {
   /** Returns whether the {@code template} option is on, so appenders should add that attribute. */
   public boolean sendsTemplates() {
     return sendsTemplates;
+  }
+
+  /** Returns whether appenders without a formatter may leave a message's formatting to the client. */
+  public boolean defersFormatting() {
+    return defersFormatting;
   }
 
   /** Returns whether the output format preserves the types of attribute values. */

@@ -284,18 +284,39 @@ public final class Logger {
   }
 
   /**
-   * For adapters: logs a message in the syntax of SLF4J and Log4j, and leaves its formatting to a
-   * background thread. The attributes must have an event time.
+   * Returns null, which tells an adapter to have its framework format the message.
    *
-   * @return null, without logging, if the framework has to format this message
+   * @deprecated adapters defer formatting through a {@link Composition}
    */
+  @Deprecated
   public Code logDeferred(Severity severity, String loggerName, String format, Object[] arguments, Attributes attributes) {
-    boolean isOfAdapter = (flags & Native.FROM_ADAPTER) != 0 && bound == BoundFields.NONE;
-    if (!client.defersFormatting || !isOfAdapter || !isEnabled(severity) || !attributes.hasTime()) {
-      return null;
+    return null;
+  }
+
+  /**
+   * For adapters: logs the values of a registered {@link Composition}. The key may be null.
+   *
+   * @param context has the event's time, and attributes that only identify its request
+   */
+  public Code logComposed(Severity severity, String key, long descriptor, RawValues values, Attributes context) {
+    Utf8Buffer out = values.buffer;
+    int offset = values.finish();
+    int valuesEnd = out.length;
+    context.copyTo(out);
+    int contextEnd = out.length;
+    if (key != null) {
+      out.append(key);
     }
-    Template template = Template.of(loggerName, format, arguments);
-    return template == null ? null : attributes.log(this, severity, template, arguments);
+    int end = out.length;
+    byte[] bytes = out.bytes;
+    // Native code relies on this check.
+    if (offset < 0 || offset > valuesEnd || valuesEnd > contextEnd || contextEnd > end || end > bytes.length) {
+      return Code.INVALID_ARGUMENT;
+    }
+    int keyLength = key == null ? Native.NO_KEY : end - contextEnd;
+    int bits = severity.ordinal() | flags;
+    return Code.of(
+        Native.logComposed(handle | site, bits, context.time(), descriptor, bytes, offset, valuesEnd - offset, contextEnd - valuesEnd, keyLength));
   }
 
   /** For adapters: counts an event that could not be encoded as a refused record. */
@@ -327,16 +348,6 @@ public final class Logger {
       return Code.INVALID_ARGUMENT;
     }
     return send(severity, epochNanos, merged, 0, fieldsLength + merged.length - length, textLength, keyLength);
-  }
-
-  /** Logs the fields and then the arguments at the start of {@code bytes}. */
-  Code write(Severity severity, long epochNanos, Template template, byte[] bytes, int fieldsLength, int length) {
-    // Native code relies on this check.
-    if (length > bytes.length) {
-      return Code.INVALID_ARGUMENT;
-    }
-    return Code.of(
-        Native.logTemplate(handle, severity.ordinal() | flags, epochNanos, template.index, bytes, fieldsLength, length));
   }
 
   private Code send(

@@ -4,8 +4,8 @@ import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 
 /**
- * The native methods, implemented in {@code bindings/java/native}. Only numbers and arrays cross;
- * every method gives a code or a handle and throws nothing. Must not be called before
+ * The native methods, implemented in {@code bindings/java/native}. Except for {@link Backtraces},
+ * only numbers and arrays cross. No method throws. Must not be called before
  * {@link NativeLibrary} has loaded it.
  */
 final class Native {
@@ -104,12 +104,23 @@ final class Native {
   static native int log(
       long logger, int severity, long epochNanos, byte[] bytes, int offset, int fieldsLength, int textLength, int keyLength);
 
-  /** The index for {@link #logTemplate}, or -1. */
-  static native int registerTemplate(byte[] loggerName, byte[] format);
+  /** The ID for {@link #logComposed}, or 0. {@code end} may be null. See {@link Composition}. */
+  static native long registerComposed(int count, long integers, byte[] parts, byte[] end);
 
-  /** The caller must have checked that the array holds the fields and then the arguments. */
-  static native int logTemplate(
-      long logger, int severity, long epochNanos, int template, byte[] bytes, int fieldsLength, int length);
+  /** The ID of a text that descriptors can share, or 0. */
+  static native long registerText(byte[] text);
+
+  /** The caller must have checked that the array holds the values, the request's fields and the key. */
+  static native int logComposed(
+      long logger, int severity, long epochNanos, long descriptor, byte[] bytes, int offset, int valuesLength, int contextLength, int keyLength);
+
+  /** An argument for {@link #readField}, or 0. */
+  static native long backtraceField(Class<Throwable> type);
+
+  /** An argument for {@link #readField}, or 0. */
+  static native long stackTraceField(Class<Throwable> type);
+
+  static native Object readField(Throwable thrown, long field);
 
   /** Counts a call with invalid arguments as refused. */
   static native int countInvalid(long logger);

@@ -2,12 +2,12 @@ package io.logdrive.internal;
 
 import io.logdrive.Attributes;
 import io.logdrive.Logger;
+import io.logdrive.RawValues;
 import java.util.concurrent.atomic.AtomicIntegerFieldUpdater;
 
 /** The reusable memory that an appender needs for one event. Not public API. */
 public final class EventBuffer implements AutoCloseable {
   private static final int RETAINED_CHARS_MAX = 8192;
-  private static final int CONTEXT_ENTRIES_MAX = 32;
   private static final AtomicIntegerFieldUpdater<EventBuffer> USERS =
       AtomicIntegerFieldUpdater.newUpdater(EventBuffer.class, "users");
 
@@ -17,11 +17,13 @@ public final class EventBuffer implements AutoCloseable {
   /** Empty when the buffer is acquired. */
   public final StringBuilder text = new StringBuilder();
 
-  /** The alternating keys and values of an earlier event's thread context. */
-  public final String[] context = new String[2 * CONTEXT_ENTRIES_MAX];
+  /** The thread context of the latest event that has read one. */
+  public final ContextEntries context = new ContextEntries();
 
-  /** The number of keys in {@link #context}. */
-  public int contextSize;
+  final RawValues values = new RawValues();
+  final SegmentCache segments = new SegmentCache();
+
+  long epochNanos;
 
   private volatile int users;
 
@@ -33,6 +35,7 @@ public final class EventBuffer implements AutoCloseable {
   @Override
   public void close() {
     attributes.clear();
+    values.clear();
     text.setLength(0);
     if (text.capacity() > RETAINED_CHARS_MAX) {
       text.trimToSize();

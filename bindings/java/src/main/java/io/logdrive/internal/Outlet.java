@@ -23,6 +23,11 @@ import java.util.function.Consumer;
 
 /** An appender's stream on a shared client, and the attributes that all appenders use. Not API. */
 public final class Outlet {
+  static final String TIME = "event.time_ns";
+  static final String EXCEPTION_TYPE = "exception.type";
+  static final String EXCEPTION_MESSAGE = "exception.message";
+  static final String EXCEPTION_TRACE = "exception.stacktrace";
+
   private final Lease lease;
   private final Client client;
   private final Logger logger;
@@ -37,6 +42,8 @@ public final class Outlet {
   private final Sites<Outlet> sites;
   /** The text that identifies this outlet's statement, or null. */
   private final String site;
+  /** Null unless {@link #admit} has returned this outlet. */
+  final Statement statement;
 
   private volatile boolean hasBegun;
   /** Null unless a footer is due. */
@@ -45,6 +52,7 @@ public final class Outlet {
   private Outlet(Lease lease) {
     sites = new Sites<>(this::atSite);
     site = null;
+    statement = null;
     this.lease = lease;
     client = lease.client();
     logger = lease.logger();
@@ -53,8 +61,9 @@ public final class Outlet {
     controlled = new AtomicReference<>();
   }
 
-  private Outlet(Outlet original, Logger logger, String site) {
+  private Outlet(Outlet original, Logger logger, String site, Statement statement) {
     sites = null;
+    this.statement = statement;
     this.site = site;
     this.logger = logger;
     lease = original.lease;
@@ -100,8 +109,8 @@ public final class Outlet {
     return client;
   }
 
-  private Outlet atSite(String loggerName, String text) {
-    return new Outlet(this, logger.atSite(loggerName, text), text);
+  private Outlet atSite(Statement given, String text) {
+    return new Outlet(this, logger.atSite(given.loggerName, text), text, given);
   }
 
   /**
@@ -136,7 +145,7 @@ public final class Outlet {
       return admitted == null ? null : this;
     }
     Outlet known = routed.get(admitted);
-    return known != null ? known : routed.computeIfAbsent(admitted, absent -> new Outlet(this, absent, site));
+    return known != null ? known : routed.computeIfAbsent(admitted, absent -> new Outlet(this, absent, site, statement));
   }
 
   /** Makes {@code logdrive level} change these levels, until the outlet is closed or released. */
@@ -155,6 +164,7 @@ public final class Outlet {
   public EventBuffer buffer(long epochNanos) {
     EventBuffer buffer = buffers.acquire();
     buffer.attributes.time(epochNanos);
+    buffer.epochNanos = epochNanos;
     return buffer;
   }
 
@@ -163,9 +173,9 @@ public final class Outlet {
     return logger.logKeyed(severity, key, text == null ? "null" : text, attributes);
   }
 
-  /** See {@link Logger#logDeferred}. */
-  public Code logDeferred(Severity severity, String loggerName, String format, Object[] arguments, Attributes attributes) {
-    return logger.logDeferred(severity, loggerName, format, arguments, attributes);
+  /** Logs the buffer's values. See {@link Logger#logComposed}. */
+  Code log(Severity severity, String key, long descriptor, EventBuffer buffer) {
+    return logger.logComposed(severity, key, descriptor, buffer.values, buffer.attributes);
   }
 
   /** Returns whether the client has a flight recorder. */
@@ -353,7 +363,7 @@ public final class Outlet {
 
   /** Adds the event time as an attribute: a Kafka timestamp has only milliseconds. */
   public static void time(Attributes attributes, long epochNanos) {
-    attributes.put("event.time_ns", epochNanos);
+    attributes.put(TIME, epochNanos);
   }
 
   /** Returns nanoseconds since the epoch. */
@@ -376,7 +386,7 @@ public final class Outlet {
       exception(attributes, thrown.getClass().getName(), printedMessage(thrown, printed), printed);
     } catch (Throwable defect) {
       Texts.rethrowIfFatal(defect);
-      attributes.put("exception.type", thrown.getClass().getName());
+      attributes.put(EXCEPTION_TYPE, thrown.getClass().getName());
     }
   }
 
@@ -392,10 +402,10 @@ public final class Outlet {
 
   /** The names are those of OpenTelemetry's conventions. */
   public static void exception(Attributes attributes, String type, String message, String trace) {
-    attributes.put("exception.type", type);
+    attributes.put(EXCEPTION_TYPE, type);
     if (message != null) {
-      attributes.put("exception.message", message);
+      attributes.put(EXCEPTION_MESSAGE, message);
     }
-    attributes.put("exception.stacktrace", trace);
+    attributes.put(EXCEPTION_TRACE, trace);
   }
 }

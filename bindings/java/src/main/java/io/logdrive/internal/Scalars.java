@@ -1,6 +1,5 @@
 package io.logdrive.internal;
 
-import java.io.PrintWriter;
 import java.math.BigDecimal;
 import java.math.BigInteger;
 import java.time.Duration;
@@ -38,7 +37,7 @@ public final class Scalars {
         protected Boolean computeValue(Class<?> type) {
           try {
             if (Throwable.class.isAssignableFrom(type)) {
-              return isPlainThrowable(type);
+              return ThrownChain.inherits(type, NullPointerException.class, THROWABLE_METHODS);
             }
             return CLASSES.contains(type) || Enum.class.isAssignableFrom(type) && type.getMethod("toString").getDeclaringClass() == Enum.class;
           } catch (NoSuchMethodException | SecurityException | LinkageError unknown) {
@@ -57,15 +56,6 @@ public final class Scalars {
   }
 
   private Scalars() {}
-
-  private static boolean isPlainThrowable(Class<?> type) throws NoSuchMethodException {
-    boolean isPlain = type.getMethod("printStackTrace", PrintWriter.class).getDeclaringClass() == Throwable.class;
-    isPlain &= type.getMethod("equals", Object.class).getDeclaringClass() == Object.class;
-    for (String name : THROWABLE_METHODS) {
-      isPlain &= type.getMethod(name).getDeclaringClass().isAssignableFrom(NullPointerException.class);
-    }
-    return isPlain;
-  }
 
   /** Returns a scalar itself, and for any other object its type, as in {@code <shop.Order>}. */
   public static Object of(Object value) {

@@ -27,7 +27,7 @@ final class Sites<T> {
 
   private final Map<String, OfLogger> loggers = new ConcurrentHashMap<>();
   private final AtomicInteger count = new AtomicInteger();
-  private final BiFunction<String, String, T> factory;
+  private final BiFunction<Statement, String, T> factory;
   private volatile T other;
   // Written without a lock: a lost update only allows a few more checks.
   private long checkedSecond;
@@ -41,12 +41,12 @@ final class Sites<T> {
 
     OfLogger(String name) {
       count.incrementAndGet();
-      any = factory.apply(name, Captions.ANY_MESSAGE);
+      any = factory.apply(new Statement(name, null), Captions.ANY_MESSAGE);
     }
   }
 
-  /** The factory gets a logger name, and the text that identifies the statement. */
-  Sites(BiFunction<String, String, T> factory) {
+  /** The factory gets a statement, and the text that identifies it. */
+  Sites(BiFunction<Statement, String, T> factory) {
     this.factory = factory;
   }
 
@@ -60,7 +60,7 @@ final class Sites<T> {
     OfLogger logger = loggers.get(name);
     if (logger == null) {
       if (count.get() >= COUNT_MAX) {
-        return other == null ? other = factory.apply("", Captions.ANY_MESSAGE) : other;
+        return other == null ? other = factory.apply(new Statement("", null), Captions.ANY_MESSAGE) : other;
       }
       logger = loggers.computeIfAbsent(name, OfLogger::new);
     }
@@ -85,7 +85,7 @@ final class Sites<T> {
       return logger.any;
     }
     count.incrementAndGet();
-    T site = factory.apply(name, isMasked ? masked(template) : template);
+    T site = factory.apply(new Statement(name, template), isMasked ? masked(template) : template);
     logger.byTemplate.put(template, site);
     return site;
   }

@@ -6,8 +6,8 @@ import java.util.Collections;
 import java.util.IdentityHashMap;
 import java.util.Set;
 
-/** Writes the text of {@link Throwable#printStackTrace}, and reuses the lines of known frames. */
-final class StackTraces {
+/** Writes the text of {@link Throwable#printStackTrace}, and reuses the lines of known frames. Not API. */
+public final class StackTraces {
   private static final int FRAMES_MAX = 4096;
   private static final int INITIAL_CHARS = 4096;
   private static final String NEWLINE = System.lineSeparator();
@@ -44,7 +44,8 @@ final class StackTraces {
 
   private StackTraces() {}
 
-  static String of(Throwable thrown) {
+  /** Returns the whole trace. */
+  public static String of(Throwable thrown) {
     StackTraces trace = new StackTraces();
     if (trace.append(thrown, "", "", new StackTraceElement[0])) {
       return trace.out.toString();

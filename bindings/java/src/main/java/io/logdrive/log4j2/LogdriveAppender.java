@@ -5,8 +5,11 @@ import io.logdrive.Client;
 import io.logdrive.Code;
 import io.logdrive.Severity;
 import io.logdrive.internal.EventBuffer;
+import io.logdrive.internal.Line;
 import io.logdrive.internal.Margins;
 import io.logdrive.internal.Outlet;
+import io.logdrive.internal.Records;
+import io.logdrive.internal.StackTraces;
 import io.logdrive.internal.Texts;
 import java.io.Serializable;
 import java.nio.charset.Charset;
@@ -31,7 +34,6 @@ import org.apache.logging.log4j.core.time.Instant;
 import org.apache.logging.log4j.message.MapMessage;
 import org.apache.logging.log4j.message.Message;
 import org.apache.logging.log4j.message.ObjectMessage;
-import org.apache.logging.log4j.message.ParameterizedMessage;
 
 /**
  * A Log4j 2 appender. It copies each event on the calling thread, so reusable events are safe.
@@ -49,6 +51,9 @@ public final class LogdriveAppender extends AbstractAppender {
   private final Configuration configuration;
   private final String mdcKey;
   private final boolean location;
+  private final Records<LogEvent> records = new Records<>(Events.READER, event -> StackTraces.of(event.getThrown()));
+  /** The translation of the layout, or null if that has to run. */
+  private final Line<LogEvent> line;
 
   private LogdriveAppender(Builder<?> builder, LogdriveManager manager) {
     super(
@@ -61,6 +66,7 @@ public final class LogdriveAppender extends AbstractAppender {
     configuration = builder.getConfiguration();
     mdcKey = builder.mdcKey;
     location = builder.location;
+    line = Patterns.translate(getLayout(), configuration);
   }
 
   /** Returns a new builder. */
@@ -107,9 +113,14 @@ public final class LogdriveAppender extends AbstractAppender {
     long time = Outlet.nanos(instant.getEpochSecond(), instant.getNanoOfSecond());
     try (EventBuffer buffer = outlet.buffer(time)) {
       if (layout == null) {
-        return log(event, severity, key, describe(event, time, outlet, buffer), outlet, buffer.text);
+        Code code = time > 0 && isPlain(event, buffer) ? records.log(outlet, severity, key, event, Messages.unformatted(event), buffer) : null;
+        return code != null ? code : log(event, severity, key, describe(event, time, outlet, buffer), outlet, buffer.text);
       }
       Map<String, String> context = outlet.hasRecorder() ? event.getContextData().toMap() : null;
+      Code code = time > 0 && line != null ? line.log(outlet, severity, key, event, Messages.unformatted(event), buffer, context) : null;
+      if (code != null) {
+        return code;
+      }
       Charset charset = layout instanceof StringLayout ? ((StringLayout) layout).getCharset() : null;
       return outlet.log(severity, key, layout.toByteArray(event), charset, buffer.attributes, context);
     } catch (RuntimeException | Error defect) {
@@ -119,19 +130,24 @@ public final class LogdriveAppender extends AbstractAppender {
     }
   }
 
+  /** Returns whether {@link Records} sends all that {@link #describe} would. If so, the buffer has the event's context. */
+  private boolean isPlain(LogEvent event, EventBuffer buffer) {
+    boolean hasStack = event.getContextStack() != null && event.getContextStack().getDepth() > 0;
+    return !location
+        && !hasStack
+        && event.getMarker() == null
+        && isStandard(event.getLevel())
+        && Messages.hasOnlyText(event.getMessage())
+        && ContextData.read(event.getContextData(), buffer.context);
+  }
+
+  private static boolean isStandard(Level level) {
+    return level.name().equals(level.getStandardLevel().name());
+  }
+
   private static Code log(
       LogEvent event, Severity severity, String key, Attributes attributes, Outlet outlet, StringBuilder buffer) {
     Message message = event.getMessage();
-    // A reusable message is formatted already, when Log4j creates its event. So is one that has passed a
-    // queue, and its caller may have reused the array of arguments since.
-    boolean isUnformatted = message.getClass() == ParameterizedMessage.class && event.getThreadId() == Thread.currentThread().getId();
-    if (key == null && isUnformatted) {
-      String template = Messages.template(message);
-      Code code = outlet.logDeferred(severity, event.getLoggerName(), template, message.getParameters(), attributes);
-      if (code != null) {
-        return code;
-      }
-    }
     CharSequence text = Messages.text(message, buffer);
     Messages.putLoggedMap(message, text, attributes);
     return outlet.log(severity, key, text, attributes);
@@ -177,7 +193,7 @@ public final class LogdriveAppender extends AbstractAppender {
   private Attributes describe(LogEvent event, long time, Outlet outlet, EventBuffer buffer) {
     Attributes attributes = buffer.attributes;
     attributes.put("logger", event.getLoggerName());
-    attributes.put("thread", Outlet.threadName(event.getThreadName(), event.getThreadId()));
+    attributes.put("thread", Events.READER.threadName(event));
     Message message = event.getMessage();
     // Of an object the format is its text, made once more.
     if (outlet.sendsTemplates() && !(message instanceof ObjectMessage) && !Messages.isMasked(message)) {
@@ -185,7 +201,7 @@ public final class LogdriveAppender extends AbstractAppender {
     }
     Outlet.time(attributes, time);
     Level level = event.getLevel();
-    if (!level.name().equals(level.getStandardLevel().name())) {
+    if (!isStandard(level)) {
       outlet.levelName(attributes, level.name());
     }
     if (location || outlet.client().showsLocation()) {

@@ -7,6 +7,7 @@ import java.util.Arrays;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import org.apache.logging.log4j.core.LogEvent;
 import org.apache.logging.log4j.message.Message;
 import org.apache.logging.log4j.message.ParameterizedMessage;
 import org.apache.logging.log4j.message.ReusableMessage;
@@ -88,6 +89,24 @@ final class Messages {
   static String template(Message message) {
     boolean isText = message instanceof SimpleMessage || message instanceof ParameterizedMessage;
     return isText || message instanceof ReusableMessage || isQueuedCopy(message) ? message.getFormat() : null;
+  }
+
+  /**
+   * Returns the arguments of an event's message if that is still to be formatted, or else null. A reusable
+   * message is formatted when Log4j creates its event. So is one that has passed a queue, and its caller
+   * may have reused the array since.
+   */
+  static Object[] unformatted(LogEvent event) {
+    Message message = event.getMessage();
+    boolean isUnformatted = message != null && message.getClass() == ParameterizedMessage.class;
+    return isUnformatted && event.getThreadId() == Thread.currentThread().getId() ? message.getParameters() : null;
+  }
+
+  /** Returns whether a message is certain to be neither a map nor a logged object, which have fields. */
+  static boolean hasOnlyText(Message message) {
+    String template = template(message);
+    // The format of a logged map is its text.
+    return template != null && (!template.startsWith("{") || template.startsWith("{}"));
   }
 
   private static boolean isQueuedCopy(Message message) {

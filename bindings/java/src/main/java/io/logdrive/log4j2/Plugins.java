@@ -1,7 +1,5 @@
 package io.logdrive.log4j2;
 
-import java.util.ArrayList;
-import java.util.List;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 import org.apache.logging.log4j.Level;
@@ -47,18 +45,26 @@ final class Plugins {
     return foreign == null ? null : "whose pattern has the converter " + foreign.getName();
   }
 
-  /** Searches the text, because a parsed converter hides those in its options. Log4j accepts any prefix of a word. */
-  private static Class<?> foreignConverter(String pattern, Configuration configuration) {
-    List<String> words = new ArrayList<>();
+  /**
+   * Returns whether a pattern may have the converter with this key. It searches the text, because a parsed
+   * converter hides those in its options. Log4j accepts any prefix of a word.
+   */
+  static boolean mentions(String pattern, String key) {
     for (Matcher word = CONVERSION_WORD.matcher(pattern); word.find(); ) {
-      words.add(word.group(1));
+      if (word.group(1).startsWith(key)) {
+        return true;
+      }
     }
+    return false;
+  }
+
+  private static Class<?> foreignConverter(String pattern, Configuration configuration) {
     PluginManager manager = new PluginManager(PatternLayout.KEY);
     manager.collectPlugins(configuration == null ? null : configuration.getPluginPackages());
     for (PluginType<?> plugin : manager.getPlugins().values()) {
       ConverterKeys keys = isStock(plugin.getPluginClass()) ? null : plugin.getPluginClass().getAnnotation(ConverterKeys.class);
       for (String key : keys == null ? new String[0] : keys.value()) {
-        if (words.stream().anyMatch(word -> word.startsWith(key))) {
+        if (mentions(pattern, key)) {
           return plugin.getPluginClass();
         }
       }

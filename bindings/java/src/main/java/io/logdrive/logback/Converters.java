@@ -10,13 +10,16 @@ import ch.qos.logback.core.encoder.LayoutWrappingEncoder;
 import ch.qos.logback.core.pattern.CompositeConverter;
 import ch.qos.logback.core.pattern.Converter;
 import ch.qos.logback.core.pattern.PatternLayoutBase;
+import io.logdrive.internal.Line;
 import java.lang.reflect.Field;
+import java.nio.charset.Charset;
 import java.util.Map;
 
 /** The converters that an encoder runs, as they were at one time. */
 final class Converters {
   static final String SPRING_PACKAGE = "org.springframework.boot.logging.logback.";
 
+  private static final String INACCESSIBLE = "whose converters are inaccessible";
   private static final String LOGBACK_PACKAGE = CoreConstants.class.getName().replace("core.CoreConstants", "");
 
   /**
@@ -25,20 +28,26 @@ final class Converters {
    */
   private static final Field HEAD = findHead();
 
-  /** The first converter, or null unless the encoder only runs a {@link PatternLayout}. */
-  final Converter<ILoggingEvent> head;
+  /** The translation of the converters, or null if the encoder has to run. */
+  final Line<ILoggingEvent> line;
 
   /** A clause that names the application's code that encoding may run, or null if there is none. */
   final String foreignCode;
 
   private final Encoder<ILoggingEvent> encoder;
   private final Layout<ILoggingEvent> layout;
+  /** Null for the default one. */
+  private final Charset charset;
+  /** The first converter, or null unless the encoder only runs a {@link PatternLayout}. */
+  private final Converter<ILoggingEvent> head;
 
   Converters(Encoder<ILoggingEvent> encoder) {
     this.encoder = encoder;
     layout = layoutOf(encoder);
     head = headOf(layout);
+    charset = charset();
     foreignCode = findForeignCode();
+    line = head == null || foreignCode != null ? null : Patterns.translate(head, charset == null ? Charset.defaultCharset() : charset);
   }
 
   private static Field findHead() {
@@ -53,7 +62,11 @@ final class Converters {
 
   /** Returns whether {@code current} still runs these converters. */
   boolean isOf(Encoder<ILoggingEvent> current) {
-    return current == encoder && layoutOf(current) == layout && headOf(layout) == head;
+    return current == encoder && layoutOf(current) == layout && headOf(layout) == head && charset() == charset;
+  }
+
+  private Charset charset() {
+    return layout == null ? null : ((LayoutWrappingEncoder<ILoggingEvent>) encoder).getCharset();
   }
 
   private static Layout<ILoggingEvent> layoutOf(Encoder<ILoggingEvent> encoder) {
@@ -77,7 +90,7 @@ final class Converters {
       return isJson ? null : "which has the encoder " + encoder.getClass().getName();
     }
     if (head == null) {
-      return layout.getClass() == PatternLayout.class ? "whose converters are inaccessible" : "which has the layout " + layout.getClass().getName();
+      return layout.getClass() == PatternLayout.class ? INACCESSIBLE : "which has the layout " + layout.getClass().getName();
     }
     Object evaluators = layout.getContext().getObject(CoreConstants.EVALUATOR_MAP);
     if (evaluators instanceof Map) {
@@ -87,8 +100,12 @@ final class Converters {
         }
       }
     }
-    Class<?> foreign = findForeign(head);
-    return foreign == null ? null : "whose pattern has the converter " + foreign.getName();
+    try {
+      Class<?> foreign = findForeign(head);
+      return foreign == null ? null : "whose pattern has the converter " + foreign.getName();
+    } catch (NoSuchMethodError early12) {
+      return INACCESSIBLE;
+    }
   }
 
   private static Class<?> findForeign(Converter<ILoggingEvent> first) {

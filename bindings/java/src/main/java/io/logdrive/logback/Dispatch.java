@@ -30,8 +30,6 @@ final class Dispatch {
   /** By name, each logger and its ancestors. Logback never drops or moves one, which also bounds the map. */
   private final Map<String, Logger[]> ancestries = new ConcurrentHashMap<>();
 
-  private volatile Converters converters;
-
   Dispatch(LoggerContext context, LogdriveAppender appender) {
     this.context = context;
     this.appender = appender;
@@ -93,15 +91,7 @@ final class Dispatch {
         break;
       }
     }
-    if (appender.encoder == null) {
-      return null;
-    }
-    Converters known = converters;
-    if (known == null || !known.isOf(appender.encoder)) {
-      known = new Converters(appender.encoder);
-      converters = known;
-    }
-    return known.foreignCode;
+    return appender.encoder == null ? null : appender.converters().foreignCode;
   }
 
   static FilterReply decide(Filter<ILoggingEvent> filter, Level level) {

@@ -13,7 +13,9 @@ import io.logdrive.Code;
 import io.logdrive.Severity;
 import io.logdrive.internal.EventBuffer;
 import io.logdrive.internal.FrameworkLevels;
+import io.logdrive.internal.Line;
 import io.logdrive.internal.Outlet;
+import io.logdrive.internal.Records;
 import java.time.Instant;
 import java.util.Collections;
 import java.util.List;
@@ -36,6 +38,9 @@ public class LogdriveAppender extends LogdriveAppenderBase<ILoggingEvent> {
   /** Logback 1.3 added instants, key-values and marker lists to its events. */
   static final boolean IS_BEFORE_1_3 = !hasMethod(ILoggingEvent.class, "getInstant");
 
+  private final Records<ILoggingEvent> records = new Records<>(Events.READER, event -> ThrowableProxyUtil.asString(event.getThrowableProxy()));
+
+  private volatile Converters converters;
   private String mdcKey;
   private boolean location;
   /** Null outside a logger context. */
@@ -82,17 +87,50 @@ public class LogdriveAppender extends LogdriveAppenderBase<ILoggingEvent> {
     long time = Outlet.nanos(instant == null ? Instant.ofEpochMilli(event.getTimeStamp()) : instant);
     try (EventBuffer buffer = open.buffer(time)) {
       String key = mdcKey == null ? null : event.getMDCPropertyMap().get(mdcKey);
-      if (encoder != null) {
-        Map<String, String> context = open.hasRecorder() ? event.getMDCPropertyMap() : null;
-        return open.log(severity, key, encoder.encode(event), charset(), buffer.attributes, context);
+      Object[] arguments = isHidden || isUnformatted(event) ? event.getArgumentArray() : null;
+      boolean isComposable = time > 0 && !isOfApplication(event);
+      if (encoder == null) {
+        Code code = isComposable && isPlain(event, buffer) ? records.log(open, severity, key, event, arguments, buffer) : null;
+        return code != null ? code : open.log(severity, key, event.getFormattedMessage(), describe(event, time, open, buffer.attributes));
       }
-      Attributes attributes = describe(event, time, open, buffer.attributes);
-      Code code = null;
-      if (key == null && (isHidden || isUnformatted(event))) {
-        code = open.logDeferred(severity, event.getLoggerName(), event.getMessage(), event.getArgumentArray(), attributes);
-      }
-      return code != null ? code : open.log(severity, key, event.getFormattedMessage(), attributes);
+      Map<String, String> context = open.hasRecorder() ? event.getMDCPropertyMap() : null;
+      Line<ILoggingEvent> line = isComposable ? converters().line : null;
+      Code code = line == null ? null : line.log(open, severity, key, event, arguments, buffer, context);
+      return code != null ? code : open.log(severity, key, encoder.encode(event), charset(), buffer.attributes, context);
     }
+  }
+
+  /** Returns what the encoder runs now. */
+  Converters converters() {
+    Converters known = converters;
+    if (known == null || !known.isOf(encoder)) {
+      known = new Converters(encoder);
+      converters = known;
+    }
+    return known;
+  }
+
+  /** Returns whether {@link Records} sends all that {@link #describe} would. If so, the buffer has the event's context. */
+  private boolean isPlain(ILoggingEvent event, EventBuffer buffer) {
+    List<Marker> markers = markers(event);
+    if (location || markers != null && !markers.isEmpty()) {
+      return false;
+    }
+    Object[] arguments = event.getArgumentArray();
+    for (int at = 0; arguments != null && at < arguments.length; at++) {
+      if (LogstashMarkers.isStructured(arguments[at])) {
+        return false;
+      }
+    }
+    buffer.context.clear();
+    event.getMDCPropertyMap().forEach(buffer.context);
+    List<KeyValuePair> pairs = IS_BEFORE_1_3 ? null : event.getKeyValuePairs();
+    if (pairs != null) {
+      for (KeyValuePair pair : pairs) {
+        buffer.context.accept(pair.key, pair.value);
+      }
+    }
+    return buffer.context.isWhole();
   }
 
   /** Once Logback has formatted a message, that text counts: a filter or another appender may have masked it. */
@@ -121,13 +159,6 @@ public class LogdriveAppender extends LogdriveAppenderBase<ILoggingEvent> {
     return event.getMarker() == null ? null : Collections.singletonList(event.getMarker());
   }
 
-  /** Older versions of Logback leave the name of a virtual thread empty, and keep no thread ID. */
-  private static String threadName(ILoggingEvent event) {
-    String name = event.getThreadName();
-    Thread current = Thread.currentThread();
-    return name != null && name.isEmpty() && current.getName().isEmpty() ? Outlet.threadName(name, current.getId()) : name;
-  }
-
   private static Severity severity(Level level) {
     switch (level.toInt()) {
       case Level.ERROR_INT:
@@ -144,7 +175,7 @@ public class LogdriveAppender extends LogdriveAppenderBase<ILoggingEvent> {
   }
 
   private Attributes describe(ILoggingEvent event, long time, Outlet outlet, Attributes attributes) {
-    attributes.put("logger", event.getLoggerName()).put("thread", threadName(event));
+    attributes.put("logger", event.getLoggerName()).put("thread", Events.READER.threadName(event));
     if (outlet.sendsTemplates() && event.getArgumentArray() != null && !isOfApplication(event)) {
       Outlet.template(attributes, event.getMessage(), event.getArgumentArray().length);
     }
@@ -169,11 +200,7 @@ public class LogdriveAppender extends LogdriveAppenderBase<ILoggingEvent> {
     }
     Object[] arguments = isOfApplication(event) ? null : event.getArgumentArray();
     for (int at = 0; arguments != null && at < arguments.length; at++) {
-      // The class test is much faster than one for an interface that fails.
-      boolean isValue = arguments[at] instanceof String || arguments[at] instanceof Number;
-      if (!isValue) {
-        LogstashMarkers.putArgument(arguments[at], attributes);
-      }
+      LogstashMarkers.putArgument(arguments[at], attributes);
     }
     List<Marker> markers = markers(event);
     if (markers != null && !markers.isEmpty()) {

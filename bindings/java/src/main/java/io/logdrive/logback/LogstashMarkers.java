@@ -61,10 +61,17 @@ final class LogstashMarkers {
 
   /** Adds the fields of a structured argument. Ignores any other. */
   static void putArgument(Object argument, Attributes attributes) {
-    boolean isDeferred = argument != null && argument.getClass().getName().equals(DEFERRED_ARGUMENT);
-    if (isDeferred || argument instanceof Marker && isOfLogstash(argument)) {
+    if (isStructured(argument)) {
       new LogstashMarkers(attributes).put(argument, 0);
     }
+  }
+
+  static boolean isStructured(Object argument) {
+    // The class tests are much faster than one for an interface that fails.
+    if (argument == null || argument instanceof String || argument instanceof Number) {
+      return false;
+    }
+    return argument.getClass().getName().equals(DEFERRED_ARGUMENT) || argument instanceof Marker && isOfLogstash(argument);
   }
 
   private static Object[] accessors(Class<?> type) throws ReflectiveOperationException {

@@ -58,7 +58,8 @@ public final class FileWorker {
               : "<encoder><pattern>" + PATTERN.replace("yyyy-MM-dd HH:mm:ss,SSS", "ISO8601") + "</pattern></encoder>";
       String appenders =
           contender.startsWith("logdrive")
-              ? "<appender name='out' class='io.logdrive.logback.LogdriveAppender'><url>" + url + "</url></appender>"
+              ? "<appender name='out' class='io.logdrive.logback.LogdriveAppender'><url>" + url + "</url>"
+                  + (contender.endsWith("pattern") ? encoder : "") + "</appender>"
               : "<appender name='file' class='ch.qos.logback.core.FileAppender'><file>" + file + "</file>"
                   + "<immediateFlush>false</immediateFlush><bufferSize>256KB</bufferSize>" + encoder + "</appender>"
                   + "<appender name='out' class='ch.qos.logback.classic.AsyncAppender'><queueSize>8192</queueSize>"
@@ -105,7 +106,7 @@ public final class FileWorker {
 
     Log4j(String contender, Path file, String url) throws IOException {
       String layout = contender.endsWith("json") ? "<JsonTemplateLayout/>" : "<PatternLayout pattern='" + PATTERN + "'/>";
-      String out = "<Logdrive name='out' url='" + url + "'/>";
+      String out = "<Logdrive name='out' url='" + url + "'>" + (contender.endsWith("pattern") ? layout : "") + "</Logdrive>";
       if (!contender.startsWith("logdrive")) {
         out = "<RandomAccessFile name='out' fileName='" + file + "' immediateFlush='false'>" + layout + "</RandomAccessFile>";
         System.setProperty("log4j2.contextSelector", "org.apache.logging.log4j.core.async.AsyncLoggerContextSelector");
@@ -208,6 +209,17 @@ public final class FileWorker {
     return orders.length * 1e9 / (System.nanoTime() - start);
   }
 
+  private double cpu() throws IOException {
+    long start = processNanos();
+    log(0, orders.length);
+    drain();
+    return (processNanos() - start) / (double) orders.length;
+  }
+
+  private static long processNanos() {
+    return ManagementFactory.getPlatformMXBean(com.sun.management.OperatingSystemMXBean.class).getProcessCpuTime();
+  }
+
   private double burst() throws IOException {
     int calls = failures == null ? BURST_CALLS : EXCEPTION_BURST_CALLS;
     double[] times = new double[orders.length / calls];
@@ -245,6 +257,7 @@ public final class FileWorker {
     framework.setContext(workload.equals("fields") ? FIELDS : Map.of());
     return switch (mode) {
       case "rate" -> rate();
+      case "cpu" -> cpu();
       case "burst" -> burst();
       default -> paced();
     };

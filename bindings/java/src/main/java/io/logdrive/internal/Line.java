@@ -1,0 +1,143 @@
+package io.logdrive.internal;
+
+import io.logdrive.Code;
+import io.logdrive.Composition;
+import io.logdrive.RawValues;
+import io.logdrive.Severity;
+import io.logdrive.internal.Segment.Role;
+import io.logdrive.internal.Shapes.Shape;
+import java.nio.charset.Charset;
+import java.nio.charset.StandardCharsets;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.function.Function;
+
+/**
+ * A framework's pattern, translated so that the batcher puts its lines together. Not API.
+ *
+ * <p>The framework's own converters make all text except for deferred messages, so the bytes are the
+ * framework's. Each runs only when what it depends on has changed.
+ *
+ * @param <E> the event type
+ */
+public final class Line<E> {
+  private static final long NANOS_PER_MILLI = 1_000_000;
+
+  private final EventReader<E> reader;
+  private final List<Segment<E>> segments;
+  /** The segments that are not constant. */
+  private final List<Segment<E>> variables = new ArrayList<>();
+
+  private final Charset charset;
+  private final boolean isAscii;
+  /** Null if the formatter has to print each throwable. */
+  private final Traces<E> traces;
+
+  private final Shapes shapes = new Shapes();
+
+  private Line(EventReader<E> reader, List<Segment<E>> segments, Charset charset, Function<E, String> printer) {
+    this.reader = reader;
+    this.segments = segments;
+    this.charset = charset;
+    isAscii = charset.equals(StandardCharsets.US_ASCII);
+    variables.addAll(segments);
+    variables.removeIf(segment -> segment.role == Role.CONSTANT);
+    boolean hasOneTrace = segments.stream().filter(segment -> segment.role == Role.THROWN).count() == 1;
+    traces = printer != null && hasOneTrace ? new Traces<>(reader, printer, charset) : null;
+  }
+
+  /**
+   * Returns the translation, or null for a charset that is not a subset of UTF-8.
+   *
+   * @param printer returns the text of the throwable's segment. Null unless only the messages in that
+   *     text can differ between throwables with the same classes and frames
+   */
+  public static <E> Line<E> of(EventReader<E> reader, List<Segment<E>> segments, Charset charset, Function<E, String> printer) {
+    boolean isSupported = charset.equals(StandardCharsets.UTF_8) || charset.equals(StandardCharsets.US_ASCII);
+    return isSupported ? new Line<>(reader, segments, charset, printer) : null;
+  }
+
+  /**
+   * Logs an event that {@code outlet} has admitted. The buffer has its time.
+   *
+   * @param arguments those of a message that is still to be formatted, or null
+   * @param context the event's MDC, in which the flight recorder finds its request, or null
+   * @return null, without logging, if the formatter has to run
+   */
+  public Code log(Outlet outlet, Severity severity, String key, E event, Object[] arguments, EventBuffer buffer, Map<String, String> context) {
+    Statement statement = outlet.statement;
+    if (!outlet.client().hasLibrary() || !statement.loggerName.equals(reader.loggerName(event))) {
+      return null;
+    }
+    ThrownChain chain = reader.hasThrown(event) ? new ThrownChain() : null;
+    Trace trace = chain != null && traces != null ? traces.find(event, chain) : null;
+    if (chain != null && trace == null) {
+      return null;
+    }
+    int kinds = statement.kinds(arguments);
+    Shape shape = shapes.next(shapes.root(statement), reader.level(event), kinds);
+    if (trace != null) {
+      shape = shapes.next(shape, trace, 0);
+    }
+    if (shape.id == Shapes.UNREGISTERED) {
+      shape.id = describe(event, statement, kinds, trace).registerLine(outlet.client().writesLines());
+    }
+    long id = shape.id;
+    if (id == 0) {
+      return null;
+    }
+    RawValues values = buffer.values;
+    if (isAscii) {
+      values.useAscii();
+    }
+    for (int at = 0; at < variables.size(); at++) {
+      Segment<E> segment = variables.get(at);
+      if (segment.role == Role.MESSAGE && kinds != Statement.FORMATTED) {
+        Statement.pack(arguments, kinds, values);
+      } else if (segment.role != Role.THROWN) {
+        pack(at, segment, event, buffer);
+      } else if (trace != null) {
+        trace.pack(chain, values);
+      }
+    }
+    if (context != null) {
+      context.forEach(buffer.attributes::put);
+    }
+    return outlet.log(severity, key, id, buffer);
+  }
+
+  private void pack(int position, Segment<E> segment, E event, EventBuffer buffer) {
+    boolean isTime = segment.role == Role.TIME;
+    long millis = isTime ? buffer.epochNanos / NANOS_PER_MILLI : 0;
+    Object source = segment.source == null ? null : segment.source.apply(event);
+    boolean isKept = isTime || source != null;
+    if (isKept && buffer.segments.repeat(position, segment, source, millis, buffer.values)) {
+      return;
+    }
+    buffer.text.setLength(0);
+    segment.writer.accept(event, buffer.text);
+    buffer.values.add(buffer.text);
+    if (isKept) {
+      buffer.segments.keep(position, segment, source, millis, buffer.values);
+    }
+  }
+
+  private Composition describe(E event, Statement statement, int kinds, Trace trace) {
+    Composition out = new Composition(charset);
+    for (Segment<E> segment : segments) {
+      if (segment.role == Role.MESSAGE) {
+        statement.describe(kinds, out);
+      } else if (segment.role == Role.THROWN && trace != null) {
+        trace.describe(trace.declare(out), out);
+      } else if (segment.role == Role.THROWN || segment.role == Role.CONSTANT) {
+        StringBuilder text = new StringBuilder();
+        segment.writer.accept(event, text);
+        out.text(text);
+      } else {
+        out.value(out.declare(false));
+      }
+    }
+    return out;
+  }
+}

@@ -1,0 +1,106 @@
+package io.logdrive.internal;
+
+import io.logdrive.Client;
+import io.logdrive.Code;
+import io.logdrive.Composition;
+import io.logdrive.RawValues;
+import io.logdrive.Severity;
+import io.logdrive.internal.Shapes.Shape;
+import java.nio.charset.StandardCharsets;
+import java.util.function.Function;
+
+/**
+ * Logs the usual events of an appender without a formatter, as a descriptor's ID and raw values. The
+ * attributes are the logger, the thread, the time, the throwable and the context. Not API.
+ *
+ * @param <E> the event type
+ */
+public final class Records<E> {
+  private final EventReader<E> reader;
+  private final Traces<E> traces;
+  private final Shapes shapes = new Shapes();
+
+  /** {@code printer} returns the stack trace of an event. */
+  public Records(EventReader<E> reader, Function<E, String> printer) {
+    this.reader = reader;
+    traces = new Traces<>(reader, printer, StandardCharsets.UTF_8);
+  }
+
+  /**
+   * Logs an event that {@code outlet} has admitted. The buffer has its time and its context.
+   *
+   * @param arguments those of a message that is still to be formatted, or null
+   * @return null, without logging, if the event needs its attributes one by one
+   */
+  public Code log(Outlet outlet, Severity severity, String key, E event, Object[] arguments, EventBuffer buffer) {
+    Statement statement = outlet.statement;
+    Client client = outlet.client();
+    String thread = reader.threadName(event);
+    if (!client.defersFormatting() || client.showsLocation() || thread == null || !statement.loggerName.equals(reader.loggerName(event))) {
+      return null;
+    }
+    ThrownChain chain = reader.hasThrown(event) ? new ThrownChain() : null;
+    Trace trace = chain == null ? null : traces.find(event, chain);
+    if (chain != null && trace == null) {
+      return null;
+    }
+    int kinds = statement.kinds(arguments);
+    ContextEntries context = buffer.context;
+    Shape shape = shapes.next(shapes.root(statement), trace, kinds);
+    for (int at = 0; at < context.size(); at++) {
+      shape = shapes.next(shape, context.name(at), context.value(at) instanceof String ? 0 : 1);
+    }
+    if (shape.id == Shapes.UNREGISTERED) {
+      shape.id = register(statement, kinds, trace, chain, context);
+    }
+    long id = shape.id;
+    if (id == 0) {
+      return null;
+    }
+    RawValues values = buffer.values;
+    if (kinds == Statement.FORMATTED) {
+      CharSequence message = reader.message(event, buffer.text);
+      values.add(message == null ? "null" : message);
+    } else {
+      Statement.pack(arguments, kinds, values);
+    }
+    buffer.segments.add(0, this, thread, values);
+    values.add(buffer.epochNanos);
+    if (trace != null) {
+      trace.pack(chain, values);
+    }
+    pack(context, buffer);
+    return outlet.log(severity, key, id, buffer);
+  }
+
+  private void pack(ContextEntries context, EventBuffer buffer) {
+    for (int at = 0; at < context.size(); at++) {
+      Object value = context.value(at);
+      if (value instanceof String) {
+        buffer.segments.add(1 + at, this, (String) value, buffer.values);
+      } else {
+        buffer.values.add(((Number) value).longValue());
+      }
+    }
+  }
+
+  private static long register(Statement statement, int kinds, Trace trace, ThrownChain chain, ContextEntries context) {
+    Composition out = new Composition(StandardCharsets.UTF_8);
+    statement.describe(kinds, out);
+    out.attribute("logger").text(statement.loggerName);
+    out.attribute("thread").value(out.declare(false));
+    out.attribute(Outlet.TIME).value(out.declare(true));
+    if (trace != null) {
+      int first = trace.declare(out);
+      out.attribute(Outlet.EXCEPTION_TYPE).text(chain.firstType());
+      if (chain.hasFirstMessage()) {
+        out.attribute(Outlet.EXCEPTION_MESSAGE).value(first);
+      }
+      trace.describe(first, out.attribute(Outlet.EXCEPTION_TRACE));
+    }
+    for (int at = 0; at < context.size(); at++) {
+      out.attribute(context.name(at)).value(out.declare(!(context.value(at) instanceof String)));
+    }
+    return out.register();
+  }
+}

@@ -1,0 +1,124 @@
+package io.logdrive.internal;
+
+import io.logdrive.Composition;
+import io.logdrive.RawValues;
+import java.math.BigDecimal;
+import java.math.BigInteger;
+import java.util.UUID;
+
+/**
+ * A logger and a message template, whose calls can be formatted in the background.
+ *
+ * <p>Only the cases in which SLF4J, Log4j and the library all write the same text qualify: a template
+ * without escapes, one argument for each {@code {}}, and arguments of the JDK's value classes. The
+ * framework formats every other message in the call.
+ */
+final class Statement {
+  /** The result of {@link #kinds} for a message that is passed as one text. */
+  static final int FORMATTED = -1;
+
+  private static final int ARGUMENTS_MAX = 24;
+  private static final int ARGUMENT_CHARS_MAX = 16 << 10;
+  private static final String[] NO_PIECES = {};
+
+  final String loggerName;
+
+  /** Null if the statement stands for any message of its logger. */
+  private final String template;
+  /** Written without a lock: a lost update only delays deferral. */
+  private boolean wasCalled;
+  /** The texts around the placeholders. Null before the second call, and empty if no call is deferred. */
+  private volatile String[] pieces;
+
+  Statement(String loggerName, String template) {
+    this.loggerName = loggerName;
+    this.template = template;
+  }
+
+  /** Returns a bit for each argument that is an integer, or {@link #FORMATTED}. {@code arguments} may be null. */
+  int kinds(Object[] arguments) {
+    if (arguments == null || arguments.length == 0 || arguments.length > ARGUMENTS_MAX || pieces().length != arguments.length + 1) {
+      return FORMATTED;
+    }
+    int kinds = 0;
+    for (int at = 0; at < arguments.length; at++) {
+      if (isInteger(arguments[at])) {
+        kinds |= 1 << at;
+      } else if (!isDeferrable(arguments[at])) {
+        return FORMATTED;
+      }
+    }
+    return kinds;
+  }
+
+  /** The room for descriptors is never freed, so only a literal that recurs may take some. */
+  private String[] pieces() {
+    String[] known = pieces;
+    if (known != null) {
+      return known;
+    }
+    if (!wasCalled) {
+      wasCalled = true;
+      return NO_PIECES;
+    }
+    known = template != null && isPlain(template) && Captions.isLiteral(template) ? template.split("\\{}", -1) : NO_PIECES;
+    pieces = known;
+    return known;
+  }
+
+  /** The frameworks differ in their escapes. A surrogate could pair up with one in an argument. */
+  private static boolean isPlain(String format) {
+    for (int at = 0; at < format.length(); at++) {
+      char next = format.charAt(at);
+      if (next == '\\' || Character.isHighSurrogate(next) && format.startsWith("{}", at + 1)) {
+        return false;
+      }
+    }
+    return true;
+  }
+
+  static boolean isInteger(Object value) {
+    return value instanceof Integer || value instanceof Long || value instanceof Short || value instanceof Byte;
+  }
+
+  /** Whether both frameworks write the argument's {@code toString()}, and that cannot fail. */
+  private static boolean isDeferrable(Object argument) {
+    if (argument instanceof String) {
+      String text = (String) argument;
+      return text.isEmpty() || text.length() <= ARGUMENT_CHARS_MAX && !Character.isHighSurrogate(text.charAt(text.length() - 1));
+    }
+    return argument == null
+        || argument instanceof Boolean
+        || argument instanceof Double
+        || argument instanceof Float
+        || argument instanceof UUID
+        || argument instanceof Character && !Character.isSurrogate((Character) argument)
+        || argument.getClass() == BigDecimal.class
+        || argument.getClass() == BigInteger.class;
+  }
+
+  /** Adds the message's parts, and declares its values. */
+  void describe(int kinds, Composition out) {
+    if (kinds == FORMATTED) {
+      out.value(out.declare(false));
+      return;
+    }
+    String[] texts = pieces;
+    out.text(texts[0]);
+    for (int at = 1; at < texts.length; at++) {
+      out.value(out.declare((kinds >> at - 1 & 1) == 1)).text(texts[at]);
+    }
+  }
+
+  /** Adds the values of a message whose kinds are not {@link #FORMATTED}. */
+  static void pack(Object[] arguments, int kinds, RawValues out) {
+    for (int at = 0; at < arguments.length; at++) {
+      if ((kinds >> at & 1) == 1) {
+        out.add(((Number) arguments[at]).longValue());
+      } else {
+        // Java has its own notation for floating-point numbers, which also differs between versions.
+        out.add(String.valueOf(arguments[at]));
+      }
+    }
+  }
+}

@@ -1,0 +1,73 @@
+package io.logdrive.logback;
+
+import ch.qos.logback.classic.spi.ILoggingEvent;
+import ch.qos.logback.classic.spi.IThrowableProxy;
+import ch.qos.logback.classic.spi.StackTraceElementProxy;
+import ch.qos.logback.classic.spi.ThrowableProxy;
+import io.logdrive.internal.EventReader;
+import io.logdrive.internal.Outlet;
+import io.logdrive.internal.ThrownChain;
+import java.util.ArrayList;
+import java.util.List;
+
+/** Reads Logback's events. */
+final class Events implements EventReader<ILoggingEvent> {
+  static final Events READER = new Events();
+
+  private Events() {}
+
+  @Override
+  public String loggerName(ILoggingEvent event) {
+    return event.getLoggerName();
+  }
+
+  /** Older versions of Logback leave the name of a virtual thread empty, and keep no thread ID. */
+  @Override
+  public String threadName(ILoggingEvent event) {
+    String name = event.getThreadName();
+    Thread current = Thread.currentThread();
+    return name != null && name.isEmpty() && current.getName().isEmpty() ? Outlet.threadName(name, current.getId()) : name;
+  }
+
+  @Override
+  public Object level(ILoggingEvent event) {
+    return event.getLevel();
+  }
+
+  @Override
+  public CharSequence message(ILoggingEvent event, StringBuilder room) {
+    return event.getFormattedMessage();
+  }
+
+  @Override
+  public boolean hasThrown(ILoggingEvent event) {
+    return event.getThrowableProxy() != null;
+  }
+
+  @Override
+  public boolean addThrown(ILoggingEvent event, ThrownChain chain) {
+    return add(event.getThrowableProxy(), chain);
+  }
+
+  private static boolean add(IThrowableProxy proxy, ThrownChain chain) {
+    if (proxy.getClass() != ThrowableProxy.class || !chain.admits(((ThrowableProxy) proxy).getThrowable())) {
+      return false;
+    }
+    StackTraceElementProxy[] steps = proxy.getStackTraceElementProxyArray();
+    List<StackTraceElement> frames = new ArrayList<>(steps.length);
+    for (StackTraceElementProxy step : steps) {
+      // Packaging data depends on the stack of the log call.
+      if (step.getClassPackagingData() != null) {
+        return false;
+      }
+      frames.add(step.getStackTraceElement());
+    }
+    chain.add(((ThrowableProxy) proxy).getThrowable(), proxy.getMessage(), frames, proxy.getSuppressed().length, proxy.getCause() != null);
+    for (IThrowableProxy suppressed : proxy.getSuppressed()) {
+      if (!add(suppressed, chain)) {
+        return false;
+      }
+    }
+    return proxy.getCause() == null || add(proxy.getCause(), chain);
+  }
+}

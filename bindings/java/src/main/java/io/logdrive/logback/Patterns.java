@@ -1,0 +1,111 @@
+package io.logdrive.logback;
+
+import ch.qos.logback.classic.pattern.DateConverter;
+import ch.qos.logback.classic.pattern.LevelConverter;
+import ch.qos.logback.classic.pattern.LineSeparatorConverter;
+import ch.qos.logback.classic.pattern.LoggerConverter;
+import ch.qos.logback.classic.pattern.MDCConverter;
+import ch.qos.logback.classic.pattern.MessageConverter;
+import ch.qos.logback.classic.pattern.ThreadConverter;
+import ch.qos.logback.classic.pattern.ThrowableProxyConverter;
+import ch.qos.logback.classic.spi.ILoggingEvent;
+import ch.qos.logback.core.pattern.CompositeConverter;
+import ch.qos.logback.core.pattern.Converter;
+import ch.qos.logback.core.pattern.FormattingConverter;
+import ch.qos.logback.core.pattern.IdentityCompositeConverter;
+import ch.qos.logback.core.pattern.LiteralConverter;
+import ch.qos.logback.core.pattern.color.ForegroundCompositeConverterBase;
+import io.logdrive.internal.Line;
+import io.logdrive.internal.Segment;
+import io.logdrive.internal.Segment.Role;
+import java.nio.charset.Charset;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.function.BiConsumer;
+
+/** Translates the converters of a pattern, all of which are Logback's or Spring Boot's. */
+final class Patterns {
+  /** Logback hands out such a copy of the MDC until that changes. */
+  private static final Class<?> SNAPSHOT = Collections.unmodifiableMap(new HashMap<>()).getClass();
+
+  private Patterns() {}
+
+  /** Returns null if the encoder has to run. */
+  static Line<ILoggingEvent> translate(Converter<ILoggingEvent> head, Charset charset) {
+    List<Segment<ILoggingEvent>> segments = new ArrayList<>();
+    Converter<ILoggingEvent> printer = null;
+    for (Converter<ILoggingEvent> each = head; each != null; each = each.getNext()) {
+      segments.add(segment(each));
+      if (each instanceof ThrowableProxyConverter && !hasWidth(each)) {
+        printer = each;
+      }
+    }
+    return Line.of(Events.READER, segments, charset, printer == null ? null : printer::convert);
+  }
+
+  private static Segment<ILoggingEvent> segment(Converter<ILoggingEvent> converter) {
+    BiConsumer<ILoggingEvent, StringBuilder> writer = (event, out) -> converter.write(out, event);
+    if (isConstant(converter)) {
+      return new Segment<>(Role.CONSTANT, writer);
+    } else if (converter.getClass() == DateConverter.class) {
+      return new Segment<>(Role.TIME, writer);
+    } else if (converter.getClass() == MessageConverter.class && !hasWidth(converter)) {
+      return new Segment<>(Role.MESSAGE, writer);
+    } else if (converter instanceof ThrowableProxyConverter) {
+      return new Segment<>(Role.THROWN, writer);
+    } else if (converter.getClass() == ThreadConverter.class) {
+      return new Segment<>(writer, ILoggingEvent::getThreadName);
+    } else if (converter.getClass() == MDCConverter.class || isSpring(converter, "CorrelationIdConverter")) {
+      return new Segment<>(writer, Patterns::context);
+    } else if (isSpring(converter, "EnclosedInSquareBracketsConverter") && isEmpty(converter)) {
+      String name = ((CompositeConverter<ILoggingEvent>) converter).getFirstOption();
+      return new Segment<>(writer, event -> property(event, name));
+    }
+    return new Segment<>(Role.VALUE, writer);
+  }
+
+  private static boolean isConstant(Converter<ILoggingEvent> converter) {
+    if (converter instanceof ForegroundCompositeConverterBase || converter instanceof IdentityCompositeConverter) {
+      boolean isConstant = true;
+      for (Converter<ILoggingEvent> each = firstChild(converter); each != null; each = each.getNext()) {
+        isConstant &= isConstant(each);
+      }
+      return isConstant;
+    }
+    Class<?> type = converter.getClass();
+    return type == LiteralConverter.class || type == LevelConverter.class || type == LoggerConverter.class || type == LineSeparatorConverter.class;
+  }
+
+  private static Converter<ILoggingEvent> firstChild(Converter<ILoggingEvent> composite) {
+    return ((CompositeConverter<ILoggingEvent>) composite).getChildConverter();
+  }
+
+  private static boolean isEmpty(Converter<ILoggingEvent> composite) {
+    Converter<ILoggingEvent> child = firstChild(composite);
+    return child == null || child instanceof LiteralConverter && child.getNext() == null;
+  }
+
+  private static boolean hasWidth(Converter<ILoggingEvent> converter) {
+    return ((FormattingConverter<ILoggingEvent>) converter).getFormattingInfo() != null;
+  }
+
+  private static boolean isSpring(Converter<ILoggingEvent> converter, String simpleName) {
+    return converter.getClass().getName().equals(Converters.SPRING_PACKAGE + simpleName);
+  }
+
+  private static Object context(ILoggingEvent event) {
+    Map<String, String> entries = event.getMDCPropertyMap();
+    if (entries == null || entries.isEmpty()) {
+      return "";
+    }
+    return entries.getClass() == SNAPSHOT ? entries : null;
+  }
+
+  private static Object property(ILoggingEvent event, String name) {
+    String value = name == null ? "" : event.getLoggerContextVO().getPropertyMap().get(name);
+    return value != null ? value : System.getProperty(name, "");
+  }
+}
