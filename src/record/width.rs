@@ -87,6 +87,16 @@ impl Width {
         })
     }
 
+    /// Appends `text`, for an adapter that has to put a line together itself.
+    pub fn append(self, out: &mut Vec<u8>, text: &[u8]) {
+        if self.is_any() {
+            return out.extend_from_slice(text);
+        }
+        let mut fitted = Text::default();
+        let _is_text = self.write(&mut fitted, Argument::Text(text));
+        out.extend_from_slice(fitted.as_bytes());
+    }
+
     /// Appends `argument`. Fails unless it is a string or an integer.
     pub(super) fn write(self, out: &mut Text, argument: Argument<'_>) -> fmt::Result {
         let mut digits = itoa::Buffer::new();
