@@ -15,8 +15,9 @@ use crate::calls::{self, Call};
 use crate::obstacle::Obstacle;
 use crate::origin::Location;
 use crate::originals::Object;
-use crate::records::{self, Content, Output, Problem, RecordHandler, Style};
+use crate::records::{self, Content, Output, Problem, RecordHandler};
 use crate::statics::{self, intern};
+use crate::style::Style;
 use crate::{percent, values};
 
 /// The descriptor that takes the place of `logging.Logger._log`.
@@ -47,7 +48,7 @@ struct Arguments<'a, 'py> {
 
 /// The handlers of a call that needs no `LogRecord`.
 struct Readers<'py> {
-    handlers: Vec<Bound<'py, RecordHandler>>,
+    handlers: Vec<(Bound<'py, RecordHandler>, Style<'py>)>,
     needs_location: bool,
     redacts: bool,
 }
@@ -71,6 +72,16 @@ impl Accelerator {
         let Some(logger) = logger else { return Ok(slf.into_any()) };
         let bound = BoundAccelerator { accelerator: slf.unbind(), logger };
         Ok(Bound::new(py, bound)?.into_any())
+    }
+
+    /// Returns why the calls of `logger` at this level take the usual path, or None.
+    fn _obstacle(&self, logger: Bound<'_, PyAny>, level: i64) -> Option<String> {
+        forced_unwind::park_instead();
+        let checked = Object::of(logger).and_then(|logger| {
+            self.bypass.check_log_method(&logger)?;
+            self.readers(&logger, level)
+        });
+        checked.err().map(|obstacle| obstacle.to_string())
     }
 
     /// Only a wrapper of `_log` calls the unbound method.
@@ -178,6 +189,11 @@ impl Accelerator {
         {
             return Ok(false);
         }
+        let mut formats = readers.handlers.iter().filter_map(|(_, style)| style.format());
+        if !formats.all(|format| format.has_extras(given.extra.as_ref())) {
+            return Ok(false);
+        }
+        let Some(moment) = self.bypass.now(py)? else { return Ok(false) };
         let location = match readers.needs_location {
             true => Some(Location::of(&self.bypass.caller(py, 1, None)?)?),
             false => None,
@@ -188,11 +204,11 @@ impl Accelerator {
             template: (!given.arguments.is_empty()).then_some(given.message),
             extra: given.extra.as_ref(),
             location: location.as_ref(),
-            time: self.bypass.now(py)?,
+            moment,
             is_disabled: false,
         };
-        for handler in &readers.handlers {
-            let sent = call.send(&Output::of(handler)?, || self.format(&given));
+        for (handler, style) in &readers.handlers {
+            let sent = call.send(&Output::of(handler)?, style.format(), || self.format(&given));
             if !matches!(sent, Ok(None)) {
                 let record = || self.record_of(&logger.object, positional, keywords);
                 report(handler, sent, record)?;
@@ -211,22 +227,30 @@ impl Accelerator {
         let handlers = self.bypass.readers(logger, level)?;
         self.bypass.check_dispatch(logger)?;
         self.bypass.check_making(logger)?;
-        let (mut needs_location, mut redacts) = (false, false);
-        for handler in &handlers {
-            if let Style::Emit(obstacle) = RecordHandler::style(handler)? {
-                return Err(obstacle);
+        let mut readers = Readers { handlers: Vec::new(), needs_location: false, redacts: false };
+        for handler in handlers {
+            let style = match RecordHandler::style(&handler)? {
+                Style::Emit(obstacle) => return Err(obstacle),
+                style => style,
+            };
+            if let Some(format) = style.format() {
+                if let Some(name) = format.field_of_records(logger.py()) {
+                    return Err(Obstacle::Field(name));
+                }
+                readers.needs_location |= format.shows_location();
             }
-            let output = Output::of(handler).map_err(|_| Obstacle::Unusual)?;
+            let output = Output::of(&handler).map_err(|_| Obstacle::Unusual)?;
             if output.client().is_closed() {
                 return Err(Obstacle::HandlerClosed);
             }
-            needs_location |= calls::needs_location(&output, level);
-            redacts |= output.options().redacted.is_some();
+            readers.needs_location |= calls::needs_location(&output, level);
+            readers.redacts |= output.options().redacted.is_some();
+            readers.handlers.push((handler, style));
         }
-        if needs_location {
+        if readers.needs_location {
             self.bypass.check_find_caller(logger)?;
         }
-        Ok(Readers { handlers, needs_location, redacts })
+        Ok(readers)
     }
 
     /// Returns the record that the original method makes of a call.

@@ -4,11 +4,12 @@
 //! It reads the `__dict__` of loggers and handlers, so it runs none of their properties.
 
 use pyo3::prelude::*;
-use pyo3::types::{PyBool, PyDict, PyInt, PyList, PyString};
+use pyo3::types::{PyBool, PyDict, PyFloat, PyInt, PyList, PyString};
 
+use crate::calls::Moment;
 use crate::obstacle::Obstacle;
 use crate::originals::{Attribute, Methods, Object};
-use crate::records::{self, RecordHandler};
+use crate::records::RecordHandler;
 use crate::statics::intern;
 use crate::trace;
 
@@ -29,6 +30,7 @@ pub(crate) struct Bypass {
     logging_globals: Py<PyDict>,
     get_frame: Py<PyAny>,
     has_nanosecond_clock: bool,
+    has_whole_milliseconds: bool,
 }
 
 impl Bypass {
@@ -139,16 +141,22 @@ impl Bypass {
         }
     }
 
-    /// Reads the clock that `LogRecord` reads, which tests often replace.
+    /// Reads the clock that `LogRecord` reads, which tests often replace. Returns `None` for an
+    /// unusual time.
     #[inline]
-    pub(crate) fn now(&self, py: Python<'_>) -> PyResult<Option<u64>> {
+    pub(crate) fn now(&self, py: Python<'_>) -> PyResult<Option<Moment>> {
         let Some(time) = self.global(intern!(py, "time")) else { return Ok(None) };
-        let seconds = if self.has_nanosecond_clock {
-            time.call_method0(intern!(py, "time_ns"))?.extract().map(|nanos: f64| nanos / 1e9)
-        } else {
-            time.call_method0(intern!(py, "time"))?.extract()
-        };
-        Ok(seconds.ok().and_then(records::nanos))
+        if self.has_nanosecond_clock {
+            let nanos = time.call_method0(intern!(py, "time_ns"))?;
+            return Ok(number(&nanos).ok().and_then(|it| it.try_into().ok()).map(Moment::of_nanos));
+        }
+        let seconds = time.call_method0(intern!(py, "time"))?;
+        let seconds = seconds.cast_exact::<PyFloat>().ok().map(|it| it.value());
+        Ok(seconds.filter(|it| *it >= 0.0 && it.is_finite()).map(|seconds| {
+            let exact = seconds.fract() * 1000.0;
+            let milliseconds = if self.has_whole_milliseconds { exact.trunc() } else { exact };
+            Moment { seconds, milliseconds }
+        }))
     }
 }
 

@@ -1,9 +1,12 @@
 //! Logs a call of `logging` without a `LogRecord`, as `records` would log that record.
 
+use std::time::SystemTime;
+
 use logdrive_core::internals::client::Inlet;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
 
+use crate::format::{Event, Format};
 use crate::logger::severity_from_number;
 use crate::origin::{Location, Source};
 use crate::records::{self, Content, Output, Problem};
@@ -18,10 +21,32 @@ pub(crate) struct Call<'a, 'py> {
     /// The entries of `extra=`, in a dictionary that no other code has.
     pub(crate) extra: Option<&'a Bound<'py, PyDict>>,
     pub(crate) location: Option<&'a Location<'py>>,
-    /// In Unix nanoseconds. The default is the core's clock.
-    pub(crate) time: Option<u64>,
+    pub(crate) moment: Moment,
     /// Whether the application has disabled the call.
     pub(crate) is_disabled: bool,
+}
+
+/// A time, as the fields `created` and `msecs` of a `LogRecord`.
+#[derive(Clone, Copy)]
+pub(crate) struct Moment {
+    pub(crate) seconds: f64,
+    pub(crate) milliseconds: f64,
+}
+
+impl Moment {
+    /// Reads a clock that no test replaces.
+    pub(crate) fn now() -> Self {
+        let since_epoch = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        Self::of_nanos(since_epoch.as_nanos() as u64)
+    }
+
+    /// Converts a Unix time as Python 3.13 does, whose seconds may be rounded up.
+    pub(crate) fn of_nanos(nanos: u64) -> Self {
+        let seconds = nanos as f64 / 1e9;
+        let milliseconds = nanos % 1_000_000_000 / 1_000_000;
+        let is_rounded_up = milliseconds == 999 && seconds as u64 != nanos / 1_000_000_000;
+        Self { seconds, milliseconds: if is_rounded_up { 0.0 } else { milliseconds as f64 } }
+    }
 }
 
 /// Returns whether `output` needs the source location of a call of this `level`.
@@ -33,17 +58,20 @@ pub(crate) fn needs_location(output: &Output<'_, '_>, level: i64) -> bool {
 }
 
 impl<'py> Call<'_, 'py> {
-    /// Logs the call, with the message that `format` returns.
+    /// Logs the call with the result of `message`, in the handler's `format` if it has one.
     #[inline]
     pub(crate) fn send(
         &self,
         output: &Output<'_, 'py>,
-        format: impl FnOnce() -> PyResult<Content<'py>>,
+        format: Option<&Format>,
+        message: impl FnOnce() -> PyResult<Content<'py>>,
     ) -> PyResult<Option<Problem<'py>>> {
         let py = self.logger_name.py();
         let Self { location, extra, is_disabled, .. } = *self;
         let source = Source::Call { location, extra, is_disabled };
-        output.send(self.level, self.time, source, |options, attributes| {
+        let time = records::nanos(self.moment.seconds);
+        let line = format.map(|format| (format, Event::Call(self)));
+        output.send(self.level, time, source, line, |options, attributes| {
             if !self.logger_name.is_none() {
                 attributes.put(b"logger", self.logger_name)?;
             }
@@ -52,6 +80,10 @@ impl<'py> Call<'_, 'py> {
                 let Ok(line) = location.line.into_pyobject(py);
                 attributes.put(b"code.line.number", &line)?;
                 attributes.put(b"code.function.name", &location.function)?;
+            }
+            if format.is_some() && options.writes_only_lines {
+                extra.map_or(Ok(()), |extra| records::put_secrets(extra, options, attributes))?;
+                return message();
             }
             for (name, value) in extra.into_iter().flatten() {
                 records::put_extra(&name, &value, attributes)?;
@@ -66,7 +98,7 @@ impl<'py> Call<'_, 'py> {
             {
                 attributes.put_span(&span);
             }
-            format()
+            message()
         })
     }
 }

@@ -14,14 +14,16 @@ use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyInt, PyList, PySet, PyString, PyTuple, PyType};
 
 use crate::bypass::{self, ANCESTORS_MAX, Bypass};
-use crate::calls::Call;
+use crate::calls::{Call, Moment};
+use crate::format::Format;
 use crate::logger::severity_from_number;
 use crate::obstacle::Obstacle;
 use crate::origin::{self, Location};
 use crate::originals::{Methods, Object};
-use crate::records::{self, Content, Output, RecordHandler, Style};
+use crate::records::{self, Content, Output, RecordHandler};
 use crate::stand_ins;
 use crate::statics::intern;
+use crate::style::Style;
 
 /// The recorder skips a logger that the application has set above this level.
 const INFO: i64 = 20;
@@ -323,7 +325,11 @@ impl Capture {
             let output = Output::of(handler)?;
             let inlet = Inlet::of(&output.client().core);
             let text = stand_ins::message(&message, arguments, inlet.options().redacted.as_ref())?;
-            if matches!(style, Style::Emit(_)) || !records::is_standard_level(call.level) {
+            let format = style.format();
+            let needs_record = matches!(style, Style::Emit(_))
+                || format.is_some_and(|format| format.field_of_records(py).is_some())
+                || !records::is_standard_level(call.level);
+            if needs_record {
                 let text = String::from_utf8_lossy(&text);
                 let extra = extra.clone().unwrap_or_else(|| PyDict::new(py));
                 let caller = self.caller(call)?;
@@ -332,7 +338,10 @@ impl Capture {
                 continue;
             }
             // Only a rule that turns a file off keeps a call from the recorder.
-            let location = match output.sends_location() || inlet.needs_origin(Severity::Fatal) {
+            let needs_location = inlet.needs_origin(Severity::Fatal)
+                || output.sends_location()
+                || format.is_some_and(Format::shows_location);
+            let location = match needs_location {
                 true => Some(Location::of(&self.caller(call)?)?),
                 false => None,
             };
@@ -342,10 +351,10 @@ impl Capture {
                 template: is_template.then_some(&message),
                 extra: extra.as_ref(),
                 location: location.as_ref(),
-                time: None,
+                moment: Moment::now(),
                 is_disabled: true,
             };
-            recorded.send(&output, || Ok(Content::Utf8(text)))?;
+            recorded.send(&output, format, || Ok(Content::Utf8(text)))?;
         }
         Ok(())
     }

@@ -4,7 +4,8 @@
 //! `handle` wraps the core's client, and `logger` and `client` are the Python
 //! classes. `attributes`, `values` and `text` convert Python objects, `records` converts
 //! `logging.LogRecord`s, `accelerator`, `bypass` and `calls` skip them, `hook` and `stand_ins`
-//! record disabled calls, and `notices` reports warnings.
+//! record disabled calls, `style`, `format` and `watch` stand in for a formatter, and `notices`
+//! reports warnings.
 //!
 //! Invariants: logdrive's threads never touch the interpreter, every blocking call detaches from
 //! it, and a log call raises no `Exception`.
@@ -23,6 +24,7 @@ mod calls;
 mod client;
 mod errors;
 mod following;
+mod format;
 mod handle;
 mod hook;
 mod logger;
@@ -37,9 +39,11 @@ mod shapes;
 mod stand_ins;
 mod statics;
 mod stats;
+mod style;
 mod text;
 mod trace;
 mod values;
+mod watch;
 
 /// The module `logdrive._native`.
 #[pymodule]

@@ -19,6 +19,7 @@ use crate::attributes::Attributes;
 use crate::bound::BoundFields;
 use crate::errors::exception;
 use crate::following::Following;
+use crate::format::Line;
 use crate::handle::Handle;
 use crate::origin::Source;
 use crate::requests::{self, ID_NAME, Request};
@@ -75,7 +76,7 @@ impl Logger {
         &self.client
     }
 
-    /// Logs `record` with the attributes from `bind`.
+    /// Logs `record` with the attributes from `bind`, and in the format of `line` if it has one.
     ///
     /// Returns `Ok(false)` if a per-logger level or the rate limit filters the record out. An error
     /// means that the record was refused, and has already been counted in the statistics.
@@ -86,6 +87,7 @@ impl Logger {
         severity: Severity,
         key: Option<&[u8]>,
         (record, source): (Structured<'_>, Source<'_, 'py>),
+        line: Option<&Line<'_>>,
     ) -> Result<bool, Code> {
         let inlet = self.inlet();
         let (merged, mut with_id);
@@ -121,14 +123,21 @@ impl Logger {
             if self.has_recorder() {
                 tag = request.tagged(tag, source.values(), self.bound.fields()).unwrap_or(tag);
             }
-            if let Some(id) = request.id().filter(|_| record.fields.get(ID_NAME).is_none()) {
+            let is_shown = line.is_none() || !inlet.options().writes_only_lines;
+            if let Some(id) = request.id().filter(|_| is_shown)
+                && record.fields.get(ID_NAME).is_none()
+            {
                 with_id = FieldsBuf::unbounded();
                 with_id.extend(record.fields);
                 with_id.push(ID_NAME, Value::String(id));
                 record.fields = with_id.fields();
             }
         }
-        inlet.write_message(route, key, record, self.is_adapter, tag).map(|()| true)
+        let written = match line {
+            Some(line) => line.write(inlet, route, record, tag),
+            None => inlet.write_message(route, key, record, self.is_adapter, tag),
+        };
+        written.map(|()| true)
     }
 
     #[inline]
@@ -241,7 +250,7 @@ impl Logger {
         let is_line = self.marks_lines && keywords.is_none_or(|it| it.is_empty());
         let shows_location = self.inlet().options().shows_location;
         let written = if keywords.is_none() && span.is_none() && !is_line && !shows_location {
-            self.write(py, severity, key, (record, source))
+            self.write(py, severity, key, (record, source), None)
         } else if let (Some(keywords), None, None) = (keywords, key, &span)
             && !shows_location
             && let Some(written) = self.write_registered(severity, record.text, keywords)
@@ -263,7 +272,7 @@ impl Logger {
                 attributes.put_location(py, keywords, origin)?;
             }
             let record = Structured { fields: attributes.fields(), ..record };
-            self.write(py, severity, key, (record, source))
+            self.write(py, severity, key, (record, source), None)
         };
         if let Some(error) = defects.value {
             self.client.tolerate(py, *error)?;

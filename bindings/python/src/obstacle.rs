@@ -1,9 +1,12 @@
 //! The reasons for which a call of `logging` needs a `LogRecord` and the framework's own dispatch.
 
 use std::fmt;
+use std::sync::Arc;
 
 use pyo3::prelude::*;
 use pyo3::types::PyString;
+
+use crate::format::Format;
 
 /// What could see, change or drop a record. Its text is a clause about the logger.
 pub(crate) enum Obstacle<'py> {
@@ -27,6 +30,9 @@ pub(crate) enum Obstacle<'py> {
     /// A method of `logging` that formats all records is replaced.
     Formatting,
     Formatter,
+    Untranslated(Arc<Format>),
+    /// The format has this field, which only a record has.
+    Field(Bound<'py, PyString>),
 }
 
 impl fmt::Display for Obstacle<'_> {
@@ -57,6 +63,8 @@ impl fmt::Display for Obstacle<'_> {
             Self::HandlerClosed => write!(out, "its logdrive.Handler is closed"),
             Self::Formatting => write!(out, "the formatting methods of `logging` are patched"),
             Self::Formatter => write!(out, "the formatter of its logdrive.Handler is customized"),
+            Self::Untranslated(format) => out.write_str(format.obstacle.as_deref().unwrap_or("")),
+            Self::Field(name) => write!(out, "its format shows `{name}`"),
         }
     }
 }

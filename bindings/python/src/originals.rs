@@ -86,7 +86,7 @@ pub(crate) struct Originals {
     default_formatter: Attribute,
     formatter_attributes: Py<PyDict>,
     formatter_attribute_count: usize,
-    style_class: Py<PyAny>,
+    formatter_class: Py<PyAny>,
     pub(crate) record_class: Py<PyAny>,
 }
 
@@ -110,25 +110,12 @@ impl Originals {
         if are_in_place { Ok(()) } else { Err(Obstacle::Formatting) }
     }
 
-    /// Returns whether `formatter` is an unmodified `logging.Formatter("%(message)s")`.
-    pub(crate) fn is_plain(&self, formatter: &Bound<'_, PyAny>) -> Option<bool> {
-        let py = formatter.py();
-        let Attribute(_, _, default) = &self.default_formatter;
-        let attributes = attributes_of(formatter)?;
-        let style = attributes.get_item(intern!(py, "_style")).ok()??;
-        let of_style = attributes_of(&style)?;
-        let format = of_style.get_item(intern!(py, "_fmt")).ok()??;
-        let is_plain = formatter.get_type().is(default.bind(py).get_type())
-            && attributes.len() == self.formatter_attribute_count
-            && style.get_type().is(&self.style_class)
-            && of_style.len() == STYLE_ATTRIBUTES
-            && format.cast_exact::<PyString>().ok()? == "%(message)s";
-        Some(is_plain)
+    /// Returns whether the class of `formatter` is `logging.Formatter` itself.
+    #[inline]
+    pub(crate) fn is_formatter_class(&self, formatter: &Bound<'_, PyAny>) -> bool {
+        formatter.get_type().is(&self.formatter_class)
     }
 }
-
-/// A `PercentStyle` has `_fmt` and `_defaults`. A patched method would be a third attribute.
-const STYLE_ATTRIBUTES: usize = 2;
 
 #[inline]
 fn attributes_of<'py>(object: &Bound<'py, PyAny>) -> Option<Bound<'py, PyDict>> {

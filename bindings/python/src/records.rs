@@ -1,4 +1,4 @@
-//! The fast path of `logdrive.Handler`, for `logging.LogRecord`s that need no formatter or filter.
+//! The fast path of `logdrive.Handler`, for `logging.LogRecord`s whose format is translated.
 //!
 //! A record is copied before `handle` returns, and is never kept. An error that prevents logging
 //! goes to the handler's `_fail`, which follows `logging.Handler.handleError`. Refusals and altered
@@ -18,14 +18,16 @@ use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyFrozenSet, PyString, PyTuple};
 
 use crate::attributes::Attributes;
+use crate::format::{Event, Format};
 use crate::handle::Handle;
 use crate::logger::{Logger, severity_from_number};
 use crate::obstacle::Obstacle;
 use crate::origin::Source;
 use crate::originals::{Object, Originals};
 use crate::statics::{self, intern};
+use crate::style::{FastPath, Style};
 use crate::text::{Defects, Text};
-use crate::{bypass, origin, trace, values};
+use crate::{bypass, origin, percent, trace, values};
 
 static STANDARD: SetOnce<(usize, Py<PyFrozenSet>)> = SetOnce::new();
 
@@ -46,12 +48,6 @@ pub(crate) struct RecordHandler {
     followed_in: AtomicU64,
 }
 
-struct FastPath {
-    originals: Originals,
-    /// Whether the handler has an option that only its `emit` supports.
-    needs_emit: bool,
-}
-
 /// The lowest levels of the disabled calls that a handler wants.
 #[derive(Clone, Copy)]
 pub(crate) struct Wanted {
@@ -66,14 +62,6 @@ impl Wanted {
     pub(crate) fn lowest(self) -> i64 {
         self.recorder.min(self.paths)
     }
-}
-
-/// How a handler that runs none of the application's code writes a record without a traceback.
-pub(crate) enum Style<'py> {
-    /// As its message and extras.
-    Message,
-    /// In a way that only `Handler.emit` supports, for this reason.
-    Emit(Obstacle<'py>),
 }
 
 struct Target {
@@ -114,7 +102,9 @@ impl RecordHandler {
     /// Lets `handle` bypass `emit` while these methods are in place.
     fn _enable_fast_path(&self, originals: &Bound<'_, PyAny>, needs_emit: bool) -> PyResult<()> {
         forced_unwind::park_instead();
-        let fast_path = FastPath { originals: originals.extract()?, needs_emit };
+        let (logger, _) = self.target(originals.py())?;
+        let writes_lines = Inlet::of(&logger.get().client().core).options().writes_lines;
+        let fast_path = FastPath::new(originals.extract()?, needs_emit, writes_lines);
         let _set_by_an_earlier_init = self.fast_path.set(fast_path);
         Ok(())
     }
@@ -133,17 +123,27 @@ impl RecordHandler {
     ) -> PyResult<Bound<'py, PyAny>> {
         forced_unwind::park_instead();
         let py = slf.py();
-        let Some(originals) = Self::fast_path(slf, record) else {
-            return slf.call_method1(intern!(py, "_handle_formatted"), (record,));
+        let handler = Object::of(slf.clone().into_any()).ok();
+        let sent = match handler.filter(|handler| Self::can_skip_handle(slf, handler)) {
+            Some(handler) => Self::send_natively(slf, &handler, record),
+            None => Ok(false),
         };
-        match write(slf, record, Message::OfRecord(originals), true) {
-            Ok(()) => {}
+        match sent {
+            Ok(true) => {}
+            Ok(false) => return slf.call_method1(intern!(py, "_handle_formatted"), (record,)),
             Err(error) if error.is_instance_of::<PyException>(py) => {
                 slf.call_method1(intern!(py, "_fail"), (record, error))?;
             }
             Err(other) => return Err(other),
         }
         Ok(record.clone())
+    }
+
+    /// The usual cases of `Handler.emit`. Returns False, and has no effect, in any other.
+    fn _send_quickly<'py>(slf: &Bound<'py, Self>, record: &Bound<'py, PyAny>) -> PyResult<bool> {
+        forced_unwind::park_instead();
+        let Ok(handler) = Object::of(slf.clone().into_any()) else { return Ok(false) };
+        Ok(Self::send_natively(slf, &handler, record)? || Self::send_line(slf, &handler, record)?)
     }
 
     /// Sends a record, with `text` as its message. `is_line` says that a formatter has made
@@ -178,6 +178,7 @@ impl RecordHandler {
             level,
             created(fields),
             Source::Record(fields),
+            None,
             |options, attributes| {
                 output.put_origin(fields, level, attributes)?;
                 match line.is_some() && options.writes_only_lines {
@@ -200,47 +201,95 @@ impl RecordHandler {
 }
 
 impl RecordHandler {
-    /// Returns the methods that the fast path skips, or `None` if `record` cannot take it.
+    /// Returns whether `logging.Handler.handle` would only call `emit`.
     #[inline]
-    fn fast_path<'a>(slf: &'a Bound<'_, Self>, record: &Bound<'_, PyAny>) -> Option<&'a Originals> {
+    fn can_skip_handle(slf: &Bound<'_, Self>, handler: &Object<'_>) -> bool {
+        let fast_path = slf.get().fast_path.get();
+        !bypass::has_filters(handler)
+            && fast_path.is_some_and(|it| it.originals.keep_the_rest(handler))
+    }
+
+    /// Sends a record without calling a formatter. Returns `false` if that is not possible.
+    #[inline]
+    fn send_natively<'py>(
+        slf: &Bound<'py, Self>,
+        handler: &Object<'py>,
+        record: &Bound<'py, PyAny>,
+    ) -> PyResult<bool> {
         let py = slf.py();
-        let originals = &slf.get().fast_path.get()?.originals;
-        let handler = Object::of(slf.clone().into_any()).ok()?;
-        let applies = handler.get(intern!(py, "formatter")).ok()?.is_none()
-            && matches!(Self::style(slf), Ok(Style::Message))
-            && originals.keep_the_rest(&handler)
-            // `emit` unpacks the event dictionaries of structlog.
-            && !record.getattr(intern!(py, "msg")).ok()?.is_instance_of::<PyDict>();
-        let redacts = || Output::of(slf).is_ok_and(|output| output.options().redacted.is_some());
-        // `emit` hides named arguments.
-        let is_positional = || {
-            record.get_type().is(&originals.record_class)
-                && record
-                    .getattr(intern!(py, "args"))
-                    .is_ok_and(|it| it.is_instance_of::<PyTuple>())
+        let Some(fast_path) = slf.get().fast_path.get() else { return Ok(false) };
+        let Ok(style @ (Style::Message | Style::Line(_))) = fast_path.style(handler) else {
+            return Ok(false);
         };
-        (applies && (!redacts() || is_positional())).then_some(originals)
+        let Ok(Object { attributes: fields, .. }) = Object::of(record.clone()) else {
+            return Ok(false);
+        };
+        let originals = &fast_path.originals;
+        let is_plain = record.get_type().is(&originals.record_class);
+        let is_positional = || {
+            let arguments = fields.get_item(intern!(py, "args")).ok().flatten();
+            arguments.is_some_and(|it| it.is_none() || it.is_instance_of::<PyTuple>())
+        };
+        // `emit` hides named arguments.
+        let hides = Output::of(slf)?.options().redacted.is_some() && !(is_plain && is_positional());
+        let needs_formatter = match style.format() {
+            Some(format) => !is_plain || has_trace(&fields)? || !format.has_fields(&fields),
+            None => has_trace(&fields)? && !originals.keep_the_rest(handler),
+        };
+        if hides || needs_formatter || is_event(record) {
+            return Ok(false);
+        }
+        write(slf, record, Message::OfRecord(originals, style.format()), true)?;
+        Ok(true)
+    }
+
+    /// Sends a record of which only the result of the handler's `format` is needed. Returns `false`
+    /// for any other.
+    fn send_line<'py>(
+        slf: &Bound<'py, Self>,
+        handler: &Object<'py>,
+        record: &Bound<'py, PyAny>,
+    ) -> PyResult<bool> {
+        let py = slf.py();
+        let output = Output::of(slf)?;
+        let options = output.options();
+        let attribute = |name| handler.get(name).ok().filter(|it| !it.is_none());
+        let (Some(fast_path), Some(formatter)) =
+            (slf.get().fast_path.get(), attribute(intern!(py, "formatter")))
+        else {
+            return Ok(false);
+        };
+        let is_enough = match fast_path.originals.is_formatter_class(&formatter) {
+            true => options.writes_only_lines && !is_event(record),
+            false => attribute(intern!(py, "_extras")).is_none(),
+        };
+        if !is_enough || fast_path.needs_emit || options.redacted.is_some() {
+            return Ok(false);
+        }
+        let text = slf.call_method1(intern!(py, "format"), (record,))?;
+        let mut line = None;
+        if options.writes_lines {
+            let whole = text.add(slf.getattr(intern!(py, "terminator"))?)?;
+            line = Some(match attribute(intern!(py, "_encoding")) {
+                Some(_) => slf.call_method1(intern!(py, "_encoded"), (whole,))?,
+                None => whole,
+            });
+        }
+        let message = Message::Formatted { text: text.cast()?, is_line: true, line: line.as_ref() };
+        write(slf, record, message, false)?;
+        Ok(true)
     }
 
     /// Fails if the handler would show a record without a traceback to the application's code,
     /// other than its formatter.
     #[inline]
     pub(crate) fn style<'py>(slf: &Bound<'py, Self>) -> Result<Style<'py>, Obstacle<'py>> {
-        let FastPath { originals, needs_emit } =
-            slf.get().fast_path.get().ok_or(Obstacle::HandlerOption)?;
+        let fast_path = slf.get().fast_path.get().ok_or(Obstacle::HandlerOption)?;
         let handler = Object::of(slf.clone().into_any())?;
         if bypass::has_filters(&handler) {
             return Err(Obstacle::HandlerFilter);
         }
-        originals.check_messages(&handler)?;
-        if *needs_emit {
-            return Ok(Style::Emit(Obstacle::HandlerOption));
-        }
-        let formatter = handler.get(intern!(slf.py(), "formatter"))?;
-        let is_plain = formatter.is_none()
-            || Output::of(slf).is_ok_and(|output| !output.options().writes_lines)
-                && originals.is_plain(&formatter) == Some(true);
-        Ok(if is_plain { Style::Message } else { Style::Emit(Obstacle::Formatter) })
+        fast_path.style(&handler)
     }
 
     #[inline]
@@ -259,6 +308,24 @@ impl RecordHandler {
             None => Err(PyTypeError::new_err("the handler was not initialised")),
         }
     }
+}
+
+/// Returns whether a record may have an event dictionary of structlog, which `emit` unpacks.
+#[inline]
+fn is_event(record: &Bound<'_, PyAny>) -> bool {
+    record.getattr(intern!(record.py(), "msg")).is_ok_and(|it| it.is_instance_of::<PyDict>())
+}
+
+/// Returns whether a record with these `fields` has an exception or a stack.
+#[inline]
+fn has_trace(fields: &Bound<'_, PyDict>) -> PyResult<bool> {
+    let py = fields.py();
+    for name in [intern!(py, "exc_info"), intern!(py, "exc_text"), intern!(py, "stack_info")] {
+        if fields.get_item(name)?.is_some_and(|value| !value.is_none()) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Why a record was refused or altered, for the handler's `_report`.
@@ -315,13 +382,14 @@ impl<'a, 'py> Output<'a, 'py> {
     }
 
     /// Logs a record if its `level` is enabled. `describe` adds its attributes and returns its
-    /// message. `time` is in Unix nanoseconds.
+    /// message. `time` is in Unix nanoseconds, and `line` has the handler's translated format.
     #[inline]
     pub(crate) fn send(
         &self,
         level: i64,
         time: Option<u64>,
         source: Source<'_, 'py>,
+        line: Option<(&Format, Event<'_, 'py>)>,
         describe: impl FnOnce(&RecordOptions, &mut Attributes<'_>) -> PyResult<Content<'py>>,
     ) -> PyResult<Option<Problem<'py>>> {
         let py = self.handler.py();
@@ -335,12 +403,13 @@ impl<'a, 'py> Output<'a, 'py> {
         let options = Inlet::of(&client.core).options();
         let mut attributes = Attributes::new(&mut buffer, &mut defects, options.sends_types);
         let message = describe(options, &mut attributes)?;
+        let line = line.map(|(format, event)| format.line(py, event, &message)).transpose()?;
         let text = match &message {
             Content::Object(object) => Text::of(object)?,
             Content::Utf8(bytes) => Text::Borrowed(bytes),
         };
         let structured = Structured { fields: attributes.fields(), time, text: text.bytes() };
-        let written = logger.write(py, severity, None, (structured, source));
+        let written = logger.write(py, severity, None, (structured, source), line.as_ref());
         let (followed_in, process) = (&self.handler.get().followed_in, fork::generation());
         // Relaxed: a repeated call is harmless.
         if followed_in.load(Ordering::Relaxed) != process && written != Ok(false) {
@@ -397,8 +466,8 @@ enum Message<'a, 'py> {
         /// The bytes for files and streams.
         line: Option<&'a Bound<'py, PyAny>>,
     },
-    /// The record itself, on the fast path.
-    OfRecord(&'a Originals),
+    /// The record itself, on the fast path, with the handler's translated format.
+    OfRecord(&'a Originals, Option<&'a Format>),
 }
 
 /// Logs a `logging.LogRecord`. If `sends_extras` is `false`, its exception, `extra=` fields and
@@ -414,13 +483,16 @@ fn write<'py>(
     let fields = record.getattr(intern!(py, "__dict__"))?.cast_into::<PyDict>()?;
     let level = level_number(&fields)?;
     let source = Source::Record(&fields);
-    let problem = output.send(level, created(&fields), source, |options, attributes| {
+    let line = match message {
+        Message::OfRecord(_, format) => format.map(|format| (format, Event::Record(&fields))),
+        Message::Formatted { .. } => None,
+    };
+    let has_line = line.is_some() || matches!(message, Message::Formatted { line: Some(_), .. });
+    let problem = output.send(level, created(&fields), source, line, |options, attributes| {
         output.put_origin(&fields, level, attributes)?;
-        let is_only_line = options.writes_only_lines
-            && matches!(message, Message::Formatted { line: Some(_), .. });
-        if sends_extras && is_only_line {
+        if sends_extras && has_line && options.writes_only_lines {
             if options.redacted.is_some() {
-                put_secrets(&extras_of(&fields)?, options, attributes)?;
+                put_secrets_of_record(&fields, options, attributes)?;
             }
         } else if sends_extras {
             put_exception(record, &fields, message, attributes)?;
@@ -439,10 +511,10 @@ fn write<'py>(
         if let Message::Formatted { text, line: Some(line), .. } = message {
             attributes.put_line(Text::of(text)?.bytes(), Text::of(line)?.bytes());
         }
-        Ok(Content::Object(match message {
-            Message::Formatted { text, .. } => text.clone().into_any(),
-            Message::OfRecord(originals) => get_message(record, &fields, originals)?,
-        }))
+        match message {
+            Message::Formatted { text, .. } => Ok(Content::Object(text.clone().into_any())),
+            Message::OfRecord(originals, _) => get_message(record, &fields, originals),
+        }
     })?;
     if let Some(Problem { kind, error }) = problem {
         handler.call_method1(intern!(py, "_report"), (record, kind, error))?;
@@ -476,23 +548,28 @@ pub(crate) fn nanos(seconds: f64) -> Option<u64> {
     u64::try_from(nanos).ok().filter(|nanos| *nanos > 0)
 }
 
-/// Like `LogRecord.getMessage`, but skips the call if it would return `msg` unchanged.
+/// Like `LogRecord.getMessage`, but skips the call in the commonest cases.
 fn get_message<'py>(
     record: &Bound<'py, PyAny>,
     fields: &Bound<'py, PyDict>,
     originals: &Originals,
-) -> PyResult<Bound<'py, PyAny>> {
+) -> PyResult<Content<'py>> {
     let py = record.py();
     if record.get_type().is(&originals.record_class)
         && !fields.contains(intern!(py, "getMessage"))?
         && let Some(message) = fields.get_item(intern!(py, "msg"))?
         && message.is_exact_instance_of::<PyString>()
         && let Some(args) = fields.get_item(intern!(py, "args"))?
-        && (args.is_none() || args.cast::<PyTuple>().is_ok_and(|args| args.is_empty()))
     {
-        return Ok(message);
+        let arguments = args.cast_exact::<PyTuple>().ok();
+        if args.is_none() || arguments.is_some_and(|it| it.is_empty()) {
+            return Ok(Content::Object(message));
+        }
+        if let Some(text) = arguments.and_then(|it| percent::format(&message, it)) {
+            return Ok(Content::Utf8(text));
+        }
     }
-    record.call_method0(intern!(py, "getMessage"))
+    record.call_method0(intern!(py, "getMessage")).map(Content::Object)
 }
 
 /// Returns the record's format string if it has arguments.
@@ -513,14 +590,10 @@ fn put_exception<'py>(
     attributes: &mut Attributes<'_>,
 ) -> PyResult<()> {
     let py = record.py();
-    let mut is_there = false;
-    for name in [intern!(py, "exc_info"), intern!(py, "exc_text"), intern!(py, "stack_info")] {
-        is_there |= fields.get_item(name)?.is_some_and(|value| !value.is_none());
-    }
-    if is_there {
+    if has_trace(fields)? {
         let text = match message {
             Message::Formatted { text, .. } => Some(text),
-            Message::OfRecord(_) => None,
+            Message::OfRecord(..) => None,
         };
         let is_line = matches!(message, Message::Formatted { is_line: true, .. });
         let described = statics::import(py, "logdrive._exceptions")?
@@ -548,20 +621,29 @@ fn put_extras(fields: &Bound<'_, PyDict>, attributes: &mut Attributes<'_>) -> Py
     Ok(())
 }
 
-/// Returns a copy of a record's `fields` without those of a blank `LogRecord`.
-fn extras_of<'py>(fields: &Bound<'py, PyDict>) -> PyResult<Bound<'py, PyDict>> {
+/// Like [`put_secrets`], for the extras among a record's `fields`.
+fn put_secrets_of_record(
+    fields: &Bound<'_, PyDict>,
+    options: &RecordOptions,
+    attributes: &mut Attributes<'_>,
+) -> PyResult<()> {
+    let py = fields.py();
+    let (count, standard) = statics::get_or_create(&STANDARD, || find_standard_fields(py))?;
+    if fields.len() <= *count {
+        return Ok(());
+    }
     let extras = fields.copy()?;
-    for name in standard_fields(fields.py())? {
+    for name in standard.bind(py) {
         if extras.contains(&name)? {
             extras.del_item(name)?;
         }
     }
-    Ok(extras)
+    put_secrets(&extras, options, attributes)
 }
 
 /// Adds only the `entries` with a name in the `redact` option. No destination shows them, but the
 /// core removes their values from the formatter's line.
-fn put_secrets(
+pub(crate) fn put_secrets(
     entries: &Bound<'_, PyDict>,
     options: &RecordOptions,
     attributes: &mut Attributes<'_>,

@@ -9,12 +9,13 @@ use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
 
 /// The modules that log calls need. Imports fail once finalization has emptied `sys.modules`.
-const HELPERS: [&str; 8] = [
+const HELPERS: [&str; 9] = [
     "logging",
     "logdrive._accelerate",
     "logdrive._errors",
     "logdrive._exceptions",
     "logdrive._formatting",
+    "logdrive._requests",
     "logdrive._types",
     "logdrive._values",
     "logdrive._warnings",

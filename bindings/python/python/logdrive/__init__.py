@@ -9,10 +9,9 @@ Use `logdrive.Handler` with the `logging` module, `logdrive.structlog` with stru
 `logdrive.loguru` with loguru.
 """
 
-from typing import TYPE_CHECKING
-
 from logdrive import _backend  # noqa: F401 (must precede every import of _native)
-from logdrive._accelerate import accelerate
+from logdrive._accelerate import accelerate, why_not_accelerated
+from logdrive._basic_config import basicConfig
 from logdrive._client import Client
 from logdrive._errors import (
     ConfigurationError,
@@ -25,9 +24,12 @@ from logdrive._errors import (
 from logdrive._handler import Handler
 from logdrive._native import VERSION as __version__
 from logdrive._native import Logger
-from logdrive._types import DeliveryWarning, LoggedRecord
+from logdrive._types import DeliveryWarning
 
+# `typing` takes longer to import than all of logdrive.
+TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from logdrive._logged_record import LoggedRecord
     from logdrive._middleware import ASGIMiddleware, WSGIMiddleware, request_id
 
 __all__ = [
@@ -46,13 +48,23 @@ __all__ = [
     "WSGIMiddleware",
     "__version__",
     "accelerate",
+    "basicConfig",
     "request_id",
+    "why_not_accelerated",
 ]
 
 
 def __getattr__(name: str) -> object:
+    if name == "LoggedRecord":
+        from logdrive._logged_record import LoggedRecord
+
+        return LoggedRecord
     if name not in ("ASGIMiddleware", "WSGIMiddleware", "request_id"):
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     from logdrive import _middleware
 
     return getattr(_middleware, name)
+
+
+def __dir__() -> list[str]:
+    return sorted({*globals(), *__all__})

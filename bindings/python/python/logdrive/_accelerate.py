@@ -4,8 +4,16 @@ from __future__ import annotations
 
 import functools
 import logging
+import sys
+import warnings
 
-from logdrive import _native, _originals
+from logdrive import _native, _obstacles, _originals, _temporary
+from logdrive._types import DeliveryWarning
+
+_LEVELS = (logging.DEBUG, logging.INFO, logging.WARNING, logging.ERROR, logging.CRITICAL)
+
+_was_called = False
+_has_warned = False
 
 
 class RecordCollector:
@@ -23,15 +31,65 @@ class RecordCollector:
 
 
 def accelerate() -> None:
-    """Makes `logging` calls skip the `LogRecord` while only a `logdrive.Handler` would read it.
+    """Makes `logging` calls skip the `LogRecord` while only logdrive's handlers would read it.
 
     The records stay the same. A call takes the usual path whenever anything else could observe its
-    record, such as another handler, a filter or a record factory, even if that is added later.
+    record, such as another handler, a filter or a record factory, even if that is added later. If
+    that applies to all calls, it warns once.
     """
-    original = getattr(logging.Logger, "_log")
-    # Either this has run before, or another library has wrapped the method and sees every call.
-    if not _originals.is_original(original):
+    global _was_called
+    _was_called = True
+    original = getattr(logging.Logger, "_log", None)
+    # Otherwise this has run before, or another library has wrapped the method and sees every call.
+    if original is not None and _originals.is_original(original):
+        accelerator = _native.Accelerator(original, _originals.Bypass())
+        if accelerator is not original:
+            setattr(logging.Logger, "_log", functools.update_wrapper(accelerator, original))
+    warn_if_useless()
+
+
+def why_not_accelerated(logger: logging.Logger | str | None = None, level: int | None = None) -> str | None:
+    """Returns why the calls of a logger take the usual path, or None if they are accelerated.
+
+    The defaults are the root logger, and the lowest level that the logger has enabled. A call with
+    an exception or a stack always takes the usual path.
+    """
+    if logger is None or isinstance(logger, str):
+        logger = logging.getLogger(logger)
+    if level is None:
+        level = next(iter(_enabled_levels(logger)), logging.CRITICAL)
+    accelerator = vars(logging.Logger).get("_log")
+    if not _was_called or _originals.is_original(accelerator):
+        return "logdrive.accelerate() is not in effect"
+    if type(accelerator) is not _native.Accelerator:
+        return "`Logger._log` is patched"
+    return accelerator._obstacle(logger, level) if level in _LEVELS else "the level is not a standard one"
+
+
+def warn_if_useless() -> None:
+    """Warns once if some calls reach logdrive's handlers, and none of them is accelerated."""
+    global _has_warned
+    # Without the native module, a warning has said so.
+    if not _was_called or _has_warned or not isinstance(_native.Accelerator, type):
         return
-    accelerator = _native.Accelerator(original, _originals.Bypass())
-    if accelerator is not original:
-        setattr(logging.Logger, "_log", functools.update_wrapper(accelerator, original))
+    first = None
+    for logger in _temporary.loggers():
+        for level in _enabled_levels(logger):
+            if any(isinstance(it, _native.RecordHandler) for it in _obstacles.handlers_of(logger, level)):
+                reason = why_not_accelerated(logger, level)
+                if reason is None:
+                    return
+                first = first or f"For the logger `{logger.name}`, {reason}"
+    if first is None or _originals.is_original(vars(logging.Logger).get("_log")):
+        return
+    _has_warned = True
+    warning = DeliveryWarning(f"logdrive: accelerate() can take no call. {first}", "configuration")
+    try:
+        warnings.warn(warning, stacklevel=3)
+    except DeliveryWarning:
+        print(warning, file=sys.stderr)
+
+
+def _enabled_levels(logger: logging.Logger) -> list[int]:
+    lowest = logger.getEffectiveLevel()
+    return [level for level in _LEVELS if level >= lowest]

@@ -1,6 +1,5 @@
 """Selects the native module, or the console fallback if it cannot be loaded."""
 
-import importlib
 import sys
 import zipimport
 
@@ -15,7 +14,7 @@ def _reason(error: ImportError) -> str:
 
 def _select() -> None:
     try:
-        importlib.import_module("logdrive._native")
+        import logdrive._native  # noqa: F401
     except ImportError as error:
         if "subinterpreter" in str(error):
             raise

@@ -4,13 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from types import TracebackType
-from typing import Any, TypeVar
 
 from logdrive import _exit, _native, _warnings
 from logdrive._errors import UnavailableError
-from logdrive._types import DeliveryWarning, LoggedRecord
+from logdrive._types import DeliveryWarning
 
-_Self = TypeVar("_Self", bound="Client")
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any, TypeVar
+
+    from logdrive._logged_record import LoggedRecord
+
+    _Self = TypeVar("_Self", bound="Client")
+
 _Callback = Callable[[DeliveryWarning], object]
 _LEVELS = ("trace", "debug", "info", "warn", "error", "fatal")
 
@@ -76,6 +82,8 @@ class Client(_native.Client):
 
     def take_records(self) -> list[LoggedRecord]:
         """Removes and returns the records of a `memory://` client. Empty for other clients."""
+        from logdrive._logged_record import LoggedRecord
+
         records = self._take_records()
         return [LoggedRecord(level, topic, key, text, dict(pairs)) for level, topic, key, text, pairs in records]
 

@@ -10,7 +10,10 @@ from __future__ import annotations
 import logging
 import sys
 from collections.abc import Callable
-from typing import Any
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
 
 _Factory = Callable[..., logging.LogRecord]
 # The table is cleaned when it has grown by this many entries, or has doubled.

@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
-import copy
 import logging
 import sys
 from collections.abc import MutableMapping
-from typing import Any
+
+from logdrive import _formatting
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
 
 # structlog's own name, and the usual targets of its `EventRenamer`.
 _MESSAGE_NAMES = ("event", "message", "msg")
@@ -20,7 +24,7 @@ def unpacked(record: logging.LogRecord) -> logging.LogRecord:
     if not (isinstance(record.msg, dict) and hasattr(record, "_logger") and hasattr(record, "_name")):
         return record
     event = dict(record.msg)
-    record = copy.copy(record)
+    record = _formatting.copied(record)
     record.msg = pop_message(event)
     # `Logger.exception` sets the record's exception even if the call or a processor has removed the event's.
     exc_info = _exception(event.pop("exc_info", None), record)

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-import json
 import logging
 import sys
 import traceback
 from types import TracebackType
-from typing import Any, Optional, Union
 
 from logdrive import _formatting
 
-ExceptionInfo = tuple[Optional[type[BaseException]], Optional[BaseException], Optional[TracebackType]]
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
+
+ExceptionInfo = tuple[type[BaseException] | None, BaseException | None, TracebackType | None]
 
 
 def of_info(info: ExceptionInfo, text: str | None = None) -> dict[str, str]:
@@ -33,7 +35,7 @@ def described(kind: type[BaseException] | None, error: BaseException | None, tra
     }
 
 
-def of_argument(argument: Union[bool, BaseException, ExceptionInfo, None], text: str | None = None) -> dict[str, str]:
+def of_argument(argument: bool | BaseException | ExceptionInfo | None, text: str | None = None) -> dict[str, str]:
     """The attributes of what callers pass as `exc_info`: whether, an exception, or a triple."""
     if isinstance(argument, BaseException):
         return of_info((type(argument), argument, argument.__traceback__), text)
@@ -76,4 +78,13 @@ def _has(text: str, trace: str | None) -> bool:
     """Whether a text has the trace in it, as it is or as a string of JSON."""
     if not trace:
         return False
-    return trace in text or any(form in text for form in (json.dumps(trace)[1:-1], json.dumps(trace, ensure_ascii=False)[1:-1]))
+    if trace in text:
+        return True
+    if "\\n" not in text and "\n" in trace:
+        return False
+    try:
+        import json
+    except ImportError:
+        # The interpreter is shutting down.
+        return False
+    return any(json.dumps(trace, ensure_ascii=is_ascii)[1:-1] in text for is_ascii in (True, False))

@@ -16,11 +16,11 @@ import threading
 import weakref
 from collections.abc import Callable
 from types import ModuleType, TracebackType
-from typing import TYPE_CHECKING
 
 from logdrive import _native, _uvicorn
 from logdrive._interpreter import IS_SUBINTERPRETER
 
+TYPE_CHECKING = False
 if TYPE_CHECKING:
     from logdrive._client import Client
 

@@ -245,6 +245,9 @@ class RecordHandler:
     def _enable_fast_path(self, originals: object, needs_emit: bool) -> None:
         pass
 
+    def _send_quickly(self, record: logging.LogRecord) -> bool:
+        return False
+
     def _want_disabled(self, recorder: int, paths: int) -> None:
         pass
 

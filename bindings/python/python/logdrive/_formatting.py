@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import copy
 import logging
 import re
 from collections.abc import Callable, Mapping
@@ -10,20 +9,32 @@ from collections.abc import Callable, Mapping
 REDACTED = "[REDACTED]"
 # Holds the application's own level, if a record below it may have been passed on only for logdrive.
 OWN_LEVEL_FIELD = "_logdrive_own_level"
-STANDARD_FIELDS = {*vars(logging.LogRecord("", 0, "", 0, "", (), None)), "message", "asctime", "taskName"}
+BLANK_RECORD = logging.LogRecord("", 0, "", 0, "", (), None)
+STANDARD_FIELDS = {*vars(BLANK_RECORD), "message", "asctime", "taskName"}
 STANDARD_FIELDS.add(OWN_LEVEL_FIELD)
 
-_PLACEHOLDER = re.compile(r"%%|%\(([^)]*)\)[-#0 +.\d]*[hlL]?[a-zA-Z]")
+_PLACEHOLDER = r"%%|%\(([^)]*)\)[-#0 +.\d]*[hlL]?[a-zA-Z]"
 
 
 def redact_template(template: str, is_redacted: Callable[[str], bool]) -> str:
     """Replaces the `%(name)s` placeholders of redacted names."""
-    return _PLACEHOLDER.sub(lambda match: REDACTED if match[1] and is_redacted(match[1]) else match[0], template)
+    return re.sub(_PLACEHOLDER, lambda match: REDACTED if match[1] and is_redacted(match[1]) else match[0], template)
+
+
+def copied(record: logging.LogRecord) -> logging.LogRecord:
+    """Like `copy.copy`, which only a subclass needs."""
+    if type(record) is not type(BLANK_RECORD):
+        import copy
+
+        return copy.copy(record)
+    duplicate = object.__new__(type(record))
+    vars(duplicate).update(vars(record))
+    return duplicate
 
 
 def redact_record(record: logging.LogRecord, is_redacted: Callable[[str], bool]) -> logging.LogRecord:
     """Hides named arguments and extras from the formatter, in a copy: handlers share records."""
-    record = copy.copy(record)
+    record = copied(record)
     if record.args and isinstance(record.args, Mapping):
         record.msg = redact_template(str(record.msg), is_redacted)
     for name, value in vars(record).items():

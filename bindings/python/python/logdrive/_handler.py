@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
+import codecs
 import contextlib
-import copy
 import logging
 import sys
 from types import FrameType
-from typing import Any
 
-from logdrive import _events, _exit, _formatting, _levels, _native, _originals, _trace
+from logdrive import _accelerate, _events, _exit, _formatting, _levels, _native, _originals, _trace
 from logdrive._client import Client, SharedClient
 from logdrive._errors import Error
 from logdrive._interpreter import IS_SUBINTERPRETER
 from logdrive._native import Logger
 from logdrive._reports import Reports
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
 
 # `logging.shutdown` waits for one handler after the other, and blocks all logging meanwhile.
 _SHUTDOWN_TIMEOUT_SECONDS_MAX = 0.5
@@ -42,6 +45,8 @@ class Handler(_native.RecordHandler, logging.Handler):
     """
 
     terminator = "\n"
+    # Whether a plain formatter makes only the line of a file or stream, and not the message too.
+    _keeps_message = False
 
     def __init__(
         self,
@@ -58,6 +63,8 @@ class Handler(_native.RecordHandler, logging.Handler):
     ) -> None:
         self._own: SharedClient | None = None
         self._encoding = (encoding or "utf-8", errors or "backslashreplace") if encoding or errors else None
+        is_utf8 = codecs.lookup(encoding or "utf-8").name == "utf-8"
+        self._writes_utf8 = is_utf8 and errors in (None, "backslashreplace")
         self._byte_order_mark = "".encode(encoding or "utf-8")
         if target is None or isinstance(target, str):
             target = self._own = SharedClient(target, **options)
@@ -102,6 +109,9 @@ class Handler(_native.RecordHandler, logging.Handler):
     def _announce_formatter(self) -> None:
         if self.formatter or _originals.has_custom_format(self):
             self.target._expect_lines()
+            # The native module needs it for the first record, when an import may no longer work.
+            with contextlib.suppress(ImportError):
+                from logdrive import _translation  # noqa: F401
 
     def _encoded(self, line: str) -> str | bytes:
         """Returns a formatter's line in the handler's encoding. A byte order mark starts each file instead."""
@@ -119,7 +129,8 @@ class Handler(_native.RecordHandler, logging.Handler):
         try:
             if IS_SUBINTERPRETER:
                 _levels.poll()
-            self._send(record)
+            if not self._send_quickly(record):
+                self._send(record)
         except Exception:
             self.handleError(record)
 
@@ -134,6 +145,8 @@ class Handler(_native.RecordHandler, logging.Handler):
         sends_extras = not is_custom if self._extras is None else self._extras
         is_line = is_custom or not _originals.is_plain(self.formatter or _originals.default_formatter())
         line = self._encoded(text + self.terminator) if is_formatted and self._writes_lines else None
+        if self._keeps_message and is_formatted and not is_custom:
+            text, is_line = shown.message, False
         if self._thread_name:
             self._write(_with_thread(record, sends_extras), text, True, is_line, line)
         else:
@@ -197,6 +210,7 @@ class Handler(_native.RecordHandler, logging.Handler):
     def _follow_levels(self) -> None:
         self._has_records = True
         _levels.note_first_record()
+        _accelerate.warn_if_useless()
 
     def _report(self, record: logging.LogRecord, kind: str, error: Exception | str) -> None:
         """Of a record that was refused, or that did not travel as it was given."""
@@ -240,7 +254,7 @@ def _is_in_shutdown() -> bool:
 
 def _with_thread(record: logging.LogRecord, keeps_extras: bool) -> logging.LogRecord:
     """Returns a copy with the thread's name in `extra`, whose entries become attributes."""
-    record = copy.copy(record)
+    record = _formatting.copied(record)
     fields = vars(record)
     if not keeps_extras:
         for name in fields.keys() - _formatting.STANDARD_FIELDS:

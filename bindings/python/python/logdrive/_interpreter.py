@@ -4,7 +4,6 @@ Ending a subinterpreter that has a second thread crashes the process. Joining th
 too late: `_xxsubinterpreters` checks for threads before it runs any exit handler.
 """
 
-import importlib
 import sys
 
 
@@ -13,7 +12,7 @@ def _is_subinterpreter() -> bool:
         # The native module cannot be imported in one.
         return False
     try:
-        interpreters = importlib.import_module("_xxsubinterpreters")
+        interpreters = __import__("_xxsubinterpreters")
     except ImportError:
         return False
     return bool(interpreters.get_current() != interpreters.get_main())

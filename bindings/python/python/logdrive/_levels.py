@@ -19,7 +19,6 @@ import warnings
 import weakref
 from collections.abc import Callable
 from logging import root
-from typing import Any
 
 from logdrive import (
     _exit,
@@ -33,6 +32,10 @@ from logdrive import (
 )
 from logdrive._interpreter import IS_SUBINTERPRETER
 from logdrive._wanted import NUMBERS, OFF, Wanted, is_path, parse
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
 
 _INTERVAL_SECONDS = 0.25
 _UPDATE_WAIT_SECONDS_MAX = 0.25

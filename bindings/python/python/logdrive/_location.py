@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import sys
-from typing import Any
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
 
 
 def of_call(keywords: dict[str, Any] | None, origin: dict[str, Any] | None) -> dict[str, object]:

@@ -9,10 +9,13 @@ from __future__ import annotations
 import functools
 import sys
 from logging import DEBUG
-from typing import Any
 
 from logdrive import _native
 from logdrive._wanted import OFF, Wanted
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
 
 
 def apply(wanted: Wanted) -> str | None:

@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from logging import DEBUG, NOTSET, Logger, root
-from typing import Any
 
 from logdrive import _loguru_levels, _native, _temporary
 from logdrive._wanted import NUMBERS, OFF, is_path
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
 
 _REASONS_MAX = 8
 
@@ -67,7 +70,7 @@ def is_fed(handler: Any, level: int) -> bool:
     if is_wrapped(handler):
         # Without any record, it may be yet to be attached.
         return bool(handler._has_records) and any(_reaches_any(it, level, are_attached=False) for it in enabled)
-    return any(handler in _handlers_of(logger, level) for logger in enabled)
+    return any(handler in handlers_of(logger, level) for logger in enabled)
 
 
 def _of_thresholds(sources: list[Any], lowest: int) -> str | None:
@@ -79,7 +82,7 @@ def _of_thresholds(sources: list[Any], lowest: int) -> str | None:
     return "logging.disable hides it" if root.manager.disable >= lowest else None
 
 
-def _handlers_of(start: Logger, level: int) -> list[Any]:
+def handlers_of(start: Logger, level: int) -> list[Any]:
     """Returns the handlers that get a logger's records of this level."""
     found = []
     logger: Logger | None = None if start.disabled else start
@@ -90,7 +93,7 @@ def _handlers_of(start: Logger, level: int) -> list[Any]:
 
 
 def _reaches_any(logger: Logger, level: int, are_attached: bool) -> bool:
-    handlers = _handlers_of(logger, level)
+    handlers = handlers_of(logger, level)
     if are_attached:
         return any(isinstance(handler, _native.RecordHandler) for handler in handlers)
     return any(map(_may_wrap, handlers))

@@ -9,15 +9,15 @@ import sys
 import time
 from collections.abc import Callable
 from logging import Logger
-from types import FunctionType
+from types import BuiltinFunctionType, FunctionType
 
-from logdrive import _native
+from logdrive import _formatting, _native
 
-_FORMATTER_METHODS = ("format", "formatMessage", "formatException", "formatStack")
+FORMATTER_METHODS = ("format", "formatMessage", "formatException", "formatStack")
 # What turns a record into text, as paths from the `logging` module.
-_FORMATTING = (
+FORMATTING = (
     "Handler.format",
-    *(f"Formatter.{name}" for name in _FORMATTER_METHODS),
+    *(f"Formatter.{name}" for name in FORMATTER_METHODS),
     "PercentStyle.format",
     "PercentStyle._format",
 )
@@ -42,7 +42,7 @@ class Originals:
         self.of_handler = [("handle", handle), ("emit", emit), *methods(logging.Handler, "filter", "format")]
         self.of_locking = methods(logging.Handler, "acquire", "release")
         # What else sees every record, and what sees only those with a traceback.
-        of_messages = ("Handler.handle", "LogRecord.getMessage", *(path for path in _FORMATTING[1:] if path not in _TRACES))
+        of_messages = ("Handler.handle", "LogRecord.getMessage", *(path for path in FORMATTING[1:] if path not in _TRACES))
         self.of_messages = [attribute(path) for path in of_messages]
         self.of_traces = [attribute(path) for path in _TRACES]
         formatter = default_formatter()
@@ -50,7 +50,7 @@ class Originals:
         # The `__dict__` of the default formatter and its size, which a patched method increases.
         self.formatter_attributes = vars(formatter)
         self.formatter_attribute_count = len(vars(formatter))
-        self.style_class = logging.PercentStyle
+        self.formatter_class = type(formatter)
         self.record_class = logging.LogRecord
 
 
@@ -71,20 +71,25 @@ class Bypass:
         self.get_frame = sys._getframe
         # Whether `LogRecord` calls `time.time_ns` instead of `time.time`.
         self.has_nanosecond_clock = sys.version_info >= (3, 13)
+        # Whether it truncates `msecs`.
+        self.has_whole_milliseconds = sys.version_info >= (3, 12) or _formatting.BLANK_RECORD.msecs % 1 == 0
 
 
 def methods(owner: type, *names: str) -> list[tuple[str, object]]:
     """Returns the name and original function of each method."""
-    return [(name, _original(owner, name)) for name in names]
+    return [(name, known(owner, name)) for name in names]
 
 
 def attribute(path: str) -> Attribute:
     """Describes the original method at a path such as `Handler.handle`."""
     class_name, name = path.split(".")
     owner = getattr(logging, class_name)
-    # The dictionary behind the proxy. Reading it takes half the time of `getattr` on the class.
-    namespace = next((it for it in gc.get_referents(vars(owner)) if isinstance(it, dict)), {})
-    return namespace, sys.intern(name), _original(owner, name)
+    return namespace(owner), sys.intern(name), known(owner, name)
+
+
+def namespace(owner: type) -> dict[str, object]:
+    """Returns the dictionary behind `vars`. Reading it takes half the time of `getattr` on the class."""
+    return next((it for it in gc.get_referents(vars(owner)) if isinstance(it, dict)), {})
 
 
 def default_formatter() -> logging.Formatter:
@@ -121,14 +126,19 @@ def is_framework_code(formatter: logging.Formatter | None) -> bool:
     defaults = getattr(style, "_defaults", None) or {}
     return (
         all(is_original(getattr(method, "__func__", None)) for method in of_formatter + of_style)
-        and getattr(formatter.converter, "__self__", None) is time
+        and (not formatter.usesTime() or is_of_time(formatter.converter))
         and type(defaults) is dict
         and all(type(value) in _SCALARS for value in defaults.values())
     )
 
 
+def is_of_time(function: object) -> bool:
+    """Returns whether this is an original function of the module `time`."""
+    return type(function) is BuiltinFunctionType and function.__self__ is time
+
+
 def _is_standard_formatter(formatter: logging.Formatter) -> bool:
-    return type(formatter) is logging.Formatter and vars(formatter).keys().isdisjoint(_FORMATTER_METHODS)
+    return type(formatter) is logging.Formatter and vars(formatter).keys().isdisjoint(FORMATTER_METHODS)
 
 
 def is_original(method: object) -> bool:
@@ -136,7 +146,7 @@ def is_original(method: object) -> bool:
     return type(method) is FunctionType and method.__globals__ is vars(logging)
 
 
-def _original(owner: object, name: str) -> object:
+def known(owner: object, name: str) -> object:
     """Returns the original method, even if a patch is in force now that was not at import."""
     method = _KNOWN.get((owner, name)) or getattr(owner, name, None)
     if type(method) is _native.Accelerator:
@@ -146,9 +156,9 @@ def _original(owner: object, name: str) -> object:
 
 _KNOWN: dict[tuple[object, str], object] = {
     (owner, name): method
-    for owner in (Logger, logging.LoggerAdapter, logging.LogRecord, logging.NullHandler)
+    for owner in (Logger, logging.LoggerAdapter, logging.LogRecord, logging.NullHandler, logging)
     for name, method in vars(owner).items()
     if is_original(method)
 }
-_formatting_methods = operator.attrgetter(*_FORMATTING)
+_formatting_methods = operator.attrgetter(*FORMATTING)
 _AT_IMPORT = [method if is_original(method) else _UNKNOWN for method in _formatting_methods(logging)]

@@ -14,11 +14,14 @@ import sys
 from collections.abc import Callable, Mapping
 from logging import Logger, LoggerAdapter, LogRecord
 from types import FrameType, MethodType
-from typing import Any
 
 from logdrive import _native, _obstacles, _originals
 from logdrive._formatting import OWN_LEVEL_FIELD
 from logdrive._wanted import OFF
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
 
 # The class, name and level of each log method. The others call these.
 _METHODS = (

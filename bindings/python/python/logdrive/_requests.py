@@ -12,13 +12,16 @@ import threading
 import weakref
 from contextvars import ContextVar
 from types import CodeType
-from typing import Any
 
 from logdrive import _creation
 
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
+
 # A request's number or 0, its ID from the middleware, and the context variables that may hold an ID.
 # The latter are None if the number is final. Otherwise an ID comes before the number.
-Request = tuple[int, str | None, dict[str, Any] | None]
+Request = tuple[int, str | None, dict[str, object] | None]
 
 # The module and name of each signal that a framework sends before a request or task.
 _SIGNALS = (

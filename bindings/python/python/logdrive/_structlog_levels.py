@@ -8,9 +8,12 @@ from __future__ import annotations
 import sys
 from logging import DEBUG, NOTSET
 from types import FrameType, FunctionType
-from typing import Any
 
 from logdrive._wanted import OFF, Wanted
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
 
 _LEVELS = {"log": 0, "debug": 10, "info": 20, "msg": 20, "warning": 30, "warn": 30, "error": 40}
 

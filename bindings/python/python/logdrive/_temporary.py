@@ -10,9 +10,17 @@ from __future__ import annotations
 
 import weakref
 from logging import CRITICAL, NOTSET, Logger, root
-from typing import Any, final
 
 from logdrive import _originals
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any, final
+else:
+
+    def final(cls):
+        cls.__final__ = True
+        return cls
 
 
 class _Change:

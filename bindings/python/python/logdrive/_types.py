@@ -1,8 +1,6 @@
-"""Values that a client passes to the application."""
+"""The warning that a client passes to the application."""
 
 from __future__ import annotations
-
-from dataclasses import dataclass
 
 
 class DeliveryWarning(RuntimeWarning):
@@ -16,14 +14,3 @@ class DeliveryWarning(RuntimeWarning):
         super().__init__(message)
         self.kind = kind
         self.count = count
-
-
-@dataclass(frozen=True)
-class LoggedRecord:
-    """A record captured by a `memory://` client. `severity` is a name such as "INFO"."""
-
-    severity: str
-    topic: str
-    key: str | None
-    text: str
-    attributes: dict[str, str]

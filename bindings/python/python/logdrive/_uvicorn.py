@@ -7,22 +7,26 @@ termination.
 
 from __future__ import annotations
 
-import signal
 import sys
 from collections.abc import Callable
-from typing import Any
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
 
 
 class _Signal:
     """Stands in for the `signal` module, in `uvicorn.server` only."""
 
-    def __init__(self, flush: Callable[[], None]) -> None:
+    def __init__(self, signal: Any, flush: Callable[[], None]) -> None:
+        self._signal = signal
         self._flush = flush
 
     def __getattr__(self, name: str) -> Any:
-        return getattr(signal, name)
+        return getattr(self._signal, name)
 
     def raise_signal(self, number: int) -> None:
+        signal = self._signal
         try:
             if signal.getsignal(number) is signal.SIG_DFL:
                 self._flush()
@@ -33,5 +37,6 @@ class _Signal:
 def before_exit(flush: Callable[[], None]) -> None:
     """Calls `flush` before uvicorn terminates the process. Has no effect unless it is imported."""
     server = sys.modules.get("uvicorn.server")
-    if getattr(server, "signal", None) is signal:
-        setattr(server, "signal", _Signal(flush))
+    signal = getattr(server, "signal", None)
+    if signal is not None and signal is sys.modules.get("signal"):
+        setattr(server, "signal", _Signal(signal, flush))

@@ -7,16 +7,16 @@ object can be a mapping of its credentials, and iterating can consume a value or
 from __future__ import annotations
 
 import collections
-import datetime
-import decimal
-import functools
 import itertools
-import numbers
 import sys
 import types
 from collections.abc import Iterable
 
 from logdrive import _formatting
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:
+    from typing import Any
 
 # More members than fit in the largest record.
 _MEMBERS_MAX = 1 << 18
@@ -28,24 +28,30 @@ _STANDARD_REPRS = [
 _NAMED_TUPLE_REPR = getattr(collections.namedtuple("_Empty", ()).__repr__, "__code__", object())
 
 
-@functools.singledispatch
-def to_builtin(value: object) -> object:
+def to_builtin(value: Any) -> object:
     """Returns the equivalent built-in value, or `value` itself if there is none."""
-    kind = type(value)
+    kind = value.__class__
+    if issubclass(kind, _CONTAINERS):
+        return _container(value)
+    if issubclass(kind, bytearray):
+        return bytes(value)
+    if kind is types.MappingProxyType:
+        return dict(value)
+    if _is_a(kind, "datetime", "datetime"):
+        return value.isoformat()
+    if _is_a(kind, "decimal", "Decimal"):
+        # A string keeps the digits that a double would lose.
+        is_exact = value.is_finite() and sys.modules["decimal"].Decimal(repr(float(value))) == value
+        return float(value) if is_exact else value
+    if _is_a(kind, "numbers", "Real"):
+        return int(value) if _is_a(kind, "numbers", "Integral") else float(value)
     return bool(value) if kind.__module__ == "numpy" and kind.__name__ in ("bool", "bool_") else value
 
 
-@to_builtin.register(decimal.Decimal)
-def _decimal(value: decimal.Decimal) -> object:
-    # A string keeps the digits that a double would lose.
-    if value.is_finite() and decimal.Decimal(repr(float(value))) == value:
-        return float(value)
-    return value
-
-
-@to_builtin.register(datetime.datetime)
-def _datetime(value: datetime.datetime) -> str:
-    return value.isoformat()
+def _is_a(kind: type, module: str, name: str) -> bool:
+    """A module that is not imported has no instances. freezegun's replacement accepts the original's."""
+    base = getattr(sys.modules.get(module), name, None)
+    return isinstance(base, type) and issubclass(kind, base)
 
 
 def _container(value: Iterable[object]) -> object:
@@ -93,11 +99,3 @@ def without_query(request: object) -> object:
     start, separator, _ = text.partition("?")
     # The text ends with a quote and an angle bracket.
     return start + text[-2:] if separator else text
-
-
-for _kind in _CONTAINERS:
-    to_builtin.register(_kind, _container)
-to_builtin.register(numbers.Integral, int)
-to_builtin.register(numbers.Real, float)
-to_builtin.register(bytearray, bytes)
-to_builtin.register(types.MappingProxyType, dict)

@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 import collections
-import select
 import sys
 import warnings
-from typing import TYPE_CHECKING, Any
 
 from logdrive._types import DeliveryWarning
 
+TYPE_CHECKING = False
 if TYPE_CHECKING:
+    from typing import Any
+
     from logdrive._client import Client
 
 # As many as the core keeps delivering in the background.
@@ -43,6 +44,8 @@ def deliver_for_closed() -> None:
 
 def would_block() -> bool:
     """Returns whether standard error is full, like a pipe that nobody reads."""
+    import select
+
     # gevent's replacement would switch greenlets, possibly inside a finalizer.
     monkey = sys.modules.get("gevent.monkey")
     ready = monkey.get_original("select", "select") if monkey else select.select
