@@ -18,6 +18,7 @@ use crate::originals::Object;
 use crate::records::{self, Content, Output, Problem, RecordHandler};
 use crate::statics::{self, intern};
 use crate::style::Style;
+use crate::watch::Scrutiny;
 use crate::{percent, values};
 
 /// The descriptor that takes the place of `logging.Logger._log`.
@@ -229,7 +230,7 @@ impl Accelerator {
         self.bypass.check_making(logger)?;
         let mut readers = Readers { handlers: Vec::new(), needs_location: false, redacts: false };
         for handler in handlers {
-            let style = match RecordHandler::style(&handler)? {
+            let style = match RecordHandler::style(&handler, Scrutiny::Bytes)? {
                 Style::Emit(obstacle) => return Err(obstacle),
                 style => style,
             };
@@ -243,7 +244,7 @@ impl Accelerator {
             if output.client().is_closed() {
                 return Err(Obstacle::HandlerClosed);
             }
-            readers.needs_location |= calls::needs_location(&output, level);
+            readers.needs_location |= calls::needs_location(&output, handler.get().wanted(), level);
             readers.redacts |= output.options().redacted.is_some();
             readers.handlers.push((handler, style));
         }

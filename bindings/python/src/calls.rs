@@ -2,6 +2,7 @@
 
 use std::time::SystemTime;
 
+use logdrive_core::Severity;
 use logdrive_core::internals::client::Inlet;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
@@ -9,7 +10,7 @@ use pyo3::types::{PyDict, PyString};
 use crate::format::{Event, Format};
 use crate::logger::severity_from_number;
 use crate::origin::{Location, Source};
-use crate::records::{self, Content, Output, Problem};
+use crate::records::{self, Content, Output, Problem, Wanted};
 use crate::trace;
 
 /// What the handlers of a call have in common.
@@ -51,10 +52,18 @@ impl Moment {
 
 /// Returns whether `output` needs the source location of a call of this `level`.
 #[inline]
-pub(crate) fn needs_location(output: &Output<'_, '_>, level: i64) -> bool {
+pub(crate) fn needs_location(output: &Output<'_, '_>, wanted: Wanted, level: i64) -> bool {
     let core = &output.client().core;
+    let inlet = Inlet::of(core);
     let severity = severity_from_number(level);
-    output.sends_location() || core.is_enabled(severity) && Inlet::of(core).needs_origin(severity)
+    // The rate limit applies to all severities. Levels need a location only for a source file.
+    let depends_on_file = || {
+        inlet.needs_origin(Severity::Fatal)
+            || wanted.paths < Wanted::OFF
+            || inlet.levels().directives().lowest_of_paths().is_some()
+    };
+    output.sends_location()
+        || core.is_enabled(severity) && inlet.needs_origin(severity) && depends_on_file()
 }
 
 impl<'py> Call<'_, 'py> {

@@ -24,6 +24,7 @@ use crate::records::{self, Content, Output, RecordHandler};
 use crate::stand_ins;
 use crate::statics::intern;
 use crate::style::Style;
+use crate::watch::Scrutiny;
 
 /// The recorder skips a logger that the application has set above this level.
 const INFO: i64 = 20;
@@ -172,10 +173,7 @@ impl Hook {
         if let Err(obstacle) = self.capture.check_level_test(&adapters, &logger) {
             return self.capture.note(&logger, &obstacle).map(|()| None);
         }
-        let is_enabled_for = intern!(target.py(), "isEnabledFor");
-        if arguments.is_empty()
-            || logger.object.call_method1(is_enabled_for, (level,))?.is_truthy()?
-        {
+        if arguments.is_empty() || is_enabled(&logger, level)? {
             return Ok(None);
         }
         Ok(Some(Disabled { target, adapters, logger, level, arguments, keywords }))
@@ -265,7 +263,10 @@ impl Capture {
     fn is_disabled_globally(&self, call: &Disabled<'_, '_>) -> PyResult<bool> {
         let py = call.target.py();
         let manager = call.logger.object.getattr(intern!(py, "manager"))?;
-        Ok(manager.getattr(intern!(py, "disable"))?.extract::<i64>()? >= call.level)
+        // The public property takes several times as long.
+        let level = manager.getattr(intern!(py, "_disable"));
+        let level = level.or_else(|_| manager.getattr(intern!(py, "disable")))?;
+        Ok(level.extract::<i64>()? >= call.level)
     }
 
     /// Returns the handlers for which a temporary rule for the call's source file enables it, and
@@ -321,7 +322,7 @@ impl Capture {
         let arguments = &call.arguments[1..];
         let is_template = !arguments.is_empty() && message.is_exact_instance_of::<PyString>();
         for handler in handlers {
-            let style = RecordHandler::style(handler)?;
+            let style = RecordHandler::style(handler, Scrutiny::Masking)?;
             let output = Output::of(handler)?;
             let inlet = Inlet::of(&output.client().core);
             let text = stand_ins::message(&message, arguments, inlet.options().redacted.as_ref())?;
@@ -357,6 +358,18 @@ impl Capture {
             recorded.send(&output, format, || Ok(Content::Utf8(text)))?;
         }
         Ok(())
+    }
+}
+
+/// Returns the result of the original `isEnabledFor`, from its private cache if possible.
+#[inline]
+fn is_enabled(logger: &Object<'_>, level: i64) -> PyResult<bool> {
+    let py = logger.py();
+    let cache = logger.get(intern!(py, "_cache")).ok().and_then(|it| it.cast_into::<PyDict>().ok());
+    let cached = cache.map(|cache| cache.get_item(level)).transpose()?.flatten();
+    match cached {
+        Some(is_enabled) => is_enabled.is_truthy(),
+        None => logger.object.call_method1(intern!(py, "isEnabledFor"), (level,))?.is_truthy(),
     }
 }
 

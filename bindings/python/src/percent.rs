@@ -1,8 +1,6 @@
 //! The commonest cases of Python's `%` operator, without its temporary strings. It runs no Python
 //! code.
 
-use std::io::Write as _;
-
 use logdrive_core::internals::record::value::Value;
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
@@ -11,6 +9,9 @@ use crate::values::{common_scalar, prints_without_exponent};
 
 /// The expected size of a message.
 pub(crate) const MESSAGE_BYTES: usize = 128;
+/// Below this, the rounding error of a product is less than [`TIE_DISTANCE_MIN`].
+const SCALED_MAX: f64 = 1e12;
+const TIE_DISTANCE_MIN: f64 = 1e-3;
 
 /// A part of a template.
 pub(crate) enum Piece<'a> {
@@ -39,7 +40,12 @@ pub(crate) fn pieces(template: &[u8]) -> impl Iterator<Item = Piece<'_>> {
 fn first_piece(template: &[u8]) -> Option<(Piece<'_>, usize)> {
     let find = |wanted| template.iter().position(|byte| *byte == wanted);
     let end_of_format = |start: usize| {
-        let is_last = |byte: &u8| !b"-+ #0123456789.*hlL".contains(byte);
+        let is_last = |byte: &u8| {
+            !matches!(
+                byte,
+                b'0'..=b'9' | b'-' | b'+' | b' ' | b'#' | b'.' | b'*' | b'h' | b'l' | b'L'
+            )
+        };
         template[start..].iter().position(is_last).map_or(template.len(), |at| start + at + 1)
     };
     Some(match template {
@@ -88,15 +94,35 @@ pub(crate) fn push(out: &mut Vec<u8>, format: &[u8], value: &Bound<'_, PyAny>) -
         (b"%s" | b"%d", Some(Value::Signed(number))) => {
             out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes());
         }
+        (b"%s", Some(Value::Null)) => out.extend_from_slice(b"None"),
         (b"%s", Some(Value::Double(number))) if prints_without_exponent(number) => {
             out.extend_from_slice(ryu::Buffer::new().format_finite(number).as_bytes());
         }
-        ([b'%', b'.', digit @ b'0'..=b'9', b'f'], Some(Value::Double(number)))
-            if number.is_finite() =>
-        {
-            return write!(out, "{number:.*}", usize::from(digit - b'0')).is_ok();
+        ([b'%', b'.', digit @ b'1'..=b'6', b'f'], Some(Value::Double(number))) => {
+            return push_fixed(out, number, digit - b'0');
         }
         _ => return false,
     }
+    true
+}
+
+/// Appends a number with this many decimals, unless it is negative, large or nearly a tie.
+#[inline]
+fn push_fixed(out: &mut Vec<u8>, number: f64, decimals: u8) -> bool {
+    let unit = 10_u32.pow(decimals.into());
+    let scaled = number * f64::from(unit);
+    let whole = scaled as u64;
+    let fraction = scaled - whole as f64;
+    let is_clear = scaled < SCALED_MAX && (fraction - 0.5).abs() > TIE_DISTANCE_MIN;
+    if number.is_sign_negative() || !is_clear {
+        return false;
+    }
+    let rounded = whole + u64::from(fraction > 0.5);
+    let unit = u64::from(unit);
+    let mut digits = itoa::Buffer::new();
+    out.extend_from_slice(digits.format(rounded / unit).as_bytes());
+    out.push(b'.');
+    // The leading 1 keeps the zeros.
+    out.extend_from_slice(&digits.format(unit + rounded % unit).as_bytes()[1..]);
     true
 }

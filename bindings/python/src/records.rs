@@ -27,6 +27,7 @@ use crate::originals::{Object, Originals};
 use crate::statics::{self, intern};
 use crate::style::{FastPath, Style};
 use crate::text::{Defects, Text};
+use crate::watch::Scrutiny;
 use crate::{bypass, origin, percent, trace, values};
 
 static STANDARD: SetOnce<(usize, Py<PyFrozenSet>)> = SetOnce::new();
@@ -58,6 +59,9 @@ pub(crate) struct Wanted {
 }
 
 impl Wanted {
+    /// The level that stands for none.
+    pub(crate) const OFF: i64 = 1000;
+
     #[inline]
     pub(crate) fn lowest(self) -> i64 {
         self.recorder.min(self.paths)
@@ -79,8 +83,8 @@ impl RecordHandler {
         Self {
             target: RwLock::new(None),
             fast_path: OnceLock::new(),
-            recorder: AtomicI64::new(i64::MAX),
-            paths: AtomicI64::new(i64::MAX),
+            recorder: AtomicI64::new(Wanted::OFF),
+            paths: AtomicI64::new(Wanted::OFF),
             followed_in: AtomicU64::new(0),
         }
     }
@@ -218,7 +222,9 @@ impl RecordHandler {
     ) -> PyResult<bool> {
         let py = slf.py();
         let Some(fast_path) = slf.get().fast_path.get() else { return Ok(false) };
-        let Ok(style @ (Style::Message | Style::Line(_))) = fast_path.style(handler) else {
+        let Ok(style @ (Style::Message | Style::Line(_))) =
+            fast_path.style(handler, Scrutiny::Bytes)
+        else {
             return Ok(false);
         };
         let Ok(Object { attributes: fields, .. }) = Object::of(record.clone()) else {
@@ -283,13 +289,16 @@ impl RecordHandler {
     /// Fails if the handler would show a record without a traceback to the application's code,
     /// other than its formatter.
     #[inline]
-    pub(crate) fn style<'py>(slf: &Bound<'py, Self>) -> Result<Style<'py>, Obstacle<'py>> {
+    pub(crate) fn style<'py>(
+        slf: &Bound<'py, Self>,
+        scrutiny: Scrutiny,
+    ) -> Result<Style<'py>, Obstacle<'py>> {
         let fast_path = slf.get().fast_path.get().ok_or(Obstacle::HandlerOption)?;
         let handler = Object::of(slf.clone().into_any())?;
         if bypass::has_filters(&handler) {
             return Err(Obstacle::HandlerFilter);
         }
-        fast_path.style(&handler)
+        fast_path.style(&handler, scrutiny)
     }
 
     #[inline]

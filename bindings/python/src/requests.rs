@@ -9,14 +9,22 @@ use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
 
 use crate::origin::Source;
+use crate::statics::{self, intern};
 use crate::text::Text;
-use crate::{stand_ins, statics};
+use crate::{stand_ins, trace};
 
 /// The attribute that holds the ID which the middleware has given a request.
 pub(crate) const ID_NAME: &str = "request_id";
 
 static HAVE_IDS: AtomicBool = AtomicBool::new(false);
-static IDENTIFY: SetOnce<Py<PyAny>> = SetOnce::new();
+static HELPERS: SetOnce<Helpers> = SetOnce::new();
+
+/// Some functions of `logdrive._requests`.
+#[derive(FromPyObject)]
+struct Helpers {
+    identify: Py<PyAny>,
+    getters: [Py<PyAny>; 2],
+}
 
 /// The native form of `logdrive._requests.Request`.
 #[derive(Default, FromPyObject)]
@@ -36,14 +44,22 @@ pub(crate) fn have_ids() -> bool {
 
 impl<'py> Request<'py> {
     pub(crate) fn of(py: Python<'py>, source: Source<'_, 'py>) -> PyResult<Self> {
-        let record = match source {
-            Source::Record(fields) => Some(fields),
-            Source::Direct(_) | Source::Call { .. } => None,
-        };
-        let identify = statics::get_or_create(&IDENTIFY, || {
-            Ok(statics::import(py, "logdrive._requests")?.getattr("identify")?.unbind())
-        })?;
-        identify.bind(py).call1((record,))?.extract()
+        let load = || statics::import(py, "logdrive._requests")?.extract();
+        let Helpers { identify, getters } = statics::get_or_create(&HELPERS, load)?;
+        if let Source::Record(fields) = source {
+            return identify.bind(py).call1((fields,))?.extract();
+        }
+        // These shortcuts give what `identify` would, in a fraction of its time.
+        for get in getters {
+            if let Some(request) = get.bind(py).call0()?.extract()? {
+                return Ok(request);
+            }
+        }
+        let mut libraries = [intern!(py, "asyncio"), intern!(py, "greenlet")].into_iter();
+        match libraries.any(|name| trace::loaded_module(name).is_some()) {
+            true => identify.bind(py).call1((py.None(),))?.extract(),
+            false => Ok(Self(0, None, Some(PyDict::new(py)))),
+        }
     }
 
     /// Returns the ID that the middleware has given it.
@@ -66,7 +82,7 @@ impl<'py> Request<'py> {
             ids.extend(bound);
             put_ids(&mut ids, variables, false)?;
         }
-        let named = tag.in_request(ids.fields());
+        let named = if ids.fields().is_empty() { tag } else { tag.in_request(ids.fields()) };
         Ok(if named == tag && *number != 0 { tag.in_span(*number) } else { named })
     }
 }

@@ -8,6 +8,7 @@ use crate::format::Format;
 use crate::obstacle::Obstacle;
 use crate::originals::{Object, Originals};
 use crate::statics::{self, intern};
+use crate::watch::Scrutiny;
 
 /// After this many changes, a handler keeps to its formatter, which is cheaper than translating it.
 const TRANSLATIONS_MAX: usize = 64;
@@ -50,7 +51,11 @@ impl FastPath {
 
     /// Fails if a replaced method would see the record. Filters are the caller's concern.
     #[inline]
-    pub(crate) fn style<'py>(&self, handler: &Object<'py>) -> Result<Style<'py>, Obstacle<'py>> {
+    pub(crate) fn style<'py>(
+        &self,
+        handler: &Object<'py>,
+        scrutiny: Scrutiny,
+    ) -> Result<Style<'py>, Obstacle<'py>> {
         self.originals.check_messages(handler)?;
         if self.needs_emit {
             return Ok(Style::Emit(Obstacle::HandlerOption));
@@ -60,7 +65,7 @@ impl FastPath {
             return Ok(Style::Message);
         }
         let is_plain = self.originals.is_formatter_class(&formatter);
-        Ok(match is_plain.then(|| self.format(&handler.object, &formatter)).flatten() {
+        Ok(match is_plain.then(|| self.format(&handler.object, &formatter, scrutiny)).flatten() {
             None => Style::Emit(Obstacle::Formatter),
             Some(format) if format.obstacle.is_none() => Style::Line(format),
             Some(format) => Style::Emit(Obstacle::Untranslated(format)),
@@ -72,11 +77,12 @@ impl FastPath {
         &self,
         handler: &Bound<'_, PyAny>,
         formatter: &Bound<'_, PyAny>,
+        scrutiny: Scrutiny,
     ) -> Option<Arc<Format>> {
         let (latest, count) =
             self.translated.lock().unwrap_or_else(PoisonError::into_inner).clone();
         match latest {
-            Some(format) if format.watch.is_current(handler, formatter) => Some(format),
+            Some(format) if format.watch.is_current(handler, formatter, scrutiny) => Some(format),
             _ if count < TRANSLATIONS_MAX => self.translate(handler, count + 1),
             _ => None,
         }

@@ -7,6 +7,18 @@ use pyo3::types::{PyDict, PyString};
 use crate::statics::intern;
 
 type Pair = (Py<PyAny>, Py<PyAny>);
+/// A dictionary, a name, and its value unless it is missing.
+type Entry = (Py<PyDict>, Py<PyString>, Vec<Py<PyAny>>);
+
+/// Which changes a check must notice.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scrutiny {
+    /// All that affect a line.
+    Bytes,
+    /// Those that could hide a part of a record. It suffices for a disabled call, which follows a
+    /// change of the time zone or the like after the next enabled one.
+    Masking,
+}
 
 /// A part of `logdrive._translation.Translation`, which describes the fields.
 #[derive(FromPyObject)]
@@ -14,7 +26,8 @@ pub(crate) struct Watch {
     formatter: Py<PyAny>,
     terminator: Py<PyAny>,
     snapshots: Vec<(Py<PyDict>, Vec<Pair>)>,
-    entries: Vec<(Py<PyDict>, Py<PyString>, Vec<Py<PyAny>>)>,
+    methods: Vec<Entry>,
+    entries: Vec<Entry>,
     classes: Vec<Pair>,
 }
 
@@ -24,22 +37,23 @@ impl Watch {
         &self,
         handler: &Bound<'_, PyAny>,
         formatter: &Bound<'_, PyAny>,
+        scrutiny: Scrutiny,
     ) -> bool {
         let py = handler.py();
-        let has_entry =
-            |(entries, name, expected): &(Py<PyDict>, Py<PyString>, Vec<Py<PyAny>>)| match (
-                entries.bind(py).get_item(name),
-                expected.first(),
-            ) {
-                (Ok(Some(value)), Some(expected)) => value.is(expected),
-                (Ok(None), None) => true,
-                _ => false,
-            };
+        let has_entry = |(entries, name, expected): &Entry| match (
+            entries.bind(py).get_item(name),
+            expected.first(),
+        ) {
+            (Ok(Some(value)), Some(expected)) => value.is(expected),
+            (Ok(None), None) => true,
+            _ => false,
+        };
         formatter.is(&self.formatter)
             && handler.getattr(intern!(py, "terminator")).is_ok_and(|it| it.is(&self.terminator))
             && self.classes.iter().all(|(object, class)| object.bind(py).get_type().is(class))
             && self.snapshots.iter().all(|(entries, pairs)| has_pairs(entries.bind(py), pairs))
-            && self.entries.iter().all(has_entry)
+            && self.methods.iter().all(has_entry)
+            && (scrutiny == Scrutiny::Masking || self.entries.iter().all(has_entry))
     }
 }
 

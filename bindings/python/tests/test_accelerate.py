@@ -263,6 +263,8 @@ def log_everything(log):
     log.info("%d%s%s, %s", -(2**63), "grüße %d", 0, "")
     for template in ("%s%%", "%%%s", "%3d", "%r", "%x"):
         log.info(template, 10)
+    for number in (0.0, -0.0, 0.05, 0.25, 0.999, 2.675, 1.005, 1 / 3, -2.5, 999999.9999996, 1e20, float("nan"), 7):
+        log.info("%.1f %.2f %.6f %s", *[number] * 4)
     for argument in (True, None, 2.5, 2**64, Shouting("a"), "\udc80"):
         log.info("%s", argument)
     log.info("%(user)s", {"user": "ada"})

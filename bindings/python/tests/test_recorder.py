@@ -10,6 +10,7 @@ import logging
 import logging.handlers
 import pickle
 import queue
+import types
 import uuid
 from collections.abc import Callable, Iterator
 from typing import Any
@@ -206,6 +207,15 @@ def test_nothing_is_recorded_without_a_private_name_of_logging(make: Callable[..
         del vars(logging)[name]
         app.log.debug("card")
     assert app.recorded() == [] and app.clauses()
+
+
+def test_the_private_caches_of_logging_are_only_shortcuts(make: Callable[..., App]) -> None:
+    app = make()
+    app.log.manager = types.SimpleNamespace(disable=0)
+    app.log._cache = collections.UserDict()
+    app.log.debug("recorded")
+    assert [record.text for record in app.recorded()] == ["recorded"]
+    app.log.manager = logging.root.manager
 
 
 def test_an_unrecorded_logger_causes_one_warning(make: Callable[..., App], tmp_path: Any) -> None:

@@ -38,6 +38,8 @@ middleware_code: set[CodeType] = set()
 _announced: ContextVar[Request | None] = ContextVar("logdrive_announced", default=None)
 # A context is inherited, so this also names the task or thread that it was set for.
 _implied: ContextVar[tuple[weakref.ref[Any] | int, Request]] = ContextVar("logdrive_task", default=(0, _UNKNOWN))
+# The native module calls these itself.
+getters = (of_middleware.get, _announced.get)
 _numbers = itertools.count(1)
 _connected: set[str] = set()
 _modules = sys.modules
@@ -57,9 +59,12 @@ def identify(record: dict[str, Any] | None) -> Request:
     request = of_middleware.get() or _announced.get()
     if request is not None:
         return request
+    if "asyncio" not in _modules and "greenlet" not in _modules:
+        # Each of the libraries below imports one of them.
+        return _UNKNOWN
     if "asgiref.sync" in _modules and (request := _of_asgiref()):
         return request
-    request = _of_task() if "asyncio" in _modules or "greenlet" in _modules else _UNKNOWN
+    request = _of_task()
     if "structlog.contextvars" in _modules or "asgi_correlation_id" in _modules:
         return request[0], None, _variables()
     return request

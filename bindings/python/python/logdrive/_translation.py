@@ -71,6 +71,8 @@ class Translation:
         # Dictionaries with all their values, and single entries. A missing entry has no value.
         self.snapshots: list[tuple[dict[Any, Any], list[tuple[Any, Any]]]] = []
         self.entries: list[tuple[dict[str, Any], str, tuple[Any, ...]]] = []
+        # The entries that see a whole record, apart from those that the handler checks itself.
+        self.methods: list[tuple[dict[str, Any], str, tuple[Any, ...]]] = []
         # Each object whose class matters, with that class.
         self.classes: list[tuple[object, type]] = []
         # The constant texts before, between and after the fields.
@@ -127,7 +129,7 @@ class Translation:
         if type(style) is logging.StrFormatStyle:
             return _of_braces(style._fmt)
         self._watch(style._tpl, "substitute", "pattern")
-        if type(style._tpl) is not string.Template:
+        if type(style._tpl) is not string.Template or "substitute" in vars(style._tpl) or not _is_of_string(style._tpl):
             raise _Untranslatable(_CHANGED)
         return _of_template(style._tpl)
 
@@ -153,26 +155,27 @@ class Translation:
         self.classes.append((owner, type(owner)))
         self._watch_all(vars(owner))
         for name in names:
-            # The handler's own check covers most methods.
-            if not any(f"{base.__name__}.{name}" in _originals.FORMATTING for base in type(owner).__mro__[:1]):
-                self._watch_inherited(type(owner), name)
-
-    def _watch_inherited(self, owner: type, name: str) -> None:
-        for base in owner.__mro__[:-1]:
-            self._watch_entries(_originals.namespace(base), name)
-            if name in vars(base):
-                return
+            for base in type(owner).__mro__[:-1]:
+                if f"{base.__name__}.{name}" not in _originals.FORMATTING:
+                    watched = self.entries if name in ("usesTime", "formatTime") else self.methods
+                    watched.append(_entry(_originals.namespace(base), name))
+                if name in vars(base):
+                    break
 
     def _watch_all(self, entries: dict[Any, Any]) -> None:
         self.snapshots.append((entries, list(entries.items())))
 
     def _watch_entries(self, entries: dict[str, Any], *names: str) -> None:
-        self.entries += [(entries, sys.intern(name), (entries[name],) if name in entries else ()) for name in names]
+        self.entries += [_entry(entries, name) for name in names]
 
     def _watch_function(self, module: object, name: str, original: object) -> None:
         self._watch_entries(vars(module), name)
         if getattr(module, name) is not original:
             raise _Untranslatable(f"`logging.{name}` is patched")
+
+
+def _entry(entries: dict[str, Any], name: str) -> tuple[dict[str, Any], str, tuple[Any, ...]]:
+    return entries, sys.intern(name), (entries[name],) if name in entries else ()
 
 
 def _of_percent(pattern: str) -> Iterator[str | Field]:
@@ -236,23 +239,19 @@ def _of_template(template: string.Template) -> Iterator[str | Field]:
     yield template.template[end:]
 
 
+def _is_of_string(template: string.Template) -> bool:
+    return getattr(type(template).substitute, "__globals__", None) is vars(string)
+
+
 def _source_of(name: str) -> tuple[str, Any]:
     return _SOURCES.get(name) or ("record" if name in _formatting.STANDARD_FIELDS else "extra", None)
 
 
-@functools.lru_cache(_CACHED_PATHS_MAX)
-def _file_name(path: str) -> str:
-    return os.path.basename(path)
-
-
-@functools.lru_cache(_CACHED_PATHS_MAX)
 def _module(path: str) -> str:
     return os.path.splitext(os.path.basename(path))[0]
 
 
-@functools.lru_cache(1)
-def _process_id(process_number: int) -> int:
-    return os.getpid()
+_process_id: Callable[[int], int] = functools.lru_cache(1)(lambda _process_number: os.getpid())
 
 
 def _process() -> int | None:
@@ -283,10 +282,11 @@ _SOURCES: dict[str, tuple[str, Any]] = {
     "msecs": ("milliseconds", None),
     "name": ("logger", None),
     "levelno": ("level", None),
-    "levelname": ("level", _GET_LEVEL_NAME),
+    # Only the standard levels get here, and the dictionary is much faster than the function.
+    "levelname": ("level", getattr(getattr(logging, "_levelToName", None), "get", _GET_LEVEL_NAME)),
     "pathname": ("file", None),
-    "filename": ("file", _file_name),
-    "module": ("file", _module),
+    "filename": ("file", functools.lru_cache(_CACHED_PATHS_MAX)(os.path.basename)),
+    "module": ("file", functools.lru_cache(_CACHED_PATHS_MAX)(_module)),
     "lineno": ("line", None),
     "funcName": ("function", None),
     "process": ("nothing", _process),

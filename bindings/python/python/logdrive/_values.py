@@ -37,21 +37,19 @@ def to_builtin(value: Any) -> object:
         return bytes(value)
     if kind is types.MappingProxyType:
         return dict(value)
-    if _is_a(kind, "datetime", "datetime"):
+    # By name, so that their modules need not be imported.
+    bases = [(base.__module__, base.__name__) for base in kind.__mro__]
+    if ("datetime", "datetime") in bases:
         return value.isoformat()
-    if _is_a(kind, "decimal", "Decimal"):
+    if ("decimal", "Decimal") in bases:
         # A string keeps the digits that a double would lose.
-        is_exact = value.is_finite() and sys.modules["decimal"].Decimal(repr(float(value))) == value
+        decimal = kind.__mro__[bases.index(("decimal", "Decimal"))]
+        is_exact = value.is_finite() and decimal(repr(float(value))) == value
         return float(value) if is_exact else value
-    if _is_a(kind, "numbers", "Real"):
-        return int(value) if _is_a(kind, "numbers", "Integral") else float(value)
+    numbers = sys.modules.get("numbers")
+    if numbers is not None and issubclass(kind, numbers.Real):
+        return int(value) if issubclass(kind, numbers.Integral) else float(value)
     return bool(value) if kind.__module__ == "numpy" and kind.__name__ in ("bool", "bool_") else value
-
-
-def _is_a(kind: type, module: str, name: str) -> bool:
-    """A module that is not imported has no instances. freezegun's replacement accepts the original's."""
-    base = getattr(sys.modules.get(module), name, None)
-    return isinstance(base, type) and issubclass(kind, base)
 
 
 def _container(value: Iterable[object]) -> object:
