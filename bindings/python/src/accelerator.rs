@@ -181,7 +181,8 @@ impl Accelerator {
         let Some(given) = Arguments::parse(&level, &message, &arguments, keywords) else {
             return Ok(false);
         };
-        let Ok(logger) = Object::of(logger.clone()) else { return Ok(false) };
+        let Ok(mut logger) = Object::of(logger.clone()) else { return Ok(false) };
+        self.bypass.examine(&mut logger);
         let Ok(readers) = self.readers(&logger, given.level) else { return Ok(false) };
         let Ok(logger_name) = &logger.get(intern!(py, "name")) else { return Ok(false) };
         // `emit` hides named arguments.
@@ -229,8 +230,8 @@ impl Accelerator {
         self.bypass.check_dispatch(logger)?;
         self.bypass.check_making(logger)?;
         let mut readers = Readers { handlers: Vec::new(), needs_location: false, redacts: false };
-        for handler in handlers {
-            let style = match RecordHandler::style(&handler, Scrutiny::Bytes)? {
+        for reader in handlers {
+            let style = match reader.style(Scrutiny::Bytes)? {
                 Style::Emit(obstacle) => return Err(obstacle),
                 style => style,
             };
@@ -240,6 +241,7 @@ impl Accelerator {
                 }
                 readers.needs_location |= format.shows_location();
             }
+            let handler = reader.handler;
             let output = Output::of(&handler).map_err(|_| Obstacle::Unusual)?;
             if output.client().is_closed() {
                 return Err(Obstacle::HandlerClosed);

@@ -9,7 +9,7 @@ use pyo3::types::{PyBool, PyDict, PyFloat, PyInt, PyList, PyString};
 use crate::calls::Moment;
 use crate::obstacle::Obstacle;
 use crate::originals::{Attribute, Methods, Object};
-use crate::records::RecordHandler;
+use crate::records::Reader;
 use crate::statics::intern;
 use crate::trace;
 
@@ -23,6 +23,7 @@ pub(crate) struct Bypass {
     of_dispatch: Methods,
     log_method: Methods,
     find_caller: Methods,
+    logger_attribute_count: usize,
     of_null_handler: Methods,
     null_handler_class: Py<PyAny>,
     record_class: Py<PyAny>,
@@ -34,19 +35,30 @@ pub(crate) struct Bypass {
 }
 
 impl Bypass {
+    /// Notes whether `logger` is bare, which saves a lookup for each of its methods.
+    #[inline]
+    pub(crate) fn examine(&self, logger: &mut Object<'_>) {
+        let has_manager = || logger.get(intern!(logger.py(), "manager")).is_ok();
+        logger.is_bare = match logger.attributes.len().checked_sub(self.logger_attribute_count) {
+            Some(0) => true,
+            Some(1) => has_manager(),
+            _ => false,
+        };
+    }
+
     /// Returns the handlers of a record of this `level` from `logger`, if all are logdrive's.
     #[inline]
     pub(crate) fn readers<'py>(
         &self,
         logger: &Object<'py>,
         level: i64,
-    ) -> Result<Vec<Bound<'py, RecordHandler>>, Obstacle<'py>> {
-        let mut readers = Vec::new();
+    ) -> Result<Vec<Reader<'py>>, Obstacle<'py>> {
+        let mut readers = Vec::with_capacity(1);
         visit_handlers(logger, level, |handler| {
-            if let Ok(ours) = handler.object.cast::<RecordHandler>() {
-                readers.push(ours.clone());
-            } else if !self.is_null_handler(&handler) {
-                return Err(Obstacle::OtherHandler(handler.object));
+            match Reader::of(handler) {
+                Ok(ours) => readers.push(ours),
+                Err(other) if self.is_null_handler(&other) => {}
+                Err(other) => return Err(Obstacle::OtherHandler(other.object)),
             }
             Ok(())
         })?;
@@ -168,7 +180,8 @@ pub(crate) fn visit_handlers<'py>(
     mut visit: impl FnMut(Object<'py>) -> Result<(), Obstacle<'py>>,
 ) -> Result<(), Obstacle<'py>> {
     let py = logger.py();
-    let mut logger = logger.clone();
+    let mut logger = logger;
+    let mut ancestor;
     for _ in 0..ANCESTORS_MAX {
         let handlers = logger.get(intern!(py, "handlers"))?;
         for handler in handlers.cast_exact::<PyList>().map_err(|_| Obstacle::Unusual)? {
@@ -178,10 +191,11 @@ pub(crate) fn visit_handlers<'py>(
             }
         }
         let parent = logger.get(intern!(py, "parent"))?;
-        if parent.is_none() || !flag(&logger, intern!(py, "propagate"))? {
+        if parent.is_none() || !flag(logger, intern!(py, "propagate"))? {
             return Ok(());
         }
-        logger = Object::of(parent)?;
+        ancestor = Object::of(parent)?;
+        logger = &ancestor;
     }
     Err(Obstacle::Unusual)
 }

@@ -20,7 +20,7 @@ use crate::logger::severity_from_number;
 use crate::obstacle::Obstacle;
 use crate::origin::{self, Location};
 use crate::originals::{Methods, Object};
-use crate::records::{self, Content, Output, RecordHandler};
+use crate::records::{self, Content, Output, Reader};
 use crate::stand_ins;
 use crate::statics::intern;
 use crate::style::Style;
@@ -46,6 +46,7 @@ pub(crate) struct Hook {
 #[derive(FromPyObject)]
 struct Capture {
     bypass: Bypass,
+    root: Py<PyAny>,
     level_check: Methods,
     adapter_class: Py<PyType>,
     adapter_level_check: Methods,
@@ -197,6 +198,7 @@ impl Capture {
             let inner = Object::of(current.get(intern!(py, "logger"))?)?;
             adapters.push(std::mem::replace(&mut current, inner));
         }
+        self.bypass.examine(&mut current);
         Ok((adapters, current))
     }
 
@@ -237,8 +239,10 @@ impl Capture {
             return Ok(());
         }
         let (ruled, mut recording) = self.split_by_rule(call, handlers)?;
-        recording.retain(|handler| call.level >= handler.get().wanted().recorder);
-        if !recording.is_empty() && is_silenced(logger)? {
+        recording.retain(|it| call.level >= it.handler.get().wanted().recorder);
+        let name =
+            logger.get(intern!(py, "name"))?.cast_into_exact().map_err(|_| Obstacle::Unusual)?;
+        if !recording.is_empty() && (name == UNSAFE_LOGGER || self.is_silenced(logger)?) {
             recording.clear();
         }
         if ruled.is_empty() && recording.is_empty() {
@@ -252,10 +256,41 @@ impl Capture {
         if !ruled.is_empty() {
             let arguments = PyTuple::new(py, call.arguments)?;
             let caller = self.caller(call)?;
+            let ruled = Vec::from_iter(ruled.into_iter().map(|reader| reader.handler));
             let arguments = (call.target, ruled, call.level, arguments, call.keywords, caller);
             self.pass_on.bind(py).call1(arguments)?;
         }
-        if recording.is_empty() { Ok(()) } else { self.record(call, &recording) }
+        if recording.is_empty() { Ok(()) } else { self.record(call, &name, &recording) }
+    }
+
+    /// Returns whether the application has set a logger other than the root above INFO.
+    #[inline]
+    fn is_silenced<'py>(&self, logger: &Object<'py>) -> Result<bool, Obstacle<'py>> {
+        let py = logger.py();
+        let mut logger = logger;
+        let mut ancestor;
+        for _ in 0..ANCESTORS_MAX {
+            if logger.object.is(&self.root) {
+                return Ok(false);
+            }
+            let mut level = logger.get(intern!(py, "level"))?;
+            if !level.is_exact_instance_of::<PyInt>() {
+                // A temporary level has the application's.
+                let own = Object::of(level.clone()).and_then(|it| it.get(intern!(py, "own")));
+                level = own.unwrap_or(level);
+            }
+            let level = bypass::number(&level)?;
+            if level != 0 {
+                return Ok(level > INFO);
+            }
+            let parent = logger.get(intern!(py, "parent"))?;
+            if parent.is_none() || parent.is(&self.root) {
+                return Ok(false);
+            }
+            ancestor = Object::of(parent)?;
+            logger = &ancestor;
+        }
+        Err(Obstacle::Unusual)
     }
 
     /// Returns whether `logging.disable` applies.
@@ -277,15 +312,15 @@ impl Capture {
         call: &Disabled<'_, 'py>,
         handlers: Handlers<'py>,
     ) -> Result<(Handlers<'py>, Handlers<'py>), Failure<'py>> {
-        if handlers.iter().all(|handler| call.level < handler.get().wanted().paths) {
+        if handlers.iter().all(|it| call.level < it.handler.get().wanted().paths) {
             return Ok((Vec::new(), handlers));
         }
         let location = Location::of(&self.caller(call)?)?;
         let name = call.logger.get(intern!(call.target.py(), "name"))?;
         let logger = name.cast::<PyString>().map_or(&[][..], origin::bytes);
         let severity = severity_from_number(call.level);
-        Ok(handlers.into_iter().partition(|handler| {
-            Output::of(handler).is_ok_and(|output| {
+        Ok(handlers.into_iter().partition(|reader| {
+            Output::of(&reader.handler).is_ok_and(|output| {
                 let levels = Inlet::of(&output.client().core).levels();
                 let enables =
                     |file| levels.override_enables(severity, Origin { logger, module: b"", file });
@@ -307,22 +342,20 @@ impl Capture {
     fn record<'py>(
         &self,
         call: &Disabled<'_, 'py>,
-        handlers: &[Bound<'py, RecordHandler>],
+        logger_name: &Bound<'py, PyString>,
+        handlers: &[Reader<'py>],
     ) -> Result<(), Failure<'py>> {
         let py = call.target.py();
         self.bypass.check_making(&call.logger)?;
         for adapter in &call.adapters {
             self.of_adapter.check(adapter).map_err(Obstacle::AdapterMethod)?;
         }
-        let logger_name = &call.logger.get(intern!(py, "name"))?;
-        if !logger_name.is_exact_instance_of::<PyString>() {
-            return Err(Obstacle::Unusual.into());
-        }
         let (message, extra) = call.message_and_extra()?;
         let arguments = &call.arguments[1..];
         let is_template = !arguments.is_empty() && message.is_exact_instance_of::<PyString>();
-        for handler in handlers {
-            let style = RecordHandler::style(handler, Scrutiny::Masking)?;
+        for reader in handlers {
+            let style = reader.style(Scrutiny::Masking)?;
+            let handler = &reader.handler;
             let output = Output::of(handler)?;
             let inlet = Inlet::of(&output.client().core);
             let text = stand_ins::message(&message, arguments, inlet.options().redacted.as_ref())?;
@@ -373,7 +406,7 @@ fn is_enabled(logger: &Object<'_>, level: i64) -> PyResult<bool> {
     }
 }
 
-type Handlers<'py> = Vec<Bound<'py, RecordHandler>>;
+type Handlers<'py> = Vec<Reader<'py>>;
 
 /// Returns logdrive's handlers that want disabled calls of this level, and any handler before one
 /// of them that has a filter.
@@ -381,49 +414,22 @@ type Handlers<'py> = Vec<Bound<'py, RecordHandler>>;
 fn wanting_handlers<'py>(
     call: &Disabled<'_, 'py>,
 ) -> Result<(Handlers<'py>, Option<Bound<'py, PyAny>>), Obstacle<'py>> {
-    let mut wanting = Vec::new();
+    let mut wanting = Vec::with_capacity(1);
     let mut filtering = None;
     let mut earlier_filter = None;
     bypass::visit_handlers(&call.logger, call.level, |handler| {
-        match handler.object.cast::<RecordHandler>() {
-            Ok(ours) if call.level >= ours.get().wanted().lowest() => {
-                wanting.push(ours.clone());
+        match Reader::of(handler) {
+            Ok(ours) if call.level >= ours.handler.get().wanted().lowest() => {
+                wanting.push(ours);
                 earlier_filter.clone_from(&filtering);
             }
-            _ if bypass::has_filters(&handler) => filtering = Some(handler.object),
-            _ => {}
+            Ok(ours) if ours.has_filters() => filtering = Some(ours.handler.into_any()),
+            Err(other) if bypass::has_filters(&other) => filtering = Some(other.object),
+            Ok(_) | Err(_) => {}
         }
         Ok(())
     })?;
     Ok((wanting, earlier_filter))
-}
-
-/// Returns whether the recorder must skip a logger, as one that the application has set above INFO.
-#[inline]
-fn is_silenced<'py>(logger: &Object<'py>) -> Result<bool, Obstacle<'py>> {
-    let py = logger.py();
-    let name = logger.get(intern!(py, "name"))?;
-    if name.cast::<PyString>().is_ok_and(|name| name == UNSAFE_LOGGER) {
-        return Ok(true);
-    }
-    let mut logger = logger.clone();
-    for _ in 0..ANCESTORS_MAX {
-        let parent = logger.get(intern!(py, "parent"))?;
-        if parent.is_none() {
-            return Ok(false);
-        }
-        let mut level = logger.get(intern!(py, "level"))?;
-        if !level.is_exact_instance_of::<PyInt>() {
-            // A temporary level has the application's.
-            let own = Object::of(level.clone()).and_then(|it| it.get(intern!(py, "own")));
-            level = own.unwrap_or(level);
-        }
-        match bypass::number(&level)? {
-            0 => logger = Object::of(parent)?,
-            level => return Ok(level > INFO),
-        }
-    }
-    Err(Obstacle::Unusual)
 }
 
 impl<'py> Disabled<'_, 'py> {

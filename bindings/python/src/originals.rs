@@ -15,13 +15,16 @@ use crate::statics::intern;
 pub(crate) struct Object<'py> {
     pub(crate) object: Bound<'py, PyAny>,
     pub(crate) attributes: Bound<'py, PyDict>,
+    /// Whether it is known to have only the attributes that it was created with, and so no methods
+    /// of its own.
+    pub(crate) is_bare: bool,
 }
 
 impl<'py> Object<'py> {
     #[inline]
     pub(crate) fn of(object: Bound<'py, PyAny>) -> Result<Self, Obstacle<'py>> {
         let attributes = attributes_of(&object).ok_or(Obstacle::Unusual)?;
-        Ok(Self { object, attributes })
+        Ok(Self { object, attributes, is_bare: false })
     }
 
     #[inline]
@@ -49,7 +52,8 @@ impl Methods {
     pub(crate) fn check<'py>(&self, object: &Object<'py>) -> Result<(), Bound<'py, PyString>> {
         let class = object.object.get_type();
         for (name, original) in &self.0 {
-            if object.attributes.contains(name).unwrap_or(true) || !has(&class, name, original) {
+            let is_own = !object.is_bare && object.attributes.contains(name).unwrap_or(true);
+            if is_own || !has(&class, name, original) {
                 return Err(name.bind(object.py()).clone());
             }
         }
@@ -79,8 +83,10 @@ impl Attribute {
 /// The native form of `logdrive._originals.Originals`, which describes the fields.
 #[derive(FromPyObject)]
 pub(crate) struct Originals {
+    pub(crate) handler_attribute_count: usize,
     of_handler: Methods,
     of_locking: Methods,
+    base_handle: Attribute,
     of_messages: Vec<Attribute>,
     of_traces: Vec<Attribute>,
     default_formatter: Attribute,
@@ -91,12 +97,20 @@ pub(crate) struct Originals {
 }
 
 impl Originals {
-    /// Returns whether `handler` and the `logging` module have the original methods for locks and
-    /// tracebacks.
     #[inline]
-    pub(crate) fn keep_the_rest(&self, handler: &Object<'_>) -> bool {
+    pub(crate) fn has_original_lock(&self, handler: &Object<'_>) -> bool {
         self.of_locking.check(handler).is_ok()
-            && self.of_traces.iter().all(|attribute| attribute.is_in_place(handler.py()))
+    }
+
+    /// Returns whether `logging` has the original methods for tracebacks and stacks.
+    pub(crate) fn has_original_traces(&self, py: Python<'_>) -> bool {
+        self.of_traces.iter().all(|attribute| attribute.is_in_place(py))
+    }
+
+    /// Returns whether `handler` has the original methods, whatever its formatter does.
+    #[inline]
+    pub(crate) fn has_original_handling(&self, handler: &Object<'_>) -> bool {
+        self.of_handler.check(handler).is_ok() && self.base_handle.is_in_place(handler.py())
     }
 
     /// Checks the methods that see a record without a traceback.
@@ -104,7 +118,8 @@ impl Originals {
     pub(crate) fn check_messages<'py>(&self, handler: &Object<'py>) -> Result<(), Obstacle<'py>> {
         let py = handler.py();
         self.of_handler.check(handler).map_err(Obstacle::HandlerMethod)?;
-        let are_in_place = self.default_formatter.is_in_place(py)
+        let are_in_place = self.base_handle.is_in_place(py)
+            && self.default_formatter.is_in_place(py)
             && self.formatter_attributes.bind(py).len() == self.formatter_attribute_count
             && self.of_messages.iter().all(|attribute| attribute.is_in_place(py));
         if are_in_place { Ok(()) } else { Err(Obstacle::Formatting) }

@@ -68,6 +68,47 @@ impl Wanted {
     }
 }
 
+/// One of logdrive's handlers, with its `__dict__`.
+pub(crate) struct Reader<'py> {
+    pub(crate) handler: Bound<'py, RecordHandler>,
+    object: Object<'py>,
+}
+
+impl<'py> Reader<'py> {
+    /// Returns any other handler as it is.
+    #[inline]
+    pub(crate) fn of(mut object: Object<'py>) -> Result<Self, Object<'py>> {
+        let Ok(handler) = object.object.cast::<RecordHandler>().cloned() else {
+            return Err(object);
+        };
+        let fast_path = handler.get().fast_path.get();
+        object.is_bare = fast_path
+            .is_some_and(|it| it.originals.handler_attribute_count == object.attributes.len());
+        Ok(Self { handler, object })
+    }
+
+    #[inline]
+    fn of_handler(handler: &Bound<'py, RecordHandler>) -> Option<Self> {
+        Self::of(Object::of(handler.clone().into_any()).ok()?).ok()
+    }
+
+    #[inline]
+    pub(crate) fn has_filters(&self) -> bool {
+        bypass::has_filters(&self.object)
+    }
+
+    /// Fails if the handler would show a record without a traceback to the application's code.
+    /// Before a [`Style::Emit`], the caller must still check the formatter's methods.
+    #[inline]
+    pub(crate) fn style(&self, scrutiny: Scrutiny) -> Result<Style<'py>, Obstacle<'py>> {
+        let fast_path = self.handler.get().fast_path.get().ok_or(Obstacle::HandlerOption)?;
+        if self.has_filters() {
+            return Err(Obstacle::HandlerFilter);
+        }
+        fast_path.style(&self.object, scrutiny)
+    }
+}
+
 struct Target {
     logger: Py<Logger>,
     sends_location: bool,
@@ -127,9 +168,8 @@ impl RecordHandler {
     ) -> PyResult<Bound<'py, PyAny>> {
         forced_unwind::park_instead();
         let py = slf.py();
-        let handler = Object::of(slf.clone().into_any()).ok();
-        let sent = match handler.filter(|handler| Self::can_skip_handle(slf, handler)) {
-            Some(handler) => Self::send_natively(slf, &handler, record),
+        let sent = match Reader::of_handler(slf) {
+            Some(Reader { object, .. }) => Self::handle_natively(slf, &object, record),
             None => Ok(false),
         };
         match sent {
@@ -146,7 +186,9 @@ impl RecordHandler {
     /// The usual cases of `Handler.emit`. Returns False, and has no effect, in any other.
     fn _send_quickly<'py>(slf: &Bound<'py, Self>, record: &Bound<'py, PyAny>) -> PyResult<bool> {
         forced_unwind::park_instead();
-        let Ok(handler) = Object::of(slf.clone().into_any()) else { return Ok(false) };
+        let Some(Reader { object: handler, .. }) = Reader::of_handler(slf) else {
+            return Ok(false);
+        };
         Ok(Self::send_natively(slf, &handler, record)? || Self::send_line(slf, &handler, record)?)
     }
 
@@ -163,7 +205,13 @@ impl RecordHandler {
         line: Option<&Bound<'_, PyAny>>,
     ) -> PyResult<()> {
         forced_unwind::park_instead();
-        write(slf, record, Message::Formatted { text, is_line, line }, sends_extras)
+        write(
+            slf,
+            record,
+            &fields_of(record)?,
+            Message::Formatted { text, is_line, line },
+            sends_extras,
+        )
     }
 
     /// Sends an event that has no `LogRecord`. `fields` are named as in one. Returns the arguments
@@ -205,12 +253,30 @@ impl RecordHandler {
 }
 
 impl RecordHandler {
-    /// Returns whether `logging.Handler.handle` would only call `emit`.
+    /// Does what `logging.Handler.handle` and `emit` would, if they are the original ones. Returns
+    /// `false` if they are needed.
     #[inline]
-    fn can_skip_handle(slf: &Bound<'_, Self>, handler: &Object<'_>) -> bool {
-        let fast_path = slf.get().fast_path.get();
-        !bypass::has_filters(handler)
-            && fast_path.is_some_and(|it| it.originals.keep_the_rest(handler))
+    fn handle_natively<'py>(
+        slf: &Bound<'py, Self>,
+        handler: &Object<'py>,
+        record: &Bound<'py, PyAny>,
+    ) -> PyResult<bool> {
+        let py = slf.py();
+        let Some(FastPath { originals, .. }) = slf.get().fast_path.get() else { return Ok(false) };
+        if bypass::has_filters(handler) || !originals.has_original_lock(handler) {
+            return Ok(false);
+        }
+        if Self::send_natively(slf, handler, record)? {
+            return Ok(true);
+        }
+        let lock = handler.get(intern!(py, "lock")).ok().filter(|lock| !lock.is_none());
+        let Some(lock) = lock.filter(|_| originals.has_original_handling(handler)) else {
+            return Ok(false);
+        };
+        lock.call_method0(intern!(py, "acquire"))?;
+        let sent = Self::send_line(slf, handler, record);
+        lock.call_method0(intern!(py, "release"))?;
+        sent
     }
 
     /// Sends a record without calling a formatter. Returns `false` if that is not possible.
@@ -240,12 +306,12 @@ impl RecordHandler {
         let hides = Output::of(slf)?.options().redacted.is_some() && !(is_plain && is_positional());
         let needs_formatter = match style.format() {
             Some(format) => !is_plain || has_trace(&fields)? || !format.has_fields(&fields),
-            None => has_trace(&fields)? && !originals.keep_the_rest(handler),
+            None => has_trace(&fields)? && !originals.has_original_traces(py),
         };
         if hides || needs_formatter || is_event(record) {
             return Ok(false);
         }
-        write(slf, record, Message::OfRecord(originals, style.format()), true)?;
+        write(slf, record, &fields, Message::OfRecord(originals, style.format()), true)?;
         Ok(true)
     }
 
@@ -282,23 +348,8 @@ impl RecordHandler {
             });
         }
         let message = Message::Formatted { text: text.cast()?, is_line: true, line: line.as_ref() };
-        write(slf, record, message, false)?;
+        write(slf, record, &fields_of(record)?, message, false)?;
         Ok(true)
-    }
-
-    /// Fails if the handler would show a record without a traceback to the application's code,
-    /// other than its formatter.
-    #[inline]
-    pub(crate) fn style<'py>(
-        slf: &Bound<'py, Self>,
-        scrutiny: Scrutiny,
-    ) -> Result<Style<'py>, Obstacle<'py>> {
-        let fast_path = slf.get().fast_path.get().ok_or(Obstacle::HandlerOption)?;
-        let handler = Object::of(slf.clone().into_any())?;
-        if bypass::has_filters(&handler) {
-            return Err(Obstacle::HandlerFilter);
-        }
-        fast_path.style(&handler, scrutiny)
     }
 
     #[inline]
@@ -484,36 +535,36 @@ enum Message<'a, 'py> {
 fn write<'py>(
     handler: &Bound<'py, RecordHandler>,
     record: &Bound<'py, PyAny>,
+    fields: &Bound<'py, PyDict>,
     message: Message<'_, 'py>,
     sends_extras: bool,
 ) -> PyResult<()> {
     let py = record.py();
     let output = Output::reopened(handler)?;
-    let fields = record.getattr(intern!(py, "__dict__"))?.cast_into::<PyDict>()?;
-    let level = level_number(&fields)?;
-    let source = Source::Record(&fields);
+    let level = level_number(fields)?;
+    let source = Source::Record(fields);
     let line = match message {
-        Message::OfRecord(_, format) => format.map(|format| (format, Event::Record(&fields))),
+        Message::OfRecord(_, format) => format.map(|format| (format, Event::Record(fields))),
         Message::Formatted { .. } => None,
     };
     let has_line = line.is_some() || matches!(message, Message::Formatted { line: Some(_), .. });
-    let problem = output.send(level, created(&fields), source, line, |options, attributes| {
-        output.put_origin(&fields, level, attributes)?;
+    let problem = output.send(level, created(fields), source, line, |options, attributes| {
+        output.put_origin(fields, level, attributes)?;
         if sends_extras && has_line && options.writes_only_lines {
             if options.redacted.is_some() {
-                put_secrets_of_record(&fields, options, attributes)?;
+                put_secrets_of_record(fields, options, attributes)?;
             }
         } else if sends_extras {
-            put_exception(record, &fields, message, attributes)?;
-            put_extras(&fields, attributes)?;
+            put_exception(record, fields, message, attributes)?;
+            put_extras(fields, attributes)?;
             if options.sends_templates
-                && let Some(template) = template(&fields)?
+                && let Some(template) = template(fields)?
             {
                 attributes.put(b"template", &template)?;
             }
         }
         if options.sends_types
-            && let Some(span) = trace::of_record(&fields)?
+            && let Some(span) = trace::of_record(fields)?
         {
             attributes.put_span(&span);
         }
@@ -522,13 +573,17 @@ fn write<'py>(
         }
         match message {
             Message::Formatted { text, .. } => Ok(Content::Object(text.clone().into_any())),
-            Message::OfRecord(originals, _) => get_message(record, &fields, originals),
+            Message::OfRecord(originals, _) => get_message(record, fields, originals),
         }
     })?;
     if let Some(Problem { kind, error }) = problem {
         handler.call_method1(intern!(py, "_report"), (record, kind, error))?;
     }
     Ok(())
+}
+
+fn fields_of<'py>(record: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyDict>> {
+    Ok(record.getattr(intern!(record.py(), "__dict__"))?.cast_into()?)
 }
 
 /// Returns whether a severity expresses this level of `logging` exactly.

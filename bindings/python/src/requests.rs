@@ -19,11 +19,12 @@ pub(crate) const ID_NAME: &str = "request_id";
 static HAVE_IDS: AtomicBool = AtomicBool::new(false);
 static HELPERS: SetOnce<Helpers> = SetOnce::new();
 
-/// Some functions of `logdrive._requests`.
+/// Some variables of `logdrive._requests`.
 #[derive(FromPyObject)]
 struct Helpers {
     identify: Py<PyAny>,
     getters: [Py<PyAny>; 2],
+    no_variables: Py<PyDict>,
 }
 
 /// The native form of `logdrive._requests.Request`.
@@ -45,7 +46,7 @@ pub(crate) fn have_ids() -> bool {
 impl<'py> Request<'py> {
     pub(crate) fn of(py: Python<'py>, source: Source<'_, 'py>) -> PyResult<Self> {
         let load = || statics::import(py, "logdrive._requests")?.extract();
-        let Helpers { identify, getters } = statics::get_or_create(&HELPERS, load)?;
+        let Helpers { identify, getters, no_variables } = statics::get_or_create(&HELPERS, load)?;
         if let Source::Record(fields) = source {
             return identify.bind(py).call1((fields,))?.extract();
         }
@@ -58,7 +59,7 @@ impl<'py> Request<'py> {
         let mut libraries = [intern!(py, "asyncio"), intern!(py, "greenlet")].into_iter();
         match libraries.any(|name| trace::loaded_module(name).is_some()) {
             true => identify.bind(py).call1((py.None(),))?.extract(),
-            false => Ok(Self(0, None, Some(PyDict::new(py)))),
+            false => Ok(Self(0, None, Some(no_variables.bind(py).clone()))),
         }
     }
 
@@ -76,14 +77,17 @@ impl<'py> Request<'py> {
         bound: Fields<'_>,
     ) -> PyResult<Tag> {
         let Self(number, _, variables) = self;
-        let mut ids = FieldsBuf::default();
-        if let Some(variables) = variables {
-            fields.map_or(Ok(()), |fields| put_ids(&mut ids, fields, true))?;
-            ids.extend(bound);
-            put_ids(&mut ids, variables, false)?;
+        let numbered = if *number == 0 { tag } else { tag.in_span(*number) };
+        let Some(variables) = variables else { return Ok(numbered) };
+        if fields.is_none() && bound.is_empty() && variables.is_empty() {
+            return Ok(numbered);
         }
-        let named = if ids.fields().is_empty() { tag } else { tag.in_request(ids.fields()) };
-        Ok(if named == tag && *number != 0 { tag.in_span(*number) } else { named })
+        let mut ids = FieldsBuf::default();
+        fields.map_or(Ok(()), |fields| put_ids(&mut ids, fields, true))?;
+        ids.extend(bound);
+        put_ids(&mut ids, variables, false)?;
+        let named = tag.in_request(ids.fields());
+        Ok(if named == tag { numbered } else { named })
     }
 }
 

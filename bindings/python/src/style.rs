@@ -56,16 +56,18 @@ impl FastPath {
         handler: &Object<'py>,
         scrutiny: Scrutiny,
     ) -> Result<Style<'py>, Obstacle<'py>> {
+        let formatter = handler.get(intern!(handler.py(), "formatter"))?;
+        if !formatter.is_none() && !self.originals.is_formatter_class(&formatter) {
+            return Err(Obstacle::Formatter);
+        }
         self.originals.check_messages(handler)?;
         if self.needs_emit {
             return Ok(Style::Emit(Obstacle::HandlerOption));
         }
-        let formatter = handler.get(intern!(handler.py(), "formatter"))?;
         if formatter.is_none() {
             return Ok(Style::Message);
         }
-        let is_plain = self.originals.is_formatter_class(&formatter);
-        Ok(match is_plain.then(|| self.format(&handler.object, &formatter, scrutiny)).flatten() {
+        Ok(match self.format(&handler.object, &formatter, scrutiny) {
             None => Style::Emit(Obstacle::Formatter),
             Some(format) if format.obstacle.is_none() => Style::Line(format),
             Some(format) => Style::Emit(Obstacle::Untranslated(format)),

@@ -90,7 +90,7 @@ class Handler(_native.RecordHandler, logging.Handler):
         self._has_records = False
         if not self._has_late_mixin() and _originals.is_plain(_originals.default_formatter()):
             needs_emit = extras is False or thread_name or IS_SUBINTERPRETER
-            self._enable_fast_path(_originals.Originals(_HANDLE, _EMIT), needs_emit)
+            self._enable_fast_path(_originals.Originals(self, _HANDLE, _EMIT), needs_emit)
         _levels.register(self)
         if target._sends_types:
             _trace.capture_at_creation()

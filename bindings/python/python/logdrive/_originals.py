@@ -21,6 +21,7 @@ FORMATTING = (
     "PercentStyle.format",
     "PercentStyle._format",
 )
+_HANDLER_METHODS = ("handle", "emit", "filter", "format", "acquire", "release")
 _TRACES = ("Formatter.formatException", "Formatter.formatStack")
 _STYLES = (logging.PercentStyle, logging.StrFormatStyle, logging.StringTemplateStyle)
 _SCALARS = (str, int, float, bool, type(None))
@@ -34,15 +35,18 @@ Attribute = tuple[dict[str, object], str, object]
 class Originals:
     """What the native `handle` skips. It takes its fast path only while all of it is unchanged.
 
-    The arguments are the handler's original methods.
+    The arguments are a new handler and its original methods.
     """
 
-    def __init__(self, handle: Callable[..., object], emit: Callable[..., None]) -> None:
+    def __init__(self, handler: logging.Handler, handle: Callable[..., object], emit: Callable[..., None]) -> None:
+        # While its `__dict__` has this size, it has no method there.
+        self.handler_attribute_count = 0 if any(name in vars(handler) for name in _HANDLER_METHODS) else len(vars(handler))
         # The name and function of each method of the handler that sees a record, and of the others.
         self.of_handler = [("handle", handle), ("emit", emit), *methods(logging.Handler, "filter", "format")]
         self.of_locking = methods(logging.Handler, "acquire", "release")
+        self.base_handle = attribute("Handler.handle")
         # What else sees every record, and what sees only those with a traceback.
-        of_messages = ("Handler.handle", "LogRecord.getMessage", *(path for path in FORMATTING[1:] if path not in _TRACES))
+        of_messages = ("LogRecord.getMessage", *(path for path in FORMATTING[1:] if path not in _TRACES))
         self.of_messages = [attribute(path) for path in of_messages]
         self.of_traces = [attribute(path) for path in _TRACES]
         formatter = default_formatter()
@@ -63,6 +67,8 @@ class Bypass:
         self.of_dispatch = methods(Logger, "handle", "callHandlers")
         self.log_method = methods(Logger, "_log")
         self.find_caller = methods(Logger, "findCaller")
+        # The size of the `__dict__` of a logger that has no method there, not counting `manager`.
+        self.logger_attribute_count = _LOGGER_ATTRIBUTE_COUNT
         self.of_null_handler = methods(logging.NullHandler, "handle")
         self.null_handler_class = logging.NullHandler
         self.record_class = logging.LogRecord
@@ -154,6 +160,7 @@ def known(owner: object, name: str) -> object:
     return method if is_original(method) else _UNKNOWN
 
 
+_LOGGER_ATTRIBUTE_COUNT = len(vars(logging.root).keys() & {"filters", "name", "level", "parent", "propagate", "handlers", "disabled", "_cache"})
 _KNOWN: dict[tuple[object, str], object] = {
     (owner, name): method
     for owner in (Logger, logging.LoggerAdapter, logging.LogRecord, logging.NullHandler, logging)

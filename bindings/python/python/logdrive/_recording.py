@@ -12,7 +12,7 @@ from __future__ import annotations
 import functools
 import sys
 from collections.abc import Callable, Mapping
-from logging import Logger, LoggerAdapter, LogRecord
+from logging import Logger, LoggerAdapter, LogRecord, root
 from types import FrameType, MethodType
 
 from logdrive import _native, _obstacles, _originals
@@ -50,6 +50,7 @@ class Capture:
 
     def __init__(self) -> None:
         self.bypass = _originals.Bypass()
+        self.root = root
         self.level_check = _originals.methods(Logger, "isEnabledFor")
         self.adapter_class = LoggerAdapter
         self.adapter_level_check = _originals.methods(LoggerAdapter, "isEnabledFor")

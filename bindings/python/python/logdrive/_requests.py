@@ -29,8 +29,8 @@ _SIGNALS = (
     ("flask.signals", "request_started"),
     ("celery.signals", "task_prerun"),
 )
-_NO_VARIABLES: dict[str, Any] = {}
-_UNKNOWN: Request = (0, None, _NO_VARIABLES)
+no_variables: dict[str, Any] = {}
+_UNKNOWN: Request = (0, None, no_variables)
 
 of_middleware: ContextVar[Request | None] = ContextVar("logdrive_request", default=None)
 # The functions of the middleware that have the variable `request`.
@@ -64,7 +64,16 @@ def identify(record: dict[str, Any] | None) -> Request:
         return _UNKNOWN
     if "asgiref.sync" in _modules and (request := _of_asgiref()):
         return request
-    request = _of_task()
+    # Each greenlet has a context of its own, and so has each job that an event loop gives to a thread.
+    try:
+        asyncio = _modules["asyncio"]
+        loop = asyncio._get_running_loop()
+        task = loop and asyncio.current_task(loop)
+    except (AttributeError, KeyError):
+        task = None
+    owner, request = _implied.get()
+    if owner != _get_ident() if task is None else isinstance(owner, int) or owner() is not task:
+        request = _imply(task)
     if "structlog.contextvars" in _modules or "asgi_correlation_id" in _modules:
         return request[0], None, _variables()
     return request
@@ -80,7 +89,7 @@ def _of_record(record: dict[str, Any]) -> Request | None:
     if record.get("exc_info") and (is_foreign or of_middleware.get() is None):
         request = _of_exception(record["exc_info"])
     if request is None and is_foreign:
-        return abs(hash((thread, record.get("taskName")))), None, _NO_VARIABLES
+        return abs(hash((thread, record.get("taskName")))), None, no_variables
     return request
 
 
@@ -105,24 +114,11 @@ def _of_asgiref() -> Request | None:
     return request
 
 
-def _of_task() -> Request:
-    """Each greenlet has a context of its own, and so has each job that an event loop gives to a thread."""
-    try:
-        asyncio = _modules["asyncio"]
-        loop = asyncio._get_running_loop()
-        task = None if loop is None else asyncio.current_task(loop)
-    except (AttributeError, KeyError):
-        task = None
-    owner, request = _implied.get()
-    if task is None:
-        thread = _get_ident()
-        if owner == thread:
-            return request
-        if thread == _MAIN_THREAD and "greenlet" not in _modules:
-            return _UNKNOWN
-    elif not isinstance(owner, int) and owner() is task:
-        return request
-    request = (next(_numbers), None, _NO_VARIABLES)
+def _imply(task: object) -> Request:
+    """Makes a request of this task, or else of the current thread in its current context."""
+    thread = _get_ident()
+    is_plain = task is None and thread == _MAIN_THREAD and "greenlet" not in _modules
+    request: Request = _UNKNOWN if is_plain else (next(_numbers), None, no_variables)
     _implied.set((thread if task is None else weakref.ref(task), request))
     return request
 
