@@ -49,7 +49,7 @@ final class Dispatch {
     // Not every wrapper shows its appenders.
     boolean isHidden = loggers().stream().noneMatch(this::reaches);
     Predicate<LoggerConfig> mayReach = logger -> isHidden || reaches(logger);
-    LoggerContext context = configuration.getLoggerContext();
+    LoggerContext context = Contexts.of(configuration);
     boolean isCurrent = context != null && context.getConfiguration() == configuration;
     return loggers().stream().anyMatch(it -> level.isMoreSpecificThan(it.getLevel()) && mayReach.test(it))
         || isCurrent && context.getLoggers().stream().anyMatch(it -> level.isMoreSpecificThan(it.getLevel()) && mayReach.test(it.get()));

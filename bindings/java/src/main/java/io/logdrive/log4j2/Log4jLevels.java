@@ -36,7 +36,7 @@ final class Log4jLevels extends FrameworkLevels {
   protected Collection<String> loggerNames(Object context) {
     Configuration configuration = (Configuration) context;
     List<String> names = new ArrayList<>(configuration.getLoggers().keySet());
-    LoggerContext owner = configuration.getLoggerContext();
+    LoggerContext owner = Contexts.of(configuration);
     if (owner != null) {
       owner.getLoggers().forEach(logger -> names.add(logger.getName()));
     }

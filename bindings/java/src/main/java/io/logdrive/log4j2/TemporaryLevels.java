@@ -70,7 +70,7 @@ final class TemporaryLevels extends SavedLevels<LoggerConfig, Level> implements 
 
   @Override
   public String override(Map<String, String> rules, boolean mayRaise, boolean isNew) {
-    LoggerContext context = configuration.getLoggerContext();
+    LoggerContext context = Contexts.of(configuration);
     // Otherwise the context updates its loggers itself when it takes this configuration, or has left it.
     boolean isCurrent = context != null && context.getConfiguration() == configuration;
     Map<Logger, Level> setInCode = isCurrent ? levelsSetInCode(context, isNew) : new IdentityHashMap<>();
@@ -89,6 +89,9 @@ final class TemporaryLevels extends SavedLevels<LoggerConfig, Level> implements 
     if (isCurrent && hasChanged) {
       context.updateLoggers();
       setInCode.forEach((logger, own) -> setInCode(logger, own, isNew ? temporary(logger.getName(), own, rules, mayRaise) : null));
+    }
+    if (context == null && configuration.isStarted() && !rules.isEmpty()) {
+      return "logdrive cannot find the LoggerContext of its Log4j configuration; pass that to the configuration";
     }
     return overruled;
   }
