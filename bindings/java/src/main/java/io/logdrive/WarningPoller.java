@@ -11,13 +11,12 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Consumer;
 
 /** Fetches a client's warnings and levels on a Java thread, so native threads never attach to the JVM. */
 final class WarningPoller {
   static final Consumer<Warning> STANDARD_ERROR = warning -> System.err.println("logdrive: " + warning);
-
-  private static final long INTERVAL_MILLIS = 500;
 
   /**
    * A client with a backlog outlives its web application, and Tomcat's class loader refuses all
@@ -25,7 +24,8 @@ final class WarningPoller {
    */
   private static final Class<?>[] PRELOADED = {
     ArrayList.class, Buffer.class, ByteBuffer.class, Collections.class, CountDownLatch.class, DestinationHealth.class,
-    Iterator.class, LinkedHashMap.class, List.class, PrintStream.class, Problem.class, StandardCharsets.class,
+    Iterator.class, LinkedHashMap.class, List.class, PrintStream.class, Problem.class, ReentrantLock.class,
+    StandardCharsets.class,
     Stats.class, StringBuilder.class, System.class, TimeUnit.class, Warning.class
   };
 
@@ -35,8 +35,9 @@ final class WarningPoller {
   private final Runnable levelUpdate;
   private final Runnable stopCheck;
   private boolean hasUpdateFailed;
-  private final CountDownLatch stopped = new CountDownLatch(1);
-  private final Thread thread = new Thread(this::run, "logdrive-warnings");
+  private volatile boolean isStopped;
+  /** Held during a run, for which a stop waits. */
+  private final ReentrantLock running = new ReentrantLock();
 
   WarningPoller(long client, Runnable levelUpdate, Runnable stopCheck) {
     this.stopCheck = stopCheck;
@@ -45,26 +46,16 @@ final class WarningPoller {
   }
 
   void start() {
-    thread.setDaemon(true);
-    try {
-      // The thread can outlive the web application whose loader it would inherit.
-      thread.setContextClassLoader(ClassLoader.getSystemClassLoader());
-    } catch (SecurityException denied) {
-      // The inherited loader works too, but is retained for longer.
-    }
-    try {
-      thread.start();
-    } catch (OutOfMemoryError noThreads) {
-      System.err.println("logdrive: cannot start a thread; warnings are delayed until the client closes");
-    }
+    PollingThread.add(this);
   }
 
-  /** Reports the remaining warnings. Joins the thread, which servers would flag as a leak. */
+  /** Reports the remaining warnings. */
   void stop() {
-    stopped.countDown();
+    isStopped = true;
+    PollingThread.remove(this);
     try {
-      if (thread != Thread.currentThread()) {
-        thread.join(INTERVAL_MILLIS);
+      if (running.tryLock(PollingThread.INTERVAL_MILLIS, TimeUnit.MILLISECONDS)) {
+        running.unlock();
       }
     } catch (InterruptedException interrupted) {
       Thread.currentThread().interrupt();
@@ -72,15 +63,16 @@ final class WarningPoller {
     poll();
   }
 
-  private void run() {
+  void run() {
+    running.lock();
     try {
-      while (!stopped.await(INTERVAL_MILLIS, TimeUnit.MILLISECONDS)) {
+      if (!isStopped) {
         updateLevels();
         poll();
         stopCheck.run();
       }
-    } catch (InterruptedException shuttingDown) {
-      Thread.currentThread().interrupt();
+    } finally {
+      running.unlock();
     }
   }
 

@@ -1,0 +1,99 @@
+package io.logdrive;
+
+import java.util.ArrayList;
+import java.util.List;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
+
+/** The one thread that runs the {@link WarningPoller} of every client. It ends after the last one. */
+final class PollingThread {
+  static final long INTERVAL_MILLIS = 500;
+
+  /** The lock of both static fields. */
+  private static final List<WarningPoller> POLLERS = new ArrayList<>();
+
+  private static PollingThread current;
+
+  private final CountDownLatch stopped = new CountDownLatch(1);
+  private final Thread thread = new Thread(this::run, "logdrive-warnings");
+
+  static void add(WarningPoller poller) {
+    synchronized (POLLERS) {
+      POLLERS.add(poller);
+      if (current == null) {
+        PollingThread next = new PollingThread();
+        current = next.start() ? next : null;
+      }
+    }
+  }
+
+  /** Joins the thread after the last poller, because servers would flag it as a leak. */
+  static void remove(WarningPoller poller) {
+    PollingThread ended = null;
+    synchronized (POLLERS) {
+      POLLERS.remove(poller);
+      if (POLLERS.isEmpty()) {
+        ended = current;
+        current = null;
+      }
+    }
+    if (ended != null) {
+      ended.stop();
+    }
+  }
+
+  private boolean start() {
+    thread.setDaemon(true);
+    try {
+      // The thread can outlive the web application whose loader it would inherit.
+      thread.setContextClassLoader(ClassLoader.getSystemClassLoader());
+    } catch (SecurityException denied) {
+      // The inherited loader works too, but is retained for longer.
+    }
+    try {
+      thread.start();
+      return true;
+    } catch (OutOfMemoryError noThreads) {
+      System.err.println("logdrive: cannot start a thread; warnings are delayed until the client closes");
+      return false;
+    }
+  }
+
+  private void stop() {
+    stopped.countDown();
+    try {
+      if (thread != Thread.currentThread()) {
+        thread.join(INTERVAL_MILLIS);
+      }
+    } catch (InterruptedException interrupted) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  private void run() {
+    try {
+      while (!stopped.await(INTERVAL_MILLIS, TimeUnit.MILLISECONDS)) {
+        runPollers();
+      }
+    } catch (InterruptedException shuttingDown) {
+      synchronized (POLLERS) {
+        current = current == this ? null : current;
+      }
+    }
+  }
+
+  private static void runPollers() {
+    WarningPoller[] pollers;
+    synchronized (POLLERS) {
+      pollers = POLLERS.toArray(new WarningPoller[0]);
+    }
+    for (WarningPoller poller : pollers) {
+      try {
+        poller.run();
+      } catch (RuntimeException | LinkageError thrown) {
+        System.err.println("logdrive: warnings are delayed until the client closes: " + thrown);
+        remove(poller);
+      }
+    }
+  }
+}
