@@ -118,7 +118,7 @@ pub mod record {
     }
     pub mod composed {
         pub use crate::record::site::composed::{Attribute, Composed, Part, RecurringText};
-        pub use crate::record::width::{Padding, Units, Width};
+        pub use crate::record::width::{Padding, Width};
     }
     pub mod redact {
         pub use crate::record::redact::Names;

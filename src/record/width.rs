@@ -1,14 +1,11 @@
-//! The width of a value in another framework's format, such as Python's `%-8.8s` or Logback's
-//! `%15.15thread`. Unlike a layout's `Column`, it escapes nothing.
+//! The width of a value in another framework's format, such as Python's `%-8.8s`. It counts code
+//! points. Unlike a layout's `Column`, it escapes nothing.
 
 use std::fmt;
 
 use crate::record::argument::{Argument, Kind};
 use crate::record::shortcut::{Radix, Shortcut};
 use crate::record::text::Text;
-
-/// What Java's UTF-8 encoder writes for half of a surrogate pair.
-const HALF_PAIR: &[u8] = b"?";
 
 /// How a string or an integer is cut, and then padded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,10 +16,6 @@ pub struct Width {
     pub max: u16,
     /// Where the padding goes.
     pub padding: Padding,
-    /// Whether a cut removes the start of the value instead of its end.
-    pub keeps_end: bool,
-    /// What the lengths count.
-    pub units: Units,
 }
 
 /// The padding of a short value. The numbers are part of the ring format.
@@ -37,21 +30,9 @@ pub enum Padding {
     Zeros = 2,
 }
 
-/// The units of a string's length. The numbers are part of the ring format.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[repr(u8)]
-pub enum Units {
-    /// Code points, as in Python.
-    CodePoints = 0,
-    /// UTF-16 code units, as in Java.
-    Utf16 = 1,
-}
-
 /// The part of a value that is shown.
 struct Shown<'a> {
     text: &'a [u8],
-    /// Whether the cut has left half of a surrogate pair beside `text`.
-    has_half_pair: bool,
     units: usize,
 }
 
@@ -61,8 +42,6 @@ impl Width {
         min: 0,
         max: u16::MAX,
         padding: Padding::Before,
-        keeps_end: false,
-        units: Units::CodePoints,
     };
 
     /// Returns whether no value is changed.
@@ -70,20 +49,18 @@ impl Width {
         self.min == 0 && self.max == u16::MAX
     }
 
-    pub(super) fn encode(self) -> [u8; 7] {
+    pub(super) fn encode(self) -> [u8; 5] {
         let [a, b] = self.min.to_le_bytes();
         let [c, d] = self.max.to_le_bytes();
-        [a, b, c, d, self.padding as u8, self.keeps_end.into(), self.units as u8]
+        [a, b, c, d, self.padding as u8]
     }
 
-    pub(super) fn decode([a, b, c, d, padding, keeps_end, units]: [u8; 7]) -> Option<Self> {
+    pub(super) fn decode([a, b, c, d, padding]: [u8; 5]) -> Option<Self> {
         Some(Self {
             min: u16::from_le_bytes([a, b]),
             max: u16::from_le_bytes([c, d]),
             padding: *[Padding::Before, Padding::After, Padding::Zeros]
                 .get(usize::from(padding))?,
-            keeps_end: keeps_end != 0,
-            units: *[Units::CodePoints, Units::Utf16].get(usize::from(units))?,
         })
     }
 
@@ -106,14 +83,9 @@ impl Width {
             Argument::Unsigned(number) => digits.format(number).as_bytes(),
             _ => return Err(fmt::Error),
         });
-        let half = if shown.has_half_pair { HALF_PAIR } else { b"" };
         let (before, after) = self.padding(shown.units);
         pad(out, self.fill(), before);
-        out.push_all(if self.keeps_end {
-            [half, shown.text, b""]
-        } else {
-            [b"", shown.text, half]
-        });
+        out.push(shown.text);
         pad(out, self.fill(), after);
         Ok(())
     }
@@ -132,8 +104,7 @@ impl Width {
     /// Returns the part of `text` that is shown, provided that this part is ASCII.
     #[inline]
     pub(super) fn cut_ascii(self, text: &[u8]) -> &[u8] {
-        let excess = text.len().saturating_sub(self.units_max());
-        if self.keeps_end { &text[excess..] } else { &text[..text.len() - excess] }
+        &text[..text.len().min(self.units_max())]
     }
 
     /// Returns the lengths of the padding before and after a value of `units`.
@@ -153,25 +124,17 @@ impl Width {
     }
 
     fn cut(self, text: &[u8]) -> Shown<'_> {
-        let units_max = self.units_max();
         let mut units = 0;
-        // Where the latest character that fits begins.
-        let mut start = text.len();
-        for step in 0..text.len() {
-            let at = if self.keeps_end { text.len() - 1 - step } else { step };
-            let more = match text[at] {
-                0x80..=0xbf => continue,
-                0xf0.. if self.units == Units::Utf16 => 2,
-                _ => 1,
-            };
-            if units + more > units_max {
-                let text = if self.keeps_end { &text[start..] } else { &text[..at] };
-                return Shown { text, has_half_pair: units < units_max, units: units_max };
+        for (at, byte) in text.iter().enumerate() {
+            if matches!(byte, 0x80..=0xbf) {
+                continue;
             }
-            units += more;
-            start = at;
+            if units == self.units_max() {
+                return Shown { text: &text[..at], units };
+            }
+            units += 1;
         }
-        Shown { text, has_half_pair: false, units }
+        Shown { text, units }
     }
 }
 

@@ -8,7 +8,7 @@
 //! then   a string of the message's parts, a string of { name, string of parts } per attribute,
 //!        u32 bytes and u8 factor that bound the size of a record (`Growth`)
 //! part   1 and a string | 2 and the u16 index of a recurring text |
-//!        3, u8 index of a value, u16 min, u16 max, u8 padding, u8 keeps end, u8 units
+//!        3, u8 index of a value, u16 min, u16 max, u8 padding
 //! ```
 //!
 //! A recurring text is stored as the format of a descriptor without values.

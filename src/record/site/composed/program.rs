@@ -199,7 +199,7 @@ impl<'a> Iterator for Parts<'a> {
                 Some(Part::Recurring(RecurringText(u16::from_le_bytes(*index))))
             }
             VALUE_PART => {
-                let (&[at, width @ ..], rest) = self.bytes.split_first_chunk::<8>()?;
+                let (&[at, width @ ..], rest) = self.bytes.split_first_chunk::<6>()?;
                 self.bytes = rest;
                 Some(Part::Value(at, Width::decode(width)?))
             }

@@ -7,7 +7,7 @@ use crate::record::argument::{Kind, Raw};
 use crate::record::given_line::push_line;
 use crate::record::site::SiteId;
 use crate::record::value::{FieldsBuf, Value};
-use crate::record::width::{Padding, Units, Width};
+use crate::record::width::{Padding, Width};
 
 const FRAMES: &str = "\n\tat a.B.c(B.java:1)\n\tat a.B.main(B.java:9)";
 const CONSTANTS: [&str; 9] = [" ", " INFO ", "] größe: ", "\"", "\n", "{pin}", "pin=", "to", "\t"];
@@ -127,24 +127,11 @@ impl SampleValues {
     }
 }
 
-/// Cuts and pads `text` as an array of Python's or Java's characters.
+/// Cuts and pads `text` as Python does.
 fn fitted(text: &str, width: Width) -> String {
-    let mut units: Vec<u32> = match width.units {
-        Units::CodePoints => text.chars().map(u32::from).collect(),
-        Units::Utf16 => text.encode_utf16().map(u32::from).collect(),
-    };
-    let excess = units.len().saturating_sub(width.max.into());
-    if width.max < u16::MAX {
-        units.drain(if width.keeps_end { 0..excess } else { units.len() - excess..units.len() });
-    }
-    let count = usize::from(width.min).saturating_sub(units.len());
-    let shown: String = match width.units {
-        Units::CodePoints => units.into_iter().filter_map(char::from_u32).collect(),
-        Units::Utf16 => {
-            let characters = char::decode_utf16(units.into_iter().map(|unit| unit as u16));
-            characters.map(|it| it.unwrap_or('?')).collect()
-        }
-    };
+    let max = if width.max == u16::MAX { usize::MAX } else { width.max.into() };
+    let shown = String::from_iter(text.chars().take(max));
+    let count = usize::from(width.min).saturating_sub(shown.chars().count());
     match width.padding {
         Padding::Before => " ".repeat(count) + &shown,
         Padding::After => shown + &" ".repeat(count),
@@ -158,8 +145,6 @@ fn part(rng: &mut Rng, kinds: &[Kind]) -> Part<'static> {
         min: pick(rng, &[0, 3, 15, 40]),
         max: pick(rng, &[0, 1, 2, 5, 15, 40, u16::MAX, u16::MAX]),
         padding: pick(rng, &[Padding::Before, Padding::After, Padding::Zeros]),
-        keeps_end: rng.bool(),
-        units: pick(rng, &[Units::CodePoints, Units::Utf16]),
     };
     match rng.u8(..12) {
         0 => Part::Recurring(RecurringText::register(FRAMES.as_bytes()).unwrap()),

@@ -6,6 +6,7 @@ use super::sample::Sample;
 use super::*;
 use crate::primitives::ids::StreamId;
 use crate::record::site::{Raw, SiteBody};
+use crate::record::width::Padding;
 use crate::record::{Reader, Record, Severity};
 
 const EMPTY: Composed<'_> =
@@ -13,7 +14,7 @@ const EMPTY: Composed<'_> =
 
 #[test]
 fn golden_bytes() {
-    let width = Width { min: 3, max: 5, keeps_end: true, ..Width::ANY };
+    let width = Width { min: 3, max: 5, padding: Padding::After };
     let composed = Composed {
         kinds: &[Kind::Text],
         message: &[Part::Text(b"at "), Part::Value(0, width)],
@@ -22,7 +23,7 @@ fn golden_bytes() {
         ..EMPTY
     };
     let expected: &[u8] = b"\0\0\x81\x01\0\0\0\0\x07\0\0\0\0\0\0\0\0\0\0\0\0\x08\0\0\x02\0db\
-        \x0f\0\x01\x03\0at \x03\0\x03\0\x05\0\0\x01\0\
+        \x0d\0\x01\x03\0at \x03\0\x03\0\x05\0\x01\
         \x23\0\x06\0logger\x05\0\x01\x02\0db\x0c\0logdrive.end\x04\0\x01\x01\0\n\x27\0\0\0\x01";
     assert_eq!(composed.register().unwrap().encoded().unwrap(), expected);
 }
