@@ -89,6 +89,10 @@ LOWERED_LEVEL_EVALUATES_ARGUMENTS = Exemption(
     "an automatic recorder must lower these frameworks' levels; it must then have warned",
     lambda plan: plan.has_automatic_recorder() and plan.framework in FRAMEWORKS_TO_LOWER,
 )
+RAISED_LEVEL_KEEPS_ARGUMENTS = Exemption(
+    "a direct call that only `logdrive level` disables runs as before, so that a forked child starts the threads that revert it",
+    lambda plan: plan.framework in ("c", "cpp") and plan.change == "warn",
+)
 LOWERED_LEVEL_REACHES_ALL_SINKS = Exemption(
     "Abseil's sinks have no levels, so each gets what an automatic recorder enables; it must then have warned",
     lambda plan: plan.has_automatic_recorder() and plan.framework == "absl",
@@ -279,6 +283,9 @@ def check_calls(plan: Plan, twin: Twin, result: Result) -> None:
             continue
         is_recorded_argument = kind == "argument" and may_be_recorded(plan, identity)
         if is_recorded_argument and count < expected and RECORDER_CONVERTS_NO_OBJECT.applies(plan):
+            continue
+        is_info = ROUND[identity[1] % len(ROUND)][0] == "I"
+        if kind == "argument" and is_info and (count, expected) == (1, 0) and RAISED_LEVEL_KEEPS_ARGUMENTS.applies(plan):
             continue
         is_allowed = is_recorded_argument and count > expected and LOWERED_LEVEL_EVALUATES_ARGUMENTS.applies(plan)
         description = f"the {kind} of {identity} ran {count} times, and {expected} in the twin"
