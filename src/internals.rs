@@ -161,6 +161,9 @@ pub mod spool {
 }
 
 pub mod sys {
+    pub mod allocator {
+        pub use crate::sys::allocator::Allocator;
+    }
     pub mod cancel {
         pub use crate::sys::cancel::hold_off;
     }
@@ -194,8 +197,11 @@ pub mod sys {
     pub mod stderr {
         pub use crate::sys::stderr::write_within;
     }
+    pub mod thread_end {
+        pub use crate::sys::thread_end::{Purpose, call_at_end};
+    }
     pub mod valgrind {
-        pub use crate::sys::valgrind::{Allocator, keep_reachable};
+        pub use crate::sys::valgrind::keep_reachable;
     }
     pub mod witness {
         pub use crate::sys::witness::MarkedCell;

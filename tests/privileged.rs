@@ -6,6 +6,7 @@
 mod support;
 
 use std::os::unix::fs::MetadataExt;
+use std::process::Command;
 
 use logdrive::internals::client::Start;
 use logdrive::internals::sys::file::create_private_directory;
@@ -152,4 +153,21 @@ fn a_root_sidecar_tails_with_a_spool_directory_of_another_user() {
     std::fs::write(host.log("a.log"), "line\n").unwrap();
     host.start(&["--tail", &host.pattern(), "--start", "beginning"]);
     assert_eq!(host.texts(1), ["line"]);
+}
+
+/// Root could create the log's path in its new root directory, where nobody would look for it.
+#[test]
+fn the_lines_of_a_daemon_in_a_chroot_reach_the_file_that_it_has_opened() {
+    let dir = tempfile::tempdir().unwrap();
+    let program = support::c_program::compile("tests/faults/c/daemon.c", dir.path());
+    for user in ["0", "65534"] {
+        let jail = tempfile::tempdir().unwrap();
+        let log = dir.path().join(format!("{user}.log"));
+        let rings = dir.path().join("rings");
+        let options = format!("layout={{message}}&linger=10s&ring.dir={}", rings.display());
+        let url = format!("file://{}?{options}", log.display());
+        // The output ends when the daemon does.
+        let output = Command::new(&program).arg(jail.path()).args([&url, user]).output().unwrap();
+        assert_eq!(std::fs::read_to_string(&log).unwrap(), "starting\nserving\n", "{output:?}");
+    }
 }

@@ -31,7 +31,7 @@ use crate::client::health::DestinationHealth;
 use crate::client::lease::Lease;
 use crate::client::lifecycle::fork_chain::ForkChain;
 use crate::client::lifecycle::process::ProcessState;
-use crate::client::lifecycle::{exit, failure};
+use crate::client::lifecycle::{exit, failure, signals};
 use crate::client::logger::Logger;
 use crate::client::logger::inlet::Inlet;
 use crate::client::logger::shared::LoggerCore;
@@ -77,6 +77,9 @@ struct ClientInner {
     /// filters when the client's level changes. It is registered only once.
     #[cfg(feature = "tracing")]
     is_watched: std::sync::atomic::AtomicBool,
+    /// Whether the flight recorder has taken a call that the application has disabled.
+    #[cfg(any(feature = "log", feature = "tracing"))]
+    has_warned_of_recorder: std::sync::atomic::AtomicBool,
 }
 
 /// When a client creates its files.
@@ -174,7 +177,11 @@ impl Client {
             Start::Now => ForkChain::start(settings, Vec::new()),
             Start::Lazy => ForkChain::lazy(settings),
         };
-        Ok(Self::over(fork_chain.map_err(start_error)?, None))
+        let client = Self::over(fork_chain.map_err(start_error)?, None);
+        if !client.fork_chain().settings().client.is_command {
+            client.fork_chain().recover_last_lines();
+        }
+        Ok(client)
     }
 
     /// For the adapters of logging frameworks: shares the client that has an equal configuration
@@ -232,6 +239,8 @@ impl Client {
             capture: capture.map(Capture::new),
             #[cfg(feature = "tracing")]
             is_watched: false.into(),
+            #[cfg(any(feature = "log", feature = "tracing"))]
+            has_warned_of_recorder: false.into(),
         };
         Self { shared: Arc::new(shared), logger }
     }
@@ -271,6 +280,18 @@ impl Client {
     /// `DeadlineExceeded` on timeout, with the connection errors. The records remain in the spool.
     pub fn flush(&self, deadline: Duration) -> Result<(), Error> {
         self.flush_interruptibly(deadline, || true)
+    }
+
+    /// Writes the accepted records of all clients to their files, standard streams and spools.
+    ///
+    /// It is async-signal-safe, for a handler that then ends the process. It never waits for the
+    /// network.
+    ///
+    /// # Errors
+    ///
+    /// [`Code::DeadlineExceeded`] if an output has stalled.
+    pub fn flush_in_signal_handler() -> Result<(), Code> {
+        if signals::flush_all() { Ok(()) } else { Err(Code::DeadlineExceeded) }
     }
 
     /// Like [`Client::flush`], and also reports whether records were dropped or refused.
@@ -702,7 +723,7 @@ impl Client {
     }
 
     /// Warns the application of a setting that is ignored.
-    #[cfg(feature = "tracing")]
+    #[cfg(any(feature = "log", feature = "tracing"))]
     fn warn_of_configuration(&self, message: String) {
         if let Some(telemetry) = self.telemetry() {
             telemetry.warnings.add(crate::WarningKind::Configuration, message);

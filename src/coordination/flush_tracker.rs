@@ -48,6 +48,8 @@ pub(crate) enum Goal {
     Resolved,
     /// Either that, or the records are in a log file.
     Written,
+    /// The records are in the spool.
+    Stored,
 }
 
 /// The progress of flush requests and batches, shared by callers, the batcher and the sender.
@@ -60,6 +62,10 @@ pub(crate) struct FlushTracker {
     requested_resolved: AtomicU64,
     /// The ID of the latest request whose records the batcher has written to a log file.
     written: AtomicU64,
+    /// The ID of the latest request whose records are in the spool.
+    stored: AtomicU64,
+    /// The ID of the latest request with [`Goal::Stored`].
+    requested_stored: AtomicU64,
     /// Whether the background threads have stopped, so that waiting is pointless.
     is_closed: AtomicBool,
     /// The number of records delivered so far, including those of adopted spools.
@@ -106,9 +112,12 @@ impl FlushTracker {
     pub(crate) fn request_for(&self, goal: Goal) -> u64 {
         // AcqRel: pairs with `requested`, so the batcher sees the caller's earlier records.
         let request = self.requested.fetch_add(1, Ordering::AcqRel) + 1;
-        if goal == Goal::Resolved {
+        match goal {
             // Relaxed: waking the batcher publishes it.
-            self.requested_resolved.fetch_max(request, Ordering::Relaxed);
+            Goal::Resolved => _ = self.requested_resolved.fetch_max(request, Ordering::Relaxed),
+            // Relaxed: as above.
+            Goal::Stored => _ = self.requested_stored.fetch_max(request, Ordering::Relaxed),
+            Goal::Written => {}
         }
         request
     }
@@ -126,11 +135,25 @@ impl FlushTracker {
         self.changed.notify_all();
     }
 
+    /// Records that every record that was accepted before the flush `request` is in the spool.
+    pub(crate) fn on_stored(&self, request: u64) {
+        // Release: pairs with `has_reached`.
+        let earlier = self.stored.swap(request, Ordering::Release);
+        // Relaxed: see `request_for`. A waiter that is missed looks again after a moment.
+        if self.requested_stored.load(Ordering::Relaxed) > earlier {
+            self.changed.notify_all();
+        }
+    }
+
     /// Returns whether the flush `request` has reached `goal`.
     pub(crate) fn has_reached(&self, request: u64, goal: Goal) -> bool {
-        // Acquire: pairs with `on_written`.
-        let is_written = self.written.load(Ordering::Acquire) >= request;
-        goal == Goal::Written && is_written || self.is_complete(request)
+        let latest = match goal {
+            Goal::Resolved => &self.completed,
+            Goal::Written => &self.written,
+            Goal::Stored => &self.stored,
+        };
+        // Acquire: pairs with `on_written` and `on_stored`.
+        latest.load(Ordering::Acquire) >= request || self.is_complete(request)
     }
 
     /// Returns the ID of the newest flush request. The batcher must call this before it drains the

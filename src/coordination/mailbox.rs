@@ -99,6 +99,12 @@ pub(crate) struct SlotLocation {
     pub arena_path: PathBuf,
 }
 
+/// A thread that the batcher is to start for a caller that must not allocate.
+pub(crate) struct ThreadRequest {
+    pub(crate) name: &'static str,
+    pub(crate) body: fn(),
+}
+
 /// The messages that the background threads of one destination leave for each other.
 pub(crate) struct Mailbox {
     adopted: Mutex<Vec<SpoolHandle>>,
@@ -111,6 +117,7 @@ pub(crate) struct Mailbox {
     /// A message to the batcher that the slot has moved because the process changed its user ID. It
     /// is `None` again once the batcher has read it.
     moved: Mutex<Option<SlotLocation>>,
+    thread_request: Mutex<Option<ThreadRequest>>,
     batcher_stops: AtomicBool,
     sender_stops: AtomicBool,
     adoption_done: AtomicBool,
@@ -166,6 +173,7 @@ impl Mailbox {
             occasion: Mutex::new(Occasion::Routine),
             slot_repair_requested: AtomicBool::new(false),
             moved: Mutex::default(),
+            thread_request: Mutex::default(),
             batcher_stops: AtomicBool::new(false),
             sender_stops: AtomicBool::new(false),
             adoption_done: AtomicBool::new(false),
@@ -244,6 +252,15 @@ impl Mailbox {
         // will see the caller's earlier stores.
         fence(Ordering::SeqCst);
         self.wake_adopter();
+    }
+
+    pub(crate) fn request_thread(&self, request: ThreadRequest) {
+        *self.thread_request.lock() = Some(request);
+        self.wake_batcher();
+    }
+
+    pub(crate) fn take_thread_request(&self) -> Option<ThreadRequest> {
+        self.thread_request.lock().take()
     }
 
     /// Queues a warning for the application.

@@ -18,7 +18,7 @@ use crate::local::redo_log::{Intent, Receipt, RedoLog};
 use crate::local::rotation::archive::Archive;
 use crate::local::target::links;
 use crate::local::warnings::{Fault, FileWarnings};
-use crate::local::{Companion, FileOptions, RecordId, create_directory_of, failed, moved};
+use crate::local::{Companion, FileOptions, RecordId, create_directory_of, failed, moved, opened};
 use crate::primitives::clock::Clock;
 use crate::sys::file::{check_appendable, sync_parents};
 use crate::sys::file_id::FileId;
@@ -157,7 +157,7 @@ impl LogFile {
             self.path = path;
             self.redo_log = None;
         }
-        let mut redo_log = self.lock_redo_log()?;
+        let mut redo_log = if self.is_outside_root() { None } else { self.lock_redo_log()? };
         // Another process may own the spool by now. Relaxed: the flag guards no data.
         let written = match &mut redo_log {
             _ if is_cancelled.load(Ordering::Relaxed) => Ok(0),
@@ -169,6 +169,19 @@ impl LogFile {
         }
         self.redo_log = redo_log;
         written
+    }
+
+    /// Returns whether the open file was left behind by a `chroot`. Its path then means another
+    /// place, where nobody expects the lines.
+    fn is_outside_root(&mut self) -> bool {
+        let is_open = |log: &mut OpenLog| log.refresh().is_ok() && !log.is_deleted();
+        if !opened::is_outside_root(&self.path) || !self.log.as_mut().is_some_and(is_open) {
+            return false;
+        }
+        let error =
+            io::Error::other(format!("{} is outside the root directory", self.path.display()));
+        self.warnings.add(Fault::NoRedoLog, &error);
+        true
     }
 
     /// Returns the locked redo log, or `None` if this process cannot have one.
@@ -341,6 +354,9 @@ impl LogFile {
         self.log.take_if(|log| log.refresh().is_err());
         if let Some(log) = self.log.take_if(|log| FileId::at(&self.path) == Some(log.id)) {
             return Ok(self.log.insert(log));
+        }
+        if self.is_outside_root() {
+            return Ok(self.log.as_mut().expect("only an open file can be outside the root"));
         }
         if !self.is_displaced && (self.log.is_some() || self.deleted.is_some()) {
             moved::await_replacement(&self.path);

@@ -15,6 +15,7 @@ pub(crate) mod line;
 mod lines;
 mod moved;
 mod open_log;
+mod opened;
 mod output;
 mod printer;
 mod redo_log;

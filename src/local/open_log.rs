@@ -9,7 +9,7 @@ use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::Path;
 use std::time::Duration;
 
-use crate::local::{copy_access, create_directory_of, directory, failed};
+use crate::local::{copy_access, create_directory_of, directory, failed, opened};
 use crate::primitives::clock;
 use crate::primitives::ids::Moment;
 use crate::sys::descriptor::{self, Descriptor};
@@ -45,17 +45,18 @@ impl OpenLog {
         Self::over(OpenOptions::new().read(true).append(true).open(path), path)
     }
 
-    /// Opens an existing file. A forked child that has dropped the privileges for that uses its
-    /// parent's descriptor.
+    /// Opens an existing file. A process that has lost its way to it, by dropping its privileges or
+    /// changing its root directory, uses a descriptor that it has kept or inherited.
     pub(super) fn open_or_inherit(path: &Path) -> Option<Self> {
-        match Self::open(path) {
-            Ok(log) => Some(log),
-            Err(error) if error.kind() == ErrorKind::PermissionDenied => {
-                let inherited = descriptor::duplicate_appending(FileId::at(path)?)?;
-                Self::over(Ok(inherited), path).ok()
-            }
-            Err(_) => None,
+        let error = match Self::open(path) {
+            Ok(log) => return Some(log),
+            Err(error) => error,
+        };
+        if error.kind() != ErrorKind::PermissionDenied && !opened::is_outside_root(path) {
+            return None;
         }
+        let mut known = FileId::at(path).into_iter().chain(opened::last_file(path));
+        Self::with(known.find_map(descriptor::duplicate_appending)?).ok()
     }
 
     /// Opens the file at `path`, or creates it with `mode`. Without that, a new file gets the mode
@@ -93,7 +94,13 @@ impl OpenLog {
     }
 
     fn over(opened: io::Result<File>, path: &Path) -> io::Result<Self> {
-        let file = Descriptor::new(opened.map_err(|error| failed("open", path, &error))?);
+        let log = Self::with(opened.map_err(|error| failed("open", path, &error))?)?;
+        opened::note(path, log.id);
+        Ok(log)
+    }
+
+    fn with(file: File) -> io::Result<Self> {
+        let file = Descriptor::new(file);
         let metadata = file.metadata()?;
         Ok(Self {
             file,

@@ -4,7 +4,7 @@ use std::os::fd::RawFd;
 use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
-use crate::local::{OpenLog, file};
+use crate::local::{OpenLog, file, opened};
 
 const SYMBOLIC_LINKS_MAX: usize = 16;
 
@@ -75,7 +75,10 @@ impl LocalTarget {
     pub(crate) fn create_log(&self, mode: Option<u32>) -> Option<OpenLog> {
         match self {
             Self::File(path) if !is_special(path) => {
-                OpenLog::create(&file::follow_links(path), mode, None).ok()
+                let log = OpenLog::create(&file::follow_links(path), mode, None).ok()?;
+                // A process in another root directory cannot follow the links.
+                opened::note(path, log.id);
+                Some(log)
             }
             Self::File(_) | Self::Stdout | Self::Stderr => None,
         }

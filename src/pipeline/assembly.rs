@@ -19,7 +19,7 @@ use crate::sender::credentials::CredentialReloader;
 use crate::sender::{RejectionMode, Sender, SystemRuntime};
 use crate::slots::{Slot, SlotDirs};
 use crate::stats::Counters;
-use crate::sys::guard;
+use crate::sys::signal_handlers;
 use crate::transport::Poller;
 use crate::{sender, spool};
 
@@ -51,7 +51,7 @@ impl Stores {
         settings: &Settings,
         add: impl FnOnce(&Slot) -> Result<T, StartError>,
     ) -> Result<(Self, T), StartError> {
-        settings.spool.sigbus_guard.then(guard::install);
+        settings.spool.sigbus_guard.then(signal_handlers::install_guard);
         let slot = slot_dirs.create()?;
         let fill = || {
             let poller = Poller::new().map_err(StartError::io("watch sockets"))?;

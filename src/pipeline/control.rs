@@ -31,6 +31,16 @@ pub(crate) const DUMP: &str = "dump";
 const UNLOGGED_MAX: usize = 16;
 /// How long after a change the command may be waiting to learn its effect.
 const SETTLING_TIME: Duration = Duration::from_secs(3);
+/// The maximum number of distinct warnings about the flight recorder.
+const RECORDER_WARNINGS_MAX: usize = 16;
+
+/// Returns the warning that the flight recorder misses calls or affects the application.
+pub(crate) fn recorder_warning(reason: &str) -> String {
+    format!(
+        "flight recorder: {reason}. To record DEBUG calls through the framework's own dispatch, set \
+         the logger to DEBUG and open `level=info&recorder=debug`"
+    )
+}
 
 /// The settings from the control file that temporarily replace the application's own.
 #[derive(Debug, Default)]
@@ -95,7 +105,7 @@ pub(super) struct Follower {
     effect: Effect,
     /// Since when a filter has hidden the flight recorder's calls, as system uptime.
     recorder_hidden_since: Option<Duration>,
-    has_warned_of_recorder: bool,
+    warned_of: Vec<String>,
     error: Option<String>,
     unlogged: Vec<String>,
     /// A request for the flight recorder's records is ignored unless it was made after this time,
@@ -144,7 +154,7 @@ impl Follower {
             changed_at: None,
             effect: Effect::default(),
             recorder_hidden_since: None,
-            has_warned_of_recorder: false,
+            warned_of: Vec::new(),
             error: None,
             unlogged: Vec::new(),
             dumped_until: uptime::now(),
@@ -182,20 +192,23 @@ impl Follower {
         Some(format!("ignoring {path}: {error}; run `logdrive level` to replace it"))
     }
 
-    /// Returns a warning, once, if a filter keeps hiding the flight recorder's calls. At first the
+    /// Returns a warning for each lasting obstacle to the flight recorder, once. At first the
     /// application may still be setting up its framework.
-    pub(super) fn check_recorder(&mut self) -> Option<String> {
-        let Some(reason) = self.effect.hidden_by.first().filter(|_| !self.has_level()) else {
+    pub(super) fn check_recorder(&mut self) -> Vec<String> {
+        if self.effect.hidden_by.is_empty() || self.has_level() {
             self.recorder_hidden_since = None;
-            return None;
-        };
+            return Vec::new();
+        }
         let now = uptime::now();
         let since = *self.recorder_hidden_since.get_or_insert(now);
-        if self.has_warned_of_recorder || now < since + SETTLING_TIME {
-            return None;
+        let mut warnings = Vec::new();
+        for reason in self.effect.hidden_by.iter().filter(|_| now >= since + SETTLING_TIME) {
+            if self.warned_of.len() < RECORDER_WARNINGS_MAX && !self.warned_of.contains(reason) {
+                self.warned_of.push(reason.clone());
+                warnings.push(recorder_warning(reason));
+            }
         }
-        self.has_warned_of_recorder = true;
-        Some(format!("the flight recorder misses calls: {reason}"))
+        warnings
     }
 
     fn has_level(&self) -> bool {

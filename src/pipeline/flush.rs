@@ -11,12 +11,13 @@ use std::time::Duration;
 
 use crate::config::ClientSettings;
 use crate::coordination::flush_tracker::{FlushTracker, Goal, OutputState};
+use crate::coordination::mailbox::ThreadRequest;
 use crate::pipeline::branch::Branch;
 use crate::pipeline::recovery::wait;
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::{DESTINATIONS_MAX, Moment};
 use crate::stats::monitor::Check;
-use crate::sys::standard_stream;
+use crate::sys::{reserve, standard_stream};
 
 /// How often a wait checks for progress, and asks its caller whether to go on.
 const STEP: Duration = Duration::from_millis(20);
@@ -31,6 +32,10 @@ const NETWORK_EXIT: Duration = Duration::from_secs(2);
 /// The minimum time between two waits for the network before a possible abort. Many programs
 /// continue after a FATAL record.
 const ABORT_INTERVAL: Duration = Duration::from_secs(10);
+/// The time that a signal handler waits for records to move from the rings to a spool.
+const STORE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time that opening a client waits for the lines that dead processes have left.
+const ORPHANS_TIMEOUT: Duration = Duration::from_secs(1);
 /// The polling interval while the exit waits for records to appear in the statistics.
 const COUNT_POLL: Duration = Duration::from_millis(1);
 
@@ -45,6 +50,8 @@ pub(crate) enum Occasion {
     Record,
     /// The same before the process probably dies, which should leave no undelivered records behind.
     LastRecord,
+    /// The process forks, and may then leave at once. It waits at most this long.
+    Fork(Duration),
     /// The client closes without a deadline of its own.
     Close,
     /// A garbage collector closes the client, possibly in the middle of a request.
@@ -133,8 +140,59 @@ impl Flusher {
 
     /// Waits until the local outputs have what was accepted so far, while they make progress.
     pub(crate) fn flush_local(self: &Arc<Self>, occasion: Occasion) -> bool {
+        if occasion == Occasion::LastRecord {
+            // It may come from a crash handler that has interrupted `malloc`.
+            reserve::avoid_malloc();
+        }
         let goal = if occasion == Occasion::Record { Goal::Written } else { Goal::Resolved };
         self.request_of(Destination::is_local, goal).wait(occasion, &mut || true)
+    }
+
+    /// Waits until the local outputs and the other destinations' spools have what was accepted so
+    /// far.
+    pub(crate) fn flush_for_signal(self: &Arc<Self>) -> bool {
+        let is_written = self.flush_local(Occasion::LastRecord);
+        let is_stored = self.store_for_network();
+        is_written && is_stored
+    }
+
+    /// Waits until the spools of the network destinations have what was accepted so far.
+    pub(crate) fn store_for_network(self: &Arc<Self>) -> bool {
+        let request = self.request_of(|destination| !destination.is_local(), Goal::Stored);
+        request.wait(Occasion::Timeout(STORE_TIMEOUT), &mut || true)
+    }
+
+    /// Waits up to `timeout` for the local outputs, or for all destinations.
+    pub(crate) fn flush_before_fork(self: &Arc<Self>, includes_network: bool, timeout: Duration) {
+        let is_wanted = if includes_network { |_: &_| true } else { Destination::is_local };
+        let request = self.request_of(is_wanted, Goal::Resolved);
+        let _left_to_recovery = request.wait(Occasion::Fork(timeout), &mut || true);
+    }
+
+    /// Waits for all destinations while they make progress, at an exit whose own wait is stuck.
+    pub(crate) fn flush_without_deputy(self: &Arc<Self>) -> bool {
+        self.request().wait(Occasion::Framework, &mut || {
+            reserve::avoid_malloc();
+            true
+        })
+    }
+
+    /// Waits briefly until the local outputs have the records of dead processes.
+    pub(crate) fn wait_for_local_orphans(&self) {
+        let start = self.clock.moment();
+        for destination in self.destinations.iter().filter(|it| it.is_local() && it.has_threads()) {
+            let rest = ORPHANS_TIMEOUT.saturating_sub(self.clock.moment().since(start));
+            wait::for_orphans(&destination.branch.telemetry.shared, rest, &mut || true);
+        }
+    }
+
+    /// Asks a batcher to start a thread for `body`, which the caller cannot do without `malloc`.
+    /// Returns false if no batcher runs.
+    pub(crate) fn start_thread(&self, name: &'static str, body: fn()) -> bool {
+        let mut running = self.destinations.iter().filter(|it| it.has_threads());
+        let Some(destination) = running.next() else { return false };
+        destination.branch.telemetry.shared.mailbox.request_thread(ThreadRequest { name, body });
+        true
     }
 
     /// Waits up to `timeout` for the network destinations, unless an earlier call has done so
@@ -212,6 +270,10 @@ impl Destination {
         self.branch.telemetry.settings().local.place.is_some()
     }
 
+    fn has_threads(&self) -> bool {
+        self.branch.threads.are_running()
+    }
+
     /// Returns the ID of a new flush request, or `None` if there is nothing to flush.
     fn request(&self, goal: Goal) -> Option<u64> {
         let Branch { telemetry, threads, .. } = &self.branch;
@@ -235,6 +297,7 @@ impl Destination {
         match occasion {
             Occasion::Timeout(timeout) => total(timeout),
             _ if is_abandoned => total(Duration::ZERO),
+            Occasion::Fork(timeout) => Limits { heeds_errors: true, ..total(timeout) },
             Occasion::Close | Occasion::Exit { .. } if settings.is_close_deadline_set.0 => {
                 total(settings.close_deadline.saturating_sub(exit_delay))
             }
@@ -330,7 +393,7 @@ impl Destination {
         if is_flushed {
             let elapsed = clock.moment().since(start);
             let rest = limits.total.map_or(Duration::MAX, |total| total.saturating_sub(elapsed));
-            has_backlog = !wait::for_orphans(&telemetry.shared, rest);
+            has_backlog = !wait::for_orphans(&telemetry.shared, rest, go_on);
             let delay = clock.moment().0 - waiting_from.0;
             // Relaxed, here and below: see `limits`.
             self.exit_delay.fetch_add(delay, Ordering::Relaxed);

@@ -106,7 +106,7 @@ impl Stopping {
             }
             let shared = &destination.telemetry.shared;
             if awaits_recovery {
-                wait::for_orphans(shared, rest());
+                wait::for_orphans(shared, rest(), &mut || true);
             }
             // Losses during the flush and the recovery are reported in new records.
             if awaits_recovery || shared.mailbox.losses().journal.has_unreported() {

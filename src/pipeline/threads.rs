@@ -156,6 +156,11 @@ impl Threads {
         self.state.load(Ordering::Acquire) == PARKED
     }
 
+    pub(crate) fn are_running(&self) -> bool {
+        // Acquire: pairs with the Release store in `start`.
+        self.state.load(Ordering::Acquire) == RUNNING
+    }
+
     /// Takes the batcher and sender threads, which the caller must then tell to stop. It waits if
     /// another caller is starting them. Returns `None` if it was called before.
     pub(crate) fn stop(&self) -> Option<(StoppingThread<BatcherThread>, StoppingThread<Sender>)> {

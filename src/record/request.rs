@@ -138,13 +138,23 @@ impl Request {
         is_other.then_some(Self { ids, span: 0, scope: [0; _], thread: ids.thread() })
     }
 
+    /// Returns the stand-in for an error outside any request. It includes no record.
+    pub(crate) fn none() -> Self {
+        Self { ids: Ids::default(), span: 0, scope: [0; _], thread: 0 }
+    }
+
+    /// Returns whether the calls that have led to the error may be anonymous ones of its thread.
+    pub(crate) fn may_lack_records(&self) -> bool {
+        self.has_id() || self.span == 0 && self.scope[0] == 0 && self.thread == 0
+    }
+
     pub(crate) fn has_id(&self) -> bool {
         !self.ids.is_empty()
     }
 
     pub(crate) fn includes(&self, record: &Candidate<'_>) -> bool {
         if self.thread != 0 {
-            return self.thread == record.ids.thread();
+            return self.thread == record.ids.thread() && record.is_anonymous();
         }
         if self.has_id() && !record.ids.is_empty() {
             // The outermost span may be that of a connection, with many requests.

@@ -218,6 +218,7 @@ impl Slice {
         from: usize,
         cause: &str,
         limits: Limits,
+        is_left_out: &mut dyn FnMut(&Recorded<'_>) -> bool,
     ) -> Result<usize, Damaged> {
         let marker = recorder_marker(cause);
         self.begin_run(Run::Recorder(buffer));
@@ -233,7 +234,9 @@ impl Slice {
             };
             let (head, body) = record.split_first_chunk().ok_or(Damaged)?;
             let ticks = ticks_of(record).unwrap_or_default();
-            if ticks & layout::recorder::SHIPPED == 0 {
+            let recorded =
+                Recorded { at: earlier.len() + layout::FRAME_HEAD_BYTES, record, context };
+            if ticks & layout::recorder::SHIPPED == 0 && !is_left_out(&recorded) {
                 let (head, fields) = (unrecorded(*head), [marker.fields().as_bytes(), context]);
                 self.push_with(ticks, |out| context::write_extended(head, body, fields, out));
             }

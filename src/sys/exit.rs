@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::sys::{errno, stderr};
 
+static FIRST_HANDLER: OnceLock<extern "C" fn()> = OnceLock::new();
 static LAST_HANDLER: OnceLock<extern "C" fn()> = OnceLock::new();
 static IS_FINALIZING: AtomicBool = AtomicBool::new(false);
 static WARNS_OF_LATE_RECORDS: AtomicBool = AtomicBool::new(false);
@@ -67,6 +68,64 @@ pub(crate) fn register_for_status(handler: extern "C" fn(c_int, *mut c_void)) {
         }
         _ => {
             let _never_called = handler;
+        }
+    }
+}
+
+/// Registers `handler` to run before all the application's exit handlers and static destructors.
+/// Call it whenever a client is opened.
+///
+/// glibc's `exit` first runs the thread-local destructors of its thread. Only on the main thread do
+/// they mean that the process ends, so nothing runs if another thread exits, or without glibc.
+pub(crate) fn register_first(handler: extern "C" fn()) {
+    let _first = FIRST_HANDLER.set(handler);
+    #[cfg(all(target_env = "gnu", not(miri)))]
+    main_thread::watch();
+}
+
+#[cfg(all(target_env = "gnu", not(miri)))]
+mod main_thread {
+    use std::cell::Cell;
+    use std::ffi::{c_int, c_void};
+
+    use crate::sys::weak::weak;
+    use crate::sys::{module, os};
+
+    /// An ELF constructor, for a process that opens its clients on other threads.
+    // SAFETY: the section holds pointers to functions, and this one cannot unwind.
+    #[unsafe(link_section = ".init_array")]
+    #[used]
+    static CONSTRUCTOR: extern "C" fn() = at_load;
+
+    thread_local! {
+        static IS_CHECKED: Cell<bool> = const { Cell::new(false) };
+    }
+
+    extern "C" fn at_load() {
+        // The destructor would keep a plugin loaded that never opens a client.
+        if module::is_permanent() {
+            watch();
+        }
+    }
+
+    /// Registers the thread-local destructor, if the caller is the main thread.
+    pub(super) fn watch() {
+        type Register = unsafe extern "C" fn(Destructor, *mut c_void, *const c_void) -> c_int;
+        type Destructor = extern "C" fn(*mut c_void);
+        if IS_CHECKED.replace(true) || os::thread_id() != u64::from(std::process::id()) {
+            return;
+        }
+        // A linker takes only the referenced objects from a static library.
+        let module = std::hint::black_box(&raw const CONSTRUCTOR).cast();
+        if let Some(register) = weak!("__cxa_thread_atexit_impl", Register) {
+            // SAFETY: the destructor cannot unwind, and glibc keeps the module with it loaded.
+            unsafe { register(at_end, std::ptr::null_mut(), module) };
+        }
+    }
+
+    extern "C" fn at_end(_: *mut c_void) {
+        if let Some(handler) = super::FIRST_HANDLER.get() {
+            handler();
         }
     }
 }

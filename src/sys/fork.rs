@@ -50,6 +50,12 @@ pub fn generation() -> u64 {
     }
 }
 
+/// Registers `handler` to run before each `fork`, in the parent.
+pub(crate) fn call_before_each(handler: extern "C" fn()) {
+    // SAFETY: the handler cannot unwind, and the C library forgets it when its library is unloaded.
+    unsafe { libc::pthread_atfork(Some(handler), None, None) };
+}
+
 /// Returns a word that is 0 at first, and again in each forked child.
 pub(crate) fn wiped_word() -> &'static AtomicU64 {
     &page().wiped

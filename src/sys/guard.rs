@@ -2,20 +2,17 @@
 //! copy-on-write disk or an I/O error instead yields a page of zeros, and marks the mapping as
 //! *dead*.
 //!
-//! The handler looks the faulting address up in a table of our mappings, and passes other faults on
-//! to the previous handler. It uses only atomics, `mmap`, `madvise` and `sigaction`, which are safe
-//! in a signal handler. A handler that the host installs later disables ours, unless it forwards
-//! unknown faults by a call or by `raise`. The technique is from systemd-journald.
+//! Our [handler](super::signal_handlers) looks the faulting address up in a table of our mappings.
+//! That uses only atomics, `mmap` and `madvise`, which are safe in a signal handler. A handler that
+//! the host installs later disables ours, unless it forwards unknown faults by a call or by `raise`.
+//! The technique is from systemd-journald.
 //!
 //! Each table entry belongs to one [`Guarded`], and its range stays mapped while that exists.
 
-use std::mem::MaybeUninit;
-use std::ptr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use crate::sys::errno;
 use crate::sys::os::{self, Advice};
-use crate::sys::set_once::SetOnce;
-use crate::sys::{errno, signals};
 
 /// The maximum number of mappings that the SIGBUS handler protects. A fault in any further mapping
 /// is handled as if it were the application's.
@@ -41,44 +38,12 @@ static TABLE: [Entry; ENTRIES_MAX] = [FREE; ENTRIES_MAX];
 /// The number of leading entries of `TABLE` that have ever been used. The SIGBUS handler searches
 /// only those.
 static USED: AtomicUsize = AtomicUsize::new(0);
-/// Whether the SIGBUS handler is installed. This is not a `Once`, because a child that was forked
-/// during the installation would block on it forever.
-static IS_INSTALLED: AtomicBool = AtomicBool::new(false);
-/// The previous SIGBUS action. Empty until our handler is installed.
-static PREVIOUS: SetOnce<libc::sigaction> = SetOnce::new();
 static PAGE_BYTES: AtomicUsize = AtomicUsize::new(4096);
 
-/// Installs the SIGBUS handler, once per process. Without it, an I/O error in one of our mappings
-/// kills the application.
-pub(crate) fn install() {
-    // Acquire: pairs with the store below.
-    if IS_INSTALLED.load(Ordering::Acquire) {
-        return;
-    }
-    super::module::pin();
-    // Relaxed: the handler that reads it is installed below, by a system call.
+/// Looks up what the handler cannot. Call it before that is installed.
+pub(super) fn prepare() {
+    // Relaxed: the handler that reads it is installed later, by a system call.
     PAGE_BYTES.store(super::mapping::page_bytes(), Ordering::Relaxed);
-    let mut previous = MaybeUninit::<libc::sigaction>::uninit();
-    // SAFETY: only queries the current action, and `previous` has room for it.
-    if unsafe { libc::sigaction(libc::SIGBUS, ptr::null(), previous.as_mut_ptr()) } != 0 {
-        return;
-    }
-    // SAFETY: `sigaction` returned 0, so it filled in the structure.
-    let previous = unsafe { previous.assume_init() };
-    let handler: extern "C" fn(libc::c_int, *mut libc::siginfo_t, *mut libc::c_void) = handle;
-    // If threads race here, they all find the same previous action and install the same handler.
-    if previous.sa_sigaction != handler as usize {
-        let _first = PREVIOUS.set(Box::new(previous));
-        // SAFETY: all-zero is a valid `sigaction`: no flags, an empty mask, the default handler.
-        let mut action = unsafe { std::mem::zeroed::<libc::sigaction>() };
-        action.sa_sigaction = handler as usize;
-        action.sa_flags = libc::SA_SIGINFO | libc::SA_ONSTACK | libc::SA_NODEFER;
-        // SAFETY: `action` is initialised and its handler is async-signal-safe. A failure changes
-        // nothing.
-        unsafe { libc::sigaction(libc::SIGBUS, &raw const action, ptr::null_mut()) };
-    }
-    // Release: pairs with the load above.
-    IS_INSTALLED.store(true, Ordering::Release);
 }
 
 /// The registration of one mapping with the SIGBUS handler, which replaces faulting pages with
@@ -115,7 +80,7 @@ impl Guarded {
 
     /// Whether a fault has occurred. Some pages are then zeros, and writes may not reach the file.
     pub(crate) fn is_dead(&self) -> bool {
-        // Acquire: pairs with the store in `handle`.
+        // Acquire: pairs with the store in `absorbs`.
         self.0.is_some_and(|index| TABLE[index].is_dead.load(Ordering::Acquire))
     }
 }
@@ -141,31 +106,22 @@ fn entry_of(address: usize) -> Option<&'static Entry> {
     })
 }
 
-extern "C" fn handle(signal: libc::c_int, info: *mut libc::siginfo_t, context: *mut libc::c_void) {
-    // SAFETY: the kernel hands a handler with SA_SIGINFO a valid structure; a fault's has an
-    // address.
-    let (code, address) = unsafe { ((*info).si_code, (*info).si_addr() as usize) };
-    // A signal that a process sent has no address.
-    if os::is_fault(code)
-        && let Some(entry) = entry_of(address)
-    {
-        // The flag is set first, so that a thread that sees the zeros also sees it. Release: pairs
-        // with the load in `Guarded::is_dead`.
-        entry.is_dead.store(true, Ordering::Release);
-        if replace_page(address) {
-            return;
-        }
+/// Handles a SIGBUS that one of our mappings has caused. Returns false for any other.
+pub(super) fn absorbs(info: &libc::siginfo_t) -> bool {
+    if !os::is_fault(info.si_code) {
+        // SAFETY: a signal that a process sent has that process's ID.
+        let is_raised = unsafe { info.si_pid() == libc::getpid() };
+        // Python's faulthandler restores our handler and re-raises the signal. Returning repeats
+        // the faulting access, which then arrives here with its address.
+        return is_raised && is_any_unreadable();
     }
-    // SAFETY: `info` is valid, as above, and a signal that a process sent has that process's ID.
-    let is_raised = !os::is_fault(code) && unsafe { (*info).si_pid() == libc::getpid() };
-    // Python's faulthandler restores our handler and re-raises the signal. Returning repeats the
-    // faulting access, which then arrives here with its address.
-    if (!is_raised || !is_any_unreadable())
-        && let Some(previous) = PREVIOUS.get()
-    {
-        // SAFETY: the arguments are this handler's own, and `previous` came from the kernel.
-        unsafe { signals::forward(previous, signal, info, context) };
-    }
+    // SAFETY: a fault has an address.
+    let address = unsafe { info.si_addr() }.addr();
+    let Some(entry) = entry_of(address) else { return false };
+    // The flag is set first, so that a thread that sees the zeros also sees it. Release: pairs with
+    // the load in `Guarded::is_dead`.
+    entry.is_dead.store(true, Ordering::Release);
+    replace_page(address)
 }
 
 /// Whether reading any of our mappings would fault. Always false before Linux 5.14, which cannot
@@ -210,15 +166,17 @@ fn replace_page(address: usize) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
     use std::fs::OpenOptions;
     use std::process::Command;
+    use std::ptr;
 
     use crate::sys::mapping::Mapping;
+    use crate::sys::set_once::SetOnce;
+    use crate::sys::signal_handlers::install_guard;
 
     #[test]
     fn a_truncated_mapping_reads_as_zeros_and_is_marked_dead() {
-        install();
+        install_guard();
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("file");
         let mut mapping = Mapping::create(&path, 64 << 10).unwrap();
@@ -283,7 +241,7 @@ mod tests {
             // SAFETY: the handler calls only what a handler may.
             unsafe { libc::signal(libc::SIGBUS, host as *const () as usize) };
         }
-        install();
+        install_guard();
         if kind == "later" {
             return fault_under_a_later_handler();
         }

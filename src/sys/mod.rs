@@ -5,6 +5,7 @@
 #![allow(unsafe_code)]
 
 pub(crate) mod allocate;
+pub(crate) mod allocator;
 pub(crate) mod append;
 pub(crate) mod cancel;
 pub(crate) mod cgroup;
@@ -17,7 +18,6 @@ pub(crate) mod downcast;
 pub(crate) mod errno;
 pub(crate) mod event_count;
 pub(crate) mod exit;
-pub(crate) mod fatal_signals;
 pub(crate) mod faults;
 pub(crate) mod file;
 pub(crate) mod file_id;
@@ -37,9 +37,11 @@ pub(crate) mod per_process;
 pub(crate) mod prefetch;
 pub(crate) mod process;
 pub(crate) mod reopen;
+pub(crate) mod reserve;
 pub(crate) mod sanitizers;
 pub(crate) mod set_once;
 pub(crate) mod shared_page;
+pub(crate) mod signal_handlers;
 pub(crate) mod signal_stack;
 pub(crate) mod signals;
 pub(crate) mod standard_stream;
@@ -47,9 +49,12 @@ pub(crate) mod stderr;
 pub(crate) mod stream;
 pub(crate) mod thread;
 pub(crate) mod thread_end;
+#[cfg(not(target_vendor = "apple"))]
+mod thread_stack;
 pub(crate) mod tsc;
 pub(crate) mod uptime;
 pub(crate) mod valgrind;
 #[cfg(feature = "receiver")]
 pub(crate) mod wall_clock;
+mod weak;
 pub(crate) mod witness;

@@ -35,6 +35,47 @@ pub(crate) fn pin() {
     }
 }
 
+/// Returns whether this code is in the executable, or in a library that was linked with
+/// `-z nodelete`.
+#[cfg(all(target_env = "gnu", not(miri)))]
+pub(super) fn is_permanent() -> bool {
+    const DT_FLAGS_1: usize = 0x6fff_fffb;
+    const DF_1_NODELETE: usize = 8;
+    const PERMANENT: libc::c_int = 1;
+    const UNLOADABLE: libc::c_int = 2;
+
+    unsafe extern "C" fn examine(
+        module: *mut libc::dl_phdr_info,
+        _size: usize,
+        _data: *mut libc::c_void,
+    ) -> libc::c_int {
+        // SAFETY: the loader passes a valid description.
+        let module = unsafe { &*module };
+        // SAFETY: the module has `dlpi_phnum` program headers.
+        let headers =
+            unsafe { std::slice::from_raw_parts(module.dlpi_phdr, module.dlpi_phnum.into()) };
+        let segments = |kind| {
+            headers.iter().filter(move |header| header.p_type == kind).map(|header| {
+                let start = module.dlpi_addr.wrapping_add(header.p_vaddr) as usize;
+                start..start + header.p_memsz as usize
+            })
+        };
+        if !segments(libc::PT_LOAD).any(|it| it.contains(&(&raw const IS_PINNED).addr())) {
+            return 0;
+        }
+        // SAFETY: the name is a string, which is empty for the executable.
+        let is_executable = module.dlpi_name.is_null() || unsafe { *module.dlpi_name } == 0;
+        let entries = segments(libc::PT_DYNAMIC).flat_map(|it| it.step_by(size_of::<[usize; 2]>()));
+        // SAFETY: the dynamic section is loaded, and consists of pairs of a tag and a value.
+        let mut entries = entries.map(|at| unsafe { *(at as *const [usize; 2]) });
+        let is_kept = entries.any(|[tag, value]| tag == DT_FLAGS_1 && value & DF_1_NODELETE != 0);
+        if is_executable || is_kept { PERMANENT } else { UNLOADABLE }
+    }
+
+    // SAFETY: `examine` ignores its last argument.
+    unsafe { libc::dl_iterate_phdr(Some(examine), std::ptr::null_mut()) == PERMANENT }
+}
+
 /// Returns how much of a new thread's stack the C library may use for the thread-local variables of
 /// the application and its libraries. Takes the dynamic loader's lock on the first call.
 #[cfg(all(target_env = "gnu", not(miri)))]

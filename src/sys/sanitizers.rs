@@ -13,43 +13,7 @@ use std::ffi::{c_char, c_int, c_void};
 use std::marker::PhantomData;
 
 use crate::sys::fork;
-
-/// Evaluates to the function with this name and type, or to `None` if the process has none. Stable
-/// Rust cannot declare a weak symbol, and `dlsym` would lock and allocate.
-macro_rules! weak {
-    ($name:literal, $function:ty) => {{
-        let address: usize;
-        std::cfg_select! {
-            all(target_os = "linux", target_arch = "x86_64", not(miri)) => {
-                // SAFETY: reads the symbol's entry in the global offset table.
-                unsafe {
-                    std::arch::asm!(
-                        concat!(".weak ", $name),
-                        concat!("mov {0}, qword ptr [rip + ", $name, "@GOTPCREL]"),
-                        out(reg) address,
-                        options(pure, nomem, nostack, preserves_flags),
-                    );
-                }
-            }
-            all(target_os = "linux", target_arch = "aarch64", not(miri)) => {
-                // SAFETY: reads the symbol's entry in the global offset table.
-                unsafe {
-                    std::arch::asm!(
-                        concat!(".weak ", $name),
-                        concat!("adrp {0}, :got:", $name),
-                        concat!("ldr {0}, [{0}, :got_lo12:", $name, "]"),
-                        out(reg) address,
-                        options(pure, nomem, nostack, preserves_flags),
-                    );
-                }
-            }
-            _ => { address = 0; }
-        }
-        // SAFETY: the address is null, or that of a function which the sanitizers' headers declare
-        // with this type. Those used here never dereference an address that they are asked about.
-        unsafe { std::mem::transmute::<usize, Option<$function>>(address) }
-    }};
-}
+use crate::sys::weak::weak;
 
 /// An annotation that takes the caller's file and line.
 type Annotation = extern "C" fn(*const c_char, c_int);
@@ -161,7 +125,7 @@ fn valgrind_request(_code: u64) -> u64 {
 }
 
 #[inline(always)]
-fn has_sanitizer() -> bool {
+pub(super) fn has_sanitizer() -> bool {
     weak!("__sanitizer_set_report_path", unsafe extern "C" fn(*const c_char)).is_some()
 }
 

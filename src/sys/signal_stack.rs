@@ -130,6 +130,11 @@ fn active_signal_stack() -> Option<libc::stack_t> {
     Some(signal_stack()).filter(|stack| stack.ss_flags & libc::SS_ONSTACK != 0)
 }
 
+/// Returns the unused bytes of the thread's signal stack, if the thread is running on it.
+pub(super) fn room() -> Option<usize> {
+    Some(stack_address().saturating_sub(active_signal_stack()?.ss_sp.addr()))
+}
+
 /// Returns the addresses of the thread's signal stack, which are none if it is disabled.
 pub(super) fn addresses() -> Range<usize> {
     let libc::stack_t { ss_sp, ss_flags, ss_size } = signal_stack();

@@ -35,8 +35,6 @@ pub fn block_all() -> Blocked {
     unsafe { libc::pthread_sigmask(libc::SIG_SETMASK, mask.as_ptr(), previous.as_mut_ptr()) };
     // SAFETY: `pthread_sigmask` wrote the previous mask.
     let (mask, previous) = unsafe { (mask.assume_init(), previous.assume_init()) };
-    // SAFETY: the set is initialised.
-    let has = |set: &libc::sigset_t, signal| unsafe { libc::sigismember(set, signal) } == 1;
     // The kernel never blocks these two.
     let mut signals = (1..=SIGNAL_MAX).filter(|it| ![libc::SIGKILL, libc::SIGSTOP].contains(it));
     let has_changed = signals.any(|signal| has(&mask, signal) != has(&previous, signal));
@@ -79,8 +77,7 @@ pub(crate) fn block_file_size_signal() -> FileSizeGuard {
     // SAFETY: the calls above initialised all three.
     let (set, pending, previous) =
         unsafe { (set.assume_init(), pending.assume_init(), previous.assume_init()) };
-    // SAFETY: `pending` is initialised and the signal's number is valid.
-    let waited = unsafe { libc::sigismember(&raw const pending, libc::SIGXFSZ) } == 1;
+    let waited = has(&pending, libc::SIGXFSZ);
     FileSizeGuard { ours: (!waited).then_some(set), _blocked: Blocked { previous: Some(previous) } }
 }
 
@@ -92,40 +89,77 @@ impl Drop for FileSizeGuard {
     }
 }
 
-/// Passes a signal from our handler to the handler or default action that ours has replaced.
-///
-/// # Safety
-/// `previous` is that action, and the other arguments are those of our running handler.
-pub(super) unsafe fn forward(
-    previous: &libc::sigaction,
-    signal: libc::c_int,
-    info: *mut libc::siginfo_t,
-    context: *mut libc::c_void,
-) {
-    match previous.sa_sigaction {
-        libc::SIG_DFL | libc::SIG_IGN => {
-            // The kernel kills a process for a fault even if it ignores the signal. Returning
-            // repeats a fault, but any other signal must be raised again.
-            // SAFETY: restores the previous action, which has no handler.
-            unsafe { libc::sigaction(signal, previous, std::ptr::null_mut()) };
-            // SAFETY: the kernel passes a valid structure. A handler that chains may pass none.
-            let code = unsafe { info.as_ref() }.map(|info| info.si_code);
-            let is_fault = matches!(signal, libc::SIGBUS | libc::SIGSEGV);
-            if !(is_fault && code.is_some_and(os::is_fault)) {
-                // SAFETY: sends a signal to this thread.
-                unsafe { libc::raise(signal) };
-            }
+/// How likely it is that the calling thread runs a signal handler.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum InHandler {
+    No,
+    /// A signal is blocked, or has a handler that does not block it.
+    Possibly,
+    /// That signal is one that asks a process to end, and the application handles it.
+    Probably,
+}
+
+/// Judges by the signal mask and actions whether the calling thread runs a signal handler.
+/// Async-signal-safe.
+pub(crate) fn in_handler() -> InHandler {
+    const STOP_REQUESTS: [libc::c_int; 5] =
+        [libc::SIGTERM, libc::SIGINT, libc::SIGHUP, libc::SIGQUIT, libc::SIGALRM];
+    let mask = current_mask();
+    let blocks_any = (1..=SIGNAL_MAX).any(|signal| has(&mask, signal));
+    let mut verdict = if blocks_any { InHandler::Possibly } else { InHandler::No };
+    for signal in STOP_REQUESTS {
+        let Some(action) = action_of(signal) else { continue };
+        let is_default = action.sa_sigaction == libc::SIG_DFL;
+        // A one-shot action keeps its flags when it has been used.
+        let is_used = is_default && action.sa_flags & libc::SA_RESETHAND != 0;
+        let has_handler = !is_default && action.sa_sigaction != libc::SIG_IGN;
+        if is_used || has_handler && has(&mask, signal) {
+            return InHandler::Probably;
         }
-        handler if previous.sa_flags & libc::SA_SIGINFO != 0 => {
-            type Handler = extern "C" fn(libc::c_int, *mut libc::siginfo_t, *mut libc::c_void);
-            // SAFETY: the host installed it as a handler of this kind.
-            unsafe { std::mem::transmute::<usize, Handler>(handler)(signal, info, context) };
-        }
-        handler => {
-            // SAFETY: the host installed it as a handler of this kind.
-            unsafe { std::mem::transmute::<usize, extern "C" fn(libc::c_int)>(handler)(signal) };
+        if has_handler && action.sa_flags & libc::SA_NODEFER != 0 {
+            verdict = InHandler::Possibly;
         }
     }
+    verdict
+}
+
+pub(super) fn is_blocked(signal: libc::c_int) -> bool {
+    has(&current_mask(), signal)
+}
+
+pub(super) fn is_pending(signal: libc::c_int) -> bool {
+    let mut pending = MaybeUninit::<libc::sigset_t>::zeroed();
+    // SAFETY: `pending` has room for the result, and all zeros is a valid set.
+    let pending = unsafe {
+        libc::sigpending(pending.as_mut_ptr());
+        pending.assume_init()
+    };
+    has(&pending, signal)
+}
+
+/// Returns the installed action of `signal`.
+pub(super) fn action_of(signal: libc::c_int) -> Option<libc::sigaction> {
+    let mut action = MaybeUninit::<libc::sigaction>::zeroed();
+    // SAFETY: only queries the current action, and `action` has room for it.
+    if unsafe { libc::sigaction(signal, std::ptr::null(), action.as_mut_ptr()) } != 0 {
+        return None;
+    }
+    // SAFETY: all zeros is a valid `sigaction`, and the call has filled it in.
+    Some(unsafe { action.assume_init() })
+}
+
+fn current_mask() -> libc::sigset_t {
+    let mut mask = MaybeUninit::<libc::sigset_t>::zeroed();
+    // SAFETY: without a new set the call only reads the mask, and all zeros is a valid set.
+    unsafe {
+        libc::pthread_sigmask(libc::SIG_BLOCK, std::ptr::null(), mask.as_mut_ptr());
+        mask.assume_init()
+    }
+}
+
+fn has(set: &libc::sigset_t, signal: libc::c_int) -> bool {
+    // SAFETY: the set is initialised.
+    unsafe { libc::sigismember(set, signal) == 1 }
 }
 
 #[cfg(test)]

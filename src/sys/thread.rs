@@ -229,6 +229,7 @@ fn create(
 extern "C" fn enter(argument: *mut libc::c_void) -> *mut libc::c_void {
     let _exempt = super::sanitizers::exempt();
     super::valgrind::keep_thread_reachable();
+    super::reserve::forgo();
     // SAFETY: `create` has passed ownership of this box to this thread.
     let start = unsafe { Box::from_raw(argument.cast::<Start>()) };
     os::set_thread_name(&start.name);

@@ -1,9 +1,10 @@
-//! Runs a hook at the very end of a thread, after its thread-local destructors, which may still
+//! Runs hooks at the very end of a thread, after its thread-local destructors, which may still
 //! log.
 //!
-//! The hook is the destructor of a pthread key, of which the process has one, because those run
+//! They run in the destructor of a pthread key, of which the process has one, because those run
 //! last. Rust's thread-locals are destroyed in reverse order of first use, so ours could go too
-//! early.
+//! early. Registering a thread-local destructor also allocates and takes the dynamic loader's lock,
+//! which a thread's first record must not do.
 
 use std::cell::Cell;
 use std::panic::catch_unwind;
@@ -12,32 +13,54 @@ use crate::sys::set_once::SetOnce;
 
 static KEY: SetOnce<libc::pthread_key_t> = SetOnce::new();
 
-/// Runs the thread's exit hook from a thread-local destructor. This is the fallback if no pthread
-/// key is available, and may run before other thread-local destructors.
-struct FallbackHook(Cell<Option<fn()>>);
+/// What a hook releases. A thread has at most one hook for each purpose, and they run in this order.
+#[derive(Clone, Copy)]
+pub enum Purpose {
+    /// A binding's cache of loggers.
+    Loggers,
+    /// The thread's rings and scopes.
+    Rings,
+    /// The thread's part in the exit of the process.
+    Exit,
+}
 
-impl Drop for FallbackHook {
+type Hook = Cell<Option<fn()>>;
+
+/// Runs the hooks from a thread-local destructor, if no pthread key is available.
+struct Fallback;
+
+impl Drop for Fallback {
     fn drop(&mut self) {
-        if let Some(hook) = self.0.get() {
-            hook();
-        }
+        run_hooks();
     }
 }
 
 thread_local! {
-    static FALLBACK_HOOK: FallbackHook = const { FallbackHook(Cell::new(None)) };
+    static HOOKS: [Hook; 3] = const { [const { Cell::new(None) }; _] };
+    static FALLBACK: Fallback = const { Fallback };
 }
 
-/// Registers `hook` to run when the calling thread ends, replacing any earlier hook.
+/// Registers `hook` to run when the calling thread ends, replacing any earlier one for `purpose`.
 ///
 /// It does not run when `main` returns or the process calls `exit`, so exit handlers can still log.
 /// If the process has used all its 1,024 keys, the hook runs among the thread-local destructors.
-pub(crate) fn call_at_end(hook: fn()) {
-    let is_late = KEY.get().copied().or_else(create_key).is_some_and(|key| {
-        // SAFETY: the key is never deleted.
-        unsafe { libc::pthread_setspecific(key, hook as *const libc::c_void) == 0 }
+pub fn call_at_end(purpose: Purpose, hook: fn()) {
+    HOOKS.with(|hooks| hooks[purpose as usize].set(Some(hook)));
+    let has_key = KEY.get().copied().or_else(create_key).is_some_and(|key| {
+        // SAFETY: the key is never deleted, and its value only has to be other than null.
+        unsafe { libc::pthread_setspecific(key, std::ptr::dangling()) == 0 }
     });
-    let _destroyed = FALLBACK_HOOK.try_with(|early| early.0.set((!is_late).then_some(hook)));
+    if !has_key {
+        let _destroyed = FALLBACK.try_with(|_registered| ());
+    }
+}
+
+fn run_hooks() {
+    HOOKS.with(|hooks| {
+        for hook in hooks.iter().filter_map(Cell::take) {
+            hook();
+        }
+    });
 }
 
 /// Creates the process-wide pthread key whose destructor runs the hooks, or returns `None` if no
@@ -60,11 +83,9 @@ fn create_key() -> Option<libc::pthread_key_t> {
     }
 }
 
-extern "C" fn end(hook: *mut libc::c_void) {
+extern "C" fn end(_: *mut libc::c_void) {
     let _exempt = super::sanitizers::exempt();
-    // SAFETY: only `call_at_end` sets the key's value, to a `fn()`, and null is never passed.
-    let hook = unsafe { std::mem::transmute::<*mut libc::c_void, fn()>(hook) };
-    if let Err(payload) = catch_unwind(hook) {
+    if let Err(payload) = catch_unwind(run_hooks) {
         // Dropping the payload could panic again, and unwind into C.
         std::mem::forget(payload);
     }
@@ -83,7 +104,7 @@ mod tests {
     impl Drop for Last {
         fn drop(&mut self) {
             assert_eq!(ENDED.load(Ordering::Relaxed), 0, "before the hook");
-            call_at_end(|| _ = ENDED.fetch_add(1, Ordering::Relaxed));
+            call_at_end(Purpose::Rings, || _ = ENDED.fetch_add(1, Ordering::Relaxed));
         }
     }
 
@@ -96,7 +117,7 @@ mod tests {
     fn the_hook_runs_once_after_all_thread_local_destructors() {
         let thread = std::thread::spawn(|| {
             LAST.set(Some(Last));
-            call_at_end(|| _ = ENDED.fetch_add(1, Ordering::Relaxed));
+            call_at_end(Purpose::Rings, || _ = ENDED.fetch_add(1, Ordering::Relaxed));
         });
         thread.join().unwrap();
         assert_eq!(ENDED.load(Ordering::Relaxed), 1);

@@ -4,7 +4,6 @@
 //! reports as possibly lost. In a forked child, what the parent's threads own is not reachable at
 //! all. Under Valgrind, a table therefore points to the start of every block.
 
-use std::alloc::{GlobalAlloc, Layout, System};
 use std::ptr;
 use std::sync::atomic::{AtomicPtr, Ordering};
 
@@ -16,40 +15,6 @@ const PROBES_MAX: usize = 16;
 /// untouched without Valgrind.
 static BLOCKS: [AtomicPtr<u8>; BLOCKS_MAX + PROBES_MAX] =
     [const { AtomicPtr::new(ptr::null_mut()) }; _];
-
-/// The system's allocator, with blocks that Valgrind finds reachable.
-pub struct Allocator;
-
-// SAFETY: every call goes to `System` with the same arguments, and returns its result.
-unsafe impl GlobalAlloc for Allocator {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: promised by the caller.
-        let block = unsafe { System.alloc(layout) };
-        keep_reachable(block);
-        block
-    }
-
-    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
-        // SAFETY: promised by the caller.
-        let block = unsafe { System.alloc_zeroed(layout) };
-        keep_reachable(block);
-        block
-    }
-
-    unsafe fn realloc(&self, old: *mut u8, layout: Layout, bytes: usize) -> *mut u8 {
-        forget(old);
-        // SAFETY: promised by the caller.
-        let block = unsafe { System.realloc(old, layout, bytes) };
-        keep_reachable(if block.is_null() { old } else { block });
-        block
-    }
-
-    unsafe fn dealloc(&self, block: *mut u8, layout: Layout) {
-        forget(block);
-        // SAFETY: promised by the caller.
-        unsafe { System.dealloc(block, layout) };
-    }
-}
 
 /// Makes Valgrind find the heap block that starts at `block`.
 pub fn keep_reachable(block: *mut u8) {
@@ -78,7 +43,8 @@ pub(super) fn keep_thread_reachable() {
     }
 }
 
-fn forget(block: *mut u8) {
+/// Undoes [`keep_reachable`].
+pub(super) fn forget(block: *mut u8) {
     if is_running() {
         replace(block, block, ptr::null_mut());
     }
@@ -99,7 +65,7 @@ fn replace(block: *mut u8, old: *mut u8, new: *mut u8) {
 
 /// Makes the client request `RUNNING_ON_VALGRIND`. On a processor, its instructions do nothing.
 #[cfg(all(target_os = "linux", any(target_arch = "x86_64", target_arch = "aarch64"), not(miri)))]
-fn is_running() -> bool {
+pub(super) fn is_running() -> bool {
     static REQUEST: [usize; 6] = [0x1001, 0, 0, 0, 0, 0];
     let mut answer = 0usize;
     // SAFETY: the rotations add up to whole turns, and Valgrind only reads the request.
@@ -124,6 +90,6 @@ fn is_running() -> bool {
     any(target_arch = "x86_64", target_arch = "aarch64"),
     not(miri)
 )))]
-fn is_running() -> bool {
+pub(super) fn is_running() -> bool {
     false
 }

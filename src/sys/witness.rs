@@ -4,7 +4,7 @@
 //! A later call that finds the mark takes the earlier one for *abandoned* only on evidence: the
 //! witness is gone, or the stack no longer reaches down to it. Without evidence, it must give way.
 
-use std::cell::{Cell, OnceCell, UnsafeCell};
+use std::cell::{Cell, UnsafeCell};
 use std::mem::MaybeUninit;
 use std::ops::Range;
 use std::sync::atomic::{Ordering, compiler_fence};
@@ -17,25 +17,31 @@ const UNKNOWN: u64 = 1;
 const STACK_BYTES_MAX: usize = 256 << 20;
 
 thread_local! {
-    static STACKS: OnceCell<Stacks> = const { OnceCell::new() };
+    /// The addresses of the thread's signal stack when it called [`note_signal_stack`].
+    static SIGNAL_STACK: Cell<Option<[usize; 2]>> = const { Cell::new(None) };
+    /// The addresses of the thread's own stack, once they have been needed.
+    static OWN_STACK: Cell<Option<[usize; 2]>> = const { Cell::new(None) };
 }
 
-/// The addresses of a thread's stacks when it called [`note_stacks`].
-#[derive(Clone, Default)]
-struct Stacks {
-    own: Range<usize>,
-    signal: Range<usize>,
+/// Looks up the calling thread's signal stack, unless it has done so. The kernel may hide that from
+/// the call that needs it.
+pub(crate) fn note_signal_stack() {
+    if SIGNAL_STACK.get().is_none() {
+        let Range { start, end } = signal_stack::addresses();
+        SIGNAL_STACK.set(Some([start, end]));
+    }
 }
 
-/// Looks up the calling thread's stacks, unless it has done so. This is not async-signal-safe, so
-/// it cannot be left to the call that needs them.
-pub(crate) fn note_stacks() {
+fn own_stack() -> Range<usize> {
     let look_up = || {
-        let Range { start, end } = os::thread_stack().unwrap_or_default();
-        let own = start.max(end.saturating_sub(STACK_BYTES_MAX))..end;
-        Stacks { own, signal: signal_stack::addresses() }
+        // A call that is abandoned here would leave a file open.
+        let _blocked = signals::block_all();
+        let Range { start, end } = signal_stack::with_room(os::thread_stack).unwrap_or_default();
+        [start.max(end.saturating_sub(STACK_BYTES_MAX)), end]
     };
-    STACKS.with(|stacks| _ = stacks.get_or_init(look_up));
+    let [start, end] = OWN_STACK.get().unwrap_or_else(look_up);
+    OWN_STACK.set(Some([start, end]));
+    start..end
 }
 
 /// The place from which earlier calls are judged.
@@ -128,9 +134,9 @@ impl Mark {
 fn is_disproved(mark: u64, position: usize) -> bool {
     let _errno = errno::save();
     let witness = (mark - 1) as usize;
-    let noted = STACKS.with(|stacks| stacks.get().cloned()).unwrap_or_default();
+    let [start, end] = SIGNAL_STACK.get().unwrap_or_default();
     os::is_word_gone(witness, mark)
-        || is_passed(witness, position, &noted.own, [noted.signal, signal_stack::addresses()])
+        || is_passed(witness, position, &own_stack(), [start..end, signal_stack::addresses()])
 }
 
 /// Returns whether a thread whose stack pointer is at `position` has left the frame of `witness`.
@@ -291,7 +297,7 @@ mod tests {
         let mut stack = memmap2::MmapMut::map_anon(4096).unwrap();
         let mark = Mark(Cell::new(stack.as_ptr().addr() as u64 + 1));
         stack[..8].copy_from_slice(&mark.0.get().to_ne_bytes());
-        note_stacks();
+        note_signal_stack();
         assert!(!mark.is_abandoned(Vantage::here()));
         for byte in [0, 7] {
             stack[byte] ^= 2;

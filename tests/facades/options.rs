@@ -112,3 +112,20 @@ fn a_writer_ends_a_record_at_a_final_newline_a_flush_or_its_drop() {
     assert_eq!(texts, ["one record", "two\nlines", "flushed", "dropped"]);
     assert!(records.iter().all(|it| it.severity == Severity::Warn));
 }
+
+#[test]
+fn the_explicit_recorder_takes_no_call_that_the_filter_discards() {
+    let run = |options: &str, filter: &str| {
+        let client = Client::open(&format!("memory://?recorder=debug&{options}")).unwrap();
+        let filter: tracing_subscriber::filter::Targets = filter.parse().unwrap();
+        let layer = facade::tracing::Layer::new(&client).with_levels(filter);
+        tracing::subscriber::with_default(tracing_subscriber::registry().with(layer), || {
+            tracing::debug!(target: "shop", "own");
+            tracing::debug!(target: "library", "foreign");
+            tracing::error!(target: "shop", "failed");
+        });
+        Vec::from_iter(client.take_records().into_iter().map(|record| record.text))
+    };
+    assert_eq!(run("level=info", "info,shop=debug"), ["own", "failed"]);
+    assert_eq!(run("level=info", "info"), ["own", "foreign", "failed"]);
+}

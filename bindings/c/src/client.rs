@@ -248,6 +248,15 @@ pub extern "C" fn logdrive_flush_local(client: *mut ClientHandle) -> i32 {
     })
 }
 
+/// Writes the accepted records of all clients to their files, standard streams and spools. It is
+/// async-signal-safe, for a handler that then ends the process. It never waits for the network.
+///
+/// Returns LOGDRIVE_DEADLINE_EXCEEDED if an output has stalled.
+#[unsafe(no_mangle)]
+pub extern "C" fn logdrive_flush_in_signal_handler() -> i32 {
+    guard::blocking(Client::flush_in_signal_handler)
+}
+
 /// Like logdrive_flush, and also reports losses.
 ///
 /// On LOGDRIVE_OK, `*lost` is the number of records dropped or refused since the previous

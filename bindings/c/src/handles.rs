@@ -12,7 +12,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use arc_swap::ArcSwapOption;
 use logdrive_bindings::recent;
 use logdrive_core::internals::client::site::Handle;
 use logdrive_core::internals::client::{Inlet, Lease};
@@ -20,6 +19,7 @@ use logdrive_core::internals::ring::abandoned;
 use logdrive_core::internals::sys::{cancel, sanitizers, signal_stack, signals};
 use logdrive_core::{Client, Code, Config, Logger, Severity};
 
+use crate::atomic_arc::AtomicArc;
 use crate::children::Addition;
 use crate::{children, codes, levels, stale};
 
@@ -80,31 +80,25 @@ pub(crate) const STREAM_BITS: usize = LOGGER - (1 << STREAM_SHIFT);
 
 /// The process-wide table of open handles. It is `None` instead of an empty table while nothing is
 /// open, so that leak checkers find no allocation at exit.
-static TABLE: ArcSwapOption<Table> = ArcSwapOption::const_empty();
+static TABLE: AtomicArc<Table> = AtomicArc::empty();
 /// The number of handles issued so far.
 static ISSUED: AtomicUsize = AtomicUsize::new(0);
 
 impl Table {
     /// Returns a snapshot of the table.
     fn now() -> Arc<Table> {
-        TABLE.load_full().unwrap_or_default()
+        TABLE.load().unwrap_or_default()
     }
 
     /// Replaces the global table with a copy that `body` has modified. If another thread replaces
     /// the table first, `body` is called again with a fresh copy.
     fn change<T>(mut body: impl FnMut(&mut Table) -> Result<T, Code>) -> Result<T, Code> {
         loop {
-            let current = TABLE.load_full();
+            let current = TABLE.load();
             let mut changed = current.as_deref().cloned().unwrap_or_default();
             let outcome = body(&mut changed)?;
             let next = (!changed.0.is_empty()).then(|| Arc::new(changed));
-            let found = TABLE.compare_and_swap(&current, next);
-            let is_same = match (&*found, &current) {
-                (Some(found), Some(current)) => Arc::ptr_eq(found, current),
-                (None, None) => true,
-                (Some(_), None) | (None, Some(_)) => false,
-            };
-            if is_same {
+            if TABLE.replace_if(current.as_ref(), next) {
                 return Ok(outcome);
             }
         }

@@ -5,9 +5,6 @@ use std::ffi::c_void;
 use logdrive_bindings::guard;
 use logdrive_core::internals::sys::{sanitizers, valgrind};
 
-#[global_allocator]
-static ALLOCATOR: valgrind::Allocator = valgrind::Allocator;
-
 /// Tells LeakSanitizer and Valgrind that the heap block at `block` may never be freed. Any other
 /// address is ignored. The glog sink calls it, because glog forgets its sinks when it shuts down.
 #[unsafe(no_mangle)]

@@ -15,6 +15,7 @@ compile_error!(
 );
 
 mod arguments;
+mod atomic_arc;
 pub mod attributes;
 pub mod capture;
 pub mod children;
@@ -36,3 +37,8 @@ mod stale;
 pub mod statement;
 pub mod stats;
 pub mod throttle;
+
+use logdrive_core::internals::sys::allocator::Allocator;
+
+#[global_allocator]
+static ALLOCATOR: Allocator = Allocator;

@@ -3,37 +3,32 @@
 //! A closed client's logger stays cached until the thread's next miss, which is safe because it
 //! refuses records.
 
+use std::mem::ManuallyDrop;
+
 use logdrive::internals::sys::cancel;
+use logdrive::internals::sys::thread_end::{self, Purpose};
 use logdrive::internals::sys::witness::MarkedCell;
 use logdrive::{Code, Logger};
 
 /// The maximum number of loggers in each thread's cache.
 const RECENT_MAX: usize = 64;
 
-/// A thread's loggers, each with its handle.
-struct Cache(MarkedCell<Vec<(u64, Logger)>>);
-
-impl Drop for Cache {
-    fn drop(&mut self) {
-        // The last logger of a closed client closes its file descriptors.
-        let _held = cancel::hold_off();
-        self.0.end_abandoned(leak);
-        // A signal handler that calls `exit` may have interrupted a log call, which never
-        // continues.
-        if self.0.is_borrowed() {
-            leak(self.0.get_mut());
-        }
-        self.0.get_mut().clear();
-    }
+thread_local! {
+    /// The thread's loggers, each with its handle. It has no destructor; [`clear`] empties it.
+    static RECENT: ManuallyDrop<MarkedCell<Vec<(u64, Logger)>>> =
+        const { ManuallyDrop::new(MarkedCell::new(Vec::new(), recover)) };
 }
 
-thread_local! {
-    static RECENT: Cache = const { Cache(MarkedCell::new(Vec::new(), recover)) };
+/// Empties the cache when the thread ends.
+fn clear() {
+    // The last logger of a closed client closes its file descriptors.
+    let _held = cancel::hold_off();
+    let _dropped = RECENT.with(|recent| recent.write(std::mem::take));
 }
 
 /// Releases the cache if a call that was left with `siglongjmp` holds it.
 fn recover() {
-    let _destroyed = RECENT.try_with(|recent| recent.0.end_abandoned(leak));
+    RECENT.with(|recent| recent.end_abandoned(leak));
 }
 
 fn leak(loggers: &mut Vec<(u64, Logger)>) {
@@ -53,15 +48,15 @@ pub fn with_logger<T>(
     body: impl FnOnce(&Logger) -> Result<T, Code>,
 ) -> Result<T, Code> {
     let mut body = Some(body);
-    let tried = RECENT.try_with(|recent| {
-        let tried = recent.0.read(|recent| {
+    let tried = RECENT.with(|recent| {
+        let tried = recent.read(|recent| {
             let (_, logger) = recent.iter().find(|(known, _)| *known == handle)?;
             Some(body.take()?(logger))
         });
         tried.unwrap_or(Some(Err(Code::Reentrant)))
     });
     match (tried, body) {
-        (Ok(Some(outcome)), _) => outcome,
+        (Some(outcome), _) => outcome,
         (_, Some(body)) => body(&look_up()?),
         (_, None) => Err(Code::Internal),
     }
@@ -81,8 +76,8 @@ pub fn remember(handle: u64, logger: &Logger, is_open: impl Fn(u64) -> bool) -> 
         recent.push((handle, logger.clone()));
         forgotten
     };
-    // During thread exit, the cache may already be destroyed.
-    RECENT.try_with(|recent| recent.0.write(add)).ok().flatten().unwrap_or_default()
+    thread_end::call_at_end(Purpose::Loggers, clear);
+    RECENT.with(|recent| recent.write(add)).unwrap_or_default()
 }
 
 #[cfg(test)]

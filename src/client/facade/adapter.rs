@@ -15,9 +15,13 @@ use crate::client::logger::Logger;
 use crate::client::logger::frameworks::Framework;
 use crate::client::logger::inlet::{Call, Inlet};
 use crate::client::logger::route::Route;
+#[cfg(any(feature = "log", feature = "tracing"))]
+use crate::pipeline::control;
 use crate::primitives::error::{Code, Error};
 use crate::primitives::own_thread;
 use crate::record::directives::Origin;
+#[cfg(any(feature = "log", feature = "tracing"))]
+use crate::record::directives::Threshold;
 use crate::record::tag::{SiteTag, Tag};
 use crate::record::{Severity, Structured};
 use crate::stats::monitor::Check;
@@ -25,6 +29,9 @@ use crate::stats::monitor::Check;
 pub(super) const FILE: &str = "code.file.path";
 pub(super) const LINE: &str = "code.line.number";
 const THREAD: &str = "thread";
+#[cfg(any(feature = "log", feature = "tracing"))]
+const LOWERED: &str = "logdrive has lowered the maximum level of log or tracing, so calls that your \
+    filter discards evaluate and format their arguments";
 
 #[derive(Clone, Debug)]
 pub(super) struct Adapter {
@@ -200,12 +207,13 @@ impl Adapter {
         Some(Admission::Routed(route, SiteTag::new(site.origin(), line, b"")))
     }
 
-    /// Judges a record that the application's own levels discard.
+    /// Judges a record that the application's own levels discard. `lowest` is the lowest of those.
     #[cfg(any(feature = "log", feature = "tracing"))]
     pub(super) fn judge_hidden(
         &self,
         severity: Severity,
         site: Site<'_>,
+        lowest: Threshold,
         own: impl FnOnce() -> OwnLevel,
     ) -> Verdict {
         let levels = self.inlet().levels();
@@ -217,7 +225,7 @@ impl Adapter {
             return Verdict::Overridden;
         }
         let is_overridden = of_rule.is_none() && default.is_some_and(|it| it.allows(severity));
-        if !is_overridden && !levels.recorder_threshold().allows(severity) {
+        if !is_overridden && !levels.recorded_behind(lowest).allows(severity) {
             return Verdict::Discarded;
         }
         match own() {
@@ -250,6 +258,11 @@ impl Adapter {
         let line = site.line.unwrap_or(0);
         let call = Call { origin: site.origin(), line, template: b"", is_hidden: true };
         let route = self.inlet().route(severity, call)?;
+        // Relaxed, both: the flag guards no other data.
+        let has_warned = &self.client.shared.has_warned_of_recorder;
+        if !has_warned.load(Ordering::Relaxed) && !has_warned.swap(true, Ordering::Relaxed) {
+            self.client.warn_of_configuration(control::recorder_warning(LOWERED));
+        }
         Some(Admission::Routed(route, SiteTag::new(site.origin(), line, b"")))
     }
 

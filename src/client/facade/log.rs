@@ -47,7 +47,7 @@ pub fn install(client: &Client, level: LevelFilter) -> Result<Guard, SetLoggerEr
 fn follow_overrides(client: &Client) {
     let raised_to = AtomicUsize::new(0);
     let levels = Inlet::of(client).levels();
-    let recorder = levels.recorder_threshold();
+    let recorder = levels.recorded_behind(threshold(::log::max_level()));
     levels.watch(Box::new(move |thresholds| {
         let current = ::log::max_level();
         // Relaxed, here and below: filters that guard no other data.
@@ -70,6 +70,10 @@ fn follow_overrides(client: &Client) {
 fn own_max_level() -> Option<LevelFilter> {
     // Relaxed: see `follow_overrides`.
     LevelFilter::iter().nth(OWN_MAX_LEVEL.load(Ordering::Relaxed).checked_sub(1)?)
+}
+
+fn threshold(filter: LevelFilter) -> Threshold {
+    filter.to_level().map_or(Threshold::OFF, |level| severity(level).into())
 }
 
 fn level_filter(threshold: Threshold) -> LevelFilter {
@@ -148,7 +152,8 @@ impl Bridge {
             return Verdict::Passes;
         }
         let own = rule.filter(|(prefix, _)| !prefix.is_empty()).map(|(_, own)| *own);
-        self.adapter.judge_hidden(severity(level), site, || match own {
+        let lowest = threshold(own_max_level().unwrap_or_else(::log::max_level));
+        self.adapter.judge_hidden(severity(level), site, lowest, || match own {
             Some(LevelFilter::Off) => OwnLevel::Off,
             Some(LevelFilter::Error | LevelFilter::Warn) => OwnLevel::Quiet,
             Some(LevelFilter::Info | LevelFilter::Debug | LevelFilter::Trace) | None => {

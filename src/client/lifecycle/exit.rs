@@ -1,11 +1,12 @@
-//! Flushes the open clients when the process exits, or gets a fatal signal.
+//! Flushes the open clients when the process exits.
 //!
 //! The application keeps logging after our exit handler: in later handlers, in destructors and in
 //! threads that still run. But the longer the exit takes once libraries have destroyed their static
 //! data, the likelier it is that one of those threads crashes. So each record is awaited at
 //! the stage of the exit at which it is logged:
 //!
-//! * The exit handler flushes what was accepted before it.
+//! * The exit handler flushes what was accepted before it. Where possible, it runs before all of the
+//!   application's handlers and static destructors.
 //! * After that, a *late record* waits for the local outputs in its log call.
 //! * A late record of the exiting thread registers the exit handler again, which then runs directly
 //!   after the code that logged. Any other thread does so when it ends, as a framework's backend
@@ -17,22 +18,25 @@
 //!   thread. Pipelines are ended then, or else right after their flush.
 //! * The number of flushes depends on the application's exit handlers, and not on how many threads
 //!   end meanwhile.
+//! * An exiting thread that may be in a signal handler leaves the work to a `deputy`.
 
 use std::cell::Cell;
 use std::panic::catch_unwind;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
+use crate::client::lifecycle::deputy::Deputy;
 use crate::client::lifecycle::owner::Owner;
 use crate::client::lifecycle::process::ProcessState;
-use crate::client::lifecycle::{closers, control_watch, failure};
-use crate::pipeline::flush::{ExitOutcome, FlushRequest, Occasion};
+use crate::client::lifecycle::{self, closers, control_watch, daemon, failure};
+use crate::pipeline::flush::{ExitOutcome, FlushRequest};
 use crate::primitives::{clock, own_thread};
-use crate::sys::fatal_signals::{Hooks, Selection};
 use crate::sys::mutex::Mutex;
 use crate::sys::per_process::PerProcess;
-use crate::sys::{cancel, exit, fatal_signals, signals, stderr, thread};
+use crate::sys::signals::InHandler;
+use crate::sys::thread_end::{self, Purpose};
+use crate::sys::{cancel, exit, reserve, signals, stderr, thread};
 
 /// The number of late records for which threads other than the exiting one wait. More would slow
 /// down a framework that empties its queue at exit, whose records are flushed together when its
@@ -48,6 +52,8 @@ const REPEATS_MAX: u32 = 4;
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 const LATE_RECORDS_WARNING: &str = "logdrive: records that were logged during exit may remain in \
     the spool; start a process with the same name, or run `logdrive drain`\n";
+const STUCK_WARNING: &str = "logdrive: records may remain in the spool, because the exit could not \
+    wait for them; start a process with the same name, or run `logdrive drain`\n";
 
 static STATE: PerProcess<State> = PerProcess::new();
 /// Whether the exit handler is registered. This is not a `Once`, because a child that was forked
@@ -67,14 +73,19 @@ struct State {
     /// Whether such a record has not waited for the local outputs.
     has_unawaited_records: AtomicBool,
     late_waits: AtomicU32,
-    /// The number of threads that are handling a fatal signal.
-    signal_handlers: AtomicU32,
     /// The number of threads, besides the exiting one, that have logged late and are still running.
     late_threads: AtomicU32,
     /// Whether such a thread has ended and registered the exit handler, which has yet to run.
     is_handler_queued: AtomicBool,
     is_handler_running: AtomicBool,
     repeats: AtomicU32,
+    /// Set when the exit handler first runs.
+    in_handler: OnceLock<InHandler>,
+    deputy: Deputy,
+    /// Whether the application had other threads at the latest stage of the exit.
+    had_company: AtomicBool,
+    /// Whether a deputy has got stuck, after which the exit handler does nothing.
+    is_stuck: AtomicBool,
 }
 
 impl State {
@@ -103,7 +114,7 @@ impl State {
 }
 
 /// Increments `counter` unless it has reached `max`, and returns whether it has done so.
-fn increment_up_to(counter: &AtomicU32, max: u32) -> bool {
+pub(super) fn increment_up_to(counter: &AtomicU32, max: u32) -> bool {
     let increment = |count| (count < max).then_some(count + 1);
     // Relaxed: see `State`.
     counter.fetch_update(Ordering::Relaxed, Ordering::Relaxed, increment).is_ok()
@@ -113,36 +124,25 @@ fn increment_up_to(counter: &AtomicU32, max: u32) -> bool {
 #[derive(Clone, Copy)]
 enum Role {
     Other,
+    /// It has logged late, and counts in [`State::late_threads`].
+    Late,
     /// It runs the exit handlers.
     Exiting,
     /// It runs the exit handlers, and has registered ours again.
     Registered,
 }
 
-/// Exists while a thread that has logged late is running.
-struct LateThread;
-
 thread_local! {
     static ROLE: Cell<Role> = const { Cell::new(Role::Other) };
     /// The time for which this thread has waited for its late records.
     static WAITED: Cell<Duration> = const { Cell::new(Duration::ZERO) };
-    static LATE_THREAD: LateThread = LateThread::new();
 }
 
-impl LateThread {
-    fn new() -> Self {
-        // Relaxed: see `State`.
-        state().late_threads.fetch_add(1, Ordering::Relaxed);
-        Self
-    }
-}
-
-impl Drop for LateThread {
-    fn drop(&mut self) {
-        // Relaxed: see `State`.
-        state().late_threads.fetch_sub(1, Ordering::Relaxed);
-        state().queue_handler();
-    }
+fn end_late_thread() {
+    ROLE.set(Role::Other);
+    // Relaxed: see `State`.
+    state().late_threads.fetch_sub(1, Ordering::Relaxed);
+    state().queue_handler();
 }
 
 fn state() -> &'static State {
@@ -168,26 +168,29 @@ pub(super) fn register(client: &Weak<dyn Owner>) {
         exit::register(at_exit);
         exit::register_last(at_exit);
     }
+    exit::register_first(at_start_of_exit);
+    daemon::register();
     let Some(client) = client.upgrade() else { return };
-    let settings = &client.fork_chain().settings().client;
-    let has_recorder = client.fork_chain().settings().ring.recorder.is_some();
-    if has_recorder {
+    let settings = client.fork_chain().settings();
+    if settings.ring.recorder.is_some() {
         failure::install_hooks();
     }
-    if settings.flush_on_signal || has_recorder {
-        let hooks = Hooks { before: begin_signal, after: end_signal };
-        let faults = !settings.is_sigsegv_routine;
-        fatal_signals::install(
-            hooks,
-            Selection { faults, stop_requests: settings.flush_on_signal },
-        );
-    }
+    lifecycle::signals::install_handlers(settings);
     if has_begun() {
         client.begin_exit();
     }
 }
 
-pub(super) fn clients() -> Vec<Arc<dyn Owner>> {
+/// Calls `visit` with each client, while no other can be opened. Async-signal-safe.
+pub(super) fn for_each_client(mut visit: impl FnMut(&dyn Owner)) {
+    let Some(state) = STATE.get() else { return };
+    let _blocked = signals::block_all();
+    for client in state.clients.lock().iter().filter_map(Weak::upgrade) {
+        visit(client.as_ref());
+    }
+}
+
+fn clients() -> Vec<Arc<dyn Owner>> {
     let _blocked = signals::block_all();
     state().clients.lock().iter().filter_map(Weak::upgrade).collect()
 }
@@ -207,8 +210,13 @@ pub(crate) fn on_record(wait: impl FnOnce()) -> bool {
             ROLE.set(Role::Registered);
             exit::register(at_exit);
         }
-        Role::Registered => {}
-        Role::Other => _ = LATE_THREAD.try_with(|_created| ()),
+        Role::Registered | Role::Late => {}
+        Role::Other => {
+            ROLE.set(Role::Late);
+            // Relaxed: as above.
+            state.late_threads.fetch_add(1, Ordering::Relaxed);
+            thread_end::call_at_end(Purpose::Exit, end_late_thread);
+        }
     }
     // During a flush there is no limit, so that no thread builds up a backlog behind it.
     // Relaxed: as above.
@@ -216,8 +224,8 @@ pub(crate) fn on_record(wait: impl FnOnce()) -> bool {
         wait();
         return true;
     }
-    if WAITED.get() >= LATE_WAIT_TIME_MAX || matches!(role, Role::Other) && !state.take_late_wait()
-    {
+    let is_other = matches!(role, Role::Other | Role::Late);
+    if WAITED.get() >= LATE_WAIT_TIME_MAX || is_other && !state.take_late_wait() {
         // Relaxed: as above.
         state.has_unawaited_records.store(true, Ordering::Relaxed);
         return false;
@@ -276,19 +284,85 @@ fn request_flush(client: &dyn Owner) -> Option<FlushRequest> {
     Some(flusher.request())
 }
 
+extern "C" fn at_start_of_exit() {
+    // The flight recorders need the exit status first.
+    if !failure::run_next_with(at_exit) {
+        at_exit();
+    }
+}
+
 extern "C" fn at_exit() {
+    // A forked child has no state until it logs.
+    let Some(state) = STATE.get() else { return ROLE.set(Role::Exiting) };
     let _held = cancel::hold_off();
-    let state = state();
+    let has_logged = matches!(ROLE.replace(Role::Exiting), Role::Registered);
     // Relaxed, here and below: see `State`.
     state.is_handler_running.store(true, Ordering::Relaxed);
-    state.is_handler_queued.store(false, Ordering::Relaxed);
-    let _reported_by_the_panic_hook = catch_unwind(flush_and_end);
+    let is_queued = state.is_handler_queued.swap(false, Ordering::Relaxed);
+    let is_first = state.in_handler.get().is_none();
+    let in_handler = *state.in_handler.get_or_init(signals::in_handler);
+    // Any other run would wait after the application's static data is destroyed.
+    let is_due = is_first || has_logged || is_queued || exit::is_finalizing();
+    // Relaxed: as above.
+    if is_due && !state.is_stuck.load(Ordering::Relaxed) {
+        let _reported_by_the_panic_hook = catch_unwind(|| match in_handler {
+            InHandler::No => flush_and_end(&mut || true),
+            InHandler::Possibly | InHandler::Probably => leave_to_deputy(in_handler),
+        });
+    }
     // Relaxed: as above.
     state.is_handler_running.store(false, Ordering::Relaxed);
 }
 
-fn flush_and_end() {
-    ROLE.set(Role::Exiting);
+fn leave_to_deputy(in_handler: InHandler) {
+    reserve::avoid_malloc();
+    let clients = clients();
+    // Relaxed: see `State`.
+    if exit::is_finalizing() && state().had_company.load(Ordering::Relaxed) {
+        return warn_of_late_records(&clients);
+    }
+    let pipelines = || clients.iter().filter_map(|client| client.fork_chain().running());
+    let flushers = || pipelines().filter_map(ProcessState::flusher);
+    let start = || flushers().any(|flusher| flusher.start_thread("logdrive-exit", run_as_deputy));
+    match state().deputy.run(start) {
+        Some(true) => {}
+        // Without background threads there are no records, and recovery removes the files.
+        None if in_handler == InHandler::Probably => {
+            // SeqCst: see `flush`.
+            state().has_begun.store(true, Ordering::SeqCst);
+            for client in &clients {
+                client.begin_exit();
+            }
+        }
+        None => flush_and_end(&mut || true),
+        Some(false) => {
+            // Relaxed: see `State`.
+            state().is_stuck.store(true, Ordering::Relaxed);
+            for process in pipelines() {
+                process.mark_normal_end();
+            }
+            let unflushed = flushers().filter(|flusher| !flusher.flush_without_deputy()).count();
+            if unflushed > 0 && clients.iter().any(|it| it.fork_chain().settings().client.warnings)
+            {
+                let _no_other_channel = stderr::write_within(STUCK_WARNING, Duration::ZERO);
+            }
+        }
+    }
+}
+
+fn run_as_deputy() {
+    own_thread::mark(true);
+    let deputy = &state().deputy;
+    deputy.step();
+    flush_and_end(&mut || {
+        deputy.step();
+        true
+    });
+    deputy.finish();
+}
+
+/// Runs one stage of the exit. `go_on` is called during long waits.
+fn flush_and_end(go_on: &mut dyn FnMut() -> bool) {
     let is_finalizing = exit::is_finalizing();
     let clients = clients();
     let has_pipelines = clients.iter().any(|client| client.fork_chain().running().is_some());
@@ -296,6 +370,8 @@ fn flush_and_end() {
     let is_alone = has_pipelines
         && state().late_threads.load(Ordering::Relaxed) == 0
         && thread::has_no_foreign_threads();
+    // Relaxed: as above.
+    state().had_company.store(has_pipelines && !is_alone, Ordering::Relaxed);
     // The first flush comes this late only if a library's constructor has opened the first client.
     if is_finalizing && !is_alone && has_begun() {
         return warn_of_late_records(&clients);
@@ -306,7 +382,7 @@ fn flush_and_end() {
             pipeline.telemetry().warnings.use_stderr();
         }
     }
-    let outcomes = flush(&clients, &mut || true);
+    let outcomes = flush(&clients, go_on);
     if is_alone && !is_finalizing {
         // The pipelines keep their connections for the records of later exit handlers.
         return;
@@ -327,6 +403,7 @@ fn flush_and_end() {
             exit::warn_of_late_records();
         }
         client.fork_chain().end_at_exit(timeout);
+        go_on();
     }
 }
 
@@ -348,56 +425,4 @@ fn warn_of_late_records(clients: &[Arc<dyn Owner>]) {
     if clients.iter().any(may_have_backlog) {
         let _no_other_channel = stderr::write_within(LATE_RECORDS_WARNING, Duration::ZERO);
     }
-}
-
-/// Returns whether the application's handler of a fatal signal is running.
-pub(crate) fn is_handling_signal() -> bool {
-    // Relaxed: see `State`.
-    STATE.get().is_some_and(|state| state.signal_handlers.load(Ordering::Relaxed) > 0)
-}
-
-/// Notes a `crash` for recovery. Waits for the local outputs of the clients with `flush_on_signal`,
-/// and makes the records of the application's handler wait too. It runs in a signal handler, and so
-/// allocates nothing.
-fn begin_signal(crash: Option<u8>) {
-    let Some(state) = state_for_signal() else { return };
-    // Relaxed: see `State`.
-    state.signal_handlers.fetch_add(1, Ordering::Relaxed);
-    for client in state.clients.lock().iter().filter_map(Weak::upgrade) {
-        let chain = client.fork_chain();
-        if let (Some(signal), Some(process)) = (crash, chain.running()) {
-            process.registry().arena().recorder().mark_crashed(signal);
-        }
-        if !chain.settings().client.flush_on_signal {
-            continue;
-        }
-        client.begin_exit();
-        if let Some(flusher) = chain.running().and_then(|process| process.flusher()) {
-            flusher.flush_local(Occasion::LastRecord);
-        }
-    }
-}
-
-/// Returns the clients to their fast path, because the application's handler has returned.
-fn end_signal() {
-    let Some(state) = state_for_signal() else { return };
-    let leave = |handlers: u32| handlers.checked_sub(1);
-    // Relaxed: see `State`. The count is 0 if the handler has forked or opened the first client.
-    if state.signal_handlers.fetch_update(Ordering::Relaxed, Ordering::Relaxed, leave) != Ok(1) {
-        return;
-    }
-    for client in state.clients.lock().iter().filter_map(Weak::upgrade) {
-        if !client.fork_chain().settings().client.flush_on_signal {
-            continue;
-        }
-        client.cancel_exit();
-        if has_begun() || is_handling_signal() {
-            client.begin_exit();
-        }
-    }
-}
-
-fn state_for_signal() -> Option<&'static State> {
-    // A fault in a background thread leaves nobody to do the writing.
-    STATE.get().filter(|_| !own_thread::is_ours())
 }

@@ -31,11 +31,21 @@ pub(super) fn install_hooks() {
     }));
 }
 
+/// If the hooks are installed, makes the exit continue with ours and then with `flush`. Returns
+/// whether it has done so.
+pub(super) fn run_next_with(flush: extern "C" fn()) -> bool {
+    // Relaxed: see `install_hooks`.
+    let has_hooks = HAS_HOOKS.load(Ordering::Relaxed);
+    if has_hooks {
+        sys::exit::register(flush);
+        sys::exit::register_for_status(at_exit);
+    }
+    has_hooks
+}
+
 /// Requests the recorded calls of all clients.
 pub(crate) fn dump_all(cause: DumpCause) {
-    for client in exit::clients() {
-        client.fork_chain().dump_recorder(cause);
-    }
+    exit::for_each_client(|client| client.fork_chain().dump_recorder(cause));
 }
 
 extern "C" fn at_exit(status: c_int, _: *mut c_void) {

@@ -332,6 +332,20 @@ impl ForkChain {
         }
     }
 
+    /// Writes the lines that dead processes have left to the local outputs, within a short limit. A
+    /// program that crashes at each start would never live long enough for that.
+    pub(crate) fn recover_last_lines(&self) {
+        let has_orphans = |settings: &Arc<Settings>| {
+            settings.local.place.is_some() && SlotDirs::of(settings).has_orphans()
+        };
+        if self.process().is_none() && self.settings.each_destination().iter().any(has_orphans) {
+            let _stay_stored = self.start_now();
+        }
+        if let Some(flusher) = self.running().and_then(ProcessState::flusher) {
+            flusher.wait_for_local_orphans();
+        }
+    }
+
     /// Returns the stream for `topic`, adding it if it is new. Returns `None` if there are too
     /// many.
     pub(crate) fn stream(&self, topic: &str) -> Option<StreamId> {

@@ -90,6 +90,19 @@ impl LevelControl<'_> {
         self.writer.core.levels.recorder
     }
 
+    /// Returns the lowest severity that the flight recorder wants of the calls that a framework
+    /// discards. `own` is the lowest that the application has enabled anywhere in that framework.
+    ///
+    /// It wants none in its explicit form, in which the client's level splits the framework's calls.
+    #[cfg(any(feature = "log", feature = "tracing"))]
+    pub(crate) fn recorded_behind(self, own: Threshold) -> Threshold {
+        let levels = &self.writer.core.levels;
+        if own <= levels.recorder && levels.own_default() > levels.recorder {
+            return Threshold::OFF;
+        }
+        levels.recorder
+    }
+
     /// Makes `framework` follow `logdrive level` for as long as it exists. Its runtime must call
     /// [`LevelControl::level_override`] periodically.
     pub fn add_polled_framework(self, framework: &Arc<dyn Framework>) {
@@ -130,8 +143,8 @@ impl LevelControl<'_> {
 
     /// Returns the lowest severity that a temporary level or the flight recorder wants.
     #[cfg(feature = "tracing")]
-    pub(crate) fn lowest_hidden(self) -> Threshold {
-        let recorder = self.recorder_threshold();
+    pub(crate) fn lowest_hidden(self, own: Threshold) -> Threshold {
+        let recorder = self.recorded_behind(own);
         let Some((rules, default)) = self.override_parts() else { return recorder };
         [rules.lowest(), default].into_iter().flatten().fold(recorder, Threshold::min)
     }

@@ -266,6 +266,13 @@ impl Levels {
         self.publish();
     }
 
+    /// Returns the application's own default level.
+    #[cfg(any(feature = "log", feature = "tracing"))]
+    pub(super) fn own_default(&self) -> Threshold {
+        // Relaxed: no rules are read.
+        default_level(self.state.load(Ordering::Relaxed))
+    }
+
     /// Returns the application's own directives, without the `logdrive level` override.
     pub(super) fn directives(&self) -> Directives {
         // Acquire: see `enables`.

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::client::lifecycle::exit;
 use crate::client::lifecycle::fork_chain::ForkChain;
 use crate::client::lifecycle::owner::Owner;
 use crate::client::lifecycle::process::ProcessState;
+use crate::client::lifecycle::{self, exit};
 use crate::client::logger::frameworks::Frameworks;
 use crate::client::logger::levels::Levels;
 use crate::client::logger::options::RecordOptions;
@@ -157,11 +157,16 @@ impl LoggerCore {
         };
         let has_waited = exit::on_record(|| wait(Occasion::LastRecord));
         let settings = &self.fork_chain.settings().client;
-        let is_in_handler = settings.flush_on_signal && exit::is_handling_signal();
+        let is_in_handler = settings.flush_on_signal && lifecycle::signals::is_in_handler();
         let is_due = is_in_handler || settings.flush_on.is_some_and(|lowest| severity >= lowest);
         if is_due && !has_waited {
             let is_last = is_in_handler || severity == Severity::Fatal;
             wait(if is_last { Occasion::LastRecord } else { Occasion::Record });
+        }
+        if is_in_handler
+            && let Some(flusher) = self.fork_chain.running().and_then(ProcessState::flusher)
+        {
+            let _stays_in_its_ring = flusher.store_for_network();
         }
     }
 

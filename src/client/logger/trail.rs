@@ -1,4 +1,5 @@
-//! Makes an error ship the flight recorder's records: those of its request, or else of its thread.
+//! Makes an error ship the flight recorder's records: those of its request, or else those of its
+//! thread that belong to no request.
 
 use crate::client::lifecycle::fork_chain::ForkChain;
 use crate::record::Severity;
@@ -26,6 +27,9 @@ pub(super) fn ship(
     });
     let has_buffer = process.registry().recorder_buffer().is_some();
     let request = request.or_else(|| Request::of_other_thread(ids, thread::current_id, has_buffer));
+    // Shipping the thread's buffer would discard what other requests have recorded in it.
+    let has_requests = process.registry().arena().recorder().has_requests();
+    let request = request.or_else(|| has_requests.then(Request::none));
     match &request {
         Some(request) => process.registry().dump_request(request, severity, chain.clock().ticks()),
         None => process.registry().dump_thread(severity),

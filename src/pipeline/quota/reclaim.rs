@@ -21,7 +21,7 @@ use crate::primitives::ids::InstanceId;
 use crate::slots::SlotDirs;
 use crate::stats::BatchCounters;
 use crate::sys::file::FileSystem;
-use crate::sys::guard;
+use crate::sys::signal_handlers;
 use crate::{sender, spool};
 
 /// If more than this many orphans still have an arena, a client recovers some of their rings while
@@ -110,7 +110,7 @@ impl Reclaimer<'_> {
     ) -> Option<T> {
         let slot = place.adopt(instance)?;
         let options = self.options.get_or_init(|| {
-            self.settings.spool.sigbus_guard.then(guard::install);
+            self.settings.spool.sigbus_guard.then(signal_handlers::install_guard);
             Options::new(self.settings.clone(), prepare::spool_options(&slot, self.settings))
         });
         let work = || work(OpenOrphan::begin(slot, options, self.clock, self.slot_dirs, false)?);

@@ -8,7 +8,7 @@ use crate::primitives::clock::{Calibration, UtcMillis};
 use crate::primitives::ids::{PartId, SourceId, SourcePosition, StreamId};
 use crate::record::{Record, Severity};
 use crate::ring::{Arena, Death, DeathCause, Slice, slice};
-use crate::sys::fatal_signals;
+use crate::sys::signal_handlers;
 
 /// A marker in the spool which says that the crash has been reported. It has the form of a source's
 /// read position, because those are committed atomically with the records. If recovery is
@@ -90,7 +90,7 @@ impl Crash {
 fn describe(cause: DeathCause) -> (Severity, String) {
     match cause {
         DeathCause::Signal(number) => {
-            let name = fatal_signals::crash_name(number).unwrap_or("an unknown signal");
+            let name = signal_handlers::crash_name(number).unwrap_or("an unknown signal");
             (Severity::Fatal, format!("crashed with {name}"))
         }
         DeathCause::NoSignal => (Severity::Warn, "ended without closing its client".to_owned()),

@@ -1,4 +1,4 @@
-//! Waits for the delivery of orphaned spools, at close and at exit.
+//! Waits for the delivery of orphaned spools, at opening, at close and at exit.
 //!
 //! The recovery itself is elsewhere: `adoption` finds orphans, `orphan` commits their ring records,
 //! and `spool::recovery` checks their files.
@@ -13,10 +13,15 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Waits until a destination with running threads has delivered its orphaned spools, as long as it
-/// makes progress and at most for `deadline`. Returns whether no orphan remains.
+/// makes progress and at most for `deadline`. Returns whether no orphan remains. `go_on` ends the
+/// wait by returning false.
 ///
 /// Without this wait, a short-lived program would never deliver orphans.
-pub(in crate::pipeline) fn for_orphans(shared: &DestinationContext, deadline: Duration) -> bool {
+pub(in crate::pipeline) fn for_orphans(
+    shared: &DestinationContext,
+    deadline: Duration,
+    go_on: &mut dyn FnMut() -> bool,
+) -> bool {
     let DestinationContext { counters, clock, mailbox, .. } = shared;
     let start = clock.moment();
     let mut last = None;
@@ -33,7 +38,7 @@ pub(in crate::pipeline) fn for_orphans(shared: &DestinationContext, deadline: Du
         if last.replace(progress) != Some(progress) {
             moved_at = now;
         }
-        if now.since(start) >= deadline || now.since(moved_at) >= STALL_TIMEOUT {
+        if now.since(start) >= deadline || now.since(moved_at) >= STALL_TIMEOUT || !go_on() {
             return false;
         }
         std::thread::sleep(POLL_INTERVAL);

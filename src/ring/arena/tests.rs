@@ -7,8 +7,8 @@ use crate::record::{Record, Severity};
 use crate::ring::arena::streams::Streams;
 use crate::ring::consumer::Limits;
 use crate::ring::{Arena, Consumer, Options, Refusal, Registry, RingWriter, Slice};
-use crate::sys::guard;
 use crate::sys::mapping::Mapping;
+use crate::sys::signal_handlers;
 
 fn arena() -> Arena {
     arena_in(Mapping::anonymous)
@@ -68,7 +68,7 @@ fn threads_keep_logging_after_a_lost_arena_is_replaced() {
 
 #[test]
 fn a_ring_closed_in_a_lost_arena_resumes_after_its_old_positions() {
-    guard::install();
+    signal_handlers::install_guard();
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("arena");
     let first = Arc::new(arena_in(|bytes| Mapping::create(&path, bytes)));

@@ -7,13 +7,16 @@
 //!
 //! When a thread logs an error outside a request, it hands its buffer to the batcher for delivery
 //! (a *dump*) and takes another one. Like a ring, a buffer has a committed position for each
-//! destination, so recovery does not deliver a record twice. `trail` handles an error in a request.
+//! destination, so recovery does not deliver a record twice. The dump leaves out the records of
+//! requests. `trail` handles an error in a request, and every error once requests are known to exist.
 
 mod trail;
 
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering, fence};
+use std::time::Duration;
 
-use crate::primitives::ids::{DESTINATIONS_MAX, PartId, SourceId, SourcePosition};
+use crate::primitives::clock;
+use crate::primitives::ids::{DESTINATIONS_MAX, Moment, PartId, SourceId, SourcePosition};
 use crate::record::request::Request;
 use crate::record::{self, Severity};
 use crate::ring::arena::Arena;
@@ -26,7 +29,7 @@ use crate::ring::layout::state::{FREE, LIVE};
 use crate::ring::position::SingleWriterAtomic;
 use crate::ring::raw::{Memory, Room, Words};
 pub(super) use crate::ring::recorder::trail::Trails;
-use crate::ring::recorder::trail::{Queue, Wanted};
+use crate::ring::recorder::trail::{Examiner, Queue, Wanted};
 use crate::ring::slice::{self, Limits, Recorded, Slice};
 
 const BLOCK: u64 = layout::CHUNK_PAYLOAD_BYTES as u64;
@@ -38,6 +41,8 @@ const BUFFERS_MAX: usize = 1024;
 /// delivered, but at most this many times per period. The batcher starts a new period about once a
 /// second, with [`Recorder::allow_dumps`].
 const ERROR_DUMPS_MAX: u32 = 10;
+/// The time in which the parent of a daemon leaves after its fork.
+const DAEMON_PARENT_TIME: Duration = Duration::from_millis(500);
 const _: () = assert!(COMMITTED_AT + DESTINATIONS_MAX * 8 <= layout::RING_STATE_AT);
 
 /// Why all buffers are delivered.
@@ -85,6 +90,10 @@ pub(super) struct Buffers {
     dumps_left: AtomicU32,
     /// Set once the process is ending normally.
     has_ended: AtomicBool,
+    /// The monotonic time until which the end of the process counts as normal, or 0.
+    suspended_until: AtomicU64,
+    /// Whether a request is known to have recorded calls, so that buffers cannot be shipped whole.
+    has_requests: AtomicBool,
     /// For each buffer, the position up to which `Recorder::request_dump` has asked for its
     /// records, plus the [`DumpCause`]. The batchers poll them.
     requested: Box<[AtomicU64]>,
@@ -250,9 +259,23 @@ impl<'a> Recorder<'a> {
         until: u64,
         buffer: Option<usize>,
     ) {
+        if request.has_id() {
+            self.note_request();
+        }
         if self.buffers.trails.push(&Wanted { request: *request, until, buffer }, cause) {
             self.arena.wake_consumer();
         }
+    }
+
+    fn note_request(self) {
+        // Relaxed: it only selects how an error's records are shipped.
+        self.buffers.has_requests.store(true, Ordering::Relaxed);
+    }
+
+    /// Returns whether a buffer may hold the calls of requests that have not failed yet.
+    pub(crate) fn has_requests(self) -> bool {
+        // Relaxed: see `note_request`.
+        self.buffers.has_requests.load(Ordering::Relaxed)
     }
 
     /// Counts a record that the flight recorder could not keep, because it was too large (about one
@@ -320,6 +343,29 @@ impl<'a> Recorder<'a> {
     /// Stores a time at which the process was still running, for the report of a later crash.
     pub(crate) fn store_heartbeat(self, ticks: u64) {
         self.word(ALIVE_AT).store_release(ticks);
+        // Relaxed: see `suspend_crash_report`.
+        let until = self.buffers.suspended_until.load(Ordering::Relaxed);
+        if until != 0 && clock::monotonic_nanos() >= until {
+            self.resume_crash_report();
+        }
+    }
+
+    /// Makes the end of the process count as normal for a moment, because it is about to fork.
+    pub(crate) fn suspend_crash_report(self) {
+        // SeqCst: see `mark_running`.
+        if self.buffers.count > 0 && self.word(PID_AT).swap(0, Ordering::SeqCst) != 0 {
+            let until = Moment(clock::monotonic_nanos()).after(DAEMON_PARENT_TIME);
+            // Relaxed: it publishes nothing.
+            self.buffers.suspended_until.store(until.0, Ordering::Relaxed);
+        }
+    }
+
+    /// Ends a suspension of the crash report. Async-signal-safe.
+    pub(crate) fn resume_crash_report(self) {
+        // Relaxed: see `suspend_crash_report`.
+        if self.buffers.suspended_until.swap(0, Ordering::Relaxed) != 0 {
+            self.mark_running();
+        }
     }
 
     /// Notes that the process has got a `signal` that means a crash. Async-signal-safe.
@@ -477,6 +523,8 @@ struct Read {
 #[derive(Clone, Default)]
 pub(super) struct Dumps {
     reads: Vec<Read>,
+    /// Whether the buffers are a dead process's, whose call sites this one does not know.
+    is_adopted: bool,
 }
 
 impl Dumps {
@@ -492,7 +540,7 @@ impl Dumps {
         committed: &[SourcePosition],
     ) -> Self {
         recorder.release(destination, committed);
-        let mut dumps = Self::default();
+        let mut dumps = Self { is_adopted: true, ..Self::default() };
         dumps.find(recorder, recorder.death().is_some());
         for (index, read) in dumps.reads.iter_mut().enumerate() {
             read.position = recorder.buffer(index).committed(destination).load_acquire();
@@ -550,7 +598,24 @@ impl Dumps {
                 {
                     let from = (read.position % BLOCK) as usize;
                     let rest = block.len() - from;
-                    let taken = slice.push_recorded(index, &block, from, read.cause, limits);
+                    let mut examiner =
+                        (read.cause == "error" && !self.is_adopted).then(Examiner::new);
+                    let mut is_foreign = |recorded: &Recorded<'_>| {
+                        let record = examiner.as_mut().and_then(|it| it.examine(recorded));
+                        let is_foreign = record.is_some_and(|record| !record.is_anonymous());
+                        if is_foreign {
+                            recorder.note_request();
+                        }
+                        is_foreign
+                    };
+                    let taken = slice.push_recorded(
+                        index,
+                        &block,
+                        from,
+                        read.cause,
+                        limits,
+                        &mut is_foreign,
+                    );
                     slice.damaged_bytes += if taken.is_err() { rest as u64 } else { 0 };
                     read.position += taken.unwrap_or(rest) as u64;
                 }

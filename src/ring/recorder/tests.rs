@@ -260,3 +260,20 @@ fn recovery_ships_only_after_a_crash_also_from_a_replacement() {
     consumer.arena().recorder().mark_ended();
     assert_eq!(recover(), [0; 0]);
 }
+
+#[test]
+fn an_error_outside_requests_leaves_their_records_to_their_own_errors() {
+    let client = open("");
+    let in_request = |id: &str, severity| {
+        let _scope = Context::new().with("request_id", id).enter();
+        client.log(severity, id).unwrap();
+    };
+    for id in ["first", "second"] {
+        in_request(id, Severity::Debug);
+        client.log(Severity::Debug, "background").unwrap();
+        client.log(Severity::Error, "failed").unwrap();
+        assert_eq!(texts(&client), ["background", "failed"]);
+    }
+    in_request("second", Severity::Error);
+    assert_eq!(texts(&client), ["second", "second"]);
+}

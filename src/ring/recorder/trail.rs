@@ -140,19 +140,42 @@ struct Found<'a> {
     encoded: Vec<u8>,
 }
 
+/// Finds out which request a recorded call belongs to.
+pub(super) struct Examiner {
+    marker: FieldsBuf,
+    reader: Reader,
+    /// The latest record with its context, as a ring takes it.
+    encoded: Vec<u8>,
+}
+
+impl Examiner {
+    pub(super) fn new() -> Self {
+        let marker = slice::recorder_marker("error");
+        Self { marker, reader: Reader::default(), encoded: Vec::new() }
+    }
+
+    /// Returns `None` if the record is damaged.
+    pub(super) fn examine(&mut self, recorded: &Recorded<'_>) -> Option<Candidate<'_>> {
+        let (head, body) = recorded.record.split_first_chunk()?;
+        let fields = [self.marker.fields().as_bytes(), recorded.context];
+        self.encoded.clear();
+        context::write_extended(slice::unrecorded(*head), body, fields, &mut self.encoded);
+        let view = self.reader.read(&self.encoded).ok()?;
+        Some(Candidate::new(view.fields(), Tag::of_record(recorded.record)))
+    }
+}
+
 /// One search of the buffers.
 struct Scan<'a> {
     recorder: Recorder<'a>,
     dumped: &'a dyn Fn(usize) -> u64,
-    marker: FieldsBuf,
-    reader: Reader,
+    examiner: Examiner,
     found: Vec<Found<'a>>,
 }
 
 impl<'a> Scan<'a> {
     fn new(recorder: Recorder<'a>, dumped: &'a dyn Fn(usize) -> u64) -> Self {
-        let marker = slice::recorder_marker("error");
-        Self { recorder, dumped, marker, reader: Reader::default(), found: Vec::new() }
+        Self { recorder, dumped, examiner: Examiner::new(), found: Vec::new() }
     }
 
     /// Returns the records of the `wanted` trails that are not yet shipped, oldest first.
@@ -173,7 +196,7 @@ impl<'a> Scan<'a> {
         // records.
         let mut fallbacks = vec![None; self.recorder.used()];
         for (trail, has_records) in wanted.iter().zip(has_records) {
-            let buffer = trail.buffer.filter(|_| !has_records && trail.request.has_id());
+            let buffer = trail.buffer.filter(|_| !has_records && trail.request.may_lack_records());
             if let Some(until) = buffer.and_then(|index| fallbacks.get_mut(index)) {
                 *until = Some(trail.until).max(*until);
             }
@@ -193,17 +216,12 @@ impl<'a> Scan<'a> {
         let buffer = self.recorder.buffer(index);
         // A dump delivers the records below this position.
         let dumped = if buffer.is_handed_over() { u64::MAX } else { (self.dumped)(index) };
-        let mut encoded = Vec::new();
-        buffer.for_each_record(&mut |position, Recorded { record, context, .. }| {
-            let Some((head, body)) = record.split_first_chunk() else { return };
-            let time = slice::ticks_of(record).unwrap_or_default();
-            encoded.clear();
-            let fields = [self.marker.fields().as_bytes(), context];
-            context::write_extended(slice::unrecorded(*head), body, fields, &mut encoded);
-            let Ok(view) = self.reader.read(&encoded) else { return };
-            let candidate = Candidate::new(view.fields(), Tag::of_record(record));
+        buffer.for_each_record(&mut |position, recorded| {
+            let time = slice::ticks_of(recorded.record).unwrap_or_default();
+            let Some(candidate) = self.examiner.examine(&recorded) else { return };
             if selects(&candidate, time & !SHIPPED) && time & SHIPPED == 0 && position >= dumped {
-                self.found.push(Found { buffer, position, ticks: time, encoded: encoded.clone() });
+                let encoded = self.examiner.encoded.clone();
+                self.found.push(Found { buffer, position, ticks: time, encoded });
             }
         });
     }

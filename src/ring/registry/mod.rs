@@ -32,6 +32,7 @@ use crate::ring::registry::rate_limit::RateLimiter;
 use crate::ring::registry::shared_ring::{SharedRing, SharedRingUser};
 use crate::ring::writer::RingWriter;
 use crate::sys::set_once::SetOnce;
+use crate::sys::thread_end::Purpose;
 use crate::sys::witness::{self, Mark, MarkedCell, Vantage};
 use crate::sys::{cancel, errno, signals, thread_end};
 
@@ -395,8 +396,8 @@ impl Registry {
         thread_rings: &mut Vec<(u64, ThreadRing)>,
         thread_ring: (u64, ThreadRing),
     ) -> usize {
-        thread_end::call_at_end(close_thread_rings);
-        witness::note_stacks();
+        thread_end::call_at_end(Purpose::Rings, close_thread_rings);
+        witness::note_signal_stack();
         // Dropping the writers of closed clients lets their arenas be unmapped. An arena must
         // stay mapped while the application holds a pointer into it.
         thread_rings

@@ -9,6 +9,7 @@ use crate::record::context::{ContextBuf, Section};
 use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::ring::cursor;
 use crate::ring::registry::{abandoned, close_thread_rings};
+use crate::sys::thread_end::Purpose;
 use crate::sys::witness::{MarkedCell, Vantage};
 use crate::sys::{fork, local, signals, thread, thread_end};
 
@@ -78,7 +79,7 @@ impl ThreadContext {
         }
         if self.depth == self.scopes.len() {
             let _blocked = signals::block_all();
-            thread_end::call_at_end(close_thread_rings);
+            thread_end::call_at_end(Purpose::Rings, close_thread_rings);
             self.scopes.push(Default::default());
         }
         self.last_token += 1;
@@ -114,7 +115,7 @@ impl ThreadContext {
     #[cold]
     fn read_identity(&mut self) {
         let _blocked = signals::block_all();
-        thread_end::call_at_end(close_thread_rings);
+        thread_end::call_at_end(Purpose::Rings, close_thread_rings);
         let (mut fields, mut buffer) = (FieldsBuf::default(), [0; _]);
         fields.push("thread.id", Value::Unsigned(thread::current_id()));
         fields.push("thread.name", Value::String(thread::current_name(&mut buffer)));

@@ -367,7 +367,7 @@ fn a_directory_without_an_instance_id_is_not_a_spool() {
 /// After a temporary disk error, the affected page reads as zeros until the file is mapped again.
 #[test]
 fn a_page_that_could_not_be_read_once_is_read_again() {
-    crate::sys::guard::install();
+    crate::sys::signal_handlers::install_guard();
     let (dir, stored) = filled();
     let mut recovered = recover(dir.path(), &options(8)).unwrap();
     let first = recovered.reader.next().unwrap();

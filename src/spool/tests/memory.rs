@@ -191,7 +191,7 @@ fn expecting_no_more_records_than_the_spool_holds_changes_nothing() {
 
 #[test]
 fn a_truncated_segment_counts_as_damage_and_commits_continue_in_a_new_one() {
-    crate::sys::guard::install();
+    crate::sys::signal_handlers::install_guard();
     let dir = private_dir().unwrap();
     let (mut writer, mut reader) = create(dir.path(), INSTANCE, &options(8)).unwrap();
     commit(&mut writer, &[], &[(1, 1_000), (1, 20_000)]).unwrap();

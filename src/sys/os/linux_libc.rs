@@ -1,11 +1,11 @@
 //! Names and constants of glibc and musl that differ on Darwin.
 
 use std::ffi::CStr;
-use std::mem::MaybeUninit;
-use std::ops::Range;
 
 pub(crate) use libc::__errno_location as errno_location;
 pub(crate) use libc::adjtimex;
+
+pub(crate) use crate::sys::thread_stack::find as thread_stack;
 
 pub(crate) const PTHREAD_CANCEL_DISABLE: libc::c_int = 1;
 
@@ -23,21 +23,6 @@ pub(crate) fn set_thread_name(name: &CStr) {
 pub(crate) fn thread_id() -> u64 {
     // SAFETY: the call has no arguments and cannot fail. Old C libraries have no `gettid`.
     unsafe { libc::syscall(libc::SYS_gettid) as u64 }
-}
-
-/// Returns the addresses of the stack on which the calling thread was started.
-pub(crate) fn thread_stack() -> Option<Range<usize>> {
-    let mut attributes = MaybeUninit::uninit();
-    let (mut start, mut bytes) = (std::ptr::null_mut(), 0);
-    // SAFETY: the thread is alive, and the attributes are used only once they are initialized.
-    unsafe {
-        if libc::pthread_getattr_np(libc::pthread_self(), attributes.as_mut_ptr()) != 0 {
-            return None;
-        }
-        libc::pthread_attr_getstack(attributes.as_ptr(), &raw mut start, &raw mut bytes);
-        libc::pthread_attr_destroy(attributes.as_mut_ptr());
-    }
-    Some(start.addr()..start.addr() + bytes)
 }
 
 /// Writes the NUL-terminated name of the calling thread to `buffer`, which is left unchanged if

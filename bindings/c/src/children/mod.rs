@@ -12,11 +12,11 @@ mod names;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use arc_swap::ArcSwapOption;
 use logdrive_core::internals::client::Inlet;
 use logdrive_core::internals::client::site::Handle;
 use logdrive_core::{Code, Logger};
 
+use crate::atomic_arc::AtomicArc;
 use crate::handles::{STREAM_BITS, client_of};
 use crate::levels::{self, LOGDRIVE_LEVELS_COUNT, LOGDRIVE_LEVELS_SHIFT};
 
@@ -83,12 +83,12 @@ impl State {
 struct Slot {
     /// The handle of the child logger in this table entry plus its state, or 0 while it is free.
     word: AtomicUsize,
-    child: ArcSwapOption<Child>,
+    child: AtomicArc<Child>,
 }
 
 impl Slot {
     const fn new() -> Self {
-        Self { word: AtomicUsize::new(0), child: ArcSwapOption::const_empty() }
+        Self { word: AtomicUsize::new(0), child: AtomicArc::empty() }
     }
 
     fn handle(&self) -> usize {
@@ -146,7 +146,7 @@ impl Child {
             return false;
         }
         let slot = slot(self.handle);
-        slot.child.store(None);
+        slot.child.swap(None);
         // Release: pairs with `add`.
         slot.word.store(0, Ordering::Release);
         true
@@ -256,7 +256,7 @@ pub(crate) fn add(
         shared_as: name.filter(|it| it.len() <= CONTEXT_BYTES_MAX).map(|it| (parent, it.into())),
         owners: AtomicUsize::new(1),
     });
-    slot(handle).child.store(Some(Arc::clone(&child)));
+    slot(handle).child.swap(Some(Arc::clone(&child)));
     names::offer(&child);
     Ok(handle)
 }
@@ -292,7 +292,7 @@ fn evict_freed(slot: &Slot, from: State) {
 }
 
 pub(crate) fn get(handle: usize) -> Result<Arc<Child>, Code> {
-    slot(handle).child.load_full().filter(|child| child.handle == handle).ok_or(Code::Closed)
+    slot(handle).child.load().filter(|child| child.handle == handle).ok_or(Code::Closed)
 }
 
 /// Removes an owner from a child logger.

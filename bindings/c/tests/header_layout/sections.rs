@@ -41,7 +41,7 @@ pub const SECTIONS: &[(&str, &[&str])] = &[
         "LOGDRIVE_KIND_*", "logdrive_callsite", "logdrive_log_with", "logdrive_log_keyed",
     ]),
     ("Flushing and closing", &[
-        "logdrive_flush", "logdrive_flush_checked", "logdrive_close*", "logdrive_renew_identity",
+        "logdrive_flush", "logdrive_flush_checked", "logdrive_flush_in_signal_handler", "logdrive_close*", "logdrive_renew_identity",
     ]),
     ("Result codes", &[
         "LOGDRIVE_OK", "LOGDRIVE_RING_FULL", "LOGDRIVE_RECORD_TOO_LARGE", "LOGDRIVE_CLOSED",

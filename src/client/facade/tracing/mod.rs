@@ -87,7 +87,7 @@ pub struct Layer {
 impl Layer {
     /// Creates a layer without a per-layer filter, which can be added or replaced through `reload`.
     pub fn new(client: &Client) -> Self {
-        let probe = Arc::new(Probe::new(Inlet::of(client).levels().recorder_threshold()));
+        let probe = Arc::new(Probe::new(Inlet::of(client).levels()));
         Inlet::of(client).levels().add_framework(&(probe.clone() as Arc<dyn Framework>));
         Self {
             adapter: Adapter::new(client),

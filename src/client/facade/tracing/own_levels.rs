@@ -15,6 +15,7 @@ use crate::client::facade::tracing::bridged::BridgedSite;
 use crate::client::facade::tracing::probe::{self, ANY_TARGET};
 use crate::client::facade::tracing::{BRIDGED, ClientLevel, Layer, severity, site};
 use crate::client::logger::inlet::Inlet;
+use crate::record::directives::Threshold;
 
 type SharedFilter<S> = Arc<dyn Filter<S> + Send + Sync>;
 
@@ -51,6 +52,12 @@ pub(super) fn parse(client: &Client, variable: &str, text: &str) -> Targets {
     Targets::new().with_default(if has_level { Level::TRACE } else { Level::INFO })
 }
 
+/// Returns the lowest severity that `filter` is known to enable.
+fn lowest_of<S>(filter: &SharedFilter<S>) -> Threshold {
+    let level = filter.max_level_hint().and_then(LevelFilter::into_level);
+    level.map_or(Threshold::OFF, |level| severity(level).into())
+}
+
 /// Applies the application's filter to each event.
 struct Judge<S> {
     layer: Layer,
@@ -69,7 +76,7 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Judge<S> {
             let passes = self.own.event_enabled(event, context);
             return if passes { Verdict::Passes } else { Verdict::Discarded };
         }
-        self.layer.adapter.judge_hidden(severity(level), site, || {
+        self.layer.adapter.judge_hidden(severity(level), site, lowest_of(&self.own), || {
             if !enables(site.target, Level::ERROR) {
                 OwnLevel::Off
             } else if !enables(site.target, Level::INFO) && enables(ANY_TARGET, Level::INFO) {
@@ -131,7 +138,10 @@ struct Callsites<S> {
 impl<S> Callsites<S> {
     /// Returns whether a temporary level or the flight recorder may want calls of this `level`.
     fn wants_hidden(&self, level: Level) -> bool {
-        Inlet::of(&self.of_client.client).levels().lowest_hidden().allows(severity(level))
+        Inlet::of(&self.of_client.client)
+            .levels()
+            .lowest_hidden(lowest_of(&self.own))
+            .allows(severity(level))
     }
 }
 
@@ -151,7 +161,7 @@ impl<S> Filter<S> for Callsites<S> {
     fn max_level_hint(&self) -> Option<LevelFilter> {
         let own = self.own.max_level_hint().unwrap_or(LevelFilter::TRACE);
         let levels = Inlet::of(&self.of_client.client).levels();
-        let hidden = probe::lowest_level(levels.lowest_hidden());
+        let hidden = probe::lowest_level(levels.lowest_hidden(lowest_of(&self.own)));
         let wanted = own.max(hidden.into());
         Filter::<S>::max_level_hint(&self.of_client).min(Some(wanted))
     }

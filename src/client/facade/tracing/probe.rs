@@ -13,6 +13,7 @@ use tracing_core::{Level, LevelFilter, Metadata, dispatcher, identify_callsite};
 
 use crate::client::facade::tracing::severity;
 use crate::client::logger::frameworks::{Framework, Reach};
+use crate::client::logger::level_control::LevelControl;
 use crate::primitives::own_thread;
 use crate::record::directives::{Directives, Threshold};
 
@@ -31,17 +32,24 @@ thread_local! {
 #[derive(Debug)]
 pub(super) struct Probe {
     recorder: Threshold,
+    /// Whether the client's level is above the recorder's, so that the application chooses which
+    /// targets are recorded.
+    is_split: bool,
 }
 
 impl Probe {
-    pub(super) fn new(recorder: Threshold) -> Self {
-        Self { recorder }
+    pub(super) fn new(levels: LevelControl<'_>) -> Self {
+        let recorder = levels.recorder_threshold();
+        Self { recorder, is_split: levels.recorded_behind(recorder) == Threshold::OFF }
     }
 
     fn reach_of_recorder(&self) -> Reach {
         let Some(level) = lowest_level(self.recorder) else { return Reach::Complete };
         // The maximum is OFF until there is a subscriber.
         if !own_thread::is_ours() || LevelFilter::current() == LevelFilter::OFF {
+            return Reach::Complete;
+        }
+        if self.is_split && level <= LevelFilter::current() {
             return Reach::Complete;
         }
         let target = application_target();

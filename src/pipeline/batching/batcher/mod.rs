@@ -18,7 +18,7 @@ use std::{mem, thread};
 
 use crate::config::{Console as ConsoleChoice, RingFull, SpoolFull};
 use crate::coordination::flush_tracker::OutputState;
-use crate::coordination::mailbox::SlotLocation;
+use crate::coordination::mailbox::{SlotLocation, ThreadRequest};
 use crate::coordination::space::{Policy, Usage};
 use crate::local::LocalTarget;
 use crate::pipeline::batching::auto_codec::AutoCodec;
@@ -39,7 +39,7 @@ use crate::ring::{Arena, Slice, Streams};
 use crate::spool;
 use crate::spool::CommitError;
 use crate::sys::faults::{Point, crash_point};
-use crate::sys::file;
+use crate::sys::{self, file};
 
 /// Once the rings or another source's buffer are this full, from 0 to 1, the batcher encodes the
 /// records that it has collected without waiting for `linger`. Their commit frees buffer space.
@@ -114,6 +114,8 @@ struct Flush {
     /// the spool. It is `None` while some of those records have not been handed to the encoders
     /// yet.
     ticket: Option<u64>,
+    /// The same without the loss reports.
+    drained_ticket: Option<u64>,
     /// Whether losses from before the flush still wait for their reports to be written.
     awaits_reports: bool,
     /// Whether all records that were accepted before the flush have been handed to the encoders.
@@ -220,6 +222,10 @@ impl Batcher {
     ///
     /// An idle iteration ends with a sleep, unless `is_busy` says that the thread has other work.
     pub(crate) fn step(&mut self, is_busy: bool) -> bool {
+        if let Some(ThreadRequest { name, body }) = self.shared.mailbox.take_thread_request() {
+            // The caller limits its wait.
+            let _detached = sys::thread::start(name, body);
+        }
         self.begin_flush();
         let stops = self.shared.mailbox.batcher_stops();
         let is_urgent = stops || self.flush.as_ref().is_some_and(|flush| !flush.is_drained);
@@ -501,7 +507,13 @@ impl Batcher {
             let request = self.shared.flush_tracker.requested();
             self.refusals.read(self.shared.clock.moment());
             let awaits_reports = self.shared.mailbox.losses().journal.has_unreported();
-            self.flush = Some(Flush { request, ticket: None, awaits_reports, is_drained: false });
+            self.flush = Some(Flush {
+                request,
+                ticket: None,
+                drained_ticket: None,
+                awaits_reports,
+                is_drained: false,
+            });
             self.mark();
         }
     }
@@ -515,6 +527,12 @@ impl Batcher {
     fn serve_flush(&mut self) {
         let Some(flush) = &mut self.flush else { return };
         flush.is_drained |= self.slice.is_empty() && has_reached_mark(&self.sources);
+        if flush.is_drained {
+            let ticket = *flush.drained_ticket.get_or_insert(self.next_ticket);
+            if ticket <= self.committed_tickets {
+                self.shared.flush_tracker.on_stored(flush.request);
+            }
+        }
         if flush.awaits_reports {
             flush.awaits_reports = self.shared.mailbox.losses().journal.has_unreported();
         }

@@ -1,0 +1,67 @@
+//! Runs a stage of the exit on a thread of its own (`logdrive-exit`), for an exiting thread that may
+//! be in a signal handler.
+//!
+//! The interrupted code may hold any lock, including that of `malloc`, and never releases it. So
+//! the exiting thread only waits, and gives up if the deputy or the batcher gets stuck.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use crate::primitives::clock;
+use crate::primitives::ids::Moment;
+use crate::sys::event_count::EventCount;
+use crate::sys::reserve;
+
+/// The deputy is stuck if it has given no sign of life for this long.
+const STALL_TIME: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The progress of the deputies, of which one runs at a time.
+#[derive(Default)]
+pub(super) struct Deputy {
+    steps: AtomicU64,
+    finished: AtomicU64,
+    changed: EventCount,
+}
+
+impl Deputy {
+    /// Calls `start`, which returns whether it has requested a deputy, and waits for that. Returns
+    /// `None` without a deputy, and otherwise whether it has finished.
+    pub(super) fn run(&self, start: impl FnOnce() -> bool) -> Option<bool> {
+        // Acquire: pairs with `finish`.
+        let finished = || self.finished.load(Ordering::Acquire);
+        // Relaxed: it only bounds the wait.
+        let steps = || self.steps.load(Ordering::Relaxed);
+        let now = || Moment(clock::monotonic_nanos());
+        let earlier = finished();
+        if !start() {
+            return None;
+        }
+        let mut seen = steps();
+        let mut moved_at = now();
+        while finished() == earlier {
+            if steps() != seen {
+                seen = steps();
+                moved_at = now();
+            }
+            if now().since(moved_at) >= STALL_TIME {
+                return Some(false);
+            }
+            reserve::avoid_malloc();
+            self.changed.wait_unless(POLL_INTERVAL, || finished() != earlier);
+        }
+        Some(true)
+    }
+
+    /// Gives a sign of life.
+    pub(super) fn step(&self) {
+        // Relaxed: see `run`.
+        self.steps.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(super) fn finish(&self) {
+        // Release: pairs with `run`.
+        self.finished.fetch_add(1, Ordering::Release);
+        self.changed.notify_all();
+    }
+}
