@@ -164,6 +164,9 @@ pub mod sys {
     pub mod allocator {
         pub use crate::sys::allocator::Allocator;
     }
+    pub mod atomic_arc {
+        pub use crate::sys::atomic_arc::AtomicArc;
+    }
     pub mod cancel {
         pub use crate::sys::cancel::hold_off;
     }

@@ -723,7 +723,7 @@ impl Client {
     }
 
     /// Warns the application of a setting that is ignored.
-    #[cfg(any(feature = "log", feature = "tracing"))]
+    #[cfg(feature = "tracing")]
     fn warn_of_configuration(&self, message: String) {
         if let Some(telemetry) = self.telemetry() {
             telemetry.warnings.add(crate::WarningKind::Configuration, message);

@@ -31,16 +31,9 @@ pub(crate) const DUMP: &str = "dump";
 const UNLOGGED_MAX: usize = 16;
 /// How long after a change the command may be waiting to learn its effect.
 const SETTLING_TIME: Duration = Duration::from_secs(3);
-/// The maximum number of distinct warnings about the flight recorder.
-const RECORDER_WARNINGS_MAX: usize = 16;
-
-/// Returns the warning that the flight recorder misses calls or affects the application.
-pub(crate) fn recorder_warning(reason: &str) -> String {
-    format!(
-        "flight recorder: {reason}. To record DEBUG calls through the framework's own dispatch, set \
-         the logger to DEBUG and open `level=info&recorder=debug`"
-    )
-}
+/// The start of an adapter's report that the flight recorder gets its calls, but affects the
+/// application.
+const SIDE_EFFECT: &str = "logdrive has ";
 
 /// The settings from the control file that temporarily replace the application's own.
 #[derive(Debug, Default)]
@@ -105,7 +98,6 @@ pub(super) struct Follower {
     effect: Effect,
     /// Since when a filter has hidden the flight recorder's calls, as system uptime.
     recorder_hidden_since: Option<Duration>,
-    warned_of: Vec<String>,
     error: Option<String>,
     unlogged: Vec<String>,
     /// A request for the flight recorder's records is ignored unless it was made after this time,
@@ -154,7 +146,6 @@ impl Follower {
             changed_at: None,
             effect: Effect::default(),
             recorder_hidden_since: None,
-            warned_of: Vec::new(),
             error: None,
             unlogged: Vec::new(),
             dumped_until: uptime::now(),
@@ -192,23 +183,16 @@ impl Follower {
         Some(format!("ignoring {path}: {error}; run `logdrive level` to replace it"))
     }
 
-    /// Returns a warning for each lasting obstacle to the flight recorder, once. At first the
-    /// application may still be setting up its framework.
-    pub(super) fn check_recorder(&mut self) -> Vec<String> {
+    /// Returns the lasting obstacles to the flight recorder. At first the application may still be
+    /// setting up its framework.
+    pub(super) fn recorder_obstacles(&mut self) -> &[String] {
         if self.effect.hidden_by.is_empty() || self.has_level() {
             self.recorder_hidden_since = None;
-            return Vec::new();
+            return &[];
         }
         let now = uptime::now();
         let since = *self.recorder_hidden_since.get_or_insert(now);
-        let mut warnings = Vec::new();
-        for reason in self.effect.hidden_by.iter().filter(|_| now >= since + SETTLING_TIME) {
-            if self.warned_of.len() < RECORDER_WARNINGS_MAX && !self.warned_of.contains(reason) {
-                self.warned_of.push(reason.clone());
-                warnings.push(recorder_warning(reason));
-            }
-        }
-        warnings
+        if now < since + SETTLING_TIME { &[] } else { &self.effect.hidden_by }
     }
 
     fn has_level(&self) -> bool {
@@ -260,7 +244,9 @@ impl Follower {
         let temporary = self.applied.iter().flatten().map(|it| format!("{}={}", it.key, it.value));
         write_strings(&mut out, "temporary", &Vec::from_iter(temporary));
         let name = if self.has_level() { "hidden_by" } else { "recorder_hidden_by" };
-        write_strings(&mut out, name, hidden_by);
+        let mut hidden_by = hidden_by.clone();
+        hidden_by.retain(|reason| !reason.starts_with(SIDE_EFFECT));
+        write_strings(&mut out, name, &hidden_by);
         write_strings(&mut out, "unmatched", unmatched);
         let [level, rate_max] = client.effective().map(Some);
         for (name, value) in [(LEVEL, &level), (RATE_MAX, &rate_max), ("error", &self.error)] {

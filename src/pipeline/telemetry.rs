@@ -228,9 +228,11 @@ impl StatsPublisher {
     fn follow_control(&mut self) {
         let Some(client) = self.controlled() else { return };
         let Some(follower) = &mut self.follower else { return };
-        let of_file = follower.poll(&*client, &self.sites);
-        for warning in of_file.into_iter().chain(follower.check_recorder()) {
+        if let Some(warning) = follower.poll(&*client, &self.sites) {
             self.telemetry.warnings.add(WarningKind::Configuration, warning);
+        }
+        for reason in follower.recorder_obstacles() {
+            self.telemetry.warnings.add_for_recorder(reason);
         }
     }
 

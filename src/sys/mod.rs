@@ -7,6 +7,7 @@
 pub(crate) mod allocate;
 pub(crate) mod allocator;
 pub(crate) mod append;
+pub(crate) mod atomic_arc;
 pub(crate) mod cancel;
 pub(crate) mod cgroup;
 pub(crate) mod constants;

@@ -10,12 +10,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use arc_swap::ArcSwapOption;
 use logdrive_bindings::guard;
 use logdrive_core::config::Directives;
 use logdrive_core::internals::client::Inlet;
 use logdrive_core::internals::client::levels::{Framework, Reach};
 use logdrive_core::internals::record::directives::{Origin, Threshold};
+use logdrive_core::internals::sys::atomic_arc::AtomicArc;
 use logdrive_core::internals::sys::sanitizers;
 use logdrive_core::internals::sys::set_once::SetOnce;
 use logdrive_core::{Code, Logger};
@@ -68,7 +68,7 @@ pub type FollowCallback =
 struct Place {
     /// The address of the framework's user data, [`FREE`] or [`CLAIMED`].
     key: AtomicUsize,
-    host: ArcSwapOption<Host>,
+    host: AtomicArc<Host>,
     next: SetOnce<Place>,
 }
 
@@ -94,7 +94,7 @@ impl Place {
             let Some(place) = link.get() else {
                 let _set_by_another_thread = link.set(Box::new(Self {
                     key: AtomicUsize::new(FREE),
-                    host: ArcSwapOption::const_empty(),
+                    host: AtomicArc::empty(),
                     next: SetOnce::new(),
                 }));
                 continue;
@@ -163,7 +163,7 @@ impl Framework for Host {
     fn release(&self) {
         self.call(&Directives::default(), Threshold::OFF);
         if self.is_added() && self.place.replace_key(self.user_data, CLAIMED) {
-            self.place.host.store(None);
+            self.place.host.swap(None);
             self.place.replace_key(CLAIMED, FREE);
         }
     }
@@ -246,7 +246,7 @@ pub unsafe extern "C" fn logdrive_add_framework(
             logger: AssertUnwindSafe(logger.clone()),
             place: AssertUnwindSafe(place),
         });
-        place.host.store(Some(host.clone()));
+        place.host.swap(Some(host.clone()));
         place.replace_key(CLAIMED, host.user_data);
         Inlet::of(&logger).levels().add_framework(&(host as Arc<dyn Framework>));
         Ok(())

@@ -16,10 +16,10 @@ use logdrive_bindings::recent;
 use logdrive_core::internals::client::site::Handle;
 use logdrive_core::internals::client::{Inlet, Lease};
 use logdrive_core::internals::ring::abandoned;
+use logdrive_core::internals::sys::atomic_arc::AtomicArc;
 use logdrive_core::internals::sys::{cancel, sanitizers, signal_stack, signals};
 use logdrive_core::{Client, Code, Config, Logger, Severity};
 
-use crate::atomic_arc::AtomicArc;
 use crate::children::Addition;
 use crate::{children, codes, levels, stale};
 

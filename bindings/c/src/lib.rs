@@ -15,7 +15,6 @@ compile_error!(
 );
 
 mod arguments;
-mod atomic_arc;
 pub mod attributes;
 pub mod capture;
 pub mod children;

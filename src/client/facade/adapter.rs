@@ -15,8 +15,6 @@ use crate::client::logger::Logger;
 use crate::client::logger::frameworks::Framework;
 use crate::client::logger::inlet::{Call, Inlet};
 use crate::client::logger::route::Route;
-#[cfg(any(feature = "log", feature = "tracing"))]
-use crate::pipeline::control;
 use crate::primitives::error::{Code, Error};
 use crate::primitives::own_thread;
 use crate::record::directives::Origin;
@@ -261,7 +259,9 @@ impl Adapter {
         // Relaxed, both: the flag guards no other data.
         let has_warned = &self.client.shared.has_warned_of_recorder;
         if !has_warned.load(Ordering::Relaxed) && !has_warned.swap(true, Ordering::Relaxed) {
-            self.client.warn_of_configuration(control::recorder_warning(LOWERED));
+            if let Some(telemetry) = self.client.telemetry() {
+                telemetry.warnings.add_for_recorder(LOWERED);
+            }
         }
         Some(Admission::Routed(route, SiteTag::new(site.origin(), line, b"")))
     }

@@ -247,7 +247,11 @@ pub(crate) fn flush_all(go_on: &mut dyn FnMut() -> bool) {
 fn flush(clients: &[Arc<dyn Owner>], go_on: &mut dyn FnMut() -> bool) -> Vec<Option<ExitOutcome>> {
     let state = state();
     // SeqCst: a client that registers meanwhile is either in `clients` or sees the flag.
-    state.has_begun.store(true, Ordering::SeqCst);
+    if !state.has_begun.swap(true, Ordering::SeqCst) {
+        for client in clients {
+            client.warn_of_recorder();
+        }
+    }
     closers::stop();
     control_watch::stop(None);
     // Relaxed, here and below: see `State`.

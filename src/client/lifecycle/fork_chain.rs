@@ -391,6 +391,7 @@ impl ForkChain {
         let Some(client) = &self.client else { return };
         control_watch::stop(Some(client));
         if let Some(client) = client.upgrade() {
+            client.warn_of_recorder();
             client.end_control();
         }
     }

@@ -26,6 +26,10 @@ pub(crate) trait Owner: Controlled {
     /// Unless the caller `may_wait`, those that may block are left to another thread.
     fn follow_frameworks(&self, may_wait: bool) -> Effect;
 
+    /// Warns of the frameworks' latest obstacles to the flight recorder, which a short program has
+    /// had no time for.
+    fn warn_of_recorder(&self);
+
     /// Returns whether one of those frameworks may block.
     fn has_blocking_framework(&self) -> bool;
 }

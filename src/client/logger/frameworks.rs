@@ -20,6 +20,9 @@ pub enum Reach {
     /// It has not applied the level yet.
     Pending,
     /// A filter discards them. The text says which, and what to change.
+    ///
+    /// Without a temporary level, it is the flight recorder's warning. If that starts with
+    /// `logdrive has`, it names a side effect, and the calls do arrive.
     Hidden(String),
 }
 
@@ -90,7 +93,7 @@ impl Frameworks {
     /// Adds `framework` for as long as it exists, and applies the temporary level `directives`.
     pub(super) fn add(&self, framework: &Arc<dyn Framework>, directives: &Directives) {
         let mut link = &self.first;
-        loop {
+        let entry = loop {
             let Some(entry) = link.get() else {
                 let _set_by_another_thread = link.set(Box::default());
                 continue;
@@ -99,15 +102,18 @@ impl Frameworks {
                 && place.as_ref().is_none_or(|other| other.strong_count() == 0)
             {
                 *place = Some(Arc::downgrade(framework));
-                break;
+                break entry;
             }
             link = &entry.next;
-        }
+        };
         // Relaxed: the flag guards no other data.
         self.is_engaged.fetch_or(!directives.is_empty(), Ordering::Relaxed);
         // Relaxed: as above.
         self.may_block.fetch_or(framework.may_block(), Ordering::Relaxed);
-        framework.follow(directives);
+        let reach = framework.follow(directives);
+        if let Reach::Hidden(_) = reach {
+            entry.answer.report(directives.clone(), reach);
+        }
     }
 
     /// Tells the frameworks that the client is closed.

@@ -433,6 +433,21 @@ impl Owner for LoggerCore {
         effect
     }
 
+    fn warn_of_recorder(&self) {
+        let directives = self.levels.override_directives();
+        if !self.levels.has_recorder() || !directives.is_empty() {
+            return;
+        }
+        let mut effect = Effect::default();
+        self.frameworks.follow(&directives, true, false, &mut effect);
+        let Some(pipeline) = self.fork_chain.running().and_then(ProcessState::pipeline) else {
+            return;
+        };
+        for reason in &effect.hidden_by {
+            pipeline.telemetry().warnings.add_for_recorder(reason);
+        }
+    }
+
     fn has_blocking_framework(&self) -> bool {
         self.frameworks.may_block()
     }

@@ -18,6 +18,8 @@ use crate::stats::{Counters, Health};
 use crate::sys::mutex::Mutex;
 use crate::sys::{signals, stderr, thread};
 
+/// The maximum number of distinct warnings about the flight recorder.
+const RECORDER_REASONS_MAX: usize = 16;
 /// While this many warnings wait to be delivered, periodic checks generate no new ones. Records
 /// that are lost meanwhile are covered by a later warning.
 const PENDING_MAX: usize = 16;
@@ -28,6 +30,8 @@ pub(crate) struct Warnings {
     is_enabled: bool,
     counters: Arc<Counters>,
     state: Mutex<State>,
+    /// Those that have had their warning.
+    recorder_reasons: Mutex<Vec<String>>,
 }
 
 struct State {
@@ -57,7 +61,12 @@ impl Warnings {
             dispatcher: None,
             thread: ManuallyDrop::new(None),
         });
-        Arc::new(Self { is_enabled: settings.warnings, counters, state })
+        Arc::new(Self {
+            is_enabled: settings.warnings,
+            counters,
+            state,
+            recorder_reasons: Mutex::default(),
+        })
     }
 
     /// Queues a warning. It is delivered by the next call to `check`, which the batcher makes once
@@ -67,6 +76,21 @@ impl Warnings {
         if self.is_enabled && state.pending.len() < PENDING_MAX {
             state.pending.push_back(Warning { kind, count: 0, message });
         }
+    }
+
+    /// Warns that the flight recorder misses calls or affects the application, once for each
+    /// `reason`.
+    pub(crate) fn add_for_recorder(&self, reason: &str) {
+        let reasons = &mut self.recorder_reasons.lock();
+        if reasons.len() >= RECORDER_REASONS_MAX || reasons.iter().any(|known| known == reason) {
+            return;
+        }
+        reasons.push(reason.to_owned());
+        let message = format!(
+            "flight recorder: {reason}. To record calls through the framework's own dispatch, set \
+             the logger to DEBUG and open `level=info&recorder=debug`"
+        );
+        self.add(WarningKind::Configuration, message);
     }
 
     /// Generates warnings for the problems in `health`, the state of the destination `of`, and

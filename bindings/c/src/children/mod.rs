@@ -14,9 +14,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use logdrive_core::internals::client::Inlet;
 use logdrive_core::internals::client::site::Handle;
+use logdrive_core::internals::sys::atomic_arc::AtomicArc;
 use logdrive_core::{Code, Logger};
 
-use crate::atomic_arc::AtomicArc;
 use crate::handles::{STREAM_BITS, client_of};
 use crate::levels::{self, LOGDRIVE_LEVELS_COUNT, LOGDRIVE_LEVELS_SHIFT};
 

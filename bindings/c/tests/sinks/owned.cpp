@@ -26,7 +26,6 @@ static spdlog::sink_ptr start(const stage &given, level::level_enum of_file) {
   spdlog::default_logger()->sinks() = {own_file(of_file)};
   const auto sink = std::make_shared<logdrive::spdlog_sink>(given.url);
   spdlog::default_logger()->sinks().push_back(sink);
-  REQUIRE(spdlog::get_level() == level::info);
   return sink;
 }
 
@@ -41,6 +40,7 @@ static void fail_request(const logger_ptr &logger) {
 
 static void explicit_form(const stage &given) {
   const auto sink = start(given, level::info);
+  REQUIRE(spdlog::get_level() == level::info);
   const auto web = add_logger("web", sink);
   web->info("started");
   spdlog::default_logger()->set_level(level::debug);
@@ -57,9 +57,14 @@ static void automatic_form(const stage &given) {
   await_level(spdlog::default_logger(), level::debug);
   const auto copy = add_logger("copy", own_file(level::trace), spdlog::get_level());
   await_level(copy, level::info);
-  REQUIRE(early->level() == level::info);
+  await_level(early, level::info);
   fail_request(spdlog::default_logger());
   stage::await_warning();
+}
+
+static void early_failure(const stage &given) {
+  start(given, level::info);
+  fail_request(spdlog::default_logger());
 }
 
 static void other_sink(const stage &given) {
@@ -150,7 +155,7 @@ int main(int, char **arguments) {
   const std::pair<const char *, void (*)(const stage &)> scenarios[] = {
       {"explicit", explicit_form}, {"automatic", automatic_form}, {"other sink", other_sink},
       {"added sink", added_sink},  {"sessions", sessions},        {"change", change},
-      {"unrelated", unrelated},    {"unregistered", unregistered}};
+      {"unrelated", unrelated},    {"unregistered", unregistered}, {"early failure", early_failure}};
   for (const auto &[name, play] : scenarios) {
     if (given.scenario == name) {
       play(given);

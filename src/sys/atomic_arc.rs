@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicPtr, AtomicU64, Ordering};
 use std::time::Duration;
 
-use logdrive_core::internals::sys::{cancel, fork};
+use crate::sys::{cancel, fork};
 
 /// The bits of [`AtomicArc::readers`] that hold the count.
 const COUNT_BITS: u32 = 32;
@@ -19,8 +19,8 @@ const SPINS_MAX: u32 = 1_000;
 const PAUSES_MAX: u32 = 2_000;
 const PAUSE: Duration = Duration::from_micros(50);
 
-/// Only for statics: it never drops its last value.
-pub(crate) struct AtomicArc<T> {
+/// An optional `Arc` that can be replaced through a shared reference.
+pub struct AtomicArc<T> {
     /// Null, or a result of `Arc::into_raw`.
     value: AtomicPtr<T>,
     /// The number of threads that may have loaded the pointer without counting their reference yet,
@@ -30,7 +30,8 @@ pub(crate) struct AtomicArc<T> {
 }
 
 impl<T> AtomicArc<T> {
-    pub(crate) const fn empty() -> Self {
+    /// Creates a cell without a value.
+    pub const fn empty() -> Self {
         Self {
             value: AtomicPtr::new(ptr::null_mut()),
             readers: AtomicU64::new(0),
@@ -38,7 +39,8 @@ impl<T> AtomicArc<T> {
         }
     }
 
-    pub(crate) fn load(&self) -> Option<Arc<T>> {
+    /// Returns the current value. Async-signal-safe.
+    pub fn load(&self) -> Option<Arc<T>> {
         // Relaxed: it only spares the count.
         if self.value.load(Ordering::Relaxed).is_null() {
             return None;
@@ -60,13 +62,13 @@ impl<T> AtomicArc<T> {
     }
 
     /// Stores `new`, and returns the previous value.
-    pub(crate) fn swap(&self, new: Option<Arc<T>>) -> Option<Arc<T>> {
+    pub fn swap(&self, new: Option<Arc<T>>) -> Option<Arc<T>> {
         // SeqCst: see `load`.
         self.reclaim(self.value.swap(into_raw(new), Ordering::SeqCst))
     }
 
     /// Stores `new` if the cell still holds `current`, and returns whether it has done so.
-    pub(crate) fn replace_if(&self, current: Option<&Arc<T>>, new: Option<Arc<T>>) -> bool {
+    pub fn replace_if(&self, current: Option<&Arc<T>>, new: Option<Arc<T>>) -> bool {
         let current = current.map_or(ptr::null(), Arc::as_ptr).cast_mut();
         let new = into_raw(new);
         // SeqCst: see `load`. Relaxed: a failure reads nothing.
@@ -104,6 +106,22 @@ impl<T> AtomicArc<T> {
     }
 }
 
+impl<T> Default for AtomicArc<T> {
+    fn default() -> Self {
+        Self::empty()
+    }
+}
+
+impl<T> Drop for AtomicArc<T> {
+    fn drop(&mut self) {
+        let value = *self.value.get_mut();
+        if !value.is_null() {
+            // SAFETY: the pointer is from `into_raw`, and a cell that is dropped has no readers.
+            drop(unsafe { Arc::from_raw(value) });
+        }
+    }
+}
+
 /// Returns the number of `readers`. Those of an ancestor do not exist in this process.
 fn count_in(readers: u64) -> u64 {
     if readers >> COUNT_BITS == fork::generation() { readers % (1 << COUNT_BITS) } else { 0 }
@@ -119,6 +137,7 @@ mod tests {
 
     #[test]
     fn concurrent_changes_are_kept_and_old_values_are_dropped() {
+        const ROUNDS: u32 = if cfg!(miri) { 20 } else { 5_000 };
         let cell = AtomicArc::empty();
         let token = Arc::new(());
         let increment = || {
@@ -132,10 +151,10 @@ mod tests {
         };
         std::thread::scope(|scope| {
             for _ in 0..2 {
-                scope.spawn(|| (0..5_000).for_each(|_| increment()));
+                scope.spawn(|| (0..ROUNDS).for_each(|_| increment()));
             }
         });
-        assert_eq!(cell.swap(None).unwrap().0, 10_000);
+        assert_eq!(cell.swap(None).unwrap().0, 2 * ROUNDS);
         // A reader that is descheduled for a tenth of a second leaks one value.
         assert!(Arc::strong_count(&token) < 100);
     }
