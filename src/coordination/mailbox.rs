@@ -6,11 +6,11 @@ use std::collections::HashSet;
 use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering, fence};
-use std::sync::{Arc, MutexGuard, OnceLock};
-use std::thread::{self, Thread};
+use std::sync::{Arc, MutexGuard};
 
 use thiserror::Error;
 
+use crate::coordination::leave::Leave;
 use crate::coordination::losses::Losses;
 use crate::coordination::space::{Inventory, Occasion};
 use crate::coordination::work_queue::WorkQueue;
@@ -21,6 +21,7 @@ use crate::primitives::lost_total::LostTotal;
 use crate::slots::{Slot, SlotDirs};
 use crate::spool;
 use crate::sys::mutex::Mutex;
+use crate::sys::sleeper::Sleeper;
 
 /// The maximum number of warnings that wait for the next health check.
 const WARNINGS_MAX: usize = 16;
@@ -126,7 +127,11 @@ pub(crate) struct Mailbox {
     /// The number of these requests that have been completed.
     scans_finished: AtomicU64,
     /// The thread that adopts orphans.
-    adopter: OnceLock<Thread>,
+    adopter: Sleeper,
+    /// Whether a local output has had nothing to do for a while.
+    is_idle: AtomicBool,
+    pub(crate) batcher_leave: Leave,
+    pub(crate) sender_leave: Leave,
     is_spool_blocking: AtomicBool,
     /// The sender's warnings for the application, at most [`WARNINGS_MAX`].
     warnings: Mutex<Vec<String>>,
@@ -179,7 +184,10 @@ impl Mailbox {
             adoption_done: AtomicBool::new(false),
             scans_requested: AtomicU64::new(0),
             scans_finished: AtomicU64::new(0),
-            adopter: OnceLock::new(),
+            adopter: Sleeper::default(),
+            is_idle: AtomicBool::new(false),
+            batcher_leave: Leave::default(),
+            sender_leave: Leave::default(),
             is_spool_blocking: AtomicBool::new(false),
             warnings: Mutex::default(),
             adopted_slots: AtomicUsize::new(0),
@@ -241,7 +249,7 @@ impl Mailbox {
 
     /// Registers the calling thread as the one that adopts orphans.
     pub(crate) fn set_adopter(&self) {
-        self.adopter.get_or_init(thread::current);
+        self.adopter.set_current();
         // SeqCst: see `wake_batcher`.
         fence(Ordering::SeqCst);
     }
@@ -252,6 +260,16 @@ impl Mailbox {
         // will see the caller's earlier stores.
         fence(Ordering::SeqCst);
         self.wake_adopter();
+    }
+
+    pub(crate) fn set_idle(&self, is_idle: bool) {
+        // Relaxed: a hint, which is checked again before it matters.
+        self.is_idle.store(is_idle, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        // Relaxed: see `set_idle`.
+        self.is_idle.load(Ordering::Relaxed)
     }
 
     pub(crate) fn request_thread(&self, request: ThreadRequest) {
@@ -287,7 +305,7 @@ impl Mailbox {
     }
 
     pub(crate) fn wake_adopter(&self) {
-        self.adopter.get().into_iter().for_each(Thread::unpark);
+        self.adopter.wake();
     }
 
     /// Requests an immediate scan for orphans, even if another process has just scanned.

@@ -5,6 +5,7 @@
 //! depends on the batcher or the sender, so both can use it.
 
 pub(crate) mod flush_tracker;
+pub(crate) mod leave;
 pub(crate) mod losses;
 pub(crate) mod mailbox;
 pub(crate) mod notifier;

@@ -21,8 +21,8 @@ use crate::sys::mutex::Mutex;
 
 #[derive(Default)]
 pub(crate) struct Output {
-    /// Locked for a whole write, so only the writer thread waits for it. It is `None` unless that
-    /// thread runs.
+    /// Locked for a whole write, so only the writer thread waits for it. It is `None` unless
+    /// there is a writer.
     parts: Mutex<Option<Parts>>,
     turn: Mutex<Turn>,
     /// The log file that the application's thread has opened, until the writer thread takes it.

@@ -76,6 +76,8 @@ struct WriterState {
     changed: Condvar,
     progress: Mutex<Progress>,
     is_cancelled: AtomicBool,
+    /// Whether the thread must end, and leave the files open for the next one.
+    is_resting: AtomicBool,
 }
 
 impl WriterState {
@@ -83,37 +85,60 @@ impl WriterState {
         // Relaxed: the flag guards no data.
         self.is_cancelled.load(Ordering::Relaxed)
     }
+
+    fn has_ended(&self) -> bool {
+        // Relaxed: as above.
+        self.is_cancelled() || self.is_resting.load(Ordering::Relaxed)
+    }
 }
 
 pub(crate) struct Writer {
     shared: Arc<WriterState>,
+    worker: Arc<Worker>,
     thread: Option<Thread<()>>,
-    warnings: FileWarnings,
+    sender: Waker,
 }
 
 impl Writer {
-    /// Starts a thread that writes to `output`, and wakes `sender` each time it has finished a job.
-    pub(crate) fn start(
-        output: Arc<Output>,
-        options: WriterOptions,
-        sender: Waker,
-    ) -> io::Result<Self> {
+    /// Creates a writer for `output`, which wakes `sender` each time it has finished a job.
+    pub(crate) fn new(output: Arc<Output>, options: WriterOptions, sender: Waker) -> Self {
         let is_terminal =
             options.pinned.as_ref().is_some_and(|it| it.get().is_ok_and(|it| it.is_terminal()));
         let has_colour = is_terminal && allows_colour();
         let shared = Arc::<WriterState>::default();
-        let warnings = FileWarnings::default();
         let worker = Worker {
             shared: Arc::clone(&shared),
             output,
             options,
             display: Display { is_terminal, has_colour },
-            warnings: warnings.clone(),
+            warnings: FileWarnings::default(),
         };
-        // The thread inherits the mask, so SIGPIPE and SIGXFSZ become errors.
-        let _blocked = signals::block_all();
-        let thread = own_thread::start("logdrive-write", move || worker.run(&sender))?;
-        Ok(Self { shared, thread: Some(thread), warnings })
+        Self { shared, worker: Arc::new(worker), thread: None, sender }
+    }
+
+    /// Starts the thread, unless it is running.
+    pub(crate) fn start(&mut self) -> io::Result<()> {
+        if self.thread.is_none() {
+            let worker = Arc::clone(&self.worker);
+            let sender = self.sender.clone();
+            // The thread inherits the mask, so SIGPIPE and SIGXFSZ become errors.
+            let _blocked = signals::block_all();
+            self.thread = Some(own_thread::start("logdrive-write", move || worker.run(&sender))?);
+        }
+        Ok(())
+    }
+
+    /// Ends the thread, which must have no job. Without one, it closes a deleted file in its place.
+    pub(crate) fn rest(&mut self) {
+        let Some(thread) = self.thread.take() else { return self.worker.close_if_deleted() };
+        let job = self.shared.job.lock();
+        // Relaxed, both: the flag guards no data.
+        self.shared.is_resting.store(true, Ordering::Relaxed);
+        drop(job);
+        self.shared.changed.notify_all();
+        thread.join();
+        // Relaxed: as above.
+        self.shared.is_resting.store(false, Ordering::Relaxed);
     }
 
     /// Passes a job to the writer thread. The previous job must have finished.
@@ -124,7 +149,7 @@ impl Writer {
 
     /// Takes the warnings of faults that do not stop the output.
     pub(crate) fn take_warnings(&self) -> Vec<String> {
-        self.warnings.take()
+        self.worker.warnings.take()
     }
 
     pub(crate) fn take_progress(&self) -> Progress {
@@ -136,10 +161,14 @@ impl Writer {
     pub(crate) fn stop(&mut self) {
         let job = self.shared.job.lock();
         // Relaxed: the flag guards no data.
-        self.shared.is_cancelled.store(true, Ordering::Relaxed);
+        let was_cancelled = self.shared.is_cancelled.swap(true, Ordering::Relaxed);
         drop(job);
         self.shared.changed.notify_all();
-        self.thread.take().and_then(|thread| thread.join_within(STOP_TIMEOUT));
+        match self.thread.take() {
+            Some(thread) => _ = thread.join_within(STOP_TIMEOUT),
+            None if !was_cancelled => self.worker.close(),
+            None => {}
+        }
     }
 }
 
@@ -158,7 +187,7 @@ struct Worker {
 }
 
 impl Worker {
-    fn run(self, sender: &Waker) {
+    fn run(&self, sender: &Waker) {
         while let Some(job) = self.next_job() {
             // Unwind safety: the redo log makes a retry safe at any point.
             let outcome = catch_unwind(AssertUnwindSafe(|| self.write(job)))
@@ -170,19 +199,29 @@ impl Worker {
             self.shared.progress.lock().outcome = Some(outcome);
             sender.wake();
         }
-        // This closes the files, although a logger may keep the output alive.
+        if self.shared.is_cancelled() {
+            self.close();
+        }
+    }
+
+    /// Closes the files, although a logger may keep the output alive.
+    fn close(&self) {
         *self.output.lock_parts() = None;
     }
 
+    fn close_if_deleted(&self) {
+        self.ready(&mut self.output.lock_parts()).sink.close_if_deleted();
+    }
+
     fn next_job(&self) -> Option<Job> {
-        let is_idle = |job: &mut Option<Job>| job.is_none() && !self.shared.is_cancelled();
+        let is_idle = |job: &mut Option<Job>| job.is_none() && !self.shared.has_ended();
         loop {
             let job = self.shared.job.lock();
             let job = self.shared.changed.wait_timeout_while(job, IDLE_INTERVAL, is_idle).take();
-            if job.is_some() || self.shared.is_cancelled() {
+            if job.is_some() || self.shared.has_ended() {
                 return job;
             }
-            self.ready(&mut self.output.lock_parts()).sink.close_if_deleted();
+            self.close_if_deleted();
         }
     }
 

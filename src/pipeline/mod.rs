@@ -54,6 +54,7 @@ pub(crate) mod control;
 mod days;
 pub(crate) mod encode;
 pub(crate) mod flush;
+mod idle;
 mod keyed;
 mod log_files;
 mod losses;

@@ -86,7 +86,7 @@ pub(crate) struct Relay {
     writer: spool::Writer,
     /// The number that `ingest` gave to the last batch that it stored, or `None` before the first.
     last_stored: Option<u64>,
-    threads: Threads,
+    threads: Arc<Threads>,
 }
 
 /// A handle for asking whether a batch that the relay has stored is delivered, dropped or still
@@ -194,7 +194,7 @@ impl Relay {
         let shared = stores.share(settings, clock, topic_metadata, flush_tracker, Arc::default());
         let (writer, sender, adoption) =
             stores.assemble(&shared, slot_dirs.clone(), None, rejection_mode);
-        let threads = Threads::new(&shared, None, adoption, sender);
+        let threads = Arc::new(Threads::new(&shared, None, adoption, sender));
         let relay = Self { shared, slot_dirs, writer, last_stored: None, threads };
         relay.threads.start().map_err(|error| {
             // One of the threads may have started.

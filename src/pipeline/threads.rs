@@ -2,22 +2,25 @@
 //!
 //! A client has no threads until its first record, so a server can open it, fork its workers and
 //! close it again. If a thread cannot be created, its state stays here and a later record tries
-//! again. Records accepted meanwhile stay in the rings.
+//! again. Records accepted meanwhile stay in the rings. The state of an [idle](super::idle) local
+//! output returns here too.
 //!
 //! Invariant: a forked child never uses or frees the state that it inherits.
 
 use std::io;
+use std::panic::{AssertUnwindSafe, RefUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::coordination::notifier::Notifier;
+use crate::coordination::leave::Leave;
 use crate::coordination::supervise;
 use crate::pipeline::batching::batcher::Batcher;
 use crate::pipeline::context::DestinationContext;
+use crate::pipeline::idle;
 use crate::pipeline::recovery::adoption::Adoption;
 use crate::pipeline::telemetry::StatsPublisher;
-use crate::primitives::clock::Clock;
+use crate::primitives::ids::Moment;
 use crate::sender::Sender;
 use crate::stats::Counters;
 use crate::sys::mutex::Mutex;
@@ -26,6 +29,12 @@ use crate::sys::{fork, signals};
 
 /// The delay before thread creation is retried after a failure.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
+
+/// The time that idle threads get to end, after which they stay.
+const LEAVE_TIMEOUT: Duration = Duration::from_millis(50);
+const LEAVE_POLL: Duration = Duration::from_micros(100);
+/// How often the sender of an idle output runs.
+const IDLE_SENDER_INTERVAL: Duration = Duration::from_secs(1);
 
 const PARKED: u8 = 0;
 const STARTING: u8 = 1;
@@ -48,11 +57,14 @@ pub(crate) struct Threads {
     sender: LazyThread<Sender>,
     batcher: LazyThread<BatcherThread>,
     batcher_name: &'static str,
-    notifier: Notifier,
-    counters: Arc<Counters>,
-    clock: Clock,
+    shared: DestinationContext,
+    /// While the output is idle and lacks a thread, when its sender has last run.
+    resting: Mutex<Option<Moment>>,
     generation: u64,
 }
+
+// A client must be usable across `catch_unwind`. The shared state is all atomics and locked data.
+impl RefUnwindSafe for Threads {}
 
 /// A thread's state before it starts, and its handle afterwards.
 struct LazyThread<T> {
@@ -108,9 +120,8 @@ impl Threads {
             retry_at: AtomicU64::new(0),
             sender: LazyThread::new(sender),
             batcher: LazyThread::new(BatcherThread { batcher, adoption }),
-            notifier: shared.notifier.clone(),
-            counters: shared.counters.clone(),
-            clock: shared.clock,
+            shared: shared.clone(),
+            resting: Mutex::new(None),
             generation: fork::generation(),
         }
     }
@@ -120,13 +131,13 @@ impl Threads {
     /// The call does not wait for another caller that is starting them, since the rings can already
     /// be used. After a failure to create a thread, calls fail for [`RETRY_AFTER`] without trying
     /// again.
-    pub(crate) fn start(&self) -> io::Result<()> {
+    pub(crate) fn start(self: &Arc<Self>) -> io::Result<()> {
         // Acquire: pairs with the store below.
         if self.state.load(Ordering::Acquire) != PARKED {
             return Ok(());
         }
         // Relaxed: the retry time is only a hint.
-        if self.clock.moment().0 < self.retry_at.load(Ordering::Relaxed) {
+        if self.shared.clock.moment().0 < self.retry_at.load(Ordering::Relaxed) {
             return Err(io::ErrorKind::WouldBlock.into());
         }
         // A signal handler that calls `exit` would wait for the start that it has interrupted.
@@ -140,9 +151,12 @@ impl Threads {
         }
         let started = self.start_both();
         if started.is_err() {
-            let retry_at = self.clock.moment().after(RETRY_AFTER);
+            let retry_at = self.shared.clock.moment().after(RETRY_AFTER);
             // Relaxed: the retry time is only a hint.
             self.retry_at.store(retry_at.0, Ordering::Relaxed);
+        }
+        if started.is_ok() && self.may_rest() {
+            idle::join(self);
         }
         // Release: pairs with the load above and the exchange in `stop`.
         self.state.store(if started.is_ok() { RUNNING } else { PARKED }, Ordering::Release);
@@ -176,6 +190,9 @@ impl Threads {
                     // loop loads the state again.
                     let (seen, other) = (Ordering::Acquire, Ordering::Relaxed);
                     if self.state.compare_exchange(before, STOPPED, seen, other).is_ok() {
+                        if before == RUNNING && self.may_rest() {
+                            self.end_rest();
+                        }
                         return Some((self.batcher.end()?, self.sender.end()?));
                     }
                 }
@@ -183,10 +200,76 @@ impl Threads {
         }
     }
 
+    /// Takes over from the threads of an idle output, does its work, or gives it threads again.
+    /// Returns how soon it must be called again, or `None` if the output has its threads.
+    pub(super) fn tend(&self) -> Option<Duration> {
+        let mut resting = self.resting.lock();
+        if !self.are_running() || resting.is_none() && !self.shared.mailbox.is_idle() {
+            return None;
+        }
+        let now = self.shared.clock.moment();
+        let has_left = resting.is_some() || self.send_away();
+        let sender_ran_at = resting.get_or_insert(now);
+        // Unwind safety: as in `supervise`, whose threads then continue.
+        let step = AssertUnwindSafe(|| self.step_idle(sender_ran_at, now));
+        if has_left && let Ok(Some(pause)) = catch_unwind(step) {
+            return Some(pause);
+        }
+        self.shared.mailbox.set_idle(false);
+        if self.start_both().is_err() {
+            // This thread does the work meanwhile.
+            *sender_ran_at = Moment(0);
+            return Some(self.shared.settings.batch.poll_idle);
+        }
+        *resting = None;
+        None
+    }
+
+    fn may_rest(&self) -> bool {
+        let settings = &self.shared.settings;
+        settings.local.place.is_some() && !settings.client.is_command
+    }
+
+    /// Asks both threads to end, and returns whether they have done so in time.
+    fn send_away(&self) -> bool {
+        let DestinationContext { mailbox, sender, clock, .. } = &self.shared;
+        mailbox.batcher_leave.ask();
+        mailbox.sender_leave.ask();
+        mailbox.wake_batcher();
+        sender.wake();
+        let deadline = clock.moment().after(LEAVE_TIMEOUT);
+        let have_left = || mailbox.batcher_leave.is_taken() && mailbox.sender_leave.is_taken();
+        while !have_left() && clock.moment() < deadline {
+            std::thread::sleep(LEAVE_POLL);
+        }
+        let has_batcher_left = self.batcher.collect(&mailbox.batcher_leave);
+        let has_sender_left = self.sender.collect(&mailbox.sender_leave);
+        has_batcher_left && has_sender_left
+    }
+
+    /// Runs the stages that have no thread. Returns how long they may sleep, if they are still idle.
+    fn step_idle(&self, sender_ran_at: &mut Moment, now: Moment) -> Option<Duration> {
+        if now.since(*sender_ran_at) >= IDLE_SENDER_INTERVAL {
+            *sender_ran_at = now;
+            self.sender.without_thread(Sender::step_idle);
+        }
+        let pause = self.batcher.without_thread(BatcherThread::step_idle)?;
+        pause.filter(|_| self.sender.handle.lock().is_none())
+    }
+
+    /// Gives a stopping output its threads, which finish its work.
+    fn end_rest(&self) {
+        let _blocked = signals::block_all();
+        if self.resting.lock().take().is_some() {
+            let _stays_stored = self.start_both();
+        }
+        idle::leave(self);
+    }
+
     fn start_both(&self) -> io::Result<()> {
-        self.sender.start("logdrive-send", &self.counters, Sender::run)?;
-        self.batcher.start(self.batcher_name, &self.counters, BatcherThread::run)?;
-        self.notifier.start()
+        self.sender.start("logdrive-send", &self.shared.counters, Sender::run)?;
+        self.batcher.start(self.batcher_name, &self.shared.counters, BatcherThread::run)?;
+        self.shared.notifier.start()
     }
 }
 
@@ -199,8 +282,8 @@ impl Drop for Threads {
         // and the handles refer to stacks that the child may have reused for its own threads.
         std::mem::forget(self.sender.parts.clone());
         std::mem::forget(self.batcher.parts.clone());
-        std::mem::forget(self.sender.handle.lock().take());
-        std::mem::forget(self.batcher.handle.lock().take());
+        std::mem::forget(self.sender.handle.get_mut().take());
+        std::mem::forget(self.batcher.handle.get_mut().take());
     }
 }
 
@@ -210,19 +293,39 @@ impl BatcherThread {
             return self.adoption.run();
         };
         batcher.begin();
-        loop {
-            if let Some(moved) = batcher.take_moved() {
-                self.adoption.move_to(moved.slot_dirs.clone());
-                publisher.move_to(&moved.slot_dirs);
-                batcher.move_to(moved);
-            }
-            publisher.maintain(|| batcher.unread());
-            let is_busy = self.adoption.step();
+        while !batcher.must_leave() {
+            let is_busy = maintain(batcher, publisher, &mut self.adoption);
             if batcher.step(is_busy) {
                 return;
             }
         }
     }
+
+    /// Runs one iteration without a sleep. Returns how long that may be, if the output is still idle.
+    fn step_idle(&mut self) -> Option<Duration> {
+        let (batcher, publisher) = self.batcher.as_deref_mut()?;
+        let is_busy = maintain(batcher, publisher, &mut self.adoption);
+        batcher.step(true);
+        if is_busy || !batcher.is_idle() {
+            return None;
+        }
+        Some(batcher.prepare_idle_sleep())
+    }
+}
+
+/// Does the batcher thread's work besides batching, and returns whether more is ready.
+fn maintain(
+    batcher: &mut Batcher,
+    publisher: &mut StatsPublisher,
+    adoption: &mut Adoption,
+) -> bool {
+    if let Some(moved) = batcher.take_moved() {
+        adoption.move_to(moved.slot_dirs.clone());
+        publisher.move_to(&moved.slot_dirs);
+        batcher.move_to(moved);
+    }
+    publisher.maintain(|| batcher.unread());
+    adoption.step()
 }
 
 impl<T: Send + 'static> LazyThread<T> {
@@ -241,6 +344,24 @@ impl<T: Send + 'static> LazyThread<T> {
             *handle = Some(supervise::start(name, counters.clone(), self.parts.clone(), body)?);
         }
         Ok(())
+    }
+
+    /// Takes back the state of a thread that was asked to `leave`. Returns false if it has stayed.
+    fn collect(&self, leave: &Leave) -> bool {
+        let has_left = leave.withdraw();
+        if has_left {
+            let thread = self.handle.lock().take();
+            *self.parts.lock() = thread.and_then(Thread::join);
+        }
+        has_left
+    }
+
+    /// Runs `body` on the state, unless a thread has it.
+    fn without_thread<R>(&self, body: impl FnOnce(&mut T) -> R) -> Option<R> {
+        if self.handle.lock().is_some() {
+            return None;
+        }
+        self.parts.lock().as_mut().map(body)
     }
 
     fn end(&self) -> Option<StoppingThread<T>> {

@@ -144,15 +144,25 @@ impl LocalRouter {
         self.report_warnings(cx);
     }
 
-    /// Starts the writer thread for an open file that gets no records, since only that thread
-    /// closes a deleted file.
+    /// Ends the writer thread unless it has a job, and keeps the batcher from writing: the two now
+    /// run on a thread that other outputs share.
+    pub(super) fn rest(&mut self, cx: &mut SenderContext) {
+        cx.backlog.mailbox().local_output().take_turn();
+        if let Some(writer) = self.writer.as_mut().filter(|_| self.in_flight.is_none()) {
+            writer.rest();
+        }
+    }
+
+    /// Starts the writer thread for an open file that gets no records, since only the writer closes
+    /// a deleted file.
     fn hand_over_unused_file(&mut self, cx: &SenderContext) {
         let unused_for = cx.now.since(*self.first_dispatch_at.get_or_insert(cx.now));
         let output = cx.backlog.mailbox().local_output();
         if self.writer.is_none() && unused_for >= IDLE_INTERVAL && output.has_log_file() {
             let options = self.writer_options(&cx.settings);
+            let writer = Writer::new(Arc::clone(output), options, cx.pool.waker());
             // The first frame tries again, and reports a failure.
-            self.writer = Writer::start(Arc::clone(output), options, cx.pool.waker()).ok();
+            let _unstarted = self.writer.insert(writer).start();
         }
     }
 
@@ -171,10 +181,11 @@ impl LocalRouter {
             return cx.settle(selection, None, Resolution::Dropped(DropReason::Unreadable));
         };
         if self.writer.is_none() {
-            match Writer::start(output, self.writer_options(&cx.settings), cx.pool.waker()) {
-                Ok(writer) => self.writer = Some(writer),
-                Err(error) => return self.fail(cx, format!("cannot start a thread: {error}")),
-            }
+            self.writer =
+                Some(Writer::new(output, self.writer_options(&cx.settings), cx.pool.waker()));
+        }
+        if let Some(Err(error)) = self.writer.as_mut().map(Writer::start) {
+            return self.fail(cx, format!("cannot start a thread: {error}"));
         }
         let former_style = self.former_style(cx, &selection);
         let Some(writer) = &self.writer else { return };

@@ -284,6 +284,10 @@ impl Sender {
         }
         self.cx.pool.start(self.cx.now);
         while !self.mailbox.sender_stops() {
+            if self.mailbox.sender_leave.take() {
+                self.is_running = false;
+                return self.router.rest(&mut self.cx);
+            }
             if self.step().is_err() {
                 // The poller has failed for lack of memory.
                 std::thread::sleep(FAILURE_PAUSE);
@@ -307,6 +311,17 @@ impl Sender {
 
     /// Runs one iteration: sends what it can, then waits for the sockets and reads their responses.
     fn step(&mut self) -> io::Result<()> {
+        self.step_within(None)
+    }
+
+    /// Runs one iteration for an idle destination, on a thread that must not wait.
+    pub(crate) fn step_idle(&mut self) {
+        let _tried_again = self.step_within(Some(Duration::ZERO));
+        self.router.rest(&mut self.cx);
+    }
+
+    /// Like [`Sender::step`], but waits for `limit` if that is given.
+    fn step_within(&mut self, limit: Option<Duration>) -> io::Result<()> {
         let now = self.cx.pool.now();
         (self.cx.now, self.cx.wake_at) = (now, None);
         // Read before the spools are taken, so that this round's statistics include them all.
@@ -322,7 +337,7 @@ impl Sender {
         let is_idle = self.send_all() && !has_more;
         self.maintain_spools();
         self.report();
-        let timeout = if is_idle { self.timeout() } else { Some(Duration::ZERO) };
+        let timeout = if is_idle { limit.or_else(|| self.timeout()) } else { Some(Duration::ZERO) };
         let ready = self.cx.pool.wait(timeout)?;
         self.cx.now = self.cx.pool.now();
         for (lane, is_readable) in ready {

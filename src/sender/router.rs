@@ -61,6 +61,13 @@ impl Router {
         }
     }
 
+    /// Ends the writer thread of a local output, unless it has a job.
+    pub(super) fn rest(&mut self, cx: &mut SenderContext) {
+        if let Self::Local(router) = self {
+            router.rest(cx);
+        }
+    }
+
     /// Stops a file or standard stream output, and marks the records that it has written as
     /// delivered. Does nothing for other outputs.
     pub(super) fn shut(&mut self, cx: &mut SenderContext) {

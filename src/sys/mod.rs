@@ -45,6 +45,7 @@ pub(crate) mod shared_page;
 pub(crate) mod signal_handlers;
 pub(crate) mod signal_stack;
 pub(crate) mod signals;
+pub(crate) mod sleeper;
 pub(crate) mod standard_stream;
 pub(crate) mod stderr;
 pub(crate) mod stream;

@@ -26,6 +26,7 @@ mod events;
 mod exit;
 mod fresh_first;
 mod full_disk;
+mod idle;
 mod lifecycle;
 mod network;
 mod recovered_settings;

@@ -9,7 +9,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
-use std::{fs, io, thread};
+use std::{fs, io};
 
 use crate::coordination::mailbox::SlotLocation;
 use crate::pipeline::context::DestinationContext;
@@ -364,7 +364,7 @@ impl RecordSource for Rings {
         let State { consumer, destinations, .. } = &mut *self.lock();
         let own = &mut destinations[self.destination];
         own.is_asleep = true;
-        consumer.arena().set_consumer_thread(thread::current());
+        consumer.arena().set_consumer_thread(self.destination);
         consumer.arena().set_consumer_sleeps(true, own.free_before)
     }
 

@@ -11,9 +11,8 @@
 
 use std::io;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU16, AtomicU32, AtomicU64, Ordering, fence};
-use std::sync::{Arc, OnceLock};
-use std::thread::Thread;
 
 use thiserror::Error;
 
@@ -31,6 +30,7 @@ use crate::sys::file_id::FileId;
 use crate::sys::mapping::Mapping;
 use crate::sys::prefetch;
 use crate::sys::set_once::SetOnce;
+use crate::sys::sleeper::Sleeper;
 
 mod allocator;
 mod destinations;
@@ -108,7 +108,7 @@ pub struct Arena {
     streams: Arc<Streams>,
     is_copy: bool,
     consumer_sleeps: AtomicBool,
-    consumer_threads: [OnceLock<Thread>; DESTINATIONS_MAX],
+    consumer_threads: [Sleeper; DESTINATIONS_MAX],
     /// The number of calls refused because the client is closed. They are counted outside the
     /// mapping, because they race with [`Arena::release`].
     refused_as_closed: AtomicU64,
@@ -433,12 +433,9 @@ impl Arena {
         self.pool.used()
     }
 
-    /// Registers a thread for [`Arena::wake_consumer`] to wake. There is one such thread per
-    /// destination.
-    pub fn set_consumer_thread(&self, thread: Thread) {
-        let is_its =
-            |slot: &OnceLock<Thread>| slot.get_or_init(|| thread.clone()).id() == thread.id();
-        let _has_slot = self.consumer_threads.iter().any(is_its);
+    /// Registers the calling thread as the one that [`Arena::wake_consumer`] wakes for a destination.
+    pub(crate) fn set_consumer_thread(&self, destination: usize) {
+        self.consumer_threads[destination].set_current();
     }
 
     /// Tells writers whether the consumer is about to sleep (`sleeps` is true) or is awake. They
@@ -466,7 +463,9 @@ impl Arena {
         if self.consumer_sleeps.load(Ordering::Relaxed)
             && self.consumer_sleeps.swap(false, Ordering::Relaxed)
         {
-            self.consumer_threads.iter().map_while(OnceLock::get).for_each(Thread::unpark);
+            for consumer in &self.consumer_threads {
+                consumer.wake();
+            }
         }
     }
 

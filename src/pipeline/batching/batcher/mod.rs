@@ -65,6 +65,8 @@ const LINGERS_PER_FILE_POLL: u32 = 3;
 const PRESSURE_BYTES_MIN: usize = 64 * 1024;
 /// The interval between checks that the spool's files still exist.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// A local output is idle after this long without a record.
+const IDLE_TIME: Duration = Duration::from_secs(3);
 /// The minimum time between rounds of loss reports, except during a flush.
 const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -104,6 +106,9 @@ pub(crate) struct Batcher {
     /// The effective user ID at the last check, to detect a change of user.
     user: u32,
     pause: Duration,
+    /// When a check has last found that records had arrived, and the next record number then.
+    active_at: Moment,
+    checked_record: u64,
 }
 
 /// A flush in progress. It only waits for the records that were accepted before it began, so it
@@ -179,6 +184,8 @@ impl Batcher {
             checked_at: None,
             user: file::effective_user(),
             pause: shared.settings.batch.poll_busy,
+            active_at: shared.clock.moment(),
+            checked_record: 0,
             shared,
         }
     }
@@ -261,6 +268,32 @@ impl Batcher {
             self.sleep();
         }
         false
+    }
+
+    /// Returns whether no record has arrived for a while, and all earlier ones are delivered.
+    pub(crate) fn is_idle(&self) -> bool {
+        let DestinationContext { flush_tracker, mailbox, clock, .. } = &self.shared;
+        clock.moment().since(self.active_at) >= IDLE_TIME
+            && self.checked_record == self.next_record
+            && self.slice.is_empty()
+            && self.flush.is_none()
+            && self.sources.len() == 1
+            && self.workers.is_idle()
+            && self.blocked.is_none()
+            && self.last_batch <= flush_tracker.resolved()
+            && flush_tracker.output_state() == OutputState::Working
+            && mailbox.adopted_slots() == 0
+    }
+
+    /// Returns whether the calling thread must end, and leave the batcher to another.
+    pub(crate) fn must_leave(&self) -> bool {
+        self.shared.mailbox.batcher_leave.take()
+    }
+
+    /// Has the sources wake the calling thread, and returns how long it may sleep.
+    pub(crate) fn prepare_idle_sleep(&mut self) -> Duration {
+        let may_sleep = self.sources.iter_mut().all(|source| source.may_sleep());
+        if may_sleep { self.shared.settings.batch.poll_idle } else { Duration::ZERO }
     }
 
     fn can_drain(&self) -> bool {
@@ -625,6 +658,10 @@ impl Batcher {
         if is_check_due {
             self.checked_at = Some(now);
             self.check_files();
+            if mem::replace(&mut self.checked_record, self.next_record) != self.next_record {
+                self.active_at = now;
+            }
+            self.shared.mailbox.set_idle(self.is_idle());
             if self.blocked.is_some() || self.writer.disk_status().is_memory_mode() {
                 // Orphans may hold the space that is missing.
                 self.shared.mailbox.request_scan();
