@@ -69,8 +69,9 @@ options! {
         /// record. It does not wait for the network, or for an output that fails or is stalled.
         /// `off` disables it.
         flush_on: Option<Severity> = ("flush_on", "fatal", Accepts::or_unset(SEVERITY, "off"));
-        /// On a crash signal, SIGTERM and SIGINT, writes the accepted records to the files and
-        /// standard streams, and then runs the handler that was installed when the client opened.
+        /// On a crash signal, SIGTERM and SIGINT, writes the accepted records to the files,
+        /// standard streams and spools, and then runs the handler that was installed when the
+        /// client opened.
         flush_on_signal: bool = ("flush_on_signal", "false", Accepts::of(Kind::Flag));
         /// Reports outages, lost records and reduced crash safety to the application, at most once
         /// a minute per cause. See docs/sdk.md for each language's channel.

@@ -1,8 +1,8 @@
 //! Remembers which file each log path has led to.
 //!
-//! A daemon may lose its way to that file, by `chroot` or by dropping its privileges. A forked child
-//! then finds its parent's descriptor by the file's identity. The table has no lock, which the child
-//! could inherit.
+//! A daemon may lose its way to that file, by `chroot` or by dropping its privileges. A forked
+//! child then finds its parent's descriptor by the file's identity. The table has no lock, which
+//! the child could inherit.
 
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::path::Path;

@@ -1,5 +1,5 @@
-//! One thread (`logdrive-idle`) that takes over the local outputs without records, so that their own
-//! threads can end. An application may have a file for each of hundreds of tenants.
+//! One thread (`logdrive-idle`) that takes over the local outputs without records, so that their
+//! own threads can end. An application may have a file for each of hundreds of tenants.
 //!
 //! It polls their rings and does their periodic work, so a log call never has to start a thread. An
 //! output gets its threads back before anything is written to it.

@@ -247,7 +247,8 @@ impl Threads {
         has_batcher_left && has_sender_left
     }
 
-    /// Runs the stages that have no thread. Returns how long they may sleep, if they are still idle.
+    /// Runs the stages that have no thread. Returns how long they may sleep, if they are still
+    /// idle.
     fn step_idle(&self, sender_ran_at: &mut Moment, now: Moment) -> Option<Duration> {
         if now.since(*sender_ran_at) >= IDLE_SENDER_INTERVAL {
             *sender_ran_at = now;
@@ -301,7 +302,8 @@ impl BatcherThread {
         }
     }
 
-    /// Runs one iteration without a sleep. Returns how long that may be, if the output is still idle.
+    /// Runs one iteration without a sleep. Returns how long that may be, if the output is still
+    /// idle.
     fn step_idle(&mut self) -> Option<Duration> {
         let (batcher, publisher) = self.batcher.as_deref_mut()?;
         let is_busy = maintain(batcher, publisher, &mut self.adoption);

@@ -38,11 +38,7 @@ struct Shown<'a> {
 
 impl Width {
     /// Leaves every value as it is.
-    pub const ANY: Self = Self {
-        min: 0,
-        max: u16::MAX,
-        padding: Padding::Before,
-    };
+    pub const ANY: Self = Self { min: 0, max: u16::MAX, padding: Padding::Before };
 
     /// Returns whether no value is changed.
     pub(super) fn is_any(self) -> bool {

@@ -18,7 +18,8 @@ static POSTPONED_COUNT: AtomicUsize = AtomicUsize::new(0);
 /// The global allocator for a host that is not written in Rust.
 pub struct Allocator;
 
-// SAFETY: each block comes from the reserve or from `System`, and is returned to where it came from.
+// SAFETY: each block comes from the reserve or from `System`, and is returned to where it came
+// from.
 unsafe impl GlobalAlloc for Allocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         if let Some(block) = from_reserve(layout) {

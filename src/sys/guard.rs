@@ -4,8 +4,8 @@
 //!
 //! Our [handler](super::signal_handlers) looks the faulting address up in a table of our mappings.
 //! That uses only atomics, `mmap` and `madvise`, which are safe in a signal handler. A handler that
-//! the host installs later disables ours, unless it forwards unknown faults by a call or by `raise`.
-//! The technique is from systemd-journald.
+//! the host installs later disables ours, unless it forwards unknown faults by a call or by
+//! `raise`. The technique is from systemd-journald.
 //!
 //! Each table entry belongs to one [`Guarded`], and its range stays mapped while that exists.
 

@@ -13,7 +13,8 @@ use crate::sys::set_once::SetOnce;
 
 static KEY: SetOnce<libc::pthread_key_t> = SetOnce::new();
 
-/// What a hook releases. A thread has at most one hook for each purpose, and they run in this order.
+/// What a hook releases. A thread has at most one hook for each purpose, and they run in this
+/// order.
 #[derive(Clone, Copy)]
 pub enum Purpose {
     /// A binding's cache of loggers.

@@ -1,5 +1,5 @@
-//! Finds the calling thread's stack in `/proc/self/maps`. `pthread_getattr_np` would allocate, which
-//! a signal handler must not do.
+//! Finds the calling thread's stack in `/proc/self/maps`. `pthread_getattr_np` would allocate,
+//! which a signal handler must not do.
 
 use std::fs::File;
 use std::io::Read;

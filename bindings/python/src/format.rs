@@ -296,7 +296,7 @@ impl Field {
             takes: field.extract()?,
             width: match (min, max) {
                 (0, u16::MAX) => Width::ANY,
-                _ => Width { min, max, padding, ..Width::ANY },
+                _ => Width { min, max, padding },
             },
             source,
             compute: field.getattr("compute")?.extract()?,

@@ -1,5 +1,5 @@
-//! Runs a stage of the exit on a thread of its own (`logdrive-exit`), for an exiting thread that may
-//! be in a signal handler.
+//! Runs a stage of the exit on a thread of its own (`logdrive-exit`), for an exiting thread that
+//! may be in a signal handler.
 //!
 //! The interrupted code may hold any lock, including that of `malloc`, and never releases it. So
 //! the exiting thread only waits, and gives up if the deputy or the batcher gets stuck.

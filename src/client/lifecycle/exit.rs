@@ -5,8 +5,8 @@
 //! data, the likelier it is that one of those threads crashes. So each record is awaited at
 //! the stage of the exit at which it is logged:
 //!
-//! * The exit handler flushes what was accepted before it. Where possible, it runs before all of the
-//!   application's handlers and static destructors.
+//! * The exit handler flushes what was accepted before it. Where possible, it runs before all of
+//!   the application's handlers and static destructors.
 //! * After that, a *late record* waits for the local outputs in its log call.
 //! * A late record of the exiting thread registers the exit handler again, which then runs directly
 //!   after the code that logged. Any other thread does so when it ends, as a framework's backend

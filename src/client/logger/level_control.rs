@@ -93,7 +93,8 @@ impl LevelControl<'_> {
     /// Returns the lowest severity that the flight recorder wants of the calls that a framework
     /// discards. `own` is the lowest that the application has enabled anywhere in that framework.
     ///
-    /// It wants none in its explicit form, in which the client's level splits the framework's calls.
+    /// It wants none in its explicit form, in which the client's level splits the framework's
+    /// calls.
     #[cfg(any(feature = "log", feature = "tracing"))]
     pub(crate) fn recorded_behind(self, own: Threshold) -> Threshold {
         let levels = &self.writer.core.levels;

@@ -433,7 +433,8 @@ impl Arena {
         self.pool.used()
     }
 
-    /// Registers the calling thread as the one that [`Arena::wake_consumer`] wakes for a destination.
+    /// Registers the calling thread as the one that [`Arena::wake_consumer`] wakes for a
+    /// destination.
     pub(crate) fn set_consumer_thread(&self, destination: usize) {
         self.consumer_threads[destination].set_current();
     }

@@ -8,7 +8,8 @@
 //! When a thread logs an error outside a request, it hands its buffer to the batcher for delivery
 //! (a *dump*) and takes another one. Like a ring, a buffer has a committed position for each
 //! destination, so recovery does not deliver a record twice. The dump leaves out the records of
-//! requests. `trail` handles an error in a request, and every error once requests are known to exist.
+//! requests. `trail` handles an error in a request, and every error once requests are known to
+//! exist.
 
 mod trail;
 
