@@ -209,3 +209,27 @@ def test_flask_announces_its_requests(programs: Programs) -> None:
         print(sorted(record.text for record in handler.target.take_records()))
     """
     assert programs.run(source) == "['Exception on /0 [GET]', 'by 0']\n"
+
+
+@pytest.mark.parametrize(
+    ("module", "begin", "end"),
+    [("django.core.signals", "request_started", "request_finished"), ("celery.signals", "task_prerun", "task_postrun")],
+)
+def test_tasks_do_not_inherit_a_request_that_has_ended(programs: Programs, module: str, begin: str, end: str) -> None:
+    source = f"""
+        import asyncio, logging, logdrive, {module} as signals
+        handler = logdrive.Handler("memory://?recorder=debug")
+        logging.root.addHandler(handler)
+
+        async def work(level):
+            logging.log(level, "step")
+
+        signals.{begin}.send(None)
+        logging.debug("of the request")
+        logging.error("failed")
+        signals.{end}.send(None)
+        for level in (logging.DEBUG, logging.ERROR):
+            asyncio.run(work(level))
+        print(sorted(record.text for record in handler.target.take_records()))
+    """
+    assert programs.run(source) == "['failed', 'of the request', 'step']\n"

@@ -23,11 +23,11 @@ if TYPE_CHECKING:
 # The latter are None if the number is final. Otherwise an ID comes before the number.
 Request = tuple[int, str | None, dict[str, object] | None]
 
-# The module and name of each signal that a framework sends before a request or task.
+# The module of each framework's signals, and those that it sends before and after a request or task.
 _SIGNALS = (
-    ("django.core.signals", "request_started"),
-    ("flask.signals", "request_started"),
-    ("celery.signals", "task_prerun"),
+    ("django.core.signals", "request_started", "request_finished"),
+    ("flask.signals", "request_started", "request_tearing_down"),
+    ("celery.signals", "task_prerun", "task_postrun"),
 )
 no_variables: dict[str, Any] = {}
 _UNKNOWN: Request = (0, None, no_variables)
@@ -41,7 +41,8 @@ _implied: ContextVar[tuple[weakref.ref[Any] | int, Request]] = ContextVar("logdr
 # The native module calls these itself.
 getters = (of_middleware.get, _announced.get)
 _numbers = itertools.count(1)
-_connected: set[str] = set()
+# By module. The signals refer to them only weakly.
+_receivers: dict[str, _Receiver] = {}
 _modules = sys.modules
 _get_ident = threading.get_ident
 _MAIN_THREAD = threading.main_thread().ident
@@ -134,12 +135,14 @@ def _variables() -> dict[str, Any]:
 
 def follow_frameworks() -> None:
     """Numbers the requests of the frameworks that are imported."""
-    for module, name in _SIGNALS:
-        connect = getattr(getattr(_modules.get(module), name, None), "connect", None)
+    for module, *names in _SIGNALS:
+        signals = [getattr(_modules.get(module), name, None) for name in names]
         # Flask's signals are stubs without blinker.
-        if connect is not None and module not in _connected and (module != "flask.signals" or "blinker" in _modules):
-            _connected.add(module)
-            connect(_begin)
+        is_usable = all(hasattr(it, "connect") for it in signals) and (module != "flask.signals" or "blinker" in _modules)
+        if is_usable and module not in _receivers:
+            receiver = _receivers[module] = _Receiver()
+            for signal, method in zip(signals, (receiver.begin, receiver.end), strict=True):
+                getattr(signal, "connect")(method)
 
 
 def follow_queues() -> None:
@@ -148,5 +151,16 @@ def follow_queues() -> None:
         _creation.remember("request", of_middleware.get)
 
 
-def _begin(*_: Any, **__: Any) -> None:
-    _announced.set(new())
+class _Receiver:
+    """Gets the signals of one framework. A request must end, or later tasks would inherit it."""
+
+    def __init__(self) -> None:
+        # An eager task of Celery runs within another request.
+        self._outer: ContextVar[Request | None] = ContextVar("logdrive_outer", default=None)
+
+    def begin(self, *_: Any, **__: Any) -> None:
+        self._outer.set(_announced.get())
+        _announced.set(new())
+
+    def end(self, *_: Any, **__: Any) -> None:
+        _announced.set(self._outer.get())
