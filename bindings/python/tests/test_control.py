@@ -198,7 +198,7 @@ def test_run_time_text_names_no_site() -> None:
 @pytest.mark.parametrize(("end", "cause"), [("1 / 0", "exception"), ("sys.exit(1)", "exit")])
 def test_the_recorder_gets_calls_below_the_level_that_other_handlers_do_not(end, cause):
     program = """
-        other = logging.FileHandler(os.environ["LOGDRIVE_RING_DIR"] + ".log", delay=True)
+        other = logging.FileHandler(os.environ["LOGDRIVE_RING_DIR"] + "/other.log", delay=True)
         logging.root.handlers = [logdrive.Handler(URL, recorder="debug"), other]
         logging.root.setLevel(logging.INFO)
         log = logging.getLogger("db")
@@ -305,7 +305,7 @@ def test_a_rule_for_a_file_or_logger_formats_no_other_call():
         class Loud:
             def __str__(self):
                 os._exit(1)
-        other = logging.FileHandler(os.environ["LOGDRIVE_RING_DIR"] + ".log", delay=True)
+        other = logging.FileHandler(os.environ["LOGDRIVE_RING_DIR"] + "/other.log", delay=True)
         logging.root.handlers = [logdrive.Handler(URL), other]
         structlog.configure(
             processors=[lambda _, __, event: str(event["event"])],
