@@ -141,8 +141,12 @@ impl Writer {
         self.shared.is_resting.store(false, Ordering::Relaxed);
     }
 
-    /// Passes a job to the writer thread. The previous job must have finished.
-    pub(crate) fn submit(&self, job: Job) {
+    /// Passes a job to the writer thread, or does it if that cannot be started. The previous job
+    /// must have finished.
+    pub(crate) fn submit(&mut self, job: Job) {
+        if self.start().is_err() {
+            return self.worker.finish(job, &self.sender);
+        }
         *self.shared.job.lock() = Some(job);
         self.shared.changed.notify_all();
     }
@@ -189,18 +193,21 @@ struct Worker {
 impl Worker {
     fn run(&self, sender: &Waker) {
         while let Some(job) = self.next_job() {
-            // Unwind safety: the redo log makes a retry safe at any point.
-            let outcome = catch_unwind(AssertUnwindSafe(|| self.write(job)))
-                .unwrap_or_else(|_| Err(io::Error::other("the writer has panicked")))
-                .unwrap_or_else(Outcome::Failed);
-            if self.shared.is_cancelled() {
-                break;
-            }
-            self.shared.progress.lock().outcome = Some(outcome);
-            sender.wake();
+            self.finish(job, sender);
         }
         if self.shared.is_cancelled() {
             self.close();
+        }
+    }
+
+    fn finish(&self, job: Job, sender: &Waker) {
+        // Unwind safety: the redo log makes a retry safe at any point.
+        let outcome = catch_unwind(AssertUnwindSafe(|| self.write(job)))
+            .unwrap_or_else(|_| Err(io::Error::other("the writer has panicked")))
+            .unwrap_or_else(Outcome::Failed);
+        if !self.shared.is_cancelled() {
+            self.shared.progress.lock().outcome = Some(outcome);
+            sender.wake();
         }
     }
 

@@ -161,7 +161,7 @@ impl LocalRouter {
         if self.writer.is_none() && unused_for >= IDLE_INTERVAL && output.has_log_file() {
             let options = self.writer_options(&cx.settings);
             let writer = Writer::new(Arc::clone(output), options, cx.pool.waker());
-            // The first frame tries again, and reports a failure.
+            // The first frame tries again.
             let _unstarted = self.writer.insert(writer).start();
         }
     }
@@ -184,11 +184,8 @@ impl LocalRouter {
             self.writer =
                 Some(Writer::new(output, self.writer_options(&cx.settings), cx.pool.waker()));
         }
-        if let Some(Err(error)) = self.writer.as_mut().map(Writer::start) {
-            return self.fail(cx, format!("cannot start a thread: {error}"));
-        }
         let former_style = self.former_style(cx, &selection);
-        let Some(writer) = &self.writer else { return };
+        let Some(writer) = &mut self.writer else { return };
         let source = cx.backlog.source(selection.spool).filter(|_| selection.spool != OWN);
         let left = source.and_then(|source| source.slot.destination());
         let former_file = left.and_then(|left| Adopter::new(&cx.settings).former_file(left));

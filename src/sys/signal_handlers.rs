@@ -33,12 +33,13 @@ const REPEATS_MAX: u32 = 16;
 /// The room that a second signal frame and our handler need on a signal stack.
 const NESTED_HANDLER_BYTES: usize = 16 << 10;
 
-/// Which signals run the hooks. SIGABRT always does.
+/// Which signals run the hooks. SIGABRT does if it has its default action.
 #[derive(Clone, Copy)]
 pub(crate) struct Selection {
     /// SIGSEGV, SIGBUS, SIGILL and SIGFPE.
     pub(crate) faults: bool,
-    /// SIGTERM and SIGINT.
+    /// SIGTERM and SIGINT, and SIGABRT also if it has a handler. Libraries such as glog check
+    /// whether that is still the installed one before they abort.
     pub(crate) stop_requests: bool,
 }
 
@@ -135,7 +136,9 @@ pub(crate) fn install_hooks(hooks: Hooks, selection: Selection) {
         if !is_selected || slot.has_hooks.load(Ordering::Relaxed) {
             continue;
         }
-        if signals::action_of(slot.signal).is_some_and(|action| action.sa_sigaction != SIG_IGN) {
+        let Some(action) = signals::action_of(slot.signal) else { continue };
+        let is_left_alone = slot.signal == libc::SIGABRT && !selection.stop_requests;
+        if action.sa_sigaction == SIG_DFL || is_function(&action) && !is_left_alone {
             // Relaxed: as above.
             slot.has_hooks.store(true, Ordering::Relaxed);
             slot.install();
@@ -215,7 +218,8 @@ impl Slot {
             return;
         }
         self.run_hook(|hooks| (hooks.before)());
-        if delivery.is_direct || is_fault && is_endless(delivery) {
+        let may_be_fault = is_fault || FAULTS.contains(&self.signal) && !delivery.has_info;
+        if delivery.is_direct || may_be_fault && is_endless(delivery) {
             self.apply_default(is_fault);
         }
         self.run_hook(|hooks| (hooks.after)());
@@ -352,8 +356,9 @@ fn set_action(signal: c_int, action: &libc::sigaction) {
 fn is_endless(delivery: Delivery) -> bool {
     /// On every processor, the registers take at least this much of the machine context.
     const REGISTER_BYTES: usize = 128;
-    let mut hash = 0;
-    if !delivery.context.is_null() && cfg!(target_os = "linux") {
+    // Without the registers, the depth of the stack has to do.
+    let mut hash = (&raw const delivery).addr() as u64;
+    if delivery.has_info && !delivery.context.is_null() && cfg!(target_os = "linux") {
         let offset = std::mem::offset_of!(libc::ucontext_t, uc_mcontext);
         // SAFETY: the kernel has stored the registers there.
         let registers =

@@ -57,6 +57,7 @@ fn the_hosts_signal_actions_apply_as_sigaction_defines_them() {
         "ignored",
         "chained",
         "chained-fault",
+        "plainly-chained-fault",
         "jump",
     ] {
         host.compare(scenario, "");

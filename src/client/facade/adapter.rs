@@ -258,10 +258,10 @@ impl Adapter {
         let route = self.inlet().route(severity, call)?;
         // Relaxed, both: the flag guards no other data.
         let has_warned = &self.client.shared.has_warned_of_recorder;
-        if !has_warned.load(Ordering::Relaxed) && !has_warned.swap(true, Ordering::Relaxed) {
-            if let Some(telemetry) = self.client.telemetry() {
-                telemetry.warnings.add_for_recorder(LOWERED);
-            }
+        let is_new =
+            !has_warned.load(Ordering::Relaxed) && !has_warned.swap(true, Ordering::Relaxed);
+        if is_new && let Some(telemetry) = self.client.telemetry() {
+            telemetry.warnings.add_for_recorder(LOWERED);
         }
         Some(Admission::Routed(route, SiteTag::new(site.origin(), line, b"")))
     }

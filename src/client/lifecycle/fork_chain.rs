@@ -11,6 +11,7 @@
 //! Invariants: a node is used only in the process that created it, and nothing that belongs to
 //! another process is freed, sent or unlocked.
 
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering, fence};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -30,9 +31,10 @@ use crate::primitives::ids::StreamId;
 use crate::ring::{Arena, DumpCause, Refusal};
 use crate::slots::SlotDirs;
 use crate::stats::{Snapshot, add_count};
+use crate::sys::file_id::FileId;
 use crate::sys::mutex::Mutex;
 use crate::sys::set_once::SetOnce;
-use crate::sys::{cancel, fork, signals, stderr};
+use crate::sys::{cancel, file, fork, signals, stderr};
 
 /// The delay before a record retries after a pipeline has failed to start.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -102,6 +104,19 @@ impl Link {
     }
 }
 
+/// What decides which files a process can find.
+#[derive(PartialEq, Eq)]
+struct FileView {
+    user: u32,
+    root: Option<FileId>,
+}
+
+impl FileView {
+    fn current() -> Self {
+        Self { user: file::effective_user(), root: FileId::at(Path::new("/")) }
+    }
+}
+
 /// A client's pipelines in this process and in the ancestors that it was forked from.
 pub(crate) struct ForkChain {
     clock: Clock,
@@ -113,6 +128,7 @@ pub(crate) struct ForkChain {
     /// The fork generation of the process that opened the client.
     opener: u64,
     opener_pid: u32,
+    opener_view: FileView,
     /// Only the opener locks this, so a fork cannot leave it locked for anyone who waits.
     held_log_files: Mutex<HeldLogFiles>,
     topics: Topics,
@@ -156,6 +172,7 @@ impl ForkChain {
             has_stopped: AtomicBool::new(false),
             opener: fork::generation(),
             opener_pid: std::process::id(),
+            opener_view: FileView::current(),
             held_log_files: Mutex::new(HeldLogFiles::default()),
             client: None,
         }
@@ -497,6 +514,13 @@ impl ForkChain {
             return Err(Code::Closed);
         }
         end.count_as_starting(started.is_none().into());
+        // A daemon's last lines are where the opening could not see them.
+        if let Some(flusher) = started.and_then(ProcessState::flusher)
+            && self.has_threads()
+            && FileView::current() != self.opener_view
+        {
+            flusher.wait_for_local_orphans();
+        }
         started.ok_or(Code::Starting)
     }
 

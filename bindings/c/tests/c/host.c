@@ -98,6 +98,16 @@ HANDLER(chain_or_die) {
   }
 }
 
+static void (*plain_earlier)(int);
+
+static void chain_plainly_or_die(int number) {
+  if (plain_earlier == SIG_DFL) {
+    signal(number, SIG_DFL);
+  } else {
+    plain_earlier(number);
+  }
+}
+
 HANDLER(jump) { siglongjmp(resume, signal); }
 
 HANDLER(repair) { CHECK(signal == SIGSEGV && mprotect((void *)page, 4096, PROT_WRITE) == 0); }
@@ -166,6 +176,10 @@ int main(int count, char **arguments) {
   } else if (is(scenario, "chained-fault")) {
     open_log();
     handle(SIGBUS, chain_or_die, 0);
+    return read_past_the_end();
+  } else if (is(scenario, "plainly-chained-fault")) {
+    open_log();
+    plain_earlier = signal(SIGBUS, chain_plainly_or_die);
     return read_past_the_end();
   } else if (is(scenario, "jump")) {
     handle(SIGINT, jump, 0);

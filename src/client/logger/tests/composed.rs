@@ -1,5 +1,7 @@
 //! A client treats a composed record like the same line from a framework's formatter.
 
+#![allow(clippy::unwrap_used, reason = "helpers of tests are tests")]
+
 use std::time::Duration;
 
 use fastrand::Rng;
