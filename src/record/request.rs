@@ -2,7 +2,8 @@
 //!
 //! A trace ID or a request ID identifies the request. Without either, the outermost span or scope
 //! does. If a framework passes its events on from a background thread, the thread that they name
-//! stands in for the request.
+//! stands in for the request. An adapter's exact number comes before all of these, because a caller
+//! may choose the IDs, and repeat them.
 
 use crate::record::site::label;
 use crate::record::tag::Tag;
@@ -156,6 +157,9 @@ impl Request {
         if self.thread != 0 {
             return self.thread == record.ids.thread() && record.is_anonymous();
         }
+        if Tag::is_exact(self.span) && Tag::is_exact(record.span) {
+            return self.span == record.span;
+        }
         if self.has_id() && !record.ids.is_empty() {
             // The outermost span may be that of a connection, with many requests.
             return self.ids.overlaps(record.ids);
@@ -203,12 +207,13 @@ mod tests {
     use super::*;
     use crate::record::value::FieldsBuf;
 
-    /// Parses `name=value` pairs. The pair `span=N` becomes the tag.
+    /// Parses `name=value` pairs. The pair `span=N` or `exact=N` becomes the tag.
     fn parse(text: &str) -> (FieldsBuf, Tag) {
         let (mut fields, mut tag) = (FieldsBuf::default(), Tag::default());
         for (name, value) in text.split_whitespace().filter_map(|pair| pair.split_once('=')) {
             match name {
                 "span" => tag = tag.in_span(value.parse().unwrap()),
+                "exact" => tag = tag.in_exact_request(value.parse().unwrap()),
                 _ => fields.push(name, Value::String(value.as_bytes())),
             }
         }
@@ -232,6 +237,10 @@ mod tests {
             ("request_id=7 span=1", "", "span=1", true),
             ("request_id=7", "worker=1", "worker=1", false),
             ("span=1", "", "span=2", false),
+            ("request_id=7 span=1", "", "request_id=7 span=2", true),
+            ("request_id=7 exact=1", "", "request_id=7 span=2", true),
+            ("request_id=7 exact=1", "", "request_id=7 exact=2", false),
+            ("trace_id=a exact=1", "", "trace_id=b exact=1", true),
             ("", "user=ada job=7", "step=1 job=7 user=ada", true),
             ("", "user=ada job=7", "user=ada job=8", false),
         ] {

@@ -18,6 +18,8 @@ pub(crate) const BYTES: usize = size_of::<u64>();
 /// The maximum length of a site's logger name, path or template. Of a path, the end is kept.
 pub(crate) const TEXT_BYTES_MAX: usize = 200;
 const SITE_BITS: u64 = u16::MAX as u64;
+/// Set if the number is that of exactly one request.
+const EXACT_BIT: u64 = 1 << 63;
 const CACHE_ENTRIES: usize = 4096;
 
 /// The labels of the tagged sites, in at most 1 MiB: a u32 line, the lengths of the logger name and
@@ -111,7 +113,13 @@ impl Tag {
     /// Adds a number that identifies the request, such as the ID of its span.
     #[must_use]
     pub fn in_span(self, id: u64) -> Self {
-        Self(label::mix(0, id) & !SITE_BITS | self.0 & SITE_BITS)
+        Self(label::mix(0, id) & !(SITE_BITS | EXACT_BIT) | self.0 & SITE_BITS)
+    }
+
+    /// Adds the number of exactly one request. It tells that request from others with the same IDs.
+    #[must_use]
+    pub fn in_exact_request(self, number: u64) -> Self {
+        Self(self.in_span(number).0 | EXACT_BIT)
     }
 
     /// Adds the request that `attributes` identify, if any. It is for attributes that are not sent.
@@ -127,6 +135,11 @@ impl Tag {
     /// Returns a hash of the number that identifies the request, or 0.
     pub(crate) fn span(self) -> u64 {
         self.0 & !SITE_BITS
+    }
+
+    /// Returns whether a result of [`Tag::span`] stands for exactly one request.
+    pub(crate) fn is_exact(span: u64) -> bool {
+        span & EXACT_BIT != 0
     }
 
     #[inline(always)]

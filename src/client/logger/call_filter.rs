@@ -99,6 +99,25 @@ impl<'l> CallFilter<'l> {
         self.route_to_recorder(severity, label.origin)
     }
 
+    /// Like [`CallFilter::route`], but a temporary level hides nothing if `is_exempt` says so,
+    /// unless it is that of a source file.
+    #[inline(never)]
+    pub(super) fn route_exempting(
+        self,
+        severity: Severity,
+        label: Label<'_>,
+        is_exempt: &dyn Fn() -> bool,
+    ) -> Option<Route> {
+        let levels = &self.writer.core.levels;
+        let enables = |it| {
+            self.directives_enable(it, label.origin)
+                || levels.enables_without_override(it, self.named(label.origin))
+                    && !levels.overrides_file(label.origin.file)
+                    && is_exempt()
+        };
+        self.limited(self.route_by_level(severity, enables)?, label)
+    }
+
     /// Routes a call that only the flight recorder may keep.
     pub(super) fn route_to_recorder(self, severity: Severity, origin: Origin<'_>) -> Option<Route> {
         let is_recorded = self.writer.core.levels.recorder.allows(severity)
@@ -120,6 +139,12 @@ impl<'l> CallFilter<'l> {
     #[inline(never)]
     fn route_labelled(self, severity: Severity, label: Label<'_>) -> Option<Route> {
         let route = self.route_by_level(severity, |it| self.directives_enable(it, label.origin))?;
+        self.limited(route, label)
+    }
+
+    /// Applies the rate limit to a call that has passed the levels.
+    #[inline(always)]
+    fn limited(self, route: Route, label: Label<'_>) -> Option<Route> {
         if !self.writer.core.levels.limits.is_on() {
             return Some(route);
         }

@@ -120,6 +120,22 @@ impl<'l> Inlet<'l> {
         self.route_labelled(severity, &label, call.is_hidden)
     }
 
+    /// Like [`Inlet::route`]. If only a temporary level of its logger hides the call, this asks
+    /// `is_exempt` whether the application has set that logger's level since, which wins.
+    #[inline]
+    pub fn route_exempting(
+        self,
+        severity: Severity,
+        call: Call<'_>,
+        is_exempt: &dyn Fn() -> bool,
+    ) -> Option<Route> {
+        if call.is_hidden || !self.needs_origin(severity) {
+            return self.route(severity, call);
+        }
+        let label = Label::of_call(call.origin, call.line, call.template);
+        self.logger.call_filter().route_exempting(severity, label, is_exempt)
+    }
+
     /// Like [`Inlet::route`], for a call that only the flight recorder may keep, whatever
     /// `logdrive level` has enabled.
     pub fn route_to_recorder(self, severity: Severity, origin: Origin<'_>) -> Option<Route> {

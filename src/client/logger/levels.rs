@@ -196,7 +196,6 @@ impl Levels {
 
     /// Returns whether there is a temporary level, and the application's own directives enable
     /// `severity` for `origin`.
-    #[cfg(feature = "tracing")]
     pub(super) fn enables_without_override(&self, severity: Severity, origin: Origin<'_>) -> bool {
         // Acquire: see `enables`.
         let state = self.state.load(Ordering::Acquire);
@@ -285,6 +284,12 @@ impl Levels {
         // Acquire: see `enables`.
         let half = override_half(self.state.load(Ordering::Acquire))?;
         Some((self.rules(half)?, Threshold::from_number(half as u8)))
+    }
+
+    /// Returns whether the `logdrive level` command has set a rule that matches this source file.
+    pub(super) fn overrides_file(&self, file: &[u8]) -> bool {
+        let origin = Origin { file, ..Origin::default() };
+        self.override_parts().is_some_and(|(rules, _)| rules.threshold(origin).is_some())
     }
 
     /// Returns whether the `logdrive level` command has enabled `severity` for `origin`.

@@ -57,7 +57,7 @@ impl Names {
     /// Returns a redacted copy of a record's attributes and message. `context` has the record's
     /// inherited attributes. It is not returned, but its sensitive values are also replaced where
     /// they occur in the message.
-    pub(crate) fn redacted(
+    pub fn redacted(
         &self,
         fields: Fields<'_>,
         context: Fields<'_>,
