@@ -10,6 +10,7 @@ where BIN names that command, else nowhere (they are stored, the oldest dropped)
 import argparse
 import logging
 import os
+import socket
 import statistics
 import subprocess
 import sys
@@ -111,8 +112,9 @@ def main():
     arguments.add_argument("--check", action="store_true")
     arguments.add_argument("--format", default="text")
     options = arguments.parse_args()
-    with tempfile.TemporaryDirectory() as folder:
-        url, receiver = "receivers://127.0.0.1:1/bench", None
+    with tempfile.TemporaryDirectory() as folder, socket.socket() as reserved:
+        reserved.bind(("127.0.0.1", 0))
+        url, receiver = f"receivers://127.0.0.1:{reserved.getsockname()[1]}/bench", None
         if "BIN" in os.environ:
             command = [os.environ["BIN"], "receive", "--listen", "127.0.0.1:0", "--dir", folder]
             receiver = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
