@@ -4,7 +4,7 @@
 //! It reads the `__dict__` of loggers and handlers, so it runs none of their properties.
 
 use pyo3::prelude::*;
-use pyo3::types::{PyBool, PyDict, PyFloat, PyInt, PyList, PyString};
+use pyo3::types::{PyBool, PyCFunction, PyDict, PyFloat, PyFrozenSet, PyInt, PyList, PyString};
 
 use crate::calls::Moment;
 use crate::obstacle::Obstacle;
@@ -12,6 +12,7 @@ use crate::originals::{Attribute, Methods, Object};
 use crate::records::Reader;
 use crate::statics::intern;
 use crate::trace;
+use crate::watch::Scrutiny;
 
 /// Ends the search in a hierarchy of loggers that has a cycle.
 pub(crate) const ANCESTORS_MAX: usize = 64;
@@ -23,6 +24,7 @@ pub(crate) struct Bypass {
     of_dispatch: Methods,
     log_method: Methods,
     find_caller: Methods,
+    of_finding: Vec<Attribute>,
     logger_attribute_count: usize,
     of_null_handler: Methods,
     null_handler_class: Py<PyAny>,
@@ -30,6 +32,8 @@ pub(crate) struct Bypass {
     record_init: Attribute,
     logging_globals: Py<PyDict>,
     get_frame: Py<PyAny>,
+    harmless_modules: Py<PyFrozenSet>,
+    function_class: Py<PyAny>,
     has_nanosecond_clock: bool,
     has_whole_milliseconds: bool,
 }
@@ -82,7 +86,62 @@ impl Bypass {
 
     /// Checks that `logger` finds a call's source location as the framework does.
     pub(crate) fn check_find_caller<'py>(&self, logger: &Object<'py>) -> Result<(), Obstacle<'py>> {
-        self.find_caller.check(logger).map_err(Obstacle::LoggerMethod)
+        self.find_caller.check(logger).map_err(Obstacle::LoggerMethod)?;
+        let are_in_place = self.of_finding.iter().all(|it| it.is_in_place(logger.py()));
+        if are_in_place { Ok(()) } else { Err(Obstacle::Finding) }
+    }
+
+    /// Checks that a handler passes its records on unchanged, to the handlers after it.
+    #[inline]
+    pub(crate) fn check_earlier<'py>(&self, handler: Object<'py>) -> Result<(), Obstacle<'py>> {
+        if has_filters(&handler) {
+            return Err(Obstacle::EarlierFilter(handler.object));
+        }
+        match Reader::of(handler) {
+            Ok(ours) if ours.style(Scrutiny::Masking).is_ok() => Ok(()),
+            Ok(ours) => Err(Obstacle::EarlierCode(ours.handler.into_any())),
+            Err(other) if self.is_harmless(&other) == Some(true) => Ok(()),
+            Err(other) => Err(Obstacle::EarlierCode(other.object)),
+        }
+    }
+
+    /// Returns whether only harmless code of a handler and its formatter sees a whole record.
+    #[inline]
+    fn is_harmless(&self, handler: &Object<'_>) -> Option<bool> {
+        let py = handler.py();
+        let format = intern!(py, "format");
+        let of_handler =
+            [intern!(py, "handle"), intern!(py, "filter"), intern!(py, "emit"), format];
+        let has_queue = handler.get(intern!(py, "queue")).is_ok();
+        if !self.are_harmless(handler, &of_handler)
+            || has_queue && !self.are_harmless(handler, &[intern!(py, "prepare")])
+        {
+            return Some(false);
+        }
+        let formatter = handler.get(intern!(py, "formatter")).ok()?;
+        if formatter.is_none() {
+            return Some(true);
+        }
+        let of_formatter = [format, intern!(py, "formatMessage"), intern!(py, "formatException")];
+        Some(self.are_harmless(&Object::of(formatter).ok()?, &of_formatter))
+    }
+
+    /// Returns whether these methods of `owner` are functions of the harmless modules.
+    #[inline]
+    fn are_harmless<'py>(&self, owner: &Object<'py>, names: &[&Bound<'py, PyString>]) -> bool {
+        let (py, class) = (owner.py(), owner.object.get_type());
+        let is_harmless = |name: &Bound<'py, PyString>| {
+            let method = class.getattr(name)?;
+            if owner.attributes.contains(name)? || !method.get_type().is(&self.function_class) {
+                return Ok(false);
+            }
+            let globals = method.getattr(intern!(py, "__globals__"))?;
+            if globals.is(&self.logging_globals) {
+                return Ok(true);
+            }
+            self.harmless_modules.bind(py).contains(globals.get_item(intern!(py, "__name__"))?)
+        };
+        names.iter().all(|name| is_harmless(name).unwrap_or(false))
     }
 
     /// Checks that only the framework takes part in making and filtering the records of `logger`.
@@ -153,16 +212,21 @@ impl Bypass {
         }
     }
 
-    /// Reads the clock that `LogRecord` reads, which tests often replace. Returns `None` for an
-    /// unusual time.
+    /// Reads the clock that `LogRecord` reads. Returns `None` for an unusual time, and without a
+    /// call if a test has replaced the clock with Python code, which only `LogRecord` may run.
     #[inline]
     pub(crate) fn now(&self, py: Python<'_>) -> PyResult<Option<Moment>> {
         let Some(time) = self.global(intern!(py, "time")) else { return Ok(None) };
+        let name = match self.has_nanosecond_clock {
+            true => intern!(py, "time_ns"),
+            false => intern!(py, "time"),
+        };
+        let Ok(clock) = time.getattr(name)?.cast_into::<PyCFunction>() else { return Ok(None) };
         if self.has_nanosecond_clock {
-            let nanos = time.call_method0(intern!(py, "time_ns"))?;
+            let nanos = clock.call0()?;
             return Ok(number(&nanos).ok().and_then(|it| it.try_into().ok()).map(Moment::of_nanos));
         }
-        let seconds = time.call_method0(intern!(py, "time"))?;
+        let seconds = clock.call0()?;
         let seconds = seconds.cast_exact::<PyFloat>().ok().map(|it| it.value());
         Ok(seconds.filter(|it| *it >= 0.0 && it.is_finite()).map(|seconds| {
             let exact = seconds.fract() * 1000.0;

@@ -76,7 +76,7 @@ enum FieldSource {
     File,
     Line,
     Function,
-    /// `compute` takes no argument.
+    /// `compute` takes only whether the call is disabled.
     Nothing,
     Extra,
     /// Only a record has it.
@@ -217,6 +217,28 @@ impl Format {
         Ok(line)
     }
 
+    /// Sets `message` and `asctime` in the `__dict__` of a record, as `Formatter.format` does. The
+    /// caller and later handlers may read them.
+    #[inline]
+    pub(crate) fn annotate<'py>(
+        &self,
+        record: &Bound<'py, PyDict>,
+        message: &Content<'py>,
+    ) -> PyResult<()> {
+        let py = record.py();
+        let text = |bytes: &[u8]| PyString::from_bytes(py, bytes);
+        match message {
+            Content::Object(object) => record.set_item(intern!(py, "message"), object)?,
+            Content::Utf8(bytes) => record.set_item(intern!(py, "message"), text(bytes)?)?,
+        }
+        if self.format_second.is_some() {
+            let mut time = Vec::with_capacity(VALUES_BYTES);
+            self.push_time(py, &mut time, Event::Record(record))?;
+            record.set_item(intern!(py, "asctime"), text(&time)?)?;
+        }
+        Ok(())
+    }
+
     /// Appends `asctime`.
     #[inline]
     fn push_time(&self, py: Python<'_>, out: &mut Vec<u8>, event: Event<'_, '_>) -> PyResult<()> {
@@ -329,9 +351,7 @@ impl Field {
             FieldSource::File => location()?.file.clone().into_any(),
             FieldSource::Line => location()?.line.into_bound_py_any(py)?,
             FieldSource::Function => location()?.function.clone(),
-            FieldSource::Nothing => {
-                return self.compute.as_ref().ok_or_else(missing)?.bind(py).call0();
-            }
+            FieldSource::Nothing => call.is_disabled.into_bound_py_any(py)?,
             FieldSource::Message | FieldSource::Time | FieldSource::Extra | FieldSource::Record => {
                 return named(call.extra);
             }

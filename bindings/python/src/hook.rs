@@ -20,14 +20,12 @@ use crate::logger::severity_from_number;
 use crate::obstacle::Obstacle;
 use crate::origin::{self, Location};
 use crate::originals::{Methods, Object};
-use crate::records::{self, Content, Output, Reader};
+use crate::records::{self, Content, INFO, Output, Reader};
 use crate::stand_ins;
 use crate::statics::intern;
 use crate::style::Style;
 use crate::watch::Scrutiny;
 
-/// The recorder skips a logger that the application has set above this level.
-const INFO: i64 = 20;
 /// Its messages have a template's whole context, with the user's data.
 const UNSAFE_LOGGER: &str = "django.template";
 /// The keys of a structlog event that may hold its message.
@@ -234,7 +232,7 @@ impl Capture {
         if !self.pending.bind(py).is_empty() {
             self.pending.bind(py).call_method0(intern!(py, "pop"))?.call0()?;
         }
-        let (handlers, earlier_filter) = wanting_handlers(call)?;
+        let (handlers, earlier) = wanting_handlers(call)?;
         if handlers.is_empty() || self.is_disabled_globally(call)? {
             return Ok(());
         }
@@ -250,8 +248,8 @@ impl Capture {
         }
         self.bypass.check_dispatch(logger)?;
         self.bypass.check_log_method(logger)?;
-        if let Some(handler) = earlier_filter {
-            return Err(Obstacle::EarlierFilter(handler).into());
+        for handler in earlier {
+            self.bypass.check_earlier(handler)?;
         }
         if !ruled.is_empty() {
             let arguments = PyTuple::new(py, call.arguments)?;
@@ -367,7 +365,9 @@ impl Capture {
                 let text = String::from_utf8_lossy(&text);
                 let extra = extra.clone().unwrap_or_else(|| PyDict::new(py));
                 let caller = self.caller(call)?;
-                let arguments = (handler, logger_name, call.level, text, extra, caller);
+                let Moment { seconds, milliseconds } = Moment::now();
+                let time = (seconds, milliseconds);
+                let arguments = (handler, logger_name, call.level, text, extra, caller, time);
                 self.record_formatted.bind(py).call1(arguments)?;
                 continue;
             }
@@ -408,28 +408,27 @@ fn is_enabled(logger: &Object<'_>, level: i64) -> PyResult<bool> {
 
 type Handlers<'py> = Vec<Reader<'py>>;
 
-/// Returns logdrive's handlers that want disabled calls of this level, and any handler before one
-/// of them that has a filter.
+/// Returns logdrive's handlers that want disabled calls of this level, and the other handlers that
+/// come before one of them.
 #[inline]
 fn wanting_handlers<'py>(
     call: &Disabled<'_, 'py>,
-) -> Result<(Handlers<'py>, Option<Bound<'py, PyAny>>), Obstacle<'py>> {
+) -> Result<(Handlers<'py>, Vec<Object<'py>>), Obstacle<'py>> {
     let mut wanting = Vec::with_capacity(1);
-    let mut filtering = None;
-    let mut earlier_filter = None;
+    let mut others = Vec::new();
+    let mut earlier_count = 0;
     bypass::visit_handlers(&call.logger, call.level, |handler| {
         match Reader::of(handler) {
             Ok(ours) if call.level >= ours.handler.get().wanted().lowest() => {
                 wanting.push(ours);
-                earlier_filter.clone_from(&filtering);
+                earlier_count = others.len();
             }
-            Ok(ours) if ours.has_filters() => filtering = Some(ours.handler.into_any()),
-            Err(other) if bypass::has_filters(&other) => filtering = Some(other.object),
-            Ok(_) | Err(_) => {}
+            Ok(Reader { object: other, .. }) | Err(other) => others.push(other),
         }
         Ok(())
     })?;
-    Ok((wanting, earlier_filter))
+    others.truncate(earlier_count);
+    Ok((wanting, others))
 }
 
 impl<'py> Disabled<'_, 'py> {

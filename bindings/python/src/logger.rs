@@ -98,7 +98,7 @@ impl Logger {
         }
         let has_origin = !matches!(source, Source::Direct(_));
         let route = match has_origin || inlet.needs_origin(severity) {
-            true => match source.route(inlet, severity, record.fields) {
+            true => match source.route(py, inlet, severity, record.fields) {
                 None => return Ok(false),
                 route => route,
             },
@@ -654,7 +654,7 @@ impl Logger {
     /// Ships the flight recorder's records of the request with this number.
     fn _ship_trail(&self, request: u64) {
         forced_unwind::park_instead();
-        self.inlet().ship_trail(Tag::default().in_span(request));
+        self.inlet().ship_trail(Tag::default().in_exact_request(request));
     }
 
     /// A number that only the loggers of the same client in the core have.
@@ -729,6 +729,18 @@ impl Logger {
     fn _is_redacted(&self, name: &Bound<'_, PyString>) -> bool {
         let names = self.inlet().options().redacted.as_ref();
         names.is_some_and(|it| it.contains(name.to_string_lossy().as_bytes()))
+    }
+
+    /// Applies the `redact` option to a line whose record has these `secrets`, by name.
+    fn _redact(&self, line: &Bound<'_, PyAny>, secrets: &Bound<'_, PyDict>) -> PyResult<String> {
+        forced_unwind::park_instead();
+        let Some(names) = &self.inlet().options().redacted else { return line.extract() };
+        let mut fields = FieldsBuf::unbounded();
+        for (name, value) in secrets {
+            fields.push(Text::of(&name)?.bytes(), Value::String(Text::of(&value)?.bytes()));
+        }
+        let (_, line) = names.redacted(fields.fields(), Fields::default(), Text::of(line)?.bytes());
+        Ok(String::from_utf8_lossy(&line).into_owned())
     }
 
     /// Returns whether the client's level, or any rule in it, enables this level.

@@ -18,10 +18,14 @@ pub(crate) enum Obstacle<'py> {
     AdapterMethod(Bound<'py, PyString>),
     RecordFactory,
     RecordClass,
+    /// Something that `findCaller` uses is replaced.
+    Finding,
     NoHandler,
     OtherHandler(Bound<'py, PyAny>),
     /// An earlier handler has a filter, which may change the record in place.
     EarlierFilter(Bound<'py, PyAny>),
+    /// An earlier handler or its formatter has code of the application, which may do so too.
+    EarlierCode(Bound<'py, PyAny>),
     HandlerMethod(Bound<'py, PyString>),
     HandlerFilter,
     /// The handler has an option or a base class that only its `emit` supports.
@@ -48,10 +52,14 @@ impl fmt::Display for Obstacle<'_> {
             Self::AdapterMethod(name) => write!(out, "its LoggerAdapter overrides `{name}`"),
             Self::RecordFactory => write!(out, "a record factory is installed"),
             Self::RecordClass => write!(out, "`LogRecord` is patched"),
+            Self::Finding => write!(out, "`logging._srcfile` or `currentframe` is patched"),
             Self::NoHandler => write!(out, "no logdrive.Handler gets its records"),
             Self::OtherHandler(it) => write!(out, "a {} also gets its records", class(it)),
             Self::EarlierFilter(it) => {
                 write!(out, "the filter of a {} comes before its logdrive.Handler", class(it))
+            }
+            Self::EarlierCode(it) => {
+                write!(out, "a {} with its own code or formatter class comes first", class(it))
             }
             Self::HandlerMethod(name) => {
                 write!(out, "`{name}` of its logdrive.Handler is overridden or patched")

@@ -10,7 +10,7 @@ use logdrive_core::internals::record::{SiteTag, Tag};
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyString};
 
-use crate::statics::intern;
+use crate::statics::{self, intern};
 
 /// The field that holds the application's own level, if the framework may have passed on a record
 /// below it only for logdrive. Only records that no other handler sees have it.
@@ -69,6 +69,7 @@ impl<'a, 'py> Source<'a, 'py> {
     #[inline(never)]
     pub(crate) fn route(
         self,
+        py: Python<'py>,
         inlet: Inlet<'_>,
         severity: Severity,
         attributes: Fields<'_>,
@@ -85,9 +86,11 @@ impl<'a, 'py> Source<'a, 'py> {
         let file = location.map_or(&[][..], |it| bytes(&it.file));
         let origin = Origin { logger: logger.unwrap_or_default(), module: b"", file };
         let line = location.map_or(0, |it| it.line);
-        let route = match is_disabled {
-            true => inlet.route_to_recorder(severity, origin)?,
-            false => inlet.route(severity, Call { origin, line, ..Call::default() })?,
+        let call = Call { origin, line, ..Call::default() };
+        let route = match self {
+            _ if is_disabled => inlet.route_to_recorder(severity, origin)?,
+            Self::Direct(_) => inlet.route(severity, call)?,
+            _ => inlet.route_exempting(severity, call, &|| has_later_level(py, origin.logger))?,
         };
         let site = location.map_or(SiteTag::default(), |_| SiteTag::new(origin, line, b""));
         Some((route, site.into()))
@@ -113,10 +116,20 @@ fn route_record(
         Some(DISABLED) => inlet.route_to_recorder(severity, origin)?,
         _ => {
             let is_hidden = own_level.is_some_and(|own| severity as u32 * 10 < own);
-            inlet.route(severity, Call { origin, line, template: b"", is_hidden })?
+            let call = Call { origin, line, template: b"", is_hidden };
+            inlet.route_exempting(severity, call, &|| has_later_level(py, logger))?
         }
     };
     Some((route, SiteTag::new(origin, line, b"").into()))
+}
+
+/// Returns whether the application has set the level of this logger since `logdrive level` did.
+#[cold]
+fn has_later_level(py: Python<'_>, logger: &[u8]) -> bool {
+    let name = String::from_utf8_lossy(logger);
+    statics::import(py, "logdrive._temporary")
+        .and_then(|helpers| helpers.call_method1(intern!(py, "has_later_level"), (name,)))
+        .is_ok_and(|answer| answer.is_truthy().unwrap_or(false))
 }
 
 /// Returns the UTF-8 of a name or path, or nothing if it has a lone surrogate.

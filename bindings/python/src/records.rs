@@ -30,6 +30,9 @@ use crate::text::{Defects, Text};
 use crate::watch::Scrutiny;
 use crate::{bypass, origin, percent, trace, values};
 
+/// `logging.INFO`.
+pub(crate) const INFO: i64 = 20;
+
 static STANDARD: SetOnce<(usize, Py<PyFrozenSet>)> = SetOnce::new();
 
 /// The native base class of `logdrive.Handler`. It precedes `logging.Handler` among the bases.
@@ -71,7 +74,7 @@ impl Wanted {
 /// One of logdrive's handlers, with its `__dict__`.
 pub(crate) struct Reader<'py> {
     pub(crate) handler: Bound<'py, RecordHandler>,
-    object: Object<'py>,
+    pub(crate) object: Object<'py>,
 }
 
 impl<'py> Reader<'py> {
@@ -92,17 +95,12 @@ impl<'py> Reader<'py> {
         Self::of(Object::of(handler.clone().into_any()).ok()?).ok()
     }
 
-    #[inline]
-    pub(crate) fn has_filters(&self) -> bool {
-        bypass::has_filters(&self.object)
-    }
-
     /// Fails if the handler would show a record without a traceback to the application's code.
     /// Before a [`Style::Emit`], the caller must still check the formatter's methods.
     #[inline]
     pub(crate) fn style(&self, scrutiny: Scrutiny) -> Result<Style<'py>, Obstacle<'py>> {
         let fast_path = self.handler.get().fast_path.get().ok_or(Obstacle::HandlerOption)?;
-        if self.has_filters() {
+        if bypass::has_filters(&self.object) {
             return Err(Obstacle::HandlerFilter);
         }
         fast_path.style(&self.object, scrutiny)
@@ -463,6 +461,9 @@ impl<'a, 'py> Output<'a, 'py> {
         let options = Inlet::of(&client.core).options();
         let mut attributes = Attributes::new(&mut buffer, &mut defects, options.sends_types);
         let message = describe(options, &mut attributes)?;
+        if let Some((format, Event::Record(fields))) = line {
+            format.annotate(fields, &message)?;
+        }
         let line = line.map(|(format, event)| format.line(py, event, &message)).transpose()?;
         let text = match &message {
             Content::Object(object) => Text::of(object)?,
@@ -542,6 +543,11 @@ fn write<'py>(
     let py = record.py();
     let output = Output::reopened(handler)?;
     let level = level_number(fields)?;
+    if let Message::OfRecord(originals, Some(format)) = message
+        && !output.client().core.is_enabled(severity_from_number(level))
+    {
+        return format.annotate(fields, &get_message(record, fields, originals)?);
+    }
     let source = Source::Record(fields);
     let line = match message {
         Message::OfRecord(_, format) => format.map(|format| (format, Event::Record(fields))),
@@ -592,8 +598,13 @@ pub(crate) fn is_standard_level(level: i64) -> bool {
     matches!(level, 10 | 20 | 30 | 40 | 50)
 }
 
+/// Returns the level of a record. That of `logging.makeLogRecord` may be `None`, or anything else.
 fn level_number(fields: &Bound<'_, PyDict>) -> PyResult<i64> {
-    fields.get_item(intern!(fields.py(), "levelno"))?.map_or(Ok(0), |level| level.extract())
+    let level = fields.get_item(intern!(fields.py(), "levelno"))?;
+    let number = |level: Bound<'_, PyAny>| {
+        level.extract().or_else(|_| level.extract().map(|it: f64| it as i64)).ok()
+    };
+    Ok(level.and_then(number).unwrap_or(INFO))
 }
 
 /// Returns the creation time of a `LogRecord` in nanoseconds since the Unix epoch.
@@ -759,11 +770,9 @@ pub(crate) fn standard_fields(py: Python<'_>) -> PyResult<&Bound<'_, PyFrozenSet
 }
 
 fn find_standard_fields(py: Python<'_>) -> PyResult<(usize, Py<PyFrozenSet>)> {
-    let blank = statics::import(py, "logging")?
-        .getattr("LogRecord")?
-        .call1(("", 0, "", 0, "", (), py.None()))?
-        .getattr("__dict__")?
-        .cast_into::<PyDict>()?;
+    // A new record would read a clock that the application may have patched.
+    let blank = statics::import(py, "logdrive._formatting")?.getattr("BLANK_RECORD")?;
+    let blank = fields_of(&blank)?.copy()?;
     let count = blank.len();
     // Added by formatters, newer Python versions, structlog and uvicorn.
     for added in ["message", "asctime", "taskName", "_logger", "_name", "color_message"] {

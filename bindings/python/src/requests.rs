@@ -6,7 +6,7 @@ use logdrive_core::internals::record::Tag;
 use logdrive_core::internals::record::value::{Fields, FieldsBuf, Value};
 use logdrive_core::internals::sys::set_once::SetOnce;
 use pyo3::prelude::*;
-use pyo3::types::{PyDict, PyString};
+use pyo3::types::{PyDict, PyList, PyString};
 
 use crate::origin::Source;
 use crate::statics::{self, intern};
@@ -52,8 +52,8 @@ impl<'py> Request<'py> {
         }
         // These shortcuts give what `identify` would, in a fraction of its time.
         for get in getters {
-            if let Some(request) = get.bind(py).call0()?.extract()? {
-                return Ok(request);
+            if let Some(request) = get.bind(py).call0()?.cast::<PyList>()?.iter().next() {
+                return request.extract();
             }
         }
         let mut libraries = [intern!(py, "asyncio"), intern!(py, "greenlet")].into_iter();
@@ -77,8 +77,10 @@ impl<'py> Request<'py> {
         bound: Fields<'_>,
     ) -> PyResult<Tag> {
         let Self(number, _, variables) = self;
+        let Some(variables) = variables else {
+            return Ok(if *number == 0 { tag } else { tag.in_exact_request(*number) });
+        };
         let numbered = if *number == 0 { tag } else { tag.in_span(*number) };
-        let Some(variables) = variables else { return Ok(numbered) };
         if fields.is_none() && bound.is_empty() && variables.is_empty() {
             return Ok(numbered);
         }

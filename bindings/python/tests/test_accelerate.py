@@ -32,6 +32,11 @@ def accelerated(is_on=True):
         yield
 
 
+def native_clock(now):
+    """The functions of a stopped clock. Calls are not accelerated with one that is Python code."""
+    return {"time": float(now).conjugate, "time_ns": int(now * 1e9).conjugate}
+
+
 class App:
     """A hierarchy of its own, because pytest has handlers on the root logger."""
 
@@ -310,7 +315,7 @@ def test_the_output_and_the_errors_are_the_same(tmp_path, query, options):
         path = tmp_path / f"{is_on}.log"
         app = App(f"file://{path}?name=shop&{query}", **options)
         app.handler.handleError = lambda record: app.seen.append((repr(sys.exc_info()[1]), record.lineno, record.funcName))
-        clock = types.SimpleNamespace(time=lambda: NOW, time_ns=lambda: int(NOW * 1e9))
+        clock = types.SimpleNamespace(**native_clock(NOW))
         with accelerated(is_on), mock.patch.object(logging, "time", clock):
             log_everything(app.log)
         instance = app.handler.target.stats()["instance"]

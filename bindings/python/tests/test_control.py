@@ -368,3 +368,36 @@ def test_the_command_reports_a_logger_whose_records_reach_no_handler_of_ours():
         assert "no logdrive.Handler gets the records of apart" in tool("level", "apart=debug")
         assert "applied" in tool("level", "db=debug")
     """)
+
+
+@pytest.mark.parametrize("setup", ["None", "logdrive.accelerate()"])
+@pytest.mark.parametrize("change", ["app=error", "app=off", "error"])
+def test_a_later_level_of_the_application_wins_in_our_outputs_too(change, setup):
+    log = run(f"""
+        logging.basicConfig(level=logging.INFO, handlers=[logdrive.Handler(URL + "&level=info")])
+        {setup}
+        app, child, db = map(logging.getLogger, ["app", "app.child", "app.db"])
+        db.setLevel(logging.INFO)
+        app.info("started")
+        tool("level", "{change},quiet.py=error")
+        app.setLevel(logging.DEBUG)
+        app.info("shown")
+        child.info("shown")
+        app.debug("hidden by the client's own level")
+        db.info("hidden by the change")
+        exec(compile("app.info('hidden by its file')", "/app/quiet.py", "exec"))
+    """)
+    assert log.count("shown") == 2 and "hidden" not in log
+
+
+def test_a_rule_for_a_file_does_not_bypass_an_earlier_handler_that_masks():
+    log = run("""
+        class Masking(logging.Handler):
+            def emit(self, record):
+                record.msg = "masked"
+        logging.root.handlers = [Masking(), logdrive.Handler(URL)]
+        logging.warning("secret")
+        tool("level", "named.py=debug")
+        exec(compile("logging.debug('secret')", "/app/named.py", "exec"))
+    """)
+    assert "masked" in log and "secret" not in log

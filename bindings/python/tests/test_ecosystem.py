@@ -124,6 +124,15 @@ def test_structlog_through_logging_keeps_fields_and_tracebacks(method, is_render
     assert (record.text, record.attributes) == ("100% failed", {"logger": "shop", "order": "7", "name": "ada", **details})
 
 
+def test_a_plain_formatter_writes_the_whole_event_of_structlog(tmp_path):
+    handler = logdrive.Handler(f"file://{tmp_path}/app.log?redact=password")
+    handler.setFormatter(logging.Formatter("%(levelname)s %(message)s"))
+    through_logging(handler).info("hi", user="ada", password="sesame")
+    handler.close()
+    event = {"user": "ada", "password": "[REDACTED]", "event": "hi", "logger": "shop"}
+    assert (tmp_path / "app.log").read_text() == f"INFO {event}\n"
+
+
 def drop_exception(_logger, _method, event):
     del event["exc_info"]
     return event

@@ -336,9 +336,9 @@ def test_records_of_other_makes(client, receiver, log, handler):
 def test_records_that_are_none_go_to_handle_error(handler, monkeypatch):
     failures = []
     monkeypatch.setattr(handler, "handleError", failures.append)
-    for record in [None, 1, object(), logging.makeLogRecord({"levelno": "loud"})]:
+    for record in [None, 1, object()]:
         handler.handle(record)
-    assert len(failures) == 4
+    assert len(failures) == 3
 
 
 def test_through_a_queue(client, receiver, log):

@@ -6,10 +6,13 @@ import collections
 import contextlib
 import enum
 import inspect
+import io
 import logging
 import logging.handlers
+import os
 import pickle
 import queue
+import time
 import types
 import uuid
 from collections.abc import Callable, Iterator
@@ -146,6 +149,15 @@ def use_earlier_filter(app: App) -> None:
     app.log.handlers[0].addFilter(app.see)
 
 
+def use_earlier(change: Callable[[App, Any], object]) -> Callable[[App], None]:
+    def use(app: App) -> None:
+        app.log.handlers.insert(0, logging.StreamHandler(io.StringIO()))
+        app.log.handlers[0].setFormatter(logging.Formatter())
+        change(app, app.log.handlers[0])
+
+    return use
+
+
 def use_formatter(change: Callable[[App, Any], object]) -> Callable[[App], None]:
     def use(app: App) -> None:
         app.handler.setFormatter(logging.Formatter("%(asctime)s %(message)s"))
@@ -167,6 +179,9 @@ MASKS: dict[str, Callable[[App], object]] = {
     "it has a filter": lambda app: app.log.addFilter(app.see),
     "Handler has a filter": lambda app: app.handler.addFilter(app.see),
     "filter of a NullHandler": use_earlier_filter,
+    "a Derived with its own code": use_earlier(lambda app, it: derive(it, "emit", app.see)),
+    "a StreamHandler with its own code": use_earlier(lambda app, it: app.patch(it, "handle")),
+    "formatter class comes first": use_earlier(lambda app, it: derive(it.formatter, "format", app.see)),
     "`emit` of its": lambda app: derive(app.handler, "emit", app.see),
     "`format` of its": lambda app: app.patch(app.handler, "format"),
     "record factory": use_factory,
@@ -187,6 +202,33 @@ def test_a_logger_whose_dispatch_could_mask_is_reported_and_not_recorded(make: C
     app.log.debug("card %s", "4111")
     assert (app.calls, app.recorded()) == ([], [])
     assert clause in app.clauses()
+
+
+def test_ordinary_earlier_handlers_and_any_later_ones_are_no_obstacle(make: Callable[..., App], tmp_path: Any, caplog: Any) -> None:
+    from django.utils.log import AdminEmailHandler
+
+    app = make()
+    kinds = (logging.FileHandler, logging.handlers.RotatingFileHandler, logging.handlers.TimedRotatingFileHandler)
+    earlier = [kind(tmp_path / "own.log", delay=True) for kind in kinds]
+    earlier += [logging.StreamHandler(), logging.NullHandler(), logging.handlers.QueueHandler(queue.SimpleQueue())]
+    earlier += [caplog.handler, AdminEmailHandler.__new__(AdminEmailHandler), logdrive.Handler("memory://")]
+    logging.Handler.__init__(earlier[-2])
+    later = logging.Handler()
+    derive(later, "emit", app.see)
+    app.log.handlers = [*earlier, app.handler, later]
+    app.log.debug("recorded")
+    app.log.handlers = []
+    assert [record.text for record in app.recorded()] == ["recorded"]
+
+
+@pytest.mark.parametrize("form", ["%(process)d %(message)s", "%(process)d %(message)s%(relativeCreated).0s"])
+def test_a_disabled_call_reads_no_patched_clock_or_process_id(make: Callable[..., App], form: str) -> None:
+    app = make()
+    app.handler.setFormatter(logging.Formatter(form))
+    with mock.patch.multiple(time, time=app.see, time_ns=app.see), mock.patch.object(os, "getpid", app.see):
+        app.log.debug("recorded")
+    assert app.calls == []
+    assert [record.text for record in app.recorded()] == [f"{os.getpid()} recorded"]
 
 
 def test_an_adapter_or_level_check_of_the_application_runs_as_without_a_recorder(make: Callable[..., App]) -> None:

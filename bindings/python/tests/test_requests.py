@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import concurrent.futures
+import contextlib
 import contextvars
 import io
 import logging
@@ -67,6 +68,65 @@ def test_an_asgi_request_ships_its_own_records(client: logdrive.Client, kind: st
     asyncio.run(main())
     expected = ["bad begins", "bad in a thread", *["failed"] * (server_logs != "nothing")]
     assert shipped(client) == [(text, "id-bad") for text in expected]
+
+
+def scope_of(path: str, identifier: str | None = None) -> dict[str, Any]:
+    return {"type": "http", "path": path, "headers": [(b"x-request-id", (identifier or path).encode())]}
+
+
+@pytest.mark.parametrize("extra", [None, {"trace_id": "same"}])
+def test_requests_with_the_same_id_ship_only_their_own_records(client: logdrive.Client, extra: Any) -> None:
+    async def app(scope: dict[str, Any], *_: object) -> None:
+        log.debug(scope["path"], extra=extra)
+        await asyncio.sleep(0)
+        if scope["path"] == "bad":
+            log.error("failed", extra=extra)
+
+    async def main() -> None:
+        await asyncio.gather(*(logdrive.ASGIMiddleware(app)(scope_of(it, "same"), None, None) for it in ("a", "bad")))
+
+    asyncio.run(main())
+    assert shipped(client) == [("bad", "same"), ("failed", "same")]
+
+
+@pytest.mark.parametrize("kind", ["asgi", "list", "generator", "exception"])
+def test_a_copied_context_does_not_keep_a_request_that_has_ended(client: logdrive.Client, kind: str) -> None:
+    def app(*_: object) -> Any:
+        log.debug("private")
+        copies.append(contextvars.copy_context())
+        if kind == "exception":
+            raise KeyboardInterrupt
+        return [] if kind == "list" else iter([])
+
+    async def asynchronous(*_: object) -> None:
+        app()
+
+    copies: list[contextvars.Context] = []
+    if kind == "asgi":
+        asyncio.run(logdrive.ASGIMiddleware(asynchronous)(scope_of("a"), None, None))
+    else:
+        with contextlib.suppress(KeyboardInterrupt):
+            getattr(logdrive.WSGIMiddleware(app)({}, None), "close", list)()
+    copies[0].run(log.error, "failed")
+    assert shipped(client) == [("failed", None)]
+
+
+def test_a_failure_is_not_that_of_the_running_request_whose_context_it_inherits(client: logdrive.Client) -> None:
+    async def serve_next() -> None:
+        try:
+            await logdrive.ASGIMiddleware(asgi_app)(scope_of("bad"), None, None)
+        except ValueError:
+            log.error("failed")
+
+    async def app(*_: object) -> None:
+        log.debug("private")
+        await asyncio.create_task(serve_next())
+        with contextlib.suppress(ValueError):
+            await logdrive.ASGIMiddleware(lambda *_: int("nested"))(scope_of("nested"), None, None)
+        assert logdrive.request_id() == "a"
+
+    asyncio.run(logdrive.ASGIMiddleware(app)(scope_of("a"), None, None))
+    assert shipped(client) == [("bad begins", "bad"), ("bad in a thread", "bad"), ("failed", None)]
 
 
 def test_the_lifespan_is_no_request() -> None:
@@ -139,7 +199,8 @@ def test_direct_calls_belong_to_the_request_and_keep_an_id_of_their_own(client: 
 
 def test_a_request_stays_with_its_records_behind_a_queue(client: logdrive.Client) -> None:
     def app(environ: dict[str, Any], _: object) -> list[bytes]:
-        log.log(environ["level"], "step")
+        for level in environ["levels"]:
+            log.log(level, "step")
         return []
 
     records: queue.SimpleQueue[logging.LogRecord] = queue.SimpleQueue()
@@ -147,8 +208,8 @@ def test_a_request_stays_with_its_records_behind_a_queue(client: logdrive.Client
     log.handlers = [logging.handlers.QueueHandler(records)]
     log.setLevel(logging.DEBUG)
     wait_until(lambda: _creation.is_remembered("request"), "the queue is noticed")
-    for request, level in [("a", logging.DEBUG), ("bad", logging.DEBUG), ("bad", logging.ERROR)]:
-        middleware({"HTTP_X_REQUEST_ID": request, "level": level}, None)
+    for request, levels in [("a", [logging.DEBUG]), ("bad", [logging.DEBUG, logging.ERROR])]:
+        middleware({"HTTP_X_REQUEST_ID": request, "levels": levels}, None)
     listener = logging.handlers.QueueListener(records, handler)
     listener.start()
     listener.stop()
@@ -217,7 +278,7 @@ def test_flask_announces_its_requests(programs: Programs) -> None:
 )
 def test_tasks_do_not_inherit_a_request_that_has_ended(programs: Programs, module: str, begin: str, end: str) -> None:
     source = f"""
-        import asyncio, logging, logdrive, {module} as signals
+        import asyncio, contextvars, logging, logdrive, {module} as signals
         handler = logdrive.Handler("memory://?recorder=debug")
         logging.root.addHandler(handler)
 
@@ -227,9 +288,12 @@ def test_tasks_do_not_inherit_a_request_that_has_ended(programs: Programs, modul
         signals.{begin}.send(None)
         logging.debug("of the request")
         logging.error("failed")
+        copy = contextvars.copy_context()
         signals.{end}.send(None)
         for level in (logging.DEBUG, logging.ERROR):
             asyncio.run(work(level))
+        copy.run(logging.debug, "after the request")
+        copy.run(asyncio.run, work(logging.ERROR))
         print(sorted(record.text for record in handler.target.take_records()))
     """
-    assert programs.run(source) == "['failed', 'of the request', 'step']\n"
+    assert programs.run(source) == "['failed', 'of the request', 'step', 'step']\n"

@@ -15,7 +15,7 @@ from unittest import mock
 
 import pytest
 from conftest import Programs, Receiver
-from test_accelerate import Shouting, accelerated, records_created
+from test_accelerate import Shouting, accelerated, native_clock, records_created
 
 import logdrive
 
@@ -65,7 +65,7 @@ def log_generated(log: logging.Logger, generator: random.Random) -> None:
         call = generator.choice([(generator.choice(VALUES),), ("%s of %.2f", generator.choice(VALUES), generator.random())])
         extra = {"user": generator.choice(VALUES), "count": generator.choice(VALUES[7:])}
         rare = generator.choice([{}] * 8 + [{"extra": None}, {"exc_info": ValueError("a\nb")}, {"stacklevel": 2}])
-        with mock.patch.multiple(time, time=lambda: now, time_ns=lambda: int(now * 1e9)):
+        with mock.patch.multiple(time, **native_clock(now)):
             log.log(generator.choice([10, 20, 30, 40, 50, 25]), *call, **{"extra": extra, **rare})
 
 
@@ -117,7 +117,7 @@ class Pair:
         self.patches.enter_context(mock.patch.object(owner, name, value))
 
     def log(self) -> None:
-        with mock.patch.multiple(time, time=lambda: 1_700_000_000.5, time_ns=lambda: 1_700_000_000_500_000_000):
+        with mock.patch.multiple(time, **native_clock(1_700_000_000.5)):
             for log in self.loggers:
                 log.info("card %d", 4111)
 
@@ -181,6 +181,58 @@ def test_a_later_change_applies_at_once(tmp_path: Path, name: str, is_accelerate
         pair.log()
     ours, own = pair.lines()
     assert ours == own and own[0] != own[1]
+
+
+@pytest.mark.parametrize("options", [{}, {"redact": "password"}, {"level": "error"}])
+@pytest.mark.parametrize("call", [("plain",), ("é %d", 1), ("%(password)s", {"password": "x"})])
+def test_a_record_keeps_what_the_formatter_sets(tmp_path: Path, options: dict[str, str], call: tuple[Any, ...]) -> None:
+    with logdrive.Client(f"file://{tmp_path}/app.log", **options) as client:
+        handler, formatter = logdrive.Handler(client), logging.Formatter(USUAL)
+        handler.setFormatter(formatter)
+        record = logging.LogRecord("shop", logging.INFO, "", 0, call[0], call[1:], None)
+        handler.handle(record)
+    assert (record.message, record.asctime) == (record.getMessage(), formatter.formatTime(record))
+
+
+@pytest.mark.parametrize("level", [None, 25.5, "high"])
+def test_a_record_without_an_integer_level_is_written(tmp_path: Path, level: object) -> None:
+    pair = Pair(tmp_path)
+    record = logging.makeLogRecord({"msg": "remote", "levelno": level})
+    for handler in pair.handlers:
+        handler.handle(record)
+    ours, own = pair.lines()
+    assert ours == own != []
+
+
+@pytest.mark.parametrize(
+    ("owner", "name", "value"),
+    [(logging, "_srcfile", None), (logging, "currentframe", lambda: None), (os, "getpid", lambda: 7)],
+)
+def test_a_patch_applies_to_accelerated_calls_while_it_lasts(tmp_path: Path, owner: object, name: str, value: object) -> None:
+    pair = Pair(tmp_path)
+    pair.formatter._style._fmt = "%(process)d %(filename)s %(funcName)s"
+    with accelerated():
+        for patch in (mock.patch.object(owner, name, value), contextlib.nullcontext()) * 2:
+            with patch:
+                pair.log()
+        assert logdrive.why_not_accelerated(pair.loggers[0]) is None
+    ours, own = pair.lines()
+    assert ours == own and own[0] != own[1]
+
+
+@pytest.mark.parametrize("now", ["100", "100.5", "-1.0"])
+def test_an_enabled_call_reads_a_patched_clock_once(programs: Programs, now: str) -> None:
+    source = f"""
+        import logging, time, logdrive
+        from unittest import mock
+        logging.root.addHandler(logdrive.Handler("memory://"))
+        logdrive.accelerate()
+        clock = mock.Mock(return_value={now})
+        with mock.patch.multiple(time, time=clock, time_ns=clock):
+            logging.warning("first", extra=dict(a=1))
+        print(clock.call_count)
+    """
+    assert programs.run(source) == "1\n"
 
 
 def test_a_formatter_without_its_private_names_is_called(tmp_path: Path) -> None:
@@ -289,6 +341,20 @@ def test_basic_config_has_one_console(programs: Programs, url: str) -> None:
         logging.warning("once")
     """
     assert programs.run(source) == "once\n"
+
+
+@pytest.mark.parametrize("url", ["None", "'memory://'"])
+@pytest.mark.parametrize(("name", "stream"), [("stdout", "sys.stdout"), ("stderr", "None")])
+def test_basic_config_follows_a_redirected_stream(programs: Programs, url: str, name: str, stream: str) -> None:
+    source = f"""
+        import contextlib, io, logging, sys, logdrive
+        with contextlib.redirect_{name}(io.StringIO()) as console:
+            for _ in range(2):
+                logdrive.basicConfig({url}, format="%(message)s", stream={stream}, redact="password")
+            logging.warning("a %s password=open", "sesame", extra=dict(password="sesame"))
+        print(repr(console.getvalue()))
+    """
+    assert programs.run(source) == "'a [REDACTED] password=[REDACTED]\\n'\n"
 
 
 def test_the_import_loads_no_large_module(programs: Programs) -> None:

@@ -6,6 +6,7 @@ import logging
 import os
 import sys
 
+from logdrive import _formatting
 from logdrive._accelerate import accelerate
 from logdrive._handler import Handler
 
@@ -14,6 +15,28 @@ if TYPE_CHECKING:
     from typing import Any, Literal, TextIO
 
 _CONSOLES = ("stdout:", "stderr:")
+
+
+class _Console(logging.StreamHandler):  # type: ignore[type-arg]
+    """Writes to a stream that logdrive's threads cannot, with the `level` and `redact` options of `handler`."""
+
+    def __init__(self, stream: TextIO, handler: Handler) -> None:
+        super().__init__(stream)
+        self.setLevel(handler.target._level * 10)
+        self.setFormatter(handler.formatter or logging.Formatter(logging.BASIC_FORMAT))
+        self._handler = handler
+
+    def format(self, record: logging.LogRecord) -> str:
+        target = self._handler.target
+        if not target._redacts:
+            return super().format(record)
+        extras = (item for item in vars(record).items() if item[0] not in _formatting.STANDARD_FIELDS)
+        secrets = {name: value for name, value in extras if target._is_redacted(str(name))}
+        return target._redact(super().format(self._handler._shown(record)), secrets)
+
+    def close(self) -> None:
+        self._handler.close()
+        super().close()
 
 
 def basicConfig(  # noqa: N802
@@ -31,31 +54,41 @@ def basicConfig(  # noqa: N802
 
     `url` defaults to `LOGDRIVE_URL`, and without that there is only the console. `options` are those
     of `Handler`, which it returns. The other arguments are as in `logging.basicConfig`, but `format`
-    applies only to the console and to files: a server gets the message and the attributes. The
-    console's `stream` is `sys.stderr` or `sys.stdout`.
+    applies only to the console and to files: a server gets the message and the attributes. A
+    `stream` other than the process's own standard error or output gets a `StreamHandler`.
 
     A second call replaces the first one's handler. Other handlers of the root logger stay unless
     `force` is set, and logdrive then leaves the console to them.
     """
-    if stream not in (None, sys.stderr, sys.stdout):
-        raise ValueError("stream must be sys.stderr or sys.stdout; for a file, use a file:// URL")
-    console = "stdout://" if stream is sys.stdout and stream is not None else "stderr://"
+    stream = sys.stderr if stream is None else stream
+    is_redirected = all(stream is not it for it in (None, sys.__stderr__, sys.__stdout__))
+    console = "stdout://" if stream is sys.__stdout__ and stream is not None else "stderr://"
     root = logging.getLogger()
     formatter = None if format is None else logging.Formatter(format, datefmt, style)
-    replaced = [it for it in root.handlers if force or (isinstance(it, Handler) and it._keeps_message)]
+    replaced = [it for it in root.handlers if force or _is_from_earlier_call(it)]
     address = url or os.environ.get("LOGDRIVE_URL")
+    has_console = not address or (not address.startswith(_CONSOLES) and len(replaced) == len(root.handlers))
     if not address:
         url = console
-    elif not address.startswith(_CONSOLES) and len(replaced) == len(root.handlers):
+    elif has_console and not is_redirected:
         options = {"destination_console": console, "destination_console_format": "text", **options}
     handler = Handler(url, **options)
     handler._keeps_message = True
     handler.setFormatter(formatter)
     if level is not None:
         root.setLevel(level)
-    root.addHandler(handler)
+    if address or not is_redirected:
+        root.addHandler(handler)
+    if has_console and is_redirected:
+        root.addHandler(_Console(stream, handler))
     for old in replaced:
         root.removeHandler(old)
         old.close()
-    accelerate()
+    # A `StreamHandler` needs every record.
+    if not (has_console and is_redirected):
+        accelerate()
     return handler
+
+
+def _is_from_earlier_call(handler: logging.Handler) -> bool:
+    return isinstance(handler, _Console) or (isinstance(handler, Handler) and handler._keeps_message)

@@ -125,7 +125,7 @@ class Logger:
     def _is_redacted(self, name: str) -> bool:
         return self._redact(name) != name
 
-    def _redact(self, text: str) -> str:
+    def _redact(self, text: str, values: object = None) -> str:
         """Coarser than the core: hides everything after the first redacted name."""
         secrets = self._client._secrets
         return secrets.sub(rf"\1 {_formatting.REDACTED}", text) if secrets else text
@@ -149,7 +149,7 @@ class Logger:
         """Writes one line, followed by any stack traces."""
         self._client._count += 1
         text = self._redact(text)
-        request = _requests.of_middleware.get()
+        request = _requests.current()
         attributes = {**self._bound, **attributes}
         if request is not None:
             attributes.setdefault("request_id", request[1])
@@ -256,14 +256,15 @@ class RecordHandler:
     ) -> None:
         if self._logger._client.closed:
             self._open_again()  # type: ignore[attr-defined]
-        if self._logger.is_enabled(record.levelno) and not self._logger._client.closed:
+        level = int(record.levelno) if isinstance(record.levelno, (int, float)) else logging.INFO
+        if self._logger.is_enabled(level) and not self._logger._client.closed:
             attributes = {"logger": record.name}
             if self._sends_location:
                 attributes["code.file.path"] = f"{record.pathname}:{record.lineno}"
             if sends_extras:
                 attributes.update(item for item in vars(record).items() if item[0] not in _formatting.STANDARD_FIELDS)
                 attributes.update(_exceptions.of_record(record, text, is_line))
-            self._logger._print(_severity(record.levelno), text, attributes)
+            self._logger._print(_severity(level), text, attributes)
 
     def _write_event(self, fields: dict[str, Any], text: str, extra: dict[Any, Any], line: None) -> None:
         record = logging.makeLogRecord(fields)

@@ -43,6 +43,14 @@ def redact_record(record: logging.LogRecord, is_redacted: Callable[[str], bool])
     return record
 
 
+def copy_results(formatted: logging.LogRecord, record: logging.LogRecord) -> None:
+    """Gives a record what a formatter has set in its copy. The caller and later handlers may read that."""
+    if hasattr(formatted, "message"):
+        record.message = formatted.message if formatted.msg is record.msg else record.getMessage()
+    if hasattr(formatted, "asctime"):
+        record.asctime = formatted.asctime
+
+
 def unformatted(template: object, arguments: tuple[object, ...]) -> str:
     """Returns the message for a template that does not match its arguments."""
     return " ".join(map(text, (template, *arguments)))

@@ -134,17 +134,25 @@ class Handler(_native.RecordHandler, logging.Handler):
         except Exception:
             self.handleError(record)
 
-    def _send(self, record: logging.LogRecord) -> None:
+    def _shown(self, record: logging.LogRecord) -> logging.LogRecord:
+        """Returns the record for the formatter. The core needs the original, to remove its secrets from the message too."""
+        return _formatting.redact_record(record, self.target._is_redacted) if self._redacts else record
+
+    def _send(self, given: logging.LogRecord) -> None:
         is_custom = _originals.has_custom_format(self)
-        if not is_custom:
-            record = _events.unpacked(record)
-        # The core needs the original values, to remove them from the message too.
-        shown = _formatting.redact_record(record, self.target._is_redacted) if self._redacts else record
+        record = given if is_custom else _events.unpacked(given)
+        shown = self._shown(record)
         is_formatted = self.formatter or is_custom or not _originals.is_plain(_originals.default_formatter())
         text = self.format(shown) if is_formatted else shown.getMessage()
         sends_extras = not is_custom if self._extras is None else self._extras
         is_line = is_custom or not _originals.is_plain(self.formatter or _originals.default_formatter())
-        line = self._encoded(text + self.terminator) if is_formatted and self._writes_lines else None
+        line = None
+        if is_formatted and self._writes_lines:
+            # A line has no attributes, so it shows the whole event of structlog, as that of a `FileHandler` does.
+            whole = text if record is given else self.format(self._shown(given))
+            line = self._encoded(whole + self.terminator)
+        if is_formatted and shown is not given:
+            _formatting.copy_results(shown, given)
         if self._keeps_message and is_formatted and not is_custom:
             text, is_line = shown.message, False
         if self._thread_name:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import logging
 import operator
+import os
 import sys
 import time
 from collections.abc import Callable
@@ -24,6 +25,8 @@ FORMATTING = (
 _HANDLER_METHODS = ("handle", "emit", "filter", "format", "acquire", "release")
 _TRACES = ("Formatter.formatException", "Formatter.formatStack")
 _STYLES = (logging.PercentStyle, logging.StrFormatStyle, logging.StringTemplateStyle)
+# The modules whose handlers and formatters hide nothing of a record from later handlers.
+_HARMLESS_MODULES = frozenset(("logging.handlers", "_pytest.logging", "django.utils.log"))
 _SCALARS = (str, int, float, bool, type(None))
 # Stands for an original that had already been replaced. No attribute is identical to it.
 _UNKNOWN = object()
@@ -67,6 +70,7 @@ class Bypass:
         self.of_dispatch = methods(Logger, "handle", "callHandlers")
         self.log_method = methods(Logger, "_log")
         self.find_caller = methods(Logger, "findCaller")
+        self.of_finding = _of_finding()
         # The size of the `__dict__` of a logger that has no method there, not counting `manager`.
         self.logger_attribute_count = _LOGGER_ATTRIBUTE_COUNT
         self.of_null_handler = methods(logging.NullHandler, "handle")
@@ -75,10 +79,22 @@ class Bypass:
         self.record_init = attribute("LogRecord.__init__")
         self.logging_globals = vars(logging)
         self.get_frame = sys._getframe
+        self.harmless_modules = _HARMLESS_MODULES
+        self.function_class = FunctionType
         # Whether `LogRecord` calls `time.time_ns` instead of `time.time`.
         self.has_nanosecond_clock = sys.version_info >= (3, 13)
         # Whether it truncates `msecs`.
         self.has_whole_milliseconds = sys.version_info >= (3, 12) or _formatting.BLANK_RECORD.msecs % 1 == 0
+
+
+def _of_finding() -> list[Attribute]:
+    """Describes the variables of `logging` that `findCaller` uses."""
+    variables = vars(logging)
+    file = variables.get("_srcfile")
+    is_own_file = file == os.path.normcase(logging.Filterer.__init__.__code__.co_filename)
+    functions = [name for name in ("currentframe", "_is_internal_frame") if name in variables]
+    found: list[Attribute] = [(variables, name, known(logging, name)) for name in functions]
+    return [*found, (variables, "_srcfile", file if is_own_file else _UNKNOWN)]
 
 
 def methods(owner: type, *names: str) -> list[tuple[str, object]]:

@@ -15,7 +15,7 @@ from collections.abc import Callable, Mapping
 from logging import Logger, LoggerAdapter, LogRecord, root
 from types import FrameType, MethodType
 
-from logdrive import _native, _obstacles, _originals
+from logdrive import _fields, _native, _obstacles, _originals
 from logdrive._formatting import OWN_LEVEL_FIELD
 from logdrive._wanted import OFF
 
@@ -103,14 +103,13 @@ def _note(name: str, reason: str) -> None:
 
 
 def _record_formatted(
-    handler: Any, name: str, level: int, text: str, extra: dict[str, object], caller: FrameType
+    handler: Any, name: str, level: int, text: str, extra: dict[str, object], caller: FrameType, time: tuple[float, float]
 ) -> None:
     """Records a call that needs the handler's `emit`. Its values are scalars by now."""
     if not _originals.is_framework_code(handler.formatter):
         _note(name, "the formatter of its logdrive.Handler is customized")
         return
-    code = caller.f_code
-    record = LogRecord(name, level, code.co_filename, caller.f_lineno, text, (), None, code.co_name)
+    record = _fields.of_disabled_call(name, level, text, caller, time)
     vars(record).update(extra)
     setattr(record, OWN_LEVEL_FIELD, _DISABLED)
     handler._send(record)

@@ -22,6 +22,8 @@ if TYPE_CHECKING:
 # A request's number or 0, its ID from the middleware, and the context variables that may hold an ID.
 # The latter are None if the number is final. Otherwise an ID comes before the number.
 Request = tuple[int, str | None, dict[str, object] | None]
+# Holds a request until it ends. Tasks and a server's callbacks keep copies of its context for longer.
+Lifetime = list[Request]
 
 # The module of each framework's signals, and those that it sends before and after a request or task.
 _SIGNALS = (
@@ -31,11 +33,12 @@ _SIGNALS = (
 )
 no_variables: dict[str, Any] = {}
 _UNKNOWN: Request = (0, None, no_variables)
+ENDED: Lifetime = []
 
-of_middleware: ContextVar[Request | None] = ContextVar("logdrive_request", default=None)
+of_middleware: ContextVar[Lifetime] = ContextVar("logdrive_request", default=ENDED)
 # The functions of the middleware that have the variable `request`.
 middleware_code: set[CodeType] = set()
-_announced: ContextVar[Request | None] = ContextVar("logdrive_announced", default=None)
+_announced: ContextVar[Lifetime] = ContextVar("logdrive_announced", default=ENDED)
 # A context is inherited, so this also names the task or thread that it was set for.
 _implied: ContextVar[tuple[weakref.ref[Any] | int, Request]] = ContextVar("logdrive_task", default=(0, _UNKNOWN))
 # The native module calls these itself.
@@ -53,11 +56,28 @@ def new(identifier: str | None = None) -> Request:
     return next(_numbers), identifier, None
 
 
+def current(variable: ContextVar[Lifetime] = of_middleware) -> Request | None:
+    """Returns the request of the current context, unless it has ended."""
+    for request in variable.get():
+        return request
+    return None
+
+
+def current_task() -> object:
+    """Returns the running task of asyncio, or None."""
+    try:
+        asyncio = _modules["asyncio"]
+        loop = asyncio._get_running_loop()
+        return loop and asyncio.current_task(loop)
+    except (AttributeError, KeyError):
+        return None
+
+
 def identify(record: dict[str, Any] | None) -> Request:
     """Returns the request of the record with this `__dict__`, or of the current call."""
     if record is not None and (request := _of_record(record)):
         return request
-    request = of_middleware.get() or _announced.get()
+    request = current() or current(_announced)
     if request is not None:
         return request
     if "asyncio" not in _modules and "greenlet" not in _modules:
@@ -66,12 +86,7 @@ def identify(record: dict[str, Any] | None) -> Request:
     if "asgiref.sync" in _modules and (request := _of_asgiref()):
         return request
     # Each greenlet has a context of its own, and so has each job that an event loop gives to a thread.
-    try:
-        asyncio = _modules["asyncio"]
-        loop = asyncio._get_running_loop()
-        task = loop and asyncio.current_task(loop)
-    except (AttributeError, KeyError):
-        task = None
+    task = current_task()
     owner, request = _implied.get()
     if owner != _get_ident() if task is None else isinstance(owner, int) or owner() is not task:
         request = _imply(task)
@@ -87,7 +102,7 @@ def _of_record(record: dict[str, Any]) -> Request | None:
         return request
     thread = record.get("thread")
     is_foreign = type(thread) is int and thread != threading.get_ident()
-    if record.get("exc_info") and (is_foreign or of_middleware.get() is None):
+    if record.get("exc_info") and (is_foreign or current() is None):
         request = _of_exception(record["exc_info"])
     if request is None and is_foreign:
         return abs(hash((thread, record.get("taskName")))), None, no_variables
@@ -148,7 +163,7 @@ def follow_frameworks() -> None:
 def follow_queues() -> None:
     """Keeps the middleware's request for records that reach a handler through another."""
     if not _creation.is_remembered("request"):
-        _creation.remember("request", of_middleware.get)
+        _creation.remember("request", current)
 
 
 class _Receiver:
@@ -156,11 +171,12 @@ class _Receiver:
 
     def __init__(self) -> None:
         # An eager task of Celery runs within another request.
-        self._outer: ContextVar[Request | None] = ContextVar("logdrive_outer", default=None)
+        self._outer: ContextVar[Lifetime] = ContextVar("logdrive_outer", default=ENDED)
 
     def begin(self, *_: Any, **__: Any) -> None:
         self._outer.set(_announced.get())
-        _announced.set(new())
+        _announced.set([new()])
 
     def end(self, *_: Any, **__: Any) -> None:
+        _announced.get().clear()
         _announced.set(self._outer.get())

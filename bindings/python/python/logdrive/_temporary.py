@@ -30,8 +30,8 @@ class _Change:
         self.levels = levels
         # Whether a level may be higher than the application's.
         self.may_raise = may_raise
-        # The loggers whose further changes are the application's.
-        self.followed: weakref.WeakSet[Logger] = weakref.WeakSet()
+        # The loggers whose further changes are the application's, with the levels that they were left at.
+        self.followed: weakref.WeakKeyDictionary[Logger, int] = weakref.WeakKeyDictionary()
 
 
 @final
@@ -79,6 +79,17 @@ def own_effective_level(start: Logger) -> int:
     return NOTSET if logger is None else own_level(logger)
 
 
+def has_later_level(name: str) -> bool:
+    """Returns whether the application has set the effective level of a logger since the change."""
+    logger: Any = root if name == root.name else root.manager.loggerDict.get(name)
+    while issubclass(type(logger), Logger) and not _is_starting:
+        level = logger.level
+        if type(level) is not _Level and level is not _change.followed.get(logger, level):
+            return True
+        logger = logger.parent if level == NOTSET else None
+    return False
+
+
 def apply(levels: dict[str, int], may_raise: bool) -> None:
     """Sets these levels, and restores the application's on all other loggers."""
     global _change, _is_starting
@@ -118,7 +129,7 @@ def _follow(logger: Logger) -> None:
         level.own, level.effective = own_level(logger), own_effective_level(logger)
         _set(logger, level)
     if change.levels:
-        change.followed.add(logger)
+        change.followed[logger] = logger.level
 
 
 def _set(logger: Logger, level: int) -> None:

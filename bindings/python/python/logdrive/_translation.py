@@ -9,15 +9,13 @@ from __future__ import annotations
 
 import functools
 import logging
-import os
 import re
 import string
 import sys
-import threading
 import time
 from collections.abc import Callable, Iterator
 
-from logdrive import _formatting, _native, _originals
+from logdrive import _fields, _formatting, _originals
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -26,7 +24,6 @@ if TYPE_CHECKING:
 # The core's limits, of which the latter stands for no limit.
 _FIELDS_MAX = 32
 _WIDTH_MAX = 0xFFFF
-_CACHED_PATHS_MAX = 1024
 _PERCENT = r"%%|%\(([^()]*)\)([-#0 +]*)(\d*)(\.\d*)?[hlL]?([diouxXeEfFgGcrsa])|%"
 _BRACE_SPEC = r"([<>]|0)?([1-9]\d*)?(?:\.(\d+))?([sd]?)"
 _NUMBERS = ("levelno", "lineno", "process", "thread")
@@ -247,32 +244,6 @@ def _source_of(name: str) -> tuple[str, Any]:
     return _SOURCES.get(name) or ("record" if name in _formatting.STANDARD_FIELDS else "extra", None)
 
 
-def _module(path: str) -> str:
-    return os.path.splitext(os.path.basename(path))[0]
-
-
-_process_id: Callable[[int], int] = functools.lru_cache(1)(lambda _process_number: os.getpid())
-
-
-def _process() -> int | None:
-    return _process_id(_native._process_number()) if logging.logProcesses else None
-
-
-def _process_name() -> str | None:
-    current = getattr(sys.modules.get("multiprocessing"), "current_process", None)
-    if not logging.logMultiprocessing:
-        return None
-    return "MainProcess" if current is None else str(current().name)
-
-
-def _thread() -> int | None:
-    return threading.get_ident() if logging.logThreads else None
-
-
-def _thread_name() -> str | None:
-    return threading.current_thread().name if logging.logThreads else None
-
-
 _GET_LEVEL_NAME = _originals.known(logging, "getLevelName")
 # How `LogRecord` finds its fields. The others, such as `relativeCreated`, need a record.
 _SOURCES: dict[str, tuple[str, Any]] = {
@@ -285,12 +256,12 @@ _SOURCES: dict[str, tuple[str, Any]] = {
     # Only the standard levels get here, and the dictionary is much faster than the function.
     "levelname": ("level", getattr(getattr(logging, "_levelToName", None), "get", _GET_LEVEL_NAME)),
     "pathname": ("file", None),
-    "filename": ("file", functools.lru_cache(_CACHED_PATHS_MAX)(os.path.basename)),
-    "module": ("file", functools.lru_cache(_CACHED_PATHS_MAX)(_module)),
+    "filename": ("file", _fields.filename),
+    "module": ("file", _fields.module),
     "lineno": ("line", None),
     "funcName": ("function", None),
-    "process": ("nothing", _process),
-    "processName": ("nothing", _process_name),
-    "thread": ("nothing", _thread),
-    "threadName": ("nothing", _thread_name),
+    "process": ("nothing", _fields.process),
+    "processName": ("nothing", _fields.process_name),
+    "thread": ("nothing", _fields.thread),
+    "threadName": ("nothing", _fields.thread_name),
 }
