@@ -8,7 +8,7 @@
 //! |---|---|
 //! | A message and encoded attributes | `route` or `route_fields`, then `write_message` |
 //! | A registered call site and raw values | `route_site` or `route_event`, then `write_values` |
-//! | A composed descriptor and raw values | `route`, then `write_composed` |
+//! | A composed descriptor and raw values | `route`, then `write_composed` or `write_packed` |
 //! | A message and a list of attributes | `log_borrowed` |
 //! | A format that may be registered | `log_format` |
 //! | A descriptor that cannot be registered | `log_described` |
@@ -30,7 +30,7 @@ use crate::primitives::error::Code;
 use crate::primitives::ids::StreamId;
 use crate::record::directives::Origin;
 use crate::record::site::label::Label;
-use crate::record::site::{Descriptor, Dialect, Location, Raw, SiteId, Values};
+use crate::record::site::{Descriptor, Dialect, Location, PackedBody, Raw, SiteId, Values};
 use crate::record::statement::{Argument, POINT};
 use crate::record::tag::{Tag, Tagged};
 use crate::record::value::{Fields, Value};
@@ -221,6 +221,22 @@ impl<'l> Inlet<'l> {
     ) -> Result<(), Code> {
         let envelope = Envelope { key, time: Some(time), ..Envelope::default() };
         self.logger.site_writer(envelope).push_composed(route, id, values, tag)
+    }
+
+    /// Like [`Inlet::write_composed`]. `packed` has one little-endian word per value, which is a
+    /// number or a text's length, and then the texts.
+    pub fn write_packed(
+        self,
+        route: Route,
+        id: SiteId,
+        packed: &[u8],
+        key: Option<&[u8]>,
+        time: u64,
+        tag: Tag,
+    ) -> Result<(), Code> {
+        let Some(body) = PackedBody::new(id, packed, time) else { return self.refuse_as_invalid() };
+        let envelope = Envelope { key, time: Some(time), ..Envelope::default() };
+        self.logger.site_writer(envelope).push_packed(route, id, body, tag)
     }
 
     /// Logs a message, and copies `attributes` straight to the ring. It allocates only to truncate

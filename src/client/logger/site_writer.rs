@@ -15,7 +15,7 @@ use crate::primitives::names::TEMPLATE_NAME;
 use crate::record::context::InContext;
 use crate::record::site::composed::{Growth, Program};
 use crate::record::site::{
-    self, Descriptor, Dialect, Kind, Raw, SiteBody, SiteId, VALUES_MAX, Values, label,
+    self, Descriptor, Dialect, Kind, PackedBody, Raw, SiteBody, SiteId, VALUES_MAX, Values, label,
 };
 use crate::record::statement::{Argument, POINT};
 use crate::record::tag::{Tag, Tagged};
@@ -224,8 +224,7 @@ impl SiteWriter<'_> {
         let Some(body) = SiteBody::new(id, values) else {
             return self.writer.refuse(Refusal::Invalid);
         };
-        // The ring defers a record only if its key and context take less than the other half.
-        if growth.bytes_max(body.encoded_bytes()) > self.writer.encoded_bytes_max() / 2 {
+        if !self.can_defer(growth, body.encoded_bytes()) {
             return self.compose(route, id, values, tag);
         }
         self.writer.ship_trail_if_error(route, tag, |ids| {
@@ -242,6 +241,52 @@ impl SiteWriter<'_> {
             return Ok(());
         }
         self.compose(route, id, values, tag)
+    }
+
+    /// The ring defers a record only if its key and context take less than the other half.
+    #[inline(always)]
+    fn can_defer(&self, growth: Growth, body_bytes: usize) -> bool {
+        growth.bytes_max(body_bytes) <= self.writer.encoded_bytes_max() / 2
+    }
+
+    /// Like [`SiteWriter::push_composed`]. The usual call does not take its values apart.
+    #[inline(always)]
+    pub(super) fn push_packed(
+        &self,
+        route: Route,
+        id: SiteId,
+        body: PackedBody<'_>,
+        tag: Tag,
+    ) -> Result<(), Code> {
+        // An error may have to ship the recorder's trail, for which it needs its attributes.
+        let is_usual = route.severity < Severity::Error
+            && Growth::of(id).is_some_and(|growth| self.can_defer(growth, body.encoded_bytes()));
+        if is_usual
+            && self.writer.attempt(
+                route,
+                Some(id),
+                #[inline(always)]
+                |target| target.push_record(self.envelope.key, &[], Tagged { body, tag }),
+            )
+        {
+            return Ok(());
+        }
+        self.unpack_and_push(route, id, body, tag)
+    }
+
+    #[cold]
+    #[inline(never)]
+    fn unpack_and_push(
+        &self,
+        route: Route,
+        id: SiteId,
+        body: PackedBody<'_>,
+        tag: Tag,
+    ) -> Result<(), Code> {
+        match body.unpack(&mut [Raw::Word(0); VALUES_MAX]) {
+            Some(values) => self.push_composed(route, id, values, tag),
+            None => self.writer.refuse(Refusal::Invalid),
+        }
     }
 
     /// Puts the record of a composed descriptor together on the calling thread, and logs it.

@@ -15,6 +15,7 @@ pub(crate) mod composed;
 mod dynamic;
 pub(crate) mod label;
 mod location;
+mod packed;
 mod quota;
 mod table;
 #[cfg(test)]
@@ -27,6 +28,7 @@ use std::io::Write as _;
 use std::num::NonZeroU64;
 
 pub use location::Location;
+pub(crate) use packed::PackedBody;
 pub(crate) use table::Table;
 pub use values::Values;
 pub(crate) use values::{Call, SiteBody, call_head, encode_record, record_head};
@@ -456,29 +458,6 @@ impl SiteId {
     #[inline(always)]
     pub fn has_decimal_point(self) -> bool {
         self.to_bits() & Self::DECIMAL_POINT != 0
-    }
-
-    /// Fills `room` with the values in `packed`, and returns them. `packed` has one little-endian
-    /// word per value, and then the variable-length values. Returns `None` if it does not match
-    /// this ID, or `room` is too small.
-    #[inline]
-    pub fn unpack<'a, 'r>(
-        self,
-        packed: &'a [u8],
-        room: &'r mut [Raw<'a>],
-    ) -> Option<&'r [Raw<'a>]> {
-        let room = room.get_mut(..self.count())?;
-        let (words, mut rest) = packed.split_at_checked(room.len() * values::WORD_BYTES)?;
-        let mut variable = self.to_bits() >> Self::VARIABLE_SHIFT;
-        for (place, word) in room.iter_mut().zip(words.as_chunks().0) {
-            let word = u64::from_le_bytes(*word);
-            *place = match variable & 1 {
-                0 => Raw::Word(word),
-                _ => Raw::Bytes(rest.split_off(..usize::try_from(word).ok()?)?),
-            };
-            variable >>= 1;
-        }
-        rest.is_empty().then_some(room)
     }
 
     /// Returns the descriptor's byte offset in the process-wide descriptor table. An arena keeps a

@@ -42,15 +42,20 @@ impl Environment {
         if array.is_null() {
             return Err(Code::InvalidArgument);
         }
-        if bytes > STACK_BYTES {
-            // SAFETY: promised by the caller.
-            return body(&unsafe { self.many_bytes(array, offset, length) });
-        }
         let mut room = [const { MaybeUninit::<u8>::uninit() }; STACK_BYTES];
-        // SAFETY: `room` has as many bytes, and the array is the caller's promise.
-        unsafe { self.copy_out(array, offset, length, (&raw mut room).cast()) };
-        // SAFETY: `copy_out` has initialized these bytes.
-        body(unsafe { std::slice::from_raw_parts((&raw const room).cast(), bytes) })
+        let many;
+        let copy = if bytes > STACK_BYTES {
+            // SAFETY: promised by the caller.
+            many = unsafe { self.many_bytes(array, offset, length) };
+            &many[..]
+        } else {
+            // SAFETY: `room` has as many bytes, and the array is the caller's promise.
+            unsafe { self.copy_out(array, offset, length, (&raw mut room).cast()) };
+            // SAFETY: `copy_out` has initialized these bytes.
+            unsafe { std::slice::from_raw_parts((&raw const room).cast(), bytes) }
+        };
+        // With a single call, `body` is inlined.
+        body(copy)
     }
 
     /// Copies `length` bytes of `array`, starting at `offset`, to the heap.

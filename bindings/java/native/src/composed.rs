@@ -5,16 +5,13 @@ use logdrive::Code;
 use logdrive::internals::client::Inlet;
 use logdrive::internals::record::Tag;
 use logdrive::internals::record::composed::{Attribute, Composed, Part, RecurringText, Width};
-use logdrive::internals::record::site::{Kind, Raw, SiteId, VALUES_MAX};
+use logdrive::internals::record::site::{Kind, SiteId, VALUES_MAX};
 use logdrive::internals::record::value::{Fields, Value};
 use logdrive_bindings::guard;
 
 use crate::arrays::Environment;
 use crate::handles;
 use crate::log::{logger_and_site, severity_and_route};
-
-/// Most calls have at most this many values.
-const FEW_VALUES: usize = 12;
 
 /// Registers a descriptor, and returns its ID or 0. It has `count` values, of which those with a
 /// bit in `integers` are integers and the others strings. `end` may be null.
@@ -119,18 +116,6 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_logComposed(
             let log = |bytes: &[u8]| {
                 let (packed, rest) = bytes.split_at(values_length as usize);
                 let (context, key) = rest.split_at(context_length as usize);
-                // Clearing room for all possible values would take as long as filling in a few.
-                let (mut few, mut many);
-                let room: &mut [Raw<'_>] = if id.count() <= FEW_VALUES {
-                    few = [Raw::Word(0); FEW_VALUES];
-                    &mut few
-                } else {
-                    many = [Raw::Word(0); VALUES_MAX];
-                    &mut many
-                };
-                let Some(values) = id.unpack(packed, room) else {
-                    return inlet.refuse_as_invalid();
-                };
                 let route = match routed {
                     None if logger.is_enabled(severity) => inlet.route_site(severity, id),
                     routed => routed,
@@ -141,7 +126,7 @@ pub unsafe extern "system" fn Java_io_logdrive_Native_logComposed(
                     tag = tag.in_request(Fields::parse(context).unwrap_or_default());
                 }
                 let key = (key_length >= 0).then_some(key);
-                inlet.write_composed(route, id, values, key, epoch_nanos.cast_unsigned(), tag)
+                inlet.write_packed(route, id, packed, key, epoch_nanos.cast_unsigned(), tag)
             };
             // SAFETY: promised by the caller.
             unsafe { Environment::new(environment).with_bytes(bytes, offset, length, log) }

@@ -11,7 +11,7 @@ use crate::primitives::error::Code;
 use crate::record::directives::Origin;
 use crate::record::site::composed::sample::Sample;
 use crate::record::site::composed::{Attribute, Composed, Part};
-use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw, SiteId};
+use crate::record::site::{Descriptor, Dialect, Kind, Location, Raw, SiteId, Values};
 use crate::record::tag::{SiteTag, Tag};
 use crate::record::width::Width;
 use crate::record::{Severity, Structured};
@@ -23,10 +23,19 @@ fn open(url: &str) -> Client {
     Client::start(&Config::from_url(url).unwrap()).unwrap()
 }
 
+fn pack(values: &[Raw<'_>]) -> Vec<u8> {
+    let mut packed = Vec::from_iter(values.words().flat_map(u64::to_le_bytes));
+    for at in 0..values.len() {
+        packed.extend(values.bytes(at).unwrap_or_default());
+    }
+    packed
+}
+
+/// Packs the values, so that unusual calls pass both `write_packed` and what it falls back to.
 fn log(client: &Client, severity: Severity, id: SiteId, values: &[Raw<'_>]) -> Result<(), Code> {
     let inlet = Inlet::of(client);
     let route = inlet.route(severity, Call::default()).unwrap();
-    inlet.write_composed(route, id, values, None, TIME, Tag::default())
+    inlet.write_packed(route, id, &pack(values), None, TIME, Tag::default())
 }
 
 /// Logs the same records to the first client as values, and to the second as finished lines.
@@ -40,7 +49,12 @@ fn log_both(composed: &Client, formatted: &Client) {
             let values = sample.values(rng, words_max);
             let route = Inlet::of(composed).route(Severity::Info, Call::default()).unwrap();
             let raw = values.raw();
-            Inlet::of(composed).write_composed(route, sample.id, &raw, None, TIME, tag).unwrap();
+            let inlet = Inlet::of(composed);
+            if number % 2 == 0 {
+                inlet.write_composed(route, sample.id, &raw, None, TIME, tag).unwrap();
+            } else {
+                inlet.write_packed(route, sample.id, &pack(&raw), None, TIME, tag).unwrap();
+            }
             let (text, fields) = sample.formatted(&values, options.sends_types);
             let body =
                 Structured { fields: fields.fields(), time: Some(TIME), text: text.as_bytes() };

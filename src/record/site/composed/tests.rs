@@ -5,9 +5,9 @@ use fastrand::Rng;
 use super::sample::Sample;
 use super::*;
 use crate::primitives::ids::StreamId;
-use crate::record::site::{Raw, SiteBody};
+use crate::record::site::{PackedBody, Raw, SiteBody};
 use crate::record::width::Padding;
-use crate::record::{Reader, Record, Severity};
+use crate::record::{Body, Reader, Record, Severity};
 
 const EMPTY: Composed<'_> =
     Composed { kinds: &[], message: &[], end: None, attributes: &[], template: b"", flags: 0 };
@@ -79,14 +79,22 @@ fn a_full_quota_refuses_only_new_entries() {
     assert_eq!(quota.intern(&entry(1)), first);
 }
 
+fn encoded(body: impl Body) -> Vec<u8> {
+    let (severity, stream) = (Severity::Info, StreamId(0));
+    Record { severity, stream, ticks: 0, key: None, attributes: &[], body }.encoded()
+}
+
 #[test]
 fn packed_values_must_match_their_descriptor() {
     let id = Composed { kinds: &[Kind::Text, Kind::Signed], ..EMPTY }.register().unwrap();
     let packed = b"\x02\0\0\0\0\0\0\0\x07\0\0\0\0\0\0\0abc";
     let room = &mut [Raw::Word(0); 2];
-    assert!(matches!(id.unpack(&packed[..18], room), Some([Raw::Bytes(b"ab"), Raw::Word(7)])));
-    assert!(id.unpack(&packed[..18], &mut room[..1]).is_none());
-    assert!((0..18).chain([19]).all(|length| id.unpack(&packed[..length], room).is_none()));
+    let body = PackedBody::new(id, &packed[..18], 5).unwrap();
+    assert!(body.unpack(&mut room[..1]).is_none());
+    let values = body.unpack(room).unwrap();
+    assert!(matches!(values, [Raw::Bytes(b"ab"), Raw::Word(7)]));
+    assert_eq!(encoded(body), encoded(SiteBody::new(id, values).unwrap().with_time(Some(5))));
+    assert!((0..18).chain([19]).all(|length| PackedBody::new(id, &packed[..length], 5).is_none()));
 }
 
 #[test]

@@ -12,6 +12,7 @@ public final class ContextEntries implements BiConsumer<String, Object> {
   private final Object[] values = new Object[COUNT_MAX];
   private int size;
   private boolean isWhole = true;
+  private long changes;
 
   /** Removes all entries. Until it is replaced, {@link #name} still returns the former one. */
   public void clear() {
@@ -30,9 +31,11 @@ public final class ContextEntries implements BiConsumer<String, Object> {
     // The comparisons avoid the garbage collector's write barrier.
     if (names[size] != name) {
       names[size] = name;
+      changes++;
     }
     if (values[size] != value) {
       values[size] = value;
+      changes++;
     }
     size++;
   }
@@ -40,6 +43,11 @@ public final class ContextEntries implements BiConsumer<String, Object> {
   /** Returns whether no entry was left out. */
   public boolean isWhole() {
     return isWhole;
+  }
+
+  /** Returns a number that recurs only with the same entries. */
+  long version() {
+    return changes * (COUNT_MAX + 1) + size;
   }
 
   /** Returns the number of entries. */

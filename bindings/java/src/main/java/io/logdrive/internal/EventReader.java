@@ -18,6 +18,9 @@ public interface EventReader<E> {
   /** Returns the formatted message, which may be {@code room} or null. */
   CharSequence message(E event, StringBuilder room);
 
+  /** Returns whether the event's MDC has entries. */
+  boolean hasContext(E event);
+
   /** Returns whether a layout would print a stack trace. */
   boolean hasThrown(E event);
 

@@ -8,7 +8,6 @@ import io.logdrive.internal.Segment.Role;
 import io.logdrive.internal.Shapes.Shape;
 import java.nio.charset.Charset;
 import java.nio.charset.StandardCharsets;
-import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.function.Function;
@@ -27,7 +26,9 @@ public final class Line<E> {
   private final EventReader<E> reader;
   private final List<Segment<E>> segments;
   /** The segments that are not constant. */
-  private final List<Segment<E>> variables = new ArrayList<>();
+  private final Segment<E>[] variables;
+  /** Those that are not constant either while the MDC is empty. */
+  private final Segment<E>[] variablesWithoutContext;
 
   private final Charset charset;
   private final boolean isAscii;
@@ -41,10 +42,19 @@ public final class Line<E> {
     this.segments = segments;
     this.charset = charset;
     isAscii = charset.equals(StandardCharsets.US_ASCII);
-    variables.addAll(segments);
-    variables.removeIf(segment -> segment.role == Role.CONSTANT);
+    variables = variables(true);
+    variablesWithoutContext = variables(false);
     boolean hasOneTrace = segments.stream().filter(segment -> segment.role == Role.THROWN).count() == 1;
     traces = printer != null && hasOneTrace ? new Traces<>(reader, printer, charset) : null;
+  }
+
+  @SuppressWarnings("unchecked")
+  private Segment<E>[] variables(boolean hasContext) {
+    return segments.stream().filter(segment -> !isConstant(segment, hasContext)).toArray(Segment[]::new);
+  }
+
+  private static boolean isConstant(Segment<?> segment, boolean hasContext) {
+    return segment.role == Role.CONSTANT || segment.role == Role.CONTEXT && !hasContext;
   }
 
   /**
@@ -76,12 +86,13 @@ public final class Line<E> {
       return null;
     }
     int kinds = statement.kinds(arguments);
-    Shape shape = shapes.next(shapes.root(statement), reader.level(event), kinds);
+    boolean hasContext = variables.length > variablesWithoutContext.length && reader.hasContext(event);
+    Shape shape = shapes.next(shapes.root(statement), reader.level(event), kinds << 1 | (hasContext ? 1 : 0));
     if (trace != null) {
       shape = shapes.next(shape, trace, 0);
     }
     if (shape.id == Shapes.UNREGISTERED) {
-      shape.id = describe(event, statement, kinds, trace).registerLine(outlet.client().writesLines());
+      shape.id = describe(event, statement, kinds, hasContext, trace).registerLine(outlet.client().writesLines());
     }
     long id = shape.id;
     if (id == 0) {
@@ -91,8 +102,9 @@ public final class Line<E> {
     if (isAscii) {
       values.useAscii();
     }
-    for (int at = 0; at < variables.size(); at++) {
-      Segment<E> segment = variables.get(at);
+    Segment<E>[] passed = hasContext ? variables : variablesWithoutContext;
+    for (int at = 0; at < passed.length; at++) {
+      Segment<E> segment = passed[at];
       if (segment.role == Role.MESSAGE && kinds != Statement.FORMATTED) {
         Statement.pack(arguments, kinds, values);
       } else if (segment.role != Role.THROWN) {
@@ -109,28 +121,29 @@ public final class Line<E> {
 
   private void pack(int position, Segment<E> segment, E event, EventBuffer buffer) {
     boolean isTime = segment.role == Role.TIME;
-    long millis = isTime ? buffer.epochNanos / NANOS_PER_MILLI : 0;
-    Object source = segment.source == null ? null : segment.source.apply(event);
+    Object source = segment.source == null ? null : segment.source.apply(event, buffer.context);
+    long version = source == buffer.context ? buffer.context.version() : 0;
+    long number = isTime ? buffer.epochNanos / NANOS_PER_MILLI : version;
     boolean isKept = isTime || source != null;
-    if (isKept && buffer.segments.repeat(position, segment, source, millis, buffer.values)) {
+    if (isKept && buffer.segments.repeat(position, segment, source, number, buffer.values)) {
       return;
     }
     buffer.text.setLength(0);
     segment.writer.accept(event, buffer.text);
     buffer.values.add(buffer.text);
     if (isKept) {
-      buffer.segments.keep(position, segment, source, millis, buffer.values);
+      buffer.segments.keep(position, segment, source, number, buffer.values);
     }
   }
 
-  private Composition describe(E event, Statement statement, int kinds, Trace trace) {
+  private Composition describe(E event, Statement statement, int kinds, boolean hasContext, Trace trace) {
     Composition out = new Composition(charset);
     for (Segment<E> segment : segments) {
       if (segment.role == Role.MESSAGE) {
         statement.describe(kinds, out);
       } else if (segment.role == Role.THROWN && trace != null) {
         trace.describe(trace.declare(out), out);
-      } else if (segment.role == Role.THROWN || segment.role == Role.CONSTANT) {
+      } else if (segment.role == Role.THROWN || isConstant(segment, hasContext)) {
         StringBuilder text = new StringBuilder();
         segment.writer.accept(event, text);
         out.text(text);

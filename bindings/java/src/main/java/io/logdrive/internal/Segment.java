@@ -1,7 +1,7 @@
 package io.logdrive.internal;
 
 import java.util.function.BiConsumer;
-import java.util.function.Function;
+import java.util.function.BiFunction;
 
 /**
  * One converter of a framework's pattern, with its width, and what its text depends on. Not API.
@@ -15,6 +15,8 @@ public final class Segment<E> {
     CONSTANT,
     /** The millisecond. */
     TIME,
+    /** The MDC. */
+    CONTEXT,
     /** It is the message, unchanged. */
     MESSAGE,
     /** The throwable. */
@@ -25,20 +27,21 @@ public final class Segment<E> {
 
   final Role role;
   final BiConsumer<E, StringBuilder> writer;
-  /** Null, or returns an immutable object that decides the text, or null. */
-  final Function<E, Object> source;
+  /** May be null. */
+  final BiFunction<E, ContextEntries, Object> source;
 
   /** Creates a segment with this role. */
   public Segment(Role role, BiConsumer<E, StringBuilder> writer) {
     this(role, writer, null);
   }
 
-  /** Creates a value whose text is the same while {@code source} returns the same immutable object, other than null. */
-  public Segment(BiConsumer<E, StringBuilder> writer, Function<E, Object> source) {
-    this(Role.VALUE, writer, source);
-  }
-
-  private Segment(Role role, BiConsumer<E, StringBuilder> writer, Function<E, Object> source) {
+  /**
+   * Creates a segment whose text is reused while its source is the same.
+   *
+   * @param source returns what decides the text: an immutable object, or the given entries once it has filled
+   *     them. It returns null if that is not known
+   */
+  public Segment(Role role, BiConsumer<E, StringBuilder> writer, BiFunction<E, ContextEntries, Object> source) {
     this.role = role;
     this.writer = writer;
     this.source = source;

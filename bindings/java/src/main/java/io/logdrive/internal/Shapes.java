@@ -38,8 +38,12 @@ final class Shapes {
 
   /** {@link Sites} bounds the statements. */
   Shape root(Statement statement) {
-    Shape known = roots.get(statement);
-    return known != null ? known : roots.computeIfAbsent(statement, absent -> new Shape(null, 0, null, UNREGISTERED));
+    Shape root = statement.latestRoot;
+    if (root == null || root.key != this) {
+      root = roots.computeIfAbsent(statement, absent -> new Shape(this, 0, null, UNREGISTERED));
+      statement.latestRoot = root;
+    }
+    return root;
   }
 
   /** Takes one step. The key may be null. */

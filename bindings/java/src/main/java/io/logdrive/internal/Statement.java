@@ -22,6 +22,8 @@ final class Statement {
   private static final String[] NO_PIECES = {};
 
   final String loggerName;
+  /** Saves {@link Shapes#root} its lookup. Written without a lock: a lost update only repeats that. */
+  Shapes.Shape latestRoot;
 
   /** Null if the statement stands for any message of its logger. */
   private final String template;

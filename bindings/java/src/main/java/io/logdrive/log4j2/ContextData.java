@@ -2,15 +2,25 @@ package io.logdrive.log4j2;
 
 import io.logdrive.internal.ContextEntries;
 import io.logdrive.internal.EventBuffer;
+import org.apache.logging.log4j.core.LogEvent;
 import org.apache.logging.log4j.util.IndexedReadOnlyStringMap;
 import org.apache.logging.log4j.util.ReadOnlyStringMap;
+import org.apache.logging.log4j.util.SortedArrayStringMap;
 
 /**
  * Copies an event's thread context. The {@code forEach} of Log4j's default map allocates and sorts
  * its keys for every event, so the previous event's keys are reused while they match.
  */
 final class ContextData {
+  /** Log4j's default map, whose class is public only since 2.13.2. */
+  private static final String ADAPTER_CLASS = LogEvent.class.getName().replace("LogEvent", "impl.JdkMapAdapterStringMap");
+
   private ContextData() {}
+
+  /** Returns whether the entries of a context decide their order. */
+  static boolean isSorted(ReadOnlyStringMap context) {
+    return context.getClass() == SortedArrayStringMap.class || context.getClass().getName().equals(ADAPTER_CLASS);
+  }
 
   /** Adds the context to the buffer's attributes. */
   static void put(ReadOnlyStringMap context, EventBuffer buffer) {

@@ -32,6 +32,11 @@ final class Events implements EventReader<LogEvent> {
     return Messages.text(event.getMessage(), room);
   }
 
+  @Override
+  public boolean hasContext(LogEvent event) {
+    return event.getContextData() != null && !event.getContextData().isEmpty();
+  }
+
   /** A deserialized event has only the proxy. */
   @Override
   @SuppressWarnings("deprecation")

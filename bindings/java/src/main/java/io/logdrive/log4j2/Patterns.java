@@ -1,5 +1,6 @@
 package io.logdrive.log4j2;
 
+import io.logdrive.internal.ContextEntries;
 import io.logdrive.internal.Line;
 import io.logdrive.internal.Segment;
 import io.logdrive.internal.Segment.Role;
@@ -32,6 +33,7 @@ import org.apache.logging.log4j.core.pattern.ThreadNamePatternConverter;
 import org.apache.logging.log4j.core.pattern.ThrowablePatternConverter;
 import org.apache.logging.log4j.core.time.MutableInstant;
 import org.apache.logging.log4j.message.SimpleMessage;
+import org.apache.logging.log4j.util.ReadOnlyStringMap;
 
 /** Translates a {@link PatternLayout}. That hides its converters and options, so its pattern is parsed again. */
 final class Patterns {
@@ -120,13 +122,24 @@ final class Patterns {
     } else if (converter.getClass().getName().endsWith("ThrowablePatternConverter")) {
       return new Segment<>(Role.THROWN, formatter::format);
     } else if (converter instanceof ThreadNamePatternConverter) {
-      return new Segment<>(formatter::format, LogEvent::getThreadName);
+      return new Segment<>(Role.VALUE, formatter::format, (event, entries) -> event.getThreadName());
     } else if (converter instanceof MdcPatternConverter) {
-      return new Segment<>(formatter::format, event -> event.getContextData() == null || event.getContextData().isEmpty() ? "" : null);
+      // Looking up a few keys costs less than comparing all entries.
+      boolean showsAll = converter.getName().equals("MDC");
+      return new Segment<>(Role.CONTEXT, formatter::format, showsAll ? Patterns::sortedContext : null);
     } else if (converter instanceof NdcPatternConverter) {
-      return new Segment<>(formatter::format, event -> event.getContextStack() != null && event.getContextStack().isEmpty() ? "" : null);
+      return new Segment<>(Role.VALUE, formatter::format, (event, entries) -> hasEmptyStack(event) ? "" : null);
     }
     return new Segment<>(Role.VALUE, formatter::format);
+  }
+
+  private static Object sortedContext(LogEvent event, ContextEntries entries) {
+    ReadOnlyStringMap context = event.getContextData();
+    return ContextData.isSorted(context) && ContextData.read(context, entries) ? entries : null;
+  }
+
+  private static boolean hasEmptyStack(LogEvent event) {
+    return event.getContextStack() != null && event.getContextStack().isEmpty();
   }
 
   private static boolean isConstant(LogEventPatternConverter converter) {

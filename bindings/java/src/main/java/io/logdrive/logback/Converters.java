@@ -11,6 +11,9 @@ import ch.qos.logback.core.pattern.CompositeConverter;
 import ch.qos.logback.core.pattern.Converter;
 import ch.qos.logback.core.pattern.PatternLayoutBase;
 import io.logdrive.internal.Line;
+import io.logdrive.internal.Texts;
+import java.lang.invoke.MethodHandle;
+import java.lang.invoke.MethodHandles;
 import java.lang.reflect.Field;
 import java.nio.charset.Charset;
 import java.util.Map;
@@ -26,7 +29,7 @@ final class Converters {
    * No public method returns a layout's converters, and parsing its pattern again could miss one that
    * masks. Null if the field is inaccessible, as on the module path.
    */
-  private static final Field HEAD = findHead();
+  private static final MethodHandle HEAD = findHead();
 
   /** The translation of the converters, or null if the encoder has to run. */
   final Line<ILoggingEvent> line;
@@ -50,12 +53,12 @@ final class Converters {
     line = head == null || foreignCode != null ? null : Patterns.translate(head, charset == null ? Charset.defaultCharset() : charset);
   }
 
-  private static Field findHead() {
+  private static MethodHandle findHead() {
     try {
       Field field = PatternLayoutBase.class.getDeclaredField("head");
       field.setAccessible(true);
-      return field.getType() == Converter.class ? field : null;
-    } catch (NoSuchFieldException | RuntimeException inaccessible) {
+      return field.getType() == Converter.class ? MethodHandles.lookup().unreflectGetter(field) : null;
+    } catch (ReflectiveOperationException | RuntimeException inaccessible) {
       return null;
     }
   }
@@ -78,8 +81,9 @@ final class Converters {
   private static Converter<ILoggingEvent> headOf(Layout<ILoggingEvent> layout) {
     try {
       boolean isReadable = HEAD != null && layout != null && layout.getClass() == PatternLayout.class && layout.isStarted();
-      return isReadable ? (Converter<ILoggingEvent>) HEAD.get(layout) : null;
-    } catch (IllegalAccessException inaccessible) {
+      return isReadable ? (Converter<ILoggingEvent>) HEAD.invokeExact((PatternLayoutBase<?>) layout) : null;
+    } catch (Throwable inaccessible) {
+      Texts.rethrowIfFatal(inaccessible);
       return null;
     }
   }

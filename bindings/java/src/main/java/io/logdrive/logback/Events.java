@@ -9,6 +9,7 @@ import io.logdrive.internal.Outlet;
 import io.logdrive.internal.ThrownChain;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 
 /** Reads Logback's events. */
 final class Events implements EventReader<ILoggingEvent> {
@@ -37,6 +38,12 @@ final class Events implements EventReader<ILoggingEvent> {
   @Override
   public CharSequence message(ILoggingEvent event, StringBuilder room) {
     return event.getFormattedMessage();
+  }
+
+  @Override
+  public boolean hasContext(ILoggingEvent event) {
+    Map<String, String> entries = event.getMDCPropertyMap();
+    return entries != null && !entries.isEmpty();
   }
 
   @Override

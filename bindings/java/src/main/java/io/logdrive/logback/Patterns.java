@@ -57,12 +57,12 @@ final class Patterns {
     } else if (converter instanceof ThrowableProxyConverter) {
       return new Segment<>(Role.THROWN, writer);
     } else if (converter.getClass() == ThreadConverter.class) {
-      return new Segment<>(writer, ILoggingEvent::getThreadName);
+      return new Segment<>(Role.VALUE, writer, (event, entries) -> event.getThreadName());
     } else if (converter.getClass() == MDCConverter.class || isSpring(converter, "CorrelationIdConverter")) {
-      return new Segment<>(writer, Patterns::context);
+      return new Segment<>(Role.CONTEXT, writer, (event, entries) -> snapshot(event));
     } else if (isSpring(converter, "EnclosedInSquareBracketsConverter") && isEmpty(converter)) {
       String name = ((CompositeConverter<ILoggingEvent>) converter).getFirstOption();
-      return new Segment<>(writer, event -> property(event, name));
+      return new Segment<>(Role.VALUE, writer, (event, entries) -> property(event, name));
     }
     return new Segment<>(Role.VALUE, writer);
   }
@@ -96,11 +96,8 @@ final class Patterns {
     return converter.getClass().getName().equals(Converters.SPRING_PACKAGE + simpleName);
   }
 
-  private static Object context(ILoggingEvent event) {
+  private static Object snapshot(ILoggingEvent event) {
     Map<String, String> entries = event.getMDCPropertyMap();
-    if (entries == null || entries.isEmpty()) {
-      return "";
-    }
     return entries.getClass() == SNAPSHOT ? entries : null;
   }
 

@@ -105,7 +105,8 @@ public class TranslatedPatternTest {
   private void advance() {
     millis += random.nextInt(3) == 0 ? random.nextInt(2) * 86_400_000L + 1 : 0;
     if (random.nextInt(4) == 0) {
-      mdc = Collections.unmodifiableMap(new HashMap<>(random.nextBoolean() ? Map.of() : Map.of("user", pick(NAMES), "tenant", "acme")));
+      List<Map<String, String>> choices = List.of(Map.of(), Map.of("tenant", "acme"), Map.of("user", pick(NAMES), "tenant", "acme"));
+      mdc = Collections.unmodifiableMap(new HashMap<>(choices.get(random.nextInt(choices.size()))));
     }
   }
 
@@ -229,6 +230,26 @@ public class TranslatedPatternTest {
     for (Client client : List.of(logback.client(), log4j.client())) {
       assertEquals("java.io.IOException: attempt 2", client.takeRecords().get(2).text().split("\n")[1]);
     }
+  }
+
+  @Test
+  void eachChangeOfALog4jContextShows() {
+    var appender = log4j("memory://", org.apache.logging.log4j.core.layout.PatternLayout.newBuilder().withPattern("%X%n").build());
+    var reused = new SortedArrayStringMap();
+    List<Runnable> changes =
+        List.of(
+            () -> reused.putValue("a", "1"),
+            () -> reused.putValue("b", "2"),
+            () -> reused.putValue("b", "3"),
+            () -> reused.remove("b"),
+            reused::clear,
+            () -> reused.putValue("c", "1"));
+    for (Runnable change : changes) {
+      change.run();
+      appender.append(log4jEvent("paid").setLevel(org.apache.logging.log4j.Level.INFO).setContextData(reused).build());
+    }
+    List<String> texts = appender.client().takeRecords().stream().map(LoggedRecord::text).toList();
+    assertEquals(List.of("{a=1}", "{a=1, b=2}", "{a=1, b=3}", "{a=1}", "{}", "{c=1}"), texts);
   }
 
   @Test
