@@ -9,6 +9,9 @@ pub mod cli {
 }
 
 pub mod client {
+    pub mod exit {
+        pub use crate::client::lifecycle::exit::defer;
+    }
     pub use crate::client::Start;
     pub use crate::client::lease::Lease;
     pub use crate::client::logger::inlet::{Call, Inlet};

@@ -363,7 +363,8 @@ def _host_corrections(plan: Plan) -> dict[str, object]:
             changes.update(threads=0, outputs=("pipe",) if "pipe" in plan.outputs else ("file",))
         else:
             changes["daemon"] = "plain"
-    if not changes.get("threads", plan.threads):
+    # With Quill, the exit cannot flush before the host's statics are destroyed.
+    if not changes.get("threads", plan.threads) or plan.framework == "quill":
         construction = tuple(part for part in construction if part != "host")
     if "host" in construction or (plan.framework == "spdlog" and "framework" in construction):
         # The other late loggers follow the destructors of these statics. Long pauses keep the

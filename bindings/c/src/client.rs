@@ -4,7 +4,7 @@ use std::ffi::c_char;
 
 use logdrive_bindings::client::timeout_from_ms;
 use logdrive_bindings::guard;
-use logdrive_core::internals::client::Start;
+use logdrive_core::internals::client::{Start, exit};
 use logdrive_core::internals::sys::signal_stack;
 use logdrive_core::{Client, Code, Config, Error};
 
@@ -255,6 +255,13 @@ pub extern "C" fn logdrive_flush_local(client: *mut ClientHandle) -> i32 {
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_flush_in_signal_handler() -> i32 {
     guard::blocking(Client::flush_in_signal_handler)
+}
+
+/// Makes the exit flush in an ordinary exit handler, instead of before all of them. The Quill sink
+/// calls it: during a wait, Quill would free the queue in which the exiting thread's handlers log.
+#[unsafe(no_mangle)]
+pub extern "C" fn logdrive_defer_exit_flush() {
+    exit::defer();
 }
 
 /// Like logdrive_flush, and also reports losses.

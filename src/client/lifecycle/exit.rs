@@ -59,6 +59,7 @@ static STATE: PerProcess<State> = PerProcess::new();
 /// Whether the exit handler is registered. This is not a `Once`, because a child that was forked
 /// during registration would block on it.
 static HAS_HANDLER: AtomicBool = AtomicBool::new(false);
+static IS_DEFERRED: AtomicBool = AtomicBool::new(false);
 
 /// The exit state of this process. Its flags only steer waits, and publish no other data.
 #[derive(Default)]
@@ -288,7 +289,17 @@ fn request_flush(client: &dyn Owner) -> Option<FlushRequest> {
     Some(flusher.request())
 }
 
+/// Leaves the first flush to the ordinary exit handler.
+pub fn defer() {
+    // Relaxed: the flag guards no data.
+    IS_DEFERRED.store(true, Ordering::Relaxed);
+}
+
 extern "C" fn at_start_of_exit() {
+    // Relaxed: the flag guards no data.
+    if IS_DEFERRED.load(Ordering::Relaxed) {
+        return;
+    }
     // The flight recorders need the exit status first.
     if !failure::run_next_with(at_exit) {
         at_exit();
