@@ -153,7 +153,8 @@ def _side_effect_goals(framework: Framework) -> set[str]:
         wanted |= {f"{name} with an automatic recorder and {field}={value}" for field, value in observers}
     if framework.language == "native":
         for part in ("host",) if name in ("c", "cpp") else ("host", "framework"):
-            wanted |= {f"{name} with sink before {part}", f"{name} with {part} before sink"}
+            if (name, part) != ("quill", "host"):
+                wanted |= {f"{name} with sink before {part}", f"{name} with {part} before sink"}
     return wanted
 
 

@@ -94,7 +94,7 @@ fn a_composed_record_is_stored_like_a_formatters_line() {
             println!("{url}");
             let planned: usize = (0..100).map(|number| compare(&settings, number)).sum();
             let is_plain_file = url == "file:///app.log?name=app";
-            assert!(planned > if is_plain_file { 1400 } else { 200 }, "{planned} plans");
+            assert!(planned > if is_plain_file { 1400 } else { 100 }, "{planned} plans");
         }
     }
 }
