@@ -261,7 +261,7 @@ pub extern "C" fn logdrive_flush_in_signal_handler() -> i32 {
 /// calls it: during a wait, Quill would free the queue in which the exiting thread's handlers log.
 #[unsafe(no_mangle)]
 pub extern "C" fn logdrive_defer_exit_flush() {
-    exit::defer();
+    guard::value((), exit::defer);
 }
 
 /// Like logdrive_flush, and also reports losses.
