@@ -245,9 +245,9 @@ fn copy_all(
     is_cancelled: &dyn Fn() -> bool,
 ) -> io::Result<()> {
     let names = Names::new(path, rotation);
-    // During a rotation the log is missing for a moment.
+    // During a rotation the log is missing for a moment, and then has yet to get its owner.
     let of_newest = || names.list(wall_ms()).ok()?.last()?.metadata().next();
-    let model = fs::metadata(path).ok().or_else(of_newest);
+    let model = of_newest().or_else(|| fs::metadata(path).ok());
     let copier = Copier::lock(path, model, &names, is_cancelled)?;
     // A failure ends the moves, so that the indexes stay in order.
     let mut outcome = names.waiting()?.iter().try_for_each(|file| {
