@@ -54,8 +54,8 @@ options! {
         /// `info,db=debug,net/pool.cc=off`. Without a default level, other loggers log from `info`
         /// if a rule enables DEBUG. Can be changed at run time.
         directives: Directives = ("level", "trace", DIRECTIVES);
-        /// Maximum rate of each call site. The rest are suppressed, and a WARN record reports their
-        /// number each second. Rules set it per logger, path or line, as in
+        /// Maximum rate of each call site. The rest are suppressed, and a summary reports their
+        /// number, at most once a minute. Rules set it per logger, path or line, as in
         /// `100/s,audit=off,db.rs:12=1/m`.
         site_rate_max: String = ("site.rate_max", "off", RATE);
         /// Whether the process follows `logdrive level`. With `lazy`, its threads start with the

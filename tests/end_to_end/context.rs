@@ -46,7 +46,7 @@ fn suppressed_records_are_summarized_after_the_last_burst_and_at_close() {
     let counts = || {
         let lines = lines(&env, "main");
         let count = |line: &String| {
-            let rest = line.strip_prefix("WARN logdrive: site.rate_max suppressed ")?;
+            let rest = line.strip_prefix("INFO logdrive: site.rate_max suppressed ")?;
             rest.split(' ').next()?.parse::<usize>().ok()
         };
         let logged = lines.iter().filter(|line| line.starts_with("INFO noisy")).count();

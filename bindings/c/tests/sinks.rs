@@ -232,7 +232,7 @@ fn a_file_gets_the_lines_of_spdlogs_patterns_and_levels_apply_by_logger() {
     assert_eq!(own.lines().count(), 7);
     let by_factory = ours.strip_prefix(&own).unwrap_or_else(|| panic!("{ours}"));
     let details = by_factory.matches("Z DEBUG detail logger=db ").count();
-    // Each second in which the program logs has its own summary.
+    // A slow run has one summary before that at the close.
     let summaries = by_factory.lines().filter(|line| line.contains(" from db: (any message)"));
     let count = |line: &str| line.split_once("suppressed ")?.1.split(' ').next()?.parse().ok();
     let suppressed: Vec<usize> = summaries.filter_map(count).collect();

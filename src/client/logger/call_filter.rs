@@ -262,9 +262,8 @@ impl<'l> CallFilter<'l> {
             set.note(&label());
             set.limits.rate(&label())
         };
-        process
-            .registry()
-            .is_within_rate(clock, LimitedSite { key, limits_id, rate, label, ticket })
+        let site = LimitedSite { key, severity: route.severity, limits_id, rate, label, ticket };
+        process.registry().is_within_rate(clock, site)
     }
 }
 
@@ -298,7 +297,7 @@ mod tests {
     }
 
     fn end_window(client: &Client) {
-        client.writer.core.fork_chain().process().unwrap().registry().summarize_suppressed(false);
+        client.writer.core.fork_chain().process().unwrap().registry().summarize_suppressed(true);
     }
 
     #[test]
@@ -410,6 +409,8 @@ mod tests {
                 Vec::from_iter(records.iter().map(|it| it.text.clone())),
                 sites.map(expected)
             );
+            let severities = Vec::from_iter(records.iter().map(|it| it.severity));
+            assert_eq!(severities, [Severity::Error, Severity::Info]);
             assert_eq!(records[0].attribute("suppressed"), count.split(' ').next());
         };
         end_window(&client);

@@ -258,7 +258,7 @@ impl RecordMapper {
         calibration: &Calibration,
     ) {
         let nanos = wall_nanos(record.time(), calibration);
-        if record.severity >= Severity::Warn && is_notice(record) {
+        if is_notice(record) {
             return self.push_notice(builder, record, nanos);
         }
         let fields = match self.template {
@@ -305,11 +305,12 @@ impl RecordMapper {
 /// suppressed records.
 #[inline]
 fn is_notice(record: &RecordView<'_>) -> bool {
-    match record.severity {
-        Severity::Error => record.fields().get(loss::HEADER_NAME).is_some(),
-        // A summary starts with this attribute.
-        _ => record.attribute_pairs().next().is_some_and(|it| it.0 == SUPPRESSED_NAME.as_bytes()),
+    if record.severity == Severity::Error && record.fields().get(loss::HEADER_NAME).is_some() {
+        return true;
     }
+    // A summary starts with this attribute. Its text is the cheaper test.
+    record.body.starts_with(b"logdrive: ")
+        && record.attribute_pairs().next().is_some_and(|it| it.0 == SUPPRESSED_NAME.as_bytes())
 }
 
 impl Layout {

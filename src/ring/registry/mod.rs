@@ -250,25 +250,24 @@ impl Registry {
         self.rate_limiter.get().map(|(limiter, _)| limiter.suppressed()).unwrap_or_default()
     }
 
-    /// Once a second, starts the next window of the rate limit and logs how many calls were
-    /// suppressed in the previous window.
+    /// Once a second, starts the next window of the rate limit.
     pub(crate) fn maintain_rate_limit(&self) {
         if self.rate_limiter.get().is_some_and(|(limiter, clock)| limiter.is_due(clock.moment())) {
             self.summarize_suppressed(false);
         }
     }
 
-    /// Ends the current window of the rate limit. For each call site with suppressed calls, logs a
-    /// summary record with their number.
+    /// Ends the current window of the rate limit, and logs the summaries of suppressed calls that
+    /// are due.
     ///
-    /// If a summary cannot be logged, its count carries over to the next window. Set `is_last` if
-    /// there will be none; the summary is then counted as refused.
+    /// Set `is_last` if there will be no further window. Every summary is then due, and one that
+    /// cannot be logged is counted as refused.
     pub(crate) fn summarize_suppressed(&self, is_last: bool) {
         let Some((limiter, clock)) = self.rate_limiter.get() else { return };
         if self.arena().is_closed() {
             return;
         }
-        limiter.end_window(clock.ticks(), &mut |summary| {
+        limiter.end_window(clock.ticks(), is_last, &mut |summary| {
             let mut pushed = Err(Refusal::RingFull);
             let called = self.with(|writer| {
                 pushed = writer.push(summary);

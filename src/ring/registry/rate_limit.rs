@@ -1,11 +1,11 @@
 //! `site.rate_max`: a limit on the records of each call site per period.
 //!
 //! A call adds 1 to its site's counter and reads no clock. A background thread ends a *window* each
-//! second: it logs how many calls of each site were suppressed, and resets the counters whose
-//! period is over. Most suppressed calls of a registered site reach only its `tally`.
+//! second: it resets the counters whose period is over, and logs the summaries of suppressed calls
+//! that are due. Most suppressed calls of a registered site reach only its `tally`.
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicU16, AtomicU64, Ordering};
 
 use crate::primitives::ids::{Moment, StreamId};
 use crate::record::limits::Rate;
@@ -22,6 +22,12 @@ use crate::sys::mutex::Mutex;
 const BUCKETS: usize = 8192;
 const WINDOW_NANOS: u64 = 1_000_000_000;
 const PROBES_MAX: usize = 32;
+/// The fewest windows between two summaries of a site. A longer period replaces it.
+const SUMMARY_INTERVAL_MIN: u16 = 60;
+/// A summary is longer than most records, so it waits until it stands for this many, or for
+/// `WAITED_INTERVALS_MAX`.
+const SUMMARY_CALLS_MIN: u64 = 10;
+const WAITED_INTERVALS_MAX: u16 = 10;
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 
@@ -30,6 +36,8 @@ static NEXT_ID: AtomicU64 = AtomicU64::new(1);
 pub(crate) struct LimitedSite<'a, 'l> {
     /// A hash that identifies the site.
     pub(crate) key: u64,
+    /// The severity of the call, which is part of `key`.
+    pub(crate) severity: Severity,
     /// Identifies the client's current limits, and is not 0.
     pub(crate) limits_id: u16,
     /// Looks up the site's rate. It is called once for each set of limits.
@@ -58,6 +66,12 @@ struct Bucket {
     /// The [`SiteTag`]. It is set only when the site exceeds its rate, so that messages which occur
     /// once do not use up the tags.
     site: AtomicU16,
+    /// The number of the site's [`Severity`]. It is set with `site`.
+    severity: AtomicU8,
+    /// The number of windows that must still end before the next summary.
+    pause: AtomicU16,
+    /// The number of windows that have ended while calls were `unreported`.
+    waited: AtomicU16,
 }
 
 impl Bucket {
@@ -73,13 +87,45 @@ impl Bucket {
     /// Ends a window. Returns the number of calls that the current period has admitted.
     fn end_window(&self) -> u64 {
         // Relaxed, all: counters.
-        let seconds = (self.rate.load(Ordering::Relaxed) >> 32) as u16;
-        if self.age.fetch_add(1, Ordering::Relaxed).saturating_add(1) < seconds {
+        self.pause.store(self.pause.load(Ordering::Relaxed).saturating_sub(1), Ordering::Relaxed);
+        if self.age.fetch_add(1, Ordering::Relaxed).saturating_add(1) < self.period() {
             return self.calls.load(Ordering::Relaxed);
         }
         // Relaxed, both: as above.
         self.age.store(0, Ordering::Relaxed);
         self.calls.swap(0, Ordering::Relaxed)
+    }
+
+    /// Returns the length of the site's period, in windows.
+    fn period(&self) -> u16 {
+        // Relaxed: see `look_up_rate`.
+        (self.rate.load(Ordering::Relaxed) >> 32) as u16
+    }
+
+    fn summary_interval(&self) -> u16 {
+        self.period().max(SUMMARY_INTERVAL_MIN)
+    }
+
+    /// Returns whether a recent summary prevents another.
+    fn is_paused(&self) -> bool {
+        // Relaxed: a counter.
+        self.pause.load(Ordering::Relaxed) > 0
+    }
+
+    /// Counts a window in which `count` calls were unreported. Returns whether their summary is
+    /// due.
+    fn await_summary(&self, count: u64) -> bool {
+        // Relaxed, both: a counter.
+        let waited = self.waited.load(Ordering::Relaxed).saturating_add(1);
+        self.waited.store(waited, Ordering::Relaxed);
+        let is_overdue = waited / self.summary_interval() >= WAITED_INTERVALS_MAX;
+        !self.is_paused() && (count >= SUMMARY_CALLS_MIN || is_overdue)
+    }
+
+    fn start_pause(&self) {
+        // Relaxed, both: counters.
+        self.pause.store(self.summary_interval(), Ordering::Relaxed);
+        self.waited.store(0, Ordering::Relaxed);
     }
 
     /// A call that races with this is admitted, or summarized under another name.
@@ -95,6 +141,11 @@ impl Bucket {
     fn site(&self) -> SiteTag {
         // Relaxed: see `RateLimiter::admits`.
         SiteTag(self.site.load(Ordering::Relaxed))
+    }
+
+    fn severity(&self) -> Severity {
+        // Relaxed: see `RateLimiter::admits`.
+        Severity::from_number(self.severity.load(Ordering::Relaxed)).unwrap_or(Severity::Warn)
     }
 }
 
@@ -152,7 +203,8 @@ impl RateLimiter {
             return true;
         }
         if bucket.site() == SiteTag::default() {
-            // Relaxed: as above.
+            // Relaxed, both: as above.
+            bucket.severity.store(site.severity as u8, Ordering::Relaxed);
             bucket.site.store(SiteTag::of_label(&(site.label)()).0, Ordering::Relaxed);
         }
         // Relaxed: as above.
@@ -197,11 +249,12 @@ impl RateLimiter {
         counts
     }
 
-    /// Starts a new window, and passes a summary record for each call site with suppressed calls to
-    /// `log`. If `log` returns `false`, those calls are carried over to the site's next summary.
+    /// Starts a new window, and passes the summary records that are due to `log`. All are due if
+    /// the window `is_last`. If `log` returns `false`, the next window tries again.
     pub(super) fn end_window(
         &self,
         ticks: u64,
+        is_last: bool,
         log: &mut dyn FnMut(&Record<'_, Structured<'_>>) -> bool,
     ) {
         tally::collect(self.id, |index, count| {
@@ -213,10 +266,14 @@ impl RateLimiter {
             // Relaxed: see `admits`.
             let count = bucket.unreported.swap(0, Ordering::Relaxed);
             if count == 0 {
-                if calls == 0 {
+                if calls == 0 && !bucket.is_paused() {
                     bucket.free();
                 }
-            } else if summarize(bucket.site(), count, ticks, log) {
+                continue;
+            }
+            let is_due = bucket.await_summary(count) || is_last;
+            if is_due && summarize(bucket, count, ticks, log) {
+                bucket.start_pause();
                 *self.reported.lock().entry(bucket.site()).or_default() += count;
             } else {
                 // Relaxed: a counter.
@@ -248,20 +305,21 @@ fn name_of(site: SiteTag) -> String {
 }
 
 fn summarize(
-    site: SiteTag,
+    bucket: &Bucket,
     count: u64,
     ticks: u64,
     log: &mut dyn FnMut(&Record<'_, Structured<'_>>) -> bool,
 ) -> bool {
-    let (site, plural) = (name_of(site), if count == 1 { "" } else { "s" });
+    let site = name_of(bucket.site());
+    let plural = if count == 1 { "" } else { "s" };
     let text = format!("logdrive: site.rate_max suppressed {count} record{plural} from {site}");
     let mut fields = FieldsBuf::default();
     fields.push_as_string(SUPPRESSED_NAME.as_bytes(), Value::Unsigned(count));
     fields.push("suppressed", Value::Unsigned(count));
     fields.push("site", Value::String(site.as_bytes()));
     let body = Structured { fields: fields.fields(), time: None, text: text.as_bytes() };
-    let (severity, stream) = (Severity::Warn, StreamId(0));
-    log(&Record { severity, stream, ticks, key: None, attributes: &[], body })
+    let severity = bucket.severity();
+    log(&Record { severity, stream: StreamId(0), ticks, key: None, attributes: &[], body })
 }
 
 #[cfg(all(test, not(loom)))]
@@ -271,7 +329,8 @@ mod tests {
     fn admits(limiter: &RateLimiter, key: u64, count: u32, seconds: u16) -> bool {
         let label = &|| Label { template: b"busy", ..Label::default() };
         let rate = &|| Rate { count, seconds };
-        limiter.admits(LimitedSite { key, limits_id: 1, rate, label, ticket: None })
+        let severity = Severity::Info;
+        limiter.admits(LimitedSite { key, severity, limits_id: 1, rate, label, ticket: None })
     }
 
     fn suppressed(limiter: &RateLimiter) -> u64 {
@@ -286,9 +345,43 @@ mod tests {
             if admits(&limiter, 7, 2, 60) {
                 admitted.push(window);
             }
-            limiter.end_window(0, &mut |_| true);
+            limiter.end_window(0, false, &mut |_| true);
         }
         assert_eq!(admitted, [0, 1, 60, 61]);
+    }
+
+    /// Returns the seconds and counts of the summaries of a site that is limited to one record per
+    /// `period`. It logs `calls` records every `interval` seconds, and closes after `seconds`.
+    fn summaries(period: u16, calls: u32, interval: u32, seconds: u32) -> Vec<(u32, u64)> {
+        let limiter = RateLimiter::new(Moment(0));
+        let mut summaries = Vec::new();
+        for second in 0..seconds {
+            for _ in 0..if second % interval == 0 { calls } else { 0 } {
+                admits(&limiter, 7, 1, period);
+            }
+            limiter.end_window(0, second + 1 == seconds, &mut |summary| {
+                assert_eq!(summary.severity, Severity::Info);
+                let Some(Value::Unsigned(count)) = summary.body.fields.get("suppressed") else {
+                    panic!("no count");
+                };
+                summaries.push((second, count));
+                true
+            });
+        }
+        summaries
+    }
+
+    #[test]
+    fn a_site_is_summarized_at_most_once_a_minute_and_for_enough_calls() {
+        assert_eq!(summaries(1, 101, 1, 130), [(0, 100), (60, 6000), (120, 6000), (129, 900)]);
+        assert_eq!(summaries(1, 21, 30, 80), [(0, 20), (60, 40)], "bursts");
+        assert_eq!(summaries(60, 1, 1, 20), [(10, 10), (19, 9)], "a health check");
+        assert_eq!(summaries(3600, 20, 1, 200), [(0, 19), (199, 3980)], "once per period");
+        assert_eq!(
+            summaries(60, 2, 1000, 700),
+            [(599, 1)],
+            "a single call waits, but not for ever"
+        );
     }
 
     #[test]
@@ -304,7 +397,7 @@ mod tests {
         let limiter = RateLimiter::new(Moment(0));
         let rng = &mut fastrand::Rng::with_seed(1);
         assert!((0..8 * BUCKETS).all(|_| admits(&limiter, rng.u64(..), 1, 1)));
-        (0..2).for_each(|_| limiter.end_window(0, &mut |_| unreachable!()));
+        (0..2).for_each(|_| limiter.end_window(0, false, &mut |_| unreachable!()));
         assert_eq!([(); 3].map(|()| admits(&limiter, 7, 1, 1)), [true, false, false]);
     }
 
@@ -319,7 +412,7 @@ mod tests {
         assert_eq!((admitted, suppressed(&limiter)), (99, 1901));
         let mut counts = Vec::new();
         for has_room in [false, true, true] {
-            limiter.end_window(0, &mut |summary| {
+            limiter.end_window(0, false, &mut |summary| {
                 counts.push(summary.body.fields.get("suppressed") == Some(Value::Unsigned(1901)));
                 has_room
             });
