@@ -29,6 +29,7 @@ mod error;
 mod file;
 mod headers;
 mod local;
+mod mistakes;
 mod option;
 mod otel;
 mod percent;
@@ -398,6 +399,7 @@ impl Config {
         check::check(&settings)?;
         settings.local.identify_stream();
         settings.client.ignored_variables.extend(settings.local.remove_foreign_layout());
+        settings.client.ignored_variables.extend(mistakes::find(self));
         let margins = settings.local.formatting.margins();
         settings.local.formatting = Formatting::new(settings.local.place.clone());
         if settings.writes_adapter_lines() {

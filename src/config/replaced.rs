@@ -31,6 +31,10 @@ impl Origin {
         Arc::new(Self { text: Confidential(text.to_owned()), target })
     }
 
+    pub(super) fn text(&self) -> &str {
+        &self.text
+    }
+
     /// Returns the URL that the `parameters` of a query give to the additional destination `name`.
     pub(super) fn of_destination(name: &str, parameters: &[(String, String)]) -> Option<Arc<Self>> {
         let is_url = |option: &str| additional::split(option) == Some((name, URL));

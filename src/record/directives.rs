@@ -17,6 +17,9 @@ const FOREIGN_LEVELS: [&str; 12] = [
     "all", "verbose", "finest", "finer", "fine", "notice", "err", "severe", "crit", "critical",
     "none", "quiet",
 ];
+/// The words that a level can be written as.
+pub(crate) const LEVEL_WORDS: [&str; 8] =
+    ["trace", "debug", "info", "warn", "warning", "error", "fatal", "off"];
 /// A name with one of these endings is taken for a source file.
 const SOURCE_EXTENSIONS: [&str; 10] =
     [".c", ".cc", ".cpp", ".cxx", ".h", ".hpp", ".java", ".kt", ".py", ".rs"];
@@ -330,9 +333,7 @@ fn resembles_level(word: &str) -> bool {
     };
     word.bytes().all(|byte| byte.is_ascii_digit())
         || FOREIGN_LEVELS.contains(&word.as_str())
-        || ["trace", "debug", "info", "warn", "warning", "error", "fatal", "off"]
-            .into_iter()
-            .any(is_misspelled)
+        || LEVEL_WORDS.into_iter().any(is_misspelled)
 }
 
 pub(super) fn classify(selector: &[u8], origin: Origin<'_>) -> Option<Match> {

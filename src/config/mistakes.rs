@@ -1,0 +1,139 @@
+//! Finds settings that are valid, but probably not what their author meant.
+//!
+//! Each has a meaning that a program may rely on, so it causes a warning and not an error. No
+//! warning quotes the value of an option in a URL, which may be a credential.
+
+use crate::config::error::{excerpt, nearest};
+use crate::config::table::OPTIONS;
+use crate::config::{Config, URL, additional};
+use crate::local::LocalTarget;
+use crate::record::directives::LEVEL_WORDS;
+
+/// Words that would turn logging on or off, if they were levels.
+const SWITCHES: [&str; 10] =
+    ["silent", "silence", "disable", "disabled", "enabled", "on", "true", "false", "no", "yes"];
+/// The letters that follow `%` in the date and counter placeholders of other libraries.
+const PLACEHOLDER_LETTERS: [char; 7] = ['Y', 'y', 'm', 'd', 'F', 'H', 'i'];
+
+/// Returns a warning for each likely mistake in the URL and the options of `config`.
+pub(super) fn find(config: &Config) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if let Some(origin) = &config.origin {
+        warnings.extend(misplaced_options(origin.text()));
+    }
+    let levels = config.assignments.iter().filter(|it| it.spec.name == "level");
+    if let Some(level) = levels.max_by_key(|it| it.source) {
+        warnings.extend(level.value.split(',').filter_map(level_as_name));
+    }
+    if let Some(LocalTarget::File(path)) = &config.groups.local.place {
+        warnings.extend(literal_placeholder(&path.to_string_lossy()));
+    }
+    warnings
+}
+
+/// Finds a destination whose URL was pasted with its query. Only the first option of that query
+/// reaches the destination, because `&` ends the value.
+fn misplaced_options(url: &str) -> Option<String> {
+    let (_, query) = url.split_once('?')?;
+    let mut pairs = query.split('&').filter_map(|pair| pair.split_once('='));
+    let destination = pairs.find_map(|(name, value)| {
+        let (destination, option) = additional::split(name)?;
+        (option == URL && value.contains('?')).then_some(destination)
+    })?;
+    let is_client_wide = |name: &str| {
+        OPTIONS.iter().any(|spec| spec.name == name && additional::is_client_wide(spec))
+    };
+    let (option, _) =
+        pairs.find(|(name, _)| additional::split(name).is_none() && !is_client_wide(name))?;
+    let option = excerpt(option);
+    Some(format!(
+        "the option `{option}` follows the URL of the destination `{destination}`, but belongs to \
+         the main URL; write `destination.{destination}.{option}` to set it for that destination, \
+         or put it before `destination.{destination}`"
+    ))
+}
+
+/// Finds a directive that names a logger, where a level or a rule was probably meant.
+fn level_as_name(directive: &str) -> Option<String> {
+    let directive = directive.trim();
+    let word = directive.to_ascii_lowercase();
+    if word.contains('=') || LEVEL_WORDS.contains(&word.as_str()) {
+        return None;
+    }
+    let fix = match word.rsplit_once(':') {
+        Some((name, level)) if LEVEL_WORDS.contains(&level) && !name.ends_with(':') => {
+            format!("{}={level}", &directive[..name.len()])
+        }
+        _ if SWITCHES.contains(&word.as_str()) => "off, or a level such as info".to_owned(),
+        _ => nearest(&word, LEVEL_WORDS.into_iter())?,
+    };
+    let name = excerpt(directive);
+    Some(format!(
+        "level: `{name}` is no level, so it enables every record of a logger with that name; \
+         write {fix}, or {name}=trace if that is meant"
+    ))
+}
+
+/// Finds a placeholder in the path of a log file, where nothing replaces it.
+fn literal_placeholder(path: &str) -> Option<String> {
+    let (_, name) = path.rsplit_once('/')?;
+    let has_braces = |text: &str| text.split_once('{').is_some_and(|(_, rest)| rest.contains('}'));
+    let has_format = name.split('%').skip(1).any(|rest| rest.starts_with(PLACEHOLDER_LETTERS));
+    let advice = if path.contains("${") || name.starts_with('$') {
+        "variables are not expanded"
+    } else if has_braces(name) || has_format {
+        "for dated files, set rotate.interval and rotate.pattern"
+    } else {
+        return None;
+    };
+    Some(format!("the path of the log file is used literally, as `{}`; {advice}", excerpt(path)))
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::Config;
+
+    fn warnings(url: &str) -> String {
+        Config::from_url(url).unwrap().settings().unwrap().client.ignored_variables.join("\n")
+    }
+
+    #[test]
+    fn a_likely_mistake_causes_a_warning_with_its_correction() {
+        for (url, expected) in [
+            ("file:///a?destination.e=file:///e?format=json&level=error", "`destination.e.level`"),
+            ("https://a/t?destination.e.to=https://b/t?v=1&token=secret", "`destination.e.token`"),
+            ("stdout://?level=warm", "write warn, or warm=trace"),
+            ("stdout://?level=info,Silent", "write off"),
+            ("stdout://?level=info,Db:debug", "write Db=debug"),
+            ("file:///a-{date}.log", "`/a-{date}.log`; for dated files"),
+            ("file:///a-%25Y%25m.log", "rotate.pattern"),
+            ("file:///${HOME}/a.log", "not expanded"),
+            ("stdout://?destination.e=file:///a-{time}.log", "rotate.pattern"),
+        ] {
+            let found = warnings(url);
+            assert!(found.contains(expected) && !found.contains("secret"), "{url}: {found}");
+            assert_eq!(found.lines().count(), 1, "{url}: {found}");
+        }
+    }
+
+    #[test]
+    fn ordinary_settings_cause_no_warning() {
+        for url in [
+            "file:///a?level=info&destination.e=file:///e?level=error",
+            "file:///a?destination.e=file:///e?level=error&name=shop&destination.e.format=json",
+            "file:///a?destination.e=file:///e%3Flevel=error&level=info",
+            "file:///a?destination.e=file:///e&level=info",
+            "stdout://?level=WARNING,db,hyper::client,shop::error,warm=trace",
+            "file:///100%25/a%20b.log",
+        ] {
+            assert_eq!(warnings(url), "", "{url}");
+        }
+    }
+
+    #[test]
+    fn a_level_that_another_source_overrides_causes_no_warning() {
+        let mut config = Config::from_url("stdout://?level=warn").unwrap();
+        config.load_environment([("LOGDRIVE_LEVEL", "warm")]).unwrap();
+        assert_eq!(config.settings().unwrap().client.ignored_variables, [""; 0]);
+    }
+}
