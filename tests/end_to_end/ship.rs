@@ -340,3 +340,12 @@ fn sigterm_stops_ship_while_its_input_is_idle() {
     assert_eq!(code, Some(0), "{summary}");
     assert_eq!(cat_lines(&[env.receiver_dir(0)]), [b"complete"]);
 }
+
+#[test]
+fn a_level_that_would_discard_every_line_is_a_usage_error() {
+    let env = TestEnv::new();
+    let url = env.url(&[reserved_address()], "level=warn");
+    let output = crate::support::logdrive(&["ship", "--to", &url]);
+    assert_eq!(output.status.code(), Some(2));
+    assert!(String::from_utf8(output.stderr).unwrap().contains("would discard every line"));
+}

@@ -70,6 +70,13 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     // Open the files before starting the client. It is a usage error if none can be opened.
     let mut opened = Opened::of(&arguments.files)?;
     let client = Client::start(&config)?;
+    if !client.is_enabled(Severity::Info) {
+        return Err(
+            "the option `level` would discard every line, because ship sends lines as INFO; \
+                    remove it, or use `logdrive sidecar`, which detects severities"
+                .into(),
+        );
+    }
     let is_stopping = delivery::stop_flag()?;
     let mut delivery = Delivery::start(client.clone(), arguments.deadline, is_stopping.clone());
     let record_bytes_max = config.settings()?.ring.record_bytes_max;
