@@ -64,20 +64,17 @@ pub(crate) struct FileSizeGuard {
 /// killing the application. The kernel sends this signal only to the writing thread (setrlimit(2)).
 pub(crate) fn block_file_size_signal() -> FileSizeGuard {
     let mut set = MaybeUninit::<libc::sigset_t>::uninit();
-    let mut pending = MaybeUninit::<libc::sigset_t>::uninit();
     let mut previous = MaybeUninit::<libc::sigset_t>::uninit();
-    // SAFETY: all three have room for what is written, and with valid arguments none of the calls
+    let waited = is_pending(libc::SIGXFSZ);
+    // SAFETY: both have room for what is written, and with valid arguments none of the calls
     // can fail; `set` is initialised by `sigemptyset` before it is read.
     unsafe {
         libc::sigemptyset(set.as_mut_ptr());
         libc::sigaddset(set.as_mut_ptr(), libc::SIGXFSZ);
-        libc::sigpending(pending.as_mut_ptr());
         libc::pthread_sigmask(libc::SIG_BLOCK, set.as_ptr(), previous.as_mut_ptr());
     }
-    // SAFETY: the calls above initialised all three.
-    let (set, pending, previous) =
-        unsafe { (set.assume_init(), pending.assume_init(), previous.assume_init()) };
-    let waited = has(&pending, libc::SIGXFSZ);
+    // SAFETY: the calls above initialised both.
+    let (set, previous) = unsafe { (set.assume_init(), previous.assume_init()) };
     FileSizeGuard { ours: (!waited).then_some(set), _blocked: Blocked { previous: Some(previous) } }
 }
 

@@ -59,6 +59,7 @@ static STATE: PerProcess<State> = PerProcess::new();
 /// Whether the exit handler is registered. This is not a `Once`, because a child that was forked
 /// during registration would block on it.
 static HAS_HANDLER: AtomicBool = AtomicBool::new(false);
+/// Whether the flush must wait until the application's static destructors have run.
 static IS_DEFERRED: AtomicBool = AtomicBool::new(false);
 
 /// The exit state of this process. Its flags only steer waits, and publish no other data.
@@ -84,7 +85,7 @@ struct State {
     in_handler: OnceLock<InHandler>,
     deputy: Deputy,
     /// Whether the application had other threads at the latest stage of the exit.
-    had_company: AtomicBool,
+    had_other_threads: AtomicBool,
     /// Whether a deputy has got stuck, after which the exit handler does nothing.
     is_stuck: AtomicBool,
 }
@@ -333,7 +334,7 @@ fn leave_to_deputy(in_handler: InHandler) {
     reserve::avoid_malloc();
     let clients = clients();
     // Relaxed: see `State`.
-    if exit::is_finalizing() && state().had_company.load(Ordering::Relaxed) {
+    if exit::is_finalizing() && state().had_other_threads.load(Ordering::Relaxed) {
         return warn_of_late_records(&clients);
     }
     let pipelines = || clients.iter().filter_map(|client| client.fork_chain().running());
@@ -386,7 +387,7 @@ fn flush_and_end(go_on: &mut dyn FnMut() -> bool) {
         && state().late_threads.load(Ordering::Relaxed) == 0
         && thread::has_no_foreign_threads();
     // Relaxed: as above.
-    state().had_company.store(has_pipelines && !is_alone, Ordering::Relaxed);
+    state().had_other_threads.store(has_pipelines && !is_alone, Ordering::Relaxed);
     // The first flush comes this late only if a library's constructor has opened the first client.
     if is_finalizing && !is_alone && has_begun() {
         return warn_of_late_records(&clients);
