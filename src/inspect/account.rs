@@ -203,7 +203,9 @@ fn end_of(found: &Found<'_>) -> Option<u64> {
 }
 
 /// Returns the records that retention has deleted from any of `dirs`.
-fn deleted_records(dirs: &[PathBuf]) -> Result<BTreeMap<[u8; 16], DeletedRecords>, SourceError> {
+pub(super) fn deleted_records(
+    dirs: &[PathBuf],
+) -> Result<BTreeMap<[u8; 16], DeletedRecords>, SourceError> {
     let mut all = BTreeMap::<_, DeletedRecords>::new();
     for dir in dirs {
         let deleted = Deleted::read(dir).map_err(source::error_at(dir))?;
@@ -216,7 +218,11 @@ fn deleted_records(dirs: &[PathBuf]) -> Result<BTreeMap<[u8; 16], DeletedRecords
 
 /// Returns the numbers below `end` that are neither `explained` nor `deleted`. Deleted records of
 /// which only the count is known are taken to be the oldest absent ones.
-fn unexplained(explained: &[Range<u64>], deleted: &DeletedRecords, end: u64) -> Vec<Range<u64>> {
+pub(super) fn unexplained(
+    explained: &[Range<u64>],
+    deleted: &DeletedRecords,
+    end: u64,
+) -> Vec<Range<u64>> {
     let mut known = Ranges::default();
     for range in explained.iter().chain(&deleted.ranges) {
         known.add(range.start, range.end - range.start);

@@ -5,6 +5,7 @@
 //! * [`catalogue`] and [`records`] read records in logging order, without duplicates.
 //! * `timeline` searches them, reads them in time order and follows growing files.
 //! * [`account`] checks that no record is missing, and `collisions` that duplicates are equal.
+//! * `gaps` finds the records that are absent from what a search has read.
 //! * [`spool`] reports the backlog of a spool, and `rings` that of a dead process's arena.
 //!
 //! Nothing here modifies a file, and all input is untrusted.
@@ -14,6 +15,7 @@ pub mod catalogue;
 mod collisions;
 mod damage;
 pub(crate) mod duplicates;
+pub(crate) mod gaps;
 pub mod ranges;
 pub mod records;
 #[cfg(feature = "cli")]

@@ -114,8 +114,9 @@ impl Scanner {
     }
 
     /// Skips the files that were last modified before `time`, except those with records from the
-    /// future.
-    pub(crate) fn skip_older(&mut self, time: SystemTime) {
+    /// future. Returns whether there are any.
+    pub(crate) fn skip_older(&mut self, time: SystemTime) -> bool {
+        let mut has_skipped = false;
         for file in &mut self.files {
             if !file.is_finished
                 && file.listed.modified.is_some_and(|modified| modified < time)
@@ -124,8 +125,10 @@ impl Scanner {
                 file.position = file.listed.bytes;
                 file.is_finished = true;
                 file.next_offset = None;
+                has_skipped = true;
             }
         }
+        has_skipped
     }
 
     /// Returns whether records were deleted before they were read, since the last call.

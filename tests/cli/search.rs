@@ -8,13 +8,21 @@ use logdrive::Severity;
 use logdrive::batch::{Builder, Record};
 
 use crate::support::test_env::{TestEnv, cat};
-use crate::support::{BatchSpec, Client, DEADLINE, ReceiverProcess};
+use crate::support::{BatchSpec, Client, DEADLINE, ReceiverProcess, logdrive};
 
 const HOUR_MS: i64 = 3_600_000;
 
 fn lines(dir: &Path, arguments: &[&str]) -> Vec<String> {
     let out = String::from_utf8(cat(&[dir.to_owned()], arguments)).unwrap();
     out.lines().map(str::to_owned).collect()
+}
+
+/// Returns what `cat` prints on standard error.
+fn remarks(dirs: &[&Path], arguments: &[&str]) -> String {
+    let dirs = Vec::from_iter(dirs.iter().map(|dir| dir.to_str().unwrap()));
+    let output = logdrive(&[&["cat"], &dirs[..], arguments].concat());
+    assert_eq!(output.status.code(), Some(0), "{output:?}");
+    String::from_utf8(output.stderr).unwrap()
 }
 
 fn own_host() -> String {
@@ -69,6 +77,53 @@ fn host_and_name_pass_a_relay_and_select_records() {
     assert_eq!(first["attributes"], serde_json::json!({}));
 }
 
+/// Filters, and the numbers of the records that they select in the next test.
+const QUERIES: [(&[&str], &[u64]); 43] = [
+    (&["--where", "log.level=WARN"], &[2]),
+    (&["--where", "severity=error"], &[0]),
+    (&["--where", "message=third"], &[2]),
+    (&["--where", "body=third"], &[2]),
+    (&["--where", "job.id=9"], &[2]),
+    (&["--where", "logger=lib", "--where", "scope=lib"], &[2]),
+    (&["--where", "took=2"], &[2]),
+    (&["--host", "collected"], &[2]),
+    (&["--where", "trace_id=abc"], &[0]),
+    (&["--where", "trace.id=abc", "--where", "service=shop"], &[0]),
+    (&["--where", "service.name=shop", "--level", "error"], &[0]),
+    (&["--where", "user.id=7"], &[0]),
+    (&["--where", r#"user={"id": 7}"#], &[0]),
+    (&["--where", "user.id=71"], &[]),
+    (&["--where", "id=7"], &[]),
+    (&["--where", "ms=2"], &[0]),
+    (&["--where", r#"error=a "b""#], &[1]),
+    (&["--where", "exception.type=Oops"], &[2]),
+    (&["--where", "order.id=4711"], &[3]),
+    (&["--where", r#"note=quite "new""#], &[3]),
+    (&["--grep", r#"say "hi""#], &[1]),
+    (&["--grep", r"C:\dir"], &[1]),
+    (&["--grep", r#"quite "new""#], &[3]),
+    (&["--grep", "\""], &[1, 3]),
+    (&["--grep", "shop"], &[]),
+    (&["--grep", "ERROR"], &[]),
+    (&["--level", "warn"], &[0, 2]),
+    (&["--search", "Oops"], &[2]),
+    (&["--search", "oops"], &[]),
+    (&["--search", "oops", "-i"], &[2]),
+    (&["--search", "first|third"], &[0, 2]),
+    (&["--search", "Z ERROR first"], &[0]),
+    (&["--search", r"^\d{4}-.*Z WARN third"], &[2]),
+    (&["--search", "trace.id=abc"], &[0]),
+    (&["--search", "third.*Oops"], &[2]),
+    (&["--search", r#"say "hi" to C:\\dir$"#], &[1]),
+    (&["--search", r#"a "b""#], &[1]),
+    (&["--search", r#"quite "new""#], &[3]),
+    (&["--search", "4711"], &[3]),
+    (&["--search", "^Traceback"], &[2]),
+    (&["--search", "^KeyError: 'sku'$"], &[2]),
+    (&["--search", r"last\):\sKeyError"], &[]),
+    (&["--search", "--verbose", "--level", "warn"], &[]),
+];
+
 #[test]
 fn filters_select_the_same_records_in_every_format() {
     let env = TestEnv::new();
@@ -83,6 +138,7 @@ fn filters_select_the_same_records_in_every_format() {
         logdrive::info!(log, error = "a \"b\"", r#"say "hi" to C:\dir"#);
         let attributes = [
             ("exception.type", "Oops"),
+            ("exception.stacktrace", "Traceback (most recent call last):\nKeyError: 'sku'"),
             ("job", "build"),
             ("job.id", "9"),
             ("scope", "lib"),
@@ -94,36 +150,7 @@ fn filters_select_the_same_records_in_every_format() {
         log.info(r#"{"order":{"id":4711},"note":"\u0071uite \"new\""}"#);
         log.close(DEADLINE).unwrap();
     }
-    let queries: [(&[&str], &[u64]); 27] = [
-        (&["--where", "log.level=WARN"], &[2]),
-        (&["--where", "severity=error"], &[0]),
-        (&["--where", "message=third"], &[2]),
-        (&["--where", "body=third"], &[2]),
-        (&["--where", "job.id=9"], &[2]),
-        (&["--where", "logger=lib", "--where", "scope=lib"], &[2]),
-        (&["--where", "took=2"], &[2]),
-        (&["--host", "collected"], &[2]),
-        (&["--where", "trace_id=abc"], &[0]),
-        (&["--where", "trace.id=abc", "--where", "service=shop"], &[0]),
-        (&["--where", "service.name=shop", "--level", "error"], &[0]),
-        (&["--where", "user.id=7"], &[0]),
-        (&["--where", r#"user={"id": 7}"#], &[0]),
-        (&["--where", "user.id=71"], &[]),
-        (&["--where", "id=7"], &[]),
-        (&["--where", "ms=2"], &[0]),
-        (&["--where", r#"error=a "b""#], &[1]),
-        (&["--where", "exception.type=Oops"], &[2]),
-        (&["--where", "order.id=4711"], &[3]),
-        (&["--where", r#"note=quite "new""#], &[3]),
-        (&["--grep", r#"say "hi""#], &[1]),
-        (&["--grep", r"C:\dir"], &[1]),
-        (&["--grep", r#"quite "new""#], &[3]),
-        (&["--grep", "\""], &[1, 3]),
-        (&["--grep", "shop"], &[]),
-        (&["--grep", "ERROR"], &[]),
-        (&["--level", "warn"], &[0, 2]),
-    ];
-    for (query, expected) in queries {
+    for (query, expected) in QUERIES {
         let found = lines(&dir, &[query, &["--format", "json"]].concat());
         let parse = |line: &String| serde_json::from_str::<serde_json::Value>(line).unwrap();
         let found: Vec<_> = found.iter().map(parse).collect();
@@ -218,4 +245,78 @@ fn lines_is_not_misled_by_older_records_from_the_future() {
         segment.set_modified(stored).unwrap();
         assert_eq!(lines(&dir, &["-n", "2"]), ["a1", "a2"]);
     }
+}
+
+#[test]
+fn a_search_that_finds_nothing_or_is_invalid_says_why() {
+    let env = TestEnv::new();
+    let dir = env.receiver_dir(0);
+    let receiver = ReceiverProcess::start(&dir, &[]);
+    send(&mut Client::connect(receiver.address), 1, 0, &[(0, "payment failed")]);
+    assert!(remarks(&[&dir], &["--grep", "error|fail"]).contains("--search takes a regular"));
+    assert!(remarks(&[&dir], &["--where", "status>=500"]).contains("only tests for equality"));
+    assert!(remarks(&[&dir], &["--search", r"error\|fail"]).contains("write a|b"));
+    assert_eq!(remarks(&[&dir], &["--grep", "fail"]), "");
+    assert_eq!(lines(&dir, &["--search", "1970"]), ["1970-01-01T00:00:00.000Z payment failed"]);
+    let invalid = logdrive(&["cat", dir.to_str().unwrap(), "--search", "pay("]);
+    assert_eq!(invalid.status.code(), Some(2));
+    assert!(String::from_utf8(invalid.stderr).unwrap().contains("unclosed group"));
+}
+
+#[test]
+fn gaps_are_named_on_standard_error_whatever_the_search_selects() {
+    let env = TestEnv::new();
+    let dirs = [env.receiver_dir(0), env.receiver_dir(1)];
+    let receivers = dirs.each_ref().map(|dir| ReceiverProcess::start(dir, &[]));
+    let mut clients = receivers.each_ref().map(|receiver| Client::connect(receiver.address));
+    let at = |minutes: i64| 1_700_000_000_000 + minutes * 60_000;
+    for batch in 0..4 {
+        let records = [(at(2 * batch), "a"), (at(2 * batch + 1), "b")];
+        send(&mut clients[usize::from(batch == 1)], 1, 2 * batch.cast_unsigned(), &records);
+    }
+    let gap = "2 records missing in 1 gap between 2023-11-14T22:14:20.000Z and 2023-11-14T22:17:20";
+    for arguments in [
+        &[][..],
+        &["--grep", "absent"],
+        &["--order", "process"],
+        &["--topic", "t", "-n", "1"],
+        &["--since", "2023-11-14T22:14:00Z"],
+    ] {
+        let found = remarks(&[&dirs[0]], arguments);
+        assert!(found.contains(gap), "{arguments:?}: {found}");
+        assert!(!remarks(&[&dirs[0], &dirs[1]], arguments).contains("missing"), "{arguments:?}");
+    }
+    assert!(remarks(&[&dirs[1]], &[]).contains("2 records missing in 1 gap before"));
+    assert_eq!(remarks(&[&dirs[0]], &["--since", "2023-11-14T22:18:00Z"]), "");
+    assert_eq!(remarks(&[&dirs[0]], &["--until", "2023-11-14T22:14:00Z"]), "");
+    assert_eq!(remarks(&[&dirs[0]], &["--name", "other"]), "");
+}
+
+#[test]
+fn records_that_a_search_skips_are_no_gap() {
+    let env = TestEnv::new();
+    let dir = env.receiver_dir(0);
+    let receiver = ReceiverProcess::start(&dir, &[]);
+    let mut client = Client::connect(receiver.address);
+    let recent = now_ms() - HOUR_MS / 2;
+    send(&mut client, 1, 0, &[(recent, "first")]);
+    send(&mut client, 1, 1, &[(0, "from an old file")]);
+    assert_eq!(client.produce("other", &BatchSpec::of(2, 3).batch()).unwrap().0, 0);
+    send(&mut client, 1, 5, &[(recent, "last")]);
+    assert_eq!(remarks(&[&dir], &["--since", "1h"]), "");
+    assert_eq!(remarks(&[&dir], &["--topic", "t"]), "");
+}
+
+#[test]
+fn a_pipe_gets_loss_reports_on_standard_error() {
+    let env = TestEnv::new();
+    let dir = env.receiver_dir(0);
+    let receiver = ReceiverProcess::start(&dir, &[]);
+    let mut client = Client::connect(receiver.address);
+    assert_eq!(client.produce("t", &BatchSpec::of(5, 1).loss_report(0, 5)).unwrap().0, 0);
+    for arguments in [&["--grep", "lost"][..], &["-n", "3"], &["--order", "process"]] {
+        assert_eq!(lines(&dir, arguments), [""; 0]);
+        assert_eq!(remarks(&[&dir], arguments).matches("records were lost\n").count(), 1);
+    }
+    assert!(!remarks(&[&dir], &["--format", "line"]).contains("loss report"));
 }

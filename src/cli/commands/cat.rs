@@ -13,6 +13,7 @@ use clap::ValueEnum;
 
 use crate::batch::origin::Origin;
 use crate::cli::filter::Filter;
+use crate::cli::gap_report::GapReport;
 use crate::cli::printer::{Format, Printer};
 use crate::cli::progress::Progress;
 use crate::cli::{Outcome, wrong_dir};
@@ -32,6 +33,8 @@ const RECENT_MS: [i64; 4] =
 const AHEAD_MS_MAX: i64 = 5_000;
 /// The interval between checks for new data with `--follow`.
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(100);
+/// The number of those intervals between two checks for gaps.
+const INTERVALS_PER_GAP_CHECK: u64 = 100;
 
 /// Print the records stored by receivers, without duplicates.
 ///
@@ -40,14 +43,15 @@ const FOLLOW_INTERVAL: Duration = Duration::from_millis(100);
 /// out of order. A record that is dated in the future appears among those that its process logged
 /// next.
 ///
-/// Prints what was stored when it started, also while receivers are running. Says on standard error
-/// if retention deletes records before they are read.
+/// Prints what was stored when it started, also while receivers are running. Standard error names
+/// the gaps in each client's records, and says if retention deletes records before they are read.
 ///
 /// Exits with 1 if some data is unreadable; run "logdrive verify" for details.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   logdrive cat logs --since 10m --level warn
   logdrive cat logs --name shop --origin -n 20
+  logdrive cat logs --search 'timeout|KeyError' -i
   logdrive cat logs --follow --where order=4711")]
 pub(crate) struct Arguments {
     /// Receiver data directories.
@@ -58,7 +62,7 @@ pub(crate) struct Arguments {
     topic: Option<String>,
     #[command(flatten)]
     filter: Filter,
-    /// Output format [default: line on a terminal, otherwise text].
+    /// Output format [default: line on a terminal or with --search, otherwise text].
     #[arg(long, value_enum)]
     format: Option<Format>,
     /// Start each line with the host and the name of the client that logged it. The JSON format
@@ -84,6 +88,12 @@ enum Order {
     Process,
 }
 
+impl Arguments {
+    fn gap_report(&self) -> Result<GapReport<'_>, Box<dyn Error>> {
+        GapReport::new(&self.dirs, self.topic.as_deref(), &self.filter)
+    }
+}
+
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let topic = arguments.topic.as_deref();
     if source::files(&arguments.dirs, topic)?.is_empty()
@@ -92,8 +102,8 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         return Ok(Outcome::Bad);
     }
     wrong_dir::warn_of_renamed(&arguments.dirs);
-    let is_terminal = io::stdout().is_terminal();
-    let format = arguments.format.unwrap_or(if is_terminal { Format::Line } else { Format::Text });
+    let shows_all = io::stdout().is_terminal() || arguments.filter.searches_whole_record();
+    let format = arguments.format.unwrap_or(if shows_all { Format::Line } else { Format::Text });
     let out = BufWriter::with_capacity(1 << 20, io::stdout().lock());
     let mut printer = Printer::new(out, format, arguments.origin);
     let now_ms = (Clock::start().wall_nanos() / NANOS_PER_MILLI).cast_signed();
@@ -126,6 +136,12 @@ fn report_skipped() {
     stdio::remark(format_args!("logdrive: some records were deleted before they could be read"));
 }
 
+fn advise_if_empty(arguments: &Arguments, printer: &Printer<impl Write>) {
+    if let Some(advice) = arguments.filter.advice().filter(|_| !printer.has_records()) {
+        stdio::remark(format_args!("logdrive: no stored record matches; {advice}"));
+    }
+}
+
 fn is_broken_pipe(error: &(dyn Error + 'static)) -> bool {
     let error = error.downcast_ref::<io::Error>();
     error.is_some_and(|error| error.kind() == io::ErrorKind::BrokenPipe)
@@ -149,7 +165,9 @@ fn print_by_time(
         Some(count) => print_last(arguments, &times, now_ms, count, printer)?,
         None => print_stored(arguments, &times, printer)?,
     };
+    let mut gaps = arguments.gap_report()?;
     let mut reported = 0;
+    let mut interval = 0;
     loop {
         let damaged = timeline.damaged();
         if arguments.follow && damaged > reported {
@@ -160,6 +178,13 @@ fn print_by_time(
         if timeline.take_skipped() {
             report_skipped();
         }
+        if interval == 0 {
+            advise_if_empty(arguments, printer);
+        }
+        if interval % INTERVALS_PER_GAP_CHECK == 0 {
+            gaps.check(&mut timeline)?;
+        }
+        interval += 1;
         if !arguments.follow {
             return Ok(damaged);
         }
@@ -208,7 +233,7 @@ fn print_stored(
     times: &RangeInclusive<i64>,
     printer: &mut Printer<impl Write>,
 ) -> Result<Timeline, Box<dyn Error>> {
-    let selector = arguments.filter.matcher().map(|it| Box::new(it) as Box<dyn Selector>);
+    let selector = arguments.filter.matcher()?.map(|it| Box::new(it) as Box<dyn Selector>);
     let mut timeline = Timeline::of(&arguments.dirs, arguments.topic.as_deref(), selector)?;
     timeline.restrict_to(times.clone());
     let mut progress = Progress::start(is_stdout_a_file());
@@ -242,7 +267,7 @@ fn print_by_process(
     let files = snapshot::take(&arguments.dirs, arguments.topic.as_deref())?;
     let (catalogue, mut has_skipped) = Catalogue::of_snapshot(&files)?;
     let times = arguments.filter.times(now_ms);
-    let mut matcher = arguments.filter.matcher();
+    let mut matcher = arguments.filter.matcher()?;
     if let Some(count) = arguments.lines {
         printer.hold_last(count);
     }
@@ -259,5 +284,7 @@ fn print_by_process(
     if has_skipped {
         report_skipped();
     }
+    advise_if_empty(arguments, printer);
+    arguments.gap_report()?.read_and_check(&times, u64::MAX)?;
     Ok(catalogue.damaged)
 }

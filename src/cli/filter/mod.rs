@@ -5,6 +5,7 @@
 mod attribute;
 mod needle;
 mod python_literal;
+mod search;
 mod when;
 
 use std::ops::RangeInclusive;
@@ -17,6 +18,7 @@ use crate::batch::RecordView;
 use crate::batch::origin::Origin;
 use crate::cli::filter::attribute::Attribute;
 use crate::cli::filter::needle::Needle;
+use crate::cli::filter::search::Search;
 use crate::cli::filter::when::When;
 use crate::cli::record_json::SEVERITY_NAME;
 use crate::inspect::survey::WalkedRecord;
@@ -46,6 +48,13 @@ pub(crate) struct Filter {
     /// Only print records whose message contains TEXT (not a regular expression).
     #[arg(long, value_name = "TEXT")]
     grep: Option<String>,
+    /// Only print records that match REGEX anywhere: in the time, severity, message, attributes or
+    /// exception. The syntax is that of grep -E, with \d, \w and \s.
+    #[arg(long, value_name = "REGEX", allow_hyphen_values = true)]
+    search: Option<String>,
+    /// Make --search ignore case.
+    #[arg(short, long, requires = "search")]
+    ignore_case: bool,
     /// Only print records with this attribute value. NAME may be an alias, or a path such as
     /// user.id. If repeated, all must match.
     #[arg(long = "where", value_name = "NAME=VALUE", value_parser = parse_pair)]
@@ -59,15 +68,23 @@ impl Filter {
     }
 
     /// Returns the filters other than the time range, or `None` if there are none.
-    pub(crate) fn matcher(&self) -> Option<Matcher> {
+    ///
+    /// # Errors
+    /// When the expression of `--search` is invalid.
+    pub(crate) fn matcher(&self) -> Result<Option<Matcher>, String> {
+        let search = self.search.as_ref().map(|pattern| Search::new(pattern, self.ignore_case));
+        let search = search.transpose()?;
         let attributes: Vec<_> =
             self.attributes.iter().map(|(name, value)| Attribute::new(name, value)).collect();
         let texts = [&self.grep, &self.host, &self.name].into_iter().flatten();
-        if self.level.is_none() && attributes.is_empty() && texts.clone().count() == 0 {
-            return None;
+        let has_text = search.is_some() || texts.clone().count() > 0;
+        if self.level.is_none() && attributes.is_empty() && !has_text {
+            return Ok(None);
         }
         let texts = texts.map(String::as_str).chain(attributes.iter().map(Attribute::known_text));
         let mut needles: Vec<_> = texts.filter_map(Needle::of).collect();
+        needles
+            .extend(self.search.as_deref().filter(|_| !self.ignore_case).and_then(search::needle));
         // A longer needle is probably rarer.
         needles.sort_by_key(|needle| std::cmp::Reverse(needle.bytes()));
         let conditions = Conditions {
@@ -79,7 +96,38 @@ impl Filter {
             attributes,
             needles,
         };
-        Some(Matcher { conditions: Arc::new(conditions), decoder: Decoder::default() })
+        Ok(Some(Matcher { conditions: Arc::new(conditions), search, decoder: Decoder::default() }))
+    }
+
+    /// Returns whether a record can be selected for something outside its message.
+    pub(crate) fn searches_whole_record(&self) -> bool {
+        self.search.is_some()
+    }
+
+    /// Returns whether `--name` and `--host` allow the records of `origin`.
+    pub(crate) fn allows(&self, origin: Option<Origin<'_>>) -> bool {
+        let is_equal = |wanted: Option<&String>, found: Option<&[u8]>| {
+            wanted.is_none_or(|wanted| found == Some(wanted.as_bytes()))
+        };
+        is_equal(self.name.as_ref(), origin.map(Origin::name))
+            && is_equal(self.host.as_ref(), origin.map(Origin::host))
+    }
+
+    /// Returns advice for a search that has found nothing, if a filter is easy to misunderstand.
+    pub(crate) fn advice(&self) -> Option<&'static str> {
+        let is_comparison = |name: &str| name.ends_with(['<', '>', '!', '~']);
+        if self.grep.is_some() {
+            Some(
+                "--grep looks for plain text in the message only; --search takes a regular \
+                 expression, and also looks in attributes and exceptions",
+            )
+        } else if self.attributes.iter().any(|(name, _)| is_comparison(name)) {
+            Some("--where only tests for equality; for a range, try --search 'status=5..'")
+        } else if self.search.as_ref().is_some_and(|pattern| pattern.contains(r"\|")) {
+            Some("--search has the syntax of grep -E, so write a|b for alternatives")
+        } else {
+            None
+        }
     }
 }
 
@@ -98,6 +146,7 @@ struct Conditions {
 /// Tests records against the filters other than the time range.
 pub(crate) struct Matcher {
     conditions: Arc<Conditions>,
+    search: Option<Search>,
     decoder: Decoder,
 }
 
@@ -111,6 +160,7 @@ impl Matcher {
                 .as_ref()
                 .is_none_or(|name| origin.is_some_and(|it| it.name() == name.as_bytes()))
             && self.matches_contents(record, origin)
+            && self.search.as_mut().is_none_or(|search| search.matches(record, &mut self.decoder))
     }
 
     fn matches_contents(&mut self, record: &RecordView<'_>, origin: Option<Origin<'_>>) -> bool {
@@ -159,7 +209,8 @@ impl Selector for Matcher {
     }
 
     fn duplicate(&self) -> Box<dyn Selector> {
-        Box::new(Self { conditions: Arc::clone(&self.conditions), decoder: Decoder::default() })
+        let conditions = Arc::clone(&self.conditions);
+        Box::new(Self { conditions, search: self.search.clone(), decoder: Decoder::default() })
     }
 }
 

@@ -21,6 +21,7 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use crate::batch::origin::Origin;
+use crate::inspect::gaps::Numbers;
 use crate::inspect::records::{CataloguedRecord, ReadError, Readers};
 use crate::inspect::scanner::{ScannedFile, Scanner};
 use crate::inspect::source::SourceError;
@@ -44,6 +45,7 @@ pub(crate) struct Timeline {
     readers: Readers,
     searcher: Searcher,
     damaged: u64,
+    numbers: Numbers,
     /// Whether the file of a queued batch was deleted before the batch's records could be read.
     has_skipped: bool,
     /// The requested time range, in Unix milliseconds. Batches that lie wholly before or after it
@@ -71,6 +73,7 @@ impl Timeline {
             readers: Readers::default(),
             searcher,
             damaged: 0,
+            numbers: Numbers::default(),
             has_skipped: false,
             times: i64::MIN..=i64::MAX,
         })
@@ -79,11 +82,27 @@ impl Timeline {
     /// Skips the files and batches that lie wholly before or after `times`, in Unix milliseconds.
     /// All records of the other batches are returned, even those outside the range.
     pub(crate) fn restrict_to(&mut self, times: RangeInclusive<i64>) {
-        if let Ok(since_ms) = u64::try_from(*times.start()) {
-            let since = Duration::from_millis(since_ms).saturating_sub(CLOCK_SKEW_MAX);
-            self.scanner.skip_older(SystemTime::UNIX_EPOCH + since);
-        }
+        self.skip_files_before(*times.start());
         self.times = times;
+    }
+
+    /// Skips the files that have no records from `since_ms` on, in Unix milliseconds.
+    pub(crate) fn skip_files_before(&mut self, since_ms: i64) {
+        let Ok(since_ms) = u64::try_from(since_ms) else { return };
+        let since = Duration::from_millis(since_ms).saturating_sub(CLOCK_SKEW_MAX);
+        if self.scanner.skip_older(SystemTime::UNIX_EPOCH + since) {
+            self.numbers.omit_before(since.as_millis().try_into().unwrap_or(i64::MAX));
+        }
+    }
+
+    /// Returns the range that was given to [`Timeline::restrict_to`].
+    pub(crate) fn times(&self) -> &RangeInclusive<i64> {
+        &self.times
+    }
+
+    /// Returns the record numbers of the batches that were read so far.
+    pub(crate) fn numbers(&mut self) -> &mut Numbers {
+        &mut self.numbers
     }
 
     /// Returns the number of unreadable batches and damaged byte ranges found so far. An incomplete
@@ -150,6 +169,12 @@ impl Timeline {
             }
             let Some((file, findings)) = self.workers.take() else { return Ok(()) };
             self.damaged += findings.damaged;
+            if findings.has_omitted {
+                self.numbers.omit_before(*self.times.start());
+            }
+            for span in findings.spans {
+                self.numbers.add(span);
+            }
             for candidate in findings.candidates {
                 self.queue.add(file, &self.scanner.files()[file], candidate);
             }

@@ -3,6 +3,7 @@
 use std::ops::RangeInclusive;
 
 use crate::batch::{HEADER_BYTES, Header, RecordView};
+use crate::inspect::gaps::Span;
 use crate::inspect::survey::{self, Run, SurveyError, WalkedRecord};
 use crate::segments::Piece;
 
@@ -92,6 +93,10 @@ pub(super) struct Findings {
     pub candidates: Vec<Candidate>,
     /// The number of unreadable batches and damaged ranges.
     pub damaged: u64,
+    /// The record numbers in the batches that were decompressed, whether selected or not.
+    pub spans: Vec<Span>,
+    /// Whether a batch was not decompressed, because it is too old.
+    pub has_omitted: bool,
     selected_bytes: usize,
 }
 
@@ -120,7 +125,9 @@ impl Searcher {
                 Piece::Batch { position, header, bytes } => {
                     self.add(position, &header, &bytes[HEADER_BYTES..], times, &mut findings);
                 }
-                Piece::Block { block, .. } if block.header.latest_ms < *times.start() => {}
+                Piece::Block { block, .. } if block.header.latest_ms < *times.start() => {
+                    findings.has_omitted = true;
+                }
                 Piece::Block { block, positions } => {
                     let Some(batches) = block.decompress() else {
                         findings.damaged += 1;
@@ -145,9 +152,10 @@ impl Searcher {
         findings: &mut Findings,
     ) {
         if header.max_timestamp < *times.start() {
+            findings.has_omitted = true;
             return;
         }
-        match self.examine(position, header, body) {
+        match self.examine(position, header, body, &mut findings.spans) {
             // The header has only the first timestamp, which need not be the oldest.
             Ok(Some(mut candidate)) if candidate.oldest_ms <= *times.end() => {
                 findings.selected_bytes += candidate.selection.as_ref().map_or(0, |it| it.bytes());
@@ -166,8 +174,10 @@ impl Searcher {
         position: u64,
         header: &Header,
         body: &[u8],
+        spans: &mut Vec<Span>,
     ) -> Result<Option<Candidate>, SurveyError> {
         let records = survey::uncompressed(header, body, &mut self.scratch)?;
+        Span::collect(header, records, spans)?;
         let bytes = (HEADER_BYTES + header.body_bytes()) as u64;
         let candidate = |runs, oldest_ms, selection| Candidate {
             position,
