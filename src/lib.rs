@@ -205,7 +205,6 @@ pub use client::statement;
 // Low-level paths that the first release documented. tests/compat keeps them working.
 #[doc(hidden)]
 pub mod batch;
-#[cfg(feature = "receiver")]
 #[doc(hidden)]
 pub mod inspect;
 #[doc(hidden)]

@@ -1,13 +1,16 @@
 //! Derives the health problems of other processes from their published statistics.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::time::Duration;
 
 use serde_json::Value;
 
 use crate::cli::json::number;
 use crate::pipeline::Refusal;
+use crate::pipeline::recovery::advice;
 use crate::primitives::loss::DropReason;
+use crate::slots::FoundSlot;
 use crate::stats::blocked::BlockedQueue;
 use crate::stats::delivery::Condition;
 use crate::stats::health::records;
@@ -105,14 +108,24 @@ pub(crate) fn conditions(
     known
 }
 
-/// The problem of a process that left a spool with `count` records.
-pub(crate) fn exited(count: u64) -> Problem {
-    let message = format!(
-        "exited and left a spool with {}; start a process with the same name, or run \
-         `logdrive drain`",
+/// Returns the problem of a process that left `slot` with `count` records, if that is one. `root`
+/// is the spool root if `drain` must be told it.
+pub(crate) fn exited(slot: &FoundSlot, count: u64, root: Option<&Path>) -> Option<Problem> {
+    let left = if count > 0 {
         records(count)
-    );
-    Problem::new(ProblemKind::Exited, message)
+    } else if slot.has_unreported_losses() {
+        "loss reports".to_owned()
+    } else if slot.unreadable_arena_bytes.is_some() {
+        "rings that this version cannot read".to_owned()
+    } else {
+        let lost = advice::lost_rings(&[slot]).filter(|_| slot.has_lost_rings())?;
+        return Some(Problem::new(ProblemKind::Exited, lost));
+    };
+    let advice = advice::to_deliver(&advice::drain(root, &slot.name));
+    Some(Problem::new(
+        ProblemKind::Exited,
+        format!("exited and left a spool with {left}; {advice}"),
+    ))
 }
 
 /// Returns a problem if a running process has not updated its statistics for too long.

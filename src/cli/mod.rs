@@ -8,6 +8,7 @@ mod control;
 mod dead_letters;
 mod delivery;
 mod filter;
+mod finder;
 mod gap_report;
 mod gates;
 mod health;

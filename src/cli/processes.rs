@@ -8,6 +8,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
+use crate::cli::finder::Finder;
 use crate::cli::health;
 use crate::cli::json::number;
 use crate::cli::sites::{self, Site};
@@ -18,18 +19,9 @@ use crate::slots::{FoundSlot, Owner, StatsFileReader};
 use crate::stats::delivery::{Condition, Delivery};
 use crate::stats::health::{HealthCheck, Observation};
 use crate::stats::problem::Problem;
-use crate::sys::file::effective_user;
 use crate::{InstanceId, slots};
 use serde_json::Value;
 
-/// The path of the shared-memory tmpfs, relative to the root directory of the host or a container.
-const SHARED_MEMORY: &str = "dev/shm";
-/// The name prefix of each user's default ring directory in `/dev/shm`.
-const USER_PREFIX: &str = "logdrive-";
-/// Where systemd keeps the runtime directories of units, and the ring directory that is searched in
-/// each. A unit with a dynamic user loses its files in `/dev/shm` at every stop.
-const RUNTIME: &str = "/run";
-const RUNTIME_RINGS: &str = "logdrive";
 /// How often a spool is read if its process publishes no statistics.
 const SPOOL_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -153,16 +145,11 @@ impl Processes {
 
     /// Returns the current processes, sorted by name and instance.
     pub(crate) fn refresh(&mut self) -> Vec<Process> {
-        let given = self.dirs.iter().map(|dir| (dir.clone(), PathBuf::from("/")));
-        let places = if self.dirs.is_empty() { places() } else { given.collect() };
+        let finder =
+            if self.dirs.is_empty() { Finder::on_host() } else { Finder::in_dirs(&self.dirs) };
         self.roots =
-            places.iter().filter_map(|(root, _)| Some((root_id(root)?, root.clone()))).collect();
-        // Directories that cannot be listed are skipped.
-        let found =
-            places.iter().flat_map(|(ring_root, root)| slots::find_by_rings(ring_root, root));
-        let mut slots: Vec<FoundSlot> = found.flatten().collect();
-        slots.sort_by(|a, b| (&a.name, a.instance).cmp(&(&b.name, b.instance)));
-        slots.dedup_by_key(|slot| slot.instance);
+            finder.ring_roots().filter_map(|root| Some((root_id(root)?, root.clone()))).collect();
+        let slots = finder.slots();
         let processes: Vec<Process> = slots.iter().map(|slot| self.process(slot)).collect();
         let listed: BTreeSet<InstanceId> = processes.iter().map(|one| one.instance).collect();
         self.spools.retain(|instance, _| listed.contains(instance));
@@ -244,7 +231,10 @@ impl Processes {
                 health::stalled(waiting.records, waited).into_iter().collect()
             }
             State::Running => self.problems_of(*instance, &published),
-            State::Orphaned => vec![health::exited(waiting.records)],
+            State::Orphaned => {
+                let root = (!self.dirs.is_empty()).then(|| slot.spool_root());
+                health::exited(slot, waiting.records, root).into_iter().collect()
+            }
             State::Adopted => Vec::new(),
         };
         let named = if published.owner.is_empty() { &owner } else { &published.owner };
@@ -360,51 +350,8 @@ fn published(reader: &StatsFileReader) -> Published {
     }
 }
 
-/// Returns the default ring directories to search, each with the directory that its processes see
-/// as `/`, which differs in a container. For the root user, this covers all users and containers.
-fn places() -> Vec<(PathBuf, PathBuf)> {
-    let root = PathBuf::from("/");
-    let configured = std::env::var_os("LOGDRIVE_RING_DIR").filter(|dir| !dir.is_empty());
-    let own = [slots::default_root()].into_iter().chain(configured.map(PathBuf::from));
-    let mut places = Vec::from_iter(own.map(|dir| (dir, root.clone())));
-    if effective_user() != 0 {
-        return places;
-    }
-    let processes = entries(Path::new("/proc")).into_iter().filter(|path| is_number(path));
-    let roots = [root].into_iter().chain(processes.map(|path| path.join("root")));
-    let mut seen = BTreeSet::new();
-    let of_units = entries(Path::new(RUNTIME)).into_iter().map(|unit| unit.join(RUNTIME_RINGS));
-    let of_units = of_units.filter(|dir| dir.symlink_metadata().is_ok_and(|it| it.is_dir()));
-    places.extend(of_units.map(|dir| (dir, PathBuf::from("/"))));
-    for root in roots {
-        let shared_memory = root.join(SHARED_MEMORY);
-        // Most processes share one mount, which is listed only once.
-        let Ok(metadata) = fs::metadata(&shared_memory) else { continue };
-        if seen.insert((metadata.dev(), metadata.ino())) {
-            let users = entries(&shared_memory).into_iter().filter(|path| is_of_user(path));
-            places.extend(users.map(|path| (path, root.clone())));
-        }
-    }
-    places
-}
-
 pub(crate) fn root_id(root: &Path) -> Option<RootId> {
     fs::metadata(root).ok().map(|metadata| (metadata.dev(), metadata.ino()))
-}
-
-fn entries(dir: &Path) -> Vec<PathBuf> {
-    fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path()).collect()
-}
-
-fn is_number(path: &Path) -> bool {
-    let name = path.file_name().and_then(|name| name.to_str());
-    name.is_some_and(|name| name.bytes().all(|byte| byte.is_ascii_digit()))
-}
-
-fn is_of_user(path: &Path) -> bool {
-    let name = path.file_name().and_then(|name| name.to_str());
-    let user = name.and_then(|name| name.strip_prefix(USER_PREFIX));
-    user.is_some_and(|user| user.starts_with(|first: char| first.is_ascii_digit())) && path.is_dir()
 }
 
 #[cfg(test)]

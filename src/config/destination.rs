@@ -96,8 +96,35 @@ impl Destination {
 
     /// Returns the text that records this destination in the `destination` file of a slot.
     pub(crate) fn stored(&self) -> String {
-        let is_local = matches!(self.scheme.as_str(), "file" | "stdout" | "stderr");
-        format!("{}{self}{}", if is_local { LOCAL } else { "" }, self.stream)
+        format!("{}{self}{}", if self.is_local() { LOCAL } else { "" }, self.stream)
+    }
+
+    /// Returns whether this is a file or a standard stream.
+    pub(crate) fn is_local(&self) -> bool {
+        matches!(self.scheme.as_str(), "file" | "stdout" | "stderr")
+    }
+
+    /// Returns whether the servers are logdrive's receivers, whose data `logdrive verify` reads.
+    pub(crate) fn is_receivers(&self) -> bool {
+        self.scheme.strip_suffix(TLS_SUFFIX).unwrap_or(&self.scheme) == "receivers"
+    }
+
+    /// Returns whether both have the same scheme, and share a host or discovery source. For
+    /// `stdout://` and `stderr://`, this does not compare the file, pipe or terminal behind them.
+    pub(crate) fn shares_url(&self, other: &Self) -> bool {
+        self.scheme == other.scheme && self.places.iter().any(|it| other.places.contains(it))
+    }
+
+    /// Returns a URL that reaches this destination with default options, for a slot that stores
+    /// none. Returns `None` if it has a discovery source or an HTTP request path.
+    #[cfg(feature = "cli")]
+    pub(crate) fn default_url(&self, topic: &str) -> Option<String> {
+        if self.is_local() {
+            return Some(self.to_string()).filter(|url| !url.contains('?'));
+        }
+        let has_only_hosts = self.places.iter().all(|place| parse_host(place, 1).is_ok());
+        let is_valid = has_only_hosts && crate::primitives::names::is_topic(topic);
+        is_valid.then(|| format!("{self}/{topic}"))
     }
 
     /// Parses a slot's `destination` file. Returns `None` if it is malformed.
@@ -199,7 +226,7 @@ impl Adopter {
     pub fn takes(&self, left: &Destination) -> bool {
         let is_one_of = |places: &[String]| left.places.iter().any(|place| places.contains(place));
         let own = &self.own.stream;
-        let is_own = self.shares_url(left)
+        let is_own = self.own.shares_url(left)
             && (own.is_empty() || StandardStream::may_adopt(own, &left.stream));
         is_own
             || is_one_of(&self.former) && !self.is_downgrade(left)
@@ -213,13 +240,6 @@ impl Adopter {
         let is_redirected = left.places.iter().any(|place| self.former.contains(place));
         let is_former = own != other && without_numbers(&own) == without_numbers(&other);
         (is_former && !is_redirected).then(|| other.into())
-    }
-
-    /// Returns whether `left`, the destination of an orphaned spool, has this client's scheme and
-    /// shares a host or discovery source with it. For `stdout://` and `stderr://`, this does not
-    /// compare the file, pipe or terminal behind the stream.
-    pub(crate) fn shares_url(&self, left: &Destination) -> bool {
-        left.scheme == self.own.scheme && left.places.iter().any(|it| self.own.places.contains(it))
     }
 
     /// Returns whether records logged for a TLS destination would be sent in plain text, without

@@ -36,7 +36,7 @@ pub(super) fn is_credential(name: &str) -> bool {
 
 /// Guesses from a header's name whether it selects the tenant, account or index in which a server
 /// stores records, as `X-Scope-OrgID` does.
-fn selects_tenant(name: &str) -> bool {
+pub(super) fn selects_tenant(name: &str) -> bool {
     let words = ["account", "data", "host", "index", "org", "project", "stream", "tenant", "user"];
     contains_any(name, &words) && !is_credential(name)
 }

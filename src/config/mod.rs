@@ -35,7 +35,9 @@ mod otel;
 mod percent;
 mod replaced;
 mod route;
+mod service;
 mod settings;
+mod stored_url;
 mod table;
 mod target;
 mod url;
@@ -83,6 +85,8 @@ pub(crate) use crate::config::additional::MAIN as MAIN_DESTINATION;
 pub(crate) use crate::config::endpoint::Api;
 pub(crate) use crate::config::headers::{HeaderTemplate, SecretSource};
 use crate::config::replaced::{Assignment, Origin};
+pub(crate) use crate::config::service::{Left, Member, Service};
+pub(crate) use crate::config::stored_url::StoredUrl;
 use crate::config::table::Groups;
 use crate::config::value::Confidential;
 pub use crate::outputs::kafka::client::Acks;
@@ -394,6 +398,7 @@ impl Config {
         {
             config.groups.stream.topic.get_or_insert_with(|| topic.to_owned());
         }
+        let given = std::mem::take(&mut config.groups.given);
         let mut settings = Settings::new(config.groups, target).ok_or(ConfigError::NoTopic)?;
         settings.local.compile()?;
         check::check(&settings)?;
@@ -408,6 +413,7 @@ impl Config {
         if settings.local.compiled_layout.as_ref().is_some_and(Layout::shows_microseconds) {
             settings.batch.timestamps = Timestamps::Nanoseconds;
         }
+        settings.spool.service = Arc::new(Service::of_one(&settings, &given));
         self.add_destinations(&mut settings)?;
         settings.ring.record_thread |= settings.has_layout(Layout::shows_thread);
         Ok(settings)
@@ -419,6 +425,13 @@ impl Config {
     #[cfg(feature = "cli")]
     pub(crate) fn make_stream_private(&mut self) {
         self.groups.local.is_stream_private = true;
+    }
+
+    /// Marks a client that a tool opens for a moment, under a service's name or a random one. It
+    /// adopts only the slots of that very name, and leaves no pointer to its spool directory.
+    #[cfg(feature = "cli")]
+    pub(crate) fn make_temporary(&mut self) {
+        self.groups.client.is_temporary = true;
     }
 
     /// Sets the options in `entries`, which all come from `source`. URLs are applied first, so that
@@ -638,6 +651,11 @@ impl Config {
         // These describe the main destination's servers.
         (spool.adoption_former_hosts, spool.adoption_insecure_cleartext) = (None, false);
         spool.order = self.groups.spool.order;
+        for spec in OPTIONS.iter().filter(|it| it.group == "Batch" || it.name == "time_zone") {
+            if let Some(value) = main.groups.given.get(spec.name) {
+                config.groups.given.get_or_insert(spec.name, value.clone());
+            }
+        }
         for (option, value) in self.overrides.iter().flatten() {
             config.assign(ConfigSource::Setter, option, value)?;
         }
@@ -675,9 +693,12 @@ impl Config {
         }
         all.insert(0, (additional::MAIN, None, client.clone()));
         let count = all.len();
+        let members = all.iter().flat_map(|(.., it)| it.spool.service.members.clone()).collect();
+        client.spool.service = Arc::new(Service { name: client.client.name.clone(), members });
         for (index, (name, level, mut settings)) in all.into_iter().enumerate() {
             let (name, main) = (name.to_owned(), client.client.name.clone());
             settings.role = Some(Role { client: main, name, index, count, level });
+            settings.spool.service = client.spool.service.clone();
             if index > 0 {
                 client.client.ignored_variables.append(&mut settings.client.ignored_variables);
                 // A call that formats its message must hide the arguments that any destination

@@ -4,6 +4,7 @@
 //! setters of all languages go through it. The structs' methods follow the table.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::batch::Codec;
@@ -22,6 +23,8 @@ use crate::config::error::{ConfigError, excerpt};
 use crate::config::headers::{self, HeaderTemplate, SecretSource, is_credential};
 use crate::config::option::{IsSet, OptionSpec, options};
 use crate::config::percent::decode;
+use crate::config::service::Service;
+use crate::config::stored_url::{self, Given};
 use crate::config::target::{Target, parse_proxy};
 use crate::config::value::{Accepts, ByName, Confidential, GIB, KIB, Kind, MIB, Value};
 use crate::local::line::{Layout, foreign_layout};
@@ -97,6 +100,8 @@ options! {
         is_close_deadline_set: IsSet = IsSet(false);
         /// Whether the client belongs to a `logdrive` subcommand.
         is_command: bool = false;
+        /// Whether a subcommand has opened the client only to deliver orphans or to run a check.
+        is_temporary: bool = false;
         /// Whether the language runtime raises and handles SIGSEGV in normal operation.
         is_sigsegv_routine: bool = false;
         /// Whether `record.truncate` applies to the records of adapters too.
@@ -295,6 +300,10 @@ options! {
         /// unencrypted.
         adoption_insecure_cleartext: bool =
             ("adoption.insecure_cleartext", "false", Accepts::of(Kind::Flag));
+    }
+    and {
+        /// All destinations of the client.
+        service: Arc<Service> = Arc::default();
     }
 
     /// The Kafka protocol, spoken to clusters and to our own receivers alike.
@@ -713,6 +722,7 @@ pub(super) struct Groups {
     pub(super) tls: TlsSettings,
     pub(super) sasl: SaslSettings,
     pub(super) on_event: Option<EventCallback>,
+    pub(super) given: Given,
 }
 
 impl Groups {
@@ -720,7 +730,13 @@ impl Groups {
     pub(super) fn set(&mut self, spec: &OptionSpec, text: &str) -> Result<(), ConfigError> {
         let entry = OPTIONS.iter().zip(ACCESSORS).find(|(it, _)| it.name == spec.name);
         let stored = entry.and_then(|(_, accessors)| (accessors.store)(self, text));
-        stored.ok_or_else(|| spec.invalid_value(text))
+        stored.ok_or_else(|| spec.invalid_value(text))?;
+        if text == spec.default {
+            self.given.remove(spec.name);
+        } else if stored_url::is_stored_as_given(spec) {
+            self.given.insert(spec.name, text.to_owned());
+        }
+        Ok(())
     }
 
     /// Returns the options that outputs look up by name, with their values.

@@ -8,26 +8,39 @@
 //! * `gaps` finds the records that are absent from what a search has read.
 //! * [`spool`] reports the backlog of a spool, and `rings` that of a dead process's arena.
 //!
-//! Nothing here modifies a file, and all input is untrusted.
+//! Nothing here modifies a file, and all input is untrusted. Clients use `spool` and `rings` too,
+//! to count the records that an earlier run has left.
 
+#[cfg(feature = "receiver")]
 pub mod account;
+#[cfg(feature = "receiver")]
 pub mod catalogue;
+#[cfg(feature = "receiver")]
 mod collisions;
+#[cfg(feature = "receiver")]
 mod damage;
+#[cfg(feature = "receiver")]
 pub(crate) mod duplicates;
+#[cfg(feature = "receiver")]
 pub(crate) mod gaps;
+#[cfg(feature = "receiver")]
 pub mod ranges;
+#[cfg(feature = "receiver")]
 pub mod records;
-#[cfg(feature = "cli")]
 pub(crate) mod rings;
+#[cfg(feature = "receiver")]
 pub(crate) mod scanner;
+#[cfg(feature = "receiver")]
 pub(crate) mod snapshot;
 pub mod source;
 pub mod spool;
+#[cfg(feature = "receiver")]
 pub mod survey;
+#[cfg(feature = "receiver")]
 pub(crate) mod timeline;
 
 /// File and directory names in a receiver's directory.
+#[cfg(feature = "receiver")]
 pub mod layout {
     pub use crate::primitives::names::{TOPIC_BYTES_MAX, is_topic as check_topic};
     pub use crate::segments::layout::{
@@ -37,11 +50,12 @@ pub mod layout {
 }
 
 /// Reads the batches of one segment file.
+#[cfg(feature = "receiver")]
 pub mod segment {
     pub use crate::segments::{BATCH_BYTES_MAX, Found, SegmentReader, StoredBatch};
 }
 
-#[cfg(test)]
+#[cfg(all(test, feature = "receiver"))]
 mod live_tests;
-#[cfg(test)]
+#[cfg(all(test, feature = "receiver"))]
 mod tests;

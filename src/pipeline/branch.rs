@@ -61,7 +61,7 @@ impl Prepared {
         pid: Option<u32>,
         add: &mut dyn FnMut(&Slot) -> Result<(), StartError>,
     ) -> Result<Self, StartError> {
-        let slot_dirs = SlotDirs::of(&settings);
+        let slot_dirs = SlotDirs::of(&settings).with_former_names();
         let counters = Arc::<Counters>::default();
         let was_vacant = slot_dirs.is_vacant(None);
         if !was_vacant {
@@ -88,7 +88,7 @@ impl Prepared {
         warnings: Arc<Warnings>,
     ) -> Branch {
         let Self { stores, shared, slot_dirs, was_vacant, encoder, new_encoder } = self;
-        let telemetry = Telemetry::new(&shared, arena, &stores.writer, warnings);
+        let telemetry = Telemetry::new(&shared, arena, &stores.writer, warnings.clone());
         let workers = Workers::new(&shared, *encoder, new_encoder, arena.bytes());
         let publisher = StatsPublisher::new(
             telemetry.clone(),
@@ -107,6 +107,7 @@ impl Prepared {
         }
         let (writer, sender, mut adoption) =
             stores.assemble(&shared, slot_dirs.clone(), Some(arena.clone()), RejectionMode::Split);
+        adoption.warn_through(warnings);
         if was_vacant {
             adoption.count_as_scanned();
         }

@@ -31,12 +31,12 @@ use crate::pipeline::flush::Flusher;
 pub(crate) use crate::pipeline::log_files::HeldLogFiles;
 use crate::pipeline::log_files::LogFiles;
 use crate::pipeline::losses::warnings::Warnings;
+use crate::pipeline::recovery::survey;
 use crate::pipeline::source::{RecordSource, Rings};
 use crate::pipeline::stop::{Stopping, StoppingDestination};
 use crate::pipeline::telemetry::Telemetry;
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::InstanceId;
-use crate::primitives::warning::WarningKind;
 use crate::ring::{Arena, Registry};
 use crate::sender::credentials::CredentialsError;
 use crate::slots::{SlotDirs, SlotError};
@@ -222,18 +222,13 @@ impl Pipeline {
     ) -> Result<Self, StartError> {
         // Records from other sources were not logged by this process.
         let pid = others.is_empty().then(std::process::id);
+        let of_earlier_runs = survey::new_warnings(&settings);
         let (mut prepared, arena, options) = prepare_branches(&settings, clock, pid)?;
         let (arena, main) = (Arc::new(arena), prepared[0].shared.clone());
         // All destinations share one event thread and one warning thread.
         prepared.iter_mut().for_each(|branch| branch.shared.notifier = main.notifier.clone());
         let warnings = Warnings::new(&settings.client, main.counters);
-        for name in SlotDirs::of(&main.settings).removed_destinations(&settings) {
-            let message = format!(
-                "a destination that is no longer configured may have undelivered records; restore \
-                 it, or run `logdrive drain DIR --to URL --name {name}`"
-            );
-            warnings.add(WarningKind::Undelivered, message);
-        }
+        warnings.extend(of_earlier_runs);
         let contexts = Vec::from_iter(prepared.iter().map(|it| it.shared.clone()));
         let log_files = LogFiles::open(&settings, &contexts);
         let paths = prepared.iter().map(|it| (it.shared.clone(), it.stores.slot.arena_path()));
@@ -287,7 +282,9 @@ impl Pipeline {
     /// It starts the threads of a destination that has orphans.
     pub(crate) fn request_recovery(&self) {
         for Branch { telemetry: Telemetry { shared, .. }, threads, .. } in &self.branches {
-            if threads.are_unstarted() && SlotDirs::of(&shared.settings).has_orphans() {
+            if threads.are_unstarted()
+                && SlotDirs::of(&shared.settings).with_former_names().has_orphans()
+            {
                 let _stay_stored = threads.start();
             }
             shared.mailbox.request_scan();

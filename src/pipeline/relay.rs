@@ -16,7 +16,7 @@ use std::time::Duration;
 use thiserror::Error;
 
 use crate::batch::{HEADER_BYTES, Header};
-use crate::config::{Adopter, Settings};
+use crate::config::Settings;
 use crate::coordination::flush_tracker::FlushTracker;
 use crate::coordination::mailbox::{Mailbox, SpoolHandle};
 use crate::coordination::topic_metadata::{self, ANY};
@@ -187,7 +187,7 @@ impl Relay {
         let spool_dir = settings.spool.dir.as_deref();
         let ring_dir = settings.ring.dir.as_deref().or(spool_dir);
         let slot_dirs = SlotDirs::new(ring_dir, spool_dir, &settings.client.name);
-        let slot_dirs = slot_dirs.of_adopter(Adopter::new(&settings));
+        let slot_dirs = slot_dirs.of_destination(&settings);
         let (stores, ()) = Stores::make(&slot_dirs, &settings, |_slot| Ok(()))?;
         let flush_tracker = FlushTracker::watched_by(Box::new(on_progress));
         let topic_metadata = prepare::topic_metadata(&settings);

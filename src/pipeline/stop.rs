@@ -171,6 +171,9 @@ impl StoppingDestination {
                 own.reader.resolved_watermark().doubtful,
             );
         }
+        if writer.is_some() {
+            own.slot.close_rings_on_drop();
+        }
         own.writer = writer;
         Some(own)
     }

@@ -327,6 +327,7 @@ fn maintain(
         batcher.move_to(moved);
     }
     publisher.maintain(|| batcher.unread());
+    adoption.maintain_pointer();
     adoption.step()
 }
 

@@ -14,7 +14,6 @@ pub(crate) mod loss;
 pub(crate) mod lost_total;
 pub(crate) mod names;
 pub(crate) mod own_thread;
-#[cfg(feature = "cli")]
 pub(crate) mod plural;
 pub(crate) mod refused;
 #[cfg(all(test, feature = "receiver"))]
@@ -22,6 +21,7 @@ pub(crate) mod refused;
 pub(crate) mod scale;
 #[cfg(feature = "cli")]
 pub(crate) mod service;
+pub(crate) mod shell;
 #[cfg(all(test, feature = "receiver"))]
 pub(crate) mod simulated;
 pub(crate) mod sort;

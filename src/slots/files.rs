@@ -81,6 +81,21 @@ pub(super) fn marked_client(folder: &Path) -> Option<String> {
     entries.find_map(|it| Some(it.file_name().to_str()?.strip_prefix(CLIENT_PREFIX)?.to_owned()))
 }
 
+/// Lists the names under `root` that may have slots of the client `service`: its own, and those of
+/// its present and former destinations.
+pub(super) fn names_of_service(root: &Path, service: &str) -> Vec<String> {
+    let entries = fs::read_dir(root).into_iter().flatten().flatten();
+    let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
+    let is_of_service = |name: &String| match name.strip_prefix(service) {
+        Some("") => true,
+        Some(rest) if rest.starts_with('-') => {
+            client_mark(&root.join(name).join(SLOTS_DIR), service).exists()
+        }
+        Some(_) | None => false,
+    };
+    names.filter(is_of_service).collect()
+}
+
 /// Returns whether `name` is that of a marker of the last scan for orphans, or of a client.
 pub(super) fn is_marker(name: &OsStr) -> bool {
     let has_prefix = |prefix: &&str| name.as_encoded_bytes().starts_with(prefix.as_bytes());
@@ -175,10 +190,11 @@ pub(crate) fn write_destination(
     fs::write(slot_dir.join(DESTINATION_FILE), destination.stored() + "\n")
 }
 
-/// Syncs the file in `slot_dir` that records the slot's destination, so that it survives a power
-/// failure.
+/// Syncs the files in `slot_dir` that record the slot's destination and how to reach it, so that
+/// they survive a power failure.
 pub(crate) fn sync_destination(slot_dir: &Path) -> io::Result<()> {
-    fs::File::open(slot_dir.join(DESTINATION_FILE))?.sync_all()
+    fs::File::open(slot_dir.join(DESTINATION_FILE))?.sync_all()?;
+    fs::File::open(slot_dir.join(SLOT_FILE))?.sync_all()
 }
 
 /// Returns the slot's destination, or `None` if the file is missing or corrupt.

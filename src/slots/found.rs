@@ -7,11 +7,13 @@ use std::{fs, io};
 use crate::config::Destination;
 use crate::primitives::ids::InstanceId;
 use crate::primitives::sort;
-use crate::slots::SlotDirs;
 use crate::slots::files::{
     ARENA_FILE, SLOT_FILE, SLOTS_DIR, SPOOL_DIR_FILE, UNREADABLE_ARENA_FILE, application_dir,
-    instances_in, marked_client, read_names,
+    instances_in, marked_client, names_of_service, read_names,
 };
+use crate::slots::notes::Notes;
+use crate::slots::{SlotDirs, loss_files};
+use crate::spool::ledger::LEDGER_FILE;
 use crate::sys::lock::SlotLock;
 use crate::sys::process;
 
@@ -51,32 +53,76 @@ pub(crate) struct FoundSlot {
     pub unreadable_arena_bytes: Option<u64>,
     /// Whether the owning process is running.
     pub owner: Owner,
+    pub notes: Notes,
 }
 
 impl FoundSlot {
+    /// Returns the `name` of the client that created the slot.
+    pub(crate) fn service(&self) -> &str {
+        self.client.as_ref().unwrap_or(&self.name)
+    }
+
+    /// Returns the directory that is `spool.dir` for this slot.
+    pub(crate) fn spool_root(&self) -> &Path {
+        root_of(&self.spool_dir)
+    }
+
+    /// Returns the directory that is `ring.dir` for this slot.
+    #[cfg(feature = "cli")]
+    pub(crate) fn ring_root(&self) -> &Path {
+        root_of(&self.ring_dir)
+    }
+
+    /// Returns when the slot was created, if that is known.
+    #[cfg(feature = "cli")]
+    pub(crate) fn created(&self) -> Option<std::time::SystemTime> {
+        // The lock file is never written.
+        let lock = self.spool_dir.join(crate::sys::lock::LOCK_FILE);
+        fs::metadata(lock).and_then(|lock| lock.modified()).ok()
+    }
+
+    /// Returns the path of the arena, if the owner is dead and has left one.
+    pub(crate) fn orphaned_arena(&self) -> Option<PathBuf> {
+        let is_left = self.owner == Owner::Dead && self.arena_bytes.is_some();
+        is_left.then(|| self.ring_dir.join(ARENA_FILE))
+    }
+
     /// Returns the number of records that wait in the rings and the flight recorder, if the owner
     /// is dead and has left a readable arena.
-    #[cfg(feature = "cli")]
     pub(crate) fn records_in_arena(&self) -> Option<u64> {
-        if self.owner != Owner::Dead {
-            return None;
-        }
-        crate::inspect::rings::waiting_records(&self.ring_dir.join(ARENA_FILE), self.instance)
+        crate::inspect::rings::waiting_records(&self.orphaned_arena()?, self.instance)
     }
+
+    /// Returns whether the arena is gone although its owner has not closed the client, as after a
+    /// reboot. Any records that were only there are lost.
+    pub(crate) fn has_lost_rings(&self) -> bool {
+        self.owner == Owner::Dead
+            && self.notes.has_open_rings
+            && self.arena_bytes.or(self.unreadable_arena_bytes).is_none()
+            // The spool is created after the arena.
+            && self.spool_dir.join(LEDGER_FILE).exists()
+    }
+
+    /// Returns whether the slot has loss reports that its destination has not received.
+    pub(crate) fn has_unreported_losses(&self) -> bool {
+        loss_files::exist(&self.spool_dir) || loss_files::exist(&self.ring_dir)
+    }
+}
+
+/// Which slots to list.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Owners {
+    Any,
+    /// This is much cheaper while many processes are running.
+    Dead,
 }
 
 /// Lists the slots under the spool root `root`, sorted by name and instance. Other entries are
 /// ignored. Fails if `root` cannot be listed.
 pub(crate) fn find(root: &Path) -> io::Result<Vec<FoundSlot>> {
-    let names = fs::read_dir(root)?.flatten().filter_map(|e| e.file_name().into_string().ok());
     let mut found = Vec::new();
-    // If `root` is really an application directory, `@slots` is not an application's name.
-    for name in names.filter(|name| name != SLOTS_DIR) {
-        for slot_dirs in slot_dirs_of(root, root, name).searched() {
-            found.extend(
-                slot_dirs.instances().into_iter().map(|instance| describe(&slot_dirs, instance)),
-            );
-        }
+    for name in names_in(root)? {
+        add_by_spools(&mut found, &dirs_of(root, &name), Owners::Any);
     }
     sort::by(&mut found, |a, b| (&a.name, a.instance).cmp(&(&b.name, b.instance)));
     Ok(found)
@@ -90,33 +136,71 @@ pub(crate) fn find(root: &Path) -> io::Result<Vec<FoundSlot>> {
 /// differs from our `/` if the owner runs in a container.
 pub(crate) fn find_by_rings(root: &Path, seen_as_root: &Path) -> io::Result<Vec<FoundSlot>> {
     let mut found = find(root)?;
-    for name in fs::read_dir(root)?.flatten().filter_map(|e| e.file_name().into_string().ok()) {
-        let here = slot_dirs_of(root, root, name.clone());
-        for instance in instances_in(&here.folder(root)) {
-            let spool_dir = read_names(&here.ring_dir(instance).join(SPOOL_DIR_FILE));
-            let Ok((spool_dir, _owner)) = spool_dir else { continue };
-            let inside = spool_dir.strip_prefix("/").unwrap_or(&spool_dir);
-            let spool_dir = seen_as_root.join(inside);
-            let Some(spool) = application_dir(&spool_dir).parent() else { continue };
-            if found.iter().all(|slot| slot.instance != instance) {
-                found.push(describe(&slot_dirs_of(root, spool, name.clone()), instance));
-            }
-        }
+    for name in names_in(root)? {
+        add_by_rings(&mut found, &dirs_of(root, &name), seen_as_root, Owners::Any);
     }
     Ok(found)
 }
 
-fn slot_dirs_of(ring: &Path, spool: &Path, name: String) -> SlotDirs {
-    let (ring, spool) = (ring.to_owned(), spool.to_owned());
-    SlotDirs {
-        ring,
-        spool,
-        name,
-        adopter: None,
-        is_current_layout: true,
-        client: None,
-        writer_settings: None,
+/// Lists the slots of all destinations of the client `service`, including former ones, whose spool
+/// or arena is under one of `roots`. Directories that cannot be listed are skipped.
+pub(crate) fn find_of_service(roots: &[PathBuf], service: &str, owners: Owners) -> Vec<FoundSlot> {
+    let mut all = Vec::new();
+    for root in roots {
+        all.extend(names_of_service(root, service).iter().map(|name| dirs_of(root, name)));
     }
+    let mut found = Vec::new();
+    for slot_dirs in &all {
+        add_by_spools(&mut found, slot_dirs, owners);
+    }
+    for slot_dirs in &all {
+        add_by_rings(&mut found, slot_dirs, Path::new("/"), owners);
+    }
+    found.retain(|slot| owners == Owners::Any || slot.owner == Owner::Dead);
+    found
+}
+
+fn names_in(root: &Path) -> io::Result<Vec<String>> {
+    let names = fs::read_dir(root)?.flatten().filter_map(|e| e.file_name().into_string().ok());
+    // If `root` is really an application directory, `@slots` is not an application's name.
+    Ok(names.filter(|name| name != SLOTS_DIR).collect())
+}
+
+fn dirs_of(root: &Path, name: &str) -> SlotDirs {
+    let mut slot_dirs = SlotDirs::new(Some(root), None, name);
+    // Messages show a directory as the user has spelled it.
+    (slot_dirs.ring, slot_dirs.spool) = (root.to_owned(), root.to_owned());
+    slot_dirs.client = marked_client(&slot_dirs.folder(root));
+    slot_dirs
+}
+
+fn add_by_spools(found: &mut Vec<FoundSlot>, slot_dirs: &SlotDirs, owners: Owners) {
+    for slot_dirs in slot_dirs.searched() {
+        let instances = match owners {
+            Owners::Any => slot_dirs.instances(),
+            Owners::Dead => slot_dirs.orphans(),
+        };
+        found.extend(instances.into_iter().map(|instance| describe(&slot_dirs, instance)));
+    }
+}
+
+fn add_by_rings(found: &mut Vec<FoundSlot>, here: &SlotDirs, seen_as_root: &Path, owners: Owners) {
+    for instance in instances_in(&here.folder(&here.ring)) {
+        let ring_dir = here.ring_dir(instance);
+        let Ok((spool_dir, _owner)) = read_names(&ring_dir.join(SPOOL_DIR_FILE)) else { continue };
+        let is_excluded = owners == Owners::Dead && SlotLock::probe(&ring_dir).unwrap_or(true);
+        if is_excluded || found.iter().any(|slot| slot.instance == instance) {
+            continue;
+        }
+        let inside = spool_dir.strip_prefix("/").unwrap_or(&spool_dir);
+        let mut slot_dirs = here.clone();
+        root_of(&seen_as_root.join(inside)).clone_into(&mut slot_dirs.spool);
+        found.push(describe(&slot_dirs, instance));
+    }
+}
+
+fn root_of(slot_dir: &Path) -> &Path {
+    application_dir(slot_dir).parent().unwrap_or(slot_dir)
 }
 
 /// Returns the spool root above `dir`, if `dir` is an application, `@slots` or slot directory.
@@ -147,7 +231,8 @@ fn describe(slot_dirs: &SlotDirs, instance: InstanceId) -> FoundSlot {
     };
     FoundSlot {
         name: slot_dirs.name.clone(),
-        client: spool_dir.parent().filter(|_| slot_dirs.is_current_layout).and_then(marked_client),
+        client: slot_dirs.client.clone().filter(|_| slot_dirs.is_current_layout),
+        notes: Notes::of_slot(&spool_dir, &ring_dir),
         instance,
         destination: slot_dirs.destination(instance),
         arena_bytes: bytes(ARENA_FILE),

@@ -24,14 +24,17 @@ mod found;
 pub(crate) mod gates;
 mod loss_files;
 mod notes;
+pub(crate) mod pointers;
 mod scan_throttle;
 mod slot;
 mod slot_dirs;
 mod sources;
 mod stats_file;
 
-pub(crate) use found::{FoundSlot, Owner, find, find_by_rings, root_above};
-pub(crate) use scan_throttle::ScanThrottle;
+pub(crate) use found::{
+    FoundSlot, Owner, Owners, find, find_by_rings, find_of_service, root_above,
+};
+pub(crate) use scan_throttle::{ScanThrottle, claim_warning};
 pub(crate) use slot::{Slot, is_made};
 pub(crate) use slot_dirs::{SlotDirs, check_chosen, count_beside, default_root};
 pub(crate) use sources::{SourcesDir, keep_positions};

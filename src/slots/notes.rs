@@ -1,35 +1,67 @@
 //! The lines that follow the path and the owner in a slot's `slot` and `spool` files.
 //!
-//! Version 0.1.0 ignores them. They are kept in these files so that opening a client creates no
-//! further file, and so that they stay with both the arena and the spool.
+//! Earlier versions ignore the lines that they do not know. They are kept in these files so that
+//! opening a client creates no further file, and so that they stay with both the arena and the
+//! spool.
 
 use std::fmt;
 use std::path::Path;
 
-use crate::slots::files::read_bounded;
+use crate::config::Destination;
+use crate::slots::files::{NO_OWNER, SLOT_FILE, SPOOL_DIR_FILE, read_bounded};
 
 const ADOPTED: &str = "adopted";
+const OPEN_RINGS: &str = "rings";
 const SETTINGS_PREFIX: &str = "settings ";
+const URL_PREFIX: &str = "url ";
+const BESIDE_PREFIX: &str = "beside ";
 /// The read limit. The settings come from a URL or options of at most 64 KiB, and are escaped.
 const BYTES_MAX: u64 = 512 << 10;
 
+/// What a slot says about the run that created it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Notes {
+pub(crate) struct Notes {
     /// Whether the process that created the slot has ended, so that any owner has adopted it.
     pub(super) is_adopted: bool,
+    /// Whether the rings may hold records that the spool lacks. That ends when the client closes,
+    /// or when recovery has read them.
+    pub(super) has_open_rings: bool,
     /// The settings with which that process encoded its records (see `config::writer_settings`).
-    pub(super) settings: Option<String>,
+    pub(crate) settings: Option<String>,
+    /// How to reach the slot's destination (see `config::StoredUrl`).
+    pub(crate) url: Option<String>,
+    /// The other destinations of the same client.
+    pub(crate) beside: Vec<Destination>,
 }
 
 impl Notes {
+    /// Reads the notes of the slot with these directories.
+    pub(super) fn of_slot(spool_dir: &Path, ring_dir: &Path) -> Self {
+        let notes = Self::read(&spool_dir.join(SLOT_FILE));
+        if notes.settings.is_some() || notes.url.is_some() {
+            return notes;
+        }
+        Self::read(&ring_dir.join(SPOOL_DIR_FILE))
+    }
+
     /// Reads the notes in the file at `path`. Unknown and incomplete lines are skipped.
     pub(super) fn read(path: &Path) -> Self {
         let text = read_bounded(path, BYTES_MAX).unwrap_or_default();
-        let lines = text.split_inclusive('\n').skip(2).filter_map(|it| it.strip_suffix('\n'));
-        let settings = lines.clone().find_map(|line| line.strip_prefix(SETTINGS_PREFIX));
+        let mut lines = text.split_inclusive('\n').filter_map(|it| it.strip_suffix('\n'));
+        let is_released = lines.nth(1) == Some(NO_OWNER);
+        let has = |wanted: &str| lines.clone().any(|line| line == wanted);
+        let values =
+            |prefix: &'static str| lines.clone().filter_map(move |it| it.strip_prefix(prefix));
+        let settings = values(SETTINGS_PREFIX).next().map(str::to_owned);
+        let url = values(URL_PREFIX).next().map(str::to_owned);
+        // Earlier versions have neither a URL nor a line for the rings.
+        let is_unclosed = settings.is_some() && url.is_none() && !has(ADOPTED) && !is_released;
         Self {
-            is_adopted: lines.clone().any(|line| line == ADOPTED),
-            settings: settings.map(str::to_owned),
+            is_adopted: has(ADOPTED),
+            has_open_rings: has(OPEN_RINGS) || is_unclosed,
+            beside: values(BESIDE_PREFIX).filter_map(Destination::parse).collect(),
+            settings,
+            url,
         }
     }
 }
@@ -39,9 +71,41 @@ impl fmt::Display for Notes {
         if self.is_adopted {
             writeln!(f, "{ADOPTED}")?;
         }
-        match &self.settings {
-            Some(settings) => writeln!(f, "{SETTINGS_PREFIX}{settings}"),
-            None => Ok(()),
+        if self.has_open_rings {
+            writeln!(f, "{OPEN_RINGS}")?;
         }
+        if let Some(settings) = &self.settings {
+            writeln!(f, "{SETTINGS_PREFIX}{settings}")?;
+        }
+        if let Some(url) = &self.url {
+            writeln!(f, "{URL_PREFIX}{url}")?;
+        }
+        self.beside.iter().try_for_each(|other| writeln!(f, "{BESIDE_PREFIX}{}", other.stored()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn read(owner: &str, lines: &str) -> Notes {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, format!("/rings\n{owner}\n{lines}")).unwrap();
+        Notes::read(file.path())
+    }
+
+    #[test]
+    fn golden_lines_are_read_and_written() {
+        let lines = "adopted\nrings\nsettings format=text\nurl kafka://a:1/t\n\
+            beside receivers://srv=file:///a.log\nbeside kafka://b:1\n";
+        assert_eq!(read("1 2 3 4", &format!("later\n{lines}url torn")).to_string(), lines);
+    }
+
+    #[test]
+    fn an_earlier_version_has_open_rings_until_it_closes_or_is_adopted() {
+        assert!(read("1 2 3 4", "settings format=text\n").has_open_rings);
+        assert!(!read(NO_OWNER, "settings format=text\n").has_open_rings);
+        assert!(!read("1 2 3 4", "adopted\nsettings format=text\n").has_open_rings);
+        assert!(!read("1 2 3 4", "settings format=text\nurl stdout://\n").has_open_rings);
     }
 }

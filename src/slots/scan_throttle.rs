@@ -6,11 +6,11 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use crate::primitives::checksum;
-use crate::slots::SlotDirs;
 use crate::slots::files::SCAN_MARK_PREFIX;
+use crate::slots::{FoundSlot, SlotDirs};
 
 /// Decides whether this process performs its next periodic scan for orphaned spools, or skips it
 /// because another process has just scanned.
@@ -55,9 +55,35 @@ impl ScanThrottle {
     }
 }
 
+/// Returns whether this process is the one that issues a warning of some `kind` about the orphan
+/// `slot` and others of its destination, because none has made this claim within `interval`.
+pub(crate) fn claim_warning(slot: &FoundSlot, kind: &str, interval: Duration) -> bool {
+    let destination = slot.destination.as_ref().map(ToString::to_string).unwrap_or_default();
+    let key = checksum::crc32c(destination.as_bytes());
+    let mark = slot.spool_dir.with_file_name(format!("{SCAN_MARK_PREFIX}{kind}-{key:08x}"));
+    let age = fs::metadata(&mark).and_then(|mark| mark.modified()).ok();
+    if age.and_then(|at| at.elapsed().ok()).is_some_and(|age| age < interval) {
+        return false;
+    }
+    let _others_warn_too = fs::write(&mark, "warned\n");
+    true
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn one_process_warns_in_each_interval() {
+        let dir = tempfile::tempdir().unwrap();
+        let slot = SlotDirs::new(Some(dir.path()), None, "test").create().unwrap();
+        let found = crate::slots::find(dir.path()).unwrap().remove(0);
+        let claim = |kind, hours| claim_warning(&found, kind, Duration::from_hours(hours));
+        let claims = [claim("a", 1), claim("a", 1), claim("b", 1), claim("a", 0)];
+        assert_eq!(claims, [true, false, true, true]);
+        slot.remove().unwrap();
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 0, "the markers go with the slots");
+    }
 
     /// Each round simulates one interval, in which the processes check one after the other.
     #[test]

@@ -171,6 +171,19 @@ impl Slot {
         fs::rename(self.arena_path(), to.arena_path())
     }
 
+    /// Notes that the spool has all records of the rings, so that nothing is lost with the arena.
+    pub(crate) fn close_rings(&mut self) {
+        if std::mem::take(&mut self.notes.has_open_rings) {
+            // A failure can only cause a needless warning, and dropping the slot tries again.
+            let _kept = write_slot_file(&self.spool_dir, &self.ring_dir, &self.owner, &self.notes);
+        }
+    }
+
+    /// Like [`Slot::close_rings`], but writes nothing if the slot is about to be removed.
+    pub(crate) fn close_rings_on_drop(&mut self) {
+        self.notes.has_open_rings = false;
+    }
+
     /// Removes the arena's file. All of its records must be in the spool or accounted for.
     pub(crate) fn remove_arena(&self) -> io::Result<()> {
         remove_if_exists(&self.arena_path())

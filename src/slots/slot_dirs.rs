@@ -10,15 +10,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
-use crate::config::{Adopter, Destination, Settings, writer_settings};
+use crate::config::{Adopter, Destination, Left, Member, Service, Settings, writer_settings};
 use crate::primitives::ids::InstanceId;
 use crate::primitives::sort;
 use crate::slots::cleanup::{remove_emptied, remove_unused};
 use crate::slots::control::CONTROL_FILE;
 use crate::slots::files::{
     ARENA_FILE, DAMAGED_ARENA_FILE, DESTINATION_FILE, NO_OWNER, POSITIONS_FILE, SLOT_FILE,
-    SLOTS_DIR, SPOOL_DIR_FILE, UNREADABLE_ARENA_FILE, application_dir, client_mark,
-    holds_slot_files, instances_in, is_empty_but_for_the_lock, is_marker, read_destination,
+    SLOTS_DIR, SPOOL_DIR_FILE, UNREADABLE_ARENA_FILE, application_dir, holds_slot_files,
+    instances_in, is_empty_but_for_the_lock, is_marker, names_of_service, read_destination,
     read_names, sync_destination, write_slot_file,
 };
 use crate::slots::notes::Notes;
@@ -67,8 +67,14 @@ pub(crate) struct SlotDirs {
     pub(super) is_current_layout: bool,
     /// The client's name, if these directories belong to one of several destinations.
     pub(super) client: Option<String>,
-    /// The settings that new slots record for their records. `None` if this client encodes none.
-    pub(super) writer_settings: Option<String>,
+    /// What new slots record.
+    pub(super) notes: Notes,
+    /// All destinations of the client. `None` if it adopts only slots of its own name.
+    service: Option<Arc<Service>>,
+    /// The name of the client's destination that searches these directories, if it is not `name`.
+    follower: Option<String>,
+    /// The client's other names that have slots for this destination's server.
+    former_names: Vec<String>,
 }
 
 impl SlotDirs {
@@ -87,7 +93,10 @@ impl SlotDirs {
             adopter: None,
             is_current_layout: true,
             client: None,
-            writer_settings: None,
+            notes: Notes::default(),
+            service: None,
+            follower: None,
+            former_names: Vec::new(),
         }
     }
 
@@ -96,8 +105,58 @@ impl SlotDirs {
         let (ring, spool) = (&settings.ring, &settings.spool);
         let slot_dirs = Self::new(ring.dir.as_deref(), spool.dir.as_deref(), &settings.client.name);
         let client = settings.role.as_ref().map(|role| role.client.clone());
-        let writer_settings = Some(writer_settings::encode(settings));
-        Self { client, writer_settings, ..slot_dirs }.of_adopter(Adopter::new(settings))
+        let service = (!settings.client.is_temporary).then(|| settings.spool.service.clone());
+        let mut slot_dirs = Self { client, service, ..slot_dirs }.of_destination(settings);
+        slot_dirs.notes.settings = Some(writer_settings::encode(settings));
+        slot_dirs.notes.has_open_rings = true;
+        slot_dirs
+    }
+
+    /// Associates these directories with the destination in `settings`. New slots record how to
+    /// reach it.
+    pub(crate) fn of_destination(mut self, settings: &Settings) -> Self {
+        for member in &settings.spool.service.members {
+            if member.name == settings.client.name {
+                self.notes.url = Some(member.url.to_string());
+            } else {
+                self.notes.beside.push(member.adopter.destination().clone());
+            }
+        }
+        self.of_adopter(Adopter::new(settings))
+    }
+
+    /// Also searches the client's other names under which this destination's server had slots,
+    /// before it moved here. Their processes may still be running.
+    pub(crate) fn with_former_names(mut self) -> Self {
+        let Some(service) = self.service.clone() else { return self };
+        let mut names = names_of_service(&self.spool, &service.name);
+        if self.ring != self.spool {
+            names.extend(names_of_service(&self.ring, &service.name));
+        }
+        for name in names {
+            let has_ours = |there: &Self| {
+                instances_in(&there.folder(&there.spool)).into_iter().any(|it| there.is_ours(it))
+            };
+            if name != self.name
+                && !self.former_names.contains(&name)
+                && self.under(&name).searched().iter().step_by(2).any(has_ours)
+            {
+                self.former_names.push(name);
+            }
+        }
+        self
+    }
+
+    /// Returns the directories of another `name` of the client, as this destination searches them.
+    fn under(&self, name: &str) -> Self {
+        let service = self.service.as_ref().map(|service| service.name.clone());
+        Self {
+            name: name.to_owned(),
+            client: service.filter(|service| service != name),
+            follower: Some(self.name.clone()),
+            former_names: Vec::new(),
+            ..self.clone()
+        }
     }
 
     /// Associates these directories with a client's destination, which `adopter` describes. New
@@ -111,8 +170,17 @@ impl SlotDirs {
     /// If `spool.dir` is set, the root directory for arenas (`ring.dir`) is searched too. It holds
     /// the spools of processes that ran without `spool.dir` or found the disk full. Each location
     /// appears twice: with the current directory layout, and then with that of logdrive's first
-    /// release.
+    /// release. The locations of each [former name](Self::with_former_names) follow in that order.
     pub(crate) fn searched(&self) -> Vec<SlotDirs> {
+        let mut all = self.searched_by_name();
+        for name in &self.former_names {
+            all.extend(self.under(name).searched_by_name());
+        }
+        all
+    }
+
+    /// Returns the [searched](Self::searched) locations of this name alone.
+    pub(crate) fn searched_by_name(&self) -> Vec<SlotDirs> {
         let beside_rings = SlotDirs { spool: self.ring.clone(), ..self.clone() };
         let others = (self.ring != self.spool).then_some(beside_rings);
         let all = std::iter::once(self.clone()).chain(others);
@@ -161,8 +229,8 @@ impl SlotDirs {
     /// under the same root directory, so that the file can be moved with a rename.
     pub(crate) fn create_beside_rings_of(&self, other: &Slot) -> Result<Slot, SlotError> {
         let ring = application_dir(&other.ring_dir).parent().unwrap_or(&self.ring);
-        let writer_settings = other.notes.settings.clone();
-        let slot_dirs = SlotDirs { ring: ring.to_owned(), writer_settings, ..self.clone() };
+        let notes = Notes { is_adopted: false, ..other.notes.clone() };
+        let slot_dirs = SlotDirs { ring: ring.to_owned(), notes, ..self.clone() };
         match &other.destination {
             Some(destination) => slot_dirs.create_for(Some(destination)),
             None => slot_dirs.create(),
@@ -180,7 +248,7 @@ impl SlotDirs {
             ring_dir: self.ring_dir(instance),
             spool_dir: self.spool_dir(instance),
             owner: process::token(),
-            notes: Notes { is_adopted: false, settings: self.writer_settings.clone() },
+            notes: self.notes.clone(),
             ring_lock: None,
             spool_locks: Vec::new(),
         };
@@ -209,10 +277,7 @@ impl SlotDirs {
             true => Some(SlotLock::acquire(&ring_dir).ok()??),
             false => None,
         };
-        let mut notes = Notes::read(&spool_dir.join(SLOT_FILE));
-        if notes.settings.is_none() {
-            notes = Notes::read(&ring_dir.join(SPOOL_DIR_FILE));
-        }
+        let mut notes = Notes::of_slot(&spool_dir, &ring_dir);
         notes.is_adopted = true;
         write_slot_file(&spool_dir, &ring_dir, &own, &notes).ok()?;
         let destination = self.destination(instance);
@@ -259,7 +324,9 @@ impl SlotDirs {
                 false => name == STATS_DIR || name == CONTROL_FILE,
             })
         };
-        is_vacant(&self.spool) && (self.ring == self.spool || is_vacant(&self.ring))
+        self.former_names.is_empty()
+            && is_vacant(&self.spool)
+            && (self.ring == self.spool || is_vacant(&self.ring))
     }
 
     /// Lists all slots of the application, including those of running processes.
@@ -267,12 +334,34 @@ impl SlotDirs {
         self.instances_where(|_any| true)
     }
 
-    /// Lists the application's orphans. Locks are checked first, since that rules out most slots.
+    /// Lists the application's orphans, except those that are the concern of another of its
+    /// destinations. Locks are checked first, since that rules out most slots.
     pub(crate) fn orphans(&self) -> Vec<InstanceId> {
         let is_free = |dir: &Path| !SlotLock::probe(dir).unwrap_or(false);
         let mut instances = self.instances_where(is_free);
-        instances.retain(|instance| self.may_be_adopted(*instance));
+        instances.retain(|instance| self.may_be_adopted(*instance) && self.concerns(*instance));
         instances
+    }
+
+    /// Returns whether this destination must either adopt or report the slot.
+    fn concerns(&self, instance: InstanceId) -> bool {
+        let has_siblings = self.service.as_ref().is_some_and(|it| it.members.len() > 1);
+        match self.follower {
+            Some(_) => self.is_ours(instance),
+            None => !has_siblings || self.heir(instance).is_none_or(|heir| heir.name == self.name),
+        }
+    }
+
+    /// Returns the destination of the client that adopts the slot.
+    fn heir(&self, instance: InstanceId) -> Option<&Member> {
+        let (service, destination) = (self.service.as_ref()?, self.destination(instance)?);
+        let left = Left { name: &self.name, destination: &destination, beside: &[] };
+        // The notes can only rule out an heir of another name, so they are rarely needed.
+        if service.member(&self.name).is_some_and(|it| it.adopter.takes(&destination)) {
+            return service.heir(left);
+        }
+        let notes = Notes::of_slot(&self.spool_dir(instance), &self.ring_dir(instance));
+        service.heir(Left { beside: &notes.beside, ..left })
     }
 
     /// Returns whether there is an orphan that this client may adopt, in any of the directories
@@ -285,37 +374,6 @@ impl SlotDirs {
             listed.any(|instance| slot_dirs.is_unlocked_slot(instance) && is_ours(instance))
                 || slot_dirs.lost_rings().into_iter().any(is_ours)
         })
-    }
-
-    /// Finds destinations that were removed from the configuration while they still had orphaned
-    /// spools. Returns the names of their directories, `<client name>-<destination name>`. `client`
-    /// is the current configuration.
-    pub(crate) fn removed_destinations(&self, client: &Settings) -> Vec<String> {
-        let (prefix, mut removed) = (format!("{}-", self.name), Vec::new());
-        let is_orphan = |dir: &Path| {
-            let names = read_names(&dir.join(SLOT_FILE));
-            let names = names.or_else(|_| read_names(&dir.join(SPOOL_DIR_FILE)));
-            names.is_ok_and(|(_, owner)| !process::runs(&owner))
-                && !SlotLock::probe(dir).unwrap_or(true)
-        };
-        for root in [&self.ring].into_iter().chain((self.spool != self.ring).then_some(&self.spool))
-        {
-            for entry in fs::read_dir(root).into_iter().flatten().flatten() {
-                let (name, folder) = (entry.file_name(), entry.path().join(SLOTS_DIR));
-                let name = name.to_string_lossy().into_owned();
-                if name.starts_with(&prefix)
-                    && !removed.contains(&name)
-                    && client.destinations.iter().all(|it| it.client.name != name)
-                    && client_mark(&folder, &self.name).exists()
-                    && instances_in(&folder)
-                        .iter()
-                        .any(|it| is_orphan(&folder.join(it.to_string())))
-                {
-                    removed.push(name);
-                }
-            }
-        }
-        removed
     }
 
     /// Returns whether the slot of `instance` has an arena file under `self.ring`, this client's
@@ -357,7 +415,9 @@ impl SlotDirs {
     fn is_reclaimable(&self, instance: InstanceId) -> bool {
         let is_of_our_url = || {
             let both = self.adopter.as_ref().zip(self.destination(instance));
-            both.is_none_or(|(adopter, left)| adopter.takes(&left) || adopter.shares_url(&left))
+            both.is_none_or(|(adopter, left)| {
+                adopter.takes(&left) || adopter.destination().shares_url(&left)
+            })
         };
         self.is_unlocked_slot(instance) && self.may_be_adopted(instance) && is_of_our_url()
     }
@@ -388,7 +448,7 @@ impl SlotDirs {
     /// The directory of each such arena is turned into a complete slot, which keeps its spool next
     /// to the arena. The original spool location is not used, because its disk may be full.
     pub(crate) fn make_slots_of_lost_rings(&self) {
-        for slot_dirs in [self.clone(), self.of_first_release()] {
+        for slot_dirs in self.searched() {
             for instance in slot_dirs.lost_rings() {
                 // The next scan retries after a failure.
                 let _kept = slot_dirs.make_slot_of_rings(instance);
@@ -503,8 +563,11 @@ impl SlotDirs {
     }
 
     /// Returns whether this client may deliver the slot's records. It may if their destination is
-    /// unknown.
+    /// unknown, and the slot has its name.
     pub(crate) fn is_ours(&self, instance: InstanceId) -> bool {
+        if let Some(follower) = &self.follower {
+            return self.heir(instance).is_some_and(|heir| heir.name == *follower);
+        }
         let Some(adopter) = &self.adopter else { return true };
         self.destination(instance).is_none_or(|destination| adopter.takes(&destination))
     }

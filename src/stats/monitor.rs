@@ -112,11 +112,7 @@ impl Monitor {
                 true => "; those that are only in memory are lost",
                 false => "",
             };
-            let message = format!(
-                "left {} in the spool: {cause}{lost}; start a process with the same name, or run \
-                 `logdrive drain`",
-                records(stored)
-            );
+            let message = format!("left {} in the spool: {cause}{lost}", records(stored));
             warn(WarningKind::Undelivered, stored, message);
         }
         warnings

@@ -7,8 +7,6 @@ use crate::stats::blocked::BlockedQueue;
 /// The category of a [`Problem`], most serious first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum ProblemKind {
-    /// The process left a spool behind. Only other processes can see this.
-    Exited,
     /// The process no longer updates its statistics. Only other processes can see this.
     Silent,
     /// No server is reachable.
@@ -31,11 +29,13 @@ pub(crate) enum ProblemKind {
     Degraded,
     /// A crash or restart would lose records.
     Unsafe,
+    /// The process left records behind. Only other processes can see this. It comes last because
+    /// those records can wait, unlike the problems of a running process.
+    Exited,
 }
 
 impl ProblemKind {
     pub(crate) const ALL: [Self; 12] = [
-        Self::Exited,
         Self::Silent,
         Self::Offline,
         Self::Full,
@@ -47,6 +47,7 @@ impl ProblemKind {
         Self::Source,
         Self::Degraded,
         Self::Unsafe,
+        Self::Exited,
     ];
 
     /// The stable name in statistics files, JSON output and metrics.

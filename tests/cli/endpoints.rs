@@ -20,7 +20,7 @@ fn open(url: &str) -> Client {
     Client::start(&Config::from_url(url).unwrap()).unwrap()
 }
 
-fn with_status(status: u16) -> (Endpoint, Arc<AtomicU16>) {
+pub(crate) fn with_status(status: u16) -> (Endpoint, Arc<AtomicU16>) {
     let status = Arc::new(AtomicU16::new(status));
     let current = status.clone();
     (Endpoint::start(move |_| (current.load(Ordering::SeqCst), String::new())), status)

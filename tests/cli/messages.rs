@@ -127,6 +127,6 @@ fn usage_errors_suggest_the_fix() {
 #[test]
 fn man_pages_show_values_and_verbatim_examples() {
     let page = logdrive(&["man", "drain"]);
-    assert_prints(&page, 0, ".nf\nlogdrive drain [OPTIONS] \\-\\-to <URL> <DIR>\n");
+    assert_prints(&page, 0, ".nf\nlogdrive drain [OPTIONS] [DIR]\n");
     assert_prints(&page, 0, ".SH EXAMPLES\n.nf\nlogdrive drain ");
 }

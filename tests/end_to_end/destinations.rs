@@ -126,7 +126,7 @@ fn the_spool_of_a_removed_destination_is_reported_and_drained_only_by_name() {
     let (client, warnings) = open_with_warnings(&url(&env, ""));
     client.close(TIMEOUT).unwrap();
     let warning = warnings.try_recv().unwrap();
-    assert!(warning.message.ends_with("--name shop-audit`"), "{warning}");
+    assert!(warning.message.contains(" --name shop-audit --from "), "{warning}");
     let (dirs, to) = ([env.ring_dir()], file(&env, "drained"));
     let rings = format!("ring.dir={}", env.memory_file("other").display());
     assert_eq!(test_env::run("drain", &dirs, &["--to", &to, "--set", &rings]).0, Some(1));

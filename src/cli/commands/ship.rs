@@ -17,7 +17,9 @@ use crate::cli::delivery::Delivery;
 use crate::cli::input::{Chunk, Counted, Input};
 use crate::cli::target::Target;
 use crate::cli::{Outcome, delivery, input, target};
+use crate::pipeline::recovery::survey;
 use crate::primitives::stdio;
+use crate::record::line;
 
 /// How long to wait for input before checking for a stop signal.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -69,6 +71,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     config.make_stream_private();
     // Open the files before starting the client. It is a usage error if none can be opened.
     let mut opened = Opened::of(&arguments.files)?;
+    for warning in survey::warnings(&config.settings()?) {
+        stdio::remark(format_args!("logdrive: {}", line::plain(warning.message.as_bytes())));
+    }
     let client = Client::start(&config)?;
     if !client.is_enabled(Severity::Info) {
         return Err(

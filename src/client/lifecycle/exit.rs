@@ -51,9 +51,9 @@ const REPEATS_MAX: u32 = 4;
 /// The time that a flushed pipeline gets to stop.
 const STOP_TIMEOUT: Duration = Duration::from_secs(1);
 const LATE_RECORDS_WARNING: &str = "logdrive: records that were logged during exit may remain in \
-    the spool; start a process with the same name, or run `logdrive drain`\n";
+    the spool; `logdrive spool` shows them, and how to deliver them\n";
 const STUCK_WARNING: &str = "logdrive: records may remain in the spool, because the exit could not \
-    wait for them; start a process with the same name, or run `logdrive drain`\n";
+    wait for them; `logdrive spool` shows them, and how to deliver them\n";
 
 static STATE: PerProcess<State> = PerProcess::new();
 /// Whether the exit handler is registered. This is not a `Once`, because a child that was forked

@@ -23,6 +23,7 @@ use crate::client::lifecycle::{control_watch, exit};
 use crate::config::Settings;
 use crate::pipeline;
 use crate::pipeline::flush::Occasion;
+use crate::pipeline::recovery::survey;
 use crate::pipeline::source::RecordSource;
 use crate::pipeline::{HeldLogFiles, Pipeline, StartError};
 use crate::primitives::clock::Clock;
@@ -337,13 +338,17 @@ impl ForkChain {
     }
 
     /// Starts a pipeline if the process that opened the client has none, but other processes have
-    /// left records. A server that only forks workers is the last one who can deliver them.
+    /// left records. A server that only forks workers is the last one who can deliver them, or warn
+    /// that nobody will.
     pub(super) fn start_for_orphans(&self) {
-        let has_orphans = |settings: &Arc<Settings>| SlotDirs::of(settings).has_orphans();
+        let has_orphans =
+            |settings: &Arc<Settings>| SlotDirs::of(settings).with_former_names().has_orphans();
+        let must_warn =
+            || self.settings.client.warnings && !survey::warnings(&self.settings).is_empty();
         if self.opener == fork::generation()
             && !self.is_closed()
             && self.process().is_none()
-            && self.settings.each_destination().iter().any(has_orphans)
+            && (self.settings.each_destination().iter().any(has_orphans) || must_warn())
         {
             let _stay_stored = self.start_now();
         }
@@ -353,7 +358,8 @@ impl ForkChain {
     /// program that crashes at each start would never live long enough for that.
     pub(crate) fn recover_last_lines(&self) {
         let has_orphans = |settings: &Arc<Settings>| {
-            settings.local.place.is_some() && SlotDirs::of(settings).has_orphans()
+            settings.local.place.is_some()
+                && SlotDirs::of(settings).with_former_names().has_orphans()
         };
         if self.process().is_none() && self.settings.each_destination().iter().any(has_orphans) {
             let _stay_stored = self.start_now();

@@ -16,6 +16,7 @@ use crate::inspect::source;
 use crate::inspect::source::SourceError;
 use crate::inspect::spool::segment::{Contents, Stored};
 use crate::primitives::ids::InstanceId;
+use crate::primitives::sort;
 use crate::spool;
 use crate::spool::ledger;
 use crate::spool::send_log::{SavedBatch, SendLog};
@@ -75,6 +76,80 @@ pub struct Bound {
 /// When the directory cannot be listed. Errors in single files are returned in
 /// [`SpoolView::problems`].
 pub fn read(dir: &Path, instance: InstanceId) -> Result<SpoolView, SourceError> {
+    let mut reader = Reader::new(dir, instance);
+    for path in segment_paths(dir)? {
+        reader.add(path, instance, &mut |_| {});
+    }
+    let quarantine = fs::read_dir(dir.join(spool::QUARANTINE_DIR));
+    reader.view.quarantined = quarantine.map_or(0, |entries| entries.count() as u64);
+    reader.view.bound = reader.bound.into_values().collect();
+    Ok(reader.view)
+}
+
+/// The number of pending records in a spool, or in its oldest segments.
+pub(crate) struct Count {
+    pub(crate) records: u64,
+    /// Whether the spool has no others.
+    pub(crate) is_exact: bool,
+}
+
+/// Counts the pending records of `instance` in `dir`. It reads no further segment once it has used
+/// up `budget_bytes`.
+pub(crate) fn count(dir: &Path, instance: InstanceId, budget_bytes: &mut u64) -> Count {
+    let mut reader = Reader::new(dir, instance);
+    let mut paths = segment_paths(dir).unwrap_or_default().into_iter();
+    while reader.view.segment_bytes < *budget_bytes
+        && let Some(path) = paths.next()
+    {
+        reader.add(path, instance, &mut |_| {});
+    }
+    *budget_bytes = budget_bytes.saturating_sub(reader.view.segment_bytes);
+    let is_exact = paths.len() == 0 && reader.view.problems.is_empty();
+    Count { records: reader.view.records, is_exact }
+}
+
+/// A batch with records that are neither delivered nor counted as lost.
+#[cfg(feature = "cli")]
+pub(crate) struct PendingBatch<'a> {
+    pub(crate) topic: &'a str,
+    /// The Kafka batch header.
+    pub(crate) header: &'a [u8],
+    /// The records, which may be compressed.
+    pub(crate) body: &'a [u8],
+    /// The number of the batch's first record in its spool.
+    pub(crate) first_record: u64,
+    /// The numbers of the pending records, in ascending order.
+    pub(crate) pending: &'a [std::ops::Range<u64>],
+}
+
+/// Calls `visit` with each pending batch of `instance` in `dir`, oldest first, until that returns
+/// an error. Returns whether the whole spool was readable. One that is gone is empty.
+#[cfg(feature = "cli")]
+pub(crate) fn for_each_batch<E>(
+    dir: &Path,
+    instance: InstanceId,
+    visit: &mut dyn FnMut(&PendingBatch<'_>) -> Result<(), E>,
+) -> Result<bool, E> {
+    let Ok(paths) = segment_paths(dir) else { return Ok(!dir.exists()) };
+    let mut reader = Reader::new(dir, instance);
+    for path in paths {
+        let mut visited = Ok(());
+        reader.add(path, instance, &mut |stored| {
+            let Stored { topic, batch_header: header, body, outcomes, .. } = stored;
+            let pending = Vec::from_iter(outcomes.unresolved(&outcomes.records()));
+            let first_record = stored.header.first_record;
+            if visited.is_ok() {
+                visited =
+                    visit(&PendingBatch { topic, header, body, first_record, pending: &pending });
+            }
+        });
+        visited?;
+    }
+    Ok(reader.view.problems.is_empty())
+}
+
+/// Lists the segment files in `dir`, oldest first.
+fn segment_paths(dir: &Path) -> Result<Vec<PathBuf>, SourceError> {
     let mut paths = Vec::new();
     for entry in fs::read_dir(dir).map_err(source::error_at(dir))? {
         let path = entry.map_err(source::error_at(dir))?.path();
@@ -82,22 +157,8 @@ pub fn read(dir: &Path, instance: InstanceId) -> Result<SpoolView, SourceError> 
             paths.push(path);
         }
     }
-    paths.sort();
-    let mut reader = Reader::default();
-    let path = dir.join(ledger::LEDGER_FILE);
-    match reader.read_ledger(&path, instance) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            reader.view.problems.push((path, segment::Problem::Io(error).to_string()));
-        }
-        _read_or_absent => {}
-    }
-    for path in paths {
-        reader.add(path, instance);
-    }
-    let quarantine = fs::read_dir(dir.join(spool::QUARANTINE_DIR));
-    reader.view.quarantined = quarantine.map_or(0, |entries| entries.count() as u64);
-    reader.view.bound = reader.bound.into_values().collect();
-    Ok(reader.view)
+    sort::ascending(&mut paths);
+    Ok(paths)
 }
 
 #[derive(Default)]
@@ -116,6 +177,18 @@ struct Reader {
 }
 
 impl Reader {
+    fn new(dir: &Path, instance: InstanceId) -> Self {
+        let mut reader = Self::default();
+        let path = dir.join(ledger::LEDGER_FILE);
+        match reader.read_ledger(&path, instance) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                reader.view.problems.push((path, segment::Problem::Io(error).to_string()));
+            }
+            _read_or_absent => {}
+        }
+        reader
+    }
+
     fn read_ledger(&mut self, path: &Path, instance: InstanceId) -> io::Result<()> {
         let file = file::open_private(path, fs::OpenOptions::new().read(true))?;
         if let Some((_, ledger)) = ledger::read(&file)?.filter(|it| it.1.instance == instance) {
@@ -126,21 +199,27 @@ impl Reader {
         Ok(())
     }
 
-    fn add(&mut self, path: PathBuf, instance: InstanceId) {
+    /// Adds the segment at `path` to the view, and calls `visit` with its pending batches.
+    fn add(&mut self, path: PathBuf, instance: InstanceId, visit: &mut dyn FnMut(&Stored<'_>)) {
         let mut scratch = std::mem::take(&mut self.scratch);
         match segment::read(&path, instance, &mut scratch) {
             Ok(None) => {}
             Ok(Some(contents)) => {
                 self.view.segments += 1;
                 self.view.segment_bytes += contents.file_bytes();
-                self.add_contents(&path, &contents);
+                self.add_contents(&path, &contents, visit);
             }
             Err(problem) => self.view.problems.push((path, problem.to_string())),
         }
         self.scratch = scratch;
     }
 
-    fn add_contents(&mut self, path: &Path, contents: &Contents<'_>) {
+    fn add_contents(
+        &mut self,
+        path: &Path,
+        contents: &Contents<'_>,
+        visit: &mut dyn FnMut(&Stored<'_>),
+    ) {
         let segments = contents.segments();
         if *segments.start() <= self.obsolete_through {
             return;
@@ -148,7 +227,10 @@ impl Reader {
         if segments.end() > segments.start() {
             self.obsolete_through = *segments.end();
         }
-        let damaged = contents.visit(|stored| self.add_batch(&stored));
+        let damaged = contents.visit(|stored| {
+            self.add_batch(&stored);
+            visit(&stored);
+        });
         if damaged > 0 {
             let problem = format!("{damaged} bytes among its batches are unreadable");
             self.view.problems.push((path.to_owned(), problem));

@@ -55,6 +55,8 @@ pub(crate) struct Stored<'a> {
     pub topic: &'a str,
     /// The Kafka batch header, as the batcher wrote it to the spool.
     pub batch_header: &'a [u8],
+    /// The batch's records, which may be compressed.
+    pub body: &'a [u8],
     /// The producer ID and sequence most recently saved in the frame.
     pub send_state: Option<SendState>,
     /// The state of each record. At least one is unresolved.
@@ -186,6 +188,7 @@ impl<'a> Contents<'a> {
             header,
             topic: std::str::from_utf8(&frame[FRAME_TOPIC..batch_header]).ok()?,
             batch_header: &frame[batch_header..batch_header + BATCH_HEADER_BYTES],
+            body: frame.get(header.body_start()..header.body_end())?,
             send_state,
             outcomes: Some(outcomes).filter(|it| it.unresolved_count() > 0)?,
         })

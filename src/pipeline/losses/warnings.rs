@@ -11,8 +11,10 @@ use std::time::Duration;
 
 use crate::config::ClientSettings;
 use crate::pipeline::context::DestinationContext;
+use crate::pipeline::recovery::advice;
 use crate::primitives::ids::DESTINATIONS_MAX;
 use crate::primitives::warning::{Warning, WarningKind, WarningSink};
+use crate::slots::SlotDirs;
 use crate::stats::monitor::{Check, Monitor};
 use crate::stats::{Counters, Health};
 use crate::sys::mutex::Mutex;
@@ -72,10 +74,15 @@ impl Warnings {
     /// Queues a warning. It is delivered by the next call to `check`, which the batcher makes once
     /// a second.
     pub(crate) fn add(&self, kind: WarningKind, message: String) {
+        self.extend(vec![Warning { kind, count: 0, message }]);
+    }
+
+    /// Queues `warnings`, as [`Warnings::add`] does.
+    pub(in crate::pipeline) fn extend(&self, warnings: Vec<Warning>) {
         let mut state = self.state.lock();
-        if self.is_enabled && state.pending.len() < PENDING_MAX {
-            state.pending.push_back(Warning { kind, count: 0, message });
-        }
+        let room =
+            if self.is_enabled { PENDING_MAX.saturating_sub(state.pending.len()) } else { 0 };
+        state.pending.extend(warnings.into_iter().take(room));
     }
 
     /// Warns that the flight recorder misses calls or affects the application, once for each
@@ -109,6 +116,12 @@ impl Warnings {
             for mut warning in
                 state.monitors[of.destination].check(health, of.clock.moment(), check)
             {
+                if warning.kind == WarningKind::Undelivered && warning.count > 0 {
+                    let slot_dirs = SlotDirs::of(&of.settings);
+                    let command = advice::drain(Some(&slot_dirs.spool), &slot_dirs.name);
+                    warning.message =
+                        format!("{}; {}", warning.message, advice::to_deliver(&command));
+                }
                 // A refused call concerns all destinations.
                 if warning.kind != WarningKind::Refused {
                     warning.message = of.settings.labelled(&warning.message);

@@ -120,7 +120,7 @@ impl Reclaimer<'_> {
 
     #[inline(never)]
     fn recover_rings(&self) {
-        let searched = self.slot_dirs.searched();
+        let searched = self.slot_dirs.searched_by_name();
         let with_arena = searched.iter().flat_map(|slot_dirs| {
             slot_dirs.orphans_with_arena().into_iter().map(move |instance| (slot_dirs, instance))
         });

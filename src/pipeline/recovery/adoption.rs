@@ -12,20 +12,24 @@
 //!   delay the client's own rings.
 //!
 //! Committing an orphan's rings needs space in its spool. If the disk has none, the arena moves to
-//! a slot on tmpfs, and from a full tmpfs to one on disk, so both locations are searched. Orphans
-//! of other destinations are reported and left alone.
+//! a slot on tmpfs, and from a full tmpfs to one on disk, so both locations are searched. So are
+//! the client's other names, if this destination's server had one of them. Orphans of other
+//! destinations are reported and left alone.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{mem, thread};
 
 use crate::pipeline::context::DestinationContext;
+use crate::pipeline::losses::warnings::Warnings;
 use crate::pipeline::recovery::orphan::{AdoptError, OpenOrphan, Options};
+use crate::pipeline::recovery::survey;
 use crate::primitives::event::Event;
 use crate::primitives::ids::{InstanceId, Moment};
 use crate::primitives::vec_map::VecSet;
-use crate::slots::{ScanThrottle, SlotDirs};
+use crate::slots::{ScanThrottle, SlotDirs, pointers};
 use crate::stats::{OTHER_DESTINATION, UNREADABLE_RINGS};
 
 /// The delay before a failed adoption is retried. The cause, such as low memory, may be temporary.
@@ -62,11 +66,15 @@ pub(crate) struct Adoption {
     others: VecSet<InstanceId>,
     /// Orphans found so far whose arena this version cannot read.
     unreadable: HashSet<InstanceId>,
+    pointer: Option<pointers::Keeper>,
+    /// `None` in a relay.
+    warnings: Option<Arc<Warnings>>,
 }
 
 impl Adoption {
     pub(crate) fn new(shared: DestinationContext, slot_dirs: SlotDirs, options: Options) -> Self {
         Self {
+            pointer: pointer_to(&slot_dirs, &shared),
             shared,
             options,
             searched: slot_dirs.searched(),
@@ -81,7 +89,14 @@ impl Adoption {
             postponed: HashMap::new(),
             others: VecSet::new(),
             unreadable: HashSet::new(),
+            warnings: None,
         }
+    }
+
+    /// Warns of the orphans of other destinations that appear after the first scan, as when a
+    /// process with the previous URL ends after this one has started.
+    pub(in crate::pipeline) fn warn_through(&mut self, warnings: Arc<Warnings>) {
+        self.warnings = Some(warnings);
     }
 
     /// Takes the place of the first scan, for a caller that has just found no other slot.
@@ -93,6 +108,7 @@ impl Adoption {
     pub(crate) fn move_to(&mut self, slot_dirs: SlotDirs) {
         self.searched = slot_dirs.searched();
         self.scan_throttle = ScanThrottle::new(&slot_dirs);
+        self.pointer = pointer_to(&slot_dirs, &self.shared);
         self.slot_dirs = slot_dirs;
         self.with_arena.clear();
         self.waiting.clear();
@@ -102,9 +118,17 @@ impl Adoption {
     /// Runs adoption until the thread is told to stop. A relay, which has no batcher, uses this.
     pub(crate) fn run(&mut self) {
         while !self.shared.mailbox.batcher_stops() {
+            self.maintain_pointer();
             if !self.step() {
                 thread::park_timeout(IDLE_PAUSE);
             }
+        }
+    }
+
+    /// Lets tools find this process's slot as an orphan, even after a reboot.
+    pub(crate) fn maintain_pointer(&mut self) {
+        if let Some(pointer) = &mut self.pointer {
+            pointer.maintain(self.shared.clock.moment());
         }
     }
 
@@ -179,11 +203,15 @@ impl Adoption {
             return;
         }
         // The first scan is never skipped, so that the statistics include all orphans.
-        let is_extra = self.listed_at.replace(now).is_none() || is_requested;
+        let is_first = self.listed_at.replace(now).is_none();
+        let is_extra = is_first || is_requested;
         if !self.scan_throttle.should_scan() && !is_extra {
             return;
         }
-        self.list(now);
+        let has_new_others = self.list(now);
+        if let Some(warnings) = self.warnings.as_ref().filter(|_| has_new_others && !is_first) {
+            warnings.extend(survey::new_warnings(&self.shared.settings));
+        }
         // Other processes may skip their scan only if this scan found nothing. A process that has
         // found work, has just started or is exiting may be gone before it finishes.
         if !is_extra && self.with_arena.is_empty() && self.waiting.is_empty() && !self.has_failed {
@@ -192,7 +220,8 @@ impl Adoption {
         self.has_failed = false;
     }
 
-    fn list(&mut self, now: Moment) {
+    /// Queues the orphans. Returns whether one of another destination is new.
+    fn list(&mut self, now: Moment) -> bool {
         let mut candidates = self.find_orphans();
         let is_there = |instance: &InstanceId| candidates.iter().any(|c| c.instance == *instance);
         self.postponed.retain(|instance, at| is_there(instance) && now.since(*at) < RETRY_AFTER);
@@ -207,7 +236,9 @@ impl Adoption {
         let (with_arena, without_arena) = ours.into_iter().partition::<Vec<_>, _>(has_arena);
         self.with_arena = with_arena;
         self.waiting.extend(without_arena);
+        let has_new_others = others.iter().any(|other| !self.others.contains(&other.instance));
         self.report_foreign(others);
+        has_new_others
     }
 
     fn find_orphans(&self) -> Vec<Candidate> {
@@ -276,9 +307,10 @@ impl Adoption {
     ///
     /// `self.searched` lists each of these directories twice: with the current layout at an even
     /// index, and then with the layout of logdrive's first release. New slots use the current one.
+    /// Each name thus has four entries if the two directories differ, which a retry requires.
     fn arena_location(&self, candidate: Candidate) -> usize {
         let here = candidate.slot_dirs / 2 * 2;
-        if candidate.moves_rings { self.searched.len() - 2 - here } else { here }
+        if candidate.moves_rings { here ^ 2 } else { here }
     }
 
     /// Commits the next slice of the orphan that is being recovered. After the last slice, hands
@@ -333,7 +365,7 @@ impl Adoption {
         match failure {
             Failure::Error(_kept) => {
                 counters.spool_errors.add(1);
-                if !candidate.moves_rings && self.searched.len() > 2 {
+                if !candidate.moves_rings && self.slot_dirs.ring != self.slot_dirs.spool {
                     return self.with_arena.push(Candidate { moves_rings: true, ..candidate });
                 }
             }
@@ -347,6 +379,10 @@ impl Adoption {
         self.give_up(instance);
         self.postponed.insert(instance, self.shared.clock.moment());
     }
+}
+
+fn pointer_to(slot_dirs: &SlotDirs, shared: &DestinationContext) -> Option<pointers::Keeper> {
+    pointers::Keeper::new(slot_dirs).filter(|_| !shared.settings.client.is_temporary)
 }
 
 /// A slot that looked like an orphan during a scan.

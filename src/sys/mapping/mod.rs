@@ -118,8 +118,7 @@ impl Mapping {
         ReopeningFile::new(file, path).with(|file| Mapping::of_file(file, file.metadata()?.len()))
     }
 
-    /// Like [`Mapping::open`], for a tool that root may run, and that only reads the content.
-    #[cfg(feature = "cli")]
+    /// Like [`Mapping::open`], for a caller that only reads the content, and may be root.
     pub(crate) fn open_of_any_user(path: &Path) -> io::Result<Mapping> {
         let file = crate::sys::file::open_private(
             path,

@@ -20,6 +20,7 @@ use self::servers::Check;
 use crate::Client;
 use crate::config::{Api, Config, Destination, Settings};
 use crate::pipeline::prepare::{DISK_SPOOL_BYTES, Volume};
+use crate::pipeline::recovery::survey;
 use crate::pipeline::source::EmptySource;
 use crate::primitives::clock::Clock;
 use crate::record::line;
@@ -185,6 +186,7 @@ fn check_client(
     let nonce = getrandom::u64().map_err(|error| error.to_string())?;
     config.set("name", &format!("{CLIENT_PREFIX}{nonce:016x}"))?;
     config.set("level", "trace")?;
+    config.make_temporary();
     // A client connects as soon as it starts. Without a URL, it gets a listener of ours.
     let sink = arguments.url.is_none().then(|| TcpListener::bind("127.0.0.1:0")).transpose()?;
     if let Some(sink) = &sink {
@@ -327,6 +329,11 @@ fn check_crash_safety(findings: &mut Findings, problems: &[Problem]) {
 
 /// Reports what a new connection cannot show, such as another topic that is blocked.
 fn check_processes(findings: &mut Findings, settings: &Settings, has_url: bool) {
+    if has_url {
+        for warning in survey::warnings(settings) {
+            findings.note(warning.message);
+        }
+    }
     let destination = has_url.then(|| Destination::of(settings).to_string());
     for process in Processes::new(settings.ring.dir.as_slice()).refresh() {
         if has_url && process.destination != destination {

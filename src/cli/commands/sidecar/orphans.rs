@@ -124,6 +124,7 @@ impl OrphanRecovery {
             }
             self.tried.insert(slot.instance);
             let mut config = config.clone();
+            config.make_temporary();
             config.set("name", &slot.name)?;
             if key.1 != rings {
                 config.set("spool.dir", &key.1.to_string_lossy())?;

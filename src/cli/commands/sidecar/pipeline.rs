@@ -11,7 +11,7 @@ use super::setup::{ClientSetup, Destination};
 use super::stranded::{StrandedSpool, StrandedSpools};
 use super::view::PipelineView;
 use crate::cli::summary::Summary;
-use crate::config::{SpoolFull, SpoolSync};
+use crate::config::{SpoolFull, SpoolSync, StoredUrl};
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::Moment;
 use crate::primitives::loss::DropReason;
@@ -39,6 +39,7 @@ pub(super) struct Pipeline {
     client: Client,
     events: mpsc::Receiver<Event>,
     spool_dir: Option<PathBuf>,
+    url: Option<StoredUrl>,
     limits: RecordLimits,
     close_deadline: Duration,
     clock: Clock,
@@ -80,6 +81,7 @@ impl Pipeline {
             client,
             events,
             spool_dir: settings.spool.dir.clone(),
+            url: settings.spool.service.member(&settings.client.name).map(|it| it.url.clone()),
             limits,
             close_deadline: settings.client.close_deadline,
             started_at: clock.moment(),
@@ -141,7 +143,7 @@ impl Pipeline {
     fn handle_event(&self, event: &Event) {
         if let Event::SlotLeft { instance, reason: OTHER_DESTINATION } = event
             && let Some(root) = &self.spool_dir
-            && let Some(spool) = StrandedSpool::read(root, *instance)
+            && let Some(spool) = StrandedSpool::read(root, *instance, self.url.as_ref())
         {
             service::warn(&spool.problem.message);
             self.stranded.add(spool);

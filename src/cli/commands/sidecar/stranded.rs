@@ -3,6 +3,8 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::config::StoredUrl;
+use crate::pipeline::recovery::advice;
 use crate::primitives::ids::InstanceId;
 use crate::stats::problem::{Problem, ProblemKind};
 use crate::sys::mutex::Mutex;
@@ -20,16 +22,16 @@ pub(super) struct StrandedSpool {
 }
 
 impl StrandedSpool {
-    /// Reads the spool of `instance` below the spool directory `root`.
-    pub(super) fn read(root: &Path, instance: InstanceId) -> Option<Self> {
+    /// Reads the spool of `instance` below the spool directory `root`. `to` is the pipeline's URL.
+    pub(super) fn read(root: &Path, instance: InstanceId, to: Option<&StoredUrl>) -> Option<Self> {
         let slots = slots::find(root).ok()?;
         let slot = slots.into_iter().find(|slot| slot.instance == instance)?;
         let records = inspect::spool::read(&slot.spool_dir, slot.instance).ok()?.records;
         let message = format!(
             "{records} records of run {instance} are still spooled for the previous destination \
-             {}; deliver them with `logdrive drain {} --to URL`",
-            slot.destination?,
-            root.display()
+             {}; deliver them with `{}`",
+            slot.destination.as_ref()?,
+            advice::drain_from(&slot, to)
         );
         let problem = Problem::new(ProblemKind::Exited, message);
         Some(Self { dir: slot.spool_dir, records, problem })

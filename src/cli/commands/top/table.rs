@@ -8,6 +8,7 @@ use crate::stats::problem::{Problem, ProblemKind};
 
 use crate::cli::commands::top::row::Row;
 use crate::cli::json::number;
+use crate::cli::processes::State;
 use crate::cli::{processes, units};
 
 /// The minimum width of the name column.
@@ -189,6 +190,7 @@ fn state(row: &Row, _now_ms: u64) -> (String, f64) {
         Some(Problem { kind, .. }) => {
             (label(*kind), (ProblemKind::ALL.len() - *kind as usize) as f64)
         }
+        None if row.process.state == State::Orphaned => (label(ProblemKind::Exited), 0.0),
         None => ("ok".to_owned(), 0.0),
     }
 }

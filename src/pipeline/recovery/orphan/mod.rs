@@ -34,10 +34,10 @@ use crate::sys::mapping::Mapping;
 use crate::{ring, slots, spool};
 
 /// The maximum number of ring records per commit, which keeps each step of an adoption short.
-const SLICE_RECORDS_MAX: u32 = 1 << 14;
+pub(super) const SLICE_RECORDS_MAX: u32 = 1 << 14;
 /// The cap on the record count that is read from an orphan's arena. The arena may be corrupt, and a
 /// larger value could overflow.
-const COUNT_MAX: u64 = 1 << 62;
+pub(super) const COUNT_MAX: u64 = 1 << 62;
 
 /// The reason why an orphan could not be adopted. Its files are kept.
 #[derive(Debug, Error)]
@@ -205,7 +205,7 @@ impl OpenOrphan {
     /// Removes the arena once all its records are committed. Returns the spool to deliver, if any.
     pub(crate) fn finish(self) -> Result<Option<SpoolHandle>, AdoptError> {
         let has_damaged_rings = self.has_damaged_rings();
-        let Self { slot, spool, .. } = self;
+        let Self { mut slot, spool, .. } = self;
         if has_damaged_rings {
             slot.keep_damaged_arena()?;
         }
@@ -216,6 +216,9 @@ impl OpenOrphan {
         writer.sync_rest()?;
         writer.close();
         crash_point(Point::AdoptedCommitted);
+        if !slot.has_unreadable_arena() {
+            slot.close_rings();
+        }
         slot.remove_arena()?;
         crash_point(Point::ArenaRemoved);
         Ok(Some(SpoolHandle { reader, writer: Some(writer), slot }))
@@ -353,10 +356,14 @@ fn is_blank(path: &Path) -> io::Result<bool> {
     }
 }
 
-/// Returns the settings with which the owner of `slot` would have encoded its records. The
-/// attributes that `own` redacts are redacted too.
-fn settings_of_writer(slot: &Slot, destination_info: &DestinationInfo, own: &Settings) -> Settings {
-    let mut settings = match slot.writer_settings() {
+/// Returns the settings with which a slot's owner would have encoded its records, given the `line`
+/// that it has stored. The attributes that `own` redacts are redacted too.
+pub(super) fn settings_of_writer(
+    line: Option<&str>,
+    destination_info: &DestinationInfo,
+    own: &Settings,
+) -> Settings {
+    let mut settings = match line {
         Some(line) => writer_settings::apply(line, own),
         None => own.clone(),
     };
@@ -365,6 +372,15 @@ fn settings_of_writer(slot: &Slot, destination_info: &DestinationInfo, own: &Set
         settings.batch.redact = Some(format!("{theirs},{ours}"));
     }
     settings
+}
+
+/// Returns the topic of each stream, for the destination with this index.
+pub(super) fn topics(arena: &Arena, destination: usize) -> Vec<String> {
+    let mut topics = arena.streams();
+    if let Some(first) = topics.first_mut().filter(|_| arena.is_shared()) {
+        first.clone_from(&arena.destination_infos()[destination].topic);
+    }
+    topics
 }
 
 struct OrphanRings {
@@ -426,10 +442,7 @@ impl OrphanRings {
         let unread = Unread { arena: &arena, destination, committed: positions };
         let calibration = unread.time_anchor(slot, clock);
         let mut consumer = Consumer::adopt_for(arena.clone(), destination, positions);
-        let mut topics = arena.streams();
-        if let Some(first) = topics.first_mut().filter(|_| arena.is_shared()) {
-            first.clone_from(&destination_info.topic);
-        }
+        let topics = topics(&arena, destination);
         // Only the main destination counts refused log calls, so that each is counted once.
         let refused = Refusal::ALL.into_iter().filter(|_| destination == 0);
         let refused = refused.map(|reason| arena.refused(reason));
@@ -437,7 +450,11 @@ impl OrphanRings {
         let topic_metadata = prepare::topic_metadata(&options.settings);
         let mut refusals = Journal::default();
         let unreported = refusals::recover(&arena, destination, &mut refusals);
-        let settings = Arc::new(settings_of_writer(slot, destination_info, &options.settings));
+        let settings = Arc::new(settings_of_writer(
+            slot.writer_settings(),
+            destination_info,
+            &options.settings,
+        ));
         Ok(Some(Self {
             instance: slot.instance(),
             calibration,

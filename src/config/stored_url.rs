@@ -1,0 +1,286 @@
+//! A destination's URL with the options for reaching it, but without secrets.
+//!
+//! A slot stores it, so that `logdrive drain` can deliver the records without being told how.
+//! Files and variables that hold credentials are named, but not read.
+
+use std::fmt::{self, Write as _};
+use std::path::Path;
+
+use crate::config::headers::{HeaderTemplate, SecretSource, is_credential, selects_tenant};
+use crate::config::option::OptionSpec;
+use crate::config::percent::decode;
+use crate::config::settings::Settings;
+use crate::config::table::OPTIONS;
+use crate::config::url;
+use crate::config::value::Kind;
+use crate::local::LocalTarget;
+use crate::primitives::vec_map::VecMap;
+use crate::transport::host::authority;
+
+const PATH: &str = "http.path";
+const QUERY: &str = "http.query";
+const HEADERS: &str = "http.headers";
+/// A command may contain a secret, and no file of a slot may make a tool run one.
+const COMMAND: &str = "sasl.token_command";
+const PROXY: &str = "proxy.url";
+/// The options that may hold a secret.
+const WITHHELD: [&str; 4] = [PATH, QUERY, HEADERS, COMMAND];
+/// Texts of up to this length are too short for a key, as in `v1`.
+const SHORT_BYTES_MAX: usize = 4;
+/// Numbers of up to this length are too short for a key.
+const NUMBER_BYTES_MAX: usize = 8;
+/// A longer run of letters of both cases may be a key.
+const MIXED_WORD_BYTES_MAX: usize = 11;
+/// A longer run of lower-case letters, or a longer name of a tenant, may be a key.
+const WORD_BYTES_MAX: usize = 15;
+
+/// The options that differ from their defaults and are stored as they were given, by name.
+pub(super) type Given = VecMap<&'static str, String>;
+
+/// Returns whether the value of an option is stored as it was given.
+pub(super) fn is_stored_as_given(spec: &OptionSpec) -> bool {
+    match spec.group {
+        "Client" | "Ring" | "Spool" => false,
+        "Batch" => matches!(spec.name, "codec" | "format" | "batch.bytes_max"),
+        _ => !spec.is_confidential && spec.name != COMMAND,
+    }
+}
+
+/// A URL that a slot stores, and that messages may show.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct StoredUrl {
+    /// Printable ASCII without spaces.
+    pub(crate) text: String,
+    /// The options that were set, but are left out because they may hold a secret.
+    pub(crate) withheld: Vec<&'static str>,
+}
+
+impl StoredUrl {
+    pub(super) fn new(settings: &Settings, given: &Given) -> Self {
+        let mut url = Self { text: without_options(settings), withheld: Vec::new() };
+        for spec in OPTIONS {
+            let Some(value) = given.get(spec.name) else { continue };
+            match spec.accepts.kind {
+                Kind::Path => url.push(spec.name, &absolute(Path::new(value))),
+                _ => url.push(spec.name, value),
+            }
+        }
+        if let Some((host, port)) = settings.proxy.address() {
+            url.push(PROXY, &format!("http://{}", authority(&host, port)));
+        }
+        for option in WITHHELD.into_iter().filter(|option| is_set(option, settings)) {
+            match without_secret(option, settings) {
+                Some(value) => url.push(option, &value),
+                None => url.withheld.push(option),
+            }
+        }
+        url
+    }
+
+    fn push(&mut self, option: &str, value: &str) {
+        let separator = if self.text.contains('?') { '&' } else { '?' };
+        let _infallible = write!(self.text, "{separator}{option}={}", escape(value));
+    }
+
+    /// Parses a line that `Display` has written. Returns `None` if it is malformed, or has an
+    /// option that is never stored.
+    #[cfg(feature = "cli")]
+    pub(crate) fn parse(line: &str) -> Option<Self> {
+        let mut words = line.split(' ');
+        let text = words.next()?.to_owned();
+        let is_stored = |name: &str| {
+            [PATH, QUERY, HEADERS, PROXY].contains(&name)
+                || OPTIONS.iter().any(|spec| spec.name == name && is_stored_as_given(spec))
+        };
+        if !url::parse(&text).ok()?.parameters.iter().all(|(name, _)| is_stored(name)) {
+            return None;
+        }
+        let withheld = words.map(|word| WITHHELD.into_iter().find(|option| *option == word));
+        Some(Self { text, withheld: withheld.collect::<Option<_>>()? })
+    }
+
+    /// Returns the withheld options that `settings` do not have either.
+    #[cfg(feature = "cli")]
+    pub(crate) fn missing_in(&self, settings: &Settings) -> Vec<&'static str> {
+        self.withheld.iter().copied().filter(|option| !is_set(option, settings)).collect()
+    }
+}
+
+impl fmt::Display for StoredUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text)?;
+        self.withheld.iter().try_for_each(|option| write!(f, " {option}"))
+    }
+}
+
+fn without_options(settings: &Settings) -> String {
+    let target = &settings.target;
+    match &settings.local.place {
+        Some(LocalTarget::File(path)) => format!("file://{}", escape(&absolute(path))),
+        Some(stream @ (LocalTarget::Stdout | LocalTarget::Stderr)) => format!("{stream}://"),
+        None => {
+            let hosts = target.hosts.iter().map(|(host, port)| authority(host, *port));
+            let (hosts, topic) = (Vec::from_iter(hosts).join(","), escape(&settings.topic));
+            let tls = if target.tls { "+tls" } else { "" };
+            format!("{}{tls}://{hosts}/{topic}", target.scheme.name)
+        }
+    }
+}
+
+/// Returns whether `option`, which is one of [`WITHHELD`], has a value.
+fn is_set(option: &str, settings: &Settings) -> bool {
+    match option {
+        PATH => settings.http.request.path.is_some(),
+        QUERY => !settings.http.request.query.is_empty(),
+        HEADERS => !settings.http.templates.is_empty(),
+        _ => settings.sasl.token_command.is_some(),
+    }
+}
+
+/// Returns the value of `option`, which is one of [`WITHHELD`], unless it may hold a secret.
+fn without_secret(option: &str, settings: &Settings) -> Option<String> {
+    let http = &settings.http;
+    let is_safe = |encoded: &String| decode(encoded).is_ok_and(|text| is_plain(&text));
+    match option {
+        PATH => http.request.path.clone().filter(is_safe),
+        QUERY => Some(http.request.query.clone()).filter(is_safe),
+        HEADERS => {
+            let headers: Option<Vec<_>> = http.templates.iter().map(header_text).collect();
+            Some(headers?.join(","))
+        }
+        _ => None,
+    }
+}
+
+/// Returns a header in the syntax of `http.headers`, unless it may hold a secret.
+fn header_text(header: &HeaderTemplate) -> Option<String> {
+    let (name, literal) = (&header.name, str::from_utf8(header.literal.expose()).ok()?);
+    let reference = match &header.source {
+        Some(SecretSource::File(path)) => format!("${{file:{}}}", path.display()),
+        Some(SecretSource::Variable(variable)) => format!("${{env:{variable}}}"),
+        None if is_credential(name) => return None,
+        None => String::new(),
+    };
+    let is_tenant = selects_tenant(name) && literal.len() <= WORD_BYTES_MAX;
+    // The scheme in front of a credential, such as `ApiKey`.
+    let is_scheme = header.source.is_some() && literal.split([' ', '=']).all(is_word);
+    (is_tenant || is_scheme || is_plain(literal)).then(|| format!("{name}:{literal}{reference}"))
+}
+
+/// Returns whether `text` has only ordinary words and small numbers. Some services put a key in the
+/// path or the query, where nothing else tells it from a name.
+fn is_plain(text: &str) -> bool {
+    text.split(['/', '&', '=', ',', ' ', '+']).all(|part| {
+        let is_number = part.len() <= NUMBER_BYTES_MAX && part.bytes().all(|b| b.is_ascii_digit());
+        let is_short = part.len() <= SHORT_BYTES_MAX;
+        let has_words = part.split(['-', '_', '.', ':']).all(is_word);
+        !is_credential(part) && (is_short || is_number || has_words)
+    })
+}
+
+fn is_word(text: &str) -> bool {
+    text.len() <= WORD_BYTES_MAX && text.bytes().all(|byte| byte.is_ascii_lowercase())
+        || text.len() <= MIXED_WORD_BYTES_MAX && text.bytes().all(|byte| byte.is_ascii_alphabetic())
+}
+
+/// A tool has another working directory than the application.
+fn absolute(path: &Path) -> String {
+    std::path::absolute(path).as_deref().unwrap_or(path).to_string_lossy().into_owned()
+}
+
+fn escape(text: &str) -> String {
+    let mut escaped = String::new();
+    for byte in text.bytes() {
+        if byte.is_ascii_alphanumeric() || b"-._~/:,".contains(&byte) {
+            escaped.push(char::from(byte));
+        } else {
+            let _infallible = write!(escaped, "%{byte:02X}");
+        }
+    }
+    escaped
+}
+
+#[cfg(all(test, feature = "cli"))]
+mod tests {
+    use super::*;
+    use crate::config::{Config, Destination};
+
+    fn settings(url: &str) -> Settings {
+        Config::from_url(url).unwrap().settings().unwrap()
+    }
+
+    fn stored(settings: &Settings) -> StoredUrl {
+        let url = &settings.spool.service.member(&settings.client.name).unwrap().url;
+        assert_eq!(StoredUrl::parse(&url.to_string()).as_ref(), Some(url));
+        url.clone()
+    }
+
+    #[test]
+    fn a_stored_url_leads_to_the_same_destination_with_the_same_options() {
+        for url in [
+            "kafka+tls://a,[::1]:9/t?tls.ca_file=/a%20b%26c&client_id=c&standby=s&codec=zstd\
+             &sasl.mechanism=SCRAM-SHA-256&sasl.username=u&sasl.password_variable=P",
+            "receivers://a/t?discovery=file&discovery.file=/list&proxy.url=http://p:1",
+            "otlp+https://h/otlp/v1/logs?topic=shop&http.headers=X-Scope-OrgID:team42,\
+             Authorization:ApiKey ${env:KEY}",
+            "https://h/insert/jsonline?_stream_fields=host,service&_msg_field=message&format=otel",
+            "http://h:8123/?query=INSERT%20INTO%20logs%20FORMAT%20JSONEachRow&codec=none",
+            "elasticsearch://h/orders-{date}?pipeline=geo",
+            "syslog://h/app?syslog.format=rfc3164",
+            "file:///a%20b/%C3%A9%3F.log?rotate.interval=1d&rotate.pattern=old/%Y-%m-%d.log\
+             &layout={time:%H:%M} {message}&file.mode=640",
+            "stdout://?format=json",
+        ] {
+            let first = settings(url);
+            let stored = stored(&first);
+            assert_eq!(stored.withheld, [""; 0], "{url}");
+            let mut again = settings(&stored.text);
+            assert_eq!(Destination::of(&again), Destination::of(&first), "{url}");
+            // These keep their spelling, and the request has their effect.
+            let http = &first.http;
+            (again.http.path, again.http.query) = (http.path.clone(), http.query.clone());
+            assert_eq!(again, first, "{url}");
+        }
+    }
+
+    #[test]
+    fn the_golden_line_has_absolute_paths_and_inherited_options() {
+        let url = "stdout://?format=json&destination.k=kafka+tls://b/t?tls.ca_file=ca.pem\
+            &destination.k.sasl.mechanism=OAUTHBEARER&destination.k.sasl.token_command=echo x";
+        let file = escape(&absolute(Path::new("ca.pem")));
+        let expected = format!(
+            "kafka+tls://b:9092/t?format=json&tls.ca_file={file}&sasl.mechanism=OAUTHBEARER \
+             sasl.token_command"
+        );
+        assert_eq!(stored(&settings(url).destinations[1]).to_string(), expected);
+        assert!(file.starts_with('/'));
+    }
+
+    #[test]
+    fn an_option_that_may_hold_a_secret_is_withheld() {
+        let secrets =
+            ["hunter2", "ZaVnCdhaVxQmPw", "0a1b2c3d-aaaa-bbbb-cccc-0123456789ab", "my-secret"];
+        for secret in secrets {
+            for (url, option) in [
+                (format!("https://h/inputs/{secret}/tag"), PATH),
+                (format!("https://h/t?http.query=id%3D{secret}"), QUERY),
+                (format!("https://h/t?http.headers=X-Sign:{secret}"), HEADERS),
+                ("https://h/t?api_key=word".to_owned(), QUERY),
+                ("https://h/t?http.headers=Authorization:Bearer word".to_owned(), HEADERS),
+            ] {
+                let settings = settings(&url);
+                let stored = stored(&settings);
+                assert!(!stored.text.contains(secret) && !stored.text.contains("word"), "{url}");
+                assert_eq!(stored.missing_in(&self::settings(&stored.text)), [option]);
+                assert_eq!(stored.missing_in(&settings), [""; 0]);
+            }
+        }
+    }
+
+    #[test]
+    fn a_stored_line_cannot_run_a_command_or_add_a_destination() {
+        for options in ["sasl.token_command=id", "destination.a=stdout://", "ring.dir=/", "a=1 b"] {
+            assert_eq!(StoredUrl::parse(&format!("kafka://h/t?{options}")), None);
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! Finds what earlier runs of a client have left that adoption cannot put right: backlogs that no
+//! destination adopts, and rings that are gone.
+//!
+//! It runs while the pipeline starts, so that the shortest run warns too, and before adoption
+//! removes the evidence. It reads files, and takes no locks.
+
+use std::cell::OnceCell;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use crate::config::{Left, Member, Service, Settings};
+use crate::inspect;
+use crate::pipeline::recovery::advice;
+use crate::primitives::ids::InstanceId;
+use crate::primitives::plural::counted;
+use crate::primitives::warning::{Warning, WarningKind};
+use crate::slots::{self, FoundSlot, Owner, Owners, SlotDirs};
+use crate::sys::mutex::Mutex;
+use crate::sys::per_process::PerProcess;
+use crate::sys::{fork, signal_handlers};
+
+/// The most bytes of segments that are read to count records, which bounds the delay of a start.
+const COUNTED_BYTES_MAX: u64 = 32 << 20;
+/// The most orphans whose records are counted for one warning.
+const COUNTED_SLOTS_MAX: usize = 64;
+/// The most backlogs that one survey reports.
+const BACKLOGS_MAX: usize = 8;
+/// The most warnings that a process remembers having issued.
+const WARNED_MAX: usize = 256;
+/// The time in which only one forked process warns of a backlog. A server may fork for each job.
+const FORKED_INTERVAL: Duration = Duration::from_hours(1);
+
+/// Returns all warnings for a client with `settings`.
+pub(crate) fn warnings(settings: &Settings) -> Vec<Warning> {
+    run(settings, &mut |_, _| true)
+}
+
+/// Returns the warnings that this process has not issued yet, for a client that has them enabled.
+pub(in crate::pipeline) fn new_warnings(settings: &Settings) -> Vec<Warning> {
+    static WARNED: PerProcess<Mutex<Vec<(WarningKind, InstanceId)>>> = PerProcess::new();
+    if !settings.client.warnings {
+        return Vec::new();
+    }
+    run(settings, &mut |kind, slots| {
+        let mut warned = WARNED.get_or_init(Mutex::default).lock();
+        let key = (kind, slots[0].instance);
+        if slots.iter().any(|slot| warned.contains(&(kind, slot.instance))) {
+            return false;
+        }
+        if warned.len() == WARNED_MAX {
+            warned.remove(0);
+        }
+        warned.push(key);
+        drop(warned);
+        let is_forked = fork::generation() > 1;
+        !is_forked || slots::claim_warning(slots[0], kind.name(), FORKED_INTERVAL)
+    })
+}
+
+/// Decides whether a warning of this kind about these orphans is wanted. There is at least one.
+type IsWanted<'a> = &'a mut dyn FnMut(WarningKind, &[&FoundSlot]) -> bool;
+
+#[inline(never)]
+fn run(settings: &Settings, is_wanted: IsWanted<'_>) -> Vec<Warning> {
+    if settings.client.is_in_memory {
+        return Vec::new();
+    }
+    let survey = Survey::new(settings);
+    // Unwind safety: nothing is modified, and a corrupt slot must not keep a client from starting.
+    catch_unwind(AssertUnwindSafe(|| survey.warnings(is_wanted))).unwrap_or_default()
+}
+
+struct Survey<'a> {
+    settings: &'a Settings,
+    service: &'a Service,
+    /// The ring root, and then each other spool root.
+    roots: Vec<PathBuf>,
+    /// The slots of running processes too, which are listed only if an orphan has no heir.
+    all: OnceCell<Vec<FoundSlot>>,
+}
+
+impl<'a> Survey<'a> {
+    fn new(settings: &'a Settings) -> Self {
+        let service = &*settings.spool.service;
+        let mut roots = vec![SlotDirs::new(settings.ring.dir.as_deref(), None, "").ring];
+        for member in &service.members {
+            let root = spool_root(&roots[0], member);
+            if !roots.contains(&root) {
+                roots.push(root);
+            }
+        }
+        Self { settings, service, roots, all: OnceCell::new() }
+    }
+
+    fn warnings(&self, is_wanted: IsWanted<'_>) -> Vec<Warning> {
+        let orphans = slots::find_of_service(&self.roots, &self.service.name, Owners::Dead);
+        let mut warnings = Vec::new();
+        let lost = Vec::from_iter(orphans.iter().filter(|slot| slot.has_lost_rings()));
+        if let Some(message) = advice::lost_rings(&lost)
+            && is_wanted(WarningKind::Dropped, &lost)
+        {
+            warnings.push(Warning { kind: WarningKind::Dropped, count: 0, message });
+        }
+        let mut left = Vec::from_iter(orphans.iter().filter(|slot| self.is_left_behind(slot)));
+        let mut budget_bytes = COUNTED_BYTES_MAX;
+        while let Some(&first) = left.first()
+            && warnings.len() < BACKLOGS_MAX
+        {
+            let backlog = Vec::from_iter(left.extract_if(.., |slot| is_one_backlog(first, slot)));
+            if is_wanted(WarningKind::Undelivered, &backlog) {
+                warnings.extend(self.describe(&backlog, &mut budget_bytes));
+            }
+        }
+        warnings
+    }
+
+    fn is_left_behind(&self, slot: &FoundSlot) -> bool {
+        let root = slot.spool_root();
+        let is_searched = |heir| root == self.roots[0] || root == spool_root(&self.roots[0], heir);
+        // Without its spool root, as on a disk that is not mounted, nothing can deliver a slot.
+        !self.heir(slot).is_some_and(is_searched) && root.is_dir() && !self.is_served(slot)
+    }
+
+    fn heir(&self, slot: &FoundSlot) -> Option<&Member> {
+        match left(slot) {
+            Some(left) => self.service.heir(left),
+            None => self.service.member(&slot.name),
+        }
+    }
+
+    /// Returns whether a running process with the orphan's name and destination will adopt it.
+    fn is_served(&self, orphan: &FoundSlot) -> bool {
+        let list = || slots::find_of_service(&self.roots, &self.service.name, Owners::Any);
+        self.all.get_or_init(list).iter().any(|slot| {
+            let both = slot.destination.as_ref().zip(orphan.destination.as_ref());
+            slot.owner != Owner::Dead
+                && slot.name == orphan.name
+                && slot.spool_root() == orphan.spool_root()
+                && both.is_some_and(|(own, other)| own.shares_url(other))
+        })
+    }
+
+    /// Returns the warning for the orphans in `backlog`, or `None` if they hold nothing.
+    fn describe(&self, backlog: &[&FoundSlot], budget_bytes: &mut u64) -> Option<Warning> {
+        if self.settings.spool.sigbus_guard {
+            signal_handlers::install_guard();
+        }
+        let (mut count, mut is_exact) = (0, backlog.len() <= COUNTED_SLOTS_MAX);
+        for slot in backlog.iter().take(COUNTED_SLOTS_MAX) {
+            let counted = inspect::spool::count(&slot.spool_dir, slot.instance, budget_bytes);
+            count += counted.records + slot.records_in_arena().unwrap_or(0);
+            is_exact &= counted.is_exact;
+        }
+        let has_news = |slot: &&FoundSlot| slot.has_lost_rings() || slot.has_unreported_losses();
+        if count == 0 && is_exact && !backlog.iter().any(has_news) {
+            return None;
+        }
+        let slot = backlog[0];
+        let bound = if is_exact { "" } else { "at least " };
+        let records = counted(count, "record");
+        let from = slot.destination.as_ref().map(|it| format!(" for {it}")).unwrap_or_default();
+        let to = self.heir(slot).or_else(|| self.service.successor(left(slot)?));
+        let place = to.map_or("there".to_owned(), |to| format!("to {}", to.adopter.destination()));
+        let command = advice::drain_from(slot, to.map(|to| &to.url));
+        let message = format!(
+            "an earlier run left {bound}{records} in the spool{from}, which this run does not \
+             deliver; to send them {place}, run `{command}`"
+        );
+        Some(Warning { kind: WarningKind::Undelivered, count, message })
+    }
+}
+
+fn left(slot: &FoundSlot) -> Option<Left<'_>> {
+    let destination = slot.destination.as_ref()?;
+    Some(Left { name: &slot.name, destination, beside: &slot.notes.beside })
+}
+
+fn spool_root(ring_root: &Path, member: &Member) -> PathBuf {
+    SlotDirs::new(Some(ring_root), member.spool_dir.as_deref(), &member.name).spool
+}
+
+/// Returns whether one command delivers both orphans.
+fn is_one_backlog(one: &FoundSlot, other: &FoundSlot) -> bool {
+    let shown = |slot: &FoundSlot| slot.destination.as_ref().map(ToString::to_string);
+    one.name == other.name && one.spool_root() == other.spool_root() && shown(one) == shown(other)
+}

@@ -1,0 +1,362 @@
+//! Finding, reading and delivering a service's backlog by its name, after a kill, a reboot or a
+//! change of its URL.
+
+use std::fs;
+use std::io::Write;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::process::{Command, Output, Stdio};
+use std::sync::mpsc;
+use std::time::Duration;
+
+use logdrive::{Client, Config, Warning, WarningKind};
+
+use crate::endpoints::with_status;
+use crate::support::test_env::{TestEnv, cat_lines};
+use crate::support::wait::{self, TIMEOUT};
+use crate::support::{ReceiverProcess, reserved_address};
+
+const BINARY: &str = env!("CARGO_BIN_EXE_logdrive");
+/// A relative `spool.dir` that the shell must not interpret.
+const ODD_DIR: &str = "it's a $spool";
+
+/// A service with a name and directories of its own.
+struct Service {
+    env: TestEnv,
+    name: String,
+}
+
+impl Service {
+    fn new() -> Self {
+        let env = TestEnv::new();
+        let unique = env.disk().file_name().unwrap().to_str().unwrap().replace('.', "");
+        Self { env, name: format!("shop{unique}") }
+    }
+
+    /// Runs a shell script as the service's user would, in another directory than the service's.
+    fn shell(&self, script: &str) -> Output {
+        let dir = Path::new(BINARY).parent().unwrap().display();
+        let path = format!("{dir}:{}", std::env::var("PATH").unwrap());
+        let mut shell = Command::new("sh");
+        shell.args(["-c", script]).env("PATH", path).env("NAME", &self.name).current_dir("/");
+        shell.env("LOGDRIVE_RING_DIR", self.env.ring_dir()).output().unwrap()
+    }
+
+    /// Returns what a script prints on both streams, and checks its exit code.
+    #[track_caller]
+    fn says(&self, script: &str, code: i32) -> String {
+        let output = self.shell(script);
+        assert_eq!(output.status.code(), Some(code), "{script}: {output:?}");
+        String::from_utf8([output.stdout, output.stderr].concat()).unwrap()
+    }
+
+    fn open(&self, url: &str) -> (Client, mpsc::Receiver<Warning>) {
+        let mut config = Config::from_url(url).unwrap();
+        config.set("name", &self.name).unwrap();
+        config.set("ring.dir", self.env.ring_dir().to_str().unwrap()).unwrap();
+        let (sender, warnings) = mpsc::channel();
+        config.on_warning(move |warning| sender.send(warning.clone()).unwrap());
+        (Client::start(&config).unwrap(), warnings)
+    }
+
+    /// Runs the service without a record, and returns its warnings.
+    fn run(&self, url: &str) -> Vec<Warning> {
+        let (client, warnings) = self.open(url);
+        client.close(TIMEOUT).unwrap();
+        warnings.try_iter().collect()
+    }
+
+    /// Logs [`lines`] while a server is down, and closes the client. Returns the last warning.
+    fn leave_backlog(&self, url: &str) -> Warning {
+        let (client, warnings) = self.open(url);
+        lines().iter().for_each(|line| client.info(line));
+        wait::until("they are spooled", || self.waiting().contains("waiting  3 records"));
+        client.close(Duration::from_millis(100)).unwrap_err();
+        warnings.try_iter().filter(|it| it.kind == WarningKind::Undelivered).last().unwrap()
+    }
+
+    /// Kills a process that has the first of [`lines`] in its spool and the others in its rings.
+    fn kill_with_backlog(&self, url: &str) {
+        let mut ship = Command::new(BINARY);
+        ship.args(["ship", "--to", url, "--set", "linger=10s", "--set", "batch.bytes=4KiB"]);
+        ship.env("LOGDRIVE_NAME", &self.name).env("LOGDRIVE_RING_DIR", self.env.ring_dir());
+        let mut ship = ship.current_dir(self.env.disk()).stdin(Stdio::piped()).spawn().unwrap();
+        let mut input = ship.stdin.take().unwrap();
+        writeln!(input, "{}", lines()[0]).unwrap();
+        wait::until("it fills a batch", || self.waiting().contains("waiting  1 records"));
+        writeln!(input, "{}", lines()[1..].join("\n")).unwrap();
+        let figures = self.env.ring_dir().join(&self.name).join("@figures");
+        wait::until("the others are accepted", || {
+            let files = fs::read_dir(&figures).into_iter().flatten().flatten();
+            let mut texts = files.flat_map(|file| fs::read(file.path()));
+            texts.any(|text| String::from_utf8_lossy(&text).contains("\"accepted\":3"))
+        });
+        ship.kill().unwrap();
+        ship.wait().unwrap();
+    }
+
+    fn reboot(&self) {
+        fs::remove_dir_all(self.env.ring_dir()).unwrap();
+    }
+
+    fn waiting(&self) -> String {
+        String::from_utf8(self.shell("logdrive spool --name $NAME").stdout).unwrap()
+    }
+
+    fn receiver(&self, address: SocketAddr) -> ReceiverProcess {
+        ReceiverProcess::start_at(address, &self.env.receiver_dir(0), &[])
+    }
+
+    fn received(&self) -> Vec<String> {
+        let lines = cat_lines(&[self.env.receiver_dir(0)]).into_iter();
+        lines.map(|line| String::from_utf8(line).unwrap()).collect()
+    }
+
+    fn file(&self) -> String {
+        format!("file://{}", self.env.file("app.log").display())
+    }
+}
+
+impl Drop for Service {
+    fn drop(&mut self) {
+        self.shell("rm -f /var/tmp/logdrive-$(id -u)/$NAME@*");
+    }
+}
+
+/// The first one fills a batch, even if it is compressed.
+fn lines() -> [String; 3] {
+    ["first ".repeat(20_000), "second".to_owned(), "third".to_owned()]
+}
+
+fn server(address: SocketAddr) -> String {
+    format!("receivers://{address}/app")
+}
+
+/// Returns the last command that a message suggests.
+fn command_in(message: &str) -> &str {
+    message.rsplit('`').nth(1).unwrap()
+}
+
+#[test]
+fn a_killed_service_is_found_read_and_drained_by_its_name() {
+    let (service, address) = (Service::new(), reserved_address());
+    service.kill_with_backlog(&format!("{}?spool.dir={ODD_DIR}", server(address)));
+    let shown = service.waiting();
+    assert!(shown.contains("waiting  1 records") && shown.contains("; 2 records in it"), "{shown}");
+
+    let records = "logdrive spool --name $NAME --records 2>/dev/null";
+    assert_eq!(service.says(&format!("{records} | head -c 5"), 0), "first");
+    assert_eq!(service.says(records, 0), lines().join("\n") + "\n");
+    let json = service.says(&format!("{records} --json | tail -n 1"), 0);
+    assert!(json.contains(r#""topic":"app""#) && json.contains(r#""record":2,"#), "{json}");
+    assert_eq!(service.waiting(), shown, "reading consumes nothing");
+
+    let said = service.says("logdrive drain --name $NAME --deadline 100ms", 1);
+    assert!(said.contains("not drained: ") && said.contains(": 3 records"), "{said}");
+    let _receiver = service.receiver(address);
+    let said = service.says("logdrive drain --name $NAME", 0);
+    assert!(said.starts_with("1 slot: 3 records delivered"), "{said}");
+    assert_eq!(service.received(), lines());
+}
+
+#[test]
+fn after_a_reboot_the_name_leads_to_the_spool_and_lost_rings_cause_one_warning() {
+    for is_drained in [true, false] {
+        let (service, address) = (Service::new(), reserved_address());
+        let url = format!("{}?spool.dir={}", server(address), service.env.spool_dir().display());
+        service.kill_with_backlog(&url);
+        service.reboot();
+        let check = format!("`logdrive verify --strict --name {} DIR`", service.name);
+        assert!(service.waiting().contains(&check), "{}", service.waiting());
+        let _receiver = service.receiver(address);
+        let said = match is_drained {
+            true => service.says("logdrive drain --name $NAME", 0),
+            false => service.run(&url).remove(0).message,
+        };
+        assert!(said.contains(&check), "{said}");
+        assert_eq!(service.received(), lines()[..1]);
+        assert_eq!(service.run(&url), []);
+    }
+}
+
+#[test]
+fn a_reboot_after_a_close_or_a_recovery_loses_nothing() {
+    for is_killed in [false, true] {
+        let (service, address) = (Service::new(), reserved_address());
+        let url = format!("{}?spool.dir={}", server(address), service.env.spool_dir().display());
+        if is_killed {
+            service.kill_with_backlog(&url);
+            let (client, _warnings) = service.open(&url);
+            wait::until("it has read the rings", || client.stats().sender.stored == 3);
+            client.close(Duration::ZERO).ok();
+        } else {
+            service.leave_backlog(&url);
+        }
+        service.reboot();
+        let _receiver = service.receiver(address);
+        assert_eq!(service.run(&url), []);
+        assert_eq!(service.received(), lines());
+    }
+}
+
+#[test]
+fn finding_nothing_says_where_and_is_no_proof() {
+    let service = Service::new();
+    service.leave_backlog(&server(reserved_address()));
+    service.reboot();
+    for command in ["spool", "spool --records", "drain"] {
+        let said = service.says(&format!("logdrive {command} --name $NAME"), 0);
+        assert!(said.contains(service.env.ring_dir().to_str().unwrap()), "{said}");
+        assert!(said.contains("does not show that nothing was lost"), "{said}");
+    }
+}
+
+#[test]
+fn the_warning_at_close_has_the_command_that_delivers() {
+    let (service, address) = (Service::new(), reserved_address());
+    let (file, dir) = (service.file(), service.env.file(ODD_DIR));
+    let url = format!("{file}?destination.c={}&spool.dir={}", server(address), dir.display());
+    let warning = service.leave_backlog(&url);
+    let _receiver = service.receiver(address);
+    service.says(command_in(&warning.message), 0);
+    assert_eq!(service.received(), lines());
+}
+
+#[test]
+fn a_backlog_follows_its_server_to_another_destination() {
+    let forms = ["SERVER", "FILE?destination.central=SERVER", "FILE?destination.other=SERVER"];
+    for (before, after) in [(0, 1), (1, 0), (1, 2)] {
+        let (service, address) = (Service::new(), reserved_address());
+        let url = |at: usize| {
+            forms[at].replace("SERVER", &server(address)).replace("FILE", &service.file())
+        };
+        service.leave_backlog(&url(before));
+        let _receiver = service.receiver(address);
+        assert_eq!(service.run(&url(after)), []);
+        assert_eq!(service.received(), lines(), "{before} to {after}");
+        service.env.assert_no_slots(&service.env.ring_dir());
+    }
+}
+
+#[test]
+fn the_rings_of_a_killed_process_follow_their_server() {
+    let (service, address) = (Service::new(), reserved_address());
+    service.kill_with_backlog(&server(address));
+    let _receiver = service.receiver(address);
+    assert_eq!(service.run(&format!("{}?destination.c={}", service.file(), server(address))), []);
+    assert_eq!(service.received(), lines());
+    assert_eq!(fs::read_to_string(service.env.file("app.log")).unwrap_or_default(), "");
+}
+
+#[test]
+fn a_backlog_that_is_left_behind_causes_one_warning_whose_command_delivers_it() {
+    for (before, after) in [
+        ("OLD?spool.dir=DIR", "NEW?spool.dir=DIR&client_id=a%26b&codec=none"),
+        ("OLD", "FILE?destination.c=NEW"),
+        ("FILE?destination.c=OLD", "FILE?destination.d=NEW"),
+        ("FILE?destination.c=NEW", "FILE"),
+        ("NEW?spool.dir=DIR", "NEW"),
+    ] {
+        let (service, old, new) = (Service::new(), reserved_address(), reserved_address());
+        let dir = service.env.file(ODD_DIR).display().to_string();
+        let url = |form: &str| {
+            let parts = [("OLD", server(old)), ("NEW", server(new)), ("FILE", service.file())];
+            let url = parts
+                .iter()
+                .fold(form.replace("DIR", "\0"), |url, (name, value)| url.replacen(name, value, 1));
+            url.replace('\0', &dir)
+        };
+        service.leave_backlog(&url(before));
+        let _receiver = service.receiver(new);
+        let warnings = service.run(&url(after));
+        let [warning] = &warnings[..] else { panic!("{before} to {after}: {warnings:?}") };
+        assert_eq!((warning.kind, warning.count), (WarningKind::Undelivered, 3), "{warning}");
+        assert_eq!(service.run(&url(after)), [], "a process warns once");
+        assert_eq!(service.received(), [""; 0]);
+        service.says(command_in(&warning.message), 0);
+        assert_eq!(service.received(), lines(), "{warning}");
+    }
+}
+
+#[test]
+fn the_records_of_a_running_process_are_left_to_it_until_it_ends() {
+    let (service, old, new) = (Service::new(), reserved_address(), reserved_address());
+    let (first, _warnings) = service.open(&server(old));
+    first.info("one");
+    wait::until("it is spooled", || service.waiting().contains("waiting  1 records"));
+    let said = service.says("logdrive drain --name $NAME", 1);
+    assert!(said.contains("its process is running") && said.contains("1 record to"), "{said}");
+    let _receiver = service.receiver(new);
+    assert_eq!(service.run(&server(new)), []);
+
+    let (second, warnings) = service.open(&format!("{}?adoption.interval=100ms", server(new)));
+    second.info("two");
+    second.flush(TIMEOUT).unwrap();
+    first.close(Duration::ZERO).unwrap_err();
+    let warning = warnings.recv_timeout(TIMEOUT).unwrap();
+    service.says(command_in(&warning.message), 0);
+    assert_eq!(service.received(), ["one", "two"]);
+}
+
+#[test]
+fn drain_sends_each_destination_its_own_copy_and_redirects_only_one() {
+    let (service, one, two) = (Service::new(), reserved_address(), reserved_address());
+    service.leave_backlog(&format!("{}?destination.c={}", server(one), server(two)));
+    let said = service.says(&format!("logdrive drain --name $NAME --to {}", service.file()), 1);
+    assert!(said.contains(&format!("-c --from receivers://{two}\n")), "{said}");
+    let _first = service.receiver(one);
+    let _second = ReceiverProcess::start_at(two, &service.env.receiver_dir(1), &[]);
+    assert!(service.says("logdrive drain --name $NAME", 0).starts_with("2 slots: 6 records"));
+    assert_eq!(service.received(), lines());
+    assert_eq!(cat_lines(&[service.env.receiver_dir(1)]).len(), 3);
+
+    let third = reserved_address();
+    service.leave_backlog(&format!("{}?destination.c={}", service.file(), server(third)));
+    let said = service.says("logdrive drain --name $NAME --to stdout:// 2>/dev/null", 0);
+    assert!(said.lines().count() == 3 && said.ends_with("INFO third\n"));
+}
+
+#[test]
+fn drain_uses_the_stored_path_and_headers_but_needs_a_secret_again() {
+    let (service, (endpoint, status)) = (Service::new(), with_status(503));
+    let headers = "http.headers=X-Tenant:a,Authorization:Bearer hunter2";
+    let url =
+        format!("http://{}/ingest/v1?sasl.insecure_cleartext=true&{headers}", endpoint.address);
+    service.leave_backlog(&url);
+    service.says("grep -r hunter2 \"$LOGDRIVE_RING_DIR\"", 1);
+    status.store(200, std::sync::atomic::Ordering::SeqCst);
+    let before = endpoint.requests().len();
+    let said = service.says("logdrive drain --name $NAME", 1);
+    assert!(said.contains("pass --set http.headers=VALUE"), "{said}");
+    service.says(&format!("logdrive drain --name $NAME --set '{headers}'"), 0);
+    let request = endpoint.requests().remove(before);
+    assert!(request.starts_with("POST /ingest/v1\n") && request.contains("X-Tenant: a"));
+}
+
+#[test]
+fn top_lists_running_processes_first_and_an_empty_orphan_as_no_problem() {
+    let (service, address) = (Service::new(), reserved_address());
+    service.leave_backlog(&server(reserved_address()));
+    let mut idle = Command::new(BINARY);
+    idle.args(["ship", "--to", &service.file()]).stdin(Stdio::piped());
+    idle.env("LOGDRIVE_NAME", "idle").env("LOGDRIVE_RING_DIR", service.env.ring_dir());
+    let mut idle = idle.spawn().unwrap();
+    wait::until("it has a spool", || {
+        let slots = service.env.slots(&service.env.ring_dir());
+        slots.iter().filter(|slot| slot.join("ledger").exists()).count() == 2
+    });
+    idle.kill().unwrap();
+    idle.wait().unwrap();
+    let (running, _warnings) = service.open(&server(address));
+    running.info("one");
+    let mut shown = String::new();
+    wait::until("the outage is a problem", || {
+        shown = service.says("logdrive top --dir \"$LOGDRIVE_RING_DIR\"", 0);
+        shown.contains("UNREACHABLE")
+    });
+    let problems = Vec::from_iter(shown.lines().skip(2).take_while(|line| !line.is_empty()));
+    let [first, second] = problems[..] else { panic!("{shown}") };
+    assert!(first.starts_with("UNREACHABLE") && second.starts_with("EXITED shop"), "{shown}");
+    assert!(shown.lines().any(|it| it.starts_with("idle") && it.ends_with("exited")), "{shown}");
+    running.close(Duration::ZERO).unwrap_err();
+}
