@@ -35,7 +35,7 @@ impl Fixture {
         let env = TestEnv::new();
         let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
         let options = format!(
-            "{policy}&codec=none&linger=1ms&poll.idle=5ms&ring.bytes_max=4MiB\
+            "{policy}&level=debug&codec=none&linger=1ms&poll.idle=5ms&ring.bytes_max=4MiB\
              &spool.segment_bytes=4MiB&spool.bytes_max={quota_mib}MiB"
         );
         let fixture = Self { receiver, env, options };
@@ -158,8 +158,9 @@ fn a_small_blocked_topic_loses_nothing_under_block() {
     small_topic_loses_nothing(BLOCK);
 }
 
-/// Offers twice the quota to each topic. Returns the blocked topic's refused and dropped records.
-fn overflow_blocked_topic(policy: &str) -> (u64, u64) {
+/// Offers twice the quota to each topic, and to the blocked one at `severity`. Returns that topic's
+/// refused and dropped records.
+fn overflow_blocked_topic(policy: &str, severity: Severity) -> (u64, u64) {
     const QUOTA_MIB: u64 = 32;
     let fixture = Fixture::new(policy, QUOTA_MIB);
     let client = fixture.client();
@@ -167,13 +168,12 @@ fn overflow_blocked_topic(policy: &str) -> (u64, u64) {
     for _ in 0..2 * QUOTA_MIB * MIB_RECORDS / BURST {
         // Under `block`, each refusal takes the whole deadline.
         if policy != BLOCK || blocked.refused < 3 {
-            blocked.log(Severity::Info, BURST);
+            blocked.log(severity, BURST);
         }
         deliver_burst(&client, &mut healthy);
     }
-    let refused = blocked.refused;
-    blocked.log(Severity::Warn, 1);
-    assert_eq!(blocked.refused, refused, "WARN is still accepted");
+    healthy.log(Severity::Debug, 1);
+    assert_eq!(healthy.refused, 0);
     fixture.unblock();
     wait::until("the backlog is delivered", || client.stats().sender.stored == 0);
     wait::until("the topic is accepted again", || {
@@ -193,17 +193,19 @@ fn overflow_blocked_topic(policy: &str) -> (u64, u64) {
 
 #[test]
 fn only_the_blocked_topic_is_dropped_under_drop_oldest() {
-    assert!(matches!(overflow_blocked_topic(DROP_OLDEST), (0, 1..)));
+    assert!(matches!(overflow_blocked_topic(DROP_OLDEST, Severity::Error), (0, 1..)));
 }
 
 #[test]
 fn only_the_blocked_topic_is_refused_under_drop_newest() {
-    assert!(matches!(overflow_blocked_topic(DROP_NEWEST), (1.., 0)));
+    for severity in [Severity::Info, Severity::Warn] {
+        assert!(matches!(overflow_blocked_topic(DROP_NEWEST, severity), (1.., 0)));
+    }
 }
 
 #[test]
 fn only_the_blocked_topic_is_refused_under_block() {
-    assert!(matches!(overflow_blocked_topic(BLOCK), (1.., 0)));
+    assert!(matches!(overflow_blocked_topic(BLOCK, Severity::Error), (1.., 0)));
 }
 
 #[test]

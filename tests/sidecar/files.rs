@@ -3,12 +3,14 @@
 use std::fs;
 use std::fs::File;
 use std::io::Write;
+use std::net::TcpStream;
 use std::path::Path;
 
 use std::time::Duration;
 
 use crate::Host;
-use crate::support::wait;
+use crate::http_input::post;
+use crate::support::{cat, reserved_address, wait};
 
 fn append(path: &Path, text: &str) {
     let mut file = File::options().append(true).create(true).open(path).unwrap();
@@ -137,5 +139,35 @@ fn lines_that_are_read_together_get_strictly_increasing_times() {
     };
     let times: Vec<_> = host.texts(5_000).iter().map(time).collect();
     assert!(times.is_sorted_by(|one, next| one < next));
+    host.stop();
+}
+
+#[test]
+fn a_blocked_topic_pauses_only_its_own_sources() {
+    let mut host = Host::new();
+    let obstacle = host.env.receiver_dir(0).join("audit-0");
+    fs::write(&obstacle, "not a directory").unwrap();
+    let (audit, other) = (host.log("audit.log"), host.log("other.log"));
+    let line = format!("{}\n", "x".repeat(8_000));
+    append(&audit, &line.repeat(4_000));
+    let (config, address) = (host.env.file("sidecar.toml"), reserved_address());
+    let text = format!(
+        "set = ['codec=none', 'spool.sync=none', 'spool.bytes_max=16MiB']\n\
+         [[tail]]\npath = {audit:?}\ntopic = 'audit'\nstart = 'beginning'\n\
+         [[tail]]\npath = {other:?}\nstart = 'beginning'\n\
+         [[http]]\nlisten = '{address}'\ntopic = 'audit'\n"
+    );
+    fs::write(&config, text).unwrap();
+    host.start(&["--config", config.to_str().unwrap()]);
+    wait::until("the topic's requests are refused", || {
+        TcpStream::connect(address).is_ok() && post(address, "/", "", b"").0 == 503
+    });
+    append(&other, "flows\n");
+    host.record("flows");
+    fs::remove_file(obstacle).unwrap();
+    wait::until("the file is read to its end", || {
+        let dir = host.env.receiver_dir(0);
+        cat(&["--topic", "audit", dir.to_str().unwrap()]).len() == 4_000
+    });
     host.stop();
 }

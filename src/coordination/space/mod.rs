@@ -22,6 +22,8 @@ const HEADROOM_SEGMENTS: u64 = 3;
 const HEADROOM_DIVISOR: u64 = 10;
 /// A topic whose backlog is below the headroom divided by this is never limited in favor of others.
 const SMALL_DIVISOR: u64 = 8;
+/// All blocked topics with such a backlog together get at most this many times as much.
+const SMALL_TOPICS_MAX: u64 = 2;
 /// The largest topic counts as blocked once it holds the quota divided by this. Waiting for an
 /// error is not enough, because its server may hang, or the spool may fill before the first
 /// response.
@@ -60,6 +62,8 @@ pub(crate) struct Usage {
     pub other_bytes: u64,
     /// The part of `other_bytes` that belongs to processes that have ended.
     pub orphan_bytes: u64,
+    /// The uncompressed size of the accepted records that are still in the rings.
+    pub waiting_bytes: u64,
     /// Whether a commit has failed and awaits its retry.
     pub is_stalled: bool,
     /// Whether this spool holds an ERROR or FATAL record of the application.
@@ -162,21 +166,22 @@ pub(crate) struct Decision {
 /// Decides which log calls are refused, whether to compact, and which records to evict.
 pub(crate) fn decide(inventory: &Inventory, occasion: Occasion) -> Decision {
     let Inventory { usage, loads, .. } = inventory;
-    let is_tight = usage.policy == Policy::Refuse && (usage.is_nearly_full() || usage.is_stalled);
+    // A topic that is kept out has a reserve of its own for WARN and above, before the headroom.
+    let is_tight = usage.policy == Policy::Refuse && usage.nears_headroom(usage.reserve_bytes());
     let kept_out = if is_tight { kept_out(inventory) } else { StreamSet::NONE };
     let admission = match usage.policy {
         Policy::Refuse => refusing_admission(inventory, kept_out),
-        Policy::Evict if sheds_debug(inventory) => Admission::from(StreamSet::ALL, Severity::Info),
+        Policy::Evict if sheds_debug(inventory) => Admission::from(stuck(inventory), Severity::Info),
         Policy::Evict | Policy::Wait => Admission::OPEN,
     };
     // While every topic is being delivered, segments are released soon without compaction.
     let has_blocked = loads.is_online && loads.queues.values().any(|load| load.is_blocked);
-    let compaction = if !loads.is_crowded {
-        Compaction::None
-    } else if is_tight && (kept_out != StreamSet::NONE || has_blocked) {
+    let compaction = if is_tight && (kept_out != StreamSet::NONE || has_blocked) {
         Compaction::Urgent
-    } else {
+    } else if loads.is_crowded {
         Compaction::Background
+    } else {
+        Compaction::None
     };
     let eviction = match usage.policy {
         Policy::Evict => eviction(inventory, occasion),
@@ -198,6 +203,16 @@ impl Usage {
 
     fn is_nearly_full(&self) -> bool {
         self.room_bytes < self.reserve_bytes() + self.headroom_bytes()
+    }
+
+    /// Returns whether the accepted records and `bytes` more would reach into the headroom.
+    fn nears_headroom(&self, bytes: u64) -> bool {
+        let room_bytes = self.room_bytes.saturating_sub(self.waiting_bytes + bytes);
+        self.is_stalled || room_bytes < self.reserve_bytes() + self.headroom_bytes()
+    }
+
+    fn small_bytes(&self) -> u64 {
+        self.headroom_bytes() / SMALL_DIVISOR
     }
 }
 
@@ -227,9 +242,11 @@ fn kept_out(inventory: &Inventory) -> StreamSet {
     let largest = loads.queues.keys().map(|key| loads.of_topic(&key.topic).bytes).max();
     let large_bytes = largest.unwrap_or(0).max(usage.quota_bytes / LARGE_DIVISOR);
     let flowing = by_stream.iter().filter(|load| loads.flows(load)).count();
+    let small = by_stream.iter().filter(|it| it.is_blocked && it.bytes < usage.small_bytes());
+    let small_topics = SMALL_TOPICS_MAX.max(small.count() as u64);
     StreamSet::matching(streams.len(), |stream| {
         let load = &by_stream[usize::from(stream.0)];
-        if load.bytes < usage.headroom_bytes() / SMALL_DIVISOR {
+        if load.bytes < usage.small_bytes() * SMALL_TOPICS_MAX / small_topics {
             false
         } else if flowing > usize::from(loads.flows(load)) {
             load.is_blocked || load.bytes >= large_bytes
@@ -239,30 +256,36 @@ fn kept_out(inventory: &Inventory) -> StreamSet {
     })
 }
 
+/// Returns the streams whose new records would stay in the spool: those that are blocked or have a
+/// backlog, or all while that is unknown.
+fn stuck(inventory: &Inventory) -> StreamSet {
+    let Inventory { usage, streams, loads, .. } = inventory;
+    if !loads.is_complete || !loads.is_online {
+        return StreamSet::ALL;
+    }
+    StreamSet::matching(streams.len(), |stream| {
+        let load = loads.of_topic(&streams[usize::from(stream.0)]);
+        load.is_blocked || load.bytes >= usage.small_bytes()
+    })
+}
+
 /// Returns which calls are refused under the policy that never drops an accepted record.
 fn refusing_admission(inventory: &Inventory, kept_out: StreamSet) -> Admission {
-    let Inventory { usage, streams, loads, .. } = inventory;
+    let usage = &inventory.usage;
     let is_scarce = usage.is_stalled || usage.room_bytes < usage.reserve_bytes();
     let limited = if is_scarce { StreamSet::ALL } else { kept_out };
+    let closed = if usage.nears_headroom(0) { kept_out } else { StreamSet::NONE };
+    let admission = Admission::from(limited, Severity::Warn).closing(closed);
 
     // A spool can always commit two segments, however full the quota is. Each run of a crash loop
     // would add those, so only the topics that need them to keep flowing may use them.
     let shared_room = usage.quota_bytes.saturating_sub(usage.orphan_bytes + usage.filled_bytes);
     if usage.orphan_bytes == 0 || shared_room >= usage.quota_bytes / RESERVE_DIVISOR {
-        return Admission::from(limited, Severity::Warn);
-    }
-    let stuck = if loads.is_complete && loads.is_online {
-        StreamSet::matching(streams.len(), |stream| {
-            let load = loads.of_topic(&streams[usize::from(stream.0)]);
-            load.is_blocked || load.bytes >= usage.headroom_bytes() / SMALL_DIVISOR
-        })
+        admission
+    } else if shared_room == 0 {
+        admission.closing(stuck(inventory))
     } else {
-        StreamSet::ALL
-    };
-    if shared_room == 0 && stuck != StreamSet::NONE {
-        Admission::closed(limited.union(stuck))
-    } else {
-        Admission::from(limited.union(stuck), Severity::Warn)
+        admission.and(Admission::from(stuck(inventory), Severity::Warn))
     }
 }
 

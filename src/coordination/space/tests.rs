@@ -5,7 +5,7 @@ use crate::primitives::ids::StreamId;
 use crate::spool::QueueClass;
 
 const MIB: u64 = 1 << 20;
-const TOPICS: [&str; 3] = ["a", "b", "c"];
+const TOPICS: [&str; 4] = ["a", "b", "c", "d"];
 
 /// Each row has a situation, in the words that [`inventory`] reads, and the decision for it.
 const TABLE: &[(&str, &str)] = &[
@@ -20,8 +20,9 @@ const TABLE: &[(&str, &str)] = &[
     ("evict a=64 a.errors=17 full", "compact; make room 1 from a+errors"),
     ("wait a=64 errors harmless full", "compact"),
     // DEBUG is refused only if it would displace better records, and if that harms nobody else.
-    ("evict a=50 errors harmless", "refuse * below Info; compact"),
-    ("evict a=50 a.adopted=1 harmless", "refuse * below Info; compact"),
+    ("evict a=50 errors harmless offline", "refuse * below Info; compact"),
+    ("evict a=50! errors harmless", "refuse a below Info; compact"),
+    ("evict a=50 a.adopted=1 harmless", "refuse a below Info; compact"),
     ("evict a=50 harmless", "compact"),
     ("evict a=50 errors", "compact"),
     ("evict a=40 errors harmless", "compact"),
@@ -36,13 +37,19 @@ const TABLE: &[(&str, &str)] = &[
     ("evict orphans=70 opening", "compact; shrink orphans 6"),
     ("evict orphans=64 opening", "compact"),
     // The headroom is kept for the topics that flow.
-    ("refuse a=4 b=42! c=2!", "refuse b c below Warn; compact urgently"),
-    ("refuse a=4 b=42! c=1!", "refuse b below Warn; compact urgently"),
-    ("refuse a=20 b=30", "refuse b below Warn; compact urgently"),
+    ("refuse b=39!", "compact"),
+    ("refuse b=40!", "refuse b below Warn; compact urgently"),
+    ("refuse b=46!", "refuse b; compact urgently"),
+    ("refuse b=20! waiting=26", "refuse b; compact urgently"),
+    ("refuse b=60!", "refuse b; refuse * below Warn; compact urgently"),
+    ("refuse a=4 b=42! c=2!", "refuse b c; compact urgently"),
+    ("refuse a=4 b=42! c=1!", "refuse b; compact urgently"),
+    ("refuse a=20 b=30", "refuse b; compact urgently"),
     ("refuse a=50 b=1! c=1!", "compact urgently"),
-    ("refuse a=46! b=2! c=2!", "compact urgently"),
+    ("refuse a=50 b=1! c=1! d=1!", "refuse b c d; compact urgently"),
+    ("refuse a=44! b=2! c=2! d=2!", "compact urgently"),
     ("refuse a=50 offline", "compact"),
-    ("refuse a=50 offline a.kept_out", "refuse a below Warn; compact urgently"),
+    ("refuse a=50 offline a.kept_out", "refuse a; compact urgently"),
     ("refuse a=5 a.kept_out", ""),
     // The reserve is kept for WARN and above, and nothing is evicted.
     ("refuse a=58 offline", "refuse * below Warn; compact"),
@@ -88,6 +95,7 @@ fn inventory(words: &str) -> (Inventory, Occasion) {
             "wait" => usage.policy = Policy::Wait,
             "others" => usage.other_bytes = bytes,
             "orphans" => usage.orphan_bytes = bytes,
+            "waiting" => usage.waiting_bytes = bytes,
             "errors" => usage.has_errors = true,
             "harmless" => usage.is_refusal_harmless = true,
             "stalled" => usage.is_stalled = true,
@@ -114,13 +122,17 @@ fn inventory(words: &str) -> (Inventory, Occasion) {
 
 fn describe(decision: &Decision) -> String {
     let mut parts = Vec::new();
-    let Admission { limited, from } = decision.admission;
-    if limited != StreamSet::NONE {
-        let topics = (0..).zip(TOPICS).filter(|(id, _)| limited.contains(StreamId(*id)));
+    let Admission { limited, from, closed } = decision.admission;
+    let names = |set: StreamSet| {
+        let topics = (0..).zip(TOPICS).filter(|(id, _)| set.contains(StreamId(*id)));
         let topics = Vec::from_iter(topics.map(|(_, topic)| topic)).join(" ");
-        let topics = if limited == StreamSet::ALL { "*" } else { &topics };
-        let severity = from.map(|it| format!(" below {it:?}")).unwrap_or_default();
-        parts.push(format!("refuse {topics}{severity}"));
+        if set == StreamSet::ALL { "*".to_owned() } else { topics }
+    };
+    if closed != StreamSet::NONE {
+        parts.push(format!("refuse {}", names(closed)));
+    }
+    if limited != closed {
+        parts.push(format!("refuse {} below {from:?}", names(limited)));
     }
     match decision.compaction {
         Compaction::None => {}

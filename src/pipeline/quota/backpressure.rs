@@ -111,7 +111,7 @@ impl Backpressure {
 
     /// Returns whether no record at all is admitted, because orphans hold the whole quota.
     pub(crate) fn is_closed(&self) -> bool {
-        self.admission == Admission::closed(StreamSet::ALL)
+        self.admission.closed == StreamSet::ALL
     }
 
     /// Updates the batcher's half of the inventory in `mailbox`, and returns which log calls must
@@ -218,7 +218,7 @@ mod tests {
             (admission, writer.quota_bytes() / segment_bytes)
         };
         let now = Moment(0).after(Duration::from_secs(60));
-        let closed = Admission::closed(StreamSet::ALL);
+        let closed = Admission::OPEN.closing(StreamSet::ALL);
         assert_eq!(poll(now), (closed, 2), "an orphan has the quota");
         std::fs::remove_file(&other_file).unwrap();
         assert_eq!(poll(now.after(OTHERS_INTERVAL / 2)), (closed, 2), "not looked at");

@@ -104,6 +104,11 @@ pub(crate) trait RecordSource: Send {
         0.0
     }
 
+    /// Returns about how many bytes of accepted records the source's buffer holds.
+    fn used_bytes(&self) -> u64 {
+        0
+    }
+
     /// Returns whether the file that buffers the source's records was deleted recently, so that a
     /// crash would lose them. The batcher then commits them without lingering.
     fn is_unrecoverable(&self) -> bool {
@@ -114,11 +119,11 @@ pub(crate) trait RecordSource: Send {
     fn maintain(&mut self, _now: Moment) {}
 
     /// Tells the source which records to refuse until the next call, because the spool is nearly
-    /// full.
+    /// full. A source whose input can wait only pauses the closed streams.
     fn set_admission(&mut self, _admission: Admission) {}
 
-    /// Returns whether the source obeys `set_admission`. Other sources are not drained while no
-    /// record is admitted.
+    /// Returns whether the source refuses records as `set_admission` says. Other sources are not
+    /// drained while no record is admitted.
     fn refuses_records(&self) -> bool {
         false
     }

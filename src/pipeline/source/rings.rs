@@ -342,6 +342,10 @@ impl RecordSource for Rings {
         self.lock().arena().used_share()
     }
 
+    fn used_bytes(&self) -> u64 {
+        self.lock().arena().used_bytes()
+    }
+
     fn is_unrecoverable(&self) -> bool {
         self.lock().unlinked_at.is_some()
     }

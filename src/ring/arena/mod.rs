@@ -88,6 +88,8 @@ pub struct Arena {
     /// The streams that currently refuse low-severity records because a spool is nearly full, as
     /// the bits of a [`StreamSet`]. Only the slow path of a log call reads this field.
     limited: AtomicU64,
+    /// Those of the limited streams that refuse every severity.
+    closed_streams: AtomicU64,
     /// The lowest [`Severity`] that a stream still accepts while it is under backpressure from a
     /// nearly full spool.
     urgent_from: AtomicU8,
@@ -255,6 +257,7 @@ impl Arena {
             record_bytes_max: options.record_bytes_max,
             sites_stored: AtomicU16::new(0),
             limited: AtomicU64::new(StreamSet::NONE.0),
+            closed_streams: AtomicU64::new(StreamSet::NONE.0),
             urgent_from: AtomicU8::new(Severity::Warn as u8),
             rings_used: AtomicU32::new(0),
             rings_held: AtomicU32::new(0),
@@ -426,6 +429,11 @@ impl Arena {
     /// Returns the number of free chunks. It may be stale immediately.
     pub fn free_chunks(&self) -> u32 {
         self.pool.free()
+    }
+
+    /// Returns the size of the chunks that rings hold.
+    pub(crate) fn used_bytes(&self) -> u64 {
+        u64::from(self.pool.used()) * layout::CHUNK_BYTES as u64
     }
 
     /// Returns the number of chunks that rings hold.
@@ -623,13 +631,15 @@ impl Arena {
 
     /// Applies backpressure while a spool is nearly full. Log calls in progress may not notice the
     /// change.
-    pub(crate) fn set_admission(&self, Admission { limited, from }: Admission) {
-        let from = from.map_or(u8::MAX, |severity| severity as u8);
+    pub(crate) fn set_admission(&self, Admission { limited, from, closed }: Admission) {
+        let from = from as u8;
         // A redundant change would send every thread down the slow path.
         // Relaxed: a threshold that publishes nothing.
-        if limited != self.limited() || from != self.urgent_from.load(Ordering::Relaxed) {
-            // Relaxed, both: a call that sees only one of the two stores is admitted.
+        let is_other_severity = from != self.urgent_from.load(Ordering::Relaxed);
+        if is_other_severity || limited != self.limited() || closed != self.closed_streams() {
+            // Relaxed, all: a call that sees only some of the stores is admitted.
             self.urgent_from.store(from, Ordering::Relaxed);
+            self.closed_streams.store(closed.0, Ordering::Relaxed);
             self.limited.store(limited.0, Ordering::Relaxed);
             epoch::advance();
         }
@@ -649,9 +659,17 @@ impl Arena {
 
     /// Whether a stream's records of this severity are admitted.
     pub(super) fn admits(&self, stream: StreamId, severity: Severity) -> bool {
+        if !self.limited().contains(stream) {
+            return true;
+        }
         // Relaxed: see `set_admission`.
         severity as u8 >= self.urgent_from.load(Ordering::Relaxed)
-            || !self.limited().contains(stream)
+            && !self.closed_streams().contains(stream)
+    }
+
+    fn closed_streams(&self) -> StreamSet {
+        // Relaxed: see `set_admission`.
+        StreamSet(self.closed_streams.load(Ordering::Relaxed))
     }
 
     fn limited(&self) -> StreamSet {

@@ -39,20 +39,24 @@ impl StreamSet {
 /// The log calls that are refused because a spool is nearly full.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Admission {
+    /// The streams that refuse some records.
     pub limited: StreamSet,
-    /// The lowest severity that the `limited` streams accept, or `None` if they accept nothing.
-    pub from: Option<Severity>,
+    /// The lowest severity that the `limited` streams accept.
+    pub from: Severity,
+    /// Those of the `limited` streams that accept nothing.
+    pub closed: StreamSet,
 }
 
 impl Admission {
     pub(crate) const OPEN: Self = Self::from(StreamSet::NONE, Severity::Warn);
 
     pub(crate) const fn from(limited: StreamSet, severity: Severity) -> Self {
-        Self { limited, from: Some(severity) }
+        Self { limited, from: severity, closed: StreamSet::NONE }
     }
 
-    pub(crate) const fn closed(limited: StreamSet) -> Self {
-        Self { limited, from: None }
+    /// Returns this admission, with the streams in `closed` refusing every severity.
+    pub(crate) fn closing(self, closed: StreamSet) -> Self {
+        Self { limited: self.limited.union(closed), closed: self.closed.union(closed), ..self }
     }
 
     pub(crate) fn is_open(self) -> bool {
@@ -67,8 +71,11 @@ impl Admission {
         if other.is_open() {
             return self;
         }
-        let from = self.from.zip(other.from).map(|(one, other)| one.max(other));
-        Self { limited: self.limited.union(other.limited), from }
+        Self {
+            limited: self.limited.union(other.limited),
+            from: self.from.max(other.from),
+            closed: self.closed.union(other.closed),
+        }
     }
 }
 

@@ -21,8 +21,8 @@ use crate::primitives::ids::{Moment, PartId, SourceId, SourcePosition, StreamId}
 use crate::primitives::loss::DropReason;
 use crate::primitives::service;
 use crate::record::{RecordView, Severity};
-use crate::ring::Slice;
 use crate::ring::consumer::Limits;
+use crate::ring::{Admission, Slice, StreamSet};
 use crate::sidecar::journal::Checkpoint;
 use crate::slots::{Slot, SourcesDir};
 use crate::stats::Counters;
@@ -86,6 +86,8 @@ pub(crate) struct Queue {
     counters: OnceLock<Arc<Counters>>,
     committed: watch::Sender<u64>,
     has_room: watch::Sender<bool>,
+    /// The streams that must leave the rest of the spool to other topics.
+    paused: watch::Sender<StreamSet>,
     pub checkpoint: Mutex<Checkpoint>,
     pub numbers: Mutex<RecordNumbers>,
 }
@@ -100,6 +102,7 @@ impl Queue {
             counters: OnceLock::new(),
             committed: watch::Sender::new(0),
             has_room: watch::Sender::new(true),
+            paused: watch::Sender::new(StreamSet::NONE),
             numbers: Mutex::default(),
             checkpoint: Mutex::new(Checkpoint::new(is_durable)),
         });
@@ -126,6 +129,18 @@ impl Queue {
     pub(crate) async fn room(&self) {
         // The channel cannot close while `self` holds its sender.
         let _ = self.has_room.subscribe().wait_for(|has_room| *has_room).await;
+    }
+
+    /// Returns whether the sources of `stream` must not push, because their topic is blocked and
+    /// has filled its part of the spool.
+    pub(crate) fn is_paused(&self, stream: StreamId) -> bool {
+        self.paused.borrow().contains(stream)
+    }
+
+    /// Waits while [`Queue::is_paused`] holds.
+    pub(crate) async fn resumption_of(&self, stream: StreamId) {
+        // The channel cannot close while `self` holds its sender.
+        let _ = self.paused.subscribe().wait_for(|paused| !paused.contains(stream)).await;
     }
 
     /// Waits until the record with this number is in the spool.
@@ -357,6 +372,12 @@ impl RecordSource for QueueSource {
             // Retried every interval, and logged if it still fails at shutdown.
             let _ = self.queue.drops.lock().save();
         }
+    }
+
+    fn set_admission(&mut self, Admission { closed, .. }: Admission) {
+        // If all streams are closed, the queue is not drained, and its own limits apply.
+        let paused = if closed == StreamSet::ALL { StreamSet::NONE } else { closed };
+        self.queue.paused.send_if_modified(|old| std::mem::replace(old, paused) != paused);
     }
 
     fn may_sleep(&mut self) -> bool {

@@ -79,16 +79,27 @@ impl Source {
         })
     }
 
+    /// Returns whether this source's topic has filled its part of the spool.
+    pub(crate) fn is_paused(&self) -> bool {
+        self.queue.is_paused(self.policy.stream)
+    }
+
     /// Queues `records`, and counts the messages that were filtered out or too large. Returns the
     /// number to pass to [`Queue::commit_of`] to wait until they are in the spool, or 0 if a
     /// datagram was dropped for lack of room.
     ///
-    /// Except for datagrams, the caller must have waited for [`Queue::has_room`].
+    /// Except for datagrams, the caller must have waited for [`Queue::has_room`], and while the
+    /// source is paused.
     pub(crate) fn push(&self, records: Records, kind: InputKind) -> u64 {
         self.filtered.add(records.filtered);
         let cause = "the attributes exceed batch.bytes_max or number more than 1024";
         self.drop_records(DropReason::TooLarge, records.oversized, cause);
         let count = records.count();
+        if matches!(kind, InputKind::Datagram(_)) && self.is_paused() {
+            let cause = "their topic has filled its part of the spool";
+            self.drop_records(DropReason::Overflow, count, cause);
+            return 0;
+        }
         self.queue.push(records, kind).unwrap_or_else(|| {
             let cause = "the datagram buffer is full; use TCP or RELP for backpressure";
             self.drop_records(DropReason::Overflow, count, cause);

@@ -25,7 +25,7 @@ use crate::pipeline::source::{RecordSource, Unread};
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::{InstanceId, Moment, SourcePosition};
 use crate::record::{Record, Severity, Structured};
-use crate::ring::Slice;
+use crate::ring::{Admission, Slice};
 use crate::ring::consumer::Limits;
 use crate::sidecar::time::SECOND;
 use crate::slots::{Slot, SourcesDir};
@@ -229,6 +229,12 @@ impl RecordSource for Files {
         let now = Now::of(self.clock);
         if let Some(tailer) = self.running() {
             tailer.maintain(now);
+        }
+    }
+
+    fn set_admission(&mut self, admission: Admission) {
+        if let Some(tailer) = &mut self.tailer {
+            tailer.pause(admission.closed);
         }
     }
 

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use crate::primitives::ids::Moment;
+use crate::ring::StreamSet;
 use crate::sidecar::files::table::{Generation, Table};
 
 /// How long a log's newer content waits for its older content to be read. If the older generation
@@ -20,6 +21,9 @@ pub(crate) struct ReadQueue {
     /// The checkpoint numbers of the generations that must not be read yet, because a scan may
     /// still find an older rotation of the same log, which has to be shipped first.
     pub(crate) held: BTreeSet<u32>,
+    /// The streams whose files must not be read, because their topics have filled their part of the
+    /// spool.
+    pub(crate) paused: StreamSet,
 }
 
 impl ReadQueue {
@@ -58,6 +62,10 @@ impl ReadQueue {
             let since = self.waiting.remove(&number).unwrap_or(now);
             let readable = |known: &&Generation| known.is_followed() && known.location.is_some();
             let Some(known) = table.get(number).filter(readable) else { continue };
+            if known.rule.as_ref().is_some_and(|rule| self.paused.contains(rule.format.stream)) {
+                self.defer(number, now);
+                continue;
+            }
             if known.cursor.offset > 0 {
                 return Some((known.clone(), None));
             }

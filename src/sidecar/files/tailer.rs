@@ -11,6 +11,7 @@ use std::{fs, io, mem};
 
 use crate::pipeline::source::Unread;
 use crate::primitives::ids::{Moment, SourcePosition};
+use crate::ring::StreamSet;
 use crate::sidecar::files::checkpoint::Stamp;
 use crate::sidecar::files::contents::{DiskContents, Inspector};
 use crate::sidecar::files::control::{Control, Finish};
@@ -185,6 +186,11 @@ impl Tailer {
             });
             self.control.update(|status| status.is_finished = goals.is_empty());
         }
+    }
+
+    /// Stops reading the files of `streams`, and resumes the others.
+    pub(crate) fn pause(&mut self, streams: StreamSet) {
+        self.queue.paused = streams;
     }
 
     /// Reads until `sink` is full. Returns whether there is more to do right away.

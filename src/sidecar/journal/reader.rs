@@ -131,7 +131,7 @@ impl Reader {
         let mut arguments = self.config.arguments(&start);
         arguments.extend(self.config.unit_filters());
         self.journalctl(&arguments, &["--follow", "--lines=all"], |cursor, entry| {
-            while !self.source.queue.has_room() {
+            while !self.source.queue.has_room() || self.source.is_paused() {
                 self.sleep(BACKPRESSURE_POLL)?;
             }
             if cursor != start {

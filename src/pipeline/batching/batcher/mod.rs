@@ -627,6 +627,7 @@ impl Batcher {
         let usage = Usage {
             policy: self.policy(),
             is_stalled: self.blocked.is_some(),
+            waiting_bytes: self.sources.iter().map(|source| source.used_bytes()).sum(),
             has_errors: self.last_error_batch.is_some()
                 && self.last_error_batch > flush_tracker.resolved(),
             is_refusal_harmless: settings.ring.full != RingFull::Block && settings.role.is_none(),

@@ -109,7 +109,7 @@ fn check(head: &Parts, payload: Payload, listener: &Listener) -> Result<(), Fail
             "only logs are accepted, at /v1/logs or over gRPC; export traces and metrics elsewhere";
         return Err(Failure::new(StatusCode::NOT_FOUND, text));
     }
-    if listener.context.queue.is_spool_full() {
+    if listener.context.queue.is_spool_full() || listener.source.is_paused() {
         return Err(Failure::unavailable("the spool is full; retry later"));
     }
     Ok(())

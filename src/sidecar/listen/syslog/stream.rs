@@ -95,6 +95,9 @@ impl Connection<'_> {
     /// Waits for the shared read buffer and for room in the input queue. Then reads up to
     /// `TURN_BYTES` that have already arrived, and queues the complete messages.
     async fn read_turn(&mut self, stream: &mut dyn Stream) -> io::Result<()> {
+        // The turn is shared with the sources of other topics, so it is taken afterwards.
+        let source = &self.listener.source;
+        source.queue.resumption_of(source.policy.stream).await;
         let mut buffer = self.listener.context.take_turn().await;
         buffer.clone_from(&self.pending);
         buffer.reserve(TURN_BYTES as usize);
