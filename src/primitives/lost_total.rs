@@ -23,7 +23,6 @@ pub(crate) struct LostTotal {
 impl LostTotal {
     /// Parses `INSTANCE CAUSE TOTAL END`. Extra fields at the end are accepted, since later
     /// versions may add them.
-    #[cfg_attr(not(feature = "receiver"), allow(dead_code, reason = "only readers parse it"))]
     pub(crate) fn parse(value: &[u8]) -> Option<Self> {
         let mut fields = str::from_utf8(value).ok()?.split(' ');
         let instance = InstanceId::parse(fields.next()?)?;

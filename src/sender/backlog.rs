@@ -215,8 +215,8 @@ pub(super) struct Backlog {
     /// spools. The router takes them from here and resends them with their saved sequence numbers.
     pub(super) restored: Vec<(Selection, EntryId, SavedBatch)>,
     losses: Vec<Loss>,
-    /// The topic to which loss reports go.
-    report_topic: String,
+    /// The topics of the records in `losses`.
+    affected: VecSet<(InstanceId, DropReason, Arc<str>)>,
     /// Whether the queues of keyed records offer nothing for now.
     pub(super) holds_keyed: bool,
     /// The number of records from adopted spools that this process has delivered.
@@ -257,7 +257,7 @@ impl Backlog {
             needs_slot: false,
             restored: Vec::new(),
             losses: Vec::new(),
-            report_topic: settings.topic.clone(),
+            affected: VecSet::new(),
             holds_keyed: false,
             adopted_delivered: 0,
             adopted_dropped: 0,
@@ -846,14 +846,14 @@ impl Backlog {
             let instance = source.slot.instance();
             for records in resolved.iter().filter(|_| is_reported).cloned() {
                 self.losses.push(Loss { instance, records, cause: Cause::Dropped(reason) });
+                self.affected.insert((instance, reason, selection.queue.topic.clone()));
             }
         } else {
             self.adopted_delivered += adopted;
         }
         let mut losses = self.mailbox.losses();
-        let is_dropped = matches!(outcome, Resolution::Dropped(_));
-        if !is_dropped && *selection.queue.topic == *self.report_topic {
-            losses.on_delivered();
+        if !matches!(outcome, Resolution::Dropped(_)) {
+            losses.on_delivered(&selection.queue.topic);
         }
         for records in resolved.into_iter().filter(|_| selection.spool == OWN) {
             losses.resolve(records, Some(outcome));
@@ -919,6 +919,9 @@ impl Backlog {
         self.losses.dedup_by(|next, previous| previous.merge(next));
         for loss in &self.losses {
             losses.add(loss);
+        }
+        for (instance, reason, topic) in std::mem::take(&mut self.affected) {
+            losses.add_affected(instance, reason, topic);
         }
         recovered.append(&mut self.losses);
         recovered

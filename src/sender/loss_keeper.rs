@@ -38,27 +38,35 @@ impl LossKeeper {
     }
 
     /// Saves the journal in this process's slot, if it has changed. It includes the journals of the
-    /// open orphans, which are then removed.
+    /// open orphans, which then keep only the totals that were reported.
     pub(super) fn save(&mut self, cx: &mut SenderContext, mailbox: &Mailbox) {
         let losses = mailbox.losses();
         let Some(version) = losses.unsaved_version() else { return };
-        let bytes = losses.journal.has_unreported().then(|| file::encode(&losses.journal));
-        drop(losses);
-        let is_durable = cx.settings.spool.sync != Sync::None;
+        let has_unreported = losses.journal.has_unreported();
+        let is_durable = has_unreported && cx.settings.spool.sync != Sync::None;
         let slot = &cx.backlog.own().slot;
+        let bytes = if has_unreported {
+            Some(file::encode(&losses.journal, slot.instance()))
+        } else {
+            file::encode_reported(&losses.journal, slot.instance())
+        };
+        drop(losses);
         let saved = match &bytes {
             Some(bytes) => slot.save_loss_journal(bytes, is_durable),
             None => slot.remove_loss_files(),
         };
         // An outdated file only causes a repeated report.
-        self.has_failed = saved.is_err() && bytes.is_some();
+        self.has_failed = saved.is_err() && has_unreported;
         if self.has_failed {
             return;
         }
         mailbox.losses().on_saved(version);
         for id in cx.backlog.open_spools().into_iter().filter(|id| *id != OWN) {
-            if let Some(source) = cx.backlog.source(id) {
-                let _reported_twice = source.slot.remove_loss_files();
+            let Some(SpoolHandle { slot, .. }) = cx.backlog.source(id) else { continue };
+            let reported = file::encode_reported(&mailbox.losses().journal, slot.instance());
+            let _reported_twice = slot.remove_loss_files();
+            if let Some(bytes) = reported {
+                let _reported_twice = slot.save_loss_journal(&bytes, false);
             }
         }
     }

@@ -83,21 +83,22 @@ mod simulation;
 #[cfg(test)]
 mod tests;
 mod window;
+mod withdrawal;
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::batch::{DecompressedBatch, RecordView};
 use crate::config::Settings;
 use crate::coordination::flush_tracker::{FlushTracker, OutputState};
+use crate::coordination::losses::Observation;
 use crate::coordination::mailbox::{Mailbox, SlotLocation, SpoolHandle};
 use crate::coordination::notifier::Notifier;
 use crate::coordination::space::{self, Compaction, Decision, Eviction, Loads, Occasion};
 use crate::coordination::topic_metadata::TopicMetadata;
 use crate::primitives::ids::{LaneId, Moment};
-use crate::primitives::loss::{self, Loss};
+use crate::primitives::loss::Loss;
 use crate::primitives::vec_map::VecMap;
 use crate::ring::Arena;
 use crate::slots::SlotDirs;
@@ -125,6 +126,7 @@ use router::Router;
 use runtime::Runtime;
 pub(crate) use runtime::SystemRuntime;
 use selection::{OWN, Selection};
+use withdrawal::Withdrawals;
 
 /// The pause after a poller error, and between attempts to repair a failing disk.
 const FAILURE_PAUSE: Duration = Duration::from_millis(250);
@@ -180,8 +182,10 @@ pub(crate) struct Sender {
     deferral: Deferral,
     /// `None` in a relay, which has no records of its own and so reports nothing.
     loss_keeper: Option<LossKeeper>,
-    /// Whether the batcher could write loss reports at the last check, and whether any were due.
-    report_state: [bool; 2],
+    withdrawals: Withdrawals,
+    /// Whether the batcher could write loss reports at the last check, whether any were due, and
+    /// whether no topic took them.
+    report_state: [bool; 3],
     dead_letters: DeadLetters,
     /// The number of rejected records that could not be saved as dead letters.
     dead_letters_lost: u64,
@@ -217,6 +221,7 @@ impl Sender {
             flush_tracker, mailbox, counters, notifier, rejection_mode, waker, seed, ..
         } = parts;
         own.reader.set_created_ms(runtime.wall_ms());
+        mailbox.losses().set_default_topic(&settings.topic);
         let dead_letters =
             DeadLetters::new(own.slot.application_dir(), settings.spool.dead_letters_bytes_max);
         let links = (Arc::clone(&mailbox), Arc::clone(&counters));
@@ -250,7 +255,8 @@ impl Sender {
             compactor: Compactor::default(),
             deferral: Deferral::default(),
             loss_keeper: arena.is_some().then(LossKeeper::default),
-            report_state: [false; 2],
+            withdrawals: Withdrawals::default(),
+            report_state: [false; 3],
             dead_letters,
             dead_letters_lost: 0,
             arena,
@@ -335,6 +341,7 @@ impl Sender {
         self.take_lost();
         self.router.maintain(&mut self.cx);
         let is_idle = self.send_all() && !has_more;
+        self.withdraw_reports();
         self.maintain_spools();
         self.report();
         let timeout = if is_idle { limit.or_else(|| self.timeout()) } else { Some(Duration::ZERO) };
@@ -434,6 +441,7 @@ impl Sender {
     fn reject(&mut self, selection: &Selection, resolution: Resolution, rejection: &Rejection) {
         let (mut runs, mut letters) = (Vec::new(), Vec::new());
         let mut reasons = &rejection.reasons[..];
+        let instance = self.cx.backlog.source(selection.spool).map(|source| source.slot.instance());
         for mut records in selection.ranges.iter().cloned() {
             while !records.is_empty() {
                 let (reason, left) = (reasons.first(), (records.end - records.start) as usize);
@@ -443,13 +451,12 @@ impl Sender {
                 let note = reason.map(|reason| (REJECTED_HEADER, reason.as_bytes()));
                 let letter =
                     note.and_then(|it| self.cx.payloads.annotate(&mut self.cx.backlog, &run, it));
-                // The report of a rejected loss report would be rejected too.
-                runs.push((run, !letter.as_ref().is_some_and(has_only_loss_reports)));
+                let reports = letter.as_ref().zip(instance);
+                runs.push((run, reports.and_then(|(it, of)| withdrawal::reports_in(it, of))));
                 letters.extend(letter);
                 (reasons, records.start) = (&reasons[equal..], end);
             }
         }
-        let instance = self.cx.backlog.source(selection.spool).map(|source| source.slot.instance());
         let is_kept = instance.filter(|_| !letters.is_empty()).is_some_and(|instance| {
             let (topic, partition) = (&selection.queue.topic, rejection.partition);
             self.dead_letters.keep(self.cx.now, instance, topic, partition, &letters).is_ok()
@@ -459,8 +466,38 @@ impl Sender {
         }
         let kept = letters.iter().filter(|_| is_kept).map(Payload::record_count).sum::<u32>();
         self.dead_letters_lost += u64::from(selection.record_count() - kept);
-        for (run, is_reported) in runs {
+        for (run, reports) in runs {
+            let is_reported = match reports {
+                None => true,
+                Some(_) if self.loss_keeper.is_none() => false,
+                Some(reports) => {
+                    let own_record = (run.spool == OWN).then_some(run.position().1);
+                    self.mailbox.losses().take_back(&run.queue.topic, own_record, &reports)
+                }
+            };
             self.cx.backlog.resolve(&run, resolution, is_reported);
+        }
+    }
+
+    /// Withdraws the loss reports that keep waiting for a blocked topic.
+    fn withdraw_reports(&mut self) {
+        if self.loss_keeper.is_none() || !self.withdrawals.is_search_due(self.cx.now) {
+            return;
+        }
+        let is_outage = self.flush_tracker.output_state() == OutputState::Failing;
+        let blocked = if is_outage { Vec::new() } else { self.router.blocked(&self.cx) };
+        let is_flushing = self.flush_tracker.awaits_outcomes();
+        for (selection, cause) in self.withdrawals.search(&mut self.cx, &blocked, is_flushing) {
+            self.router.requeue_unsent(&mut self.cx);
+            let topic = &selection.queue.topic;
+            self.mailbox.losses().on_withdrawal(topic);
+            self.mailbox.add_warning(format!(
+                "topic {topic} does not take a loss report ({cause}); the report is kept beside the \
+                 spool until a topic works, and its first copy counts as rejected"
+            ));
+            let reasons = vec![cause; selection.record_count() as usize];
+            let rejection = Rejection { partition: 0, reasons, is_proven: true };
+            self.reject(&selection, Resolution::Dropped(DropReason::Rejected), &rejection);
         }
     }
 
@@ -490,17 +527,27 @@ impl Sender {
         self.is_adoption_done && self.cx.backlog.is_indexed()
     }
 
-    /// Tells the batcher whether the destination can be expected to take loss reports.
-    fn update_report_state(&mut self, output_state: OutputState) {
-        let SenderContext { backlog, settings, .. } = &self.cx;
-        let has_backlog = backlog.queues().next().is_some();
-        let has_topic_backlog = backlog.queues().any(|(key, _)| *key.topic == *settings.topic);
-        let is_idle =
-            self.is_backlog_complete() && !has_topic_backlog && (!has_backlog || self.is_online());
+    /// Tells the batcher which topics can be expected to take loss reports.
+    fn update_report_state(&mut self, output_state: OutputState, blocked: &[BlockedQueue]) {
+        if self.loss_keeper.is_none() {
+            return;
+        }
+        let waiting = Vec::from_iter(self.cx.backlog.queues().map(|(key, _)| &key.topic));
         let mut losses = self.mailbox.losses();
-        losses.observe(output_state != OutputState::Failing, is_idle);
-        let state = [losses.can_report(), losses.journal.has_unreported()];
+        losses.observe(&Observation {
+            now: self.cx.now,
+            is_reachable: output_state != OutputState::Failing,
+            may_test: self.is_backlog_complete() && (waiting.is_empty() || self.is_online()),
+            waiting: &waiting,
+            blocked: &Vec::from_iter(blocked.iter().map(|it| it.topic.as_str())),
+        });
+        let has_unreported = losses.journal.has_unreported();
+        let state = [losses.can_report(), has_unreported, losses.has_no_taker()];
         drop(losses);
+        let may_get_stuck = !waiting.is_empty() && (has_unreported || !blocked.is_empty());
+        if may_get_stuck && output_state != OutputState::Failing {
+            self.cx.wake_by(self.cx.now.after(withdrawal::INTERVAL));
+        }
         if state != self.report_state {
             self.report_state = state;
             self.mailbox.wake_batcher();
@@ -539,7 +586,7 @@ impl Sender {
         let delivered = stats.delivered + stats.unconfirmed + stats.adopted_delivered;
         let output_state = self.router.output_state(&stats.receivers);
         self.flush_tracker.set_progress(delivered, output_state);
-        self.update_report_state(output_state);
+        self.update_report_state(output_state, &blocked);
         let delivery = Delivery {
             servers: self.cx.pool.conditions(),
             is_on_standby: self.cx.pool.hosts.is_on_standby(),
@@ -720,12 +767,4 @@ impl Sender {
         self.dead_letters = DeadLetters::new(own.slot.application_dir(), bytes_max);
         self.mailbox.set_moved(SlotLocation { slot_dirs, arena_path: own.slot.arena_path() });
     }
-}
-
-fn has_only_loss_reports(letter: &Payload) -> bool {
-    let is_report = |record: RecordView<'_>| {
-        record.headers().any(|(name, _)| name == loss::HEADER_NAME.as_bytes())
-    };
-    DecompressedBatch::new(&letter.header(), letter.body())
-        .is_ok_and(|it| it.records().all(|record| record.is_ok_and(is_report)))
 }

@@ -31,6 +31,7 @@ mod lifecycle;
 mod network;
 mod recovered_settings;
 mod refusal_reports;
+mod report_topics;
 mod shared_name;
 mod ship;
 mod ship_stalled;

@@ -1,6 +1,6 @@
 //! A receiver that answers batches with scripted error codes, and records what it received.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -41,6 +41,8 @@ pub struct ReceivedBatch {
     pub bytes: Vec<u8>,
     /// The values of its records.
     pub values: Vec<Vec<u8>>,
+    #[allow(dead_code, reason = "each test binary uses its part")]
+    pub topic: String,
 }
 
 /// A fault in a response.
@@ -74,6 +76,8 @@ struct State {
     default_code: Mutex<i16>,
     delayed_prefix: Mutex<Option<Vec<u8>>>,
     rejected: Mutex<Option<(Vec<u8>, i16)>>,
+    topic_codes: Mutex<HashMap<String, i16>>,
+    requires_keys: AtomicBool,
     hides_producer_ids: AtomicBool,
     /// The error code of InitProducerId responses.
     producer_id_code: Mutex<i16>,
@@ -99,6 +103,18 @@ impl ScriptedReceiver {
     #[allow(dead_code, reason = "each test binary uses its part")]
     pub fn answer_producer_ids_with(&self, code: i16) {
         *self.state.producer_id_code.lock().unwrap() = code;
+    }
+
+    /// Answers all batches of `topic` with `code` from now on. Overrides the script.
+    #[allow(dead_code, reason = "each test binary uses its part")]
+    pub fn answer_topic_with(&self, topic: &str, code: i16) {
+        self.state.topic_codes.lock().unwrap().insert(topic.to_owned(), code);
+    }
+
+    /// Rejects every batch that has a record without a key, like a compacted topic.
+    #[allow(dead_code, reason = "each test binary uses its part")]
+    pub fn require_keys(&self) {
+        self.state.requires_keys.store(true, Ordering::Release);
     }
 
     /// Stops offering InitProducerId, like some Kafka-compatible services.
@@ -242,15 +258,15 @@ impl State {
             // Relaxed: the counter publishes no other data.
             let next_id = || self.producer_ids.fetch_add(1, Ordering::Relaxed);
             if let Handled::Append(append) = broker.handle(&frame, next_id, &mut out).unwrap() {
-                let reply = |partition: &PartitionData<'_>| {
-                    let code = self.take(partition.records.unwrap());
+                let reply = |topic: &str, partition: &PartitionData<'_>| {
+                    let code = self.take(topic, partition.records.unwrap());
                     let outcome = if code == 0 { Ok(0) } else { Err(ErrorCode::from(code)) };
                     PartitionReply { index: partition.index, outcome }
                 };
                 let replies: Vec<Vec<_>> = append
                     .topics
                     .iter()
-                    .map(|topic| topic.partitions.iter().map(reply).collect())
+                    .map(|topic| topic.partitions.iter().map(|it| reply(topic.name, it)).collect())
                     .collect();
                 if !append.answered {
                     continue;
@@ -286,13 +302,14 @@ impl State {
         }
     }
 
-    fn take(&self, bytes: &[u8]) -> i16 {
+    fn take(&self, topic: &str, bytes: &[u8]) -> i16 {
         let header = Header::decode(bytes).unwrap();
         let mut records = Vec::new();
         batch::decompress(header.codec, &bytes[HEADER_BYTES..], 16 << 20, &mut records).unwrap();
         let values: Vec<_> = RecordIter::new(&header, &records)
             .map(|record| record.unwrap().value.unwrap().to_vec())
             .collect();
+        let lacks_key = RecordIter::new(&header, &records).any(|it| it.unwrap().key.is_none());
         // Hold both locks throughout, so that responses and recorded batches have the same order.
         let mut seen = self.seen.lock().unwrap();
         let is_deferred = |beginning: &Vec<u8>| values[0].starts_with(beginning);
@@ -300,6 +317,10 @@ impl State {
         let rejected = rejected.as_ref().filter(|(rejected, _)| values.contains(rejected));
         let code = if let Some((_, code)) = rejected {
             *code
+        } else if let Some(code) = self.topic_codes.lock().unwrap().get(topic) {
+            *code
+        } else if lacks_key && self.requires_keys.load(Ordering::Acquire) {
+            INVALID_RECORD
         } else if self.rejects_timestamps.load(Ordering::Acquire) && header.max_timestamp >= 0 {
             INVALID_TIMESTAMP
         } else if self.delayed_prefix.lock().unwrap().as_ref().is_some_and(is_deferred) {
@@ -308,7 +329,8 @@ impl State {
             let next = self.script.lock().unwrap().pop_front();
             next.unwrap_or(*self.default_code.lock().unwrap())
         };
-        seen.push(ReceivedBatch { code, header, bytes: bytes.to_vec(), values });
+        let topic = topic.to_owned();
+        seen.push(ReceivedBatch { code, header, bytes: bytes.to_vec(), values, topic });
         code
     }
 }

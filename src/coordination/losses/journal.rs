@@ -79,7 +79,8 @@ impl Journal {
     }
 
     /// Adds the losses that were `found` in the files of an orphan, whose spool counts `totals`.
-    /// Returns those that are new: a spool lists its losses again whenever it is reopened.
+    /// Returns those that are new: a spool lists its losses again whenever it is reopened, even if
+    /// they are reported.
     pub(crate) fn add_recovered(&mut self, found: Vec<Loss>, totals: &[LostTotal]) -> Vec<Loss> {
         let mut new = Vec::new();
         for lost in totals {
@@ -91,7 +92,9 @@ impl Journal {
             }
             let total = lost.total.max(ranges.record_count());
             let known = self.entries.get(&(lost.instance, Subject::Lost(lost.cause)));
-            if total <= known.map_or(0, |entry| entry.spool_total) {
+            // A spool counts fewer than were reported only if it has lost counts with its memory.
+            let is_reported = known.is_some_and(|entry| entry.reported_total == total);
+            if is_reported || total <= known.map_or(0, |entry| entry.spool_total) {
                 continue;
             }
             for loss in of_cause {
@@ -117,11 +120,31 @@ impl Journal {
         self.add_tally((instance, Subject::Refused(reason)), &Tally { total, ..Tally::default() });
     }
 
-    /// Adds everything that `other` has not reported.
+    /// Adds everything that `other` has not reported, and the totals that it has.
     pub(crate) fn absorb(&mut self, other: &Journal) {
         for (key, tally) in other.unreported_tallies() {
             self.add_tally(*key, tally);
         }
+        for (instance, cause, total) in other.reported_totals() {
+            self.set_reported(instance, cause, total);
+        }
+    }
+
+    /// Notes that an acknowledged report has stated `total`.
+    pub(super) fn set_reported(&mut self, instance: InstanceId, cause: Cause, total: u64) {
+        self.update((instance, Subject::Lost(cause)), |entry| {
+            entry.reported_total = entry.reported_total.max(total);
+        });
+    }
+
+    /// Returns the totals of lost records that acknowledged reports have stated.
+    pub(super) fn reported_totals(&self) -> impl Iterator<Item = (InstanceId, Cause, u64)> {
+        self.entries.iter().filter_map(|((instance, subject), entry)| match subject {
+            Subject::Lost(cause) if entry.reported_total > 0 => {
+                Some((*instance, *cause, entry.reported_total))
+            }
+            Subject::Lost(_) | Subject::Refused(_) => None,
+        })
     }
 
     pub(super) fn add_tally(&mut self, key: Key, tally: &Tally) {

@@ -11,6 +11,9 @@
 //! report is acknowledged. Reports are written only while the destination accepts records, and one
 //! *round* at a time, so they do not compete with records for a full spool.
 //!
+//! A report goes to the topic that has lost the records. If that cannot take it or is unknown, it
+//! goes to another one that works. If none does, it stays in the journal, and no flush waits for it.
+//!
 //! Applications compare `accepted` and `delivered` with their own successful calls, so a refusal
 //! report changes neither. One that is lost counts as an accepted and dropped loss report, since
 //! the spool and `verify` count it as lost.
@@ -20,34 +23,54 @@ pub(crate) mod file;
 mod journal;
 mod range_set;
 mod reports;
+mod topics;
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
 
-use crate::primitives::ids::InstanceId;
-use crate::primitives::loss::{DropReason, Loss};
+use crate::primitives::ids::{InstanceId, Moment, StreamId};
+use crate::primitives::loss::{Cause, DropReason, Loss};
+use crate::primitives::vec_map::VecSet;
 use crate::ring::Slice;
 use crate::spool::Resolution;
 use crate::stats::SenderStats;
 use causes::Causes;
 pub(crate) use journal::Journal;
 use journal::{Key, Subject, Tally};
-use reports::ReportWriter;
+pub(crate) use reports::Reported;
+use reports::{ReportWriter, Target};
+pub(crate) use topics::Observation;
+use topics::Topics;
+
+/// The maximum number of pairs of a journal entry and a topic that it concerns.
+const AFFECTED_MAX: usize = 1024;
+/// A round is repeated after this long if the topic of a report flows, but has a blocked partition.
+const PARTITION_PATIENCE: Duration = Duration::from_secs(10);
 
 /// The reports that were written together, until each has an outcome.
 #[derive(Debug)]
 struct Round {
     contents: Vec<(Key, Tally)>,
-    /// The subject of each report that has no outcome yet, by its record number.
-    pending: BTreeMap<u64, Subject>,
+    affected: VecSet<(Key, Arc<str>)>,
+    records: Range<u64>,
+    /// The target of each stream of the reports, until they are numbered.
+    unnumbered: Vec<Target>,
+    written_at: Moment,
     has_lost_report: bool,
 }
 
-/// How many reports of each kind [`Losses::write_reports`] has written.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// What [`Losses::write_reports`] has written.
+#[derive(Debug, Default)]
 pub(crate) struct Written {
+    /// The number of reports of lost records.
     pub losses: u32,
+    /// The number of reports of refused calls.
     pub refusals: u32,
+    /// The topic of each stream. Reports have their own streams, since the topic of an adopted
+    /// spool need not be one of this client's.
+    pub topics: Vec<String>,
 }
 
 #[derive(Debug)]
@@ -57,17 +80,19 @@ pub(crate) struct Losses {
     pub causes: Causes,
     /// The version of the journal that its file has.
     saved_version: u64,
+    topics: Topics,
+    /// The topics that the journal's entries concern, as far as no round covers them.
+    affected: VecSet<(Key, Arc<str>)>,
     round: Option<Round>,
-    /// Whether the destination has taken a record of the reports' topic since it was last
-    /// unreachable or a report was lost.
-    has_delivered: bool,
-    /// Whether the reports' topic has no backlog, so that only a report can tell if it works.
-    is_idle: bool,
+    /// The reports that have no outcome yet, also of earlier rounds, by their record numbers.
+    pending: BTreeMap<u64, Target>,
+    observed_at: Moment,
     delivered_refusals: u64,
     unconfirmed_refusals: u64,
     lost_refusals: u64,
 }
 
+/// Methods that collect losses and keep them safe.
 impl Losses {
     /// `own` is the ID of the client's own instance.
     pub(crate) fn new(own: InstanceId) -> Self {
@@ -76,9 +101,11 @@ impl Losses {
             journal: Journal::default(),
             causes: Causes::default(),
             saved_version: 0,
+            topics: Topics::default(),
+            affected: VecSet::new(),
             round: None,
-            has_delivered: false,
-            is_idle: false,
+            pending: BTreeMap::new(),
+            observed_at: Moment(0),
             delivered_refusals: 0,
             unconfirmed_refusals: 0,
             lost_refusals: 0,
@@ -91,6 +118,13 @@ impl Losses {
             self.causes.add(loss);
         }
         self.journal.add(loss);
+    }
+
+    /// Notes that some of the records that `instance` has just lost for `reason` were of `topic`.
+    pub(crate) fn add_affected(&mut self, instance: InstanceId, reason: DropReason, topic: Arc<str>) {
+        if self.affected.len() < AFFECTED_MAX {
+            self.affected.insert(((instance, Subject::Lost(Cause::Dropped(reason))), topic));
+        }
     }
 
     /// Returns the journal's version if its file is outdated.
@@ -111,73 +145,191 @@ impl Losses {
     pub(crate) fn is_safe(&self) -> bool {
         !self.journal.has_unreported() || self.unsaved_version().is_none()
     }
+}
 
-    /// Notes that the destination has taken a record of the reports' topic.
-    pub(crate) fn on_delivered(&mut self) {
-        self.has_delivered = true;
+/// Methods that decide when reports are written, and to which topics.
+impl Losses {
+    pub(crate) fn set_default_topic(&mut self, topic: &str) {
+        self.topics.set_default(topic);
     }
 
-    /// Notes whether the destination is reachable, and whether the reports' topic has no backlog.
-    pub(crate) fn observe(&mut self, is_online: bool, is_idle: bool) {
-        self.has_delivered &= is_online;
-        self.is_idle = is_idle;
+    /// Notes that the destination has taken a record of `topic`.
+    pub(crate) fn on_delivered(&mut self, topic: &Arc<str>) {
+        self.topics.on_delivered(topic);
     }
 
-    /// Returns whether there is something to report, and the destination can be expected to take
-    /// it.
+    /// Notes the state of the destination, and gives up a round that another topic can take.
+    pub(crate) fn observe(&mut self, observation: &Observation<'_>) {
+        self.observed_at = observation.now;
+        self.topics.observe(observation);
+        let Some(round) = &mut self.round else { return };
+        let is_old = observation.now.since(round.written_at) >= PARTITION_PATIENCE;
+        let is_held = |Target { topic, .. }: &Target| {
+            self.topics.is_stuck(topic) || is_old && self.topics.is_blocked(topic)
+        };
+        let mut targets = self.pending.range(round.records.clone()).map(|(_, target)| target);
+        if targets.any(is_held) && self.topics.has_working() {
+            round.has_lost_report = true;
+            self.end_round();
+        }
+    }
+
+    /// Returns whether there is something to report, and a topic can be expected to take it.
     pub(crate) fn can_report(&self) -> bool {
         self.journal.has_unreported()
             && self.round.is_none()
-            && (self.has_delivered || self.is_idle)
+            && !self.affected.iter().any(|(_, topic)| self.topics.is_undecided(topic))
+            && self.general_topic().is_some()
+    }
+
+    /// Returns whether there is something to report, and the destination refuses every topic that
+    /// is worth a try.
+    pub(crate) fn has_no_taker(&self) -> bool {
+        self.journal.has_unreported()
+            && self.round.is_none()
+            && self.general_topic().is_none()
+            && self.topics.are_exhausted()
+    }
+
+    /// Returns whether a report that waits for `topic` would fare better in another one.
+    pub(crate) fn has_better_topic(&self, topic: &str) -> bool {
+        self.topics.is_stuck(topic) && self.topics.has_working()
+    }
+
+    /// Returns the topic for the entries that concern no topic that can take them.
+    fn general_topic(&self) -> Option<&Arc<str>> {
+        self.topics.fallback().or_else(|| self.takers().next().map(|(_, topic)| topic))
+    }
+
+    /// Returns the entries with those of their topics that can take a report.
+    fn takers(&self) -> impl Iterator<Item = &(Key, Arc<str>)> {
+        self.affected.iter().filter(|((_, subject), topic)| {
+            let rejections = [DropReason::Rejected, DropReason::TooLarge];
+            let has_answered = rejections.map(|it| Subject::Lost(Cause::Dropped(it))).contains(subject);
+            self.topics.takes_own_report(topic, has_answered)
+        })
     }
 
     /// Writes a round of reports to the empty `slice`, whose first record will get the number
-    /// `first_record`.
+    /// `first_record`. [`Losses::can_report`] must hold. With `has_keys`, each report gets a key.
     pub(crate) fn write_reports(
         &mut self,
         slice: &mut Slice,
         first_record: u64,
         ticks: u64,
+        has_keys: bool,
     ) -> Written {
+        let Some(general) = self.general_topic() else { return Written::default() };
         let contents = self.journal.next_reports();
-        let mut writer = ReportWriter { slice, reporter: self.own, ticks };
-        let mut pending = BTreeMap::new();
+        let takers = Vec::from_iter(self.takers());
+        let mut writer = ReportWriter::new(slice, self.own, first_record, ticks, has_keys);
         for (key, tally) in &contents {
-            let before = writer.slice.records();
-            writer.write(*key, tally);
-            for index in before..writer.slice.records() {
-                pending.insert(first_record + u64::from(index), key.1);
+            let mut topics = takers.iter().filter(|it| it.0 == *key).map(|(_, topic)| topic);
+            writer.write(topics.next().unwrap_or(general), *key, tally);
+            // One list of the records is enough, and it can be long.
+            let total = Tally { total: tally.total, end: tally.end, ..Tally::default() };
+            for topic in topics {
+                writer.write(topic, *key, &total);
             }
         }
-        let refusals = pending.values().filter(|it| is_refusal(it)).count() as u32;
-        self.round = Some(Round { contents, pending, has_lost_report: false });
-        Written { losses: slice.records() - refusals, refusals }
+        let (written, targets) = writer.finish();
+        self.round = Some(Round {
+            contents,
+            affected: std::mem::take(&mut self.affected),
+            records: first_record..first_record + u64::from(slice.records()),
+            unnumbered: targets,
+            written_at: self.observed_at,
+            has_lost_report: false,
+        });
+        written
+    }
+
+    /// Notes the stream and the record numbers of each batch that the encoder has made of the
+    /// round. It must be called before they are committed.
+    pub(crate) fn on_numbered(&mut self, batches: impl Iterator<Item = (StreamId, Range<u64>)>) {
+        let Some(round) = &mut self.round else { return };
+        let targets = std::mem::take(&mut round.unnumbered);
+        for (stream, records) in batches {
+            if let Some(target) = targets.get(usize::from(stream.0)) {
+                self.pending.extend(records.map(|number| (number, target.clone())));
+            }
+        }
+    }
+}
+
+/// Methods that follow the outcomes of reports.
+impl Losses {
+    /// Notes that reports are about to be withdrawn from `topic`, which is blocked.
+    pub(crate) fn on_withdrawal(&mut self, topic: &Arc<str>) {
+        self.topics.on_report_withdrawn(topic);
+    }
+
+    /// Takes back `reports` that `topic` has rejected, or that are withdrawn from it. `own_record`
+    /// is the number of the first, if they are in this client's spool.
+    ///
+    /// Returns whether they will be repeated. If not, their own loss must not be reported either,
+    /// because that report would be rejected too.
+    pub(crate) fn take_back(
+        &mut self,
+        topic: &Arc<str>,
+        own_record: Option<u64>,
+        reports: &[Reported],
+    ) -> bool {
+        let Some(number) = own_record.filter(|number| self.pending.contains_key(number)) else {
+            // An earlier process or a sidecar's source has written them.
+            for Reported { key, tally } in reports {
+                self.journal.add_tally(*key, tally);
+            }
+            return true;
+        };
+        if !self.topics.has_withdrawal(topic) {
+            self.topics.on_report_rejected(topic);
+            if !self.topics.has_willing() {
+                return false;
+            }
+        }
+        if let Some(round) = &mut self.round {
+            round.has_lost_report |= round.records.contains(&number);
+        }
+        true
     }
 
     /// Notes the outcome of the client's own `records`, some of which may be reports. `None` means
     /// that they were damaged.
     pub(crate) fn resolve(&mut self, records: Range<u64>, outcome: Option<Resolution>) {
-        let Some(round) = &mut self.round else { return };
-        let resolved = Vec::from_iter(round.pending.extract_if(records, |_, _| true));
-        let refusals = resolved.iter().filter(|(_, subject)| is_refusal(subject)).count() as u64;
-        match outcome {
-            Some(Resolution::Delivered) => self.delivered_refusals += refusals,
-            Some(Resolution::Unconfirmed) => self.unconfirmed_refusals += refusals,
-            // A rejected report is not repeated, since it would be rejected again.
-            Some(Resolution::Dropped(DropReason::Rejected | DropReason::TooLarge)) => {
-                self.lost_refusals += refusals;
-            }
-            Some(Resolution::Dropped(_)) | None => {
-                self.lost_refusals += refusals;
-                round.has_lost_report |= !resolved.is_empty();
+        for (number, Target { topic, is_refusal }) in self.pending.extract_if(records, |_, _| true) {
+            let refusals = u64::from(is_refusal);
+            match outcome {
+                Some(Resolution::Delivered) => self.delivered_refusals += refusals,
+                Some(Resolution::Unconfirmed) => self.unconfirmed_refusals += refusals,
+                // `take_back` has decided whether it is repeated.
+                Some(Resolution::Dropped(DropReason::Rejected | DropReason::TooLarge)) => {
+                    self.lost_refusals += refusals;
+                }
+                Some(Resolution::Dropped(_)) | None => {
+                    self.lost_refusals += refusals;
+                    self.topics.on_report_lost(&topic);
+                    if let Some(round) = &mut self.round {
+                        round.has_lost_report |= round.records.contains(&number);
+                    }
+                }
             }
         }
-        if let Some(round) = self.round.take_if(|round| round.pending.is_empty()) {
-            if round.has_lost_report {
-                self.has_delivered = false;
-            } else {
-                self.journal.acknowledge(&round.contents);
-            }
+        let is_over = |round: &Round| {
+            round.unnumbered.is_empty() && self.pending.range(round.records.clone()).next().is_none()
+        };
+        if self.round.as_ref().is_some_and(is_over) {
+            self.end_round();
+        }
+    }
+
+    fn end_round(&mut self) {
+        let Some(round) = self.round.take() else { return };
+        if !round.has_lost_report {
+            return self.journal.acknowledge(&round.contents);
+        }
+        for pair in round.affected.into_iter().take(AFFECTED_MAX - self.affected.len()) {
+            self.affected.insert(pair);
         }
     }
 
@@ -189,8 +341,7 @@ impl Losses {
     /// Subtracts the refusal reports from the record counts in `stats`, which covers the client's
     /// own records below the number `end`. Returns how many records it covers then.
     pub(crate) fn exclude_refusal_reports(&self, stats: &mut SenderStats, end: u64) -> u64 {
-        let pending = self.round.iter().flat_map(|round| round.pending.range(..end));
-        let stored = pending.filter(|(_, subject)| is_refusal(subject)).count() as u64;
+        let stored = self.pending.range(..end).filter(|(_, it)| it.is_refusal).count() as u64;
         stats.stored = stats.stored.saturating_sub(stored);
         stats.delivered = stats.delivered.saturating_sub(self.delivered_refusals);
         stats.unconfirmed = stats.unconfirmed.saturating_sub(self.unconfirmed_refusals);
@@ -198,71 +349,5 @@ impl Losses {
     }
 }
 
-fn is_refusal(subject: &Subject) -> bool {
-    matches!(subject, Subject::Refused(_))
-}
-
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::primitives::loss::Cause;
-    use crate::record::RecordView;
-    use crate::ring::Refusal;
-
-    const OWN: InstanceId = InstanceId([1; 16]);
-    const EVICTED: Option<Resolution> = Some(Resolution::Dropped(DropReason::Quota));
-
-    /// Returns losses of 300 separate records and 5 refused calls.
-    fn losses() -> Losses {
-        let mut losses = Losses::new(OWN);
-        for number in 0..300 {
-            let records = 2 * number..2 * number + 1;
-            losses.add(&Loss { instance: OWN, records, cause: Cause::Damaged });
-        }
-        losses.journal.set_refused(OWN, Refusal::TooLarge, 5);
-        losses
-    }
-
-    /// Writes a round from record number 1,000, and returns the messages.
-    fn write(losses: &mut Losses) -> Vec<String> {
-        let mut slice = Slice::default();
-        let written = losses.write_reports(&mut slice, 1_000, 1);
-        assert_eq!(written, Written { losses: 2, refusals: 1 });
-        let bodies = slice.encoded_records().map(|it| RecordView::parse(it).unwrap().body);
-        bodies.map(|it| String::from_utf8_lossy(it).replace(&OWN.to_string(), "ID")).collect()
-    }
-
-    #[test]
-    fn reports_wait_for_the_destination_and_for_the_previous_round() {
-        let mut losses = losses();
-        assert!(!losses.can_report());
-        losses.on_delivered();
-        assert!(losses.can_report());
-        losses.observe(false, false);
-        assert!(!losses.can_report(), "an outage");
-        losses.observe(true, true);
-        assert!(losses.can_report(), "nothing else is there to try");
-        let expected = [
-            "logdrive: 256 records from number 0 of ID were lost (damaged), 300 in total",
-            "logdrive: 44 records from number 512 of ID were lost (damaged), 300 in total",
-            "logdrive: ID has refused 5 records in total (record_too_large)",
-        ];
-        assert_eq!(write(&mut losses), expected);
-        assert!(!losses.can_report());
-    }
-
-    #[test]
-    fn a_round_is_repeated_if_a_report_is_lost_but_not_if_it_is_rejected() {
-        let mut losses = losses();
-        let first = write(&mut losses);
-        losses.resolve(0..1_000, EVICTED);
-        losses.resolve(1_000..1_002, Some(Resolution::Delivered));
-        assert_eq!(losses.lost_refusal_reports(), 0);
-        losses.resolve(1_002..1_003, EVICTED);
-        assert_eq!(losses.lost_refusal_reports(), 1);
-        assert_eq!(write(&mut losses), first);
-        losses.resolve(0..2_000, Some(Resolution::Dropped(DropReason::Rejected)));
-        assert_eq!(losses.lost_refusal_reports(), 2);
-        assert!(!losses.journal.has_unreported());
-    }
-}
+mod tests;

@@ -18,6 +18,7 @@ use std::{mem, thread};
 
 use crate::config::{Console as ConsoleChoice, RingFull, SpoolFull};
 use crate::coordination::flush_tracker::OutputState;
+use crate::coordination::losses::Written;
 use crate::coordination::mailbox::{SlotLocation, ThreadRequest};
 use crate::coordination::space::{Policy, Usage};
 use crate::local::LocalTarget;
@@ -132,6 +133,8 @@ struct Reports {
     ticket: u64,
     /// How many of them report refused calls. The statistics leave those out.
     refusals: u32,
+    /// The topic of each of their streams.
+    topics: Vec<String>,
 }
 
 impl Batcher {
@@ -445,7 +448,14 @@ impl Batcher {
     /// Commits one group to the spool. If that fails, keeps the group for a retry and returns
     /// false.
     fn commit(&mut self, group: SealedGroup) -> bool {
-        if let Err(error) = group.commit(&mut self.writer, &topics(&self.streams, &self.shared)) {
+        let committed = match &self.reports {
+            Some(reports) if reports.ticket == group.ticket.number => {
+                self.shared.mailbox.losses().on_numbered(group.numbers());
+                group.commit(&mut self.writer, &reports.topics)
+            }
+            Some(_) | None => group.commit(&mut self.writer, &topics(&self.streams, &self.shared)),
+        };
+        if let Err(error) = committed {
             self.on_commit_failed(&error);
             self.blocked = Some(group);
             return false;
@@ -561,13 +571,18 @@ impl Batcher {
         let Some(flush) = &mut self.flush else { return };
         flush.is_drained |= self.slice.is_empty() && has_reached_mark(&self.sources);
         if flush.is_drained {
-            let ticket = *flush.drained_ticket.get_or_insert(self.next_ticket);
-            if ticket <= self.committed_tickets {
-                self.shared.flush_tracker.on_stored(flush.request);
-            }
+            flush.drained_ticket.get_or_insert(self.next_ticket);
+        }
+        let is_stored = flush.drained_ticket.is_some_and(|it| it <= self.committed_tickets);
+        if is_stored {
+            self.shared.flush_tracker.on_stored(flush.request);
         }
         if flush.awaits_reports {
-            flush.awaits_reports = self.shared.mailbox.losses().journal.has_unreported();
+            // Until the records are resolved, one of them may still show that a topic works.
+            let is_resolved = is_stored && self.last_batch <= self.shared.flush_tracker.resolved();
+            let losses = self.shared.mailbox.losses();
+            let is_futile = is_resolved && losses.has_no_taker();
+            flush.awaits_reports = losses.journal.has_unreported() && !is_futile;
         }
         if flush.ticket.is_none() && flush.is_drained && !flush.awaits_reports {
             flush.ticket = Some(self.next_ticket);
@@ -585,8 +600,8 @@ impl Batcher {
 
     /// Writes a round of loss reports if one is due and the destination accepts records.
     ///
-    /// The reports get a slice of their own, so that their record numbers are known in advance. In
-    /// a slice with other records, the encoder could change their order.
+    /// The reports get a slice of their own, so that their record numbers are known, and their
+    /// streams can stand for any topics.
     fn report_losses(&mut self) {
         let clock = self.shared.clock;
         let now = clock.moment();
@@ -600,14 +615,18 @@ impl Batcher {
             self.submit();
             self.commit_ready();
         }
-        if !self.can_drain() {
+        let mut losses = self.shared.mailbox.losses();
+        // The sender may have learned more meanwhile.
+        if !self.can_drain() || !losses.can_report() {
             return;
         }
-        let mut losses = self.shared.mailbox.losses();
-        let written = losses.write_reports(&mut self.slice, self.next_record, clock.ticks());
+        // Other outputs would show a key as an attribute.
+        let has_keys = self.shared.topic_metadata.partitions_by_key();
+        let Written { losses: count, refusals, topics } =
+            losses.write_reports(&mut self.slice, self.next_record, clock.ticks(), has_keys);
         drop(losses);
-        self.shared.counters.records().on_loss_reports(written.losses.into());
-        self.reports = Some(Reports { ticket: self.next_ticket, refusals: written.refusals });
+        self.shared.counters.records().on_loss_reports(count.into());
+        self.reports = Some(Reports { ticket: self.next_ticket, refusals, topics });
         self.reported_at = Some(now);
         if let Some(flush) = &mut self.flush {
             flush.awaits_reports = false;

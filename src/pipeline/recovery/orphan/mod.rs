@@ -232,7 +232,7 @@ pub(in crate::pipeline) fn save_journal(
     settings: &Settings,
 ) -> io::Result<()> {
     let is_durable = settings.spool.sync != spool::Sync::None;
-    slot.save_loss_journal(&losses::file::encode(journal), is_durable)
+    slot.save_loss_journal(&losses::file::encode(journal, slot.instance()), is_durable)
 }
 
 /// Saves how far dead sidecars had read their inputs, such as offsets in followed files. The
