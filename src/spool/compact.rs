@@ -198,7 +198,10 @@ impl CompactedFile {
             (batch.header, batch.body) = (&thinned.header, &thinned.body);
             batch.body_crc = checksum::crc32c(batch.body);
         }
-        let frame_header = FrameHeader::of(&batch).ok_or(io::ErrorKind::InvalidData)?;
+        let mut frame_header = FrameHeader::of(&batch).ok_or(io::ErrorKind::InvalidData)?;
+        if outcomes.as_ref().is_some_and(|outcomes| !outcomes.fit_a_table()) {
+            frame_header = frame_header.without_table();
+        }
         let mut bytes = frame_header.encode(&self.address, self.end, &batch).to_vec();
         bytes.resize(FRAME_TOPIC, 0);
         bytes.extend([batch.topic.as_bytes(), batch.header, batch.body].concat());
@@ -207,7 +210,7 @@ impl CompactedFile {
             let words = format::encode_send_state(&self.address, self.end, 1, &send_state);
             put_words(&mut bytes[FRAME_SEND_STATES[0]..], &words);
         }
-        let table = bytes.len() - format::table_bytes(batch.partition, batch.record_count);
+        let table = bytes.len() - frame_header.table_bytes();
         if let Some(outcomes) = outcomes.filter(|_| table < bytes.len()) {
             put_words(&mut bytes[table..], &outcomes.table_words(&records).1);
         }

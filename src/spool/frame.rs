@@ -99,9 +99,9 @@ impl Frame {
         checksum::crc32c(self.body()) == self.header.body_crc
     }
 
-    /// Returns the send state that was last saved with this batch, if any. It holds either the
-    /// producer ID and sequence number that a resend must reuse, or the progress of a partial
-    /// delivery.
+    /// Returns the send state that was last saved with this batch, if any. It holds the
+    /// producer ID and sequence number that a resend must reuse. Earlier versions also saved the
+    /// progress of a partial delivery there.
     pub fn send_state(&self) -> Option<SendState> {
         self.bytes.segment.frame_state(self.offset).send_state()
     }
@@ -114,6 +114,10 @@ impl Frame {
     #[cfg(test)]
     pub(super) fn segment(&self) -> &super::segment::Segment {
         &self.bytes.segment
+    }
+
+    pub(super) fn has_table(&self) -> bool {
+        self.header.has_table
     }
 
     pub(super) fn offset(&self) -> usize {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
-use crate::spool::format::{MIXED_KEYS, array_at};
+use crate::spool::format::array_at;
 use crate::spool::frame::Frame;
 use crate::spool::segment_state::FrameTotals;
 
@@ -102,13 +102,17 @@ impl Entry {
             has_errors: frame.severity_max() >= ERROR_SEVERITY,
             segment,
             offset: frame.offset() as u32,
-            has_table: frame.partition() == MIXED_KEYS,
+            has_table: frame.has_table(),
             is_partial,
         }
     }
 
     pub(crate) fn records(&self) -> Range<u64> {
         self.first_record..self.first_record + u64::from(self.record_count)
+    }
+
+    pub(super) fn is_within(&self, records: &Range<u64>) -> bool {
+        records.start <= self.first_record && records.end >= self.records().end
     }
 
     /// Returns the byte range of the stored batch within its segment.

@@ -1,8 +1,8 @@
 //! The outcome of a record, and the per-record outcomes of a stored batch (frame) whose records are
 //! not all resolved at once.
 //!
-//! A frame of mixed keys stores every outcome in its outcome table. Other frames store an
-//! approximation in their send state, which errs towards sending a record again.
+//! A frame stores every outcome in its outcome table. Earlier versions gave most frames none, and
+//! stored an approximation in the send state, which errs towards sending a record again.
 
 use std::ops::Range;
 
@@ -111,36 +111,6 @@ impl Outcomes {
         (words.start, words.map(encode).collect())
     }
 
-    /// Summarizes the outcomes so that they fit in a send state, for a batch that has no table with
-    /// one outcome per record. The summary may show a resolved record as pending.
-    ///
-    /// Also returns the `STATE_*` constant to save for the batch as a whole. It is `STATE_STORED`
-    /// while any record is pending. After that, it is the outcome of the records that the summary
-    /// still shows as pending.
-    pub(super) fn to_part(&self) -> (SplitProgress, u8) {
-        // A part can only count delivered and rejected records, and needs a record to start at.
-        let last = self.states.last();
-        let tail = self.states.iter().rposition(|it| Some(it) != last).map_or(0, |at| at + 1);
-        let is_uncounted = |state: &u8| matches!(*state, STATE_STORED | STATE_UNCONFIRMED);
-        let first = self.states.iter().position(is_uncounted).unwrap_or(tail);
-        let (resolved, rest) = self.states.split_at(first);
-        let worst = rest.iter().copied().max().filter(|_| self.unresolved == 0);
-        let state = worst.unwrap_or(STATE_STORED);
-        let rejected = resolved.iter().filter(|state| **state >= STATE_DROPPED).count() as u32;
-        let count = if first == 0 { 0 } else { rest.len() as u32 };
-        let part =
-            SplitProgress { first: first as u32, count, rejected, ..SplitProgress::default() };
-        let is_open = |state: &u8| *state != STATE_DELIVERED;
-        let Some(last) = rest.iter().rposition(is_open).filter(|_| !rest.iter().all(is_open))
-        else {
-            return (part, state);
-        };
-        let count = last as u32 + 1;
-        let slices = rest[..=last].chunks(count.div_ceil(i64::BITS) as usize).rev();
-        let time_ms = slices.fold(0, |bits: i64, it| bits << 1 | i64::from(it.iter().any(is_open)));
-        (SplitProgress { count, rewrite: SPARSE, time_ms, ..part }, state)
-    }
-
     /// Returns the range of the batch's record numbers.
     pub(crate) fn records(&self) -> Range<u64> {
         self.first_record..self.first_record + self.states.len() as u64
@@ -149,6 +119,19 @@ impl Outcomes {
     /// Returns the number of records that have no outcome yet.
     pub(crate) fn unresolved_count(&self) -> u64 {
         self.unresolved
+    }
+
+    /// Returns the state that all the records have which `saved` leaves unresolved, if there is one.
+    pub(super) fn common_state_beyond(&self, saved: &Self) -> Option<u8> {
+        let pairs = self.states.iter().zip(&saved.states);
+        let mut states = pairs.filter(|(_, saved)| **saved == STATE_STORED).map(|(it, _)| *it);
+        let first = states.next()?;
+        states.all(|state| state == first).then_some(first)
+    }
+
+    /// Whether a table can hold these outcomes. It cannot count a rejection without its record.
+    pub(super) fn fit_a_table(&self) -> bool {
+        !self.states.contains(&REJECTED_PLACEHOLDER)
     }
 
     /// Whether every record is resolved with `state`.

@@ -55,7 +55,7 @@ pub struct Reader {
     /// the batch's first record number.
     ///
     /// The `bool` is true if the segment has a table with the same outcomes, so that the entry can
-    /// be evicted and read again. Otherwise the segment has only an approximation of them.
+    /// be evicted and read again. Otherwise they are only here.
     outcomes: BTreeMap<u64, (Outcomes, bool)>,
     cached_outcomes: u64,
     /// The record number from which [`Reader::next`] searches for the next pending batch: the
@@ -456,6 +456,7 @@ impl Reader {
         }
         tracked.unresolved.add(&entry.totals());
         tracked.has_uncompressed_keys |= frame.has_uncompressed_keys();
+        tracked.lacks_tables |= !entry.has_table;
         self.batch_changes.iter_mut().for_each(|it| it.push((entry.batch_number, true)));
         self.index.insert(key, entry);
     }
@@ -635,6 +636,7 @@ impl Reader {
         let scan = self.log.rescan(at, &extent, Trust::Nothing)?;
         let (mut entries, mut gaps, mut missing) = (Vec::new(), Vec::new(), run.totals);
         let mut rest = run.first.first_record..run.last.records().end;
+        let has_partial = self.log.tracked[at].partial.records() > 0;
         for frame in scan.iter().flat_map(Scan::frames) {
             let records = frame.records();
             if records.start < rest.start || records.end > rest.end {
@@ -643,7 +645,7 @@ impl Reader {
             gaps.push(rest.start..records.start);
             rest.start = records.end;
             let is_partial =
-                frame.partition() == MIXED_KEYS || self.outcomes.contains_key(&records.start);
+                has_partial && frame.has_table() || self.outcomes.contains_key(&records.start);
             let entry = Entry::of(&frame, run.first.segment, is_partial);
             if self.queueing.key_of(&frame) == *key
                 && !run.resolved.contains(&records.start)
@@ -711,6 +713,9 @@ impl Reader {
                 break;
             };
             let (at, state) = (self.log.locate(entry.segment), resolution.state());
+            if !entry.has_table && !entry.is_within(&records) && self.add_tables(at) {
+                continue;
+            }
             let first = resolved.len();
             let segment = self.open(&entry);
             if segment.as_ref().is_err_and(is_transient_error) {
@@ -749,8 +754,7 @@ impl Reader {
     ) -> Vec<Range<u64>> {
         let (at, offset) = (self.log.locate(entry.segment), entry.extent().start);
         self.log.tracked[at].is_changing = true;
-        let is_whole = records.start <= entry.first_record && records.end >= entry.records().end;
-        if is_whole && !entry.is_partial {
+        if entry.is_within(records) && !entry.is_partial {
             let stored = segment.and_then(|segment| segment.set_state(offset, state));
             self.log.record_error("save a batch's outcome in", stored);
             self.log.tracked[at].counts.count(state, entry.record_count.into());
@@ -768,11 +772,9 @@ impl Reader {
                 let (first, words) = outcomes.table_words(records);
                 segment.store_words(table_offset(entry) + 8 * first, &words)
             } else {
-                let (part, state) = outcomes.to_part();
-                let unnumbered =
-                    SendState { producer_id: -1, base_sequence: -1, ..SendState::default() };
-                segment.set_send_state(offset, &SendState { part, ..unnumbered })?;
-                segment.set_state(offset, state)
+                // Unless one state tells the truth, the records are sent again after a crash.
+                let state = outcomes.common_state_beyond(&read_outcomes(&segment, entry));
+                segment.set_state(offset, state.unwrap_or(STATE_STORED))
             }
         });
         self.log.record_error("save a batch's outcome in", stored);
@@ -829,13 +831,21 @@ impl Reader {
 
     /// Returns the number of each resolved record whose batch is still pending because of its other
     /// records.
-    ///
-    /// Only outcomes that are held in memory are considered. Batches whose records go to different
-    /// partitions may be omitted, because their outcomes are read from the segment on demand.
-    pub(crate) fn resolved_in_part(&self) -> impl Iterator<Item = u64> {
-        self.outcomes.values().flat_map(|(outcomes, _)| {
-            outcomes.records().filter(|it| outcomes.unresolved(&(*it..it + 1)).next().is_none())
-        })
+    pub(crate) fn resolved_in_part(&mut self) -> Vec<u64> {
+        let mut resolved = Vec::new();
+        for key in self.keys() {
+            let mut next = 0;
+            while let Ok(Some(entry)) = self.find(&key, next) {
+                next = entry.first_record;
+                for unresolved in self.unresolved(&entry) {
+                    resolved.extend(next..unresolved.start);
+                    next = unresolved.end;
+                }
+                resolved.extend(next..entry.records().end);
+                next = entry.records().end;
+            }
+        }
+        resolved
     }
 }
 
@@ -1011,6 +1021,19 @@ impl Reader {
         true
     }
 
+    /// Rewrites the segment at index `at`, which an earlier version wrote, so that its batches have
+    /// outcome tables. Returns false if that is not possible now, or was already tried.
+    fn add_tables(&mut self, at: usize) -> bool {
+        let tracked = &self.log.tracked[at];
+        if !tracked.lacks_tables || tracked.end.is_none() || !self.is_fully_on_disk() {
+            return false;
+        }
+        self.rewrite(at..at + 1, |_, _| None);
+        // A disk without room would fail again.
+        self.log.tracked[at].lacks_tables = false;
+        true
+    }
+
     /// Replaces `segments` with one file of their pending batches, and returns whether it is
     /// smaller.
     fn rewrite(
@@ -1077,10 +1100,10 @@ impl Reader {
             // The copy gets new checksums, so the old ones are verified.
             let loaded = self.load_with(&key, &entry, Trust::Nothing).map_err(unavailable)?;
             let Some(frame) = loaded else { continue };
-            let has_outcomes =
-                entry.has_table && (entry.is_partial || frame.has_uncompressed_keys());
+            let has_outcomes = entry.is_partial || frame.has_uncompressed_keys();
             let outcomes = has_outcomes.then(|| self.outcomes_of(&entry).clone());
-            let thinned = has_outcomes.then(|| thin(&frame, &self.unresolved(&entry))).flatten();
+            let may_thin = has_outcomes && frame.partition() == MIXED_KEYS;
+            let thinned = may_thin.then(|| thin(&frame, &self.unresolved(&entry))).flatten();
             file.push(&frame, outcomes, thinned)?;
         }
         // Loading can find damage, so the counts are read afterwards.
@@ -1158,7 +1181,7 @@ impl Reader {
 }
 
 fn table_offset(entry: &Entry) -> usize {
-    entry.extent().end - format::table_bytes(MIXED_KEYS, entry.record_count)
+    entry.extent().end - format::table_bytes(entry.record_count)
 }
 
 /// Reads from `segment` the outcomes that were saved for individual records of a batch. An outcome

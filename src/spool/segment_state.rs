@@ -41,6 +41,9 @@ pub(crate) struct SegmentState {
     /// Whether the segment has uncompressed batches of keyed records, which were pending when it
     /// was indexed, and no attempt was made to compress them.
     pub has_uncompressed_keys: bool,
+    /// Whether the segment has pending batches without an outcome table, and no attempt was made to
+    /// add one.
+    pub lacks_tables: bool,
     /// The number of consecutive failed reads of the segment.
     pub failed_reads: u32,
     /// The number of times that the file was mapped again because a page had failed to load.
@@ -122,6 +125,7 @@ impl SegmentState {
             end: None,
             is_changing: false,
             has_uncompressed_keys: false,
+            lacks_tables: false,
             failed_reads: 0,
             mappings: 0,
         }

@@ -179,7 +179,7 @@ impl<'a> Contents<'a> {
         });
         let send_state = scan::newest_send_state(&self.address, offset, &words).map(|it| it.2);
         let records = header.first_record..header.first_record + u64::from(header.record_count);
-        let outcomes = match format::table_bytes(header.partition, header.record_count) {
+        let outcomes = match header.table_bytes() {
             0 => Outcomes::from_part(records, send_state.unwrap_or_default().part),
             bytes => Outcomes::from_table(records, &frame[frame.len() - bytes..]),
         };

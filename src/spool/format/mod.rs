@@ -22,9 +22,12 @@ pub(crate) const VERSION: u32 = 2;
 /// versions refuse the file, instead of reporting the records that it omits as damaged.
 const COMPACTED_VERSION: u32 = 3;
 /// A marker that is used in place of a partition index, for a batch whose records have keys that
-/// may belong to different partitions. Those records are acknowledged separately, so in a segment
-/// the batch is followed by a table with the outcome of each record.
+/// may belong to different partitions.
 pub(crate) const MIXED_KEYS: i32 = i32::MAX;
+/// The flag of a frame that has an outcome table, but not mixed keys. Earlier versions expect a
+/// table only with [`MIXED_KEYS`], so the frame states that partition to them, and its own in
+/// another field. They ignore flags, and deliver it like a frame of mixed keys.
+const HAS_OTHER_PARTITION: u8 = 1;
 /// The number of records whose outcomes fit in one 64-bit word of an outcome table.
 pub(crate) const OUTCOMES_PER_WORD: usize = 12;
 // Four bits hold a record's state.
@@ -281,6 +284,9 @@ pub struct FrameHeader {
     pub partition: i32,
     /// The latest record timestamp, in milliseconds since 1970.
     pub max_timestamp: i64,
+    /// Whether a table with the outcome of each record follows the batch. Earlier versions wrote
+    /// one only for mixed keys.
+    pub(crate) has_table: bool,
 }
 
 impl FrameHeader {
@@ -297,7 +303,19 @@ impl FrameHeader {
             record_count: Some(batch.record_count).filter(|it| *it <= FRAME_RECORDS_MAX)?,
             partition: batch.partition,
             max_timestamp: batch.max_timestamp,
+            has_table: true,
         })
+    }
+
+    /// Returns the header of the same batch without an outcome table. It must not have mixed keys.
+    pub(super) fn without_table(self) -> Self {
+        let frame_bytes = self.frame_bytes - self.table_bytes() as u32;
+        Self { frame_bytes, has_table: false, ..self }
+    }
+
+    /// Returns the length of the outcome table at the end of the frame.
+    pub(crate) fn table_bytes(&self) -> usize {
+        if self.has_table { table_bytes(self.record_count) } else { 0 }
     }
 
     /// Encodes the header of `batch`, which will be written at `offset` of the segment `address`.
@@ -320,7 +338,13 @@ impl FrameHeader {
         bytes[24..32].copy_from_slice(&self.batch_number.to_le_bytes());
         bytes[32..40].copy_from_slice(&self.first_record.to_le_bytes());
         bytes[40..44].copy_from_slice(&self.record_count.to_le_bytes());
-        bytes[44..48].copy_from_slice(&self.partition.to_le_bytes());
+        if self.has_table && self.partition != MIXED_KEYS {
+            bytes[23] = HAS_OTHER_PARTITION;
+            bytes[44..48].copy_from_slice(&MIXED_KEYS.to_le_bytes());
+            bytes[56..60].copy_from_slice(&self.partition.to_le_bytes());
+        } else {
+            bytes[44..48].copy_from_slice(&self.partition.to_le_bytes());
+        }
         bytes[48..56].copy_from_slice(&self.max_timestamp.to_le_bytes());
         let crc = checksum::extend(address.crc(offset), &bytes[8..]);
         let crc = checksum::extend(crc, batch.topic.as_bytes());
@@ -335,6 +359,7 @@ impl FrameHeader {
     ///
     /// The checksum is not verified; [`FrameHeader::is_intact`] does that.
     pub fn decode(bytes: &[u8; FRAME_HEADER_BYTES], room: usize) -> Option<Self> {
+        let partition_at = if bytes[23] & HAS_OTHER_PARTITION == 0 { 44 } else { 56 };
         let header = Self {
             frame_bytes: u32_at(bytes, 8),
             body_bytes: u32_at(bytes, 12),
@@ -344,11 +369,11 @@ impl FrameHeader {
             batch_number: u64_at(bytes, 24),
             first_record: u64_at(bytes, 32),
             record_count: u32_at(bytes, 40),
-            partition: i32::from_le_bytes(array_at(bytes, 44)),
+            partition: i32::from_le_bytes(array_at(bytes, partition_at)),
             max_timestamp: i64::from_le_bytes(array_at(bytes, 48)),
+            has_table: i32::from_le_bytes(array_at(bytes, 44)) == MIXED_KEYS,
         };
-        let bytes_expected = header.body_end().next_multiple_of(ALIGNMENT)
-            + table_bytes(header.partition, header.record_count);
+        let bytes_expected = header.body_end().next_multiple_of(ALIGNMENT) + header.table_bytes();
         let fits = bytes[0..4] == FRAME_MAGIC
             && header.frame_bytes as usize == bytes_expected
             && bytes_expected <= room
@@ -385,23 +410,23 @@ impl FrameHeader {
     }
 }
 
-/// Returns how many bytes `batch` takes in a segment, including headers, padding and, if it has
-/// one, the table with the outcome of each record.
+/// Returns how many bytes `batch` takes in a segment, including headers, padding and the table
+/// with the outcome of each record.
 pub(crate) fn frame_bytes(batch: &Batch<'_>) -> usize {
     let body_end = FRAME_TOPIC + batch.topic.len() + BATCH_HEADER_BYTES + batch.body.len();
-    body_end.next_multiple_of(ALIGNMENT) + table_bytes(batch.partition, batch.record_count)
+    body_end.next_multiple_of(ALIGNMENT) + table_bytes(batch.record_count)
 }
 
 /// Returns the length in bytes of the table that follows a batch in a segment and holds the outcome
-/// of each record. Only a batch whose `partition` is `MIXED_KEYS` has one; for others, returns 0.
-pub(crate) fn table_bytes(partition: i32, record_count: u32) -> usize {
+/// of each record.
+pub(crate) fn table_bytes(record_count: u32) -> usize {
     let words = (record_count as usize).div_ceil(OUTCOMES_PER_WORD);
-    if partition == MIXED_KEYS { (8 * words).next_multiple_of(ALIGNMENT) } else { 0 }
+    (8 * words).next_multiple_of(ALIGNMENT)
 }
 
-/// Packs the outcomes of up to 12 consecutive records into 64 bits, as they are saved after a batch
-/// whose records are acknowledged separately. `states` has one `STATE_*` constant per record, and
-/// `first_record` is the number of the first.
+/// Packs the outcomes of up to 12 consecutive records into 64 bits, as they are saved after a
+/// batch. `states` has one `STATE_*` constant per record, and `first_record` is the number of the
+/// first.
 ///
 /// Each outcome takes four bits. The top 16 bits are a checksum, so that corrupt or stale data
 /// reads as pending.
@@ -415,6 +440,10 @@ pub(crate) fn outcome_word(first_record: u64, states: &[u8]) -> u64 {
 /// constant per record. `first_record` is the number of the first. If the checksum in `word` is
 /// wrong, all 12 read as pending.
 pub(crate) fn outcome_states(first_record: u64, word: u64) -> [u8; OUTCOMES_PER_WORD] {
+    if word == 0 {
+        // Most tables are never written, and need no checksum.
+        return [STATE_STORED; OUTCOMES_PER_WORD];
+    }
     let states = std::array::from_fn(|index| match (word >> (4 * index) & 0xf) as u8 {
         code @ ..3 => code,
         code => STATE_DROPPED + code - 3,

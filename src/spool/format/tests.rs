@@ -28,7 +28,10 @@ fn batch<'a>(topic: &'a str, header: &'a [u8; 61], body: &'a [u8]) -> Batch<'a> 
 
 /// The bytes of a whole frame, as the writer lays them out.
 fn frame(address: &Address, offset: usize, batch: &Batch<'_>) -> Vec<u8> {
-    let header = FrameHeader::of(batch).unwrap();
+    frame_with(FrameHeader::of(batch).unwrap(), address, offset, batch)
+}
+
+fn frame_with(header: FrameHeader, address: &Address, offset: usize, batch: &Batch<'_>) -> Vec<u8> {
     let mut bytes = header.encode(address, offset, batch).to_vec();
     bytes.extend([0; FRAME_WORDS_BYTES]);
     bytes.extend(batch.topic.as_bytes());
@@ -98,7 +101,7 @@ fn golden_outcome_table() {
     let unknown = outcome_word(0x0304, &[STATE_DELIVERED, STATE_DROPPED + 12]);
     assert_eq!(outcome_states(0x0304, unknown), [STATE_STORED; 12]);
     let mixed = Batch { partition: MIXED_KEYS, ..batch("app", &[0xcd; 61], b"body") };
-    assert_eq!([1, 96, 97].map(|count| table_bytes(MIXED_KEYS, count)), [64, 64, 128]);
+    assert_eq!([1, 96, 97].map(table_bytes), [64, 64, 128]);
     assert_eq!(frame_bytes(&mixed), 320 + 64);
     assert_eq!(hex(&frame(&ADDRESS, 4224, &mixed)[44..48]), "ffffff7f");
 }
@@ -108,7 +111,9 @@ fn a_frame_with_an_absurd_record_count_is_invalid() {
     let mut bytes = array_at(&frame(&ADDRESS, 4224, &batch("app", &[0; 61], b"body")), 0);
     for (count, is_valid) in [(0, false), (1_u32 << 24, true), (u32::MAX, false)] {
         bytes[40..44].copy_from_slice(&count.to_le_bytes());
-        assert_eq!(FrameHeader::decode(&bytes, 4096).is_some(), is_valid);
+        let frame_bytes = 320 + table_bytes(count) as u32;
+        bytes[8..12].copy_from_slice(&frame_bytes.to_le_bytes());
+        assert_eq!(FrameHeader::decode(&bytes, usize::MAX).is_some(), is_valid);
     }
 }
 
@@ -160,9 +165,18 @@ fn golden_group_header() {
 
 #[test]
 fn golden_frame() {
+    let bytes = frame(&ADDRESS, 4224, &batch("app", &[0xcd; 61], b"body"));
+    assert_eq!((bytes.len(), u32_at(&bytes, 8), bytes[23]), (320 + 64, 320 + 64, 1));
+    assert_eq!(hex(&bytes[44..64]), "ffffff7f0706000000000000ffffffff00000000");
+}
+
+#[test]
+fn golden_frame_without_a_table() {
     let header = [0xcd; 61];
     let batch = batch("app", &header, b"body");
-    let bytes = frame(&ADDRESS, 4224, &batch);
+    let frame_header = FrameHeader::of(&batch).unwrap().without_table();
+    let bytes = frame_with(frame_header, &ADDRESS, 4224, &batch);
+    assert_eq!(FrameHeader::decode(&array_at(&bytes, 0), 320), Some(frame_header));
     let expected = [
         "4c444631", // LDF1
         "CRC",
@@ -258,7 +272,7 @@ proptest! {
     ) {
         let header61 = std::array::from_fn(|index| header[index % 32]);
         let mut batch = batch(&topic, &header61, &body);
-        batch.record_count = numbers.0 % FRAME_RECORDS_MAX + 1;
+        batch.record_count = numbers.0 % 10_000 + 1;
         batch.partition = numbers.1;
         batch.severity_max = numbers.2;
         batch.max_timestamp = numbers.3;

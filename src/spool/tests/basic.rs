@@ -261,7 +261,8 @@ fn partial_outcomes_of_a_frame_are_counted_before_and_after_a_crash() {
     let frames = drain(&mut reader);
     let rejected = Resolution::Dropped(DropReason::Rejected);
     for (records, resolution) in [
-        (0..2, rejected),
+        (0..1, rejected),
+        (4..5, Resolution::Dropped(DropReason::TooLarge)),
         (0..10, Resolution::Delivered),
         (10..19, Resolution::Delivered),
         (10..20, Resolution::Dropped(DropReason::TooLarge)),
@@ -270,13 +271,10 @@ fn partial_outcomes_of_a_frame_are_counted_before_and_after_a_crash() {
         assert_conserved(&reader);
     }
     reader.resolve_records(&queue("app-logs"), 20..29, rejected);
-    // Saved counts that exceed the frame's record count must not corrupt the totals.
-    let part = SplitProgress { first: 99, rejected: 999, ..SplitProgress::default() };
-    reader.save_send_state(&frames[2], &SendState { part, ..SendState::default() }).unwrap();
     let copy = copy_dir(dir.path());
     let mut adopter = recover(copy.path(), &options(4)).unwrap().reader;
     adopter.index();
-    assert_eq!((adopter.totals().dropped[0], adopter.totals().stored_records), (2 + 9, 1));
+    assert_eq!((adopter.totals().dropped[0], adopter.totals().stored_records), (1 + 9, 1));
     reader.resolve(&frames[2], Resolution::Dropped(DropReason::Quota));
     let crashed = copy_dir(dir.path());
     let mut recovered = recover(crashed.path(), &options(4)).unwrap();
@@ -285,7 +283,7 @@ fn partial_outcomes_of_a_frame_are_counted_before_and_after_a_crash() {
         let totals = reader.totals();
         let dropped = [DropReason::Rejected, DropReason::TooLarge, DropReason::Quota];
         let dropped = dropped.map(|reason| totals.dropped[reason as usize]);
-        assert_eq!((totals.delivered, dropped), (8 + 9, [2 + 9, 1, 1]));
+        assert_eq!((totals.delivered, dropped), (8 + 9, [1 + 9, 2, 1]));
         assert_conserved(reader);
     }
 }

@@ -173,15 +173,8 @@ impl Model {
     }
 
     fn resolve(&mut self, first: u64, count: u64, resolution: Resolution) {
-        let Record { queue: index, frame, .. } = self.records[first as usize].clone();
-        let mut records = first..(first + count).min(self.published as u64);
-        if QUEUES[index].1 != MIXED_KEYS {
-            // A send state is exact only for a prefix of delivered and rejected records.
-            records.start = frame.start;
-            if !RESOLUTIONS[..3].contains(&resolution) {
-                records.end = self.records[records.end as usize - 1].frame.end;
-            }
-        }
+        let index = self.records[first as usize].queue;
+        let records = first..(first + count).min(self.published as u64);
         let mut expected = self.unresolved(index);
         expected.retain(|record| records.contains(record));
         let resolved = self.reader.resolve_records(&queue(QUEUES[index].0), records, resolution);

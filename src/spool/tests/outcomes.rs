@@ -1,8 +1,8 @@
-//! Frames that are resolved in parts. Outcome tables are exact, and the approximation in a send
-//! state errs towards sending a record again.
+//! Frames that are resolved in parts, with an outcome table or as earlier versions wrote them.
 
 use super::*;
 
+use crate::spool::format::{Address, DATA_START, FrameHeader, array_at};
 use crate::spool::format::{STATE_DELIVERED, STATE_DROPPED, STATE_STORED, STATE_UNCONFIRMED};
 use crate::spool::outcomes::Outcomes;
 
@@ -52,24 +52,73 @@ fn a_table_that_is_updated_in_place_holds_every_outcome() {
     }
 }
 
+/// Returns a spool with one frame of 24 records that has no table, and `part` in its send state.
+fn spool_without_a_table(part: SplitProgress) -> tempfile::TempDir {
+    let dir = private_dir().unwrap();
+    let (mut writer, mut reader) = create(dir.path(), INSTANCE, &options(4)).unwrap();
+    let end = commit_to(&mut writer, ("t", -1), &[], &[(24, 100)]).unwrap().end_offset as usize;
+    writer.publish();
+    let frame = reader.next().unwrap();
+    let send_state = SendState { producer_id: -1, part, ..SendState::default() };
+    reader.save_send_state(&frame, &send_state).unwrap();
+    let copy = copy_dir(dir.path());
+    edit(&copy.path().join(segment::segment_name(1)), |bytes| {
+        let (address, at) = (Address { instance: INSTANCE, segment: 1 }, frame.offset());
+        let header = FrameHeader::decode(&array_at(bytes, at), end).unwrap().without_table();
+        let batch = Batch {
+            topic: "t",
+            partition: -1,
+            severity_max: 0,
+            batch_number: 0,
+            first_record: 0,
+            record_count: 24,
+            max_timestamp: 0,
+            header: &frame.header(),
+            body: frame.body(),
+            body_crc: frame.body_crc(),
+        };
+        bytes[at..at + 64].copy_from_slice(&header.encode(&address, at, &batch));
+        let mut group = format::GroupHeader::decode(&array_at(bytes, DATA_START), end).unwrap();
+        group.group_bytes -= 64;
+        bytes[DATA_START..at].copy_from_slice(&group.encode(&address, DATA_START, &[]));
+        let committed = format::committed_word(end - 64 - DATA_START).to_le_bytes();
+        bytes[format::COMMITTED..][..8].copy_from_slice(&committed);
+    });
+    copy
+}
+
+/// Resolves `records` in the spool in `dir`, and returns what a crash then leaves.
+fn resolve_and_crash(
+    dir: &Path,
+    records: Range<u64>,
+    resolution: Resolution,
+) -> (tempfile::TempDir, Totals) {
+    let mut reader = recover(dir, &options(4)).unwrap().reader;
+    while reader.index() {}
+    assert_eq!(reader.resolve_records(&queue("t"), records.clone(), resolution), [records]);
+    let (crashed, inspected) = (copy_dir(dir), copy_dir(dir));
+    let mut reader = recover(inspected.path(), &options(4)).unwrap().reader;
+    while reader.index() {}
+    (crashed, reader.totals())
+}
+
 #[test]
-fn a_send_state_never_marks_an_undelivered_record_as_delivered() {
-    for seed in 0..200 {
-        resolve_randomly(seed, |outcomes, _, model| {
-            let (all, (part, state)) = (outcomes.records(), outcomes.to_part());
-            let mut read = Outcomes::from_part(all.clone(), part);
-            let open: Vec<u64> = read.unresolved(&all).flatten().collect();
-            assert!(
-                outcomes.unresolved(&all).flatten().all(|it| open.contains(&it)),
-                "seed {seed}"
-            );
-            assert_eq!(state == STATE_STORED, model.contains(&STATE_STORED), "seed {seed}");
-            if state != STATE_STORED {
-                read.resolve(&all, state);
-            }
-            assert!(read.counts().delivered <= outcomes.counts().delivered, "seed {seed}");
-        });
-    }
+fn a_frame_without_a_table_gets_one_when_a_part_is_resolved() {
+    let old = spool_without_a_table(SplitProgress { first: 4, count: 20, ..Default::default() });
+    let too_large = Resolution::Dropped(DropReason::TooLarge);
+    let (_, totals) = resolve_and_crash(old.path(), 10..12, too_large);
+    assert_eq!((totals.delivered, totals.stored_records, totals.damaged), (4, 18, 0));
+    assert_eq!(totals.dropped[..2], [0, 2]);
+}
+
+#[test]
+fn rejections_that_a_send_state_only_counts_stay_counted() {
+    let part = SplitProgress { first: 4, count: 20, rejected: 3, ..Default::default() };
+    let old = spool_without_a_table(part);
+    let (crashed, totals) = resolve_and_crash(old.path(), 4..12, Resolution::Delivered);
+    assert_eq!((totals.delivered, totals.dropped[0], totals.stored_records), (1, 3, 20));
+    let (_, totals) = resolve_and_crash(crashed.path(), 4..24, Resolution::Delivered);
+    assert_eq!((totals.delivered, totals.dropped[0], totals.stored_records), (21, 3, 0));
 }
 
 #[test]
