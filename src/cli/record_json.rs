@@ -12,7 +12,7 @@ use crate::batch::origin::{ORIGIN_NAME, Origin};
 use crate::inspect::records::CataloguedRecord;
 use crate::inspect::survey;
 use crate::inspect::survey::Owner;
-use crate::primitives::names::{RESOURCE_NAME, TYPES_HEADER};
+use crate::primitives::names::{RESOURCE_NAME, STYLE_HEADER, TYPES_HEADER};
 use crate::record::json::UniqueNames;
 
 use crate::cli::json;
@@ -145,6 +145,7 @@ fn attributes<'a>(record: &RecordView<'a>) -> Vec<Attribute<'a>> {
         survey::LOSS_NAME,
         TYPES_HEADER.as_bytes(),
         RESOURCE_NAME.as_bytes(),
+        STYLE_HEADER,
     ];
     let attributes = headers.map(|(_, it)| it).filter(|(name, _)| !special.contains(name));
     let mut names = UniqueNames::default();

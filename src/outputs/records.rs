@@ -16,6 +16,13 @@ pub(crate) fn unpack(batch: &TransmitBatch, body: &[u8]) -> Option<(Header, Vec<
     Some((header, records))
 }
 
+/// Returns the style of a batch of replayed dead letters, or `None` for any other batch.
+#[cfg(feature = "http")]
+pub(crate) fn stored_style(batch: &Header, records: &[u8]) -> Option<crate::record::json::Style> {
+    let first = batch::RecordIter::new(batch, records).next()?.ok()?;
+    crate::record::json::Style::from_header(header(&first, crate::primitives::names::STYLE_HEADER)?)
+}
+
 /// Returns the value of the record's first header called `name`.
 pub(crate) fn header<'a>(record: &RecordView<'a>, name: &[u8]) -> Option<&'a [u8]> {
     record.headers().find(|(own, _)| *own == name).and_then(|(_, value)| value)

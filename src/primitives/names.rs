@@ -31,6 +31,8 @@ pub(crate) const RESOURCE_NAME: &str = "logdrive.resource";
 /// The name of a map attribute with the resource of another process, from which the record was
 /// received. Such a record does not get the local host name and process ID.
 pub(crate) const SENDER_RESOURCE_NAME: &str = "logdrive.sender";
+/// The header with the style of a dead letter's document, which its output built when it sent.
+pub(crate) const STYLE_HEADER: &[u8] = b"logdrive.style";
 /// The attribute with the host name.
 pub(crate) const HOST_NAME: &str = "host.name";
 /// The attribute with the process ID.

@@ -9,10 +9,12 @@ use crate::config::{Settings, writer_settings};
 use crate::coordination::topic_metadata::TopicMetadata;
 use crate::outputs::session::{Answer, BatchInfo, Outgoing, Retriable, RetryHint};
 use crate::primitives::ids::{LaneId, Moment};
+use crate::primitives::names::STYLE_HEADER;
 use crate::primitives::vec_map::VecMap;
 use crate::record::json::Style;
 use crate::sender::backlog::Backlog;
 use crate::sender::batch::{PendingBatch, Sent};
+use crate::sender::dead_letters::REJECTED_HEADER;
 use crate::sender::events::ServerError;
 use crate::sender::load_balancer;
 use crate::sender::payload::{Payload, PayloadBuilder};
@@ -211,6 +213,18 @@ impl SenderContext {
         let batch =
             Outgoing { topic, partition, token, header, body_bytes, batches_max, flattens, style };
         self.pool.send(self.now, lane, batch, payload);
+    }
+
+    /// Builds the dead letter of records that the server has rejected for `reason`. Returns `None` if
+    /// they cannot be read.
+    pub(super) fn dead_letter(&mut self, selection: &Selection, reason: &str) -> Option<Payload> {
+        let note = (REJECTED_HEADER, reason.as_bytes());
+        let letter = self.payloads.annotate(&mut self.backlog, selection, note)?;
+        if !self.settings.target.scheme.makes_documents {
+            return Some(letter);
+        }
+        let style = self.document_style(selection).to_header();
+        Some(letter.with_new_header(STYLE_HEADER, style.as_bytes()).unwrap_or(letter))
     }
 
     /// Returns the style in which the process that logged `selection` would have sent it.

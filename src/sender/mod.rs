@@ -113,7 +113,7 @@ use backlog::Backlog;
 pub(crate) use context::RejectionMode;
 use context::{Rejection, SenderContext, Settlement};
 use credentials::CredentialReloader;
-use dead_letters::{DeadLetters, REJECTED_HEADER};
+use dead_letters::DeadLetters;
 use deferral::Deferral;
 use events::EventEmitter;
 use key_hold::KeyHold;
@@ -448,9 +448,7 @@ impl Sender {
                 let equal = reasons.iter().take(left).take_while(|it| Some(*it) == reason).count();
                 let end = records.start + if equal == 0 { left } else { equal } as u64;
                 let run = selection.with(Vec::from_iter(std::iter::once(records.start..end)));
-                let note = reason.map(|reason| (REJECTED_HEADER, reason.as_bytes()));
-                let letter =
-                    note.and_then(|it| self.cx.payloads.annotate(&mut self.cx.backlog, &run, it));
+                let letter = reason.and_then(|reason| self.cx.dead_letter(&run, reason));
                 let reports = letter.as_ref().zip(instance);
                 runs.push((run, reports.and_then(|(it, of)| withdrawal::reports_in(it, of))));
                 letters.extend(letter);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crate::batch::merge::{MergedBatch, Merger};
 use crate::batch::{
-    Codec, DecompressedBatch, HEADER_BYTES, Header, RECORDS_BYTES_MAX_HARD, Rewrite, Times,
+    Codec, Compressor, DecompressedBatch, HEADER_BYTES, Header, RECORDS_BYTES_MAX_HARD, Rewrite, Times,
     decompress,
 };
 use crate::config::{Compression, Settings};
@@ -61,6 +61,20 @@ impl Payload {
             Self::Stored(frame) => frame.record_count(),
             Self::Built(built) => built.sealed.record_count,
         }
+    }
+
+    /// Returns an uncompressed copy in which each record has one more header. Returns `None` if the
+    /// records already have it, or cannot be changed.
+    pub(super) fn with_new_header(&self, name: &[u8], value: &[u8]) -> Option<Self> {
+        let batch = DecompressedBatch::new(&self.header(), self.body()).ok()?;
+        if batch.records().next()?.ok()?.headers().any(|(own, _)| own == name) {
+            return None;
+        }
+        let rewrite = Rewrite { note: Some((name, Some(value))), ..Rewrite::default() };
+        let all = 0..batch.record_count();
+        let copy = batch.cut(std::slice::from_ref(&all), &rewrite, &mut Compressor::none()).ok()?;
+        let raw_bytes = copy.body.len();
+        Some(Self::Built(MergedBatch { sealed: copy.sealed, body: copy.body, raw_bytes }))
     }
 
     /// Returns the uncompressed size of the records, if that is known without decompressing them.

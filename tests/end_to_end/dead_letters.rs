@@ -222,3 +222,28 @@ fn closed_output_pipe_causes_no_duplicates() {
     }
     assert_eq!(stored(&receiver), ["one", "two", "three"]);
 }
+
+#[test]
+fn a_dead_letter_is_replayed_in_the_format_in_which_it_was_sent() {
+    let env = TestEnv::new();
+    let url = |server: &Endpoint, format: &str| {
+        env.url_with_scheme("http", &[server.address], &format!("codec=none{format}"))
+    };
+    let document = |server: &Endpoint| {
+        let requests = server.requests().concat();
+        requests.lines().find(|line| line.contains("hello")).unwrap().to_owned()
+    };
+    let strict = || {
+        Endpoint::start(|request| (if request.contains("hello") { 413 } else { 204 }, String::new()))
+    };
+    let [first, second] = [strict(), strict()];
+    let mut shipping = ShipProcess::start(&url(&first, "&format=otel&aliases=false"), &[], &[]);
+    shipping.send(b"hello\n");
+    assert_eq!(shipping.finish().0, Some(1));
+    let lenient = Endpoint::start(|_| (204, String::new()));
+    for (server, code) in [(&second, 1), (&lenient, 0)] {
+        let output = tool(&env.ring_dir(), &["--to", &url(server, "")]).output().unwrap();
+        assert_eq!(output.status.code(), Some(code), "{output:?}");
+        assert_eq!(document(server), document(&first));
+    }
+}

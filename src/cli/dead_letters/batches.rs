@@ -10,6 +10,7 @@ use crate::inspect::survey::{LOSS_NAME, Owner};
 use crate::pipeline::REJECTED_HEADER;
 use crate::pipeline::relay::Incoming;
 use crate::primitives::ids::{BatchIdentity, InstanceId};
+use crate::primitives::names::STYLE_HEADER;
 
 /// The uncompressed size at which a rebuilt batch is closed. It is low enough that the batch still
 /// fits the spool's size limit when its last record exceeds it.
@@ -26,10 +27,12 @@ struct Open {
 }
 
 /// Rebuilds batches from the dead letters in `catalogue`. Calls `send` with each batch and with an
-/// `Entry` that locates its records in the dead letter files.
+/// `Entry` that locates its records in the dead letter files. `makes_documents` says whether the
+/// destination needs to know their style.
 pub(super) fn for_each(
     catalogue: &Catalogue,
     compressor: &mut Compressor,
+    makes_documents: bool,
     mut send: impl FnMut(&Entry, Incoming<'_>) -> Result<(), Box<dyn Error>>,
 ) -> Result<(), Box<dyn Error>> {
     let mut seal = |open: Option<Open>, builder: &mut Builder| {
@@ -64,11 +67,16 @@ pub(super) fn for_each(
                 builder.set_origin(origin.map(|origin| origin.0.into()));
             }
             let headers = view.headers().skip(usize::from(batch::identity(view).is_some()));
+            let is_kept = |name: &[u8]| match name {
+                REJECTED_HEADER | ORIGIN_NAME => false,
+                STYLE_HEADER => makes_documents,
+                _ => true,
+            };
             builder.push(&Record {
                 timestamp_ms: view.timestamp_ms,
                 key: view.key,
                 value: view.value,
-                headers: headers.filter(|(name, _)| ![REJECTED_HEADER, ORIGIN_NAME].contains(name)),
+                headers: headers.filter(|(name, _)| is_kept(name)),
             });
         }
         Ok::<_, Box<dyn Error>>(())

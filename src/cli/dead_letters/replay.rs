@@ -112,6 +112,7 @@ fn settings(root: &Path, target: &Target) -> Result<Settings, Box<dyn Error>> {
 
 struct Replay {
     relay: Relay,
+    makes_documents: bool,
     clock: Clock,
     start: Moment,
     deadline: Duration,
@@ -127,10 +128,12 @@ struct Replay {
 impl Replay {
     fn start(settings: Arc<Settings>, deadline: Duration) -> Result<Self, Box<dyn Error>> {
         let (is_stopping, clock) = (delivery::stop_flag()?, Clock::start());
+        let makes_documents = settings.target.scheme.makes_documents;
         let relay = Relay::start(settings, clock, RejectionMode::Split, || {})?;
         let (start, pending) = (clock.moment(), Vec::new());
         Ok(Self {
             relay,
+            makes_documents,
             clock,
             start,
             deadline,
@@ -148,7 +151,7 @@ impl Replay {
         topic: Option<&str>,
     ) -> Result<Sent, Box<dyn Error>> {
         let mut sent = Sent::new();
-        batches::for_each(catalogue, compressor, |entry, batch| {
+        batches::for_each(catalogue, compressor, self.makes_documents, |entry, batch| {
             let number = self.send(&Incoming { topic: topic.unwrap_or(batch.topic), ..batch });
             self.pending.extend(number);
             sent.push((*entry, number));

@@ -30,7 +30,8 @@ pub(super) fn encode(service: &dyn Service, batches: Vec<(Batch, Vec<u8>)>) -> E
     let (mut body, mut body_bytes, mut counts) = (None, 0, Vec::new());
     for (batch, stored) in batches {
         let encoded = records::unpack(&batch.transmit, &stored).and_then(|(header, records)| {
-            let form = Form { topic: &batch.topic, style: batch.style, flattens: batch.flattens };
+            let style = records::stored_style(&header, &records).unwrap_or(batch.style);
+            let form = Form { topic: &batch.topic, style, flattens: batch.flattens };
             Some((header, service.encode(form, &header, &records)?))
         });
         let Some((header, bytes)) = encoded else {

@@ -36,6 +36,36 @@ pub(crate) struct Style {
     pub(crate) needs_timestamp: bool,
 }
 
+impl Style {
+    /// Returns the value of a dead letter's [`STYLE_HEADER`](crate::primitives::names::STYLE_HEADER):
+    /// the format, followed by the options that are on.
+    pub(crate) fn to_header(self) -> String {
+        let format = match self.schema {
+            Schema::Plain => "json",
+            Schema::Otel => "otel",
+            Schema::Ecs => "ecs",
+        };
+        let aliases = if self.aliases { " aliases" } else { "" };
+        let passthrough = if self.passthrough { " passthrough" } else { "" };
+        format!("{format}{aliases}{passthrough}")
+    }
+
+    /// Parses the result of [`Style::to_header`]. Unknown options are ignored.
+    #[cfg(feature = "http")]
+    pub(crate) fn from_header(value: &[u8]) -> Option<Self> {
+        let mut words = value.split(|byte| *byte == b' ');
+        let schema = match words.next()? {
+            b"json" => Schema::Plain,
+            b"otel" => Schema::Otel,
+            b"ecs" => Schema::Ecs,
+            _ => return None,
+        };
+        let has = |option: &[u8]| words.clone().any(|word| word == option);
+        let (aliases, passthrough) = (has(b"aliases"), has(b"passthrough"));
+        Some(Self { schema, aliases, passthrough, needs_timestamp: false })
+    }
+}
+
 /// The keys that one JSON document format, such as ECS, uses for a record's time, severity, message
 /// and other built-in fields.
 pub(crate) struct Names {
