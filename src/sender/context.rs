@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::batch::{self, Header};
 use crate::config::{Settings, writer_settings};
 use crate::coordination::topic_metadata::TopicMetadata;
-use crate::outputs::session::{Answer, BatchInfo, Outgoing, Retriable, RetryHint};
+use crate::outputs::session::{Answer, BatchInfo, Fault, Outgoing, Rejected, Retriable, RetryHint};
 use crate::primitives::ids::{LaneId, Moment};
 use crate::primitives::names::STYLE_HEADER;
 use crate::primitives::vec_map::VecMap;
@@ -306,7 +306,14 @@ impl SenderContext {
                     ..
                 })
             );
-        self.report_error(lane, &batch.selection.queue.topic, reason, !is_routine);
+        let mut reason = reason.to_owned();
+        if let Answer::Rejected(Rejected { fault: Fault::Size, .. }) = answer
+            && batch.selection.record_count() == 1
+            && let bytes @ 1.. = self.payloads.raw_bytes(&mut self.backlog, &batch.selection)
+        {
+            reason += &format!("; the record has {bytes} bytes");
+        }
+        self.report_error(lane, &batch.selection.queue.topic, &reason, !is_routine);
     }
 
     /// Records an error in the server's statistics, and emits an event if `is_notable` is set.

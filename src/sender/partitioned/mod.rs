@@ -95,6 +95,8 @@ const TOGETHER_BYTES_MAX: usize = 4 << 20;
 const TOGETHER_BYTES_MIN: usize = 16 << 10;
 const NO_LEADER: &str = "the partition has no leader";
 const LEADER_UNREACHABLE: &str = "the leader of the partition is unreachable";
+const LEADER_SLOW: &str =
+    "acknowledgements are late; the leader may wait for its replicas, or it or the link is slow";
 const NO_IDEMPOTENCE: &str = "sending without idempotence, so a retry can duplicate records";
 const NEVER_ANSWERED: &str = "the connection closes whenever this record is sent; it probably \
     exceeds the broker's limit on requests";
@@ -418,10 +420,13 @@ impl PartitionedRouter {
         let keyed = topic.queue(QueueClass::Keyed);
         let is_denied = topic.probe_at.is_some_and(|at| !cx.is_due(at));
         let mut is_led = false;
+        let mut has_slow_leader = false;
         for partition in topic.partitions.values_mut() {
             let leader = self.leaders.iter().find(|it| Some(it.endpoint) == partition.leader);
             let is_reachable = leader.is_some_and(|leader| !leader.is_silent);
+            let is_slow = leader.is_some_and(|leader| leader.is_silent);
             is_led |= is_reachable;
+            has_slow_leader |= is_slow;
             let is_open = is_reachable && !is_denied && leader.is_some_and(|it| !it.is_yielding);
             if cx.backlog.needs_slot && partition.can_release_spools() {
                 partition.requeue_all(cx, &keyed);
@@ -435,7 +440,11 @@ impl PartitionedRouter {
             }
             if !is_reachable {
                 self.needs_metadata = true;
-                let cause = if partition.leader.is_none() { NO_LEADER } else { LEADER_UNREACHABLE };
+                let cause = match partition.leader {
+                    None => NO_LEADER,
+                    Some(_) if is_slow => LEADER_SLOW,
+                    Some(_) => LEADER_UNREACHABLE,
+                };
                 set_failure(&mut partition.failure, cx.now, cause);
             }
             if is_waiting || !is_open {
@@ -459,6 +468,7 @@ impl PartitionedRouter {
             Some((TopicState::Missing(reason) | TopicState::Refused(reason), _)) => {
                 set_failure(&mut topic.failure, cx.now, reason);
             }
+            _ if !is_led && has_slow_leader => set_failure(&mut topic.failure, cx.now, LEADER_SLOW),
             _ if !is_led => {
                 set_failure(&mut topic.failure, cx.now, "no leader of the topic is reachable")
             }

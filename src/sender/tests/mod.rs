@@ -32,6 +32,7 @@ mod errors;
 mod harness;
 mod merging;
 mod servers;
+mod topics;
 
 const SEEDS: u64 = 60;
 const BATCHES: u64 = 40;
