@@ -13,7 +13,7 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use crate::config::Settings;
-use crate::outputs::session::{Retriable, RetryAfter, Scope};
+use crate::outputs::session::{Retriable, RetryAfter};
 use crate::primitives::ids::Moment;
 use crate::primitives::vec_map::VecMap;
 use crate::sender::backoff::Limits;
@@ -328,10 +328,10 @@ impl Breakers {
             }
         };
         let delay = delay.min(RETRY_AFTER_MAX);
+        let takes_others = self.is_in_use(now, server);
         let breaker = self.touch(now, queue, server);
-        // A queue that stays over its own limit must not keep the whole server paused.
-        if error.scope == Scope::Topic
-            && breaker.failures > 1
+        // A blocked queue must not keep the whole server paused, whatever its status.
+        if (takes_others || breaker.failures > 1)
             && let Some(probe_at) = &mut breaker.probe_at
         {
             *probe_at = now.after(delay).max(*probe_at);

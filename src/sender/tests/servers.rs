@@ -16,6 +16,8 @@ pub(super) const BLOCKED: &str = "blocked";
 #[derive(Default)]
 pub(super) struct Script {
     pub(super) is_blocked: bool,
+    /// If set, every request with a record of the blocked topic gets this status.
+    pub(super) blocked_status: Option<&'static str>,
     /// If set, the first server answers every request with this status and any headers that follow
     /// it.
     pub(super) status: Option<&'static str>,
@@ -64,6 +66,7 @@ impl Network {
                 ["429 x", "500 x", "502 x", "503 x", RESET][self.rng.below(5) as usize]
             }
             _ if script.records_max.is_some_and(|limit| records.len() > limit) => "413 x",
+            _ if script.blocked_status.is_some() && has(BLOCKED) => script.blocked_status.unwrap(),
             _ if script.is_blocked && has(BLOCKED) && !is_bulk => "404 x",
             _ if has(RESET) => RESET,
             _ if has(CRASH) => "500 x",
