@@ -305,7 +305,8 @@ impl Relay {
     /// that has its own copy of those batches. The result tells it which records need no resending.
     pub(crate) fn discard(self) -> Discarded {
         let mut own = self.join().and_then(Sender::into_own);
-        let resolved_in_part = own.iter_mut().flat_map(|own| own.reader.resolved_in_part()).collect();
+        let resolved_in_part =
+            own.iter_mut().flat_map(|own| own.reader.resolved_in_part()).collect();
         if let Some(SpoolHandle { reader, slot, .. }) = own {
             drop((reader, self.writer));
             // A spool that stays is delivered by the next relay, which only causes duplicates.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use crate::batch::merge::{MergedBatch, Merger};
 use crate::batch::{
-    Codec, Compressor, DecompressedBatch, HEADER_BYTES, Header, RECORDS_BYTES_MAX_HARD, Rewrite, Times,
-    decompress,
+    Codec, Compressor, DecompressedBatch, HEADER_BYTES, Header, RECORDS_BYTES_MAX_HARD, Rewrite,
+    Times, decompress,
 };
 use crate::config::{Compression, Settings};
 use crate::outputs::session::Routing;

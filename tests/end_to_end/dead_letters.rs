@@ -234,7 +234,9 @@ fn a_dead_letter_is_replayed_in_the_format_in_which_it_was_sent() {
         requests.lines().find(|line| line.contains("hello")).unwrap().to_owned()
     };
     let strict = || {
-        Endpoint::start(|request| (if request.contains("hello") { 413 } else { 204 }, String::new()))
+        Endpoint::start(|request| {
+            (if request.contains("hello") { 413 } else { 204 }, String::new())
+        })
     };
     let [first, second] = [strict(), strict()];
     let mut shipping = ShipProcess::start(&url(&first, "&format=otel&aliases=false"), &[], &[]);

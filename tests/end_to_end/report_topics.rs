@@ -139,13 +139,15 @@ fn no_status_for_the_topic_of_a_report_fails_a_flush() {
             (if request.starts_with("POST /orders") { 204 } else { status }, String::new())
         });
         let options = "codec=none&report_invalid_calls=true";
-        let client = Client::open(&env.url_with_scheme("http", &[server.address], options)).unwrap();
+        let client =
+            Client::open(&env.url_with_scheme("http", &[server.address], options)).unwrap();
         client.start_threads();
         refuse(&client);
         client.flush(TIMEOUT).unwrap();
         client.stream("orders").unwrap().info("works");
         client.close(TIMEOUT).unwrap();
-        let is_report = |it: &String| it.starts_with("POST /orders") && it.contains("has refused 1");
+        let is_report =
+            |it: &String| it.starts_with("POST /orders") && it.contains("has refused 1");
         assert!(server.requests().iter().any(is_report), "{status}");
     };
     std::thread::scope(|scope| {

@@ -121,7 +121,12 @@ impl Losses {
     }
 
     /// Notes that some of the records that `instance` has just lost for `reason` were of `topic`.
-    pub(crate) fn add_affected(&mut self, instance: InstanceId, reason: DropReason, topic: Arc<str>) {
+    pub(crate) fn add_affected(
+        &mut self,
+        instance: InstanceId,
+        reason: DropReason,
+        topic: Arc<str>,
+    ) {
         if self.affected.len() < AFFECTED_MAX {
             self.affected.insert(((instance, Subject::Lost(Cause::Dropped(reason))), topic));
         }
@@ -205,7 +210,8 @@ impl Losses {
     fn takers(&self) -> impl Iterator<Item = &(Key, Arc<str>)> {
         self.affected.iter().filter(|((_, subject), topic)| {
             let rejections = [DropReason::Rejected, DropReason::TooLarge];
-            let has_answered = rejections.map(|it| Subject::Lost(Cause::Dropped(it))).contains(subject);
+            let has_answered =
+                rejections.map(|it| Subject::Lost(Cause::Dropped(it))).contains(subject);
             self.topics.takes_own_report(topic, has_answered)
         })
     }
@@ -297,7 +303,8 @@ impl Losses {
     /// Notes the outcome of the client's own `records`, some of which may be reports. `None` means
     /// that they were damaged.
     pub(crate) fn resolve(&mut self, records: Range<u64>, outcome: Option<Resolution>) {
-        for (number, Target { topic, is_refusal }) in self.pending.extract_if(records, |_, _| true) {
+        for (number, Target { topic, is_refusal }) in self.pending.extract_if(records, |_, _| true)
+        {
             let refusals = u64::from(is_refusal);
             match outcome {
                 Some(Resolution::Delivered) => self.delivered_refusals += refusals,
@@ -316,7 +323,8 @@ impl Losses {
             }
         }
         let is_over = |round: &Round| {
-            round.unnumbered.is_empty() && self.pending.range(round.records.clone()).next().is_none()
+            round.unnumbered.is_empty()
+                && self.pending.range(round.records.clone()).next().is_none()
         };
         if self.round.as_ref().is_some_and(is_over) {
             self.end_round();

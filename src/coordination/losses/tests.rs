@@ -60,11 +60,13 @@ impl Client {
         assert!(self.losses.can_report());
         let mut slice = Slice::default();
         let written = self.losses.write_reports(&mut slice, self.next_record, 1, true);
-        let records = Vec::from_iter(slice.encoded_records().map(|it| RecordView::parse(it).unwrap()));
+        let records =
+            Vec::from_iter(slice.encoded_records().map(|it| RecordView::parse(it).unwrap()));
         assert_eq!((written.losses + written.refusals) as usize, records.len());
         let keys = VecSet::from_iter(records.iter().map(|it| it.key.unwrap()));
         assert_eq!(keys.len(), records.len(), "a compacted topic keeps one record per key");
-        let numbers = records.iter().zip(self.next_record..).map(|(it, at)| (it.stream, at..at + 1));
+        let numbers =
+            records.iter().zip(self.next_record..).map(|(it, at)| (it.stream, at..at + 1));
         self.losses.on_numbered(numbers);
         self.next_record += records.len() as u64;
         let topic = |stream: StreamId| &written.topics[usize::from(stream.0)];

@@ -171,7 +171,9 @@ pub(crate) fn decide(inventory: &Inventory, occasion: Occasion) -> Decision {
     let kept_out = if is_tight { kept_out(inventory) } else { StreamSet::NONE };
     let admission = match usage.policy {
         Policy::Refuse => refusing_admission(inventory, kept_out),
-        Policy::Evict if sheds_debug(inventory) => Admission::from(stuck(inventory), Severity::Info),
+        Policy::Evict if sheds_debug(inventory) => {
+            Admission::from(stuck(inventory), Severity::Info)
+        }
         Policy::Evict | Policy::Wait => Admission::OPEN,
     };
     // While every topic is being delivered, segments are released soon without compaction.

@@ -27,7 +27,11 @@ fn no_status_for_one_topic_delays_another() {
                 harness.commit(TOPIC, -1, [format!("<~good {second}~>")]);
                 harness.advance(Duration::from_millis(500));
                 assert_eq!(harness.received().len(), second + 1, "{scheme} {status}");
-                harness.commit(servers::BLOCKED, -1, [format!("<~{} {second}~>", servers::BLOCKED)]);
+                harness.commit(
+                    servers::BLOCKED,
+                    -1,
+                    [format!("<~{} {second}~>", servers::BLOCKED)],
+                );
                 harness.advance(Duration::from_millis(500));
             }
             let blocked = harness.sender.router.blocked(&harness.sender.cx);

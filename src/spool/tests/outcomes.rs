@@ -2,8 +2,10 @@
 
 use super::*;
 
-use crate::spool::format::{Address, DATA_START, FrameHeader, array_at};
-use crate::spool::format::{STATE_DELIVERED, STATE_DROPPED, STATE_STORED, STATE_UNCONFIRMED};
+use crate::spool::format::{
+    Address, DATA_START, FrameHeader, STATE_DELIVERED, STATE_DROPPED, STATE_STORED,
+    STATE_UNCONFIRMED, array_at,
+};
 use crate::spool::outcomes::Outcomes;
 
 const STATES: [u8; 5] =
