@@ -456,7 +456,7 @@ impl Reader {
         }
         tracked.unresolved.add(&entry.totals());
         tracked.has_uncompressed_keys |= frame.has_uncompressed_keys();
-        tracked.lacks_tables |= !entry.has_table;
+        tracked.lacks_tables |= !entry.has_table && entry.record_count > 1;
         self.batch_changes.iter_mut().for_each(|it| it.push((entry.batch_number, true)));
         self.index.insert(key, entry);
     }

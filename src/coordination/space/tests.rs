@@ -45,7 +45,7 @@ const TABLE: &[(&str, &str)] = &[
     ("refuse a=4 b=42! c=2!", "refuse b c; compact urgently"),
     ("refuse a=4 b=42! c=1!", "refuse b; compact urgently"),
     ("refuse a=20 b=30", "refuse b; compact urgently"),
-    ("refuse a=50 b=1! c=1!", "compact urgently"),
+    ("refuse a=50 b=1! c=1!", "refuse a; compact urgently"),
     ("refuse a=50 b=1! c=1! d=1!", "refuse b c d; compact urgently"),
     ("refuse a=44! b=2! c=2! d=2!", "compact urgently"),
     ("refuse a=50 offline", "compact"),

@@ -284,8 +284,7 @@ pub struct FrameHeader {
     pub partition: i32,
     /// The latest record timestamp, in milliseconds since 1970.
     pub max_timestamp: i64,
-    /// Whether a table with the outcome of each record follows the batch. Earlier versions wrote
-    /// one only for mixed keys.
+    /// Whether a table with the outcome of each record follows the batch.
     pub(crate) has_table: bool,
 }
 
@@ -303,7 +302,7 @@ impl FrameHeader {
             record_count: Some(batch.record_count).filter(|it| *it <= FRAME_RECORDS_MAX)?,
             partition: batch.partition,
             max_timestamp: batch.max_timestamp,
-            has_table: true,
+            has_table: needs_table(batch),
         })
     }
 
@@ -410,11 +409,18 @@ impl FrameHeader {
     }
 }
 
-/// Returns how many bytes `batch` takes in a segment, including headers, padding and the table
+/// Returns how many bytes `batch` takes in a segment, including headers, padding and any table
 /// with the outcome of each record.
 pub(crate) fn frame_bytes(batch: &Batch<'_>) -> usize {
     let body_end = FRAME_TOPIC + batch.topic.len() + BATCH_HEADER_BYTES + batch.body.len();
-    body_end.next_multiple_of(ALIGNMENT) + table_bytes(batch.record_count)
+    let table_bytes = if needs_table(batch) { table_bytes(batch.record_count) } else { 0 };
+    body_end.next_multiple_of(ALIGNMENT) + table_bytes
+}
+
+/// Returns whether `batch` is stored with an outcome table. The state of a frame is exact for a
+/// single record. Earlier versions wrote a table only for mixed keys, and always expect one then.
+fn needs_table(batch: &Batch<'_>) -> bool {
+    batch.record_count > 1 || batch.partition == MIXED_KEYS
 }
 
 /// Returns the length in bytes of the table that follows a batch in a segment and holds the outcome

@@ -146,7 +146,7 @@ fn golden_summary() {
     reader.resolve_records(&queue("blocked"), 7..28, Resolution::Delivered);
     assert!(reader.compact(true, None, thin));
     let bytes = fs::read(dir.path().join(segment::segment_name(1))).unwrap();
-    let start = DATA_START + 5312;
+    let start = DATA_START + 5376;
     assert_eq!([40, 48, 56].map(|at| u64_at(&bytes, at) as usize), [bytes.len(), 4, start]);
     let summary = &bytes[start..];
     assert_eq!((summary.len(), &summary[4..12]), (4 + 1768 + 16, &b"LDLEDGR1"[..]));

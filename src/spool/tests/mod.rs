@@ -189,3 +189,48 @@ fn segment_files(dir: &Path) -> Vec<String> {
     names.sort();
     names
 }
+
+/// Rewrites the first segment in `dir`, of which nothing was sent, without outcome tables.
+fn remove_tables(dir: &Path) {
+    use format::{COMMITTED, DATA_START, FRAME_TOPIC, FrameHeader, GroupHeader, array_at, u64_at};
+    let address = format::Address { instance: INSTANCE, segment: 1 };
+    edit(&dir.join(segment::segment_name(1)), |bytes| {
+        let end = DATA_START + format::committed_bytes(u64_at(bytes, COMMITTED)).unwrap();
+        let (mut old, mut new) = (&bytes[DATA_START..end], bytes[..DATA_START].to_vec());
+        while !old.is_empty() {
+            let mut group = GroupHeader::decode(&array_at(old, 0), old.len()).unwrap();
+            let start = new.len();
+            new.resize(start + group.header_bytes(), 0);
+            old = &old[group.header_bytes()..];
+            for _ in 0..group.batch_count {
+                let with_table = FrameHeader::decode(&array_at(old, 0), old.len()).unwrap();
+                let header = with_table.without_table();
+                let batch = Batch {
+                    topic: str::from_utf8(&old[FRAME_TOPIC..header.batch_header_start()]).unwrap(),
+                    partition: header.partition,
+                    severity_max: header.severity_max,
+                    batch_number: header.batch_number,
+                    first_record: header.first_record,
+                    record_count: header.record_count,
+                    max_timestamp: header.max_timestamp,
+                    header: &array_at(old, header.batch_header_start()),
+                    body: &old[header.body_start()..header.body_end()],
+                    body_crc: header.body_crc,
+                };
+                new.extend(header.encode(&address, new.len(), &batch));
+                new.extend(&old[format::FRAME_HEADER_BYTES..header.frame_bytes as usize]);
+                old = &old[with_table.frame_bytes as usize..];
+            }
+            group.group_bytes = (new.len() - start) as u32;
+            new[start..][..group.header_bytes()].copy_from_slice(&group.encode(
+                &address,
+                start,
+                &[],
+            ));
+        }
+        let committed = format::committed_word(new.len() - DATA_START);
+        new[COMMITTED..][..8].copy_from_slice(&committed.to_le_bytes());
+        new.resize(end, 0);
+        bytes[..end].copy_from_slice(&new);
+    });
+}

@@ -59,7 +59,6 @@ fn operation() -> impl Strategy<Value = Operation> {
 #[derive(Clone, Debug)]
 struct Record {
     queue: usize,
-    frame: Range<u64>,
     resolution: Option<Resolution>,
 }
 
@@ -137,8 +136,8 @@ impl Model {
             Err(error) => panic!("{error}"),
         }
         for (count, _) in batches {
-            let frame = self.records.len() as u64..self.records.len() as u64 + u64::from(*count);
-            self.records.resize(frame.end as usize, Record { queue, frame, resolution: None });
+            let end = self.records.len() + *count as usize;
+            self.records.resize(end, Record { queue, resolution: None });
         }
     }
 

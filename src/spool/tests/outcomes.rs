@@ -2,10 +2,7 @@
 
 use super::*;
 
-use crate::spool::format::{
-    Address, DATA_START, FrameHeader, STATE_DELIVERED, STATE_DROPPED, STATE_STORED,
-    STATE_UNCONFIRMED, array_at,
-};
+use crate::spool::format::{STATE_DELIVERED, STATE_DROPPED, STATE_STORED, STATE_UNCONFIRMED};
 use crate::spool::outcomes::Outcomes;
 
 const STATES: [u8; 5] =
@@ -57,36 +54,15 @@ fn a_table_that_is_updated_in_place_holds_every_outcome() {
 /// Returns a spool with one frame of 24 records that has no table, and `part` in its send state.
 fn spool_without_a_table(part: SplitProgress) -> tempfile::TempDir {
     let dir = private_dir().unwrap();
-    let (mut writer, mut reader) = create(dir.path(), INSTANCE, &options(4)).unwrap();
-    let end = commit_to(&mut writer, ("t", -1), &[], &[(24, 100)]).unwrap().end_offset as usize;
-    writer.publish();
+    let (mut writer, reader) = create(dir.path(), INSTANCE, &options(4)).unwrap();
+    commit_to(&mut writer, ("t", -1), &[], &[(24, 100)]).unwrap();
+    drop((writer, reader));
+    remove_tables(dir.path());
+    let mut reader = recover(dir.path(), &options(4)).unwrap().reader;
     let frame = reader.next().unwrap();
     let send_state = SendState { producer_id: -1, part, ..SendState::default() };
     reader.save_send_state(&frame, &send_state).unwrap();
-    let copy = copy_dir(dir.path());
-    edit(&copy.path().join(segment::segment_name(1)), |bytes| {
-        let (address, at) = (Address { instance: INSTANCE, segment: 1 }, frame.offset());
-        let header = FrameHeader::decode(&array_at(bytes, at), end).unwrap().without_table();
-        let batch = Batch {
-            topic: "t",
-            partition: -1,
-            severity_max: 0,
-            batch_number: 0,
-            first_record: 0,
-            record_count: 24,
-            max_timestamp: 0,
-            header: &frame.header(),
-            body: frame.body(),
-            body_crc: frame.body_crc(),
-        };
-        bytes[at..at + 64].copy_from_slice(&header.encode(&address, at, &batch));
-        let mut group = format::GroupHeader::decode(&array_at(bytes, DATA_START), end).unwrap();
-        group.group_bytes -= 64;
-        bytes[DATA_START..at].copy_from_slice(&group.encode(&address, DATA_START, &[]));
-        let committed = format::committed_word(end - 64 - DATA_START).to_le_bytes();
-        bytes[format::COMMITTED..][..8].copy_from_slice(&committed);
-    });
-    copy
+    dir
 }
 
 /// Resolves `records` in the spool in `dir`, and returns what a crash then leaves.

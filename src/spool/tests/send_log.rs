@@ -179,7 +179,9 @@ fn bound(base_sequence: i32, part: SplitProgress) -> SendState {
 /// A spool of an older version, with a frame of ten records for each send state.
 fn bound_spool(bindings: &[Option<SendState>]) -> tempfile::TempDir {
     let dir = private_dir().unwrap();
-    let (_writer, mut reader) = spool(dir.path(), bindings.len());
+    drop(spool(dir.path(), bindings.len()));
+    remove_tables(dir.path());
+    let mut reader = recover(dir.path(), &options(8)).unwrap().reader;
     for (frame, send_state) in drain(&mut reader).iter().zip(bindings) {
         send_state.iter().for_each(|send_state| reader.save_send_state(frame, send_state).unwrap());
     }
