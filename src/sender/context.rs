@@ -77,6 +77,9 @@ pub(super) struct SenderContext {
     pub(super) settlements: Vec<Settlement>,
     /// The latest error of each topic, until the event loop emits it as an event.
     pub(super) errors: BTreeMap<String, ServerError>,
+    /// The error of each topic whose latest batch must be retried. That batch may be all that the
+    /// topic has, in which case its router does not call the topic blocked.
+    pub(super) retried: VecMap<Arc<str>, String>,
     /// Messages for warnings, until the event loop adds them to the statistics.
     pub(super) notices: VecMap<Notice, String>,
     /// When a server first rejected a batch as too large, which lowered a topic's size limit. All
@@ -215,8 +218,8 @@ impl SenderContext {
         self.pool.send(self.now, lane, batch, payload);
     }
 
-    /// Builds the dead letter of records that the server has rejected for `reason`. Returns `None` if
-    /// they cannot be read.
+    /// Builds the dead letter of records that the server has rejected for `reason`. Returns `None`
+    /// if they cannot be read.
     pub(super) fn dead_letter(&mut self, selection: &Selection, reason: &str) -> Option<Payload> {
         let note = (REJECTED_HEADER, reason.as_bytes());
         let letter = self.payloads.annotate(&mut self.backlog, selection, note)?;
@@ -280,6 +283,11 @@ impl SenderContext {
             self.payloads.ratio.observe(records, raw_bytes, batch.sent.bytes);
         }
         let verdict = retry::decide(batch, answer, inputs);
+        let topic = &batch.selection.queue.topic;
+        match verdict.retried_error() {
+            Some(error) => self.retried.insert(topic.clone(), error.to_owned()),
+            None => self.retried.remove(topic),
+        };
         match &verdict {
             Verdict::Rewrite(encoding) if encoding.codec != batch.encoding.codec => {
                 let refused = &mut self.payloads.refused_codecs;

@@ -242,6 +242,7 @@ impl Sender {
             rejection_mode,
             settlements: Vec::new(),
             errors: BTreeMap::new(),
+            retried: VecMap::new(),
             notices: VecMap::new(),
             limited_at: None,
             wake_at: None,
@@ -483,9 +484,16 @@ impl Sender {
             return;
         }
         let is_outage = self.flush_tracker.output_state() == OutputState::Failing;
-        let blocked = if is_outage { Vec::new() } else { self.router.blocked(&self.cx) };
+        let blocked = self.router.blocked(&self.cx);
+        let mut causes = self.cx.retried.clone();
+        for queue in blocked {
+            causes.insert(queue.topic.into(), queue.cause);
+        }
+        if is_outage {
+            causes = VecMap::new();
+        }
         let is_flushing = self.flush_tracker.awaits_outcomes();
-        for (selection, cause) in self.withdrawals.search(&mut self.cx, &blocked, is_flushing) {
+        for (selection, cause) in self.withdrawals.search(&mut self.cx, &causes, is_flushing) {
             self.router.requeue_unsent(&mut self.cx);
             let topic = &selection.queue.topic;
             self.mailbox.losses().on_withdrawal(topic);
@@ -527,17 +535,20 @@ impl Sender {
 
     /// Tells the batcher which topics can be expected to take loss reports.
     fn update_report_state(&mut self, output_state: OutputState, blocked: &[BlockedQueue]) {
+        let waiting = Vec::from_iter(self.cx.backlog.queues().map(|(key, _)| &key.topic));
+        self.cx.retried.retain(|topic, _| waiting.contains(&topic));
         if self.loss_keeper.is_none() {
             return;
         }
-        let waiting = Vec::from_iter(self.cx.backlog.queues().map(|(key, _)| &key.topic));
+        let retried = self.cx.retried.keys().map(|topic| &**topic);
+        let blocked = Vec::from_iter(blocked.iter().map(|it| it.topic.as_str()).chain(retried));
         let mut losses = self.mailbox.losses();
         losses.observe(&Observation {
             now: self.cx.now,
             is_reachable: output_state != OutputState::Failing,
             may_test: self.is_backlog_complete() && (waiting.is_empty() || self.is_online()),
             waiting: &waiting,
-            blocked: &Vec::from_iter(blocked.iter().map(|it| it.topic.as_str())),
+            blocked: &blocked,
         });
         let has_unreported = losses.journal.has_unreported();
         let state = [losses.can_report(), has_unreported, losses.has_no_taker()];

@@ -3,6 +3,7 @@
 //! A report is an ordinary record, so a flush, a close and the removal of an orphan would all wait
 //! for it. Its content returns to the loss journal instead, and goes to a topic that works.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use crate::batch::DecompressedBatch;
@@ -14,7 +15,6 @@ use crate::sender::context::SenderContext;
 use crate::sender::payload::Payload;
 use crate::sender::selection::{OWN, Position, Selection, SpoolId};
 use crate::spool::QueueKey;
-use crate::stats::blocked::BlockedQueue;
 
 /// How long a report may wait for a blocked topic, which may be about to get created or a leader.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -34,18 +34,19 @@ impl Withdrawals {
     }
 
     /// Returns the frames of reports to withdraw now, each with the cause of its topic's block.
-    /// `blocked` must be empty during an outage. `is_flushing` says whether a flush waits.
+    /// `causes` has that cause by topic, except in an outage. `is_flushing` says whether a flush
+    /// waits.
     pub(super) fn search(
         &mut self,
         cx: &mut SenderContext,
-        blocked: &[BlockedQueue],
+        causes: &VecMap<Arc<str>, String>,
         is_flushing: bool,
     ) -> Vec<(Selection, String)> {
         let mut due = Vec::new();
         self.next_at = cx.now.after(INTERVAL);
         let earlier = std::mem::take(&mut self.found_at);
         for queue in cx.backlog.keys() {
-            let Some(block) = blocked.iter().find(|it| *it.topic == *queue.topic) else { continue };
+            let Some(cause) = causes.get(&queue.topic) else { continue };
             let is_replaceable = cx.backlog.mailbox().losses().has_better_topic(&queue.topic);
             for spool in cx.backlog.open_spools() {
                 // A withdrawn report counts as lost, so it stays unless that gains something.
@@ -54,7 +55,7 @@ impl Withdrawals {
                     let since = earlier.get(&frame.position()).copied().unwrap_or(cx.now);
                     self.found_at.insert(frame.position(), since);
                     if is_in_the_way && cx.now.since(since) >= PATIENCE {
-                        due.push((frame, block.cause.clone()));
+                        due.push((frame, cause.clone()));
                     }
                 }
             }

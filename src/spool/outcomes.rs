@@ -121,7 +121,7 @@ impl Outcomes {
         self.unresolved
     }
 
-    /// Returns the state that all the records have which `saved` leaves unresolved, if there is one.
+    /// Returns the common state of the records that `saved` leaves unresolved, if they have one.
     pub(super) fn common_state_beyond(&self, saved: &Self) -> Option<u8> {
         let pairs = self.states.iter().zip(&saved.states);
         let mut states = pairs.filter(|(_, saved)| **saved == STATE_STORED).map(|(it, _)| *it);

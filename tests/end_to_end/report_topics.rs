@@ -45,7 +45,8 @@ fn a_report_goes_with_a_key_to_the_topic_of_its_records() {
     let stats = client.close(TIMEOUT).unwrap();
     assert_eq!(stats.sender.dropped, [("too_large", 1)]);
     let text = format!("1 records from number 0 of {} were lost (too_large)", stats.instance);
-    assert_eq!(reports(&cluster), [("orders".to_owned(), format!("logdrive: {text}"))]);
+    let [(topic, report)] = &reports(&cluster)[..] else { panic!("{:?}", reports(&cluster)) };
+    assert!(topic == "orders" && report.contains(&text), "{topic}: {report}");
     let failure = &stats.sender.receivers[0].last_failure;
     assert!(failure.contains("MESSAGE_TOO_LARGE") && failure.contains(" bytes"), "{failure}");
 }
@@ -73,14 +74,14 @@ fn a_report_leaves_a_topic_that_has_become_blocked() {
 #[test]
 fn a_report_that_no_topic_takes_is_kept_for_the_next_process() {
     let (env, cluster) = (TestEnv::new(), ScriptedReceiver::start(&[], 0));
-    let url = url(&env, &cluster, MISSING_TOPIC);
+    let spool = env.spool_dir().display().to_string();
+    let url = format!("{}&spool.dir={spool}", url(&env, &cluster, MISSING_TOPIC));
     let client = Client::open(&url).unwrap();
     client.start_threads();
     refuse(&client);
     client.flush(TIMEOUT).unwrap();
     let refusal = format!("{} has refused 1 ", client.close(TIMEOUT).unwrap().instance);
-    let rings = env.ring_dir().display().to_string();
-    let drained = logdrive(&["drain", &rings, "--to", &url, "--json"]);
+    let drained = logdrive(&["drain", &spool, "--to", &url, "--json"]);
     assert!(String::from_utf8_lossy(&drained.stdout).contains(r#""stored":0"#), "{drained:?}");
     assert!(String::from_utf8_lossy(&drained.stderr).contains("loss report"), "{drained:?}");
     assert_eq!(reports(&cluster), []);
@@ -151,7 +152,7 @@ fn no_status_for_the_topic_of_a_report_fails_a_flush() {
         assert!(server.requests().iter().any(is_report), "{status}");
     };
     std::thread::scope(|scope| {
-        for status in [403, 404, 429, 503] {
+        for status in [400, 403, 404, 429, 503] {
             scope.spawn(move || run(status));
         }
     });

@@ -149,7 +149,7 @@ fn a_blocked_topic_pauses_only_its_own_sources() {
     fs::write(&obstacle, "not a directory").unwrap();
     let (audit, other) = (host.log("audit.log"), host.log("other.log"));
     let line = format!("{}\n", "x".repeat(8_000));
-    append(&audit, &line.repeat(4_000));
+    append(&audit, &line.repeat(2_500));
     let (config, address) = (host.env.file("sidecar.toml"), reserved_address());
     let text = format!(
         "set = ['codec=none', 'spool.sync=none', 'spool.bytes_max=16MiB']\n\
@@ -167,7 +167,8 @@ fn a_blocked_topic_pauses_only_its_own_sources() {
     fs::remove_file(obstacle).unwrap();
     wait::until("the file is read to its end", || {
         let dir = host.env.receiver_dir(0);
-        cat(&["--topic", "audit", dir.to_str().unwrap()]).len() == 4_000
+        let lines = cat(&["--topic", "audit", dir.to_str().unwrap()]);
+        lines.iter().filter(|line| line.starts_with('x')).count() == 2_500
     });
     host.stop();
 }

@@ -12,7 +12,7 @@
 //! *round* at a time, so they do not compete with records for a full spool.
 //!
 //! A report goes to the topic that has lost the records. If that cannot take it or is unknown, it
-//! goes to another one that works. If none does, it stays in the journal, and no flush waits for it.
+//! goes to another that works. If none does, it stays in the journal, and no flush waits for it.
 //!
 //! Applications compare `accepted` and `delivered` with their own successful calls, so a refusal
 //! report changes neither. One that is lost counts as an accepted and dropped loss report, since

@@ -1,3 +1,5 @@
+//! When reports are written, to which topics, and what follows from their outcomes.
+
 use super::*;
 use crate::record::RecordView;
 use crate::ring::Refusal;

@@ -37,8 +37,8 @@ pub(crate) struct Style {
 }
 
 impl Style {
-    /// Returns the value of a dead letter's [`STYLE_HEADER`](crate::primitives::names::STYLE_HEADER):
-    /// the format, followed by the options that are on.
+    /// Returns the value of a dead letter's `logdrive.style` header: the format, followed by the
+    /// options that are on.
     pub(crate) fn to_header(self) -> String {
         let format = match self.schema {
             Schema::Plain => "json",

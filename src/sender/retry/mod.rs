@@ -135,6 +135,15 @@ impl Verdict {
         matches!(self, Self::Delivered(_) | Self::Unconfirmed | Self::Partial(_) | Self::Divide(_))
     }
 
+    /// Returns the error because of which records are sent again unchanged, if there are any.
+    pub(super) fn retried_error(&self) -> Option<&str> {
+        match self {
+            Self::Retry(_, retriable) => Some(&retriable.reason),
+            Self::Divide(parts) => parts.iter().find_map(|(_, verdict)| verdict.retried_error()),
+            _ => None,
+        }
+    }
+
     /// Whether the server has asked the client to slow down.
     pub(super) fn is_overloaded(&self) -> bool {
         match self {
