@@ -169,13 +169,12 @@ fn broker_rejections_for_size_timestamp_and_missing_key_are_handled() {
     }
     client.flush(DEADLINE).unwrap();
     let stats = client.stats();
-    assert_eq!(stats.sender.delivered, count, "{stats:?}");
     assert!(stats.sender.retries < 20, "its answer names all of a batch: {stats:?}");
     Arrived::new(&consume(&kafka.bootstrap, "compacted")).check("good", count);
-    // The loss report has no key either, so it is rejected too, without a further report.
+    // A loss report has a key, so the topic takes it.
     wait_until(|| {
         let stats = client.stats();
-        stats.loss_reports > 0 && stats.sender.dropped == [("rejected", count + stats.loss_reports)]
+        stats.loss_reports > 0 && stats.sender.delivered == count + stats.loss_reports
     });
     let keyless: BTreeSet<_> = (0..count).map(|number| text("keyless", number)).collect();
     assert_eq!(dead_letters(dir.path()), keyless);
@@ -190,12 +189,11 @@ fn broker_rejections_for_size_timestamp_and_missing_key_are_handled() {
     };
     let to = format!("kafka://{}/small", kafka.bootstrap);
     let stats = client.close(DEADLINE).unwrap();
-    let rejected = count + stats.loss_reports;
-    assert_eq!(stats.sender.dropped, [("rejected", rejected)], "{stats:?}");
+    assert_eq!(stats.sender.dropped, [("rejected", count)], "{stats:?}");
     let listed = tool(&[]);
-    let expected = format!("{rejected} records of compacted: INVALID_RECORD (87)");
+    let expected = format!("{count} records of compacted: INVALID_RECORD (87)");
     assert!(listed.contains(&expected), "{listed}");
-    assert!(tool(&["--json"]).contains(&format!("\"records\":{rejected}}}")));
+    assert!(tool(&["--json"]).contains(&format!("\"records\":{count}}}")));
     kafka.execute("config compacted cleanup.policy=delete");
     tool(&["--to", &to]);
     Arrived::new(&consume(&kafka.bootstrap, "compacted")).check("keyless", count);
