@@ -77,5 +77,5 @@ pub(super) fn is_needed(orphan: &SpoolHandle, mailbox: &Mailbox) -> bool {
     let losses = mailbox.losses();
     !losses.is_safe()
         && (losses.journal.has_unreported_of(orphan.slot.instance())
-            || orphan.slot.has_loss_files())
+            || orphan.slot.has_unreported_losses())
 }

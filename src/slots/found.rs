@@ -105,7 +105,7 @@ impl FoundSlot {
 
     /// Returns whether the slot has loss reports that its destination has not received.
     pub(crate) fn has_unreported_losses(&self) -> bool {
-        loss_files::exist(&self.spool_dir) || loss_files::exist(&self.ring_dir)
+        loss_files::have_unreported(&self.spool_dir) || loss_files::have_unreported(&self.ring_dir)
     }
 }
 

@@ -16,6 +16,11 @@ const JOURNAL_FILE: &str = "loss-journal";
 const NEW_JOURNAL_FILE: &str = "loss-journal.new";
 const INHERITED_FILE: &str = "losses";
 pub(super) const ALL: [&str; 3] = [JOURNAL_FILE, NEW_JOURNAL_FILE, INHERITED_FILE];
+/// A journal's entries with a subject from this number on are totals that were reported. They come
+/// last, because earlier versions stop reading at them.
+pub(crate) const FIRST_REPORTED_SUBJECT: u16 = 512;
+/// The offset in a journal of its first entry's subject.
+const FIRST_SUBJECT_AT: usize = 24;
 /// The read limit for each file. A full journal has 1.2 MiB.
 const BYTES_MAX: u64 = 2 << 20;
 /// An entry of the file `losses` is a `logdrive.loss` header value with one range, then a CRC-32C.
@@ -63,8 +68,14 @@ pub(super) fn write_journal(dir: &Path, bytes: &[u8], is_durable: bool) -> io::R
     if is_durable { file::sync_directory(dir) } else { Ok(()) }
 }
 
-pub(super) fn exist(dir: &Path) -> bool {
-    ALL.iter().any(|name| dir.join(name).exists())
+/// Returns whether the files in `dir` may have a loss that is not reported.
+pub(super) fn have_unreported(dir: &Path) -> bool {
+    let is_unreported = |bytes: Vec<u8>| {
+        let subject = bytes.get(FIRST_SUBJECT_AT..).and_then(<[u8]>::first_chunk);
+        subject.is_some_and(|subject| u16::from_le_bytes(*subject) < FIRST_REPORTED_SUBJECT)
+    };
+    dir.join(INHERITED_FILE).exists()
+        || dir.join(JOURNAL_FILE).exists() && read_journal(dir).ok().is_none_or(is_unreported)
 }
 
 pub(super) fn remove(dir: &Path) -> io::Result<()> {

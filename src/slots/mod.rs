@@ -34,6 +34,7 @@ mod stats_file;
 pub(crate) use found::{
     FoundSlot, Owner, Owners, find, find_by_rings, find_of_service, root_above,
 };
+pub(crate) use loss_files::FIRST_REPORTED_SUBJECT;
 pub(crate) use scan_throttle::{ScanThrottle, claim_warning};
 pub(crate) use slot::{Slot, is_made};
 pub(crate) use slot_dirs::{SlotDirs, check_chosen, count_beside, default_root};

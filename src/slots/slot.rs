@@ -251,8 +251,8 @@ impl Slot {
         saved
     }
 
-    pub(crate) fn has_loss_files(&self) -> bool {
-        self.dirs().any(loss_files::exist)
+    pub(crate) fn has_unreported_losses(&self) -> bool {
+        self.dirs().any(loss_files::have_unreported)
     }
 
     pub(crate) fn remove_loss_files(&self) -> io::Result<()> {

@@ -123,6 +123,7 @@ fn a_restart_does_not_report_a_loss_again() {
     }
     wait::until("it is reported", || client.stats().sender.delivered == 3);
     client.close(Duration::ZERO).unwrap_err();
+    assert!(!inspect_spool(&env.ring_dir()).contains("loss reports wait"));
     for _ in 0..2 {
         let client = Client::open(&url).unwrap();
         client.start_threads();

@@ -9,14 +9,11 @@ use crate::primitives::checksum::crc32c;
 use crate::primitives::ids::InstanceId;
 use crate::primitives::loss::Cause;
 use crate::ring::Refusal;
-use crate::slots::Slot;
+use crate::slots::{FIRST_REPORTED_SUBJECT, Slot};
 
 const MAGIC: &[u8; 8] = b"LDLOSS01";
 /// Subjects from this number on are refusals. Those below are causes of loss.
 const FIRST_REFUSAL: u16 = 256;
-/// Subjects from this number on are causes whose total was reported. They come last, because
-/// earlier versions stop reading at them.
-const FIRST_REPORTED: u16 = 512;
 /// The highest count that is accepted from a file, so that sums cannot overflow.
 const COUNT_MAX: u64 = 1 << 62;
 
@@ -57,7 +54,7 @@ pub(crate) fn encode_reported(journal: &Journal, owner: InstanceId) -> Option<Ve
 
 fn append_reported(bytes: &mut Vec<u8>, journal: &Journal, owner: InstanceId) {
     for (_, cause, total) in journal.reported_totals().filter(|it| it.0 == owner) {
-        let subject = FIRST_REPORTED.saturating_add(cause.number() as u16);
+        let subject = FIRST_REPORTED_SUBJECT.saturating_add(cause.number() as u16);
         encode_entry(bytes, owner, subject, &Tally { total, ..Tally::default() });
     }
 }
@@ -82,7 +79,7 @@ fn encode_entry(bytes: &mut Vec<u8>, instance: InstanceId, subject: u16, tally: 
 fn decode(bytes: &[u8], journal: &mut Journal) {
     let Some(mut rest) = bytes.strip_prefix(MAGIC) else { return };
     while let Some((instance, subject, tally)) = decode_entry(&mut rest) {
-        if let Some(cause) = subject.checked_sub(FIRST_REPORTED) {
+        if let Some(cause) = subject.checked_sub(FIRST_REPORTED_SUBJECT) {
             journal.set_reported(instance, Cause::from_number(cause.into()), tally.total);
         } else if let Some(reason) = subject.checked_sub(FIRST_REFUSAL) {
             let Some(reason) = Refusal::ALL.get(usize::from(reason)) else { return };

@@ -119,6 +119,10 @@ fn why_undrained(slot: &FoundSlot, attempt: Option<&Attempt>) -> String {
     }
     match slot.unreadable_arena_bytes {
         Some(bytes) => format!(", and rings of {bytes} bytes that this version cannot read"),
+        None if slot.has_unreported_losses() => {
+            ", and loss reports that no topic has taken; run `logdrive spool` for details"
+                .to_owned()
+        }
         None => "; run `logdrive spool` for details".to_owned(),
     }
 }
