@@ -83,7 +83,8 @@ impl IntactSpool {
         let files: BTreeMap<PathBuf, Vec<u8>> = files.collect();
         let place = |number: u64| {
             let first_record = number * u64::from(RECORDS);
-            let frame_bytes = (192 + 6 + 61 + body(first_record).len()).next_multiple_of(64);
+            // The outcome table takes the last 64 bytes.
+            let frame_bytes = (192 + 6 + 61 + body(first_record).len()).next_multiple_of(64) + 64;
             let is_frame =
                 |it: &[u8]| it.starts_with(b"LDF1") && it[24..32] == number.to_le_bytes();
             let found = files.iter().find_map(|(file, bytes)| {
