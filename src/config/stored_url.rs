@@ -218,7 +218,7 @@ mod tests {
     #[test]
     fn a_stored_url_leads_to_the_same_destination_with_the_same_options() {
         for url in [
-            "kafka+tls://a,[::1]:9/t?tls.ca_file=/a%20b%26c&client_id=c&standby=s&codec=zstd\
+            "kafka+tls://a,[::1]:9/t?tls.ca_file=/a%20b%26c&client_id=c&codec=zstd\
              &sasl.mechanism=SCRAM-SHA-256&sasl.username=u&sasl.password_variable=P",
             "receivers://a/t?discovery=file&discovery.file=/list&proxy.url=http://p:1",
             "otlp+https://h/otlp/v1/logs?topic=shop&http.headers=X-Scope-OrgID:team42,\
@@ -226,6 +226,7 @@ mod tests {
             "https://h/insert/jsonline?_stream_fields=host,service&_msg_field=message&format=otel",
             "http://h:8123/?query=INSERT%20INTO%20logs%20FORMAT%20JSONEachRow&codec=none",
             "elasticsearch://h/orders-{date}?pipeline=geo",
+            "receivers://a/t?standby=s",
             "syslog://h/app?syslog.format=rfc3164",
             "file:///a%20b/%C3%A9%3F.log?rotate.interval=1d&rotate.pattern=old/%Y-%m-%d.log\
              &layout={time:%H:%M} {message}&file.mode=640",
