@@ -10,7 +10,7 @@ pub mod cli {
 
 pub mod client {
     pub mod exit {
-        pub use crate::client::lifecycle::exit::defer;
+        pub use crate::client::lifecycle::exit::{defer, end_all};
     }
     pub use crate::client::Start;
     pub use crate::client::lease::Lease;

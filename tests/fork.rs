@@ -685,3 +685,25 @@ fn timed_a_childs_exit_leaves_a_failing_destination_to_its_parent() {
     client.close(DEADLINE).unwrap();
     assert_eq!(support::cat(&[store.path().to_str().unwrap()]), ["from the child"]);
 }
+
+#[test]
+fn a_child_tells_its_own_end_at_exit() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = dir.path().join("store");
+    let receiver = ReceiverProcess::start(&store, &[]);
+    let client = client(&receiver, dir.path());
+    for has_exit_handlers in [true, false] {
+        wait_for(fork(|| {
+            client.info("from the child");
+            if has_exit_handlers {
+                // SAFETY: it only runs the exit handlers of this child.
+                unsafe { libc::exit(0) };
+            }
+            logdrive::internals::client::exit::end_all(&mut || true);
+            true
+        }));
+        let verified = support::logdrive(&["verify", "--strict", store.to_str().unwrap()]);
+        assert!(verified.status.success(), "{verified:?}");
+    }
+    assert_eq!(support::cat(&[store.to_str().unwrap()]), ["from the child"; 2]);
+}

@@ -65,6 +65,7 @@ fn handle_frame(frame: &[u8]) {
         }
         Request::ApiVersions
         | Request::ApiVersionsUnsupported
+        | Request::Ends(_)
         | Request::InitProducerId(_)
         | Request::JoinGroup
         | Request::Metadata(_)

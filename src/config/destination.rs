@@ -158,6 +158,12 @@ impl Destination {
         SCHEMES.iter().any(|known| known.name == plain && known.routing == Routing::Partitions)
     }
 
+    /// Returns whether its servers may be logdrive's receivers.
+    pub(crate) fn may_take_ends(&self) -> bool {
+        let plain = self.scheme.strip_suffix(TLS_SUFFIX).unwrap_or(&self.scheme);
+        SCHEMES.iter().any(|known| known.name == plain && known.may_take_ends())
+    }
+
     /// Returns the destination's hosts and discovery sources (such as `srv=NAME`), in the syntax of
     /// the `adoption.former_hosts` option.
     pub fn places(&self) -> &[String] {

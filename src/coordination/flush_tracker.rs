@@ -282,6 +282,13 @@ impl FlushTracker {
         }
     }
 
+    /// Calls the watcher, if there is one, for progress that concerns no batch.
+    pub(crate) fn wake_watcher(&self) {
+        if let Some(watcher) = &self.watcher {
+            watcher();
+        }
+    }
+
     /// Returns the batch number up to which every batch is acknowledged or counted as lost.
     pub(crate) fn resolved(&self) -> Option<u64> {
         self.state.lock().resolved_through

@@ -10,6 +10,7 @@ use std::sync::{Arc, MutexGuard};
 
 use thiserror::Error;
 
+use crate::coordination::ends::Ends;
 use crate::coordination::leave::Leave;
 use crate::coordination::losses::Losses;
 use crate::coordination::space::{Inventory, Occasion};
@@ -111,6 +112,7 @@ pub(crate) struct Mailbox {
     adopted: Mutex<Vec<SpoolHandle>>,
     local_output: Arc<Output>,
     losses: Mutex<Losses>,
+    ends: Mutex<Ends>,
     inventory: Mutex<Inventory>,
     /// Why the sender should next consider an eviction.
     occasion: Mutex<Occasion>,
@@ -174,6 +176,7 @@ impl Mailbox {
             adopted: Mutex::default(),
             local_output: Arc::default(),
             losses: Mutex::new(Losses::new(own)),
+            ends: Mutex::default(),
             inventory: Mutex::default(),
             occasion: Mutex::new(Occasion::Routine),
             slot_repair_requested: AtomicBool::new(false),
@@ -384,6 +387,10 @@ impl Mailbox {
 
     pub(crate) fn losses(&self) -> MutexGuard<'_, Losses> {
         self.losses.lock()
+    }
+
+    pub(crate) fn ends(&self) -> MutexGuard<'_, Ends> {
+        self.ends.lock()
     }
 
     /// Asks the batcher to commit the remaining records and exit.

@@ -1,7 +1,7 @@
 //! Checks that a set of receiver directories holds every record that was logged.
 //!
 //! An instance numbers its records consecutively from 0, so a gap that no loss report explains is a
-//! loss. Records missing after the last received one cannot be detected.
+//! loss. Records missing after the last received one are detected if the instance's end is known.
 //!
 //! In live directories a gap may be temporary, because batches overtake each other and files are
 //! not listed atomically. Data appended during the check may therefore fill gaps, but never adds
@@ -12,18 +12,22 @@ use std::io;
 use std::ops::Range;
 use std::path::PathBuf;
 
+use crate::batch::origin::Origin;
+use crate::batch::{self, RecordView};
 use crate::inspect::collisions::{self, Repeated, Spans};
 pub use crate::inspect::damage::Damage;
+use crate::inspect::profile::{Ending, Profile};
 use crate::inspect::ranges::Ranges;
 use crate::inspect::snapshot::{self, ListedFile, PartitionNumbers};
 use crate::inspect::source::{SourceError, SourceFile};
 use crate::inspect::survey::Owner;
 use crate::inspect::{source, survey};
+use crate::primitives::end::{End, EndKind};
 use crate::primitives::ids::InstanceId;
 use crate::primitives::loss::Cause;
 use crate::primitives::lost_total::LostTotal;
 use crate::primitives::refused::{self, Refused};
-use crate::segments::{Deleted, DeletedRecords, Found, StoredBatch, layout};
+use crate::segments::{Deleted, DeletedRecords, Found, StoredBatch, ends, layout};
 
 /// The verification result for one instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,10 +50,9 @@ pub struct InstanceAccount {
     pub deleted: u64,
     /// The number of absent records that neither a loss report nor retention explains.
     pub missing: u64,
-    /// The record number ranges of the missing records.
+    /// The record number ranges of the missing records, including those at a known end.
     pub gaps: Vec<Range<u64>>,
-    /// The total number of records that the instance logged, if the caller supplied it. Without it,
-    /// records missing at the end cannot be detected.
+    /// The total number of records that the instance logged, if the caller supplied it.
     pub expected: Option<u64>,
     /// The number of records found in excess of `expected`.
     pub beyond: u64,
@@ -96,7 +99,7 @@ impl Account {
         Self::expecting(dirs, &[])
     }
 
-    /// Like [`Account::of`], but also detects records that are missing at the end. `expected` lists
+    /// Like [`Account::of`], but also for ends that the receivers were not told. `expected` lists
     /// instances with the total number of records that each one logged.
     ///
     /// # Errors
@@ -120,8 +123,8 @@ impl Account {
         Self::awaiting(dirs, expected, watch, |_has_grown| false).map(|(account, _)| account)
     }
 
-    /// Like [`Account::watched`], but can wait for missing records to arrive. Also returns how many
-    /// log calls each instance has reported as refused.
+    /// Like [`Account::watched`], but can wait for missing records to arrive. Also returns the
+    /// profile of each of its `instances`, in the same order.
     ///
     /// While records are missing, `wait` is called repeatedly. Its argument says whether the last
     /// check found new batches. It returns true to check again, or false to give up.
@@ -130,12 +133,17 @@ impl Account {
         expected: &[(InstanceId, u64)],
         mut watch: impl FnMut(u64, u64),
         mut wait: impl FnMut(bool) -> bool,
-    ) -> Result<(Self, Vec<Refused>), SourceError> {
+    ) -> Result<(Self, Vec<Profile>), SourceError> {
+        // Read the ends before the files, because an instance tells its end after its records.
+        let told = told_ends(dirs)?;
         let files = snapshot::take(dirs, None)?;
         let (mut read, all) = (0, files.iter().map(|file| file.bytes).sum());
         let (mut builder, mut partitions) = (Builder::default(), PartitionNumbers::default());
         for (instance, records) in expected {
             builder.instances.entry(instance.0).or_default().expected = Some(*records);
+        }
+        for (instance, end) in told {
+            builder.instances.entry(instance.0).or_default().set_told(end);
         }
         let mut walked = Vec::new();
         for file in files {
@@ -162,12 +170,10 @@ impl Account {
         loop {
             // Read the list of deletions after the files, because retention updates it before it
             // deletes a file.
-            let instances = builder.instance_accounts(&deleted_records(dirs)?);
+            let (instances, profiles) = builder.instance_accounts(&deleted_records(dirs)?);
             let is_whole = instances.iter().all(|instance| instance.missing == 0);
             if is_whole || has_grown.is_some_and(|has_grown| !wait(has_grown)) {
-                let refused = |((instance, reason), total)| Refused { instance, reason, total };
-                let refused = builder.refused.into_iter().map(refused).collect();
-                return Ok((Self { instances, ..builder.account }, refused));
+                return Ok((Self { instances, ..builder.account }, profiles));
             }
             has_grown = Some(builder.add_appended(dirs, &mut positions)?);
         }
@@ -182,12 +188,12 @@ impl Account {
 
     /// Returns the number of records reported as lost, over all instances.
     pub fn lost(&self) -> u64 {
-        self.instances.iter().map(|instance| instance.lost).sum()
+        self.instances.iter().map(|instance| instance.lost).fold(0, u64::saturating_add)
     }
 
     /// Returns the number of records missing without explanation, over all instances.
     pub fn missing(&self) -> u64 {
-        self.instances.iter().map(|instance| instance.missing).sum()
+        self.instances.iter().map(|instance| instance.missing).fold(0, u64::saturating_add)
     }
 }
 
@@ -200,6 +206,15 @@ fn end_of(found: &Found<'_>) -> Option<u64> {
         Found::Batch(batch) => Some(batch.end()),
         Found::Damaged { .. } | Found::Torn { .. } => None,
     }
+}
+
+/// Returns the ends that any of `dirs` was told.
+pub(super) fn told_ends(dirs: &[PathBuf]) -> Result<BTreeMap<InstanceId, End>, SourceError> {
+    let mut all = BTreeMap::new();
+    for dir in dirs {
+        ends::read(dir, &mut all).map_err(source::error_at(dir))?;
+    }
+    Ok(all)
 }
 
 /// Returns the records that retention has deleted from any of `dirs`.
@@ -263,6 +278,9 @@ struct Received {
     /// The record numbers of the instance's reports of refused log calls.
     refusal_reports: BTreeSet<u64>,
     expected: Option<u64>,
+    /// What the receivers were told about its end.
+    told: Option<End>,
+    profile: Profile,
     /// Only record numbers below this one are checked. It is fixed after the first pass over the
     /// files, so that records that arrive later can fill gaps but cannot create new ones.
     end: u64,
@@ -273,12 +291,34 @@ struct Builder {
     account: Account,
     instances: BTreeMap<[u8; 16], Received>,
     foreign: HashSet<(usize, i64, i16, i32, i32, u32)>,
-    /// The number of refused log calls, by instance and reason. Reports are cumulative, so this is
-    /// the highest number reported.
-    refused: BTreeMap<(InstanceId, String), u64>,
     /// The range of record numbers that each instance has in the file that is being read.
     spans: Spans,
     scratch: Vec<u8>,
+}
+
+/// Adds the total that `record` states, if it is a report. It has this `number` in `reporter`.
+fn add_report(
+    instances: &mut BTreeMap<[u8; 16], Received>,
+    record: &RecordView<'_>,
+    reporter: InstanceId,
+    number: u64,
+) {
+    if let Some(lost) = survey::lost_total(record) {
+        let origin = instances.get(&reporter.0).map(|it| it.profile.clone()).unwrap_or_default();
+        let of = instances.entry(lost.instance.0).or_default();
+        of.add_total(lost);
+        // A client reports only the losses of its own name and host.
+        if of.profile.name.is_empty() {
+            of.profile.name = origin.name;
+            of.profile.host = origin.host;
+        }
+    }
+    let header = record.headers().find(|(name, _)| *name == refused::HEADER_NAME.as_bytes());
+    if let Some(report) = header.and_then(|(_, value)| Refused::parse(value?)) {
+        instances.entry(reporter.0).or_default().refusal_reports.insert(number);
+        let profile = &mut instances.entry(report.instance.0).or_default().profile;
+        profile.set_refused(&report.reason, report.total);
+    }
 }
 
 impl Builder {
@@ -325,19 +365,23 @@ impl Builder {
         batch: &StoredBatch<'_>,
     ) -> Result<(), survey::SurveyError> {
         let header = &batch.header;
+        // The time of the newest record, for each run of logdrive's records.
+        let mut newest: Vec<(InstanceId, i64)> = Vec::new();
         let survey = survey::visit(header, batch.body, &mut self.scratch, |record, id, number| {
-            if let Some(lost) = survey::lost_total(record) {
-                self.instances.entry(lost.instance.0).or_default().add_total(lost);
+            if batch::identity(record).is_some() {
+                newest.push((id, record.timestamp_ms));
+                if let Some(origin) = Origin::of(record) {
+                    self.instances.entry(id.0).or_default().profile.set_origin(origin);
+                }
+            } else if let Some((_, time_ms)) = newest.last_mut() {
+                *time_ms = record.timestamp_ms.max(*time_ms);
             }
-            let header =
-                record.headers().find(|(name, _)| *name == refused::HEADER_NAME.as_bytes());
-            if let Some(report) = header.and_then(|(_, value)| Refused::parse(value?)) {
-                self.instances.entry(id.0).or_default().refusal_reports.insert(number);
-                self.instances.entry(report.instance.0).or_default();
-                let total = self.refused.entry((report.instance, report.reason)).or_default();
-                *total = report.total.max(*total);
-            }
+            add_report(&mut self.instances, record, id, number);
         })?;
+        for (instance, time_ms) in newest {
+            let profile = &mut self.instances.entry(instance.0).or_default().profile;
+            profile.last_ms = profile.last_ms.max(Some(time_ms));
+        }
         let account = &mut self.account;
         account.batches += 1;
         account.records += u64::from(header.record_count.cast_unsigned());
@@ -455,15 +499,49 @@ impl Builder {
     fn instance_accounts(
         &self,
         deleted: &BTreeMap<[u8; 16], DeletedRecords>,
-    ) -> Vec<InstanceAccount> {
+    ) -> (Vec<InstanceAccount>, Vec<Profile>) {
         let none = DeletedRecords::default();
-        let account =
-            |(id, of): (&[u8; 16], &Received)| of.account(*id, deleted.get(id).unwrap_or(&none));
-        self.instances.iter().map(account).collect()
+        let (mut accounts, mut profiles) = (Vec::new(), Vec::new());
+        for (id, of) in &self.instances {
+            let account = of.account(*id, deleted.get(id).unwrap_or(&none));
+            let profile = Profile { ending: of.ending(&account), ..of.profile.clone() };
+            // It has logged nothing, or retention has deleted everything but its end.
+            let is_blank = [account.batches, account.lost, account.missing] == [0; 3]
+                && account.expected.is_none()
+                && profile.ending == Ending::Known
+                && profile.refused.is_empty();
+            if !is_blank {
+                accounts.push(account);
+                profiles.push(profile);
+            }
+        }
+        (accounts, profiles)
     }
 }
 
 impl Received {
+    fn set_told(&mut self, end: End) {
+        self.profile.add_end(&end);
+        self.told = Some(end);
+    }
+
+    /// Returns how many record numbers the instance is known to have used.
+    fn stated_end(&self) -> u64 {
+        let told = self.told.as_ref().map(|end| end.records);
+        told.max(self.expected_end()).unwrap_or(0)
+    }
+
+    fn ending(&self, account: &InstanceAccount) -> Ending {
+        match self.told.as_ref().map(|end| (end.kind, end.records)) {
+            Some((EndKind::Damaged, _)) => Ending::RingsLost,
+            _ if account.expected.is_some() && account.beyond == 0 => Ending::Known,
+            // A process that was restored from a snapshot can go on after its copy has ended.
+            Some((EndKind::Exact, records)) if self.end <= records => Ending::Known,
+            Some((EndKind::Cut, _)) => Ending::RingsLost,
+            Some((EndKind::Exact | EndKind::Open, _)) | None => Ending::Unknown,
+        }
+    }
+
     /// Returns how many record numbers the instance should have used, or `None` if the caller did
     /// not say how many records it logged.
     ///
@@ -506,7 +584,7 @@ impl Received {
         let lost = self.lost_ranges();
         let all = lost.values().chain([&self.received]);
         let ends = all.filter_map(|ranges| Some(ranges.coverage().covered.last()?.end));
-        self.end = ends.chain(self.expected_end()).max().unwrap_or(0);
+        self.end = ends.max().unwrap_or(0).max(self.stated_end());
     }
 
     fn account(&self, instance: [u8; 16], deleted: &DeletedRecords) -> InstanceAccount {
@@ -524,7 +602,7 @@ impl Received {
         causes.retain(|(_, records)| *records > 0);
         let end = explained.covered.last().map_or(0, |range| range.end);
         let expected_end = self.expected_end();
-        let checked_end = end.max(expected_end.unwrap_or(0));
+        let checked_end = end.max(self.stated_end());
         let gaps = unexplained(&explained.covered, deleted, checked_end);
         let missing: u64 = gaps.iter().map(|gap| gap.end - gap.start).sum();
         InstanceAccount {

@@ -48,6 +48,8 @@ pub(crate) struct Gap {
 #[derive(Default)]
 pub(crate) struct Numbers {
     instances: BTreeMap<InstanceId, Seen>,
+    /// How many record numbers an instance has used, if the receivers were told that.
+    ends: BTreeMap<InstanceId, u64>,
     stretches: usize,
     /// The time before which batches were not read, in Unix milliseconds.
     omitted_before: Option<i64>,
@@ -122,6 +124,16 @@ impl Gap {
 }
 
 impl Numbers {
+    /// Reads the ends in `dirs`. Call it before listing their files, because an instance tells its
+    /// end after its records.
+    ///
+    /// # Errors
+    /// When the ends cannot be read.
+    pub(crate) fn with_ends(dirs: &[PathBuf]) -> Result<Self, SourceError> {
+        let told = account::told_ends(dirs)?.into_values();
+        Ok(Self { ends: told.map(|end| (end.instance, end.records)).collect(), ..Self::default() })
+    }
+
     pub(crate) fn add(&mut self, span: Span) {
         if self.has_overflowed {
             return;
@@ -167,7 +179,9 @@ impl Numbers {
         let mut gaps = Vec::new();
         for (instance, Seen { origin, stretches }) in &self.instances {
             let present = Vec::from_iter(stretches.iter().map(|it| it.records.clone()));
-            let end = present.last().map_or(0, |last| last.end);
+            // A search that ends at some time has not read the last records.
+            let told = self.ends.get(instance).filter(|_| *times.end() == i64::MAX);
+            let end = present.last().map(|last| last.end).max(told.copied()).unwrap_or(0);
             let deleted = deleted.remove(&instance.0).unwrap_or_default();
             for records in account::unexplained(&present, &deleted, end) {
                 let next = stretches.partition_point(|it| it.records.start < records.start);

@@ -5,6 +5,7 @@
 //! * [`catalogue`] and [`records`] read records in logging order, without duplicates.
 //! * `timeline` searches them, reads them in time order and follows growing files.
 //! * [`account`] checks that no record is missing, and `collisions` that duplicates are equal.
+//!   `profile` has an instance's name, host and end.
 //! * `gaps` finds the records that are absent from what a search has read.
 //! * [`spool`] reports the backlog of a spool, and `rings` that of a dead process's arena.
 //!
@@ -23,6 +24,8 @@ mod damage;
 pub(crate) mod duplicates;
 #[cfg(feature = "receiver")]
 pub(crate) mod gaps;
+#[cfg(feature = "receiver")]
+pub(crate) mod profile;
 #[cfg(feature = "receiver")]
 pub mod ranges;
 #[cfg(feature = "receiver")]

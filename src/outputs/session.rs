@@ -267,8 +267,8 @@ pub trait Session: Send {
     }
 }
 
-/// The requests for cluster metadata and producer IDs. Each request method returns false if the
-/// request cannot be sent.
+/// The requests for cluster metadata, producer IDs and ends. Each request method returns false if
+/// the request cannot be sent.
 pub trait ClusterSession {
     /// Requests the list of brokers and the metadata of `topics`. If `may_create` is set, the
     /// broker may create missing topics. The response arrives as [`Event::Metadata`]. Returns false
@@ -278,6 +278,12 @@ pub trait ClusterSession {
     /// Requests a producer ID. The response arrives as [`Event::Producer`]. Returns false if the
     /// request cannot be sent.
     fn request_producer_id(&mut self, now: Moment) -> bool;
+
+    /// Returns whether the server is a receiver that takes the ends of instances.
+    fn takes_ends(&self) -> bool;
+
+    /// Sends the text of some ends. The response arrives as [`Event::EndsAnswered`] with `token`.
+    fn tell_ends(&mut self, now: Moment, token: u64, ends: &[String]) -> bool;
 
     /// Returns an error message if the server does not support producer IDs. Returns `None` if it
     /// does, or if the handshake is not complete.
@@ -310,6 +316,8 @@ pub enum Event {
         /// if the protocol requires that, so the sender need not.
         throttle: Duration,
     },
+    /// The response to [`ClusterSession::tell_ends`].
+    EndsAnswered { token: u64, is_stored: bool },
     /// The response to a metadata request.
     Metadata(Cluster),
     /// The response to a request for a producer ID: the new ID, or the error message if the server
@@ -587,6 +595,11 @@ impl Scheme {
     /// Returns the default port.
     pub fn port(&self, tls: bool) -> u16 {
         self.ports[usize::from(tls)]
+    }
+
+    /// Returns whether its servers may be logdrive's receivers, which take the ends of instances.
+    pub(crate) fn may_take_ends(&self) -> bool {
+        self.is_numbered
     }
 }
 

@@ -53,6 +53,7 @@ pub(crate) mod context;
 pub(crate) mod control;
 mod days;
 pub(crate) mod encode;
+mod ends;
 pub(crate) mod flush;
 mod idle;
 mod keyed;

@@ -8,24 +8,27 @@
 //! * A batch keeps the identity of the application that logged it. The relay's own numbers
 //!   only track which batches the next hop has acknowledged.
 //! * A full spool refuses new batches, so an accepted batch is never evicted.
+//! * The ends of instances wait in the relay's slot until the next hop has them, or takes none.
 //! * If a relay is killed, the next one with the same name adopts its spool.
 
-use std::sync::Arc;
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use thiserror::Error;
 
 use crate::batch::{HEADER_BYTES, Header};
 use crate::config::Settings;
+use crate::coordination::ends::Ends;
 use crate::coordination::flush_tracker::FlushTracker;
 use crate::coordination::mailbox::{Mailbox, SpoolHandle};
 use crate::coordination::topic_metadata::{self, ANY};
 use crate::pipeline::assembly::Stores;
 use crate::pipeline::context::DestinationContext;
 use crate::pipeline::threads::Threads;
-use crate::pipeline::{StartError, prepare};
+use crate::pipeline::{StartError, ends, prepare};
 use crate::primitives::checksum;
 use crate::primitives::clock::Clock;
+use crate::primitives::end::End;
 use crate::primitives::ids::Moment;
 use crate::primitives::loss::Cause;
 use crate::primitives::vec_map::VecSet;
@@ -256,6 +259,24 @@ impl Relay {
         }
     }
 
+    /// Queues `ends` for the next hop. Returns false if too many are waiting.
+    pub(crate) fn ingest_ends(&self, ends: &[End]) -> bool {
+        let mut waiting = self.ends();
+        if !waiting.has_room_for(ends.len()) {
+            return false;
+        }
+        for end in ends {
+            waiting.add(end);
+        }
+        self.shared.sender.wake();
+        true
+    }
+
+    /// Returns the ends that wait for the next hop.
+    pub(crate) fn ends(&self) -> MutexGuard<'_, Ends> {
+        self.shared.mailbox.ends()
+    }
+
     /// Preallocates the next segment and performs any sync that `spool.sync` requires. It may block
     /// on the disk.
     pub(crate) fn maintain(&mut self, now: Moment) {
@@ -289,10 +310,15 @@ impl Relay {
     /// Returns true if no batch remains undelivered. Otherwise the next relay with the same name
     /// delivers the rest.
     pub(crate) fn stop(self, deadline: Duration) -> bool {
+        let until = self.shared.clock.moment().after(deadline);
         let is_answered = self
             .last_stored
             .is_none_or(|last| self.shared.flush_tracker.wait_through(last, deadline));
+        ends::await_told(&self.shared, until.since(self.shared.clock.moment()));
         let Some(mut own) = self.join().and_then(Sender::into_own) else { return false };
+        if ends::note_untold(&self.shared, None, &mut own.slot) && own.reader.is_drained() {
+            return is_answered;
+        }
         own.writer = Some(self.writer);
         match own.remove_drained() {
             Ok(is_gone) => is_gone && is_answered,

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::coordination::mailbox::SpoolHandle;
 use crate::pipeline::batching::batcher::Batcher;
+use crate::pipeline::ends;
 use crate::pipeline::recovery::wait;
 use crate::pipeline::telemetry::Telemetry;
 use crate::pipeline::threads::{BatcherThread, StoppingThread};
@@ -32,6 +33,13 @@ pub(super) struct StoppingDestination {
     pub(super) telemetry: Telemetry,
     /// Whether all of the destination's records are acknowledged or accounted for.
     pub(super) is_resolved: bool,
+}
+
+/// The spool and slot of a destination whose threads have ended.
+struct Stopped {
+    own: SpoolHandle,
+    /// Whether the slot must stay for ends that no receiver has been told.
+    has_untold: bool,
 }
 
 impl Stopping {
@@ -81,8 +89,8 @@ impl Stopping {
         let mut is_complete = true;
         for (telemetry, is_resolved, own) in ended {
             let has_unreported = telemetry.shared.mailbox.losses().journal.has_unreported();
-            let is_resolved =
-                own.is_some_and(|it| remove_drained(it, has_unreported)) && is_resolved;
+            let remove = |it: Stopped| remove_drained(it.own, has_unreported || it.has_untold);
+            let is_resolved = own.is_some_and(remove) && is_resolved;
             telemetry.shared.flush_tracker.close(is_resolved);
             telemetry.warn(Check::Final { has_backlog: true });
             is_complete &= is_resolved;
@@ -138,13 +146,23 @@ impl StoppingDestination {
 
     /// Joins the destination's threads and returns its spool and slot, or `None` if a thread hangs.
     /// `rest` returns the time left until the deadline for closing.
-    fn join(self, rest: &dyn Fn() -> Duration) -> Option<SpoolHandle> {
+    fn join(self, rest: &dyn Fn() -> Duration) -> Option<Stopped> {
         let (runs, shared) = (self.runs(), &self.telemetry.shared);
         let is_hung = shared.mailbox.local_output().batcher_blocked_for() >= HUNG_WRITE;
         let grace = if is_hung { Duration::ZERO } else { GRACE };
         let ended = self.batcher.join_within(rest() + grace).and_then(|thread| thread.batcher);
+        let may_take_ends = shared.settings.target.scheme.may_take_ends();
+        let end = ended.as_ref().filter(|_| may_take_ends).map(|parts| parts.0.end());
         let ended = ended.map(|parts| (last_writer(parts.0), parts.1));
+        // Records that remain in the rings have no numbers yet.
+        let end = end.filter(|_| matches!(ended, Some((Some(_), _))));
         shared.counters.records().on_batcher_stopped();
+        if self.telemetry.arena.current().is_lost() {
+            ends::tell_of_damage(shared);
+        }
+        if runs {
+            ends::tell_at_close(shared, end.as_ref(), rest());
+        }
         shared.mailbox.stop_sender();
         shared.sender.wake();
         let (writer, mut publisher) = ended?;
@@ -175,7 +193,8 @@ impl StoppingDestination {
             own.slot.close_rings_on_drop();
         }
         own.writer = writer;
-        Some(own)
+        let has_untold = ends::note_untold(shared, end.as_ref(), &mut own.slot);
+        Some(Stopped { own, has_untold })
     }
 }
 
@@ -194,9 +213,10 @@ fn last_writer(batcher: Batcher) -> Option<spool::Writer> {
 /// Removes the client's slot if its spool is drained, and returns whether no deliverable records
 /// remain. The result is also true if deleting the files fails.
 ///
-/// If losses are unreported, the slot stays, so that the next process reports them.
-fn remove_drained(mut own: SpoolHandle, has_unreported: bool) -> bool {
-    if has_unreported && let Some(mut writer) = own.writer.take() {
+/// With `must_stay`, the slot is kept, so that the next process reports its losses or tells its
+/// ends.
+fn remove_drained(mut own: SpoolHandle, must_stay: bool) -> bool {
+    if must_stay && let Some(mut writer) = own.writer.take() {
         // If the sync fails, the spool's reader copies the unsynced data to another file.
         let _ = writer.sync_rest();
         drop(writer);

@@ -7,6 +7,7 @@
 pub(crate) mod address;
 pub mod checksum;
 pub mod clock;
+pub(crate) mod end;
 pub mod error;
 pub(crate) mod event;
 pub mod ids;

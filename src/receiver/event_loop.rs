@@ -107,7 +107,7 @@ pub(crate) struct EventLoop {
     ready: VecDeque<usize>,
     /// Connections with responses that wait for a sync or for the next hop.
     holding: Vec<usize>,
-    /// Consumer connections that wait for records, with their deadlines.
+    /// The connections whose request waits for records or for a relay, with their deadlines.
     waiting: BTreeMap<usize, Moment>,
     service: Service,
     auth: Authenticator,
@@ -239,7 +239,7 @@ impl EventLoop {
         }
         self.sync_if_due(now);
         self.release_forwarded(now);
-        self.wake_consumers(now);
+        self.wake_waiting(now);
         self.service.check_readiness(now);
         if self.next_tick.is_some_and(|tick| tick <= now) {
             self.tick(now);
@@ -308,7 +308,8 @@ impl EventLoop {
         };
         let token = Token(FIRST_CONNECTION + self.connections.vacant_key());
         transport::socket::register(self.poll.registry(), socket.source(), token)?;
-        let broker = self.auth.require_sasl(Broker::new(host, port, names::is_topic));
+        let broker = Broker::new(host, port, names::is_topic).taking_ends();
+        let broker = self.auth.require_sasl(broker);
         let bytes_max = self.options.connection_bytes_max;
         self.connections.insert(Connection::new((socket, address), broker, bytes_max, now));
         *self.open_by_address.entry(address).or_default() += 1;
@@ -479,10 +480,10 @@ impl EventLoop {
         }
     }
 
-    /// Requeues waiting consumers if there are new records or their deadline has passed.
-    fn wake_consumers(&mut self, now: Moment) {
-        let has_new_records = self.service.take_new_records();
-        let due = self.waiting.iter().filter(|(_, until)| has_new_records || **until <= now);
+    /// Requeues waiting requests if there is progress or their deadline has passed.
+    fn wake_waiting(&mut self, now: Moment) {
+        let has_progress = self.service.take_progress();
+        let due = self.waiting.iter().filter(|(_, until)| has_progress || **until <= now);
         let due: Vec<usize> = due.map(|(index, _)| *index).collect();
         due.into_iter().for_each(|index| self.enqueue(index));
     }

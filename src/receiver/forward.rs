@@ -16,6 +16,7 @@ use crate::batch::HEADER_BYTES;
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::pipeline::relay;
 use crate::pipeline::relay::{DropCause, IngestError, Progress, Relay};
+use crate::primitives::end::End;
 use crate::primitives::ids::Moment;
 use crate::receiver::dedupe::DedupeWindow;
 use crate::receiver::options::{Acknowledge, Options};
@@ -37,6 +38,9 @@ const PROBE_INTERVAL_MIN: Duration = Duration::from_secs(8);
 const PROBE_INTERVAL_MAX: Duration = Duration::from_secs(600);
 /// The interval at which a topic's batches are sampled to observe its progress.
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(250);
+/// How long a producer waits for the next hop to have its ends. It is enough after that if the
+/// relay has saved them.
+const ENDS_WAIT: Duration = Duration::from_millis(250);
 
 /// Deduplicates incoming batches and passes them to the relay's spool.
 pub(crate) struct Forwarder {
@@ -50,6 +54,8 @@ pub(crate) struct Forwarder {
     last_progress: (Moment, u64),
     /// Why the spool refused a batch and when, until it takes one or has had time to make room.
     spool_failure: Option<(String, Moment)>,
+    /// The progress of the ends when [`Forwarder::take_ends_progress`] was last called.
+    ends_progress: u64,
 }
 
 struct Topic {
@@ -103,6 +109,7 @@ impl Forwarder {
             counters: relay.counters(),
             last_progress: (Moment(0), 0),
             spool_failure: None,
+            ends_progress: 0,
             relay,
             acknowledge,
             window: DedupeWindow::new(options.dedupe_producers_max, options.dedupe_batches_max),
@@ -154,6 +161,32 @@ impl Forwarder {
             self.window.insert(index, producer, base_offset);
         }
         Ok(Appended { partition: index, base_offset, is_duplicate: false })
+    }
+
+    /// Passes `ends` on. Returns whether they are safe, or until when to wait for that.
+    /// `waits_until` is the time that an earlier call has returned for the same request.
+    pub(crate) fn append_ends(
+        &self,
+        ends: &[End],
+        waits_until: Option<Moment>,
+        now: Moment,
+    ) -> Result<bool, Moment> {
+        if waits_until.is_none() && !self.relay.ingest_ends(ends) {
+            return Ok(false);
+        }
+        let waiting = self.relay.ends();
+        let is_waiting = |end: &End| waiting.untold().iter().any(|it| it.instance == end.instance);
+        let is_told = !ends.iter().any(is_waiting);
+        let is_safe = is_told || !waiting.has_unsaved();
+        let until = waits_until.unwrap_or(now.after(ENDS_WAIT));
+        let is_done = is_told || is_safe && (!self.holds() || waiting.is_settled());
+        if is_done || now >= until { Ok(is_safe) } else { Err(until) }
+    }
+
+    /// Returns whether ends were saved or told since the last call.
+    pub(crate) fn take_ends_progress(&mut self) -> bool {
+        let progress = self.relay.ends().progress();
+        std::mem::replace(&mut self.ends_progress, progress) != progress
     }
 
     /// Whether new batches of `topic` would only wait here.

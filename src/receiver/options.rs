@@ -14,6 +14,8 @@ use crate::transport::tls::Files;
 /// The minimum number of segments into which a retention limit is divided. Retention deletes whole
 /// segments, so each must cover only a small part of the age or size limit.
 const SEGMENTS_PER_RETENTION: u32 = 8;
+/// For how long a file takes the ends of instances, if retention is only by size.
+const ENDS_FILE_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
 /// The highest value of both connection limits.
 const CONNECTIONS_LIMIT: usize = 1 << 20;
 
@@ -154,6 +156,15 @@ impl Options {
     pub(crate) fn effective_segment_age(&self) -> Duration {
         let share = self.keep.unwrap_or(Duration::MAX) / SEGMENTS_PER_RETENTION;
         self.segment_age.min(share.max(Duration::from_secs(1)))
+    }
+
+    /// Returns for how long a file takes the ends of instances. Retention deletes whole files.
+    pub(crate) fn ends_file_age(&self) -> Duration {
+        match (self.keep, self.keep_bytes) {
+            (Some(keep), _) => (keep / SEGMENTS_PER_RETENTION).max(Duration::from_secs(1)),
+            (None, Some(_)) => ENDS_FILE_AGE,
+            (None, None) => Duration::MAX,
+        }
     }
 
     /// Validates the options. The error names the option, its value and the valid range.

@@ -7,6 +7,8 @@
 //! Deleting needs no free block or inode. On a full disk, the two steps that create a file, the new
 //! segment and the list of deleted records, follow the deletion instead of preceding it.
 //!
+//! The ends of instances are deleted after the segments that may hold their records.
+//!
 //! A file or directory that cannot be read or deleted is reported, and holds up no other.
 
 use std::collections::HashMap;
@@ -26,7 +28,7 @@ use crate::receiver::control::Control;
 use crate::receiver::options::Options;
 use crate::receiver::stats;
 use crate::receiver::stats::Counters;
-use crate::segments::{Deleted, Found, RecordRanges, SegmentReader, layout};
+use crate::segments::{Deleted, Found, RecordRanges, SegmentReader, ends, layout};
 use crate::sys::file;
 
 /// The interval between retention checks.
@@ -97,6 +99,7 @@ impl RetentionThread {
             control,
             counters,
             unsaved: None,
+            deleted_until: None,
             undeletable: HashMap::new(),
         };
         let clock = Clock::start();
@@ -133,6 +136,8 @@ struct Retention {
     /// The list of deleted records, while the disk has no room for it. If the receiver ends before
     /// it is saved, `verify` reports those records as missing.
     unsaved: Option<Deleted>,
+    /// When the newest segment that was due for deletion had last been written.
+    deleted_until: Option<SystemTime>,
     /// The records of the segments that the last check could not remove, so that a retry need not
     /// read them again.
     undeletable: HashMap<PathBuf, RecordRanges>,
@@ -148,7 +153,16 @@ impl Retention {
         for file in &mut files {
             file.is_last &= !closed.contains(&file.path);
         }
-        let mut segments_due = due(files, self.limits, now);
+        // Segments that could not be listed or deleted still need their ends.
+        let horizon = ends_horizon(&files, self.limits, self.deleted_until, now);
+        if let Some(horizon) = horizon.filter(|_| failures.is_empty()) {
+            let deleted = ends::delete_before(&self.dir, horizon);
+            failures.extend(deleted.map_err(source::error_at(&self.dir)).err());
+        }
+        let mut segments_due = due(files.clone(), self.limits, now);
+        let is_due = |file: &&SegmentInfo| segments_due.deleted.contains(&file.path);
+        let newest_due = files.iter().filter(is_due).map(|file| file.written_at).max();
+        self.deleted_until = self.deleted_until.max(newest_due);
         let mut known = std::mem::take(&mut self.undeletable);
         for path in &segments_due.deleted {
             failures.extend(self.delete(path, known.remove(path)).err());
@@ -233,6 +247,22 @@ fn due(mut files: Vec<SegmentInfo>, limits: Limits, now: SystemTime) -> Due {
     due
 }
 
+/// Returns the time before which ends have expired: retention has passed it, and none of `files`
+/// was begun by then.
+fn ends_horizon(
+    files: &[SegmentInfo],
+    limits: Limits,
+    deleted_until: Option<SystemTime>,
+    now: SystemTime,
+) -> Option<SystemTime> {
+    let passed = limits.age.and_then(|age| now.checked_sub(age)).max(deleted_until)?;
+    let oldest = files.iter().filter(|file| file.bytes > 0).map(|file| file.written_at).min();
+    match oldest {
+        Some(written_at) => Some(written_at.checked_sub(limits.segment_age)?.min(passed)),
+        None => Some(passed),
+    }
+}
+
 /// Returns the records that the segment at `path` holds or reports as lost.
 fn records_in(path: &Path) -> io::Result<RecordRanges> {
     let (mut records, mut scratch) = (RecordRanges::new(), Vec::new());
@@ -270,6 +300,23 @@ fn records_in(path: &Path) -> io::Result<RecordRanges> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn ends_outlast_the_segments_that_may_hold_their_records() {
+        let at = |seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds);
+        let horizon = |age: Option<u64>, deleted_until: Option<u64>, written_at, bytes| {
+            let (age, segment_age) = (age.map(Duration::from_secs), Duration::from_secs(10));
+            let written_at = at(written_at);
+            let files = [SegmentInfo { path: PathBuf::new(), bytes, written_at, is_last: true }];
+            let limits = Limits { age, bytes: None, segment_age };
+            ends_horizon(&files, limits, deleted_until.map(at), at(1_000))
+        };
+        assert_eq!(horizon(Some(100), None, 990, 1), Some(at(900)));
+        assert_eq!(horizon(Some(100), None, 905, 1), Some(at(895)));
+        assert_eq!(horizon(Some(100), None, 500, 0), Some(at(900)));
+        assert_eq!(horizon(None, None, 990, 1), None, "no limit has been reached");
+        assert_eq!(horizon(None, Some(950), 990, 1), Some(at(950)));
+    }
 
     #[test]
     fn closed_segments_are_deleted_before_active_ones_are_closed() {

@@ -1,4 +1,4 @@
-//! Handles one request: metadata, a fetch, or batches for the store or the next hop.
+//! Handles one request: metadata, a fetch, or batches or ends for the store or the next hop.
 //!
 //! Each batch is validated, appended and counted. A rejected batch is never written. The event loop
 //! decides when responses are sent.
@@ -16,6 +16,7 @@ use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::EncodeError;
 use crate::outputs::kafka::wire::fetch::{PartitionFound, PartitionWanted};
 use crate::outputs::kafka::wire::produce::TopicData;
+use crate::primitives::end::{End, UNTOLD_MAX};
 use crate::primitives::ids::Moment;
 use crate::primitives::names;
 use crate::receiver::consumers::Consumers;
@@ -49,8 +50,8 @@ pub(crate) enum Served {
     Continue,
     /// Authentication failed. Send the response, then close.
     AuthenticationFailed,
-    /// A fetch has no records yet. Serve the same request again after an append, or at this time at
-    /// the latest.
+    /// A fetch has no records yet, or a relay has not passed on some ends. Serve the same request
+    /// again after progress, or at this time at the latest.
     Waits(Moment),
 }
 
@@ -181,6 +182,14 @@ impl Service {
                 broker::encode_offsets_response(reply_to, &request, find, &mut self.answer)?;
                 replies.push_encoded(&self.answer);
             }
+            Handled::Ends(reply_to, request) => {
+                let error = match self.append_ends(&request.ends, waits_until, now) {
+                    Ok(error) => error,
+                    Err(until) => return Ok(Served::Waits(until)),
+                };
+                broker::encode_ends_response(reply_to, error, &mut self.answer)?;
+                replies.push_encoded(&self.answer);
+            }
             Handled::Append(request) => {
                 self.may_defer = broker.accepts_notices();
                 let reply = self.append(&request, now);
@@ -262,9 +271,11 @@ impl Service {
         }
     }
 
-    /// Returns whether records were appended or synced since the last call.
-    pub(crate) fn take_new_records(&mut self) -> bool {
-        std::mem::take(&mut self.has_new_records)
+    /// Returns whether a request that waits may be answered now: since the last call, records were
+    /// appended or synced, or a relay has passed on ends.
+    pub(crate) fn take_progress(&mut self) -> bool {
+        let has_passed_ends = self.forwarder().is_some_and(Forwarder::take_ends_progress);
+        std::mem::take(&mut self.has_new_records) || has_passed_ends
     }
 
     /// Whether [`Service::sync`] has anything to do or to report.
@@ -291,6 +302,34 @@ impl Service {
         if let Sink::Forward(forwarder) = self.sink {
             let _left_to_the_next = forwarder.stop(deadline);
         }
+    }
+
+    /// Stores or forwards the ends of instances. Returns the code of the response, or until when to
+    /// wait for it.
+    fn append_ends(
+        &mut self,
+        texts: &[&str],
+        waits_until: Option<Moment>,
+        now: Moment,
+    ) -> Result<ErrorCode, Moment> {
+        let ends: Option<Vec<End>> = texts.iter().copied().map(End::parse).collect();
+        let Some(ends) = ends.filter(|ends| ends.len() <= UNTOLD_MAX) else {
+            self.counters.refuse(Refusal::InvalidRecord);
+            return Ok(ErrorCode::InvalidRecord);
+        };
+        let is_stored = match &mut self.sink {
+            Sink::Forward(forwarder) => forwarder.append_ends(&ends, waits_until, now)?,
+            Sink::Store(store) => {
+                let appended = store.append_ends(&ends, now);
+                if let Err(error) = &appended {
+                    stats::add(&self.counters.storage_errors, 1);
+                    let why = with_remedy(error);
+                    self.report_storage(now, &format!("cannot store the end of a client: {why}"));
+                }
+                appended.is_ok()
+            }
+        };
+        Ok(if is_stored { ErrorCode::None } else { ErrorCode::KafkaStorageError })
     }
 
     fn append(&mut self, request: &Append<'_>, now: Moment) -> ProduceReply {
@@ -469,11 +508,29 @@ fn error_code(refusal: Refusal) -> ErrorCode {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::primitives::end::EndKind;
+    use crate::primitives::ids::InstanceId;
     use crate::receiver::store::Store;
     use crate::receiver::tests::{batch_of, produce_request};
 
     fn frame(acks: i16, topic: &str, batch: &[u8]) -> Vec<u8> {
         produce_request(acks, topic, batch).split_off(4)
+    }
+
+    #[test]
+    fn a_request_with_an_invalid_end_stores_none() {
+        let dir = tempfile::tempdir().unwrap();
+        let options = Options::new("127.0.0.1:0".parse().unwrap(), dir.path().join("r"));
+        let store = Store::open(&options, Moment(0)).unwrap();
+        let mut service = Service::new(Sink::Store(Box::new(store)), &options, Arc::default());
+        let end = End::new(InstanceId([1; 16]), EndKind::Exact, "shop web1").to_string();
+        for texts in [vec![end.as_str(), "no end"], vec![end.as_str(); UNTOLD_MAX + 1]] {
+            let answer = service.append_ends(&texts, None, Moment(0));
+            assert_eq!(answer, Ok(ErrorCode::InvalidRecord));
+        }
+        assert!(!options.dir.join("ends").exists());
+        assert_eq!(service.append_ends(&[&end], None, Moment(0)), Ok(ErrorCode::None));
+        assert!(options.dir.join("ends").exists() && service.needs_sync());
     }
 
     #[test]

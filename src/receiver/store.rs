@@ -12,6 +12,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use crate::batch::Header;
+use crate::primitives::clock::Clock;
+use crate::primitives::end::End;
 use crate::primitives::ids::Moment;
 use crate::receiver::dedupe::{DedupeWindow, ProducerBatch};
 use crate::receiver::error::StoreError;
@@ -19,6 +21,7 @@ use crate::receiver::options::{Options, Sync};
 use crate::receiver::partition::{Partition, RollPolicy, SegmentFailed};
 use crate::receiver::{partition, recovery, storage_check};
 use crate::segments;
+use crate::segments::ends::EndWriter;
 use crate::segments::layout;
 use crate::segments::layout::TopicPartition;
 
@@ -86,6 +89,8 @@ pub(crate) struct Store {
     entries: Vec<Entry>,
     by_topic: HashMap<String, usize>,
     window: DedupeWindow,
+    ends: EndWriter,
+    clock: Clock,
     policy: RollPolicy,
     topics_max: usize,
     /// The earliest time at which to look again for an empty topic that a new one can replace.
@@ -124,6 +129,8 @@ impl Store {
             entries: Vec::new(),
             by_topic: HashMap::new(),
             window: DedupeWindow::new(options.dedupe_producers_max, options.dedupe_batches_max),
+            ends: EndWriter::new(&root, options.ends_file_age()),
+            clock: Clock::start(),
             policy: RollPolicy {
                 segment_bytes: options.effective_segment_bytes(),
                 segment_age: options.effective_segment_age(),
@@ -184,6 +191,16 @@ impl Store {
         Ok(Appended { partition: index, base_offset, is_duplicate: false })
     }
 
+    /// Appends the ends of instances. The next sync includes them, but no response waits for it:
+    /// an end that a power failure takes is merely unknown.
+    pub(crate) fn append_ends(&mut self, ends: &[End], now: Moment) -> io::Result<()> {
+        if !self.has_room(now) {
+            return Err(storage_check::below_reserve(&self.root, self.reserve_bytes));
+        }
+        let now_ms = self.clock.wall_nanos() / 1_000_000;
+        ends.iter().try_for_each(|end| self.ends.append(end, now_ms))
+    }
+
     /// Starts a new segment in the partition in `dir`, so that retention can delete the current
     /// one.
     pub(crate) fn start_new_segment(&mut self, dir: &Path) -> io::Result<()> {
@@ -208,6 +225,9 @@ impl Store {
             if let Err(failed) = synced {
                 self.sync_error = Some(self.record_failure(index, failed));
             }
+        }
+        if let Err(error) = self.ends.sync() {
+            self.sync_error = Some(error);
         }
         std::mem::take(&mut self.in_doubt)
     }
@@ -236,7 +256,7 @@ impl Store {
 
     /// Whether [`Store::sync`] has anything to do or to report.
     pub(crate) fn needs_sync(&self) -> bool {
-        !self.dirty.is_empty() || !self.in_doubt.is_empty()
+        !self.dirty.is_empty() || !self.in_doubt.is_empty() || self.ends.needs_sync()
     }
 
     /// Returns whether free disk space exceeds `reserve_bytes`. Returns true if it is unknown.

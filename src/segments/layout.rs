@@ -3,6 +3,7 @@
 //! ```text
 //! <dir>/lock                                   locked by the receiver that writes here
 //! <dir>/deleted                                what retention has deleted, see `deleted`
+//! <dir>/ends/<time>                            the ends of instances, see `ends`
 //! <dir>/<topic>-<partition>/<offset>.log       a segment, named by its first offset in 20 digits
 //! <dir>/<topic>-<partition>/<offset>.log.torn  the tail that recovery truncated; never read
 //! <dir>/<topic>-<partition>/<offset>.log.doubt an empty marker: a sync of the segment failed

@@ -2,11 +2,13 @@
 //!
 //! [`layout`] names the files, [`Segment`] appends and [`SegmentReader`] reads. [`End`] finds the
 //! append position after a crash, and [`Deleted`] tracks what retention removed. [`compress`]
-//! replaces a closed segment with the smaller form that `compressed` defines.
+//! replaces a closed segment with the smaller form that `compressed` defines. [`ends`] keeps the
+//! ends of instances.
 
 pub(crate) mod compress;
 mod compressed;
 mod deleted;
+pub(crate) mod ends;
 mod found;
 pub(crate) mod layout;
 mod plain_reader;

@@ -57,6 +57,7 @@ pub(crate) mod credentials;
 pub(crate) mod dead_letters;
 mod deferral;
 mod encoders;
+mod end_teller;
 mod events;
 pub(crate) mod hosts;
 mod key_hold;
@@ -115,6 +116,7 @@ use context::{Rejection, SenderContext, Settlement};
 use credentials::CredentialReloader;
 use dead_letters::DeadLetters;
 use deferral::Deferral;
+use end_teller::EndTeller;
 use events::EventEmitter;
 use key_hold::KeyHold;
 use loss_keeper::LossKeeper;
@@ -182,6 +184,7 @@ pub(crate) struct Sender {
     deferral: Deferral,
     /// `None` in a relay, which has no records of its own and so reports nothing.
     loss_keeper: Option<LossKeeper>,
+    end_teller: EndTeller,
     withdrawals: Withdrawals,
     /// Whether the batcher could write loss reports at the last check, whether any were due, and
     /// whether no topic took them.
@@ -224,6 +227,7 @@ impl Sender {
         mailbox.losses().set_default_topic(&settings.topic);
         let dead_letters =
             DeadLetters::new(own.slot.application_dir(), settings.spool.dead_letters_bytes_max);
+        let end_teller = EndTeller::new(&settings, &mailbox, arena.as_ref());
         let links = (Arc::clone(&mailbox), Arc::clone(&counters));
         let cx = SenderContext {
             now: runtime.now(),
@@ -256,6 +260,7 @@ impl Sender {
             compactor: Compactor::default(),
             deferral: Deferral::default(),
             loss_keeper: arena.is_some().then(LossKeeper::default),
+            end_teller,
             withdrawals: Withdrawals::default(),
             report_state: [false; 3],
             dead_letters,
@@ -341,6 +346,7 @@ impl Sender {
         self.cx.pool.maintain(now);
         self.take_lost();
         self.router.maintain(&mut self.cx);
+        self.tell_ends();
         let is_idle = self.send_all() && !has_more;
         self.withdraw_reports();
         self.maintain_spools();
@@ -386,11 +392,21 @@ impl Sender {
         false
     }
 
+    fn tell_ends(&mut self) {
+        let progress = self.mailbox.ends().progress();
+        self.end_teller.tell(&mut self.cx, &self.mailbox);
+        self.end_teller.save(&mut self.cx, &self.mailbox);
+        if self.mailbox.ends().progress() != progress {
+            self.flush_tracker.wake_watcher();
+        }
+    }
+
     /// Passes a session's events to the router. Returns whether there were any.
     fn take_events(&mut self, lane: LaneId) -> bool {
         let mut has_events = false;
         while let Some(event) = self.cx.pool.poll_event(lane) {
             has_events = true;
+            self.end_teller.observe(&mut self.cx, lane, &event);
             self.router.handle_event(&mut self.cx, lane, event);
             self.apply_settlements();
         }
@@ -596,6 +612,7 @@ impl Sender {
         let output_state = self.router.output_state(&stats.receivers);
         self.flush_tracker.set_progress(delivered, output_state);
         self.update_report_state(output_state, &blocked);
+        self.end_teller.set_failing(&mut self.cx, output_state == OutputState::Failing);
         let delivery = Delivery {
             servers: self.cx.pool.conditions(),
             is_on_standby: self.cx.pool.hosts.is_on_standby(),
@@ -752,6 +769,7 @@ impl Sender {
         let is_needed =
             |orphan: &SpoolHandle| reports_losses && loss_keeper::is_needed(orphan, &self.mailbox);
         let drained = self.cx.backlog.take_drained(is_needed);
+        self.end_teller.take_over(&mut self.cx, &self.mailbox, &drained);
         for source in drained {
             self.counters.batch.spool_errors.add(source.remove_drained().is_err().into());
             self.mailbox.on_adopted_closed();

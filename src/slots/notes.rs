@@ -8,6 +8,7 @@ use std::fmt;
 use std::path::Path;
 
 use crate::config::Destination;
+use crate::primitives::end::End;
 use crate::slots::files::{NO_OWNER, SLOT_FILE, SPOOL_DIR_FILE, read_bounded};
 
 const ADOPTED: &str = "adopted";
@@ -15,8 +16,10 @@ const OPEN_RINGS: &str = "rings";
 const SETTINGS_PREFIX: &str = "settings ";
 const URL_PREFIX: &str = "url ";
 const BESIDE_PREFIX: &str = "beside ";
-/// The read limit. The settings come from a URL or options of at most 64 KiB, and are escaped.
-const BYTES_MAX: u64 = 512 << 10;
+const END_PREFIX: &str = "end ";
+/// The read limit. The settings come from a URL or options of at most 64 KiB, and are escaped. The
+/// ends take up to 512 KiB.
+const BYTES_MAX: u64 = 1 << 20;
 
 /// What a slot says about the run that created it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -32,6 +35,8 @@ pub(crate) struct Notes {
     pub(crate) url: Option<String>,
     /// The other destinations of the same client.
     pub(crate) beside: Vec<Destination>,
+    /// The ends to tell once the slot's records are delivered: its own, and any it has taken over.
+    pub(super) ends: Vec<End>,
 }
 
 impl Notes {
@@ -60,6 +65,7 @@ impl Notes {
             is_adopted: has(ADOPTED),
             has_open_rings: has(OPEN_RINGS) || is_unclosed,
             beside: values(BESIDE_PREFIX).filter_map(Destination::parse).collect(),
+            ends: values(END_PREFIX).filter_map(End::parse).collect(),
             settings,
             url,
         }
@@ -80,7 +86,10 @@ impl fmt::Display for Notes {
         if let Some(url) = &self.url {
             writeln!(f, "{URL_PREFIX}{url}")?;
         }
-        self.beside.iter().try_for_each(|other| writeln!(f, "{BESIDE_PREFIX}{}", other.stored()))
+        for other in &self.beside {
+            writeln!(f, "{BESIDE_PREFIX}{}", other.stored())?;
+        }
+        self.ends.iter().try_for_each(|end| writeln!(f, "{END_PREFIX}{end}"))
     }
 }
 

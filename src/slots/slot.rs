@@ -8,13 +8,14 @@ use std::time::UNIX_EPOCH;
 use std::{fs, io};
 
 use crate::config::Destination;
+use crate::primitives::end::End;
 use crate::primitives::ids::{InstanceId, SourcePosition};
 use crate::primitives::loss::Loss;
 use crate::slots::cleanup::{remove_emptied, remove_empty, remove_unused};
 use crate::slots::files::{
     ARENA_FILE, DAMAGED_ARENA_FILE, NO_OWNER, POSITIONS_FILE, SLOT_FILE, SPOOL_DIR_FILE,
-    UNREADABLE_ARENA_FILE, application_dir, client_mark, names, overwrite, read_positions,
-    write_destination, write_positions, write_slot_file,
+    UNREADABLE_ARENA_FILE, application_dir, client_mark, marked_client, names, overwrite,
+    read_positions, write_destination, write_positions, write_slot_file,
 };
 use crate::slots::notes::Notes;
 use crate::slots::{SlotError, loss_files};
@@ -62,6 +63,26 @@ impl Slot {
     /// Returns the settings with which the slot's records were written, unless version 0.1.0 did.
     pub(crate) fn writer_settings(&self) -> Option<&str> {
         self.notes.settings.as_deref()
+    }
+
+    /// Returns the `name` of the client whose slot this is.
+    pub(crate) fn client_name(&self) -> String {
+        let of_dir = || self.application_dir().file_name()?.to_str().map(str::to_owned);
+        self.spool_dir.parent().and_then(marked_client).or_else(of_dir).unwrap_or_default()
+    }
+
+    /// Returns the ends to tell once the slot's records are delivered.
+    pub(crate) fn ends(&self) -> &[End] {
+        &self.notes.ends
+    }
+
+    /// Replaces those ends. They are written by [`Slot::save_notes`], or when the slot is dropped.
+    pub(crate) fn set_ends(&mut self, ends: Vec<End>) {
+        self.notes.ends = ends;
+    }
+
+    pub(crate) fn save_notes(&self) -> io::Result<()> {
+        write_slot_file(&self.spool_dir, &self.ring_dir, &self.owner, &self.notes)
     }
 
     /// Returns whether the spools of this slot and `other` are under the same `<spool root>/<name>`
@@ -175,7 +196,7 @@ impl Slot {
     pub(crate) fn close_rings(&mut self) {
         if std::mem::take(&mut self.notes.has_open_rings) {
             // A failure can only cause a needless warning, and dropping the slot tries again.
-            let _kept = write_slot_file(&self.spool_dir, &self.ring_dir, &self.owner, &self.notes);
+            let _kept = self.save_notes();
         }
     }
 

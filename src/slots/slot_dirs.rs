@@ -229,7 +229,7 @@ impl SlotDirs {
     /// under the same root directory, so that the file can be moved with a rename.
     pub(crate) fn create_beside_rings_of(&self, other: &Slot) -> Result<Slot, SlotError> {
         let ring = application_dir(&other.ring_dir).parent().unwrap_or(&self.ring);
-        let notes = Notes { is_adopted: false, ..other.notes.clone() };
+        let notes = Notes { is_adopted: false, ends: Vec::new(), ..other.notes.clone() };
         let slot_dirs = SlotDirs { ring: ring.to_owned(), notes, ..self.clone() };
         match &other.destination {
             Some(destination) => slot_dirs.create_for(Some(destination)),
@@ -362,6 +362,29 @@ impl SlotDirs {
         }
         let notes = Notes::of_slot(&self.spool_dir(instance), &self.ring_dir(instance));
         service.heir(Left { beside: &notes.beside, ..left })
+    }
+
+    /// Lists the slots of ended clients whose destination may be a receiver, whether or not it is
+    /// ours, and whether or not they are adopted.
+    pub(crate) fn left_for_receivers(&self, own: InstanceId) -> Vec<InstanceId> {
+        let mut left = Vec::new();
+        if self.is_vacant(Some(own)) {
+            return left;
+        }
+        for slot_dirs in self.searched() {
+            let is_left = |instance: &InstanceId| {
+                let notes = Notes::read(&slot_dirs.spool_dir(*instance).join(SLOT_FILE));
+                // A relay stores no settings, and its instance has no records of its own.
+                notes.settings.is_some()
+                    && (notes.is_adopted || slot_dirs.may_be_adopted(*instance))
+                    && slot_dirs.concerns(*instance)
+                    && slot_dirs.destination(*instance).is_some_and(|it| it.may_take_ends())
+            };
+            left.extend(
+                instances_in(&slot_dirs.folder(&slot_dirs.spool)).into_iter().filter(is_left),
+            );
+        }
+        left
     }
 
     /// Returns whether there is an orphan that this client may adopt, in any of the directories

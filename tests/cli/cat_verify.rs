@@ -81,7 +81,7 @@ fn cat_joins_directories_in_order_and_without_duplicates() {
     let text = String::from_utf8(verified.stdout).unwrap();
     assert_eq!(verified.status.code(), Some(0), "{text}");
     assert!(
-        text.ends_with("\n5 records were LOST, and reported; no others are missing\n"),
+        text.ends_with("\n5 records were LOST; the end of 1 of 1 instance is unknown\n"),
         "{text}"
     );
     assert!(text.contains("\n  lost (in_doubt): 5 records\n"), "{text}");

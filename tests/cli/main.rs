@@ -12,6 +12,7 @@ mod control;
 mod doctor;
 mod documentation;
 mod endpoints;
+mod ends;
 mod fleet;
 mod health;
 mod live_readers;

@@ -192,27 +192,27 @@ fn records_keep_their_order_with_every_codec_and_several_workers() {
     }
 }
 
-/// Records missing at the end of a run cannot be detected from the files alone. The client's
-/// statistics give the total.
+/// The receiver does not know the end of a running client, but its statistics give the total.
 #[test]
 fn verify_expect_detects_missing_final_records() {
     let env = TestEnv::new();
     let receiver = ReceiverProcess::start(&env.receiver_dir(0), &[]);
     let client = env.client(&[receiver.address], "");
     lines(0, 100).iter().for_each(|line| client.info(line));
-    let stats = client.close(wait::TIMEOUT).unwrap();
+    client.flush(wait::TIMEOUT).unwrap();
+    let stats = client.stats();
     let verify = |records: u64| {
         let expected = format!("{}:{records}", stats.instance);
         let (code, out) = run("verify", &[env.receiver_dir(0)], &["--expect", &expected]);
         (code == Some(0), String::from_utf8(out).unwrap())
     };
     let (is_complete, out) = verify(stats.accepted);
-    assert!(is_complete && out.contains("end known: 100 records"), "{out}");
+    assert!(is_complete && out.contains("nothing missing"), "{out}");
     let (is_complete, out) = verify(stats.accepted + 2);
     assert!(!is_complete && out.contains("missing: records 100 to 101"), "{out}");
     let (is_complete, out) = verify(stats.accepted - 1);
     assert!(!is_complete && out.contains("1 records more than the 99"), "{out}");
     let (code, out) = run("verify", &[env.receiver_dir(0)], &[]);
     let out = String::from_utf8(out).unwrap();
-    assert!(code == Some(0) && out.contains("end unknown"), "{out}");
+    assert!(code == Some(0) && out.contains("1 instance is unknown"), "{out}");
 }

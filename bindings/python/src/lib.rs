@@ -89,6 +89,16 @@ mod _native {
         )
     }
 
+    /// Ends the clients' pipelines as the C library's exit handler does, where that will not run.
+    #[pyfunction]
+    fn _end_at_exit(py: Python<'_>) -> PyResult<()> {
+        handle::interruptibly(
+            py,
+            |_| Ok(()),
+            |go_on| logdrive_core::internals::client::exit::end_all(go_on),
+        )
+    }
+
     /// Ships the flight recorders of all clients.
     #[pyfunction]
     fn _dump_for_exception() {

@@ -403,11 +403,33 @@ fn flush_and_end(go_on: &mut dyn FnMut() -> bool) {
         // The pipelines keep their connections for the records of later exit handlers.
         return;
     }
-    // Relaxed: see `State`.
-    if !is_alone && state().has_late_records.load(Ordering::Relaxed) {
-        // A thread is still logging, and would only start another pipeline.
-        return;
+    if is_alone || !is_still_logging() {
+        end(&clients, outcomes, go_on);
     }
+}
+
+/// Flushes all clients and ends their pipelines, in a process that will run no exit handler.
+pub fn end_all(go_on: &mut dyn FnMut() -> bool) {
+    let clients = clients();
+    let outcomes = flush(&clients, go_on);
+    if !is_still_logging() {
+        end(&clients, outcomes, go_on);
+    }
+}
+
+/// Returns whether a thread has logged during the flush. It would only start another pipeline.
+fn is_still_logging() -> bool {
+    // Relaxed: see `State`.
+    state().has_late_records.load(Ordering::Relaxed)
+}
+
+/// Ends the pipelines of `clients` as far as the `outcomes` of their flush allow.
+fn end(
+    clients: &[Arc<dyn Owner>],
+    outcomes: Vec<Option<ExitOutcome>>,
+    go_on: &mut dyn FnMut() -> bool,
+) {
+    let is_finalizing = exit::is_finalizing();
     for (client, outcome) in clients.iter().zip(outcomes) {
         let timeout = match outcome {
             Some(outcome) if outcome.is_flushed => STOP_TIMEOUT,

@@ -66,6 +66,7 @@ impl Timeline {
         selector: Option<Box<dyn Selector>>,
     ) -> Result<Self, SourceError> {
         let searcher = Searcher::new(selector);
+        let numbers = Numbers::with_ends(dirs)?;
         Ok(Self {
             scanner: Scanner::of(dirs, topic)?,
             workers: Workers::start(&searcher),
@@ -73,7 +74,7 @@ impl Timeline {
             readers: Readers::default(),
             searcher,
             damaged: 0,
-            numbers: Numbers::default(),
+            numbers,
             has_skipped: false,
             times: i64::MIN..=i64::MAX,
         })

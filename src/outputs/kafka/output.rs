@@ -248,6 +248,9 @@ impl Session for KafkaSession {
             }
             client::Event::HeartbeatAnswered => Event::Alive,
             client::Event::Held => Event::Held,
+            client::Event::EndsAnswered { token, is_stored } => {
+                Event::EndsAnswered { token, is_stored }
+            }
             client::Event::Expiring => Event::Expiring,
             client::Event::Produced(produced) => self.answered(produced),
             client::Event::Metadata(view) => Event::Metadata(cluster(view)),
@@ -291,6 +294,14 @@ impl ClusterSession for KafkaSession {
     fn request_producer_id(&mut self, now: Moment) -> bool {
         self.session.unanswered_requests(ApiKey::InitProducerId) == 0
             && self.session.request_producer_id(now).is_ok()
+    }
+
+    fn takes_ends(&self) -> bool {
+        self.session.versions().is_some_and(|versions| versions.ends.is_some())
+    }
+
+    fn tell_ends(&mut self, now: Moment, token: u64, ends: &[String]) -> bool {
+        self.session.tell_ends(now, token, ends).is_ok()
     }
 
     fn lacks_producers(&self) -> Option<String> {

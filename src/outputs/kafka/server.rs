@@ -8,7 +8,7 @@ use thiserror::Error;
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::api_versions::ApiRange;
 use crate::outputs::kafka::wire::{
-    ApiKey, Reader, RequestHeader, WireError, api_versions, fetch, find_coordinator,
+    ApiKey, Reader, RequestHeader, WireError, api_versions, ends, fetch, find_coordinator,
     init_producer_id, list_offsets, metadata, produce, sasl_authenticate, sasl_handshake,
 };
 
@@ -27,6 +27,9 @@ pub const SUPPORTED: [ApiRange; 8] = [
 /// The additional APIs that the receiver advertises if clients must authenticate.
 pub(crate) const SASL: [ApiRange; 2] =
     [range(ApiKey::SaslHandshake, 0, 1), range(ApiKey::SaslAuthenticate, 0, 1)];
+
+/// The additional API that the receiver advertises if it takes the ends of instances.
+pub(crate) const ENDS: ApiRange = range(ApiKey::Ends, 0, 0);
 
 /// A request that a client sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -55,6 +58,8 @@ pub enum Request<'a> {
     Fetch(fetch::Request<'a>),
     /// Asks for the offsets of partitions at given times.
     ListOffsets(list_offsets::Request<'a>),
+    /// Tells the ends of instances.
+    Ends(ends::Request<'a>),
 }
 
 /// Why a request could not be decoded. The connection must be closed.
@@ -83,8 +88,11 @@ impl<'a> Request<'a> {
         let version = header.api_version;
         let unsupported =
             RequestError::Unsupported { api_key: header.api_key, api_version: header.api_version };
-        let Some(range) =
-            SUPPORTED.iter().chain(&SASL).find(|range| range.api_key == header.api_key)
+        let Some(range) = SUPPORTED
+            .iter()
+            .chain(&SASL)
+            .chain([&ENDS])
+            .find(|range| range.api_key == header.api_key)
         else {
             return Err(unsupported);
         };
@@ -123,6 +131,7 @@ impl<'a> Request<'a> {
             Some(ApiKey::SaslAuthenticate) => {
                 sasl_authenticate::Request::decode(version, reader).map(Request::SaslAuthenticate)
             }
+            Some(ApiKey::Ends) => ends::Request::decode(reader).map(Request::Ends),
             None => return Err(unsupported),
         }?;
         Ok((header, request))

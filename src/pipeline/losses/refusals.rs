@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use crate::coordination::losses::Journal;
 use crate::pipeline::context::DestinationContext;
+use crate::primitives::end::End;
 use crate::primitives::ids::Moment;
 use crate::ring::{Arena, Refusal};
 
@@ -43,6 +44,16 @@ pub(in crate::pipeline) fn recover(
         }
     }
     count
+}
+
+/// Adds to `end` the calls that `arena` has refused, whether or not a report has them. Calls that
+/// their caller retries are left out.
+pub(in crate::pipeline) fn add_to_end(arena: &Arena, destination: usize, end: &mut End) {
+    for reason in reasons() {
+        if arena.progress(destination).reported_refusals(reason) != u64::MAX {
+            end.set_refused(reason.name(), arena.refused(reason));
+        }
+    }
 }
 
 #[derive(Clone, Copy, Default)]
@@ -96,6 +107,11 @@ impl Refusals {
                 self.read_counter(reason);
             }
         }
+    }
+
+    /// Adds the refusals of this process to its `end`.
+    pub(in crate::pipeline) fn add_to_end(&self, end: &mut End) {
+        add_to_end(self.arena.current(), self.shared.destination, end);
     }
 
     fn read_counter(&mut self, reason: Refusal) {

@@ -222,7 +222,8 @@ impl Reclaimer<'_> {
     }
 
     /// Merges the orphans in `empty`, which have no segments left and only exist to report their
-    /// losses. The journal of the first takes over those of the others, which are then removed.
+    /// losses. The journal of the first takes over those of the others, and its slot their ends.
+    /// The others are then removed.
     #[inline(never)]
     fn merge(&self, empty: Vec<InstanceId>) {
         if empty.len() < 2 {
@@ -230,11 +231,16 @@ impl Reclaimer<'_> {
         }
         let opened = empty.into_iter().take(ATTEMPTS_MAX).filter_map(|it| self.open_indexed(it));
         let mut drained = opened.filter(|(source, _)| source.reader.is_drained());
-        let Some((keeper, mut journal)) = drained.next() else { return };
+        let Some((mut keeper, mut journal)) = drained.next() else { return };
         let others = Vec::from_iter(drained.take(MERGED_PER_START));
-        for (_, other) in &others {
+        let mut ends = keeper.slot.ends().to_vec();
+        for (source, other) in &others {
             journal.absorb(other);
+            for end in source.slot.ends() {
+                end.add_to(&mut ends);
+            }
         }
+        keeper.slot.set_ends(ends);
         if orphan::save_journal(&keeper.slot, &journal, self.settings).is_err() {
             return;
         }

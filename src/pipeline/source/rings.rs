@@ -13,9 +13,9 @@ use std::{fs, io};
 
 use crate::coordination::mailbox::SlotLocation;
 use crate::pipeline::context::DestinationContext;
-use crate::pipeline::prepare;
 use crate::pipeline::source::RecordSource;
 use crate::pipeline::source::spare::{MARGIN_CHUNKS_MAX, RecentPeak};
+use crate::pipeline::{ends, prepare};
 use crate::primitives::clock::{Calibration, Clock};
 use crate::primitives::event::Event;
 use crate::primitives::ids::{Moment, SourcePosition};
@@ -160,6 +160,9 @@ impl State {
     fn replace_lost_arena(&mut self) {
         if !self.arena().is_lost() || self.arena().is_closed() {
             return;
+        }
+        for destination in &self.destinations {
+            ends::tell_of_damage(&destination.shared);
         }
         let Some(left) = self.replacements_left.checked_sub(1) else { return self.arena().close() };
         self.replacements_left = left;

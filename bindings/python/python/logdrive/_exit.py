@@ -74,7 +74,7 @@ def clients() -> list[Client]:
 
 def hook_uvicorn() -> None:
     """Flushes before uvicorn ends the process, if uvicorn has been imported by now."""
-    _uvicorn.before_exit(_flush_all)
+    _uvicorn.before_exit(_end_all)
 
 
 def _flush_all() -> None:
@@ -83,6 +83,12 @@ def _flush_all() -> None:
     _native._flush_at_exit()
     for client in clients():
         client._deliver_warnings()
+
+
+def _end_all() -> None:
+    """Does the work of the C library's exit handler too, so that receivers learn the clients' ends."""
+    _flush_all()
+    _native._end_at_exit()
 
 
 def _at_exit() -> None:
@@ -121,9 +127,9 @@ def _finalize_with_multiprocessing() -> None:
         util.Finalize(None, flush, exitpriority=_FINALIZER_PRIORITY)
 
     if util.process.parent_process() is not None:
-        register(_flush_all)
+        register(_end_all)
     # A child that is still starting clears its finalizers, and then runs these hooks.
-    util.register_after_fork(_flush_all, register)
+    util.register_after_fork(_end_all, register)
 
 
 # The process outlives a subinterpreter.

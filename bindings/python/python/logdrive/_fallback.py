@@ -311,6 +311,10 @@ def _expect_request_ids() -> None:
     pass
 
 
+def _end_at_exit() -> None:
+    pass
+
+
 def _flush_at_exit() -> None:
     pass
 

@@ -12,8 +12,9 @@ use crate::outputs::kafka::server;
 use crate::outputs::kafka::server::{Request, RequestError};
 use crate::outputs::kafka::wire::fetch::{PartitionFound, PartitionWanted};
 use crate::outputs::kafka::wire::{
-    ApiKey, EncodeError, RequestHeader, Writer, fetch, find_coordinator, header, init_producer_id,
-    join_group, list_offsets, metadata, notice, produce, sasl_authenticate, sasl_handshake,
+    ApiKey, EncodeError, RequestHeader, Writer, api_versions, ends, fetch, find_coordinator,
+    header, init_producer_id, join_group, list_offsets, metadata, notice, produce,
+    sasl_authenticate, sasl_handshake,
 };
 use crate::outputs::sasl;
 use crate::outputs::sasl::Users;
@@ -62,6 +63,8 @@ pub enum Handled<'a> {
     Fetch(ReplyTo, fetch::Request<'a>),
     /// A ListOffsets request. Respond with `encode_offsets_response`.
     ListOffsets(ReplyTo, list_offsets::Request<'a>),
+    /// An Ends request. Respond with `encode_ends_response`.
+    Ends(ReplyTo, ends::Request<'a>),
 }
 
 /// A decoded Kafka Produce request, which asks the server to append batches to topic partitions.
@@ -119,6 +122,7 @@ pub struct Broker {
     check_topic: fn(&str) -> bool,
     auth: AuthState,
     accepts_notices: bool,
+    takes_ends: bool,
 }
 
 /// The authentication state of a client. `Open` means that none is required.
@@ -135,7 +139,19 @@ impl Broker {
     /// Creates a broker that advertises `host` and `port`, and validates topic names with
     /// `check_topic`.
     pub fn new(host: String, port: u16, check_topic: fn(&str) -> bool) -> Self {
-        Self { host, port, check_topic, auth: AuthState::Open, accepts_notices: false }
+        Self {
+            host,
+            port,
+            check_topic,
+            auth: AuthState::Open,
+            accepts_notices: false,
+            takes_ends: false,
+        }
+    }
+
+    /// Advertises the Ends request, for a caller that answers [`Handled::Ends`].
+    pub(crate) fn taking_ends(self) -> Self {
+        Self { takes_ends: true, ..self }
     }
 
     /// Requires clients to authenticate as one of `users`, with SASL PLAIN.
@@ -187,7 +203,7 @@ impl Broker {
                 return Ok(if is_authenticated { Handled::Answered } else { Handled::Rejected });
             }
             Request::ApiVersions => {
-                let response = server::api_versions_response(!matches!(self.auth, AuthState::Open));
+                let response = self.api_versions();
                 answer(ApiKey::ApiVersions, out, &mut |writer| response.encode(version, writer))?;
             }
             Request::ApiVersionsUnsupported => {
@@ -223,9 +239,16 @@ impl Broker {
                 check_topics(request.topics.iter().map(|topic| topic.partitions.len()))?;
                 return Ok(Handled::ListOffsets(reply_to, request));
             }
+            Request::Ends(request) => return Ok(Handled::Ends(reply_to, request)),
             Request::Produce(request) => return append(&header, request).map(Handled::Append),
         }
         Ok(Handled::Answered)
+    }
+
+    fn api_versions(&self) -> api_versions::Response {
+        let mut response = server::api_versions_response(!matches!(self.auth, AuthState::Open));
+        response.apis.extend(self.takes_ends.then_some(server::ENDS));
+        response
     }
 
     /// Answers FindCoordinator by naming this receiver as the coordinator of any group. Consumers
@@ -390,6 +413,18 @@ pub(crate) fn encode_offsets_response(
 ) -> Result<(), EncodeError> {
     let body = |version, writer: &mut Writer<'_>| request.encode_answer(version, writer, find);
     reply_to.encode(ApiKey::ListOffsets, out, body)
+}
+
+/// Appends an Ends response to `out`.
+///
+/// # Errors
+/// As [`encode_produce_response`].
+pub(crate) fn encode_ends_response(
+    reply_to: ReplyTo,
+    error: ErrorCode,
+    out: &mut Vec<u8>,
+) -> Result<(), EncodeError> {
+    reply_to.encode(ApiKey::Ends, out, |_version, writer| ends::encode_response(error, writer))
 }
 
 fn partition_outcome<'a>(

@@ -10,6 +10,11 @@ use crate::primitives::sort;
 /// An event that a Kafka session reports to the code that performs its I/O.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Event {
+    /// The receiver has answered the Ends request that has this token.
+    EndsAnswered {
+        token: u64,
+        is_stored: bool,
+    },
     /// The SASL session will expire soon. The caller should drain this connection and open another.
     Expiring,
     HeartbeatAnswered,

@@ -15,6 +15,8 @@ pub(crate) struct Versions {
     pub produce: i16,
     /// The InitProducerId version, or `None` if the broker does not support idempotence.
     pub init_producer_id: Option<i16>,
+    /// The Ends version, or `None` unless the server is a receiver that takes them.
+    pub ends: Option<i16>,
 }
 
 /// The range of Produce versions that the client supports. It excludes version 13, which identifies
@@ -26,6 +28,8 @@ const METADATA: (i16, i16) = (1, 13);
 /// The range of InitProducerId versions that the client supports. Version 5 differs only for
 /// transactions.
 const INIT_PRODUCER_ID: (i16, i16) = (0, 4);
+/// The range of Ends versions that the client supports.
+const ENDS: (i16, i16) = (0, 0);
 
 /// The version in which a session first sends Kafka's ApiVersions request. If the broker rejects
 /// this version as unsupported, the session repeats the request in version 0.
@@ -42,6 +46,7 @@ impl Versions {
             metadata: required(ApiKey::Metadata, METADATA)?,
             produce: required(ApiKey::Produce, PRODUCE)?,
             init_producer_id: highest_common(offered, ApiKey::InitProducerId, INIT_PRODUCER_ID),
+            ends: highest_common(offered, ApiKey::Ends, ENDS),
         })
     }
 }
@@ -69,7 +74,8 @@ pub(super) fn client_throttles(api: ApiKey, version: i16) -> bool {
         | ApiKey::FindCoordinator
         | ApiKey::JoinGroup
         | ApiKey::SaslHandshake
-        | ApiKey::SaslAuthenticate => false,
+        | ApiKey::SaslAuthenticate
+        | ApiKey::Ends => false,
     }
 }
 
@@ -84,7 +90,7 @@ mod tests {
 
     #[test]
     fn our_receiver_negotiates_no_flexible_versions() {
-        let versions = Versions { metadata: 8, produce: 8, init_producer_id: Some(1) };
+        let versions = Versions { metadata: 8, produce: 8, init_producer_id: Some(1), ends: None };
         assert_eq!(Versions::negotiate(&server::SUPPORTED), Ok(versions));
     }
 
@@ -95,14 +101,15 @@ mod tests {
             offer(ApiKey::Metadata, 0, 13),
             offer(ApiKey::InitProducerId, 0, 5),
         ];
-        let versions = Versions { metadata: 13, produce: 12, init_producer_id: Some(4) };
+        let versions =
+            Versions { metadata: 13, produce: 12, init_producer_id: Some(4), ends: None };
         assert_eq!(Versions::negotiate(&kafka_4), Ok(versions));
     }
 
     #[test]
     fn negotiation_requires_produce_but_not_init_producer_id() {
         let offered = [offer(ApiKey::Produce, 0, 3), offer(ApiKey::Metadata, 0, 4)];
-        let versions = Versions { metadata: 4, produce: 3, init_producer_id: None };
+        let versions = Versions { metadata: 4, produce: 3, init_producer_id: None, ends: None };
         assert_eq!(Versions::negotiate(&offered), Ok(versions));
         let api = ApiKey::Produce;
         assert_eq!(

@@ -31,11 +31,13 @@ pub enum ApiKey {
     InitProducerId = 22,
     /// One step of a SASL exchange.
     SaslAuthenticate = 36,
+    /// logdrive's own: the ends of instances. The number is "ld", far from those of other vendors.
+    Ends = 0x6c64,
 }
 
 impl ApiKey {
     /// Every key, in the order of its number.
-    pub const ALL: [ApiKey; 10] = [
+    pub const ALL: [ApiKey; 11] = [
         ApiKey::Produce,
         ApiKey::Fetch,
         ApiKey::ListOffsets,
@@ -46,6 +48,7 @@ impl ApiKey {
         ApiKey::ApiVersions,
         ApiKey::InitProducerId,
         ApiKey::SaslAuthenticate,
+        ApiKey::Ends,
     ];
 
     /// Returns the API's numeric key in Kafka's protocol.
@@ -66,7 +69,7 @@ impl ApiKey {
             ApiKey::ListOffsets | ApiKey::JoinGroup => version >= 6,
             ApiKey::FindCoordinator | ApiKey::ApiVersions => version >= 3,
             ApiKey::InitProducerId | ApiKey::SaslAuthenticate => version >= 2,
-            ApiKey::SaslHandshake => false,
+            ApiKey::SaslHandshake | ApiKey::Ends => false,
         }
     }
 }

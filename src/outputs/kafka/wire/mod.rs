@@ -9,6 +9,7 @@
 //! Layouts: apache/kafka `clients/src/main/resources/common/message/*.json`.
 
 pub mod api_versions;
+pub mod ends;
 pub mod fetch;
 pub mod find_coordinator;
 pub mod frame;

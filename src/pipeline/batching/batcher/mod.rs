@@ -29,11 +29,13 @@ use crate::pipeline::batching::linger;
 use crate::pipeline::batching::workers::Workers;
 use crate::pipeline::context::DestinationContext;
 use crate::pipeline::encode::{SealedGroup, Ticket};
+use crate::pipeline::ends;
 use crate::pipeline::losses::durability::DurabilityWarnings;
 use crate::pipeline::losses::refusals::Refusals;
 use crate::pipeline::quota::backpressure::Backpressure;
 use crate::pipeline::source::{RecordSource, Unread};
 use crate::primitives::clock::Calibration;
+use crate::primitives::end::{End, EndKind};
 use crate::primitives::ids::Moment;
 use crate::ring::consumer::Limits;
 use crate::ring::{Arena, Slice, Streams};
@@ -207,6 +209,14 @@ impl Batcher {
     pub(crate) fn into_writer(mut self) -> (spool::Writer, bool) {
         self.mark();
         (self.writer, self.blocked.is_none() && has_reached_mark(&self.sources))
+    }
+
+    /// Returns the client's end, which holds once the thread has ended with all records committed.
+    pub(crate) fn end(&self) -> End {
+        let mut end = ends::own(&self.shared, EndKind::Exact);
+        end.records = self.next_record;
+        self.refusals.add_to_end(&mut end);
+        end
     }
 
     /// Returns statistics on how much of a sidecar's followed files is still unread, or `None` if
@@ -406,6 +416,9 @@ impl Batcher {
     /// also printed if the console is enabled.
     fn submit(&mut self) {
         self.sources.iter_mut().for_each(|source| source.seal(&mut self.slice));
+        if self.slice.damaged_bytes() > 0 {
+            ends::tell_of_damage(&self.shared);
+        }
         self.calibration = self.shared.clock.calibrate().steadied(&self.calibration);
         if let Some(console) = &mut self.console {
             console.print(&self.slice, &self.calibration);

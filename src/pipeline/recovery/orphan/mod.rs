@@ -6,6 +6,7 @@
 //! process resumes after them without loss or duplicates. Unreadable data is kept and reported,
 //! never deleted.
 
+mod end;
 mod time_anchor;
 
 use std::io::Read;
@@ -24,6 +25,7 @@ use crate::pipeline::prepare;
 use crate::pipeline::recovery::crash_report::Crash;
 use crate::pipeline::recovery::orphan::time_anchor::Unread;
 use crate::primitives::clock::{Calibration, Clock};
+use crate::primitives::end::{End, EndKind};
 use crate::primitives::ids::{InstanceId, SourcePosition};
 use crate::ring::consumer::Limits;
 use crate::ring::{Arena, Consumer, DestinationInfo, Refusal, Slice};
@@ -106,6 +108,8 @@ pub(crate) struct OpenOrphan {
     rings_moved_to: Option<InstanceId>,
     /// The unreported losses that are saved in the slot, and those that its arena shows.
     journal: Journal,
+    /// The end of its instance, without the records that are still in its rings.
+    end: Option<End>,
 }
 
 impl OpenOrphan {
@@ -124,8 +128,11 @@ impl OpenOrphan {
         let (mut spool, mut positions, next) = open_spool(&slot, &options.spool)?;
         crash_point(Point::SlotAdopted);
         let mut journal = losses::file::load(&slot)?;
+        let wants_end = end::is_wanted(&slot, &options.settings);
         let Some(mut rings) = OrphanRings::open(&slot, &mut positions, options, clock)? else {
-            return Ok(Self { slot, spool, rings: None, rings_moved_to: None, journal });
+            let has_begun = next.is_some() || spool.iter().any(|it| it.0.next_record() > 0);
+            let end = end::without_rings(&slot).filter(|_| wants_end && has_begun);
+            return Ok(Self { slot, spool, rings: None, rings_moved_to: None, journal, end });
         };
         // If the arena shows that a record number was assigned but the spool lacks that record, it
         // was only in memory. It is lost unless it was already resolved. A copied arena proves no
@@ -155,10 +162,12 @@ impl OpenOrphan {
                 // The new spool has no ring positions, so they must be stored in the arena itself.
                 rings.consumer.release_read();
                 let rings_moved_to = Some(move_rings(&slot, slot_dirs, &options.spool)?);
-                return Ok(Self { slot, spool, rings: None, rings_moved_to, journal });
+                let end = wants_end.then_some(End { kind: EndKind::Cut, ..rings.end });
+                return Ok(Self { slot, spool, rings: None, rings_moved_to, journal, end });
             }
         }
-        Ok(Self { slot, spool, rings: Some(rings), rings_moved_to: None, journal })
+        let end = Some(rings.end.clone()).filter(|_| wants_end);
+        Ok(Self { slot, spool, rings: Some(rings), rings_moved_to: None, journal, end })
     }
 
     /// Returns the ID of the new slot if opening this orphan moved its arena there. The caller must
@@ -205,7 +214,10 @@ impl OpenOrphan {
     /// Removes the arena once all its records are committed. Returns the spool to deliver, if any.
     pub(crate) fn finish(self) -> Result<Option<SpoolHandle>, AdoptError> {
         let has_damaged_rings = self.has_damaged_rings();
-        let Self { mut slot, spool, .. } = self;
+        let Self { mut slot, spool, end, .. } = self;
+        if let Some((end, (writer, _))) = end.zip(spool.as_ref()) {
+            end::note(&mut slot, end, writer.next_record(), has_damaged_rings);
+        }
         if has_damaged_rings {
             slot.keep_damaged_arena()?;
         }
@@ -400,6 +412,8 @@ struct OrphanRings {
     /// The number of those refusals.
     unreported: u64,
     crash: Option<Crash>,
+    /// What the arena says about the end of the instance.
+    end: End,
     /// The next record number of the dead process, according to the arena. All lower numbers were
     /// given to committed records and must not be reused.
     numbered: u64,
@@ -463,6 +477,7 @@ impl OrphanRings {
             refusals,
             unreported,
             crash: Crash::of(&arena, destination, positions),
+            end: end::of_rings(slot, &arena, destination),
             numbered,
             resolved_watermark,
             is_copy,

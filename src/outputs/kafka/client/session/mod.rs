@@ -20,7 +20,7 @@ use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::api_versions::ApiRange;
 use crate::outputs::kafka::wire::frame::FrameBuffer;
 use crate::outputs::kafka::wire::{
-    ApiKey, EncodeError, Reader, RequestHeader, WireError, Writer, api_versions, header,
+    ApiKey, EncodeError, Reader, RequestHeader, WireError, Writer, api_versions, ends, header,
     init_producer_id, metadata, notice, produce, sasl_authenticate, sasl_handshake,
 };
 use crate::outputs::sasl::{Exchange, Step};
@@ -169,6 +169,8 @@ struct Request {
 #[derive(Debug)]
 enum Kind {
     ApiVersions,
+    /// It has the caller's token.
+    Ends(u64),
     Heartbeat,
     Metadata,
     Produce(Batches),
@@ -273,6 +275,20 @@ impl Session {
         self.queue_request(now, version, Kind::ProducerId, |writer| {
             init_producer_id::Request::IDEMPOTENT.encode(version, writer);
         })?;
+        Ok(())
+    }
+
+    /// Tells a receiver `ends`. The response carries `token`.
+    pub(crate) fn tell_ends(
+        &mut self,
+        now: Moment,
+        token: u64,
+        ends: &[String],
+    ) -> Result<(), CommandError> {
+        let offered = self.accept_command(now)?.ends;
+        let version = offered.ok_or(CommandError::NotOffered(ApiKey::Ends))?;
+        let request = ends::Request { ends: ends.iter().map(String::as_str).collect() };
+        self.queue_request(now, version, Kind::Ends(token), |writer| request.encode(writer))?;
         Ok(())
     }
 
@@ -557,6 +573,12 @@ impl Session {
                 self.mute(now, api, version, response.throttle_ms);
                 self.negotiate(now, version, &response)
             }
+            &Kind::Ends(token) => {
+                let error = ends::decode_response(reader).map_err(malformed)?;
+                let is_stored = error == ErrorCode::None;
+                self.events.push_back(Event::EndsAnswered { token, is_stored });
+                Ok(())
+            }
             Kind::Heartbeat => {
                 let response = metadata::Response::decode(version, reader).map_err(malformed)?;
                 self.mute(now, api, version, response.throttle_ms);
@@ -756,6 +778,7 @@ impl Kind {
     fn api(&self) -> ApiKey {
         match self {
             Kind::ApiVersions => ApiKey::ApiVersions,
+            Kind::Ends(_) => ApiKey::Ends,
             Kind::Heartbeat | Kind::Metadata => ApiKey::Metadata,
             Kind::Produce { .. } => ApiKey::Produce,
             Kind::ProducerId => ApiKey::InitProducerId,
@@ -772,6 +795,7 @@ impl Kind {
         match self {
             Kind::Produce(batches) => Some(batches),
             Kind::ApiVersions
+            | Kind::Ends(_)
             | Kind::Heartbeat
             | Kind::Metadata
             | Kind::ProducerId

@@ -1,0 +1,95 @@
+//! The ends of instances that a destination's sender has yet to tell its receivers.
+//!
+//! ```text
+//! close: the client's own end ---.              .--> the slot, for the next process
+//! sender: a drained orphan's -----+--> Ends ---+
+//! relay: its producers' ---------'              '--> every connected receiver
+//! ```
+//!
+//! An end is no record, so it takes no room in a spool and reaches no other kind of server.
+
+use crate::primitives::end::{End, UNTOLD_MAX};
+
+/// Whether a destination takes ends.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Audience {
+    /// No server has answered yet.
+    #[default]
+    Unknown,
+    /// At least one server does.
+    Receivers,
+    /// The output has no such request, or no server so far.
+    Nobody,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Ends {
+    pub audience: Audience,
+    untold: Vec<End>,
+    /// Whether some of them are in no slot, so that a crash would forget them.
+    has_unsaved: bool,
+    /// Whether the sender has found that it cannot tell them now.
+    is_stuck: bool,
+    /// How often ends were saved or told.
+    progress: u64,
+}
+
+impl Ends {
+    /// Adds an end that the sender must save until it is told.
+    pub(crate) fn add(&mut self, end: &End) {
+        self.add_transient(end);
+        self.has_unsaved = true;
+    }
+
+    /// Adds an end that a crash may forget, because the next process can find it out again.
+    pub(crate) fn add_transient(&mut self, end: &End) {
+        end.add_to(&mut self.untold);
+        self.is_stuck = false;
+    }
+
+    pub(crate) fn untold(&self) -> &[End] {
+        &self.untold
+    }
+
+    pub(crate) fn has_room_for(&self, count: usize) -> bool {
+        self.untold.len() + count <= UNTOLD_MAX
+    }
+
+    /// Removes the ends that a receiver has stored, unless more was learned about them since.
+    pub(crate) fn on_told(&mut self, told: &[End]) {
+        self.untold.retain(|end| !told.contains(end));
+        self.has_unsaved &= !self.untold.is_empty();
+        self.progress += 1;
+    }
+
+    /// Forgets all ends, because the destination takes none.
+    pub(crate) fn discard(&mut self) {
+        self.untold.clear();
+        self.has_unsaved = false;
+        self.progress += 1;
+    }
+
+    pub(crate) fn has_unsaved(&self) -> bool {
+        self.has_unsaved
+    }
+
+    /// Notes that the slot has the ends in `saved`.
+    pub(crate) fn on_saved(&mut self, saved: &[End]) {
+        self.has_unsaved &= self.untold != saved;
+        self.progress += 1;
+    }
+
+    pub(crate) fn set_stuck(&mut self, is_stuck: bool) {
+        self.is_stuck = is_stuck;
+    }
+
+    /// Returns whether waiting would not get any further end told.
+    pub(crate) fn is_settled(&self) -> bool {
+        self.untold.is_empty() || self.is_stuck || self.audience == Audience::Nobody
+    }
+
+    /// Returns a number that changes whenever ends are saved or told.
+    pub(crate) fn progress(&self) -> u64 {
+        self.progress
+    }
+}

@@ -1,0 +1,63 @@
+//! Finds out the end of an orphan's instance, and notes it in the slot.
+//!
+//! Only the rings show that the spool has every accepted record. The note is therefore saved before
+//! they are removed, and a slot that has neither has an unknown end.
+
+use crate::batch::origin::Origin;
+use crate::config::{Destination, Settings};
+use crate::pipeline::losses::refusals;
+use crate::primitives::end::{End, EndKind};
+use crate::ring::Arena;
+use crate::slots::Slot;
+use crate::transport::host;
+
+/// Returns whether the records of `slot` may go to receivers, through its adopter with these
+/// `settings` or through a later one.
+pub(super) fn is_wanted(slot: &Slot, settings: &Settings) -> bool {
+    settings.target.scheme.may_take_ends()
+        || slot.destination().is_some_and(Destination::may_take_ends)
+}
+
+/// Returns the end of an orphan that has no readable arena.
+pub(super) fn without_rings(slot: &Slot) -> Option<End> {
+    // A relay stores no settings, and its instance has no records of its own.
+    slot.writer_settings().map(|_| End::new(slot.instance(), EndKind::Cut, &origin(slot)))
+}
+
+/// Returns the end of an orphan, provided that the records in `arena` go to its own spool.
+pub(super) fn of_rings(slot: &Slot, arena: &Arena, destination: usize) -> End {
+    let info = &arena.destination_infos()[destination];
+    let origin = if info.origin.is_empty() { origin(slot) } else { info.origin.clone() };
+    let mut end = End::new(slot.instance(), EndKind::Exact, &origin);
+    // The counts in an arena that was moved here belong to another instance.
+    if info.instance != slot.instance() {
+        return end;
+    }
+    refusals::add_to_end(arena, destination, &mut end);
+    if arena.is_copy() {
+        // The process that owns the original may have kept running.
+        end.kind = EndKind::Cut;
+    } else {
+        end.records = arena.progress(destination).next_record();
+    }
+    end
+}
+
+/// Saves `end` in `slot`, whose spool has the numbers below `next_record`.
+pub(super) fn note(slot: &mut Slot, mut end: End, next_record: u64, has_damaged_rings: bool) {
+    end.records = end.records.max(next_record);
+    if has_damaged_rings {
+        end.kind = EndKind::Damaged;
+    }
+    let mut ends = slot.ends().to_vec();
+    end.add_to(&mut ends);
+    if ends != slot.ends() {
+        slot.set_ends(ends);
+        // If this process dies too, the end is then unknown.
+        let _only_in_memory = slot.save_notes();
+    }
+}
+
+fn origin(slot: &Slot) -> String {
+    Origin::encode(&slot.client_name(), &host::own_name().unwrap_or_default())
+}

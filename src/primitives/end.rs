@@ -1,0 +1,232 @@
+//! What is known about the end of an instance, and its text in slots, requests and receivers.
+//!
+//! ```text
+//! CHECKSUM INSTANCE KIND RECORDS REFUSED NAME HOST
+//! ```
+//!
+//! Several processes may state the end of one instance. [`End::merge`] gives the same kind and
+//! counts in any order, so a repeated or outdated statement is harmless.
+
+use std::fmt;
+
+use crate::primitives::checksum::crc32c;
+use crate::primitives::ids::InstanceId;
+
+/// The most ends that a process or a slot holds. Beyond it, the oldest stay unknown.
+pub(crate) const UNTOLD_MAX: usize = 512;
+/// The size limit of the text.
+pub(crate) const TEXT_BYTES_MAX: usize = 1024;
+/// The size limit of the name and of the host.
+const WORD_BYTES_MAX: usize = 255;
+/// The most reasons for refusals, which later versions may add to.
+const REASONS_MAX: usize = 16;
+/// The highest count that is accepted, so that sums cannot overflow.
+const COUNT_MAX: u64 = 1 << 62;
+/// The field of refusals if there are none.
+const NONE: &str = "-";
+
+/// How much is known. Of two statements, the later variant applies.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum EndKind {
+    /// The instance exists: it runs, or its slot waits on its host.
+    Open,
+    /// Recovery has not found its rings, so there may have been further records.
+    Cut,
+    /// Every accepted record has a number.
+    Exact,
+    /// Its rings were corrupt or truncated, which cost an unknown number of records.
+    Damaged,
+}
+
+impl EndKind {
+    const ALL: [Self; 4] = [Self::Open, Self::Cut, Self::Exact, Self::Damaged];
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Open => "open",
+            Self::Cut => "cut",
+            Self::Exact => "exact",
+            Self::Damaged => "damaged",
+        }
+    }
+}
+
+/// A statement about the end of an instance.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct End {
+    pub instance: InstanceId,
+    pub kind: EndKind,
+    /// The instance has used the record numbers below this one.
+    pub records: u64,
+    /// The number of refused log calls, by reason.
+    pub refused: Vec<(String, u64)>,
+    /// The client's `name`, or empty if it is unknown.
+    pub name: String,
+    /// The host name, or empty if it is unknown.
+    pub host: String,
+}
+
+impl End {
+    /// Creates an end without records. `origin` is a name, a space and a host.
+    pub(crate) fn new(instance: InstanceId, kind: EndKind, origin: &str) -> Self {
+        let (name, host) = origin.split_once(' ').unwrap_or((origin, ""));
+        let (name, host) = (word(name), word(host));
+        Self { instance, kind, records: 0, refused: Vec::new(), name, host }
+    }
+
+    /// Raises the number of calls that were refused for `reason`.
+    pub(crate) fn set_refused(&mut self, reason: &str, total: u64) {
+        let total = total.min(COUNT_MAX);
+        if let Some((_, known)) = self.refused.iter_mut().find(|(known, _)| known == reason) {
+            *known = total.max(*known);
+        } else if total > 0 && self.refused.len() < REASONS_MAX {
+            self.refused.push((reason.to_owned(), total));
+        }
+    }
+
+    /// Returns whether it says that records were logged, or may have been lost.
+    pub(crate) fn has_records(&self) -> bool {
+        self.records > 0
+            || !self.refused.is_empty()
+            || matches!(self.kind, EndKind::Cut | EndKind::Damaged)
+    }
+
+    /// Adds another statement about the same instance.
+    pub(crate) fn merge(&mut self, other: &Self) {
+        // Only an exact end is sure to have the name and host of the instance's own process.
+        if self.name.is_empty() || other.kind == EndKind::Exact && !other.name.is_empty() {
+            self.name.clone_from(&other.name);
+            self.host.clone_from(&other.host);
+        }
+        self.kind = self.kind.max(other.kind);
+        self.records = self.records.max(other.records);
+        for (reason, total) in &other.refused {
+            self.set_refused(reason, *total);
+        }
+    }
+
+    /// Adds this end to `ends`, which has one per instance and at most [`UNTOLD_MAX`].
+    pub(crate) fn add_to(&self, ends: &mut Vec<Self>) {
+        if let Some(known) = ends.iter_mut().find(|known| known.instance == self.instance) {
+            return known.merge(self);
+        }
+        if ends.len() >= UNTOLD_MAX {
+            ends.remove(0);
+        }
+        ends.push(self.clone());
+    }
+
+    /// Parses the text. Extra fields at its end are accepted, since later versions may add them.
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let is_plain = |byte: u8| byte == b' ' || byte.is_ascii_graphic();
+        let (checksum, rest) = text.split_once(' ')?;
+        if text.len() > TEXT_BYTES_MAX
+            || !text.bytes().all(is_plain)
+            || u32::from_str_radix(checksum, 16).ok()? != crc32c(rest.as_bytes())
+        {
+            return None;
+        }
+        let mut fields = rest.split(' ');
+        let instance = InstanceId::parse(fields.next()?)?;
+        let kind = fields.next()?;
+        let kind = EndKind::ALL.into_iter().find(|known| known.name() == kind)?;
+        let records = fields.next()?.parse().ok().filter(|count| *count <= COUNT_MAX)?;
+        let refusals = fields.next()?;
+        let name = word(fields.next()?);
+        let host = word(fields.next()?);
+        let mut end = Self { instance, kind, records, refused: Vec::new(), name, host };
+        for refusal in refusals.split(',').filter(|refusal| *refusal != NONE) {
+            let (reason, total) = refusal.split_once('=')?;
+            end.set_refused(reason, total.parse().ok()?);
+        }
+        Some(end)
+    }
+}
+
+impl fmt::Display for End {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { instance, kind, records, refused, name, host } = self;
+        let refusals = refused.iter().map(|(reason, total)| format!("{reason}={total}"));
+        let refusals = Vec::from_iter(refusals).join(",");
+        let refusals = if refusals.is_empty() { NONE } else { &refusals };
+        let (kind, records) = (kind.name(), COUNT_MAX.min(*records));
+        let text = format!("{instance} {kind} {records} {refusals} {name} {host}");
+        write!(f, "{:08x} {text}", crc32c(text.as_bytes()))
+    }
+}
+
+/// Returns `text` as one field of visible ASCII characters.
+fn word(text: &str) -> String {
+    let visible = |character: char| if character.is_ascii_graphic() { character } else { '?' };
+    text.chars().take(WORD_BYTES_MAX).map(visible).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const INSTANCE: InstanceId = InstanceId([0xab; 16]);
+
+    fn end(kind: EndKind, records: u64) -> End {
+        End { records, ..End::new(INSTANCE, kind, "shop web1") }
+    }
+
+    #[test]
+    fn golden_text() {
+        let mut end = end(EndKind::Exact, 1001);
+        let text = format!("{INSTANCE} exact 1001 - shop web1");
+        let checked = |text: &str| format!("{:08x} {text}", crc32c(text.as_bytes()));
+        assert_eq!(end.to_string(), checked(&text));
+        assert_eq!(End::parse(&checked(&format!("{text} later"))), Some(end.clone()));
+        end.set_refused("ring_full", 7);
+        end.set_refused("starting", 0);
+        end.set_refused("invalid", 1);
+        assert_eq!(end.to_string(), checked(&text.replace('-', "ring_full=7,invalid=1")));
+        assert_eq!(End::parse(&end.to_string()), Some(end));
+    }
+
+    #[test]
+    fn damaged_text_is_no_end() {
+        let text = end(EndKind::Exact, 1001).to_string();
+        for at in 0..text.len() {
+            assert_eq!(End::parse(&text[..at]), None);
+            let mut corrupt = text.clone().into_bytes();
+            corrupt[at] ^= 1;
+            assert_eq!(End::parse(str::from_utf8(&corrupt).unwrap()), None);
+        }
+    }
+
+    #[test]
+    fn any_origin_stays_on_one_line() {
+        for origin in ["", "shop", "shop ", "shop a b\n\x1bé", &"é ".repeat(2_000)] {
+            let end = End::new(INSTANCE, EndKind::Open, origin);
+            assert_eq!(End::parse(&end.to_string()), Some(end));
+        }
+    }
+
+    #[test]
+    fn an_exact_end_replaces_doubt_but_not_damage() {
+        for (other, merged) in [
+            (EndKind::Open, EndKind::Exact),
+            (EndKind::Cut, EndKind::Exact),
+            (EndKind::Damaged, EndKind::Damaged),
+        ] {
+            let (exact, other) = (end(EndKind::Exact, 9), end(other, 4));
+            for pair in [[&exact, &other], [&other, &exact]] {
+                let mut ends = Vec::new();
+                pair[0].add_to(&mut ends);
+                pair[1].add_to(&mut ends);
+                assert_eq!(ends, [end(merged, 9)]);
+            }
+        }
+    }
+
+    #[test]
+    fn a_list_forgets_its_oldest_ends() {
+        let mut ends = Vec::new();
+        for id in 0..=UNTOLD_MAX as u128 {
+            End::new(InstanceId(id.to_be_bytes()), EndKind::Cut, "").add_to(&mut ends);
+        }
+        assert_eq!((ends.len(), ends[0].instance.0), (UNTOLD_MAX, 1_u128.to_be_bytes()));
+    }
+}
