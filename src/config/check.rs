@@ -316,7 +316,10 @@ fn check_sasl(settings: &Settings) -> Result<(), ConfigError> {
 fn check_scheme(settings: &Settings) -> Result<(), ConfigError> {
     let (scheme, http) = (settings.target.scheme, &settings.http);
     let is_http = Api::of(scheme).is_some();
-    let has_http = http.path.is_some() || http.query.is_some() || http.headers.is_some();
+    let has_http = http.path.is_some()
+        || http.query.is_some()
+        || http.headers.is_some()
+        || http.request_bytes_max.is_some();
     let standby = settings.standby();
     let (option, advice) = if has_http && !is_http {
         ("http.*", "these options require the http, otlp or elasticsearch output")

@@ -193,6 +193,7 @@ impl Rules<'_> {
             "sasl.insecure_cleartext" => !self.has_secret_for_any_url(),
             "tls.certificate_file" => !self.has_any(&["tls.key_file"]),
             "tls.key_file" | "tls.insecure_skip_verification" => true,
+            "http.request_bytes_max" => false,
             // A path or a query can hold a key too.
             _ => matches!(given.spec.group, "SASL" | "HTTP"),
         };

@@ -17,9 +17,16 @@ use crate::local::line::Layout;
 use crate::outputs::session;
 use crate::outputs::session::Connect;
 use crate::primitives::event::EventCallback;
+use crate::primitives::names::{INSTANCE_ID, WORKER_PLACEHOLDER};
 use crate::primitives::warning::WarningSink;
 use crate::record::Severity;
 use crate::transport::host;
+
+/// The default limit on the uncompressed body of an HTTP request. CloudWatch takes 1 MiB, and Loki
+/// 4 MiB after it has copied the resource into each record.
+const REQUEST_BYTES_DEFAULT: u64 = 1_000_000;
+/// Elasticsearch indexes large requests faster, and its hosted services take at least 10 MiB.
+const BULK_BYTES_DEFAULT: u64 = 4 << 20;
 
 /// A configuration that has passed every check.
 #[doc(hidden)]
@@ -191,6 +198,26 @@ impl Settings {
     pub fn acknowledgement_deadline(&self) -> Duration {
         let default = self.target.scheme.acknowledgement_deadline;
         self.session.acknowledgement_deadline.unwrap_or(default)
+    }
+
+    /// The limit on the uncompressed body of an HTTP request.
+    pub(crate) fn http_request_bytes_max(&self) -> usize {
+        let is_lowered = self.batch.bytes_max < REQUEST_BYTES_DEFAULT;
+        let automatic = match self.target.scheme.name {
+            // Earlier versions have bounded requests by this option.
+            _ if is_lowered => self.batch.bytes_max,
+            "elasticsearch" => BULK_BYTES_DEFAULT,
+            _ => REQUEST_BYTES_DEFAULT,
+        };
+        self.http.request_bytes_max.unwrap_or(automatic) as usize
+    }
+
+    /// Whether the output tells the processes of this name apart by their worker numbers.
+    pub(crate) fn numbers_workers(&self) -> bool {
+        let is_fixed = |(name, value): (&str, &str)| {
+            name == INSTANCE_ID && !value.contains(WORKER_PLACEHOLDER)
+        };
+        self.target.scheme.name == "otlp" && !self.batch.common_attributes().any(is_fixed)
     }
 
     /// Returns whether any destination is a file or a standard stream.

@@ -197,7 +197,7 @@ options! {
         linger: Duration = ("linger", "20ms", duration(0, 10_000));
         /// Target compressed size. A batch that reaches it is sealed without waiting for `linger`.
         bytes: u64 = ("batch.bytes", "256KiB", bytes(4 * KIB, 1_000_000));
-        /// Maximum size of a batch, and of all batches in one request. Kafka's default
+        /// Maximum size of a batch, and of all batches in one Kafka request. Kafka's default
         /// `message.max.bytes` is 1,048,588.
         bytes_max: u64 = ("batch.bytes_max", "1000000", bytes(16 * KIB, 1_000_000));
         /// Maximum number of records in a batch.
@@ -428,6 +428,12 @@ options! {
         /// Custom request headers; see docs/stores.md.
         headers: Option<Confidential> =
             ("http.headers", "", Accepts::or_unset(HTTP_HEADERS, "none"));
+        /// Maximum size of a request's body before compression. A larger record is sent alone.
+        /// Requests get smaller by themselves while they keep failing.
+        request_bytes_max: Option<u64> = ("http.request_bytes_max", "0", Accepts::or_unset(
+            Kind::Bytes(KIB, 64 * MIB),
+            "automatic: 1,000,000, or 4 MiB for Elasticsearch, or a lowered `batch.bytes_max`",
+        ));
     }
     and {
         /// The effective path and query.

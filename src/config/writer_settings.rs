@@ -12,6 +12,9 @@ use crate::config::table::BatchSettings;
 use crate::config::value::{Kind, Value};
 use crate::record::json::Style;
 
+/// Precedes the worker number, which comes last.
+const WORKER_PREFIX: &str = "&worker=";
+
 /// Returns the line for `settings`, which is printable ASCII.
 pub(crate) fn encode(settings: &Settings) -> String {
     let Settings { batch, local, .. } = settings;
@@ -34,7 +37,18 @@ pub(crate) fn encode(settings: &Settings) -> String {
         push("layout", local.layout.as_deref().unwrap_or_default());
         push("time_zone", local.time_zone.as_deref().unwrap_or_default());
     }
-    line
+    if settings.numbers_workers() { with_worker(&line, 0) } else { line }
+}
+
+/// Returns the worker number in `line`, if its output needs one.
+pub(crate) fn worker(line: &str) -> Option<u32> {
+    line.split_once(WORKER_PREFIX)?.1.split('&').next()?.parse().ok()
+}
+
+/// Returns `line`, which this version has encoded, with another worker number.
+pub(crate) fn with_worker(line: &str, worker: u32) -> String {
+    let others = line.split_once(WORKER_PREFIX).map_or(line, |(others, _)| others);
+    format!("{others}{WORKER_PREFIX}{worker}")
 }
 
 /// Returns `own` with the settings in `line`. Unknown names and invalid values are skipped.
@@ -125,6 +139,20 @@ mod tests {
 
     fn settings(url: &str) -> Settings {
         Config::from_url(url).unwrap().settings().unwrap()
+    }
+
+    #[test]
+    fn only_otlp_without_a_fixed_instance_id_has_worker_numbers() {
+        let line = encode(&settings("otlp://h/t"));
+        assert!(with_worker(&line, 12).ends_with("&worker=12"));
+        for (url, expected) in [
+            ("otlp://h/t", Some(0)),
+            ("otlp://h/t?attributes=service.instance.id:a-{worker}", Some(0)),
+            ("otlp://h/t?attributes=service.instance.id:a", None),
+            ("http://h/t?attributes=worker:1", None),
+        ] {
+            assert_eq!(worker(&encode(&settings(url))), expected, "{url}");
+        }
     }
 
     #[test]

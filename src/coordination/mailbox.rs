@@ -124,6 +124,7 @@ pub(crate) struct Mailbox {
     batcher_stops: AtomicBool,
     sender_stops: AtomicBool,
     adoption_done: AtomicBool,
+    has_predecessors: AtomicBool,
     /// The number of times that a scan for orphans has been requested.
     scans_requested: AtomicU64,
     /// The number of these requests that have been completed.
@@ -185,6 +186,7 @@ impl Mailbox {
             batcher_stops: AtomicBool::new(false),
             sender_stops: AtomicBool::new(false),
             adoption_done: AtomicBool::new(false),
+            has_predecessors: AtomicBool::new(false),
             scans_requested: AtomicU64::new(0),
             scans_finished: AtomicU64::new(0),
             adopter: Sleeper::default(),
@@ -413,6 +415,18 @@ impl Mailbox {
     pub(crate) fn sender_stops(&self) -> bool {
         // Acquire: pairs with `stop_sender`.
         self.sender_stops.load(Ordering::Acquire)
+    }
+
+    /// Notes that the sender has been given the orphans whose records precede this process's own.
+    /// Returns whether that is new.
+    pub(crate) fn finish_predecessors(&self) -> bool {
+        // Release: pairs with `has_predecessors`, whose caller then sees the adopted spools.
+        !self.has_predecessors.swap(true, Ordering::Release)
+    }
+
+    pub(crate) fn has_predecessors(&self) -> bool {
+        // Acquire: pairs with `finish_predecessors`.
+        self.has_predecessors.load(Ordering::Acquire)
     }
 
     /// Marks the initial scan for orphans as finished.

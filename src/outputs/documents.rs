@@ -14,7 +14,7 @@ pub(crate) type Id = [u8; 32];
 ///
 /// A batch consists of runs of consecutively numbered records. Only the first record of a run has
 /// an identity header, which gives the instance ID, the first record number and the run's length.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Ids {
     /// The previous record's instance ID and record number, and the first record number past those
     /// that the latest identity header covers. `None` at the start of the batch, or if the previous

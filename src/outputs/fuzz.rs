@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::batch::{Builder, Compressor, Record};
 use crate::outputs::session::{
-    Acks, Answer, ConnectionInfo, Event, Options, Outgoing, Scheme, Session,
+    Acks, Answer, ConnectionInfo, Event, Options, Outgoing, Portion, Scheme, Session,
 };
 use crate::outputs::{elasticsearch, lines, otlp};
 use crate::primitives::ids::{BatchIdentity, InstanceId, Moment};
@@ -90,10 +90,13 @@ fn awaiting_response(scheme: &Scheme) -> Box<dyn Session> {
             batches_max: 1,
             flattens: false,
             style: Default::default(),
+            portion: Portion { skipped: 0, records: RECORDS, request_bytes_max: usize::MAX },
+            source: Default::default(),
         },
     );
     let batch = session.poll_transmit().and_then(|transmit| transmit.batch).expect("one batch");
     session.encode(&batch, &body);
-    assert!(matches!((session.poll_event(), session.poll_event()), (Some(Event::Ready), None)));
+    let events = Vec::from_iter(std::iter::from_fn(|| session.poll_event()));
+    assert!(matches!(events[..], [Event::Ready, Event::Included { .. }]));
     session
 }

@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use crate::batch::{Header, RecordIter};
 use crate::outputs::decoder::Decoder;
-use crate::outputs::http::{self, Form, Reply, Service};
+use crate::outputs::http::{self, Form, Part, Reply, Service};
 use crate::outputs::session::{Answer, Routing, Scheme};
 use crate::primitives::warning::WEB_PAGE_WARNING;
 use crate::record::json::Encoder;
@@ -41,16 +40,15 @@ impl Service for Lines {
         "application/x-ndjson"
     }
 
-    fn encode(&self, form: Form<'_>, header: &Header, records: &[u8]) -> Option<Vec<u8>> {
-        let mut out = Vec::with_capacity(2 * records.len());
+    fn encode(&self, form: Form<'_>, part: &mut Part<'_>) -> Vec<u8> {
+        let mut out = Vec::with_capacity(part.capacity());
         let (mut decoder, mut encoder) = (Decoder::default(), Encoder::new(form.style));
-        for record in RecordIter::new(header, records) {
-            let record = record.ok()?;
+        while let Some(record) = part.next(out.len()) {
             let entry = decoder.decode(&record);
             encoder.write(&mut out, &entry);
             out.push(b'\n');
         }
-        Some(out)
+        out
     }
 
     /// Returns each batch's outcome according to the HTTP status, with two exceptions for a 2xx

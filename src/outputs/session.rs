@@ -17,7 +17,7 @@ use crate::batch::HEADER_BYTES;
 pub(crate) use crate::outputs::kafka::client::Acks;
 use crate::outputs::request::{CustomHeader, HttpOptions};
 use crate::outputs::sasl::{Credentials, NONCE_BYTES};
-use crate::outputs::transmit::{Job, Transmit, TransmitBatch};
+use crate::outputs::transmit::{Included, Job, Transmit, TransmitBatch};
 use crate::primitives::ids::Moment;
 use crate::record::json::Style;
 
@@ -78,8 +78,8 @@ pub struct Options {
     pub request_timeout: Duration,
     /// How long the sender waits for the outcome of a batch.
     pub acknowledgement_deadline: Duration,
-    /// The limit on the total size of the batches in one request, counted in bytes as they are
-    /// stored in the spool. A single batch may exceed it.
+    /// The limit on the total size of the batches in one Kafka request, counted in bytes as they
+    /// are stored in the spool. A single batch may exceed it.
     pub request_bytes_max: usize,
     /// This machine's host name, if it has one.
     pub host: Option<String>,
@@ -135,6 +135,31 @@ pub struct Outgoing<'a> {
     /// The style of the records, for an output that builds documents.
     #[cfg_attr(not(feature = "http"), expect(dead_code))]
     pub(crate) style: Style,
+    #[cfg_attr(not(feature = "http"), expect(dead_code))]
+    pub(crate) portion: Portion,
+    #[cfg_attr(not(feature = "http"), expect(dead_code))]
+    pub(crate) source: Source,
+}
+
+/// The records of a batch that an HTTP request should take.
+#[derive(Clone, Copy, Debug, Default)]
+#[cfg_attr(not(feature = "http"), expect(dead_code))]
+pub(crate) struct Portion {
+    /// The number of records before them.
+    pub(crate) skipped: u32,
+    pub(crate) records: u32,
+    /// The limit on the request's uncompressed body. A single record may exceed it.
+    pub(crate) request_bytes_max: usize,
+}
+
+/// Tells apart the series of a host's records that are sent independently, each in order.
+#[derive(Clone, Copy, Debug, Default)]
+#[cfg_attr(not(feature = "http"), expect(dead_code))]
+pub(crate) struct Source {
+    /// The worker number of the process that logged the records.
+    pub(crate) worker: u32,
+    /// Whether their topic is not the client's default.
+    pub(crate) is_other_topic: bool,
 }
 
 /// Describes a batch that is ready to send, so that a session can say whether it has room for it.
@@ -231,10 +256,8 @@ pub trait Session: Send {
 
     /// Tells the session that a request body has been encoded by the job that `poll_job` returned.
     ///
-    /// `_records` ([`records`](crate::outputs::transmit::Encoded::records)) has one entry per
-    /// batch, in order: its record count, or `None` if it is unreadable. Batches that were left out
-    /// because the request was full have no entry.
-    fn handle_encoded(&mut self, _records: &[Option<u32>]) {}
+    /// `_batches` is [`Encoded::batches`](crate::outputs::transmit::Encoded::batches).
+    fn handle_encoded(&mut self, _batches: &[Option<Included>]) {}
 
     /// Returns the oldest pending event.
     fn poll_event(&mut self) -> Option<Event>;
@@ -307,6 +330,8 @@ pub enum Event {
     /// The sender should drain this connection and open another, for example because its SASL
     /// session expires or the HTTP server is closing it.
     Expiring,
+    /// An HTTP request has taken the first records of a batch. Its answer applies only to those.
+    Included { token: u64, part: Included },
     /// An attempt to send a batch has an outcome.
     Answered {
         /// The ID that the sender gave this attempt when it queued the batch ([`Outgoing::token`]).

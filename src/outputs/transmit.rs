@@ -44,10 +44,17 @@ pub struct Encoded {
     /// The rest of the HTTP request: the headers that describe the body, and the body. They are
     /// written after the request line and other headers, which the session has already returned.
     pub bytes: Vec<u8>,
-    /// One entry for each batch that was processed for the request body, in order: its record
-    /// count, or `None` if it is unreadable. Batches that were left out because the request was
-    /// full have no entry.
-    pub records: Vec<Option<u32>>,
+    /// One entry for each batch of the body, in order, which is `None` if it is unreadable. Batches
+    /// that were left out because the request was full have no entry.
+    pub batches: Vec<Option<Included>>,
+}
+
+/// The part of a batch that is in a request's body.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Included {
+    pub records: u32,
+    /// Their encoded size before compression.
+    pub bytes: usize,
 }
 
 /// A reference to a batch that is to be written to a connection. It holds only the batch's header

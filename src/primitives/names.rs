@@ -42,6 +42,10 @@ pub(crate) const PROCESS_ID: &str = "process.pid";
 pub(crate) const SYSLOG_HEADER: &str = "logdrive.syslog";
 /// The attribute with the service name.
 pub(crate) const SERVICE_NAME: &str = "service.name";
+/// The attribute that tells the instances of a service apart.
+pub(crate) const INSTANCE_ID: &str = "service.instance.id";
+/// Stands for the process's worker number in a configured [`INSTANCE_ID`].
+pub(crate) const WORKER_PLACEHOLDER: &str = "{worker}";
 /// The names of the resource attributes that identify the process that logged a record. A record's
 /// own attributes can override them.
 pub(crate) const PROCESS_ATTRIBUTES: [&str; 3] = [SERVICE_NAME, HOST_NAME, PROCESS_ID];

@@ -620,6 +620,18 @@ impl Backlog {
         None
     }
 
+    /// Whether records of the queue before `position` are, or may be, left to offer.
+    pub(super) fn has_unsent_before(&mut self, key: &QueueKey, position: Position) -> bool {
+        if let Some(offer) = self.peek_oldest(key) {
+            return offer.selection.position() < position;
+        }
+        self.spools.range(..=position.0).any(|(id, spool)| {
+            let next = spool.cursor(key).next;
+            let has_more = spool.queue(key).is_some_and(|it| next < it.newest.records().end);
+            (has_more || spool.is_loading(self.now)) && (*id, next) < position
+        })
+    }
+
     /// Returns the next spool frame after `previous`, in the same spool and queue, that has records
     /// left to send. Does not move the queue's read position.
     pub(super) fn peek_after(&mut self, previous: &Offer) -> Option<Offer> {

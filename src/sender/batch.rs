@@ -67,6 +67,8 @@ pub(super) struct PendingBatch {
     pub(super) losses: u32,
     pub(super) sent: Sent,
     pub(super) retry: RetryState,
+    /// The limit on the uncompressed size of the HTTP request of the next attempt.
+    pub(super) request_bytes_max: usize,
 }
 
 impl PendingBatch {
@@ -78,6 +80,7 @@ impl PendingBatch {
             losses: 0,
             sent: Sent::default(),
             retry: RetryState::default(),
+            request_bytes_max: usize::MAX,
         }
     }
 

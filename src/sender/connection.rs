@@ -384,7 +384,7 @@ impl Connection {
         if let Some(encoded) = self.encoding.as_ref().and_then(JobHandle::poll)
             && let (Some(session), Some(last)) = (&mut self.session, self.outgoing.back_mut())
         {
-            session.handle_encoded(&encoded.records);
+            session.handle_encoded(&encoded.batches);
             (last.body, self.encoding) = (Body::Encoded(encoded.bytes), None);
         }
         self.encoding.is_some()

@@ -7,7 +7,9 @@ use std::time::Duration;
 use crate::batch::{self, Header};
 use crate::config::{Settings, writer_settings};
 use crate::coordination::topic_metadata::TopicMetadata;
-use crate::outputs::session::{Answer, BatchInfo, Fault, Outgoing, Rejected, Retriable, RetryHint};
+use crate::outputs::session::{
+    Answer, BatchInfo, Fault, Outgoing, Portion, Rejected, Retriable, RetryHint, Source,
+};
 use crate::primitives::ids::{LaneId, Moment};
 use crate::primitives::names::STYLE_HEADER;
 use crate::primitives::vec_map::VecMap;
@@ -185,7 +187,15 @@ impl SenderContext {
         info: BatchInfo<'_>,
     ) {
         let mut header = payload.header();
-        let (bytes, body_bytes) = (payload.bytes(), payload.body().len() as u32);
+        let body_bytes = payload.body().len() as u32;
+        let (records, request_bytes_max) =
+            (batch.selection.record_count(), batch.request_bytes_max);
+        let skipped = payload.records_before(&batch.selection);
+        // The payload of an HTTP request may be the whole frame that has the records.
+        let bytes = match payload.record_count() {
+            all if all > records => info.bytes,
+            _ => payload.bytes(),
+        };
         let Sequence { producer_id, epoch, next } = sequence.unwrap_or(Sequence::NONE);
         batch::bind(&mut header, payload.body_crc(), body_bytes, producer_id, epoch, next);
         batch.sent = Header::decode(&header).map_or(Sent { bytes, ..Sent::default() }, |it| Sent {
@@ -197,7 +207,6 @@ impl SenderContext {
         });
         batch.attempts += 1;
         self.retries += u64::from(batch.attempts > 1);
-        let records = payload.record_count();
         self.pool
             .balancer
             .resize(lane, load_balancer::BatchReservation { token, bytes: bytes as u32, records });
@@ -213,8 +222,20 @@ impl SenderContext {
         let BatchInfo { topic, partition, batches_max, .. } = info;
         let flattens = batch.encoding.flattens;
         let style = self.document_style(&batch.selection);
-        let batch =
-            Outgoing { topic, partition, token, header, body_bytes, batches_max, flattens, style };
+        let portion = Portion { skipped, records, request_bytes_max };
+        let source = self.source_of(&batch.selection);
+        let batch = Outgoing {
+            topic,
+            partition,
+            token,
+            header,
+            body_bytes,
+            batches_max,
+            flattens,
+            style,
+            portion,
+            source,
+        };
         self.pool.send(self.now, lane, batch, payload);
     }
 
@@ -228,6 +249,17 @@ impl SenderContext {
         }
         let style = self.document_style(selection).to_header();
         Some(letter.with_new_header(STYLE_HEADER, style.as_bytes()).unwrap_or(letter))
+    }
+
+    fn source_of(&mut self, selection: &Selection) -> Source {
+        if !self.settings.target.scheme.makes_documents {
+            return Source::default();
+        }
+        let line = self.backlog.source(selection.spool).and_then(|it| it.slot.writer_settings());
+        Source {
+            worker: line.and_then(writer_settings::worker).unwrap_or(0),
+            is_other_topic: *selection.queue.topic != *self.settings.topic,
+        }
     }
 
     /// Returns the style in which the process that logged `selection` would have sent it.
@@ -273,7 +305,7 @@ impl SenderContext {
         answer: Answer,
         inputs: &RetryInputs,
     ) -> Verdict {
-        if retry::is_too_large(batch, &answer, inputs) {
+        if retry::is_too_large(&answer, inputs) {
             self.learn_from_rejected(batch);
         }
         if matches!(answer, Answer::Delivered(_) | Answer::Written)

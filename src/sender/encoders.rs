@@ -115,7 +115,7 @@ mod tests {
     fn job(work: impl FnOnce() + Send + 'static) -> Job {
         Box::new(|| {
             work();
-            Encoded { bytes: Vec::new(), records: Vec::new() }
+            Encoded { bytes: Vec::new(), batches: Vec::new() }
         })
     }
 

@@ -338,7 +338,7 @@ impl Sender {
         (self.cx.now, self.cx.wake_at) = (now, None);
         // Read before the spools are taken, so that this round's statistics include them all.
         self.is_adoption_done |= self.mailbox.adoption_done();
-        self.awaits_adoption &= !self.is_adoption_done;
+        self.awaits_adoption &= !self.is_adoption_done && !self.mailbox.has_predecessors();
         let has_more = self.cx.backlog.refresh(now);
         self.router.settle_written(&mut self.cx);
         self.evict();

@@ -1,7 +1,7 @@
 //! Builds the bytes of a batch from the spool.
 
 use std::collections::VecDeque;
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use crate::batch::merge::{MergedBatch, Merger};
@@ -75,6 +75,14 @@ impl Payload {
         let copy = batch.cut(std::slice::from_ref(&all), &rewrite, &mut Compressor::none()).ok()?;
         let raw_bytes = copy.body.len();
         Some(Self::Built(MergedBatch { sealed: copy.sealed, body: copy.body, raw_bytes }))
+    }
+
+    /// Returns how many of its records precede those of `selection`, for which it was built.
+    pub(super) fn records_before(&self, selection: &Selection) -> u32 {
+        match self {
+            Self::Stored(frame) => (selection.position().1 - frame.first_record()) as u32,
+            Self::Built(_) => 0,
+        }
     }
 
     /// Returns the uncompressed size of the records, if that is known without decompressing them.
@@ -255,6 +263,20 @@ impl PayloadBuilder {
         self.merge(backlog, selection, encoding, None, unpacked)
     }
 
+    /// Returns a batch that has the records of `selection` in a row, among others. An HTTP request
+    /// encodes only those, so part of a frame needs no batch of its own.
+    pub(super) fn enclose(
+        &mut self,
+        backlog: &mut Backlog,
+        selection: &Selection,
+    ) -> Result<Payload, BuildError> {
+        let [records] = &selection.ranges[..] else {
+            return self.build(backlog, selection, Encoding::default(), &[]);
+        };
+        let frame = backlog.load(selection, records)?.filter(Frame::is_intact);
+        frame.map(Payload::Stored).ok_or(BuildError::Range(0))
+    }
+
     /// Returns how any thread can build what [`PayloadBuilder::build`] would. Returns `None` if
     /// that needs the spool: a frame is missing in `unpacked`, or may be sent as it is stored.
     pub(super) fn order(
@@ -312,22 +334,24 @@ impl PayloadBuilder {
         bytes
     }
 
-    /// Returns the oldest timestamp of the records, or `None` if they cannot be read.
-    pub(super) fn oldest_ms(
+    /// Returns the oldest and the newest timestamp of the records, unless they cannot be read.
+    pub(super) fn times(
         &mut self,
         backlog: &mut Backlog,
         selection: &Selection,
-    ) -> Option<i64> {
-        let mut oldest_ms = i64::MAX;
+    ) -> Option<RangeInclusive<i64>> {
+        let (mut oldest_ms, mut newest_ms) = (i64::MAX, i64::MIN);
         for (index, records) in selection.ranges.iter().enumerate() {
             let frame = self.load(backlog, selection, index).ok()?;
             let indices = frame.indices(records);
             for record in frame.unpacked.records().skip(indices.start as usize).take(indices.len())
             {
-                oldest_ms = oldest_ms.min(record.ok()?.timestamp_ms);
+                let time_ms = record.ok()?.timestamp_ms;
+                oldest_ms = oldest_ms.min(time_ms);
+                newest_ms = newest_ms.max(time_ms);
             }
         }
-        Some(oldest_ms)
+        Some(oldest_ms..=newest_ms)
     }
 
     fn merge(

@@ -105,6 +105,10 @@ impl Router {
             (Event::Metadata(cluster), Self::Partitioned(router)) => {
                 router.handle_metadata(cx, lane, &cluster)
             }
+            (Event::Included { token, part }, Self::Balanced(router)) => {
+                router.handle_included(cx, token, part);
+            }
+            (Event::Included { .. }, Self::Partitioned(_)) => {}
             (Event::Answered { token, answer, throttle }, router) => {
                 cx.throttled_ms += throttle.as_millis() as u64;
                 if matches!(answer, Answer::Delivered(_)) {

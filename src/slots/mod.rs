@@ -30,6 +30,7 @@ mod slot;
 mod slot_dirs;
 mod sources;
 mod stats_file;
+mod workers;
 
 pub(crate) use found::{
     FoundSlot, Owner, Owners, find, find_by_rings, find_of_service, root_above,

@@ -24,7 +24,7 @@ use crate::slots::files::{
 use crate::slots::notes::Notes;
 use crate::slots::slot::{UNFINISHED_EXTENSION, random_instance, unfinished_extension};
 use crate::slots::stats_file::STATS_DIR;
-use crate::slots::{Slot, SlotError, StatsFileWriter, loss_files};
+use crate::slots::{Slot, SlotError, StatsFileWriter, loss_files, workers};
 use crate::spool;
 use crate::spool::BLOCK_BYTES;
 use crate::spool::ledger::LEDGER_FILE;
@@ -196,14 +196,39 @@ impl SlotDirs {
     /// Failing to create a directory, as on a full or read-only disk, is not an error, because the
     /// application must still be able to start. [`Slot::maintain`] tries again later.
     pub(crate) fn create(&self) -> Result<Slot, SlotError> {
-        self.create_for(self.adopter.as_ref().map(|adopter| adopter.destination()))
+        let _turn = self.take_turn();
+        self.with_free_worker().create_for(self.adopter.as_ref().map(|it| it.destination()))
+    }
+
+    /// Whether this client's output needs [worker numbers](workers).
+    fn numbers_workers(&self) -> bool {
+        self.notes.settings.as_deref().and_then(writer_settings::worker).is_some()
+    }
+
+    fn take_turn(&self) -> Option<workers::Turn> {
+        self.numbers_workers().then(|| workers::Turn::take(self))
+    }
+
+    /// Returns directories whose next slot gets a worker number that nobody holds.
+    fn with_free_worker(&self) -> Self {
+        let mut numbered = self.clone();
+        if let Some(line) = numbered.notes.settings.as_mut().filter(|_| self.numbers_workers()) {
+            *line = writer_settings::with_worker(line, workers::choose(self));
+        }
+        numbered
+    }
+
+    /// Returns the worker number of a slot, if this client's output needs them.
+    pub(crate) fn worker(&self, instance: InstanceId) -> Option<u32> {
+        self.numbers_workers().then(|| workers::number_in(&self.spool_dir(instance)))
     }
 
     /// Creates a slot with the given ID instead of a random one, for tests that must be
     /// deterministic.
     #[cfg(test)]
     pub(crate) fn create_as(&self, instance: InstanceId) -> Slot {
-        self.try_create(instance, self.adopter.as_ref().map(|adopter| adopter.destination())).0
+        let destination = self.adopter.as_ref().map(|adopter| adopter.destination());
+        self.with_free_worker().try_create(instance, destination).0
     }
 
     fn create_for(&self, destination: Option<&Destination>) -> Result<Slot, SlotError> {
@@ -265,9 +290,13 @@ impl SlotDirs {
     }
 
     /// Locks an orphan and becomes its owner. Returns `None` if its owner is running, another
-    /// process has adopted it, or its files are inaccessible.
+    /// process has adopted it or holds its worker number, or its files are inaccessible.
     pub(crate) fn adopt(&self, instance: InstanceId) -> Option<Slot> {
         if !self.may_be_adopted(instance) {
+            return None;
+        }
+        let turn = self.take_turn();
+        if turn.is_some() && workers::is_held_by_another(self, instance) {
             return None;
         }
         let (spool_dir, own) = (self.spool_dir(instance), process::token());

@@ -88,6 +88,34 @@ fn drain_sends_to_another_tenant_only_on_request() {
 }
 
 #[test]
+fn one_process_delivers_the_backlogs_of_two_workers_to_their_own_streams() {
+    let (env, (server, status)) = (TestEnv::new(), with_status(503));
+    let url =
+        env.url_with_scheme("otlp", &[server.address], "codec=none&attributes=host.name:web1");
+    let workers = ["first", "second"].map(|text| {
+        let client = open(&url);
+        client.info(text);
+        client
+    });
+    for client in workers {
+        assert!(client.close(Duration::from_millis(100)).is_err());
+    }
+    let successor = open(&url);
+    successor.info("third");
+    status.store(200, Ordering::SeqCst);
+    wait::until("all are delivered", || {
+        let stats = successor.stats().sender;
+        (stats.adopted_delivered, stats.delivered) == (2, 1)
+    });
+    let requests = server.requests();
+    let has_suffix = |text: &str| {
+        let before = requests.iter().rev().find_map(|it| Some(it.split_once(text)?.0)).unwrap();
+        before.rsplit("service.instance.id").next().unwrap().contains("web1/1")
+    };
+    assert_eq!(["first", "second", "third"].map(has_suffix), [false, true, false]);
+}
+
+#[test]
 fn standbys_take_over_in_order_and_fail_back_to_the_primary() {
     for lanes in [0, 1] {
         let (env, hosts) = (TestEnv::new(), [(); 3].map(|()| reserved_address()));

@@ -153,7 +153,7 @@ pub const SECTIONS: &[Section] = &[
         title: "HTTP, OTLP and Elasticsearch",
         introduction: "See docs/stores.md for the URLs of common log stores.",
         common: &["http.headers", "http.path", "http.query", "elasticsearch.index"],
-        tuning: &[],
+        tuning: &["http.request_bytes_max"],
     },
     Section {
         title: "Syslog",

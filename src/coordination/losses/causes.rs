@@ -20,9 +20,22 @@ pub(crate) struct Causes {
     /// The record number below which the history is incomplete, because the oldest ranges were
     /// discarded.
     forgotten_end: u64,
+    /// The end of each batch that was [tied](Causes::tie), by its first record.
+    tied: BTreeMap<u64, u64>,
 }
 
 impl Causes {
+    /// Notes that the parts of a relayed batch get separate outcomes. The loss of any of its
+    /// `records` then counts for the first one, which stands for the batch.
+    pub(crate) fn tie(&mut self, records: Range<u64>) {
+        self.tied.insert(records.start, records.end);
+        if self.tied.len() > RANGES_MAX
+            && let Some((_, oldest_end)) = self.tied.pop_first()
+        {
+            self.forgotten_end = self.forgotten_end.max(oldest_end);
+        }
+    }
+
     pub(super) fn add(&mut self, loss: &Loss) {
         let Range { start: first, mut end } = loss.records;
         while let Some((&within, &(its_end, _))) = self.ranges.range(first..end).next() {
@@ -47,7 +60,8 @@ impl Causes {
 
     /// Returns why record `number` was lost, if that is remembered.
     pub(crate) fn cause_of(&self, number: u64) -> Option<Cause> {
-        let (_, (end, cause)) = self.ranges.range(..=number).next_back()?;
+        let last = self.tied.get(&number).map_or(number, |end| end - 1);
+        let (_, (end, cause)) = self.ranges.range(..=last).next_back()?;
         (number < *end).then_some(*cause)
     }
 
@@ -81,6 +95,16 @@ mod tests {
         assert_eq!(causes.cause_of(first_remembered - 2), None);
         assert_eq!(causes.cause_of(first_remembered), Some(Cause::Dropped(DropReason::Quota)));
         assert_eq!(causes.cause_of(first_remembered + 1), None);
+    }
+
+    #[test]
+    fn a_tied_batch_is_lost_with_any_of_its_records() {
+        for (lost, is_lost) in [(9, false), (10, true), (19, true), (20, false)] {
+            let mut causes = Causes::default();
+            causes.tie(10..20);
+            causes.add(&loss(lost, 1));
+            assert_eq!(causes.cause_of(10).is_some(), is_lost, "{lost}");
+        }
     }
 
     #[test]

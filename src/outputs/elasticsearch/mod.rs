@@ -8,12 +8,10 @@ mod response;
 
 use std::time::Duration;
 
-use crate::batch::{Header, RecordIter};
 use crate::outputs::decoder::Decoder;
-use crate::outputs::http::{Form, Reply, Service};
+use crate::outputs::http::{self, Form, Part, Reply, Service};
 use crate::outputs::lines::HTTP;
 use crate::outputs::session::{Answer, Connect, Options, Scheme};
-use crate::outputs::{documents, http};
 use crate::primitives::clock::UtcNanos;
 use crate::record::json::{Encoder, Style};
 
@@ -86,14 +84,13 @@ impl Service for Bulk {
         response::classify(reply)
     }
 
-    fn encode(&self, form: Form<'_>, header: &Header, records: &[u8]) -> Option<Vec<u8>> {
+    fn encode(&self, form: Form<'_>, part: &mut Part<'_>) -> Vec<u8> {
         let style = Style { needs_timestamp: true, ..form.style };
-        let mut out = Vec::with_capacity(2 * records.len());
+        let mut out = Vec::with_capacity(part.capacity());
         let (mut decoder, mut encoder) = (Decoder::default(), Encoder::new(style));
         let index = form.topic.to_ascii_lowercase();
-        let (mut ids, mut day, mut suffix) = (documents::Ids::default(), None, String::new());
-        for record in RecordIter::new(header, records) {
-            let record = record.ok()?;
+        let (mut day, mut suffix) = (None, String::new());
+        while let Some(record) = part.next(out.len()) {
             let entry = decoder.decode(&record);
             out.extend_from_slice(b"{\"create\":{\"_index\":\"");
             out.extend_from_slice(index.as_bytes());
@@ -103,7 +100,7 @@ impl Service for Bulk {
                 day = Some(entry.nanos / NANOS_PER_DAY);
             }
             out.extend_from_slice(suffix.as_bytes());
-            if let Some(id) = ids.next(&record) {
+            if let Some(id) = part.ids.next(&record) {
                 out.extend_from_slice(b"\",\"_id\":\"");
                 out.extend_from_slice(&id);
             }
@@ -114,6 +111,6 @@ impl Service for Bulk {
             }
             out.push(b'\n');
         }
-        Some(out)
+        out
     }
 }

@@ -6,14 +6,11 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 
 use crate::batch::Codec;
-use crate::outputs::http::{Form, Service};
+use crate::outputs::http::{Form, Part, Service};
 use crate::outputs::records;
-use crate::outputs::transmit::{Encoded, TransmitBatch};
+use crate::outputs::session::{Portion, Source};
+use crate::outputs::transmit::{Encoded, Included, TransmitBatch};
 use crate::record::json::Style;
-
-/// Limit on the uncompressed body of a request with several batches. Hosted services commonly
-/// accept 5 MB.
-pub(super) const BYTES_MAX: usize = 4 << 20;
 
 /// One batch of a request.
 #[derive(Clone)]
@@ -22,33 +19,66 @@ pub(super) struct Batch {
     pub(super) topic: String,
     pub(super) flattens: bool,
     pub(super) style: Style,
+    pub(super) portion: Portion,
+    pub(super) source: Source,
 }
 
-/// Encodes as many of `batches` as fit into one request body. Each batch is paired with its stored,
-/// compressed records.
+/// Encodes as many records of `batches` as fit into one request body. Each batch is paired with its
+/// stored, compressed records.
 pub(super) fn encode(service: &dyn Service, batches: Vec<(Batch, Vec<u8>)>) -> Encoded {
-    let (mut body, mut body_bytes, mut counts) = (None, 0, Vec::new());
-    for (batch, stored) in batches {
-        let encoded = records::unpack(&batch.transmit, &stored).and_then(|(header, records)| {
-            let style = records::stored_style(&header, &records).unwrap_or(batch.style);
-            let form = Form { topic: &batch.topic, style, flattens: batch.flattens };
-            Some((header, service.encode(form, &header, &records)?))
-        });
-        let Some((header, bytes)) = encoded else {
-            counts.push(None);
+    let limits = batches.iter().map(|(batch, _)| batch.portion.request_bytes_max);
+    let request_bytes_max = limits.min().unwrap_or(0);
+    let (mut body, mut body_bytes, mut included) = (None, 0, Vec::new());
+    for (mut batch, stored) in batches {
+        batch.portion.request_bytes_max = request_bytes_max;
+        let Some(piece) = encode_batch(service, &batch, &stored, body_bytes) else {
+            included.push(None);
             continue;
         };
-        if body.is_none() || body_bytes + bytes.len() <= BYTES_MAX {
-            body.get_or_insert_with(|| Body::new(header.codec != Codec::None)).append(&bytes);
-            body_bytes += bytes.len();
-            counts.push(Some(header.record_count.cast_unsigned()));
+        if piece.records > 0 {
+            body.get_or_insert_with(|| Body::new(piece.is_compressed)).append(&piece.bytes);
+            body_bytes += piece.bytes.len();
+            included.push(Some(Included { records: piece.records, bytes: piece.bytes.len() }));
         }
-        // The next batch is expected to be as large as this one, so that none is encoded twice.
-        if body_bytes + bytes.len() > BYTES_MAX {
+        if piece.records < batch.portion.records {
             break;
         }
     }
-    Encoded { bytes: body.unwrap_or(Body::new(false)).finish(), records: counts }
+    Encoded { bytes: body.unwrap_or(Body::new(false)).finish(), batches: included }
+}
+
+/// The encoded records of one batch.
+struct Piece {
+    bytes: Vec<u8>,
+    records: u32,
+    /// Whether the batch is stored compressed.
+    is_compressed: bool,
+}
+
+/// Encodes the records of `batch` that fit after `used_bytes`, or returns `None` if it is corrupt.
+fn encode_batch(
+    service: &dyn Service,
+    batch: &Batch,
+    stored: &[u8],
+    used_bytes: usize,
+) -> Option<Piece> {
+    let (header, records) = records::unpack(&batch.transmit, stored)?;
+    let Batch { flattens, source, .. } = *batch;
+    let style = records::stored_style(&header, &records).unwrap_or(batch.style);
+    let form = Form { topic: &batch.topic, style, flattens, source };
+    let mut start = Part::new(&header, &records, batch.portion, used_bytes)?;
+    loop {
+        let mut part = start.clone();
+        let bytes = service.encode(form, &mut part);
+        if part.is_malformed {
+            return None;
+        }
+        if part.fits(bytes.len()) {
+            let is_compressed = header.codec != Codec::None;
+            return Some(Piece { bytes, records: part.taken, is_compressed });
+        }
+        start.records_max = part.taken - 1;
+    }
 }
 
 /// Returns the end of an HTTP request: the `Content-Encoding` and `Content-Length` headers, an

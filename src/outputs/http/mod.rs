@@ -5,24 +5,23 @@
 
 pub(crate) mod body;
 pub(crate) mod head;
-mod limit;
+mod part;
 mod response;
 mod status;
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
-use crate::batch::Header;
 use crate::outputs::http::head::Head;
-use crate::outputs::http::limit::Limit;
+pub(crate) use crate::outputs::http::part::Part;
 pub(crate) use crate::outputs::http::response::Response;
 pub(crate) use crate::outputs::http::status::Reply;
 use crate::outputs::session::{
-    Answer, BatchInfo, Broken, Connect, Event, Fault, ItemFault, Options, Outgoing, Rejected, Room,
-    Session,
+    Answer, BatchInfo, Broken, Connect, Event, Fault, Options, Outgoing, Rejected, Room, Session,
+    Source,
 };
-use crate::outputs::transmit::{Job, Transmit, TransmitBatch};
+use crate::outputs::transmit::{Included, Job, Transmit, TransmitBatch};
 use crate::primitives::ids::Moment;
 use crate::record::json::Style;
 
@@ -42,8 +41,9 @@ pub(crate) struct Form<'a> {
     pub(crate) topic: &'a str,
     pub(crate) style: Style,
     /// Whether to put each record's attributes into one string field. It is used to retry records
-    /// whose fields conflict with the index mapping ([`ItemFault::Mapping`]).
+    /// whose fields conflict with the index mapping.
     pub(crate) flattens: bool,
+    pub(crate) source: Source,
 }
 
 /// The parts of an HTTP output that depend on the server's API.
@@ -58,9 +58,9 @@ pub(crate) trait Service: Send + Sync {
         "Bearer"
     }
 
-    /// Encodes the records of a batch, or returns `None` if one is malformed. The body of a request
-    /// is the concatenation of its encoded batches.
-    fn encode(&self, form: Form<'_>, header: &Header, records: &[u8]) -> Option<Vec<u8>>;
+    /// Encodes the records that `part` yields. The body of a request is the concatenation of its
+    /// encoded parts.
+    fn encode(&self, form: Form<'_>, part: &mut Part<'_>) -> Vec<u8>;
 
     /// Returns one answer for each batch of the request.
     fn classify(&self, reply: &Reply<'_>) -> Vec<Answer> {
@@ -68,20 +68,14 @@ pub(crate) trait Service: Send + Sync {
     }
 }
 
-/// Returns the factory that creates an HTTP session for each connection of a client. The sessions
-/// share `service` and one adaptive limit on the request size.
+/// Returns the factory that creates an HTTP session for each connection of a client.
 pub(crate) fn connect(options: &Options, service: impl Service + 'static) -> Connect {
-    let limit = Arc::new(Mutex::new(Limit::new(options.request_bytes_max)));
-    let quick = options.acknowledgement_deadline / 2;
     let service: Arc<dyn Service> = Arc::new(service);
     let http = options.http.clone();
     Box::new(move |info| {
         Ok(Box::new(HttpSession {
             head: Head::new(&http, service.token_kind(), &info)?,
             service: service.clone(),
-            limit: limit.clone(),
-            quick,
-            sent_at: info.now,
             request: None,
             is_closing: false,
             has_responded: false,
@@ -96,11 +90,6 @@ pub(crate) fn connect(options: &Options, service: impl Service + 'static) -> Con
 struct HttpSession {
     service: Arc<dyn Service>,
     head: Head,
-    limit: Arc<Mutex<Limit>>,
-    /// A successful response counts as quick if it takes less than this, which is half of the
-    /// acknowledgement deadline. Only quick responses can raise the request size limit.
-    quick: Duration,
-    sent_at: Moment,
     request: Option<Request>,
     /// Whether the server has closed the connection or announced that it will.
     is_closing: bool,
@@ -151,7 +140,7 @@ impl HttpSession {
                 continue;
             }
             match self.request.take_if(|request| request.pending.is_empty()) {
-                Some(request) => self.handle_response(now, request, &response),
+                Some(request) => self.handle_response(request, &response),
                 // Some servers announce the end of an idle connection.
                 None if response.status == 408 && self.is_idle(now) => self.expire(),
                 None => {
@@ -162,19 +151,10 @@ impl HttpSession {
         Ok(())
     }
 
-    fn handle_response(&mut self, now: Moment, request: Request, response: &Response) {
+    fn handle_response(&mut self, request: Request, response: &Response) {
         let records: Vec<u32> = request.encoded.iter().map(|(_, records)| *records).collect();
         let redact = &|text: &str| self.head.redact(text);
         let answers = self.service.classify(&Reply { response, records: &records, redact });
-        let is_overloaded = |answer: &Answer| match answer {
-            Answer::Itemized(errors) => errors.iter().any(|it| it.fault == ItemFault::Overloaded),
-            _ => false,
-        };
-        if response.is_success() && !answers.iter().all(is_overloaded) {
-            self.limit().record_success(request.bytes, now.since(self.sent_at) < self.quick);
-        } else {
-            self.record_failure(&request);
-        }
         if matches!(response.status, 401 | 403) {
             self.events.push_back(Event::Unauthenticated);
         }
@@ -197,23 +177,6 @@ impl HttpSession {
         self.is_closing = true;
         self.events.push_back(Event::Expiring);
     }
-
-    fn limit(&self) -> MutexGuard<'_, Limit> {
-        self.limit.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn record_failure(&self, request: &Request) {
-        if request.encoded.len() > 1 {
-            self.limit().record_failure(request.bytes);
-        }
-    }
-}
-
-impl Drop for HttpSession {
-    /// Counts an unanswered request as failed: it has timed out, or the server has disconnected.
-    fn drop(&mut self) {
-        self.request.iter().for_each(|request| self.record_failure(request));
-    }
 }
 
 impl Session for HttpSession {
@@ -221,9 +184,7 @@ impl Session for HttpSession {
         let Some(request) = &self.request else {
             return if self.is_closing { Room::Full } else { Room::Free };
         };
-        let fits = request.bytes + batch.bytes <= self.limit().bytes;
         if request.has_started
-            || !fits
             || request.pending.len() >= request.batches_max.min(batch.batches_max)
         {
             Room::Full
@@ -234,8 +195,7 @@ impl Session for HttpSession {
         }
     }
 
-    fn send(&mut self, now: Moment, batch: Outgoing<'_>) -> bool {
-        self.sent_at = now;
+    fn send(&mut self, _now: Moment, batch: Outgoing<'_>) -> bool {
         let Outgoing { topic, token, header, body_bytes, batches_max, .. } = batch;
         let request = self.request.get_or_insert_with(|| Request {
             path: self.head.target(&self.service.path(topic)),
@@ -251,6 +211,8 @@ impl Session for HttpSession {
             topic: topic.to_owned(),
             flattens: batch.flattens,
             style: batch.style,
+            portion: batch.portion,
+            source: batch.source,
         });
         true
     }
@@ -309,7 +271,7 @@ impl Session for HttpSession {
             let job = move || body::encode(&*service, batches);
             if request.bytes <= INLINE_BYTES_MAX {
                 let encoded = job();
-                self.handle_encoded(&encoded.records);
+                self.handle_encoded(&encoded.batches);
                 return Some(encoded.bytes);
             }
             request.job = Some(Box::new(job));
@@ -321,22 +283,25 @@ impl Session for HttpSession {
         self.request.as_mut()?.job.take()
     }
 
-    fn handle_encoded(&mut self, records: &[Option<u32>]) {
+    fn handle_encoded(&mut self, batches: &[Option<Included>]) {
         let Some(mut request) = self.request.take() else { return };
-        for (index, batch) in request.pending.drain(..).map(|it| it.transmit).enumerate() {
-            match records.get(index) {
-                Some(Some(count)) => request.encoded.push((batch.token, *count)),
+        let mut included = Vec::new();
+        for (index, token) in request.pending.drain(..).map(|it| it.transmit.token).enumerate() {
+            match batches.get(index) {
+                Some(&Some(part)) => {
+                    request.encoded.push((token, part.records));
+                    included.push(Event::Included { token, part });
+                }
                 Some(None) => {
                     let reason = "the stored records cannot be read".to_owned();
                     let rejected = Rejected { fault: Fault::Checksum, records: Vec::new(), reason };
-                    self.answer(batch.token, Answer::Rejected(rejected));
+                    self.answer(token, Answer::Rejected(rejected));
                 }
-                None => {
-                    request.bytes -= batch.body_bytes as usize;
-                    self.answer(batch.token, Answer::Regroup(usize::MAX));
-                }
+                None => self.answer(token, Answer::Regroup(usize::MAX)),
             }
         }
+        // These come last, so that a batch that was cut is then the newest one in flight.
+        self.events.extend(included);
         self.request = Some(request);
     }
 
@@ -360,9 +325,10 @@ impl Session for HttpSession {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::batch::Codec;
+    use crate::batch::{Builder, Compressor, Record};
     use crate::outputs::sasl::{Credentials, Secret};
-    use crate::outputs::session::{Acks, ConnectionInfo};
+    use crate::outputs::session::{Acks, ConnectionInfo, Portion};
+    use crate::primitives::ids::{BatchIdentity, InstanceId};
     use zeroize::Zeroizing;
 
     struct Echo;
@@ -376,8 +342,14 @@ mod tests {
             "text/plain"
         }
 
-        fn encode(&self, _form: Form<'_>, _header: &Header, records: &[u8]) -> Option<Vec<u8>> {
-            Some(records.to_vec())
+        /// Writes each record's value, with each `!` 50 times.
+        fn encode(&self, _form: Form<'_>, part: &mut Part<'_>) -> Vec<u8> {
+            let mut out = Vec::new();
+            while let Some(record) = part.next(out.len()) {
+                let text = str::from_utf8(record.value.unwrap()).unwrap();
+                out.extend(text.replace('!', &"!".repeat(50)).bytes());
+            }
+            out
         }
     }
 
@@ -412,36 +384,43 @@ mod tests {
     const BATCH: BatchInfo<'_> =
         BatchInfo { topic: "shop", partition: 0, bytes: 10, batches_max: usize::MAX };
 
-    fn send(session: &mut dyn Session, token: u64) {
-        let header = Header {
-            base_offset: 0,
-            batch_length: 100,
-            partition_leader_epoch: -1,
-            crc: 0,
-            codec: Codec::None,
-            attributes: 0,
-            last_offset_delta: 0,
-            base_timestamp: 0,
-            max_timestamp: 0,
-            producer_id: -1,
-            producer_epoch: -1,
-            base_sequence: -1,
-            record_count: 1,
-        };
-        let (BatchInfo { topic, partition, batches_max, .. }, header) = (BATCH, header.encode());
+    /// Queues `portion` of a batch with these records, and returns the batch's body.
+    fn send_portion(
+        session: &mut dyn Session,
+        token: u64,
+        texts: &[String],
+        portion: Portion,
+    ) -> Vec<u8> {
+        let (mut builder, mut body) = (Builder::default(), Vec::new());
+        for text in texts {
+            let (value, headers) = (Some(text.as_bytes()), std::iter::empty());
+            builder.push(&Record { timestamp_ms: 0, key: None, value, headers });
+        }
+        let (instance, record_count) = (InstanceId([0; 16]), builder.record_count());
+        let identity = BatchIdentity { instance, batch: 0, first_record: 0, record_count };
+        let sealed = builder.seal(&identity, &mut Compressor::none(), &mut body).unwrap();
+        let BatchInfo { topic, partition, batches_max, .. } = BATCH;
         session.send(
             Moment(1),
             Outgoing {
                 topic,
                 partition,
                 token,
-                header,
-                body_bytes: 10,
+                header: sealed.header,
+                body_bytes: sealed.body_bytes,
                 batches_max,
                 flattens: false,
                 style: Default::default(),
+                portion,
+                source: Default::default(),
             },
         );
+        body
+    }
+
+    fn send(session: &mut dyn Session, token: u64) -> Vec<u8> {
+        let portion = Portion { skipped: 0, records: 1, request_bytes_max: usize::MAX };
+        send_portion(session, token, &["x".to_owned()], portion)
     }
 
     /// Returns the request that the session writes, with `body` as the content of every batch.
@@ -454,44 +433,44 @@ mod tests {
         String::from_utf8(bytes).unwrap()
     }
 
+    fn post(session: &mut dyn Session, token: u64) {
+        let body = send(session, token);
+        write(session, &body);
+    }
+
     #[test]
-    fn batches_share_a_request_and_a_413_halves_later_ones() {
+    fn batches_share_a_request_and_its_status() {
         let mut session = session(None).unwrap();
-        (0..4).for_each(|token| send(&mut *session, token));
+        let [body, ..] = [0, 1, 2, 3].map(|token| send(&mut *session, token));
         assert_eq!(session.room(&BATCH), Room::Joins);
         assert_eq!(session.room(&BatchInfo { topic: "other", ..BATCH }), Room::OtherTopic);
         assert_eq!(session.room(&BatchInfo { batches_max: 4, ..BATCH }), Room::Full);
-        assert!(write(&mut *session, b"x").ends_with("Content-Length: 4\r\n\r\nxxxx"));
+        assert!(write(&mut *session, &body).ends_with("Content-Length: 4\r\n\r\nxxxx"));
         session.handle_bytes(Moment(1), b"HTTP/1.1 413 x\r\nContent-Length: 0\r\n\r\n").unwrap();
         assert_eq!(answers(&mut *session), [0, 1, 2, 3].map(|it| (it, "Size".to_owned())));
-        (0..2).for_each(|token| send(&mut *session, token));
-        assert_eq!(session.room(&BATCH), Room::Full);
     }
 
     #[test]
-    fn a_request_that_timed_out_is_not_repeated_at_the_same_size() {
-        let mut connect = connector();
-        let (now, nonce) = (Moment(1), Default::default());
-        let info =
-            ConnectionInfo { now, host: "h", port: 1, credentials: None, headers: &[], nonce };
-        for expected in [10, 5, 2, 1] {
-            let (mut session, mut batches) = (connect(info).unwrap(), 0);
-            while session.room(&BATCH) != Room::Full {
-                send(&mut *session, batches);
-                batches += 1;
+    fn only_a_single_record_exceeds_the_limit_and_the_sender_learns_what_was_left_out() {
+        let texts = ["skipped", "a", "bb", "!!!", "cccc", "!", "d", "beyond"].map(str::to_owned);
+        let encoded = texts.clone().map(|it| it.replace('!', &"!".repeat(50)));
+        for request_bytes_max in 0..600 {
+            let mut session = session(None).unwrap();
+            let portion = Portion { skipped: 1, records: 6, request_bytes_max };
+            let [body, _] = [0, 1].map(|token| send_portion(&mut *session, token, &texts, portion));
+            let request = write(&mut *session, &body);
+            let (mut expected, mut counts) = (String::new(), Vec::new());
+            while let Some(event) = session.poll_event() {
+                if let Event::Included { part, .. } = event {
+                    expected += &encoded[1..=part.records as usize].concat();
+                    counts.push(part.records);
+                }
             }
-            write(&mut *session, b"x");
-            assert_eq!(batches, expected);
+            assert!(request.ends_with(&format!("\r\n\r\n{expected}")), "{request}");
+            assert!(expected.len() <= request_bytes_max || counts == [1], "{request_bytes_max}");
+            assert!(matches!(counts[..], [_] | [6, _]), "{counts:?}");
+            assert!(request_bytes_max < 599 || counts == [6, 6]);
         }
-    }
-
-    #[test]
-    fn batches_that_expand_beyond_the_body_limit_are_returned() {
-        let mut session = session(None).unwrap();
-        (0..3).for_each(|token| send(&mut *session, token));
-        let request = write(&mut *session, &vec![b'x'; body::BYTES_MAX / 2]);
-        assert!(request.contains(&format!("Content-Length: {}\r\n", body::BYTES_MAX)));
-        assert_eq!(answers(&mut *session), [(2, format!("Regroup({})", usize::MAX))]);
     }
 
     fn answers(session: &mut dyn Session) -> Vec<(u64, String)> {
@@ -519,8 +498,7 @@ mod tests {
         for answer in [plain, chunked, empty] {
             for at in 0..answer.len() {
                 let mut session = session(None).unwrap();
-                send(&mut *session, 1);
-                write(&mut *session, b"x");
+                post(&mut *session, 1);
                 assert_eq!(session.room(&BATCH), Room::Full);
                 for piece in [&answer[..at], &answer[at..]] {
                     session.handle_bytes(Moment(1), piece.as_bytes()).unwrap();
@@ -544,8 +522,7 @@ mod tests {
             (503, "Throttled"),
         ] {
             let mut session = session(None).unwrap();
-            send(&mut *session, 7);
-            write(&mut *session, b"x");
+            post(&mut *session, 7);
             let answer = format!("HTTP/1.1 {code} x\r\nContent-Length: 0\r\n\r\n");
             session.handle_bytes(Moment(1), answer.as_bytes()).unwrap();
             assert_eq!(answers(&mut *session), [(7, expected.to_owned())], "{code}");
@@ -562,8 +539,7 @@ mod tests {
             "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nffffffffffffffff\r\nx",
         ] {
             let mut session = session(None).unwrap();
-            send(&mut *session, 1);
-            write(&mut *session, b"x");
+            post(&mut *session, 1);
             let ended = session.handle_bytes(Moment(1), bytes.as_bytes());
             assert!(ended.is_err() || answers(&mut *session).is_empty(), "{bytes}");
         }

@@ -1,9 +1,9 @@
 //! Encodes the attributes of a record or resource, sorted by the OTLP message that they belong to.
 
-use crate::outputs::otlp::placements::{INSTANCE_ID, Naming, Placement, PlacementCache, Step};
+use crate::outputs::otlp::placements::{Naming, Placement, PlacementCache, Step};
 use crate::outputs::otlp::protobuf::{self, Number};
-use crate::outputs::otlp::relay;
-use crate::primitives::names::{HOST_NAME, PROCESS_ATTRIBUTES};
+use crate::outputs::otlp::{instance, relay};
+use crate::primitives::names::{HOST_NAME, INSTANCE_ID, PROCESS_ATTRIBUTES};
 use crate::record::alias;
 use crate::record::value::{Fields, Value};
 
@@ -34,11 +34,10 @@ pub(super) struct Attributes {
     /// ([`PROCESS_ATTRIBUTES`]), which always go into the OTLP resource. An entry is empty if that
     /// attribute is not set.
     pub(super) origin: [Vec<u8>; PROCESS_ATTRIBUTES.len()],
-    /// An encoded `KeyValue` that sets `service.instance.id` to the host name, for a resource
-    /// without that attribute. It gives each host its own stream in Grafana Loki. Loki rejects
-    /// records that are much older than the newest in their stream, so in a shared stream it would
-    /// reject the backlog of a host that has fallen behind.
-    pub(super) default_instance: Vec<u8>,
+    /// The `host.name` of a resource, from which the default `service.instance.id` is made.
+    pub(super) host: Vec<u8>,
+    /// The number for the placeholder in a resource's own `service.instance.id`.
+    pub(super) worker: u32,
     /// Whether the attributes include `service.instance.id`.
     pub(super) has_instance: bool,
     pub(super) resource: Group,
@@ -78,7 +77,7 @@ impl Attributes {
         fields.as_bytes().clone_into(&mut self.source.0);
         self.source.1 = naming;
         self.encoded.clear();
-        self.default_instance.clear();
+        self.host.clear();
         self.origin.iter_mut().for_each(Vec::clear);
         for group in [&mut self.resource, &mut self.scope] {
             group.inner.clear();
@@ -103,10 +102,15 @@ impl Attributes {
                 }
                 (Placement::Resource(at), _) if !is_mistyped || field == OF_RESOURCE => {
                     protobuf::put_pair(&mut self.origin[at], 1, key, value);
-                    if field == OF_RESOURCE && PROCESS_ATTRIBUTES[at] == HOST_NAME {
-                        let name = INSTANCE_ID.as_bytes();
-                        protobuf::put_pair(&mut self.default_instance, 1, name, value);
+                    if let (HOST_NAME, Value::String(host)) = (PROCESS_ATTRIBUTES[at], value) {
+                        self.host.extend_from_slice(host);
                     }
+                }
+                (Placement::Attribute, Value::String(id))
+                    if field == OF_RESOURCE && name == INSTANCE_ID.as_bytes() =>
+                {
+                    let id = instance::with_worker(id, self.worker);
+                    protobuf::put_pair(&mut self.encoded, field, key, Value::String(id.as_bytes()));
                 }
                 (Placement::TraceId, _) if take_id(&mut self.trace_id, value) => {}
                 (Placement::SpanId, _) if take_id(&mut self.span_id, value) => {}

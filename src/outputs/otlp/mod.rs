@@ -1,6 +1,7 @@
 //! The OTLP/HTTP output, in protobuf.
 
 mod attributes;
+mod instance;
 mod placements;
 mod protobuf;
 pub(crate) mod relay;
@@ -10,14 +11,13 @@ pub(crate) mod response;
 #[cfg(not(miri))]
 mod tests;
 
-use crate::batch::{Header, RecordIter};
 use crate::outputs::decoder::Decoder;
-use crate::outputs::documents::Ids;
-use crate::outputs::http;
-use crate::outputs::http::{Form, Reply, Service};
+use crate::outputs::http::{Form, Part, Reply, Service};
 use crate::outputs::lines::HTTP;
 use crate::outputs::otlp::request::Request;
 use crate::outputs::session::{Answer, Scheme};
+use crate::outputs::{http, records};
+use crate::primitives::loss;
 
 /// The `otlp://` scheme. A batch can go to any of the URL's hosts. The URL's path is the topic,
 /// which is sent as `service.name` for records that have none.
@@ -40,14 +40,19 @@ impl Service for Logs {
         "application/x-protobuf"
     }
 
-    fn encode(&self, form: Form<'_>, header: &Header, records: &[u8]) -> Option<Vec<u8>> {
-        let mut request = Request::new(form.topic, form.style.aliases, records.len() * 3 / 2);
-        let (mut decoder, mut ids) = (Decoder::default(), Ids::default());
-        for record in RecordIter::new(header, records) {
-            let record = record.ok()?;
-            request.push(&decoder.decode(&record), ids.next(&record).as_ref());
+    fn encode(&self, form: Form<'_>, part: &mut Part<'_>) -> Vec<u8> {
+        let mut request = Request::new(form.topic, form.style.aliases, part.capacity());
+        request.set_source(form.source);
+        let mut decoder = Decoder::default();
+        while let Some(record) = part.next(request.bytes()) {
+            let entry = decoder.decode(&record);
+            // The text rules out other records more cheaply than the header does.
+            let is_report = entry.text.starts_with(b"logdrive: ")
+                && records::header(&record, loss::HEADER_NAME.as_bytes()).is_some();
+            request.set_reporting(is_report);
+            request.push(&entry, part.ids.next(&record).as_ref());
         }
-        Some(request.finish())
+        request.finish()
     }
 
     fn classify(&self, reply: &Reply<'_>) -> Vec<Answer> {

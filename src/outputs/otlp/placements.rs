@@ -2,13 +2,11 @@
 //! combination of attribute names and types.
 
 use crate::outputs::otlp::{protobuf, relay};
-use crate::primitives::names::{PROCESS_ATTRIBUTES, is_reserved};
+use crate::primitives::names::{INSTANCE_ID, PROCESS_ATTRIBUTES, is_reserved};
 use crate::record::alias::{self, Known, Role};
 use crate::record::json::UniqueNames;
 use crate::record::shapes::Shapes;
 use crate::record::value::Fields;
-
-pub(super) const INSTANCE_ID: &str = "service.instance.id";
 
 /// Where an attribute goes in an OTLP request.
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -11,10 +11,12 @@
 
 use crate::outputs::documents::Id;
 use crate::outputs::otlp::attributes::{Attributes, OF_RECORD, OF_RESOURCE};
+use crate::outputs::otlp::instance::Instance;
 use crate::outputs::otlp::placements::{Naming, PlacementCache};
 use crate::outputs::otlp::protobuf::{self, Number, Open};
 use crate::outputs::otlp::relay;
-use crate::primitives::names::SERVICE_NAME;
+use crate::outputs::session::Source;
+use crate::primitives::names::{INSTANCE_ID, SERVICE_NAME};
 use crate::record::entry::{Entry, severity_number};
 use crate::record::value::{Fields, Value};
 
@@ -35,7 +37,7 @@ const CONVENTIONS: [[&str; 3]; 5] = [
 ];
 
 /// The attributes that identify a resource as a Kubernetes pod. Such a resource is sent with
-/// `k8s.pod.name`, so it does not get its host name as a default `service.instance.id`.
+/// `k8s.pod.name`, so it needs no `service.instance.id` to tell it from other hosts.
 const POD_NAMES: [&str; 2] = ["pod_uid", "k8s.pod.name"];
 
 /// The `ResourceLogs` or `ScopeLogs` message that consecutive records are being appended to.
@@ -76,6 +78,9 @@ pub(super) struct Request<'a> {
     out: Vec<u8>,
     default_service: &'a str,
     naming: Naming,
+    instance: Instance,
+    /// Whether `instance` has changed since the last record.
+    has_new_instance: bool,
     placement_cache: PlacementCache,
     record: Attributes,
     resource: Attributes,
@@ -99,8 +104,26 @@ impl<'a> Request<'a> {
         Self { out, default_service, naming, id_head, ..Self::default() }
     }
 
+    /// Sets the source of all records. Call it before the first.
+    pub(super) fn set_source(&mut self, source: Source) {
+        self.instance.source = source;
+        self.resource.worker = source.worker;
+    }
+
+    /// Sets whether the following records are loss reports.
+    pub(super) fn set_reporting(&mut self, is_report: bool) {
+        self.has_new_instance |= is_report != self.instance.is_report;
+        self.instance.is_report = is_report;
+    }
+
+    /// Returns the size so far, which `finish` may change by a few bytes.
+    pub(super) fn bytes(&self) -> usize {
+        self.out.len()
+    }
+
     pub(super) fn push(&mut self, entry: &Entry<'_>, id: Option<&Id>) {
-        let mut checks_resource = self.resource_logs.open.is_none();
+        let mut checks_resource = std::mem::take(&mut self.has_new_instance);
+        checks_resource |= self.resource_logs.open.is_none();
         let has_changed = !self.record.is_of(entry.fields, self.naming);
         if has_changed {
             checks_resource |= self.record.affects_resource();
@@ -146,8 +169,11 @@ impl<'a> Request<'a> {
             out.extend_from_slice(&record.resource.inner);
             if !record.is_relayed {
                 let is_pod = POD_NAMES.iter().any(|name| fields.get(name).is_some());
-                if !(is_pod || record.has_instance || resource.has_instance) {
-                    out.extend_from_slice(&resource.default_instance);
+                let suffix = self.instance.suffix(has_service.then_some(self.default_service));
+                let is_set = record.has_instance || resource.has_instance;
+                if !(is_set || resource.host.is_empty() || is_pod && suffix.is_empty()) {
+                    let id = [&resource.host, suffix.as_bytes()].concat();
+                    protobuf::put_pair(out, 1, INSTANCE_ID.as_bytes(), Value::String(&id));
                 }
                 put_conventions(out, fields);
             }

@@ -10,7 +10,8 @@ use proptest::prelude::*;
 use prost::Message as _;
 
 use super::*;
-use crate::batch::{Builder, Compressor, Record};
+use crate::batch::{Builder, Compressor, Header, Record};
+use crate::outputs::session::{Portion, Source};
 use crate::primitives::ids::{BatchIdentity, InstanceId};
 use crate::record::Entry;
 use crate::record::json::Style;
@@ -177,6 +178,33 @@ fn the_instance_id_defaults_to_the_host_of_the_client() {
 }
 
 #[test]
+fn workers_topics_and_loss_reports_have_instance_ids_of_their_own() {
+    let instance = |resource, worker, is_other_topic, is_report| {
+        let mut request = Request::new("audit", true, 200);
+        request.set_source(Source { worker, is_other_topic });
+        let (own, resource) = (fields("{}"), fields(resource));
+        for is_report in [false, is_report] {
+            request.set_reporting(is_report);
+            request.push(&entry(own.fields(), resource.fields(), b""), Some(&[b'i'; 32]));
+        }
+        let request = ExportLogsServiceRequest::decode(&request.finish()[..]).unwrap();
+        let summary = summary(Vec::from_iter(request.resource_logs.into_iter().next_back()));
+        summary
+            .split(' ')
+            .filter_map(|it| it.strip_prefix("service.instance.id="))
+            .collect::<String>()
+    };
+    let web1 = r#"{"host.name":"web1"}"#;
+    assert_eq!(instance(web1, 2, false, false), "web1/2");
+    assert_eq!(instance(web1, 0, true, false), "web1", "the topic is the service");
+    assert_eq!(instance(web1, 0, false, true), "web1/@losses");
+    assert_eq!(instance(r#"{"host.name":"web1","service":"a"}"#, 2, true, false), "web1/2/audit");
+    assert_eq!(instance(r#"{"host.name":"p","k8s.pod.name":"p"}"#, 1, false, false), "p/1");
+    assert_eq!(instance(r#"{"service.instance.id":"a-{worker}"}"#, 3, false, false), "a-3");
+    assert_eq!(instance(r#"{"service.instance.id":"a"}"#, 3, false, false), "a");
+}
+
+#[test]
 fn every_alias_fills_the_trace_fields_and_invalid_ids_stay_attributes() {
     let span = &TRACE[16..];
     for names in
@@ -223,8 +251,9 @@ fn a_batch_that_lists_its_typed_attributes_gets_types_and_a_resource() {
     let sealed = builder.seal(&identity, &mut Compressor::none(), &mut body).unwrap();
     let header = Header::decode(&sealed.header).unwrap();
     let style = Style { aliases: true, ..Style::default() };
-    let form = Form { topic: "shop", style, flattens: false };
-    let request = Logs.encode(form, &header, &body).unwrap();
+    let form = Form { topic: "shop", style, flattens: false, source: Source::default() };
+    let portion = Portion { records: 1, ..Portion::default() };
+    let request = Logs.encode(form, &mut Part::new(&header, &body, portion, 0).unwrap());
     assert_eq!(
         summary(ExportLogsServiceRequest::decode(&request[..]).unwrap().resource_logs),
         "service.name=shop host.name=web1 process.pid:42 | logdrive | n:5 s=5 m:other | /"

@@ -358,6 +358,8 @@ mod tests {
             batches_max: usize::MAX,
             flattens: false,
             style: Default::default(),
+            portion: Default::default(),
+            source: Default::default(),
         };
         assert!(session.send(now, batch));
     }

@@ -37,6 +37,10 @@ const RETRY_AFTER: Duration = Duration::from_secs(60);
 /// The polling interval of a thread that does nothing but adoption.
 const IDLE_PAUSE: Duration = Duration::from_millis(50);
 
+/// How long the orphan of another worker number is left to a process that starts in its place. If
+/// it were adopted first, that process would need a new number, and so a new stream.
+const SUCCESSOR_WAIT: Duration = Duration::from_secs(2);
+
 /// Finds the orphans of one destination, commits their ring records to their spools, and passes
 /// those spools to the sender.
 pub(crate) struct Adoption {
@@ -62,6 +66,8 @@ pub(crate) struct Adoption {
     /// Orphans that failed to be adopted or were empty, with the time of the attempt. Scans skip
     /// them for `RETRY_AFTER`.
     postponed: HashMap<InstanceId, Moment>,
+    /// When the orphans of other worker numbers are adopted, if some are waiting for successors.
+    successors_due: Option<Moment>,
     /// Orphans that belong to another destination.
     others: VecSet<InstanceId>,
     /// Orphans found so far whose arena this version cannot read.
@@ -87,6 +93,7 @@ impl Adoption {
             waiting: VecDeque::new(),
             current: None,
             postponed: HashMap::new(),
+            successors_due: None,
             others: VecSet::new(),
             unreadable: HashSet::new(),
             warnings: None,
@@ -164,7 +171,11 @@ impl Adoption {
         }
         if self.waiting.is_empty() {
             self.shared.mailbox.finish_scans(self.scans);
-            if !self.shared.mailbox.adoption_done() {
+            if self.successors_due.is_some() {
+                if self.shared.mailbox.finish_predecessors() {
+                    self.shared.sender.wake();
+                }
+            } else if !self.shared.mailbox.adoption_done() {
                 self.shared.mailbox.finish_adoption();
                 self.shared.sender.wake();
             }
@@ -198,7 +209,8 @@ impl Adoption {
         let now = self.shared.clock.moment();
         let interval = self.shared.settings.spool.adoption_interval;
         let scans = self.shared.mailbox.scans_requested();
-        let is_requested = mem::replace(&mut self.scans, scans) != scans;
+        let is_requested = mem::replace(&mut self.scans, scans) != scans
+            || self.successors_due.is_some_and(|due| now >= due);
         if !is_requested && self.listed_at.is_some_and(|at| now.since(at) < interval) {
             return;
         }
@@ -212,9 +224,11 @@ impl Adoption {
         if let Some(warnings) = self.warnings.as_ref().filter(|_| has_new_others && !is_first) {
             warnings.extend(survey::new_warnings(&self.shared.settings));
         }
+        self.leave_to_successors(now, is_requested);
         // Other processes may skip their scan only if this scan found nothing. A process that has
         // found work, has just started or is exiting may be gone before it finishes.
-        if !is_extra && self.with_arena.is_empty() && self.waiting.is_empty() && !self.has_failed {
+        let has_work = !self.with_arena.is_empty() || !self.waiting.is_empty();
+        if !is_extra && !has_work && self.successors_due.is_none() && !self.has_failed {
             self.scan_throttle.record_scan();
         }
         self.has_failed = false;
@@ -239,6 +253,26 @@ impl Adoption {
         let has_new_others = others.iter().any(|other| !self.others.contains(&other.instance));
         self.report_foreign(others);
         has_new_others
+    }
+
+    /// Removes the orphans of other worker numbers from the queues for [`SUCCESSOR_WAIT`], unless
+    /// `is_urgent`.
+    fn leave_to_successors(&mut self, now: Moment, is_urgent: bool) {
+        let due = self.successors_due.take();
+        let own = self.slot_dirs.worker(self.shared.instance);
+        if own.is_none() || is_urgent || self.shared.settings.client.is_command {
+            return;
+        }
+        let parked = self.shared.mailbox.parking().parked.clone();
+        let stays = |it: &Candidate| {
+            parked.contains(&it.instance) || self.searched[it.slot_dirs].worker(it.instance) == own
+        };
+        let count = self.with_arena.len() + self.waiting.len();
+        self.with_arena.retain(stays);
+        self.waiting.retain(stays);
+        if self.with_arena.len() + self.waiting.len() < count {
+            self.successors_due = Some(due.unwrap_or(now.after(SUCCESSOR_WAIT)));
+        }
     }
 
     fn find_orphans(&self) -> Vec<Candidate> {

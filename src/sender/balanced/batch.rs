@@ -2,11 +2,31 @@
 
 use crate::batch::HEADER_BYTES;
 use crate::sender::backlog::{Backlog, Offer};
+use crate::sender::balanced::queue::REORDER_MS_MAX;
 use crate::sender::batch::PendingBatch;
 use crate::sender::context::SenderContext;
 use crate::sender::producer::Sequence;
 use crate::sender::selection::{OWN, Position, Selection};
 use crate::spool::{Entry, QueueKey, Unavailable};
+
+/// The timestamps of some records, in milliseconds since 1970.
+#[derive(Clone, Copy)]
+pub(super) struct Span {
+    pub(super) first_ms: i64,
+    pub(super) max_ms: i64,
+}
+
+impl Span {
+    pub(super) const EMPTY: Self = Self { first_ms: i64::MAX, max_ms: i64::MIN };
+
+    pub(super) fn join(self, other: Self) -> Self {
+        Self { first_ms: self.first_ms.min(other.first_ms), max_ms: self.max_ms.max(other.max_ms) }
+    }
+
+    pub(super) fn length_ms(self) -> i64 {
+        self.max_ms.saturating_sub(self.first_ms)
+    }
+}
 
 pub(super) struct BalancedBatch {
     pub(super) batch: PendingBatch,
@@ -16,8 +36,15 @@ pub(super) struct BalancedBatch {
     /// The maximum number of batches in a request that includes this one. It is lowered to find the
     /// cause of a failed request.
     pub(super) batches_max: usize,
-    /// How often the batch has backed off on its own, rather than for an outage or an overload.
+    /// The maximum size of such a request. It is lowered for the same purpose.
+    pub(super) bytes_max: usize,
+    pub(super) span: Span,
+    /// The number of records that the batch had when `span` was set.
+    span_records: u32,
+    /// How often the batch has backed off on its own, while its queue was not paused.
     pub(super) backoffs: u32,
+    /// Whether the batch has failed as a probe beyond the reordering limit.
+    pub(super) was_far_probe: bool,
     /// Whether the server may have stored an earlier attempt.
     pub(super) is_in_doubt: bool,
     is_suspended: bool,
@@ -33,7 +60,11 @@ impl BalancedBatch {
             entry: offer.entry,
             sequence: None,
             batches_max: usize::MAX,
+            bytes_max: usize::MAX,
+            span: Span { first_ms: offer.entry.first_ms, max_ms: offer.entry.max_ms },
+            span_records: offer.entry.record_count,
             backoffs: 0,
+            was_far_probe: false,
             is_in_doubt: false,
             is_suspended: false,
             is_divisible: None,
@@ -57,6 +88,18 @@ impl BalancedBatch {
         let share =
             u64::from(self.entry.body_bytes) * u64::from(self.batch.selection.record_count());
         HEADER_BYTES + (share / u64::from(self.entry.record_count)) as usize
+    }
+
+    /// Narrows `span` to the records that the batch has now, if it is long enough to matter.
+    pub(super) fn measure(&mut self, cx: &mut SenderContext) {
+        let selection = &self.batch.selection;
+        if self.span.length_ms() > REORDER_MS_MAX
+            && self.span_records != selection.record_count()
+            && let Some(times) = cx.payloads.times(&mut cx.backlog, selection)
+        {
+            self.span = Span { first_ms: *times.start(), max_ms: *times.end() };
+            self.span_records = selection.record_count();
+        }
     }
 
     pub(super) fn is_divisible(&mut self, cx: &mut SenderContext) -> bool {

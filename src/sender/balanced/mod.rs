@@ -9,8 +9,11 @@
 //! detect repeats, so a retry keeps its numbers whichever receiver gets it.
 
 mod batch;
+mod probes;
 mod queue;
 mod requests;
+mod size_limit;
+mod sizing;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -19,24 +22,26 @@ use crate::config::{Settings, SpoolOrder};
 use crate::outputs::session::{
     Answer, BatchInfo, Retriable, RetryHint, Room, Scope, SequenceError,
 };
+use crate::outputs::transmit::Included;
 use crate::primitives::ids::LaneId;
 use crate::primitives::sort;
 use crate::sender::backlog::Offer;
 use crate::sender::backoff::RETRY;
 use crate::sender::batch::Encoding;
 use crate::sender::context::{Rejection, SenderContext};
-use crate::sender::load_balancer::{LaneState, LaneView, Target};
+use crate::sender::load_balancer::{BatchReservation, LaneState, LaneView, Target};
 use crate::sender::options::keeps_order;
 use crate::sender::payload::{BuildError, Payload};
 use crate::sender::producer::{Idempotence, ProducerIdManager, Sequence};
-use crate::sender::retry::breakers::{Attempt, Breakers, FailureKind, Observation, Probe};
+use crate::sender::retry::breakers::{Attempt, Breakers, FailureKind, Observation, Probe, Reach};
 use crate::sender::retry::{self, RetryInputs, Verdict};
 use crate::sender::selection::{OWN, Selection};
 use crate::spool::{DropReason, QueueKey, Resolution, SendState, SplitProgress};
 use crate::stats::blocked::BlockedQueue;
 use batch::BalancedBatch;
-use queue::{Placement, Queue, Wait};
-use requests::{Requests, Standing};
+use queue::{HOLDING_BACKOFFS_MAX, Placement, Queue, Wait};
+use requests::{Body, Demand, Requests, Standing};
+use sizing::Sizing;
 
 /// The partition index of every batch. The destinations of this router have no partitions to choose
 /// from.
@@ -46,7 +51,10 @@ struct InFlight {
     pending: BalancedBatch,
     lane: LaneId,
     attempt: Attempt,
-    is_probe: bool,
+    /// The reach of the attempt if it is a probe.
+    probe: Option<Reach>,
+    /// The body of its HTTP request, once the attempt has ended.
+    body: Option<Body>,
 }
 
 /// A summary of the responses from one read of a connection.
@@ -97,6 +105,7 @@ struct Reserved {
     token: u64,
     standing: Standing,
     batches_max: usize,
+    demand: Demand,
 }
 
 pub(super) struct BalancedRouter {
@@ -104,6 +113,7 @@ pub(super) struct BalancedRouter {
     in_flight: HashMap<u64, InFlight>,
     /// Empty unless a connection carries one request at a time.
     requests: Requests,
+    sizing: Sizing,
     breakers: Breakers,
     /// The probes that are due but not sent yet.
     probes: Vec<Probe>,
@@ -126,6 +136,7 @@ impl BalancedRouter {
             queues: BTreeMap::new(),
             in_flight: HashMap::new(),
             requests: Requests::default(),
+            sizing: Sizing::new(settings),
             breakers: Breakers::new(settings, is_ordered, seed),
             probes: Vec::new(),
             read_summary: None,
@@ -166,8 +177,9 @@ impl BalancedRouter {
             }
         }
         for key in keys {
-            self.queues.entry(key).or_default();
+            self.queue(&key);
         }
+        self.sizing.forget_idle(cx.now);
     }
 
     /// Lets the queues send one batch each, again and again. Returns the queues that have yielded,
@@ -236,14 +248,20 @@ impl BalancedRouter {
 
     /// Sends a batch whose backoff has ended.
     fn send_retry(&mut self, cx: &mut SenderContext, key: &QueueKey) -> Turn {
-        let Some(pending) = self.queue(key).take_due(cx.now) else { return Turn::Idle };
+        let queue = self.queue(key);
+        let Some(pending) = queue.take_due(cx.now) else { return Turn::Idle };
+        if queue.is_ahead(&mut cx.backlog, key, pending.position()) {
+            queue.push(pending, Wait::Due);
+            return Turn::Idle;
+        }
         self.send(cx, Candidate { pending, origin: Origin::Queue(Wait::Due) }, None)
     }
 
-    /// Sends the queue's oldest ready batch, or else its next records in the backlog.
+    /// Sends the queue's oldest ready batch, or its next records in the backlog.
     fn send_next(&mut self, cx: &mut SenderContext, key: &QueueKey, is_last_round: bool) -> Turn {
         let queue = self.queue(key);
-        if let Some(pending) = queue.oldest_ready().and_then(|it| queue.take_ready(it)) {
+        let ready = queue.oldest_ready().filter(|it| !queue.is_ahead(&mut cx.backlog, key, *it));
+        if let Some(pending) = ready.and_then(|it| queue.take_ready(it)) {
             return self.send(cx, Candidate { pending, origin: Origin::Queue(Wait::Ready) }, None);
         }
         if queue.is_full() {
@@ -268,8 +286,8 @@ impl BalancedRouter {
         while let Some(pending) = queue.take_due(cx.now) {
             queue.push(pending, Wait::Ready);
         }
-        while let Some(probe) = self.take_probe(key) {
-            let Some(candidate) = self.choose_probe(cx, &probe) else { continue };
+        while let Some(mut probe) = self.take_probe(key) {
+            let Some(candidate) = self.choose_probe(cx, &mut probe) else { continue };
             match self.send(cx, candidate, Some(&probe)) {
                 turn @ (Turn::Sent | Turn::Full) => return turn,
                 Turn::Idle | Turn::Yields | Turn::Refused => {}
@@ -283,8 +301,9 @@ impl BalancedRouter {
         Some(self.probes.swap_remove(index))
     }
 
-    /// Chooses the batch that tests whether a server accepts a queue again.
-    fn choose_probe(&mut self, cx: &mut SenderContext, probe: &Probe) -> Option<Candidate> {
+    /// Chooses the batch that tests whether a server accepts a queue again, and sets the reach of
+    /// `probe` to match.
+    fn choose_probe(&mut self, cx: &mut SenderContext, probe: &mut Probe) -> Option<Candidate> {
         let is_idle = |lane: LaneView| {
             lane.target == Some(probe.server)
                 && lane.state == LaneState::Ready
@@ -293,41 +312,31 @@ impl BalancedRouter {
         if !cx.pool.balancer.lanes().any(is_idle) && cx.settings.target.scheme.is_serial {
             return None;
         }
-        let stays_near = probe.stays_near && self.limits_reordering;
         let queue = self.queue(&probe.queue);
-        if probe.takes_newest
-            && !stays_near
-            && !queue.is_full()
-            && let Some(offer) = cx.backlog.peek_newest(&probe.queue)
-        {
-            return Some(acquire(cx, &offer));
+        if queue.has_bad_run && probe.reach != Reach::Oldest && !probe.is_sample {
+            probe.reach = Reach::Newest;
         }
-        let newest = if probe.takes_newest { queue.newest_probe() } else { None };
-        if newest.is_none()
-            && !queue.is_full()
-            && let Some(offer) = cx.backlog.peek(&probe.queue)
-            && queue.oldest_ready().is_none_or(|ready| offer.selection.position() < ready)
-        {
-            return Some(acquire(cx, &offer));
+        if let Some(witness) = probes::witness(cx, queue, &probe.queue, probe.reach) {
+            return Some(witness);
         }
-        let position = newest.or_else(|| queue.oldest_probe())?;
-        Some(Candidate { pending: queue.take_ready(position)?, origin: Origin::Queue(Wait::Ready) })
+        probe.reach = Reach::Oldest;
+        probes::oldest(cx, queue, &probe.queue)
     }
 
     fn queue(&mut self, key: &QueueKey) -> &mut Queue {
-        self.queues.entry(key.clone()).or_default()
+        self.queues.entry(key.clone()).or_insert_with(|| Queue::new(self.limits_reordering))
     }
 
     fn enqueue(&mut self, cx: &mut SenderContext, mut pending: BalancedBatch, wait: Wait) {
         if pending.is_empty() {
             return;
         }
-        pending.suspend(&mut cx.backlog);
-        let limits_reordering = self.limits_reordering;
-        let queue = self.queue(pending.queue());
-        if limits_reordering {
-            queue.hold(&pending, None);
+        if self.limits_reordering {
+            pending.measure(cx);
         }
+        pending.suspend(&mut cx.backlog);
+        let queue = self.queue(pending.queue());
+        queue.hold(&pending, None);
         queue.push(pending, wait);
     }
 }
@@ -359,7 +368,8 @@ impl BalancedRouter {
             return Turn::Sent;
         }
         if probe.is_none()
-            && let Some(diverted) = self.take_probe(&key)
+            && let Some(due) = self.take_probe(&key)
+            && let diverted = (Probe { reach: Reach::Oldest, ..due })
             && let Ok(reserved) = self.reserve(cx, &pending, Some(&diverted))
         {
             self.transmit(cx, pending, &reserved, Some(&diverted));
@@ -408,7 +418,7 @@ impl BalancedRouter {
             return Err(Turn::Refused);
         }
         let joins = match self.queues[key].placement(pending) {
-            _ if probe.is_some() => None,
+            _ if probe.is_some_and(|probe| probe.reach != Reach::Oldest) => None,
             Placement::Anywhere => None,
             Placement::Joining(lane) => Some(lane),
             Placement::Nowhere => return Err(Turn::Refused),
@@ -417,6 +427,10 @@ impl BalancedRouter {
         let batches_max = queue_max.min(pending.batches_max);
         let bytes = pending.bytes();
         let info = BatchInfo { topic: &key.topic, partition: PARTITION, bytes, batches_max };
+        let mut demand = self.sizing.demand(pending);
+        if self.limits_reordering && probe.is_some_and(|probe| probe.reach == Reach::Next) {
+            demand.request_bytes_max = 0;
+        }
         let standing = self.standing(cx, key, probe.is_some());
         let lanes = cx.pool.connections().filter(|connection| connection.is_open).count();
         let now = cx.now;
@@ -428,11 +442,14 @@ impl BalancedRouter {
                 }
             };
             let is_in_use = || self.breakers.is_in_use(now, server);
-            is_open && self.requests.admits(lane, server, key, standing, lanes, is_in_use)
+            is_open
+                && self.requests.has_room(lane, demand)
+                && self.requests.admits(lane, server, key, standing, lanes, is_in_use)
         };
         let reservation = cx.reservation(bytes);
         if let Some((lane, server)) = cx.pool.assign(now, reservation, &info, joins, allows) {
-            return Ok(Reserved { lane, server, token: reservation.token, standing, batches_max });
+            let token = reservation.token;
+            return Ok(Reserved { lane, server, token, standing, batches_max, demand });
         }
         let other = BatchInfo { batches_max: usize::MAX, ..info };
         let rooms = [Room::Free, Room::Joins, Room::OtherTopic];
@@ -450,10 +467,10 @@ impl BalancedRouter {
         reserved: &Reserved,
         probe: Option<&Probe>,
     ) {
-        let Reserved { lane, server, token, standing, batches_max } = *reserved;
+        let Reserved { lane, server, token, batches_max, demand, .. } = *reserved;
         let key = pending.queue().clone();
-        if !cx.settings.target.scheme.is_numbered {
-            self.trim(cx, &mut pending, probe.is_some_and(|probe| probe.is_sample));
+        if probe.is_some_and(|probe| probe.is_sample) {
+            self.keep_last_record(cx, &mut pending);
         }
         let Some(payload) = build(cx, &mut pending) else {
             cx.pool.handle_returned(cx.now, lane, token);
@@ -463,41 +480,56 @@ impl BalancedRouter {
         if let Some(probe) = probe {
             self.breakers.record_probe(cx.now, probe, token);
         }
-        let bytes = payload.bytes();
+        let is_serial = cx.settings.target.scheme.is_serial;
+        let bytes = if is_serial { pending.bytes() } else { payload.bytes() };
         let info = BatchInfo { topic: &key.topic, partition: PARTITION, bytes, batches_max };
+        pending.batch.request_bytes_max = demand.request_bytes_max;
         cx.transmit((lane, token), &mut pending.batch, payload, pending.sequence, info);
-        if cx.settings.target.scheme.is_serial {
-            self.requests.add(lane, server, &key, standing);
+        if is_serial {
+            self.requests.add(cx.now, &key, reserved);
         }
-        let limits_reordering = self.limits_reordering;
         let queue = self.queue(&key);
         queue.in_flight += 1;
         queue.last_token = token;
-        if limits_reordering {
-            queue.hold(&pending, Some(lane));
-        }
-        let attempt = self.breakers.start_attempt(server);
-        self.in_flight
-            .insert(token, InFlight { pending, lane, attempt, is_probe: probe.is_some() });
+        queue.hold(&pending, Some(lane));
+        let attempt = self.breakers.start_attempt(cx.now, server);
+        let probe = probe.map(|probe| probe.reach);
+        self.in_flight.insert(token, InFlight { pending, lane, attempt, probe, body: None });
     }
 
-    /// Makes a batch without sequence numbers fit its topic's size limit, or reduces it to its last
-    /// record if `is_sample` is set. The other records wait in the queue.
-    fn trim(&mut self, cx: &mut SenderContext, pending: &mut BalancedBatch, is_sample: bool) {
+    /// Reduces a batch to its last record. The others wait in the queue.
+    fn keep_last_record(&mut self, cx: &mut SenderContext, pending: &mut BalancedBatch) {
         let records = pending.batch.selection.record_count();
-        let limit = cx.topic_metadata.batch_bytes_max(&pending.queue().topic);
-        let parts = pending.bytes().div_ceil(limit.max(1)) as u32;
-        let is_oversized = parts > 1 && pending.batch.attempts == 0;
-        if records == 1 || !(is_sample || is_oversized) || !pending.is_divisible(cx) {
-            return;
-        }
-        let rest = if is_sample {
+        if records > 1 && pending.is_divisible(cx) {
             let last = pending.split_off(records - 1);
-            std::mem::replace(pending, last)
-        } else {
-            pending.split_off(records.div_ceil(parts))
+            let rest = std::mem::replace(pending, last);
+            self.enqueue(cx, rest, Wait::Ready);
+        }
+    }
+
+    /// Notes the `part` of a batch that its request has taken. The other records wait in the queue.
+    pub(super) fn handle_included(&mut self, cx: &mut SenderContext, token: u64, part: Included) {
+        let Some(InFlight { pending, lane, attempt, .. }) = self.in_flight.get_mut(&token) else {
+            return;
         };
+        let mut rest = None;
+        if part.records < pending.batch.selection.record_count() {
+            let seen = self.breakers.observations(pending.queue(), attempt.server);
+            pending.batch.retry.suspicion.handle_cut(&seen);
+            rest = Some(pending.split_off(part.records));
+            pending.measure(cx);
+            let (bytes, records) = (pending.bytes() as u32, part.records);
+            cx.pool.balancer.resize(*lane, BatchReservation { token, bytes, records });
+        }
+        self.requests.include(*lane, part, pending.span);
+        self.sizing.record_encoding(cx.now, pending, part.bytes);
+        let Some(mut rest) = rest else { return };
+        if cx.is_returned(&rest.batch.selection) {
+            cx.backlog.mailbox().losses().causes.tie(rest.entry.records());
+        }
+        rest.batch.attempts -= 1;
         self.enqueue(cx, rest, Wait::Ready);
+        cx.pool.scale_out(cx.now);
     }
 
     /// Assigns a batch its sequence number, or reuses the one that an earlier process saved.
@@ -512,6 +544,8 @@ impl BalancedRouter {
         payload: &Payload,
     ) {
         let frame = if let Payload::Stored(frame) = payload { Some(frame) } else { None };
+        let records = pending.batch.selection.record_count();
+        let frame = frame.filter(|frame| frame.record_count() == records);
         let is_numbered = cx.settings.target.scheme.is_numbered;
         let is_first = pending.batch.attempts == 0;
         if pending.sequence.is_some() || !is_numbered && !is_first {
@@ -527,7 +561,7 @@ impl BalancedRouter {
             pending.sequence = Some(Sequence { producer_id, epoch, next });
             return;
         }
-        pending.sequence = self.assign(payload.record_count());
+        pending.sequence = self.assign(records);
         let Sequence { producer_id, epoch, next } = pending.sequence.unwrap_or(Sequence::NONE);
         let send_state =
             SendState { producer_id, epoch, base_sequence: next, ..SendState::default() };
@@ -557,7 +591,11 @@ impl BalancedRouter {
 /// unreadable and were therefore dropped.
 fn build(cx: &mut SenderContext, pending: &mut BalancedBatch) -> Option<Payload> {
     let batch = &mut pending.batch;
-    match cx.payloads.build(&mut cx.backlog, &batch.selection, batch.encoding, &[]) {
+    let built = match cx.settings.target.scheme.is_serial {
+        true => cx.payloads.enclose(&mut cx.backlog, &batch.selection),
+        false => cx.payloads.build(&mut cx.backlog, &batch.selection, batch.encoding, &[]),
+    };
+    match built {
         Ok(payload) => Some(payload),
         Err(BuildError::Unavailable) => None,
         Err(BuildError::Range(_)) => {
@@ -579,8 +617,8 @@ fn is_for_receivers(send_state: &SendState) -> bool {
 /// Methods that handle responses and lost connections.
 impl BalancedRouter {
     fn finish_attempt(&mut self, token: u64) -> Option<InFlight> {
-        let flight = self.in_flight.remove(&token)?;
-        self.requests.remove(flight.lane);
+        let mut flight = self.in_flight.remove(&token)?;
+        flight.body = self.requests.remove(flight.lane);
         let queue = self.queue(flight.pending.queue());
         queue.in_flight -= 1;
         queue.release(flight.pending.position());
@@ -647,7 +685,9 @@ impl BalancedRouter {
         request_batches: usize,
         blames_lane: bool,
     ) -> (Verdict, bool) {
-        let InFlight { pending, attempt, is_probe, .. } = flight;
+        let answer = self.resize(cx, flight, answer);
+        let InFlight { pending, attempt, probe, .. } = flight;
+        pending.was_far_probe |= *probe == Some(Reach::Next);
         let key = pending.queue().clone();
         let is_numbered = cx.settings.target.scheme.is_numbered;
         let may_divide = match answer {
@@ -660,7 +700,7 @@ impl BalancedRouter {
             is_divisible: may_divide && pending.is_divisible(cx),
             is_in_doubt: false,
             is_returned: cx.is_returned(&pending.batch.selection),
-            is_probe: *is_probe,
+            is_probe: probe.is_some(),
             request_batches,
             seen: self.breakers.observations(&key, attempt.server),
             breaker_backoff: Some(self.breakers.backoff_limits()),
@@ -680,8 +720,27 @@ impl BalancedRouter {
         }
         let verdict = cx.decide_with(&mut pending.batch, answer, &inputs);
         self.has_just_failed = !verdict.is_acknowledged();
-        self.queue(&key).has_failed = !verdict.is_acknowledged();
+        let queue = self.queue(&key);
+        queue.has_failed = !verdict.is_acknowledged();
+        if verdict.is_acknowledged() {
+            queue.has_bad_run = *probe == Some(Reach::Newest);
+        }
         (verdict, !is_unretriable || inputs.seen.failures == 0)
+    }
+
+    /// Adapts the size of HTTP requests to an answer. Returns the answer for the retry policy,
+    /// which is `Regroup` if smaller requests come first.
+    fn resize(&mut self, cx: &SenderContext, flight: &mut InFlight, answer: Answer) -> Answer {
+        let InFlight { pending, probe, body: Some(body), .. } = flight else { return answer };
+        // The failures of one server do not limit the requests to another that works.
+        if probe.is_some() && self.breakers.is_flowing(pending.queue()) {
+            return answer;
+        }
+        let has_bad_run = self.queue(pending.queue()).has_bad_run;
+        match self.sizing.record_answer(cx, pending, body, &answer, has_bad_run) {
+            true => Answer::Regroup(usize::MAX),
+            false => answer,
+        }
     }
 
     /// Applies what a verdict means for the connection and the producer ID.
@@ -741,9 +800,11 @@ impl BalancedRouter {
                 cx.settle(selection.take(), None, Resolution::Delivered);
                 reject(cx, unnamed, DropReason::Rejected, Vec::new(), true);
             }
-            Verdict::Retry(pause, retriable) => {
-                let is_own = !pause.is_zero() && retriable.hint != RetryHint::Throttled;
-                pending.backoffs = if is_paused { 0 } else { pending.backoffs + u32::from(is_own) };
+            Verdict::Retry(pause, _) => {
+                if pending.backoffs < HOLDING_BACKOFFS_MAX {
+                    let backoffs = pending.backoffs + u32::from(!pause.is_zero());
+                    pending.backoffs = if is_paused { 0 } else { backoffs };
+                }
                 if !pause.is_zero() {
                     wait = Wait::Until(cx.now.after(pause));
                 }

@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use crate::primitives::ids::{LaneId, Moment};
-use crate::sender::balanced::batch::BalancedBatch;
+use crate::sender::backlog::Backlog;
+use crate::sender::balanced::batch::{BalancedBatch, Span};
 use crate::sender::selection::{OWN, Position};
+use crate::spool::QueueKey;
 
 /// The number of batches that a queue may have waiting. At this limit, the queue's further records
 /// stay in the backlog. Each queue has its own limit, so that it cannot stop another.
@@ -12,13 +14,20 @@ const WAITING_MAX: usize = 4096;
 /// With `spool.order=strict`, the most by which a batch's timestamps may be ahead of an older batch
 /// that is still unacknowledged, in milliseconds. Loki refuses records that are more than an hour
 /// older than the newest record of the same Loki stream.
-const REORDER_MS_MAX: i64 = 10 * 60 * 1000;
-/// The number of backoffs after which a batch stops holding back much newer ones, so that one bad
-/// batch cannot stall its queue.
-const HOLDING_BACKOFFS_MAX: u32 = 4;
+pub(super) const REORDER_MS_MAX: i64 = 10 * 60 * 1000;
+/// The number of its own backoffs after which a batch lets others get [`REORDER_MS_MAX`] further
+/// ahead, since only their success shows that it is at fault.
+const BACKOFFS_PER_EXTENSION: u32 = 4;
+/// The number of its own backoffs after which a batch stops holding back newer ones for good, so
+/// that a bad record cannot stall its queue.
+pub(super) const HOLDING_BACKOFFS_MAX: u32 = 4 * BACKOFFS_PER_EXTENSION;
 
 #[derive(Default)]
 pub(super) struct Queue {
+    /// Whether a batch must wait if its timestamps are far ahead of an unacknowledged batch.
+    pub(super) keeps_order: bool,
+    /// Whether the server keeps refusing old records, and has last accepted the newest.
+    pub(super) has_bad_run: bool,
     /// The batches that are sent before the queue's records in the backlog.
     ready: BTreeMap<Position, BalancedBatch>,
     /// The batches that are backing off, by the time of their retry.
@@ -48,7 +57,7 @@ pub(super) enum Wait {
 }
 
 struct Hold {
-    first_ms: i64,
+    span: Span,
     /// The lane on which the batch is in flight.
     lane: Option<LaneId>,
 }
@@ -63,6 +72,10 @@ pub(super) enum Placement {
 }
 
 impl Queue {
+    pub(super) fn new(keeps_order: bool) -> Self {
+        Self { keeps_order, ..Self::default() }
+    }
+
     pub(super) fn is_full(&self) -> bool {
         self.ready.len() + self.delayed.len() + self.due.len() >= WAITING_MAX
     }
@@ -88,16 +101,40 @@ impl Queue {
         self.ready.remove(&position)
     }
 
-    /// Returns the ready batch of the oldest frame that is least likely to cause a failure.
-    pub(super) fn oldest_probe(&self) -> Option<Position> {
-        let (first, oldest) = self.ready.first_key_value()?;
-        let frame = self.ready.range(..(first.0, oldest.entry.records().end));
-        least_suspected(frame)
+    /// Whether the waiting batch at `position` must let older records in the backlog go first. A
+    /// probe may have taken it out of turn.
+    pub(super) fn is_ahead(
+        &self,
+        backlog: &mut Backlog,
+        key: &QueueKey,
+        position: Position,
+    ) -> bool {
+        self.keeps_order && !self.is_full() && backlog.has_unsent_before(key, position)
     }
 
-    /// Returns the newest of the ready batches that are least likely to cause a failure.
-    pub(super) fn newest_probe(&self) -> Option<Position> {
-        least_suspected(self.ready.iter().rev())
+    /// Returns the ready batch of the oldest frame that is least likely to cause a failure. Batches
+    /// that have long failed on their own are passed over.
+    pub(super) fn oldest_probe(&self) -> Option<Position> {
+        let is_candidate = |it: &BalancedBatch| it.backoffs < HOLDING_BACKOFFS_MAX;
+        let (first, oldest) = self.ready.iter().find(|(_, it)| is_candidate(it))?;
+        let end_ms = oldest.span.first_ms.saturating_add(REORDER_MS_MAX);
+        let is_near = |it: &BalancedBatch| !self.keeps_order || it.span.max_ms <= end_ms;
+        let frame = self.ready.range(*first..(first.0, oldest.entry.records().end));
+        least_suspected(frame.filter(|(at, it)| *at == first || is_candidate(it) && is_near(it)))
+    }
+
+    /// Returns the newest of the ready batches up to the time `end_ms` that are least likely to
+    /// cause a failure.
+    pub(super) fn newest_probe(&self, end_ms: i64) -> Option<Position> {
+        least_suspected(self.ready.iter().rev().filter(|(_, it)| it.span.max_ms <= end_ms))
+    }
+
+    /// Returns the first ready batch with a record after the time `end_ms`, other than the oldest
+    /// and those that were tried for that reason before.
+    pub(super) fn first_ready_after(&self, end_ms: i64) -> Option<Position> {
+        let mut others = self.ready.iter().skip(1).filter(|(_, it)| !it.was_far_probe);
+        let (position, _) = others.find(|(_, it)| it.span.max_ms > end_ms)?;
+        Some(*position)
     }
 
     /// Removes the oldest batch whose backoff has ended.
@@ -123,9 +160,12 @@ impl Queue {
 
     /// Keeps much newer batches from overtaking this one. `lane` is where it is in flight.
     pub(super) fn hold(&mut self, pending: &BalancedBatch, lane: Option<LaneId>) {
-        if pending.backoffs < HOLDING_BACKOFFS_MAX {
-            self.holding
-                .insert(pending.position(), Hold { first_ms: pending.entry.first_ms, lane });
+        if self.keeps_order && pending.backoffs < HOLDING_BACKOFFS_MAX {
+            let extension_ms =
+                i64::from(pending.backoffs / BACKOFFS_PER_EXTENSION) * REORDER_MS_MAX;
+            let first_ms = pending.span.first_ms.saturating_add(extension_ms);
+            let span = Span { first_ms, ..pending.span };
+            self.holding.insert(pending.position(), Hold { span, lane });
         }
     }
 
@@ -133,15 +173,35 @@ impl Queue {
         self.holding.remove(&position);
     }
 
+    /// Returns the time of the oldest batch that holds back others.
+    pub(super) fn oldest_ms(&self) -> Option<i64> {
+        Some(self.oldest_hold((OWN, u64::MAX))?.span.first_ms)
+    }
+
+    /// Returns the hold before `end` with the oldest records. Each spool's first one is considered,
+    /// because the spools of workers cover the same hours.
+    fn oldest_hold(&self, end: Position) -> Option<&Hold> {
+        let firsts = std::iter::successors(self.holding.first_key_value(), |((spool, _), _)| {
+            self.holding.range((*spool, u64::MAX)..).next()
+        });
+        let holds = firsts.take_while(|(position, _)| **position < end).map(|(_, hold)| hold);
+        holds.min_by_key(|hold| hold.span.first_ms)
+    }
+
     pub(super) fn placement(&self, pending: &BalancedBatch) -> Placement {
-        let mut older = self.holding.range(..pending.position()).map(|(_, hold)| hold);
-        let Some(oldest) = older.next() else { return Placement::Anywhere };
-        if pending.entry.max_ms.saturating_sub(oldest.first_ms) <= REORDER_MS_MAX {
+        let Some(oldest) = self.oldest_hold(pending.position()) else { return Placement::Anywhere };
+        let is_near = |time_ms| pending.span.max_ms.saturating_sub(time_ms) <= REORDER_MS_MAX;
+        if is_near(oldest.span.first_ms) {
             return Placement::Anywhere;
         }
-        match oldest.lane {
-            Some(lane) if older.all(|hold| hold.lane == Some(lane)) => Placement::Joining(lane),
-            Some(_) | None => Placement::Nowhere,
+        // If a request spanned hours and its response were lost, the retry would come too late.
+        let Some(lane) = oldest.lane.filter(|_| is_near(oldest.span.max_ms)) else {
+            return Placement::Nowhere;
+        };
+        let mut older = self.holding.range(..pending.position());
+        match older.all(|(_, hold)| hold.lane == Some(lane)) {
+            true => Placement::Joining(lane),
+            false => Placement::Nowhere,
         }
     }
 }

@@ -1055,7 +1055,7 @@ impl PartitionedRouter {
                         Times::All(_) => None,
                         Times::Kept | Times::AtMost(_) => {
                             let selection = &partition.batch(batch).batch.selection;
-                            cx.payloads.oldest_ms(&mut cx.backlog, selection)
+                            cx.payloads.times(&mut cx.backlog, selection).map(|it| *it.start())
                         }
                     };
                     let age_ms =

@@ -52,6 +52,16 @@ impl Suspicion {
         Self { since: Some(0), ..self.clone() }
     }
 
+    /// Notes that the batch is being cut. After a failure, its parts test the server for each
+    /// other.
+    pub(in crate::sender) fn handle_cut(&mut self, seen: &Observations) {
+        if self.failures > 0 {
+            self.since.get_or_insert(seen.accepted);
+            // The success of a part does not show that the error was transient.
+            self.own_failures = 0;
+        }
+    }
+
     /// Counts a failure of these records alone, and returns whether they are now proven at fault.
     pub(super) fn strike(&mut self, rule: Rule, seen: &Observations) -> bool {
         let since = *self.since.get_or_insert(seen.latest);

@@ -34,10 +34,17 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(300);
 /// A circuit breaker that has not been used for this long is removed, so that breakers for old
 /// topics and servers do not accumulate.
 const IDLE_MAX: Duration = Duration::from_secs(600);
-/// The number of consecutive non-retriable rejections after which the sender may test the server
-/// with a queue's newest record. Before that, it keeps to old records if the destination needs them
-/// in order; see `Probe::stays_near`.
+/// The number of consecutive non-retriable rejections after which a probe may take the newest
+/// record. The likeliest cause of fewer is a single invalid record.
 const NEAR_SAMPLES_MAX: u32 = 4;
+/// The number of consecutive failures for which only the oldest batch tests an unavailable server.
+/// Even then a record may be the cause, such as one above the server's size limit.
+const OLDEST_PROBES_MAX: u32 = 8;
+/// The first failure that is followed by a probe beyond [`Reach::Near`]. The next such probes come
+/// after twice as many failures each, so that few outages end just before one.
+const FIRST_FAR_PROBE: u32 = 16;
+/// The newest batch is a probe only this soon after the oldest one was sent and failed.
+const NEWEST_PROBE_WITHIN: Duration = Duration::from_secs(2);
 
 /// A server counts as working if it has accepted a batch within this time.
 const IN_USE_FOR: Duration = Duration::from_secs(30);
@@ -61,6 +68,7 @@ const ACCEPTED_PER_EXTRA_BATCH: usize = 16;
 pub(crate) struct Attempt {
     pub(crate) server: Target,
     number: u64,
+    started_at: Moment,
 }
 
 /// What the answer to an attempt shows about its server and queue.
@@ -122,6 +130,8 @@ struct Breaker {
     /// Attempts up to this number were already in flight then, so their failures are not counted
     /// again.
     failed_after: u64,
+    /// When the attempt of the last counted failure was started.
+    failed_start: Moment,
     /// The number of the latest send attempt of this queue that this server has accepted, or 0 if
     /// it has accepted none. Attempts are numbered in the order in which they start.
     accepted: u64,
@@ -141,6 +151,45 @@ struct Breaker {
     used_at: Moment,
 }
 
+impl Breaker {
+    /// Returns which batch the next probe takes. The oldest alternates with a newer one, because
+    /// either may be the cause of the failures.
+    fn reach(&self, now: Moment, is_ordered: bool) -> Reach {
+        let failures = self.failures;
+        if self.is_unretriable {
+            // Bad records come in runs, and the oldest batch follows the rejected one.
+            return match failures {
+                _ if failures.is_multiple_of(3) => Reach::Oldest,
+                ..NEAR_SAMPLES_MAX => Reach::Near,
+                _ => Reach::Newest,
+            };
+        }
+        let awaits_oldest = is_ordered && self.is_unavailable && failures < OLDEST_PROBES_MAX;
+        if awaits_oldest || !failures.is_multiple_of(2) {
+            return Reach::Oldest;
+        }
+        if failures < FIRST_FAR_PROBE || !failures.is_power_of_two() {
+            return Reach::Near;
+        }
+        let may_be_bad_run = failures > FIRST_FAR_PROBE && !self.is_unavailable;
+        let is_prompt = now.since(self.failed_start) < NEWEST_PROBE_WITHIN;
+        if may_be_bad_run && is_prompt { Reach::Newest } else { Reach::Next }
+    }
+}
+
+/// How far a probe may be from the oldest batch of a queue that keeps order. In other queues,
+/// anything but `Oldest` takes the newest batch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Reach {
+    Oldest,
+    /// A batch that may overtake the oldest one anyway.
+    Near,
+    /// One record of the next batch, however much newer it is.
+    Next,
+    /// The newest batch, which gets past a long run of invalid records.
+    Newest,
+}
+
 /// Limits the size of a queue's requests after a non-retriable rejection, which drops all records
 /// of a request. Requests restart at one batch each, and grow as batches are accepted.
 struct SlowStart {
@@ -154,19 +203,10 @@ struct SlowStart {
 pub(crate) struct Probe {
     pub(crate) queue: QueueKey,
     pub(crate) server: Target,
-    /// Whether to send the queue's newest batch instead of its oldest. Probes alternate between the
-    /// two, because either may be the cause of the failures.
-    pub(crate) takes_newest: bool,
+    pub(crate) reach: Reach,
     /// Whether the test batch should hold only one record. This is set after a non-retriable
     /// rejection, so that another such rejection loses as little as possible.
     pub(crate) is_sample: bool,
-    /// Whether the test batch should come from the queue's oldest records if the destination needs
-    /// records in order. Once it has accepted a much newer record, it could refuse the rest as too
-    /// old.
-    ///
-    /// This is set for the first few non-retriable rejections in a row, whose likeliest cause is a
-    /// single invalid record.
-    pub(crate) stays_near: bool,
 }
 
 pub(crate) struct Breakers {
@@ -186,8 +226,8 @@ pub(crate) struct Breakers {
     transient_penalty: u32,
     swept_at: Moment,
     backoff: Limits,
-    /// Whether records should arrive in order (`spool.order=strict`). If so, a paused queue tests
-    /// an unavailable server with its oldest batch only, so that no newer batch arrives first.
+    /// Whether records should arrive in order (`spool.order=strict`). If so, a newer batch tests a
+    /// server only just after the oldest one has failed.
     is_ordered: bool,
     random: Rng,
 }
@@ -211,9 +251,9 @@ impl Breakers {
         }
     }
 
-    pub(crate) fn start_attempt(&mut self, server: Target) -> Attempt {
+    pub(crate) fn start_attempt(&mut self, now: Moment, server: Target) -> Attempt {
         self.attempts += 1;
-        Attempt { server, number: self.attempts }
+        Attempt { server, number: self.attempts, started_at: now }
     }
 
     pub(crate) fn observations(&self, queue: &QueueKey, server: Target) -> Observations {
@@ -382,8 +422,15 @@ impl Breakers {
             {
                 None
             }
-            // The newest batch is probed at once after the oldest has failed, so that an outage is
+            // A newer batch is probed at once after the oldest has failed, so that an outage is
             // unlikely to end between the two.
+            FailureKind::Unavailable
+                if self.is_ordered
+                    && failures.is_multiple_of(2)
+                    && failures >= OLDEST_PROBES_MAX =>
+            {
+                Some(Duration::ZERO)
+            }
             FailureKind::Suspect if self.is_ordered && failures.is_multiple_of(2) => {
                 Some(Duration::ZERO)
             }
@@ -402,6 +449,7 @@ impl Breakers {
         let breaker = self.touch(now, queue, attempt.server);
         breaker.failures = failures;
         breaker.failed_after = attempts;
+        breaker.failed_start = attempt.started_at;
         breaker.is_unavailable = kind == FailureKind::Unavailable;
         breaker.probe_at = pause.map(|pause| now.after(pause));
     }
@@ -438,15 +486,8 @@ impl Breakers {
                 breaker.probe.take_if(|token| !is_in_flight(*token));
                 if at <= now && breaker.probe.is_none() && !self.throttled.contains_key(server) {
                     let (server, is_sample) = (*server, breaker.is_unretriable);
-                    // Bad records come in runs, and the oldest batch follows the rejected one.
-                    let takes_newest = match is_sample {
-                        true => breaker.failures % 3 != 0,
-                        false if self.is_ordered && breaker.is_unavailable => false,
-                        false => breaker.failures % 2 == 0,
-                    };
-                    let stays_near = is_sample && breaker.failures < NEAR_SAMPLES_MAX;
-                    let queue = queue.clone();
-                    due.push(Probe { queue, server, takes_newest, is_sample, stays_near });
+                    let reach = breaker.reach(now, self.is_ordered);
+                    due.push(Probe { queue: queue.clone(), server, reach, is_sample });
                 }
             }
         }

@@ -154,11 +154,9 @@ impl Verdict {
     }
 }
 
-/// Whether `answer` shows that the batch, rather than its request, exceeds a size limit.
-pub(super) fn is_too_large(batch: &PendingBatch, answer: &Answer, inputs: &RetryInputs) -> bool {
-    let is_alone = inputs.request_batches == 1 && !inputs.is_probe;
-    matches!(answer, Answer::Rejected(Rejected { fault: Fault::Size, .. }))
-        && (inputs.is_numbered || is_alone && halve(batch, inputs.is_divisible).is_some())
+/// Whether `answer` shows that a batch with sequence numbers exceeds its topic's size limit.
+pub(super) fn is_too_large(answer: &Answer, inputs: &RetryInputs) -> bool {
+    inputs.is_numbered && matches!(answer, Answer::Rejected(Rejected { fault: Fault::Size, .. }))
 }
 
 /// Returns what an answer shows about the server, for the circuit breakers. Call it before
@@ -181,9 +179,6 @@ pub(super) fn observe(batch: &PendingBatch, answer: &Answer, inputs: &RetryInput
         Answer::Rejected(rejected) => match rejected.fault {
             Fault::Unretriable => return Observation::Failed(FailureKind::Unretriable),
             Fault::Checksum => Observation::Nothing,
-            Fault::Size if inputs.request_batches > 1 || is_too_large(batch, answer, inputs) => {
-                Observation::Nothing
-            }
             Fault::Size | Fault::Records | Fault::Times | Fault::Codec => {
                 Observation::Failed(FailureKind::Suspect)
             }
@@ -265,7 +260,6 @@ fn after_rejected_request(
             }
             reject_all(batch, DropReason::Rejected, &reason)
         }
-        Fault::Size if inputs.request_batches > 1 => Verdict::Regroup(inputs.request_batches / 2),
         // A server that calls every single record too large is misconfigured.
         Fault::Size if !inputs.is_probe || may_return => {
             bisect(batch, inputs.is_divisible, DropReason::TooLarge, &reason)

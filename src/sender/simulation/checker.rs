@@ -53,6 +53,8 @@ pub(super) enum Kind {
     Miscounted,
     ForeignCluster,
     Isolation,
+    #[cfg(feature = "http")]
+    Oversized,
     Stalled,
     BusyLoop,
     Panic,

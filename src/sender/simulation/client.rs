@@ -207,6 +207,12 @@ impl<E: Environment + 'static> Client<E> {
         self.step_sender(Some(if is_done { deadline } else { deadline.min(now + pause_ms) }));
     }
 
+    /// Makes adoption look for the spools of processes that have died since the start.
+    #[cfg(feature = "http")]
+    pub(super) fn scan(&self) {
+        self.shared.mailbox.request_scan();
+    }
+
     fn step_sender(&mut self, deadline: Option<u64>) {
         *self.deadline.lock() = deadline;
         self.sender.step().unwrap();
@@ -254,6 +260,8 @@ fn settings(application: &Application, dir: &Path) -> Settings {
     let url = format!("{destination}?name=app&adoption.interval=1h{options}");
     let mut settings = Config::from_url(&url).unwrap().settings().unwrap();
     settings.ring.dir = Some(dir.to_owned());
+    // For the same reason it must not wait for the successors of other workers.
+    settings.client.is_command = true;
     settings
 }
 

@@ -97,7 +97,7 @@ fn run_random_scenario(scheme: &'static str, seed: u64) {
     if scheme == "kafka" || !loses_responses && scheme != "syslog" {
         assert_eq!(appended.len() + harness.dropped(), harness.next_record as usize, "{context}");
         assert!(
-            servers > 1 || distinct.is_disjoint(&harness.network.lock().script.unretriable),
+            servers > 1 || distinct.is_disjoint(&harness.network.lock().script.refused_finally),
             "{context}"
         );
     }
@@ -208,10 +208,40 @@ fn a_server_that_accepts_nothing_is_probed_and_the_backlog_is_kept() {
             harness.network.lock().script.status = None;
             let took = harness.drain();
             assert!(took < 40 * SECOND, "{scheme} {status}: {took:?}");
-            let dropped = if (scheme, status) == ("otlp", "400 x") { 49 + requests } else { 0 };
+            let dropped = harness.network.lock().script.refused_finally.len();
+            assert!(dropped < 50 + requests, "{scheme} {status}: {dropped}");
             assert_eq!((harness.dropped(), harness.appended().len()), (dropped, 1_500 - dropped));
         }
     }
+}
+
+#[cfg(feature = "http")]
+#[test]
+fn requests_are_full_again_soon_after_an_outage_and_send_each_record_once() {
+    for status in ["429 x", "502 x", "503 x", RESET] {
+        let mut harness = Harness::with_fast_link("http", "&http.request_bytes_max=100000");
+        harness.network.lock().script.status = Some(status);
+        (0..20).for_each(|_| drop(harness.log(TOPIC, ["good"; 1_000])));
+        harness.advance(100 * SECOND);
+        let failed = harness.network.lock().script.requests;
+        harness.network.lock().script.status = None;
+        harness.drain();
+        let requests = harness.network.lock().script.requests - failed;
+        assert!((20..150).contains(&requests), "{status}: {requests}");
+        assert_eq!(harness.appended().len(), 20_000, "{status}");
+        let servers = harness.sender.counters.sender().receivers.clone();
+        assert_eq!(servers[0].records, 20_000, "{status}");
+    }
+}
+
+#[cfg(feature = "http")]
+#[test]
+fn an_invalid_record_costs_a_large_otlp_request_only_its_neighbours() {
+    let mut harness = Harness::with_fast_link("otlp", "");
+    harness.log(TOPIC, (0..5_000).map(|at| if at == 3_000 { POISON } else { "good" }));
+    harness.drain();
+    assert!((1..50).contains(&harness.dropped()), "{}", harness.dropped());
+    assert_eq!(harness.appended().len() + harness.dropped(), 5_000);
 }
 
 #[cfg(feature = "http")]

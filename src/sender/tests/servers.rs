@@ -35,6 +35,8 @@ pub(super) struct Script {
     pub(super) requests: usize,
     /// Records of OTLP requests that got status 400.
     pub(super) unretriable: BTreeSet<String>,
+    /// Those of them whose request was too small to be divided.
+    pub(super) refused_finally: BTreeSet<String>,
 }
 
 fn records_in(bytes: &[u8]) -> Vec<String> {
@@ -82,7 +84,12 @@ impl Network {
                 }
                 self.receivers[server].lines.extend(records);
             }
-            "400 x" if self.scheme == "otlp" => script.unretriable.extend(records),
+            "400 x" if self.scheme == "otlp" => {
+                if request.len() <= 4 << 10 {
+                    script.refused_finally.extend(records.clone());
+                }
+                script.unretriable.extend(records);
+            }
             _ => {}
         }
         let response = format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\n\r\n{body}", body.len());

@@ -3,11 +3,13 @@
 //! * Isolation: a healthy record is stored within a bound, whatever happens to other topics and
 //!   days.
 //! * Every valid record is stored in the end, and Elasticsearch stores it once.
+//! * A hosted store refuses no record as late, and gets no request above the client's limit.
 //! * The counters claim no more than the servers have.
 
 use std::collections::VecDeque;
 
-use super::scenario::{Output, Setup};
+use super::outages::REQUEST_BYTES_MAX;
+use super::scenario::{Output, ServerFault, Setup};
 use super::servers::Servers;
 use crate::sender::simulation::checker::{Counts, Kind, Violation, violation};
 
@@ -28,7 +30,8 @@ pub(super) struct Checker {
     /// When the servers' faults stop delaying records.
     excused_until: u64,
     kills: u64,
-    pub has_server_faults: bool,
+    /// Whether a server may have stored records without saying so.
+    has_server_faults: bool,
 }
 
 impl Checker {
@@ -45,9 +48,9 @@ impl Checker {
         self.kills += 1;
     }
 
-    pub(super) fn handle_server_fault(&mut self, until: u64) {
+    pub(super) fn handle_server_fault(&mut self, fault: ServerFault, until: u64) {
         self.excused_until = self.excused_until.max(until + RECOVERY_MS);
-        self.has_server_faults = true;
+        self.has_server_faults |= !matches!(fault, ServerFault::Gateway { .. });
     }
 
     pub(super) fn has_pending(&self) -> bool {
@@ -65,6 +68,15 @@ impl Checker {
             let lag_ms = self.running_ms - accepted_ms;
             if lag_ms > LAG_MS_MAX + self.kills * ADOPTION_MS {
                 return violation(Kind::Isolation, format!("record {id} has waited {lag_ms} ms"));
+            }
+        }
+        if let Some(store) = &servers.store {
+            if let Some(id) = store.late.first() {
+                return violation(Kind::Reordered, format!("record {id} is too far behind"));
+            }
+            if store.largest_request_bytes > REQUEST_BYTES_MAX {
+                let detail = format!("a request has {} bytes", store.largest_request_bytes);
+                return violation(Kind::Oversized, detail);
             }
         }
         while self.pending.pop_front_if(|(id, _)| servers.copies.contains_key(id)).is_some() {}

@@ -1,44 +1,98 @@
-//! Deterministic simulation of delivery to receivers and HTTP outputs, with blocked topics and
-//! crash loops. It runs the same client as the simulation of Kafka.
+//! Deterministic simulation of delivery to receivers and HTTP outputs, with blocked topics, crash
+//! loops and the limits of hosted stores. It runs the same client as the simulation of Kafka.
 //!
 //! ```text
-//! scenario -> run -> client <-> network <-> servers -> bulk
+//! scenario -> run -> client <-> network <-> servers -> bulk, store
 //!              '---> checker <----------------'
 //! ```
 
 mod bulk;
 mod checker;
 mod network;
+mod outages;
 mod run;
 mod scenario;
 mod servers;
+mod store;
 
 use bulk::State;
-use scenario::Scenario;
+use outages::Backlog;
+use scenario::{Action, Output, Scenario, ServerFault};
+use store::{Failure, Rules};
 
 use crate::primitives::scale::scaled;
+use crate::sender::simulation::checker::Kind;
 
 const SEEDS: u64 = 60;
+const OUTAGE_SEEDS: u64 = 12;
+
+const HOUR_MS: u64 = 3_600_000;
 
 #[test]
 fn healthy_topics_keep_flowing_and_every_valid_record_arrives() {
-    let seeds = super::seeds_or(0..scaled(SEEDS, SEEDS));
+    play_seeds(Scenario::generate, scaled(SEEDS, SEEDS));
+}
+
+#[test]
+fn after_any_outage_the_whole_backlog_reaches_a_store_with_limits() {
+    play_seeds(Scenario::generate_outage, scaled(OUTAGE_SEEDS, SEEDS));
+}
+
+fn play_seeds(generate: fn(u64) -> Scenario, count: u64) {
+    let seeds = super::seeds_or(0..count);
     assert!(!seeds.is_empty(), "SIMULATION_SEEDS is empty");
     let mut failed = Vec::new();
     for seed in seeds {
-        let scenario = Scenario::generate(seed);
+        let scenario = generate(seed);
         if let Err(violation) = run::play(&scenario, false).result {
             println!("seed {seed}: {:?}: {violation:?}", scenario.setup.output);
             failed.push(seed);
         }
     }
     let Some(first) = failed.first() else { return };
-    let scenario = Scenario::generate(*first);
+    let scenario = generate(*first);
     let report = run::play(&scenario, true);
     panic!(
         "seed {first}: {:?}\n{}{:?}\nseeds {failed:?} fail; replay one with SIMULATION_SEEDS=N",
         scenario.setup, report.trace, report.result
     );
+}
+
+#[test]
+fn a_poisonous_record_neither_blocks_a_backlog_nor_makes_it_late() {
+    let failures = [403, 429, 500, 502, 503, 504].map(Failure::Status);
+    for invalid in failures.into_iter().chain([Failure::Reset]) {
+        // Groups that are minutes apart, hours apart, and one that spans hours.
+        for (groups, group_records) in [(60, 5), (3, 1), (1, 100)] {
+            let mut scenario =
+                Scenario::with_store(0, Output::Otlp, Rules { invalid, ..Rules::LENIENT });
+            let backlog = Backlog { outage_ms: 5_000, span_ms: 6 * HOUR_MS, groups, group_records };
+            scenario.fail_all(0, ServerFault::Down, backlog.outage_ms);
+            scenario.add_backlog(backlog, 1);
+            let (_, Action::Log(first)) = &mut scenario.steps[1] else { unreachable!() };
+            first[0].is_invalid = true;
+            let report = run::play(&scenario, false);
+            let context = format!("{invalid:?}, {groups} groups: {:?}", report.result);
+            // A throttled record is never dropped, so it stays while the run logs one per interval.
+            let stays = matches!(invalid, Failure::Status(429 | 503));
+            let expected = if stays { Err(Kind::Stalled) } else { Ok(()) };
+            assert_eq!(report.result.map_err(|it| it.kind), expected, "{context}");
+            let valid = (groups * group_records) as usize - 1 + run::WITNESSES_MAX - 1;
+            assert!(!stays || report.stored == valid, "{} stored; {context}", report.stored);
+        }
+    }
+}
+
+#[test]
+fn restarted_workers_continue_the_streams_of_their_predecessors() {
+    let mut scenario = Scenario::with_store(0, Output::Otlp, Rules::LENIENT);
+    let backlog = Backlog { outage_ms: 20_000, span_ms: 6 * HOUR_MS, groups: 40, group_records: 2 };
+    scenario.fail_all(0, ServerFault::Down, backlog.outage_ms);
+    scenario.add_backlog(backlog, 3);
+    scenario.steps.extend((1..=10).map(|restart| (restart * 2_000 - 100, Action::Kill)));
+    scenario.steps.sort_by_key(|(at_ms, _)| *at_ms);
+    let report = run::play(&scenario, false);
+    assert_eq!((report.result, report.streams), (Ok(()), 3));
 }
 
 /// There are more groups than one queue may have batches waiting.

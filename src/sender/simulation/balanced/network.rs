@@ -78,6 +78,7 @@ impl Network {
             Event::Connected => connection.is_established = true,
             _ if connection.is_reset => return,
             Event::Request(request) => return self.serve(id, &request),
+            Event::Response(bytes) if bytes.is_empty() => connection.is_reset = true,
             Event::Response(bytes) => connection.received.extend(bytes),
         }
         self.ready.push(id);

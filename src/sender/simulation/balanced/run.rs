@@ -1,6 +1,7 @@
 //! Runs a scenario in three phases: its steps, then the permanent blocks until the healthy records
 //! are stored, and then no faults until the spools are empty.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use fastrand::Rng;
@@ -25,33 +26,47 @@ use crate::sys::mutex::Mutex;
 /// only while the server accepts others of its topic.
 const WITNESS_INTERVAL_MS: u64 = 10_000;
 /// The spools must be empty after this many such intervals.
-const WITNESSES_MAX: usize = 60;
+pub(super) const WITNESSES_MAX: usize = 60;
 
 pub(super) struct Report {
     pub result: Result<(), Violation>,
     /// The history of the run. Empty unless tracing was enabled.
     pub trace: String,
+    /// The number of valid records that were stored.
+    pub stored: usize,
+    /// The number of streams in a hosted store.
+    pub streams: usize,
 }
 
 pub(super) fn play(scenario: &Scenario, is_traced: bool) -> Report {
     let network = Arc::new(Mutex::new(Network::new(scenario, Trace::new(is_traced))));
     let mut run = Run {
+        scenario,
         setup: &scenario.setup,
         network: network.clone(),
         client: None,
+        siblings: BTreeMap::new(),
         checker: Checker::default(),
         rng: Rng::with_seed(scenario.seed.rotate_left(32)),
         dir: tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap(),
     };
     let result = run.play(&scenario.steps);
-    let trace = network.lock().trace.to_string();
-    Report { result, trace }
+    let network = network.lock();
+    let streams = network.servers.store.as_ref().map_or(0, |store| store.streams.len());
+    Report {
+        result,
+        trace: network.trace.to_string(),
+        stored: network.servers.copies.len(),
+        streams,
+    }
 }
 
 struct Run<'a> {
+    scenario: &'a Scenario,
     setup: &'a Setup,
     network: Arc<Mutex<Network>>,
     client: Option<Client<Network>>,
+    siblings: BTreeMap<usize, Client<Network>>,
     checker: Checker,
     rng: Rng,
     dir: tempfile::TempDir,
@@ -70,7 +85,7 @@ impl Run<'_> {
 
         self.note("blocks end".to_owned());
         self.network.lock().servers.unblock();
-        let witness = |topic| Record { topic, is_late: false, is_invalid: false };
+        let witness = |topic| Record { topic, ..Record::HEALTHY };
         let witnesses = Vec::from_iter((0..self.setup.topics).map(witness));
         for _ in 0..WITNESSES_MAX {
             self.run_until(self.now() + WITNESS_INTERVAL_MS, |_| false)?;
@@ -111,8 +126,18 @@ impl Run<'_> {
         let now = self.now();
         match *action {
             Action::Log(ref records) => return self.log(records),
+            Action::LogInSibling(number, ref records) => {
+                return self.log_in_sibling(number, records);
+            }
+            Action::KillSiblings if self.siblings.is_empty() => return,
+            Action::KillSiblings => {
+                self.siblings.clear();
+                self.start().scan();
+                self.checker.handle_kill();
+            }
             Action::Kill => {
                 self.client = None;
+                self.siblings.clear();
                 self.checker.handle_kill();
             }
             Action::Block { topic, is_late, block, ms } => {
@@ -120,31 +145,52 @@ impl Run<'_> {
             }
             Action::Fail { server, fault, ms } => {
                 self.network.lock().fail(server, fault, ms);
-                self.checker.handle_server_fault(now + ms);
+                self.checker.handle_server_fault(fault, now + ms);
             }
         }
         self.note(format!("{action:?}"));
     }
 
     fn log(&mut self, records: &[Record]) {
+        let slice = self.accept(records);
+        let (is_accepted, was_full) = self.start().commit(&slice);
+        assert!(is_accepted && !was_full, "the spool is large enough for every scenario");
+    }
+
+    fn log_in_sibling(&mut self, number: usize, records: &[Record]) {
+        let slice = self.accept(records);
+        let now = self.now();
+        let sibling = self.siblings.entry(number).or_insert_with(|| {
+            let mut unused = Network::new(self.scenario, Trace::new(false));
+            unused.now = now;
+            let (unused, id) = (Arc::new(Mutex::new(unused)), self.rng.u128(..));
+            Client::start(&unused, &application(self.setup), self.dir.path(), id)
+        });
+        assert_eq!(sibling.commit(&slice), (true, false));
+    }
+
+    /// Gives the records their IDs, and encodes them.
+    fn accept(&mut self, records: &[Record]) -> Slice {
         let mut network = self.network.lock();
         let mut slice = Slice::default();
         let mut note = "LOG".to_owned();
         for record in records {
             let id = network.servers.records.len();
             network.servers.records.push(*record);
-            if record.is_healthy() {
-                self.checker.expect(id);
+            let time_ms = network.client_wall_ms() - record.age_ms;
+            match &mut network.servers.store {
+                Some(store) => store.times_ms.push(time_ms),
+                None if record.is_healthy() => self.checker.expect(id),
+                None => {}
             }
-            push(&mut slice, id, *record, network.client_wall_ms());
+            push(&mut slice, id, *record, time_ms);
             let late = if record.is_late { ":late" } else { "" };
             let invalid = if record.is_invalid { ":invalid" } else { "" };
             note += &format!(" {id}:t{}{late}{invalid}", record.topic);
         }
         drop(network);
-        let (is_accepted, was_full) = self.start().commit(&slice);
-        assert!(is_accepted && !was_full, "the spool is large enough for every scenario");
         self.note(note);
+        slice
     }
 
     /// Returns the running process, after starting one if necessary.

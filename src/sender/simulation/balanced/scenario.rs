@@ -7,6 +7,7 @@
 use fastrand::Rng;
 
 use super::bulk::State;
+use super::store::{Failure, Rules};
 use crate::sender::simulation::scenario::{PERMANENT, pick};
 
 /// The age of late records. Their daily index is not the current one.
@@ -37,6 +38,8 @@ pub(super) struct Setup {
     pub topics: usize,
     pub one_way_ms: u64,
     pub has_failure_store: bool,
+    /// The limits of an HTTP or OTLP server, if it models a hosted store.
+    pub store: Option<Rules>,
     pub options: String,
 }
 
@@ -44,7 +47,11 @@ pub(super) struct Setup {
 pub(super) enum Action {
     /// Commits one group, after starting a process if none runs.
     Log(Vec<Record>),
+    /// Commits one group in another process, which has this number and never gets to send.
+    LogInSibling(usize, Vec<Record>),
+    /// Kills all processes.
     Kill,
+    KillSiblings,
     /// Blocks one topic, or one day of it.
     Block {
         topic: usize,
@@ -67,10 +74,13 @@ pub(super) struct Record {
     pub is_late: bool,
     /// Whether the server rejects the record. Elasticsearch rejects only an attribute's type.
     pub is_invalid: bool,
+    /// How far the timestamp is behind the clock.
+    pub age_ms: i64,
 }
 
 impl Record {
-    const HEALTHY: Self = Self { topic: 0, is_late: false, is_invalid: false };
+    pub(super) const HEALTHY: Self =
+        Self { topic: 0, is_late: false, is_invalid: false, age_ms: 0 };
 
     pub(super) fn is_healthy(self) -> bool {
         self.topic == 0 && !self.is_late && !self.is_invalid
@@ -91,6 +101,11 @@ pub(super) enum ServerFault {
     Mute,
     /// A proxy answers this percentage of requests with 502 or 503. Receivers report a disk error.
     Errors(u8),
+    /// A gateway fails this percentage of requests without passing them on.
+    Gateway {
+        failure: Failure,
+        percent: u8,
+    },
 }
 
 impl Scenario {
@@ -122,12 +137,13 @@ impl Scenario {
             topics: 2,
             one_way_ms: 1,
             has_failure_store: false,
+            store: None,
             // Retries would only make the run slow.
             options: "&backoff.min=10s".to_owned(),
         };
         let topic = usize::from(!is_late);
         let block = Action::Block { topic, is_late, block: Block::Index(state), ms: PERMANENT };
-        let blocked = Record { topic, is_late, is_invalid: false };
+        let blocked = Record { topic, is_late, ..Record::HEALTHY };
         let mut steps = vec![(0, block)];
         for group in 0..groups {
             steps.push((1 + group / 20, Action::Log(vec![blocked, blocked, Record::HEALTHY])));
@@ -149,7 +165,7 @@ impl Scenario {
                 let topic = rng.usize(..self.setup.topics);
                 let is_late = rng.u8(..100) < late_percent;
                 let is_invalid = topic > 0 && rng.u8(..100) < invalid_percent;
-                records.push(Record { topic, is_late, is_invalid });
+                records.push(Record { topic, is_late, is_invalid, age_ms: 0 });
             }
             rng.shuffle(&mut records);
             self.steps.push((at_ms, Action::Log(records)));
@@ -215,6 +231,7 @@ impl Setup {
             topics: pick(rng, &[2, 2, 3]),
             one_way_ms: pick(rng, &[1, 15, 50]),
             has_failure_store: rng.bool(),
+            store: None,
             options: options.concat(),
         }
     }

@@ -9,6 +9,7 @@ use fastrand::Rng;
 
 use super::bulk::{self, State};
 use super::scenario::{Block, LATE_DAYS, Output, Record, ServerFault, Setup};
+use super::store::{self, Failure, Store};
 use crate::batch::Header;
 use crate::outputs::kafka::broker::{Broker, Handled, PartitionReply, encode_produce_response};
 use crate::outputs::kafka::errors::ErrorCode;
@@ -24,6 +25,7 @@ pub(super) struct Servers {
     pub records: Vec<Record>,
     /// How often each record is stored, by its ID.
     pub copies: BTreeMap<usize, usize>,
+    pub store: Option<Store>,
     output: Output,
     /// When each block ends, by topic and by whether it applies to late records.
     blocks: BTreeMap<(usize, bool), (Block, u64)>,
@@ -37,6 +39,7 @@ pub(super) struct Servers {
 }
 
 pub(super) struct Reply {
+    /// Empty if the connection is reset instead.
     pub bytes: Vec<u8>,
     pub held_ms: u64,
     /// A summary for the trace.
@@ -58,6 +61,7 @@ impl Servers {
         Self {
             records: Vec::new(),
             copies: BTreeMap::new(),
+            store: setup.store.map(Store::new),
             output: setup.output,
             blocks: BTreeMap::new(),
             faults: BTreeMap::new(),
@@ -106,12 +110,18 @@ impl Servers {
     pub(super) fn respond(&mut self, now: u64, server: usize, request: &[u8]) -> Reply {
         let has_error = match self.fault(now, server) {
             Some(ServerFault::Errors(percent)) => self.rng.u8(..100) < percent,
-            Some(ServerFault::Down | ServerFault::Mute) | None => false,
+            Some(ServerFault::Gateway { failure, percent }) if self.rng.u8(..100) < percent => {
+                return failed(failure);
+            }
+            Some(ServerFault::Down | ServerFault::Mute | ServerFault::Gateway { .. }) | None => {
+                false
+            }
         };
         match self.output {
             Output::Receivers => self.receive(now, server, &request[4..], has_error),
             _ if has_error => http_reply(self.rng.u16(502..=503), ""),
             Output::Elasticsearch | Output::Daily => self.index(now, request),
+            Output::Http | Output::Otlp if self.store.is_some() => self.ingest(now, request),
             Output::Http | Output::Otlp => {
                 let ids = ids_in(request);
                 let status = self.refusal(now, &ids).unwrap_or(200);
@@ -121,6 +131,27 @@ impl Servers {
                 http_reply(status, "")
             }
         }
+    }
+
+    /// Answers as a hosted store.
+    fn ingest(&mut self, now: u64, request: &[u8]) -> Reply {
+        let store = self.store.as_mut().unwrap();
+        let body = &request[request.windows(4).position(|it| it == b"\r\n\r\n").unwrap() + 4..];
+        let ids = ids_in(body);
+        if let Some(failure) = store.refusal(now, body.len(), &ids) {
+            return failed(failure);
+        }
+        if ids.iter().any(|id| self.records[*id].is_invalid) {
+            return failed(store.rules.invalid);
+        }
+        let count = ids.len();
+        let admitted = store.admit(match self.output {
+            Output::Otlp => store::otlp_streams(body),
+            _ => vec![(String::new(), ids)],
+        });
+        let status = if admitted.len() == count { 200 } else { 400 };
+        self.store(admitted);
+        http_reply(status, "")
     }
 
     /// Returns the status with which a request for these records fails, if it does.
@@ -209,6 +240,13 @@ fn index_name(output: Output, topic: usize, is_late: bool) -> String {
     let age_ms = if is_late { LATE_DAYS * DAY_MS } else { 0 };
     let time = UtcNanos((WALL_START_MS as u64 - age_ms) * 1_000_000).to_string();
     format!("{}-{}", topic_name(topic), time[..10].replace('-', "."))
+}
+
+fn failed(failure: Failure) -> Reply {
+    match failure {
+        Failure::Status(status) => http_reply(status, ""),
+        Failure::Reset => Reply { bytes: Vec::new(), held_ms: 0, remark: "reset".to_owned() },
+    }
 }
 
 fn http_reply(status: u16, body: &str) -> Reply {
