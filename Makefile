@@ -26,8 +26,8 @@ demo: ## log to three receivers, kill one, verify delivery (FILES="..." to use y
 	@cargo run --profile demo -p logdrive-demo -- $(FILES)
 
 demo-control: ## find a noisy statement, limit it and change levels in a running service
-	@cargo build --profile demo -p logdrive -p logdrive-demo --features logdrive/cli --bin logdrive --bin shop
-	@examples/demo/control.sh "$${CARGO_TARGET_DIR:-target}/demo"
+	@cargo build -p logdrive -p logdrive-demo --features logdrive/cli --bin logdrive --bin shop
+	@examples/demo/control.sh "$${CARGO_TARGET_DIR:-target}/debug"
 
 PREFIX ?= /usr/local
 install: ## build the command and install it, stripped, in PREFIX/bin (PREFIX=/usr/local)
