@@ -10,6 +10,7 @@ mod elasticsearch;
 mod kafka;
 mod producers;
 mod proxy;
+mod several_hosts;
 mod sidecar;
 mod syslog;
 mod tls_producer;
