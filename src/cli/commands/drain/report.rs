@@ -74,10 +74,13 @@ pub(super) fn remaining(slots: &[FoundSlot], attempts: &Attempts) -> Remaining {
                 "skipped: {place}: cannot determine whether its process is running: {error}"
             )),
             Owner::Dead => {
-                let Some(records) = undrained_records(slot) else { continue };
+                let attempt = attempts.get(&slot.instance);
+                // A slot without records may still have loss reports to deliver.
+                let untried = matches!(attempt, Some(Attempt::Failed(_))).then_some(0);
+                let Some(records) = undrained_records(slot).or(untried) else { continue };
                 remaining.slots += 1;
                 remaining.records += records;
-                let why = why_undrained(slot, attempts.get(&slot.instance));
+                let why = why_undrained(slot, attempt);
                 remark(&format!("not drained: {place}: {records} records{why}"));
             }
         }
