@@ -93,13 +93,13 @@ use std::time::Duration;
 
 use crate::config::Settings;
 use crate::coordination::flush_tracker::{FlushTracker, OutputState};
-use crate::coordination::losses::Observation;
+use crate::coordination::losses::{Observation, Reported};
 use crate::coordination::mailbox::{Mailbox, SlotLocation, SpoolHandle};
 use crate::coordination::notifier::Notifier;
 use crate::coordination::space::{self, Compaction, Decision, Eviction, Loads, Occasion};
 use crate::coordination::topic_metadata::TopicMetadata;
 use crate::primitives::ids::{LaneId, Moment};
-use crate::primitives::loss::Loss;
+use crate::primitives::loss::{Cause, Loss};
 use crate::primitives::vec_map::VecMap;
 use crate::ring::Arena;
 use crate::slots::SlotDirs;
@@ -128,7 +128,7 @@ use router::Router;
 use runtime::Runtime;
 pub(crate) use runtime::SystemRuntime;
 use selection::{OWN, Selection};
-use withdrawal::Withdrawals;
+use withdrawal::{Withdrawal, Withdrawals};
 
 /// The pause after a poller error, and between attempts to repair a failing disk.
 const FAILURE_PAUSE: Duration = Duration::from_millis(250);
@@ -509,18 +509,36 @@ impl Sender {
             causes = VecMap::new();
         }
         let is_flushing = self.flush_tracker.awaits_outcomes();
-        for (selection, cause) in self.withdrawals.search(&mut self.cx, &causes, is_flushing) {
+        let due = self.withdrawals.search(&mut self.cx, &causes, is_flushing);
+        for Withdrawal { selection, reports, cause } in due {
             self.router.requeue_unsent(&mut self.cx);
             let topic = &selection.queue.topic;
-            self.mailbox.losses().on_withdrawal(topic);
             self.mailbox.add_warning(format!(
                 "topic {topic} does not take a loss report ({cause}); the report is kept beside the \
-                 spool until a topic works, and its first copy counts as rejected"
+                 spool and sent again later"
             ));
-            let reasons = vec![cause; selection.record_count() as usize];
-            let rejection = Rejection { partition: 0, reasons, is_proven: true };
-            self.reject(&selection, Resolution::Dropped(DropReason::Rejected), &rejection);
+            self.withdraw(&selection, &reports);
         }
+    }
+
+    /// Returns the `reports` in `selection` to the journal. Their record numbers are reported as
+    /// rejected, which explains the gap to readers. The application has lost nothing, so there is
+    /// no dead letter and no event.
+    fn withdraw(&mut self, selection: &Selection, reports: &[Reported]) {
+        self.journal_losses();
+        let topic = &selection.queue.topic;
+        let own_record = (selection.spool == OWN).then_some(selection.position().1);
+        let mut losses = self.mailbox.losses();
+        losses.on_withdrawal(topic);
+        losses.take_back(topic, own_record, reports);
+        drop(losses);
+        let backlog = &mut self.cx.backlog;
+        let adopted_dropped = backlog.adopted_dropped;
+        backlog.resolve(selection, Resolution::Dropped(DropReason::Rejected), true);
+        backlog.adopted_dropped = adopted_dropped;
+        let others = backlog.journal_losses().into_iter();
+        self.new_losses
+            .extend(others.filter(|it| it.cause != Cause::Dropped(DropReason::Rejected)));
     }
 
     fn journal_losses(&mut self) {
@@ -659,6 +677,7 @@ impl Sender {
                 stats.unconfirmed = totals.unconfirmed;
                 stats.damaged = totals.damaged;
                 let losses = self.mailbox.losses();
+                losses.recount_withdrawn_reports(&mut stats);
                 counts.covered = losses.exclude_refusal_reports(&mut stats, totals.records);
                 counts.lost_refusal_reports = losses.lost_refusal_reports();
             } else {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::batch::DecompressedBatch;
 use crate::coordination::losses::Reported;
 use crate::primitives::ids::{InstanceId, Moment};
-use crate::primitives::vec_map::VecMap;
+use crate::primitives::vec_map::{VecMap, VecSet};
 use crate::sender::batch::Encoding;
 use crate::sender::context::SenderContext;
 use crate::sender::payload::Payload;
@@ -18,13 +18,33 @@ use crate::spool::QueueKey;
 
 /// How long a report may wait for a blocked topic, which may be about to get created or a leader.
 const PATIENCE: Duration = Duration::from_secs(2);
+/// How long a report may hold up later records while no flush waits. A store can refuse reports
+/// alone, as Loki does at its limit of streams, but a rate limit is more likely.
+const FOLLOWERS_PATIENCE: Duration = Duration::from_secs(10);
 /// The interval between searches.
 pub(super) const INTERVAL: Duration = Duration::from_millis(250);
+
+/// A frame of reports to withdraw.
+pub(super) struct Withdrawal {
+    pub(super) selection: Selection,
+    pub(super) reports: Vec<Reported>,
+    /// Why its topic is blocked.
+    pub(super) cause: String,
+}
+
+/// The frames of reports at the start of a queue.
+struct Head {
+    frames: Vec<(Selection, Vec<Reported>)>,
+    /// Whether other records wait behind them.
+    has_followers: bool,
+}
 
 #[derive(Default)]
 pub(super) struct Withdrawals {
     /// When each frame of reports was first found in a blocked topic.
     found_at: VecMap<Position, Moment>,
+    /// The first frame of other records in each blocked queue.
+    other_heads: VecSet<Position>,
     next_at: Moment,
 }
 
@@ -33,57 +53,74 @@ impl Withdrawals {
         now >= self.next_at
     }
 
-    /// Returns the frames of reports to withdraw now, each with the cause of its topic's block.
-    /// `causes` has that cause by topic, except in an outage. `is_flushing` says whether a flush
-    /// waits.
+    /// Returns the frames of reports to withdraw now. `causes` says why each blocked topic is
+    /// blocked, except in an outage. `is_flushing` says whether a flush waits.
     pub(super) fn search(
         &mut self,
         cx: &mut SenderContext,
         causes: &VecMap<Arc<str>, String>,
         is_flushing: bool,
-    ) -> Vec<(Selection, String)> {
+    ) -> Vec<Withdrawal> {
         let mut due = Vec::new();
         self.next_at = cx.now.after(INTERVAL);
         let earlier = std::mem::take(&mut self.found_at);
+        let earlier_heads = std::mem::take(&mut self.other_heads);
         for queue in cx.backlog.keys() {
             let Some(cause) = causes.get(&queue.topic) else { continue };
             let is_replaceable = cx.backlog.mailbox().losses().has_better_topic(&queue.topic);
             for spool in cx.backlog.open_spools() {
-                // A withdrawn report counts as lost, so it stays unless that gains something.
-                let is_in_the_way = is_flushing || is_replaceable || spool != OWN;
-                for frame in only_reports(cx, spool, &queue).unwrap_or_default() {
-                    let since = earlier.get(&frame.position()).copied().unwrap_or(cx.now);
-                    self.found_at.insert(frame.position(), since);
-                    if is_in_the_way && cx.now.since(since) >= PATIENCE {
-                        due.push((frame, cause.clone()));
+                let Some(head) = self.head(cx, spool, &queue, &earlier_heads) else { continue };
+                // Readers count a withdrawn report as lost, so it stays unless that helps.
+                let patience = match head.has_followers {
+                    // Kafka refuses whole topics, and its later batches may have sequence numbers.
+                    true if !cx.settings.target.scheme.makes_documents => None,
+                    _ if is_flushing => Some(PATIENCE),
+                    true => Some(FOLLOWERS_PATIENCE),
+                    false => (is_replaceable || spool != OWN).then_some(PATIENCE),
+                };
+                for (selection, reports) in head.frames {
+                    let since = earlier.get(&selection.position()).copied().unwrap_or(cx.now);
+                    self.found_at.insert(selection.position(), since);
+                    if patience.is_some_and(|patience| cx.now.since(since) >= patience) {
+                        due.push(Withdrawal { selection, reports, cause: cause.clone() });
                     }
                 }
             }
         }
         due
     }
-}
 
-/// Returns the pending records of each frame of `queue` in `spool`, if they are all loss reports.
-fn only_reports(
-    cx: &mut SenderContext,
-    spool: SpoolId,
-    queue: &QueueKey,
-) -> Option<Vec<Selection>> {
-    let source = cx.backlog.source(spool)?;
-    let instance = source.slot.instance();
-    source.reader.queue(queue).filter(|it| it.error_bytes == it.bytes)?;
-    let mut frames = Vec::new();
-    let mut next = 0;
-    while let Some(entry) = cx.backlog.reader(spool)?.find(queue, next).ok()? {
-        next = entry.records().end;
-        let ranges = cx.backlog.reader(spool)?.unresolved(&entry);
-        let frame = Selection { spool, queue: queue.clone(), ranges };
-        let payload = cx.payloads.build(&mut cx.backlog, &frame, Encoding::default(), &[]).ok()?;
-        reports_in(&payload, instance)?;
-        frames.push(frame);
+    /// Returns the frames of reports with which `queue` in `spool` begins. The frames at
+    /// `known_others` are not read again.
+    fn head(
+        &mut self,
+        cx: &mut SenderContext,
+        spool: SpoolId,
+        queue: &QueueKey,
+        known_others: &VecSet<Position>,
+    ) -> Option<Head> {
+        let source = cx.backlog.source(spool)?;
+        let instance = source.slot.instance();
+        source.reader.queue(queue).filter(|it| it.error_bytes > 0)?;
+        let mut frames = Vec::new();
+        let mut next = 0;
+        while let Some(entry) = cx.backlog.reader(spool)?.find(queue, next).ok()? {
+            next = entry.records().end;
+            let ranges = cx.backlog.reader(spool)?.unresolved(&entry);
+            let frame = Selection { spool, queue: queue.clone(), ranges };
+            let mut reports = None;
+            if entry.has_errors && !known_others.contains(&frame.position()) {
+                let payload = cx.payloads.build(&mut cx.backlog, &frame, Encoding::default(), &[]);
+                reports = reports_in(&payload.ok()?, instance);
+            }
+            let Some(reports) = reports else {
+                self.other_heads.insert(frame.position());
+                return Some(Head { frames, has_followers: true });
+            };
+            frames.push((frame, reports));
+        }
+        Some(Head { frames, has_followers: false })
     }
-    Some(frames)
 }
 
 /// Returns what the records of `payload` report, or `None` if one of them is no loss report.

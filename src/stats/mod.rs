@@ -151,7 +151,8 @@ const OBSTACLES_MAX: usize = 4;
 pub struct SenderStats {
     /// Records acknowledged.
     pub delivered: u64,
-    /// Records sent with an unknown outcome, for example with `acks=none`.
+    /// Records sent with an unknown outcome, for example with `acks=none`, and loss reports that
+    /// were withdrawn from a blocked topic.
     pub unconfirmed: u64,
     /// Accepted records that were dropped, by reason. Zero counts are omitted.
     pub dropped: Vec<(&'static str, u64)>,

@@ -177,3 +177,65 @@ fn verify_finds_a_report_in_another_topic() {
     assert!(verified.status.success() && text.contains("refused (record_too_large): 1"), "{text}");
     assert_eq!(crate::support::cat(&[dir.to_str().unwrap()]), ["works"]);
 }
+
+/// Returns a store that rejects the record `invalid`, and answers reports with `status`.
+fn refusing_reports(status: u16) -> Endpoint {
+    Endpoint::start(move |request| match request {
+        _ if request.contains(" were lost ") => (status, String::new()),
+        _ if request.contains("invalid") => (400, String::new()),
+        _ => (200, String::new()),
+    })
+}
+
+#[test]
+fn a_store_that_refuses_only_reports_fails_one_flush_for_one_loss() {
+    let run = |status: u16| {
+        let (env, server) = (TestEnv::new(), refusing_reports(status));
+        let url = env.url_with_scheme("otlp", &[server.address], "codec=none");
+        let client = Client::open(&url).unwrap();
+        client.info("first");
+        client.flush(TIMEOUT).unwrap();
+        client.info("invalid");
+        assert_eq!(client.flush_checked(TIMEOUT).unwrap().dropped, 1, "{status}");
+        for _ in 0..5 {
+            client.info("later");
+            assert!(client.flush_checked(TIMEOUT).unwrap().is_complete(), "{status}");
+        }
+        let stats = client.close(TIMEOUT).unwrap();
+        assert_eq!(stats.sender.dropped, [("rejected", 1)], "{status}");
+        assert_eq!((stats.loss_reports, stats.sender.unconfirmed), (2, 2), "{status}");
+        assert_eq!((stats.accepted, stats.sender.delivered), (9, 6), "{status}");
+    };
+    std::thread::scope(|scope| {
+        for status in [429, 503] {
+            scope.spawn(move || run(status));
+        }
+    });
+}
+
+#[test]
+fn a_refused_report_does_not_hold_up_the_records_behind_it() {
+    let (env, server) = (TestEnv::new(), refusing_reports(429));
+    let url = env.url_with_scheme("otlp", &[server.address], "codec=none");
+    let client = Client::open(&url).unwrap();
+    client.info("first");
+    client.flush(TIMEOUT).unwrap();
+    client.info("invalid");
+    wait::until("it is tried", || server.requests().iter().any(|it| it.contains(" were lost ")));
+    client.info("behind");
+    assert_eq!(client.flush_checked(TIMEOUT).unwrap().dropped, 1);
+    assert_eq!(client.close(TIMEOUT).unwrap().sender.delivered, 2);
+}
+
+#[test]
+fn a_report_that_is_blamed_for_a_403_is_given_up_at_once() {
+    let (env, server) = (TestEnv::new(), refusing_reports(403));
+    let url = env.url_with_scheme("otlp", &[server.address], "codec=none");
+    let client = Client::open(&url).unwrap();
+    for text in ["first", "invalid", "a", "b", "c", "d", "e"] {
+        client.info(text);
+        client.flush(TIMEOUT).unwrap();
+    }
+    let stats = client.close(TIMEOUT).unwrap();
+    assert!(stats.sender.delivered == 6 && stats.dropped_total() <= 2, "{stats:?}");
+}

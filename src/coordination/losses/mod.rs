@@ -16,7 +16,8 @@
 //!
 //! Applications compare `accepted` and `delivered` with their own successful calls, so a refusal
 //! report changes neither. One that is lost counts as an accepted and dropped loss report, since
-//! the spool and `verify` count it as lost.
+//! the spool and `verify` count it as lost. A withdrawn report is not lost, because the journal has
+//! its content, so it counts as unconfirmed.
 
 mod causes;
 pub(crate) mod file;
@@ -90,6 +91,8 @@ pub(crate) struct Losses {
     delivered_refusals: u64,
     unconfirmed_refusals: u64,
     lost_refusals: u64,
+    /// The withdrawn reports of both kinds, which the spool counts as rejected.
+    withdrawn: u64,
 }
 
 /// Methods that collect losses and keep them safe.
@@ -109,6 +112,7 @@ impl Losses {
             delivered_refusals: 0,
             unconfirmed_refusals: 0,
             lost_refusals: 0,
+            withdrawn: 0,
         }
     }
 
@@ -307,7 +311,16 @@ impl Losses {
         {
             let refusals = u64::from(is_refusal);
             match outcome {
-                Some(Resolution::Delivered) => self.delivered_refusals += refusals,
+                Some(Resolution::Delivered) => {
+                    self.delivered_refusals += refusals;
+                    self.topics.on_report_delivered(&topic);
+                }
+                Some(Resolution::Dropped(DropReason::Rejected))
+                    if self.topics.has_withdrawal(&topic) =>
+                {
+                    self.withdrawn += 1;
+                    self.unconfirmed_refusals += refusals;
+                }
                 Some(Resolution::Unconfirmed) => self.unconfirmed_refusals += refusals,
                 // `take_back` has decided whether it is repeated.
                 Some(Resolution::Dropped(DropReason::Rejected | DropReason::TooLarge)) => {
@@ -344,6 +357,16 @@ impl Losses {
     /// Returns the number of refusal reports that were dropped or damaged.
     pub(crate) fn lost_refusal_reports(&self) -> u64 {
         self.lost_refusals
+    }
+
+    /// Moves the withdrawn reports in `stats` from the rejected records to the unconfirmed ones.
+    pub(crate) fn recount_withdrawn_reports(&self, stats: &mut SenderStats) {
+        let rejected = stats.dropped.iter_mut().find(|it| it.0 == DropReason::Rejected.name());
+        let Some((_, count)) = rejected else { return };
+        let withdrawn = self.withdrawn.min(*count);
+        *count -= withdrawn;
+        stats.unconfirmed += withdrawn;
+        stats.dropped.retain(|(_, count)| *count > 0);
     }
 
     /// Subtracts the refusal reports from the record counts in `stats`, which covers the client's

@@ -199,3 +199,26 @@ fn a_withdrawn_report_stays_in_the_journal_until_a_topic_works() {
     client.deliver("orders");
     assert_eq!(client.write_to(), ["orders"]);
 }
+
+#[test]
+fn a_topic_that_takes_everything_but_reports_gets_them_ever_more_rarely() {
+    let mut client = Client::new();
+    client.losses.journal.set_refused(OWN, Refusal::RingFull, 5);
+    let mut attempts = Vec::new();
+    for second in 0..1_000 {
+        client.observe(second, &[]);
+        client.deliver("app");
+        if client.losses.can_report() {
+            attempts.push(second);
+            client.write();
+            client.losses.on_withdrawal(&"app".into());
+            client.reject("app");
+        }
+        assert!(client.losses.has_no_taker(), "no flush waits");
+    }
+    assert_eq!(attempts, [0, 1, 61, 181, 421, 901]);
+    let mut stats = SenderStats { dropped: vec![("rejected", 7)], ..SenderStats::default() };
+    client.losses.recount_withdrawn_reports(&mut stats);
+    assert_eq!(client.losses.exclude_refusal_reports(&mut stats, 7), 1);
+    assert_eq!((stats.dropped, stats.unconfirmed), (vec![("rejected", 1)], 0));
+}

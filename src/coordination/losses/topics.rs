@@ -11,6 +11,10 @@ use crate::primitives::vec_map::VecMap;
 
 /// A topic is *stuck* once its backlog has not moved for this long, outside an outage.
 const STUCK_AFTER: Duration = Duration::from_secs(2);
+/// How long a topic gets no report after the second withdrawal in a row. Each further one doubles
+/// it. After the first, the whole topic may have been blocked, so one record is proof enough.
+const PAUSE_MIN: Duration = Duration::from_secs(60);
+const PAUSE_MAX: Duration = Duration::from_secs(3_600);
 /// The maximum number of topics that are tracked. Only those of adopted spools can reach it.
 const TOPICS_MAX: usize = 1024;
 
@@ -48,6 +52,10 @@ struct Topic {
     is_blocked: bool,
     /// Whether a report was withdrawn from it since it last took a record.
     has_withdrawal: bool,
+    /// The pause that the next withdrawal causes.
+    next_pause: Duration,
+    /// It gets no report before this moment, even if it takes other records.
+    paused_until: Moment,
     rejects_reports: bool,
 }
 
@@ -97,7 +105,21 @@ impl Topics {
     }
 
     pub(super) fn on_report_withdrawn(&mut self, name: &Arc<str>) {
-        self.update(name, |topic| topic.has_withdrawal = true);
+        let now = self.now;
+        self.update(name, |topic| {
+            if !topic.withholds_reports(now) {
+                topic.paused_until = now.after(topic.next_pause);
+                topic.next_pause = (topic.next_pause * 2).clamp(PAUSE_MIN, PAUSE_MAX);
+            }
+            topic.has_withdrawal = true;
+        });
+    }
+
+    pub(super) fn on_report_delivered(&mut self, name: &Arc<str>) {
+        self.update(name, |topic| {
+            topic.next_pause = Duration::ZERO;
+            topic.paused_until = Moment(0);
+        });
     }
 
     pub(super) fn on_report_rejected(&mut self, name: &Arc<str>) {
@@ -159,8 +181,9 @@ impl Topics {
 
     /// Returns whether the last resort, the URL's topic, is refused, and no other is about to work.
     pub(super) fn are_exhausted(&self) -> bool {
-        let is_refused =
-            |topic: &Topic| topic.has_withdrawal || topic.is_blocked && topic.is_stuck(self.now);
+        let is_refused = |topic: &Topic| {
+            topic.withholds_reports(self.now) || topic.is_blocked && topic.is_stuck(self.now)
+        };
         self.holds(&self.default, is_refused) && !self.has_undecided()
     }
 
@@ -190,7 +213,9 @@ impl Topics {
 
     fn standing(&self, name: &str) -> Standing {
         match self.known.get(name) {
-            Some(topic) if topic.has_withdrawal || topic.is_stuck(self.now) => Standing::Unusable,
+            Some(topic) if topic.withholds_reports(self.now) || topic.is_stuck(self.now) => {
+                Standing::Unusable
+            }
             Some(topic) if topic.is_confirmed => Standing::Working,
             Some(topic) if topic.waiting_since.is_some() => Standing::Undecided,
             Some(topic) if self.may_test && topic.has_worked => Standing::Working,
@@ -201,6 +226,10 @@ impl Topics {
 }
 
 impl Topic {
+    fn withholds_reports(&self, now: Moment) -> bool {
+        self.has_withdrawal || now < self.paused_until
+    }
+
     fn is_stuck(&self, now: Moment) -> bool {
         self.waiting_since.is_some_and(|since| now.since(since) >= STUCK_AFTER)
     }
