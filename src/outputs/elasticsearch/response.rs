@@ -97,7 +97,8 @@ pub(super) fn classify(reply: &Reply<'_>) -> Vec<Answer> {
         return reply.foreign("a response of the Elasticsearch bulk API");
     };
     let mut items = items.iter().filter_map(|item| item.values().next());
-    if !errors && !items.clone().any(Item::is_diverted) {
+    // A compatible server may omit the items, or leave `errors` false although one has failed.
+    if !errors && items.clone().all(|item| item.classify().is_none()) {
         return reply.by_status();
     }
     if items.clone().count() != reply.records.iter().sum::<u32>() as usize {
@@ -132,6 +133,19 @@ mod tests {
         };
         assert!(matches!(errors[..], [ItemError { index: 1, .. }]));
         assert!(matches!(answers(&[2, 3])[..], [Answer::Retriable(_), Answer::Retriable(_)]));
+    }
+
+    #[test]
+    fn the_items_count_even_if_the_response_denies_errors() {
+        let answers = |body: Value| {
+            let body = body.to_string().into_bytes();
+            let response = &Response { status: 200, body, ..Response::default() };
+            classify(&Reply { response, records: &[2], redact: &str::to_owned })
+        };
+        let items = [201, 400].map(|status| json!({"create": {"status": status}}));
+        let found = answers(json!({"errors": false, "items": items}));
+        assert!(matches!(found[..], [Answer::Itemized(_)]), "{found:?}");
+        assert!(matches!(answers(json!({"errors": false}))[..], [Answer::Delivered(_)]));
     }
 
     #[test]

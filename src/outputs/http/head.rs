@@ -53,13 +53,17 @@ impl Head {
         sort::by_key(&mut secrets, |secret| Reverse(secret.expose().len()));
 
         let host = host(info.host, info.port, options.is_tls);
-        let pieces: Vec<&[u8]> = [("Host", host.as_bytes()), ("User-Agent", b"logdrive")]
-            .into_iter()
-            .chain(authorization.as_ref().map(|value| ("Authorization", value.as_slice())))
-            .filter(|(name, _)| !is_custom(name))
-            .chain(custom.iter().map(|header| (header.name.as_str(), header.value.expose())))
-            .flat_map(|(name, value)| [name.as_bytes(), b": ", value, b"\r\n"])
-            .collect();
+        let pieces: Vec<&[u8]> = [
+            ("Host", host.as_bytes()),
+            ("User-Agent", b"logdrive"),
+            ("Accept-Encoding", b"identity"),
+        ]
+        .into_iter()
+        .chain(authorization.as_ref().map(|value| ("Authorization", value.as_slice())))
+        .filter(|(name, _)| !is_custom(name))
+        .chain(custom.iter().map(|header| (header.name.as_str(), header.value.expose())))
+        .flat_map(|(name, value)| [name.as_bytes(), b": ", value, b"\r\n"])
+        .collect();
         let has_content_type = is_custom("Content-Type");
         Ok(Self { options: options.clone(), lines: joined(&pieces), has_content_type, secrets })
     }

@@ -29,7 +29,7 @@ use crate::record::json::Style;
 /// thread, which avoids the latency of a handover. A larger request is encoded by a `Job`.
 const INLINE_BYTES_MAX: usize = 16 << 10;
 
-/// The size limit of a response.
+/// The size limit of a response, and of its decompressed body.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 /// The time that a new connection must stay open before the server may close it as idle. If the
 /// server closes it earlier, without ever having responded, that counts as a connection failure.

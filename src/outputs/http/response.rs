@@ -4,6 +4,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use httparse::{EMPTY_HEADER, Status};
 
+use crate::batch::{Codec, decompress};
+use crate::outputs::http::RESPONSE_BYTES_MAX;
 use crate::outputs::session::{Broken, RetryAfter};
 
 /// The limit on header lines in a response.
@@ -18,6 +20,8 @@ pub(crate) struct Response {
     pub(crate) location: Option<String>,
     pub(crate) retry_after: Option<RetryAfter>,
     pub(crate) body: Vec<u8>,
+    /// Whether the body has a content coding that could not be decoded. It is then left empty.
+    pub(crate) is_unreadable: bool,
     /// Whether the connection ends after this response.
     pub(crate) is_last: bool,
 }
@@ -56,13 +60,15 @@ impl Response {
             _until_close => is_closed.then(|| (bytes[start..].to_vec(), bytes.len())),
         };
         let Some((body, end)) = found else { return Ok(None) };
+        let body = decode(body, &list("content-encoding"));
         let response = Self {
             status,
             content_type: values("content-type").next().unwrap_or_default().to_ascii_lowercase(),
             location: values("location").next(),
             retry_after: values("retry-after")
                 .find_map(|it| retry_after(&it, values("date").next())),
-            body,
+            is_unreadable: body.is_none(),
+            body: body.unwrap_or_default(),
             is_last: is_closed
                 || has_option("close")
                 || head.version == Some(0) && !has_option("keep-alive"),
@@ -73,6 +79,23 @@ impl Response {
     pub(crate) fn is_success(&self) -> bool {
         (200..300).contains(&self.status)
     }
+}
+
+/// Removes the content `codings` from a body. Requests ask for none, but not every server obeys.
+fn decode(mut body: Vec<u8>, codings: &[String]) -> Option<Vec<u8>> {
+    for coding in codings.iter().rev() {
+        let codec = match coding.as_str() {
+            _ if body.is_empty() => break,
+            "gzip" | "x-gzip" => Codec::Gzip,
+            "zstd" => Codec::Zstd,
+            "br" | "compress" | "deflate" | "lz4" | "snappy" => return None,
+            // Some servers put `identity`, `none` or a character set here.
+            _ => continue,
+        };
+        let encoded = std::mem::take(&mut body);
+        decompress(codec, &encoded, RESPONSE_BYTES_MAX, &mut body).ok()?;
+    }
+    Some(body)
 }
 
 /// Returns an explanatory error if `bytes` start with a TLS alert or handshake, or with an HTTP/2
@@ -165,5 +188,25 @@ mod tests {
         assert_eq!(retry_after(&date(40), Some(date(10))), Some(RetryAfter::Delay(seconds)));
         assert_eq!(retry_after(&date(30), None), Some(RetryAfter::UnixTime(seconds)));
         assert_eq!(retry_after("-1", None), None);
+    }
+
+    #[test]
+    fn a_compressed_body_is_decoded_or_marked_as_unreadable() {
+        let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        std::io::Write::write_all(&mut gzip, b"ok").unwrap();
+        let gzip = gzip.finish().unwrap();
+        for (coding, body, expected) in [
+            ("GZip", &gzip[..], Some("ok")),
+            ("identity", b"ok", Some("ok")),
+            ("gzip", b"", Some("")),
+            ("gzip", &gzip[..12], None),
+            ("br", b"ok", None),
+        ] {
+            let head = format!("HTTP/1.1 200 OK\r\nContent-Encoding: {coding}\r\n\r\n");
+            let bytes = [head.as_bytes(), body].concat();
+            let (response, _) = Response::parse(&bytes, true).unwrap().unwrap();
+            assert_eq!(response.is_unreadable, expected.is_none(), "{coding}");
+            assert_eq!(response.body, expected.unwrap_or_default().as_bytes(), "{coding}");
+        }
     }
 }

@@ -27,6 +27,9 @@ pub(crate) fn classify(reply: &Reply<'_>) -> Vec<Answer> {
         let message = bytes_field(body, 2).unwrap_or(body);
         return reply.error(&String::from_utf8_lossy(message), Fault::Unretriable);
     }
+    if reply.response.is_unreadable {
+        return reply.foreign("an OTLP response in a supported Content-Encoding");
+    }
     let partial = partial_success(body).filter(|(count, text)| *count > 0 || !text.is_empty());
     let Some((mut left, text)) = partial else { return reply.by_status() };
     let total: u32 = reply.records.iter().sum();
@@ -52,10 +55,12 @@ pub(crate) fn classify(reply: &Reply<'_>) -> Vec<Answer> {
 /// of rejected records and the server's message, or `None` if the field is absent.
 fn partial_success(body: &[u8]) -> Option<(u64, String)> {
     if let Ok(json) = serde_json::from_slice::<Value>(body) {
-        let partial = json.get("partialSuccess")?;
-        let (count, message) = (&partial["rejectedLogRecords"], partial["errorMessage"].as_str());
-        let count = count.as_u64().or_else(|| count.as_str()?.parse().ok());
-        return Some((count.unwrap_or(0), message.unwrap_or_default().to_owned()));
+        let partial = member(&json, ["partialSuccess", "partial_success"])?;
+        let count = member(partial, ["rejectedLogRecords", "rejected_log_records"]);
+        // Protobuf's JSON allows any notation of a number, also in a string.
+        let count = count.and_then(|it| it.as_f64().or_else(|| it.as_str()?.parse().ok()));
+        let message = member(partial, ["errorMessage", "error_message"]).and_then(Value::as_str);
+        return Some((count.unwrap_or(0.0) as u64, message.unwrap_or_default().to_owned()));
     }
     let partial = bytes_field(body, 1)?;
     let count = field(partial, 1, WireType::Varint).and_then(|mut it| decode_varint(&mut it).ok());
@@ -63,6 +68,11 @@ fn partial_success(body: &[u8]) -> Option<(u64, String)> {
     let is_present = count.is_some() || message.is_some();
     let message = String::from_utf8_lossy(message.unwrap_or_default()).into_owned();
     is_present.then(|| (count.filter(|it| it.cast_signed() > 0).unwrap_or(0), message))
+}
+
+/// Finds a member by its JSON name or its protobuf name. Serializers use either.
+fn member<'a>(object: &'a Value, names: [&str; 2]) -> Option<&'a Value> {
+    names.into_iter().find_map(|name| object.get(name))
 }
 
 /// Finds the first protobuf field with this number and wire type. Returns the bytes from the start
@@ -101,7 +111,9 @@ mod tests {
     fn a_partial_success_counts_only_the_rejected_records() {
         use Answer::{Delivered, Partial};
         let json = br#"{"partialSuccess":{"rejectedLogRecords":"3","errorMessage":"too old"}}"#;
-        for body in [&b"\x0a\x0b\x12\x07too old\x08\x03"[..], json] {
+        let snake =
+            br#"{"partial_success":{"rejected_log_records":3.0,"error_message":"too old"}}"#;
+        for body in [&b"\x0a\x0b\x12\x07too old\x08\x03"[..], json, snake] {
             let found = answers(200, body);
             assert!(matches!(
                 found[..],
@@ -119,5 +131,12 @@ mod tests {
         }
         assert!(matches!(answers(200, b"OK")[0], Answer::Delivered(_)));
         assert_eq!(answers(400, b"\x08\x03\x12\x03b\nd")[0].reason(), Some("HTTP 400: b d"));
+    }
+
+    #[test]
+    fn an_unreadable_body_does_not_deliver() {
+        let response = &Response { status: 200, is_unreadable: true, ..Response::default() };
+        let answers = classify(&Reply { response, records: &[2], redact: &str::to_owned });
+        assert!(matches!(answers[..], [Answer::Retriable(_)]));
     }
 }
