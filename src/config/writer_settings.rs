@@ -10,8 +10,11 @@ use crate::config::percent::decode;
 use crate::config::settings::Settings;
 use crate::config::table::BatchSettings;
 use crate::config::value::{Kind, Value};
+use crate::primitives::names::SERVICE_NAME;
 use crate::record::json::Style;
 
+/// The attributes that name the service instead of the topic.
+const SERVICE_NAMES: [&str; 2] = [SERVICE_NAME, "service"];
 /// Precedes the worker number, which comes last.
 const WORKER_PREFIX: &str = "&worker=";
 
@@ -37,7 +40,17 @@ pub(crate) fn encode(settings: &Settings) -> String {
         push("layout", local.layout.as_deref().unwrap_or_default());
         push("time_zone", local.time_zone.as_deref().unwrap_or_default());
     }
-    if settings.numbers_workers() { with_worker(&line, 0) } else { line }
+    if !settings.numbers_workers() {
+        return line;
+    }
+    let named = batch.common_attributes().filter(|(name, _)| SERVICE_NAMES.contains(name)).last();
+    push("service", named.map_or(&*settings.topic, |(_, service)| service));
+    with_worker(&line, 0)
+}
+
+/// Returns the service in `line`, if its output needs worker numbers.
+pub(crate) fn service(line: &str) -> Option<String> {
+    pairs(line).find(|(name, _)| name == "service").map(|(_, service)| service)
 }
 
 /// Returns the worker number in `line`, if its output needs one.

@@ -1,8 +1,9 @@
-//! Numbers the processes of one name, for outputs that give each of them a stream.
+//! Numbers the processes of one service, for outputs that give each of them a stream.
 //!
 //! A slot keeps the *worker number* of the process that created it. A process holds a number while
 //! it owns a slot that has it, and no other process then takes the number or adopts such a slot. So
-//! all records of a stream are sent by one process, which sends the oldest first.
+//! all records of a stream are sent by one process, which sends the oldest first. A number is also
+//! taken while the service has a slot with it under another name, whose orphans are not adopted.
 
 use std::fs::{self, File, TryLockError};
 use std::path::Path;
@@ -20,6 +21,9 @@ use crate::sys::{file, process};
 const LOCK_PAUSE: Duration = Duration::from_millis(1);
 /// A stopped process must not keep others from starting, so they go on after this many pauses.
 const LOCK_PAUSES_MAX: u32 = 1_000;
+
+/// The maximum number of other names whose slots a starting client reads.
+const OTHER_NAMES_MAX: usize = 256;
 
 /// Keeps other processes from taking a worker number until it is dropped.
 pub(super) struct Turn(Option<File>);
@@ -68,8 +72,36 @@ pub(super) fn choose(slot_dirs: &SlotDirs) -> u32 {
         }
     }
     let inherited = orphans.into_iter().filter(|(_, number)| !held.contains(number)).min();
-    let lowest = (0..).find(|number| !held.contains(number)).unwrap_or(0);
-    inherited.map_or(lowest, |(_, number)| number)
+    if let Some((_, number)) = inherited {
+        return number;
+    }
+    let taken = taken_by_other_names(slot_dirs);
+    (0..).find(|number| !held.contains(number) && !taken.contains(number)).unwrap_or(0)
+}
+
+/// Returns the numbers of the slots that have this client's service and destination, but another
+/// name. Their spools can be anywhere, but then their ring directories have the settings too.
+fn taken_by_other_names(slot_dirs: &SlotDirs) -> VecSet<u32> {
+    let mut taken = VecSet::new();
+    let service = slot_dirs.notes.settings.as_deref().and_then(writer_settings::service);
+    let entries = fs::read_dir(&slot_dirs.ring).into_iter().flatten().flatten();
+    let names = entries.filter_map(|entry| entry.file_name().into_string().ok());
+    for name in names.filter(|name| *name != slot_dirs.name).take(OTHER_NAMES_MAX) {
+        let mut other = slot_dirs.clone();
+        other.name = name;
+        other.spool.clone_from(&slot_dirs.ring);
+        for instance in instances_in(&other.folder(&other.ring)) {
+            let dir = other.ring_dir(instance);
+            let Some(line) = Notes::of_slot(&dir, &dir).settings else { continue };
+            if let Some(number) = writer_settings::worker(&line)
+                && writer_settings::service(&line) == service
+                && other.is_ours(instance)
+            {
+                taken.insert(number);
+            }
+        }
+    }
+    taken
 }
 
 /// Whether another process holds the number of the slot `instance`.
@@ -136,6 +168,25 @@ mod tests {
         slots.remove(1).remove().unwrap();
         let successors = [(); 3].map(|()| ours.create().unwrap());
         assert_eq!(successors.each_ref().map(number), [4, 1, 6]);
+    }
+
+    #[test]
+    fn other_names_take_numbers_only_from_their_own_service_and_destination() {
+        let dir = tempfile::tempdir().unwrap();
+        let create = |url: &str| {
+            let url =
+                format!("{url}&ring.dir=DIR/rings").replace("DIR", dir.path().to_str().unwrap());
+            SlotDirs::of(&Config::from_url(&url).unwrap().settings().unwrap()).create().unwrap()
+        };
+        let slots = [
+            "otlp://a/shop?name=web&spool.dir=DIR/spool",
+            "otlp://a/shop?name=cron",
+            "otlp://a/jobs?name=jobs&attributes=service.name:shop",
+            "otlp://a/blog?name=blog",
+            "otlp://b/shop?name=elsewhere",
+        ];
+        let slots = slots.map(create);
+        assert_eq!(slots.each_ref().map(number), [0, 1, 2, 0, 0]);
     }
 
     #[test]

@@ -2,8 +2,8 @@
 
 use crate::outputs::otlp::placements::{Naming, Placement, PlacementCache, Step};
 use crate::outputs::otlp::protobuf::{self, Number};
-use crate::outputs::otlp::{instance, relay};
-use crate::primitives::names::{HOST_NAME, INSTANCE_ID, PROCESS_ATTRIBUTES};
+use crate::outputs::otlp::relay;
+use crate::primitives::names::{HOST_NAME, INSTANCE_ID, PROCESS_ATTRIBUTES, WORKER_PLACEHOLDER};
 use crate::record::alias;
 use crate::record::value::{Fields, Value};
 
@@ -36,8 +36,9 @@ pub(super) struct Attributes {
     pub(super) origin: [Vec<u8>; PROCESS_ATTRIBUTES.len()],
     /// The `host.name` of a resource, from which the default `service.instance.id` is made.
     pub(super) host: Vec<u8>,
-    /// The number for the placeholder in a resource's own `service.instance.id`.
-    pub(super) worker: u32,
+    /// A resource's own `service.instance.id`, if it has the placeholder for the worker number. It
+    /// is then not in `encoded`.
+    pub(super) instance_pattern: Option<String>,
     /// Whether the attributes include `service.instance.id`.
     pub(super) has_instance: bool,
     pub(super) resource: Group,
@@ -78,6 +79,7 @@ impl Attributes {
         self.source.1 = naming;
         self.encoded.clear();
         self.host.clear();
+        self.instance_pattern = None;
         self.origin.iter_mut().for_each(Vec::clear);
         for group in [&mut self.resource, &mut self.scope] {
             group.inner.clear();
@@ -107,10 +109,11 @@ impl Attributes {
                     }
                 }
                 (Placement::Attribute, Value::String(id))
-                    if field == OF_RESOURCE && name == INSTANCE_ID.as_bytes() =>
+                    if field == OF_RESOURCE
+                        && name == INSTANCE_ID.as_bytes()
+                        && String::from_utf8_lossy(id).contains(WORKER_PLACEHOLDER) =>
                 {
-                    let id = instance::with_worker(id, self.worker);
-                    protobuf::put_pair(&mut self.encoded, field, key, Value::String(id.as_bytes()));
+                    self.instance_pattern = Some(String::from_utf8_lossy(id).into_owned());
                 }
                 (Placement::TraceId, _) if take_id(&mut self.trace_id, value) => {}
                 (Placement::SpanId, _) if take_id(&mut self.span_id, value) => {}

@@ -17,22 +17,30 @@ impl Instance {
     /// Returns what follows the host name in the default value. `topic` is `None` if it is already
     /// the service's name.
     pub(super) fn suffix(self, topic: Option<&str>) -> String {
-        let mut suffix = String::new();
-        if self.source.worker > 0 {
-            suffix = format!("/{}", self.source.worker);
-        }
+        let suffix = match self.source.worker {
+            0 => String::new(),
+            worker => format!("/{worker}"),
+        };
+        self.with_series(suffix, topic)
+    }
+
+    /// Returns the value for a configured `pattern`, which has a placeholder for the worker number.
+    pub(super) fn expand(self, pattern: &str, topic: Option<&str>) -> String {
+        self.with_series(
+            pattern.replace(WORKER_PLACEHOLDER, &self.source.worker.to_string()),
+            topic,
+        )
+    }
+
+    /// Appends what tells apart the series of one process.
+    fn with_series(self, mut id: String, topic: Option<&str>) -> String {
         if let Some(topic) = topic.filter(|_| self.source.is_other_topic) {
-            suffix.push('/');
-            suffix.push_str(topic);
+            id.push('/');
+            id.push_str(topic);
         }
         if self.is_report {
-            suffix.push_str("/@losses");
+            id.push_str("/@losses");
         }
-        suffix
+        id
     }
-}
-
-/// Returns a configured value with the worker number in place of its placeholder.
-pub(super) fn with_worker(configured: &[u8], worker: u32) -> String {
-    String::from_utf8_lossy(configured).replace(WORKER_PLACEHOLDER, &worker.to_string())
 }

@@ -107,7 +107,6 @@ impl<'a> Request<'a> {
     /// Sets the source of all records. Call it before the first.
     pub(super) fn set_source(&mut self, source: Source) {
         self.instance.source = source;
-        self.resource.worker = source.worker;
     }
 
     /// Sets whether the following records are loss reports.
@@ -166,10 +165,15 @@ impl<'a> Request<'a> {
                 out.extend_from_slice(if own.is_empty() { common } else { own });
             }
             out.extend_from_slice(&resource.encoded);
+            let topic = has_service.then_some(self.default_service);
+            if let Some(pattern) = &resource.instance_pattern {
+                let id = self.instance.expand(pattern, topic);
+                protobuf::put_pair(out, 1, INSTANCE_ID.as_bytes(), Value::String(id.as_bytes()));
+            }
             out.extend_from_slice(&record.resource.inner);
             if !record.is_relayed {
                 let is_pod = POD_NAMES.iter().any(|name| fields.get(name).is_some());
-                let suffix = self.instance.suffix(has_service.then_some(self.default_service));
+                let suffix = self.instance.suffix(topic);
                 let is_set = record.has_instance || resource.has_instance;
                 if !(is_set || resource.host.is_empty() || is_pod && suffix.is_empty()) {
                     let id = [&resource.host, suffix.as_bytes()].concat();

@@ -201,7 +201,10 @@ fn workers_topics_and_loss_reports_have_instance_ids_of_their_own() {
     assert_eq!(instance(r#"{"host.name":"web1","service":"a"}"#, 2, true, false), "web1/2/audit");
     assert_eq!(instance(r#"{"host.name":"p","k8s.pod.name":"p"}"#, 1, false, false), "p/1");
     assert_eq!(instance(r#"{"service.instance.id":"a-{worker}"}"#, 3, false, false), "a-3");
-    assert_eq!(instance(r#"{"service.instance.id":"a"}"#, 3, false, false), "a");
+    let numbered = r#"{"service.name":"shop","service.instance.id":"a-{worker}"}"#;
+    assert_eq!(instance(numbered, 0, true, false), "a-0/audit");
+    assert_eq!(instance(numbered, 3, false, true), "a-3/@losses");
+    assert_eq!(instance(r#"{"service":"shop","service.instance.id":"a"}"#, 3, true, true), "a");
 }
 
 #[test]
