@@ -125,6 +125,8 @@ pub(crate) struct Mailbox {
     sender_stops: AtomicBool,
     adoption_done: AtomicBool,
     has_predecessors: AtomicBool,
+    /// Whether a scan has found several orphans, and has not handed all of them to the sender yet.
+    is_adopting_several: AtomicBool,
     /// The number of times that a scan for orphans has been requested.
     scans_requested: AtomicU64,
     /// The number of these requests that have been completed.
@@ -187,6 +189,7 @@ impl Mailbox {
             sender_stops: AtomicBool::new(false),
             adoption_done: AtomicBool::new(false),
             has_predecessors: AtomicBool::new(false),
+            is_adopting_several: AtomicBool::new(false),
             scans_requested: AtomicU64::new(0),
             scans_finished: AtomicU64::new(0),
             adopter: Sleeper::default(),
@@ -427,6 +430,18 @@ impl Mailbox {
     pub(crate) fn has_predecessors(&self) -> bool {
         // Acquire: pairs with `finish_predecessors`.
         self.has_predecessors.load(Ordering::Acquire)
+    }
+
+    /// Notes whether several orphans are being handed over. Returns the previous value.
+    pub(crate) fn set_adopting_several(&self, is_adopting: bool) -> bool {
+        // Release: pairs with `expects_orphans`, whose caller then sees the adopted spools.
+        self.is_adopting_several.swap(is_adopting, Ordering::Release)
+    }
+
+    /// Whether the spools that the sender has taken may lack an older one of the same scan.
+    pub(crate) fn expects_orphans(&self) -> bool {
+        // Acquire: pairs with `set_adopting_several`.
+        self.is_adopting_several.load(Ordering::Acquire) || self.has_adopted()
     }
 
     /// Marks the initial scan for orphans as finished.

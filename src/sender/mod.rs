@@ -372,7 +372,7 @@ impl Sender {
     /// Returns false if it stopped early, at `PASSES_MAX` or `PASSES_TIME_MAX`.
     fn send_all(&mut self) -> bool {
         for _ in 0..PASSES_MAX {
-            if !self.awaits_adoption {
+            if !self.awaits_adoption && !self.awaits_later_orphans() {
                 self.router.dispatch(&mut self.cx);
             }
             let mut has_happened = !self.cx.settlements.is_empty();
@@ -390,6 +390,15 @@ impl Sender {
             self.router.maintain(&mut self.cx);
         }
         false
+    }
+
+    /// Whether sending waits for the other orphans of a scan after the first. A store with a time
+    /// window would refuse an older one after it has accepted a newer one.
+    fn awaits_later_orphans(&self) -> bool {
+        let settings = &self.cx.settings;
+        settings.target.scheme.is_serial
+            && options::keeps_order(settings)
+            && self.mailbox.expects_orphans()
     }
 
     fn tell_ends(&mut self) {

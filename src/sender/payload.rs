@@ -354,6 +354,30 @@ impl PayloadBuilder {
         Some(oldest_ms..=newest_ms)
     }
 
+    /// Returns the number of records before the first that is over `span_ms` newer than the first
+    /// of `selection`. Returns `None` if there is no such record, or if they cannot be read.
+    pub(super) fn count_within(
+        &mut self,
+        backlog: &mut Backlog,
+        selection: &Selection,
+        span_ms: i64,
+    ) -> Option<u32> {
+        let (mut count, mut first_ms) = (0, None);
+        for (index, records) in selection.ranges.iter().enumerate() {
+            let frame = self.load(backlog, selection, index).ok()?;
+            let indices = frame.indices(records);
+            for record in frame.unpacked.records().skip(indices.start as usize).take(indices.len())
+            {
+                let time_ms = record.ok()?.timestamp_ms;
+                if time_ms.saturating_sub(*first_ms.get_or_insert(time_ms)) > span_ms {
+                    return Some(count);
+                }
+                count += 1;
+            }
+        }
+        None
+    }
+
     fn merge(
         &mut self,
         backlog: &mut Backlog,

@@ -170,6 +170,9 @@ impl Adoption {
             return true;
         }
         if self.waiting.is_empty() {
+            if self.shared.mailbox.set_adopting_several(false) {
+                self.shared.sender.wake();
+            }
             self.shared.mailbox.finish_scans(self.scans);
             if self.successors_due.is_some() {
                 if self.shared.mailbox.finish_predecessors() {
@@ -225,6 +228,10 @@ impl Adoption {
             warnings.extend(survey::new_warnings(&self.shared.settings));
         }
         self.leave_to_successors(now, is_requested);
+        // The order of orphans is known only once they are open.
+        if !is_first && self.with_arena.len() + self.waiting.len() - self.recalled_waiting() > 1 {
+            self.shared.mailbox.set_adopting_several(true);
+        }
         // Other processes may skip their scan only if this scan found nothing. A process that has
         // found work, has just started or is exiting may be gone before it finishes.
         let has_work = !self.with_arena.is_empty() || !self.waiting.is_empty();

@@ -102,6 +102,25 @@ impl BalancedBatch {
         }
     }
 
+    /// Whether the batch has been sent, and has failed, although it cannot be made smaller.
+    pub(super) fn has_failed_alone(&self) -> bool {
+        let is_single = self.batch.selection.record_count() == 1;
+        self.batch.retry.suspicion.is_isolated || is_single && self.batch.attempts > 0
+    }
+
+    /// Removes and returns the records from the first one that is too far ahead of the batch's
+    /// start. If a request spanned hours and its response were lost, the retry would come too late.
+    pub(super) fn split_off_far(&mut self, cx: &mut SenderContext) -> Option<Self> {
+        if self.span.length_ms() <= REORDER_MS_MAX {
+            return None;
+        }
+        let selection = &self.batch.selection;
+        let count = cx.payloads.count_within(&mut cx.backlog, selection, REORDER_MS_MAX);
+        let rest = count.map(|count| self.split_off(count));
+        self.measure(cx);
+        rest
+    }
+
     pub(super) fn is_divisible(&mut self, cx: &mut SenderContext) -> bool {
         *self.is_divisible.get_or_insert_with(|| cx.is_divisible(&self.batch.selection))
     }

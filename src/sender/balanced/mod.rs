@@ -14,6 +14,7 @@ mod queue;
 mod requests;
 mod size_limit;
 mod sizing;
+mod walk;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, VecDeque};
@@ -313,10 +314,10 @@ impl BalancedRouter {
             return None;
         }
         let queue = self.queue(&probe.queue);
-        if queue.has_bad_run && probe.reach != Reach::Oldest && !probe.is_sample {
-            probe.reach = Reach::Newest;
+        if queue.walk.is_due(probe) {
+            probe.reach = Reach::Walk;
         }
-        if let Some(witness) = probes::witness(cx, queue, &probe.queue, probe.reach) {
+        if let Some(witness) = probes::witness(cx, queue, &probe.queue, &mut probe.reach) {
             return Some(witness);
         }
         probe.reach = Reach::Oldest;
@@ -428,7 +429,7 @@ impl BalancedRouter {
         let bytes = pending.bytes();
         let info = BatchInfo { topic: &key.topic, partition: PARTITION, bytes, batches_max };
         let mut demand = self.sizing.demand(pending);
-        if self.limits_reordering && probe.is_some_and(|probe| probe.reach == Reach::Next) {
+        if probe.is_some_and(|probe| self.takes_first_record(probe)) {
             demand.request_bytes_max = 0;
         }
         let standing = self.standing(cx, key, probe.is_some());
@@ -460,6 +461,17 @@ impl BalancedRouter {
         }
     }
 
+    /// Whether `probe` is only the first record of its batch, so that it is no further ahead of the
+    /// oldest batch than necessary.
+    fn takes_first_record(&self, probe: &Probe) -> bool {
+        self.limits_reordering
+            && match probe.reach {
+                Reach::Oldest | Reach::Near => false,
+                Reach::Next => true,
+                Reach::Walk => probe.is_sample || !self.queues[&probe.queue].walk.has_bad_run,
+            }
+    }
+
     fn transmit(
         &mut self,
         cx: &mut SenderContext,
@@ -469,7 +481,12 @@ impl BalancedRouter {
     ) {
         let Reserved { lane, server, token, batches_max, demand, .. } = *reserved;
         let key = pending.queue().clone();
-        if probe.is_some_and(|probe| probe.is_sample) {
+        if self.limits_reordering
+            && let Some(rest) = pending.split_off_far(cx)
+        {
+            self.enqueue_rest(cx, rest);
+        }
+        if probe.is_some_and(|probe| probe.is_sample && !self.takes_first_record(probe)) {
             self.keep_last_record(cx, &mut pending);
         }
         let Some(payload) = build(cx, &mut pending) else {
@@ -492,7 +509,7 @@ impl BalancedRouter {
         queue.in_flight += 1;
         queue.last_token = token;
         queue.hold(&pending, Some(lane));
-        let attempt = self.breakers.start_attempt(cx.now, server);
+        let attempt = self.breakers.start_attempt(server);
         let probe = probe.map(|probe| probe.reach);
         self.in_flight.insert(token, InFlight { pending, lane, attempt, probe, body: None });
     }
@@ -524,12 +541,17 @@ impl BalancedRouter {
         self.requests.include(*lane, part, pending.span);
         self.sizing.record_encoding(cx.now, pending, part.bytes);
         let Some(mut rest) = rest else { return };
+        rest.batch.attempts -= 1;
+        self.enqueue_rest(cx, rest);
+        cx.pool.scale_out(cx.now);
+    }
+
+    /// Queues the records that were cut off a batch.
+    fn enqueue_rest(&mut self, cx: &mut SenderContext, rest: BalancedBatch) {
         if cx.is_returned(&rest.batch.selection) {
             cx.backlog.mailbox().losses().causes.tie(rest.entry.records());
         }
-        rest.batch.attempts -= 1;
         self.enqueue(cx, rest, Wait::Ready);
-        cx.pool.scale_out(cx.now);
     }
 
     /// Assigns a batch its sequence number, or reuses the one that an earlier process saved.
@@ -685,6 +707,7 @@ impl BalancedRouter {
         request_batches: usize,
         blames_lane: bool,
     ) -> (Verdict, bool) {
+        self.queue(flight.pending.queue()).walk.observe(&flight.pending, flight.probe, &answer);
         let answer = self.resize(cx, flight, answer);
         let InFlight { pending, attempt, probe, .. } = flight;
         pending.was_far_probe |= *probe == Some(Reach::Next);
@@ -723,7 +746,7 @@ impl BalancedRouter {
         let queue = self.queue(&key);
         queue.has_failed = !verdict.is_acknowledged();
         if verdict.is_acknowledged() {
-            queue.has_bad_run = *probe == Some(Reach::Newest);
+            queue.walk.handle_accepted(pending, *probe);
         }
         (verdict, !is_unretriable || inputs.seen.failures == 0)
     }
@@ -736,7 +759,7 @@ impl BalancedRouter {
         if probe.is_some() && self.breakers.is_flowing(pending.queue()) {
             return answer;
         }
-        let has_bad_run = self.queue(pending.queue()).has_bad_run;
+        let has_bad_run = self.queue(pending.queue()).walk.has_bad_run;
         match self.sizing.record_answer(cx, pending, body, &answer, has_bad_run) {
             true => Answer::Regroup(usize::MAX),
             false => answer,

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use crate::primitives::ids::{LaneId, Moment};
 use crate::sender::backlog::Backlog;
 use crate::sender::balanced::batch::{BalancedBatch, Span};
+use crate::sender::balanced::walk::Walk;
 use crate::sender::selection::{OWN, Position};
 use crate::spool::QueueKey;
 
@@ -26,8 +27,7 @@ pub(super) const HOLDING_BACKOFFS_MAX: u32 = 4 * BACKOFFS_PER_EXTENSION;
 pub(super) struct Queue {
     /// Whether a batch must wait if its timestamps are far ahead of an unacknowledged batch.
     pub(super) keeps_order: bool,
-    /// Whether the server keeps refusing old records, and has last accepted the newest.
-    pub(super) has_bad_run: bool,
+    pub(super) walk: Walk,
     /// The batches that are sent before the queue's records in the backlog.
     ready: BTreeMap<Position, BalancedBatch>,
     /// The batches that are backing off, by the time of their retry.
@@ -131,10 +131,21 @@ impl Queue {
 
     /// Returns the first ready batch with a record after the time `end_ms`, other than the oldest
     /// and those that were tried for that reason before.
-    pub(super) fn first_ready_after(&self, end_ms: i64) -> Option<Position> {
-        let mut others = self.ready.iter().skip(1).filter(|(_, it)| !it.was_far_probe);
-        let (position, _) = others.find(|(_, it)| it.span.max_ms > end_ms)?;
-        Some(*position)
+    pub(super) fn first_ready_after(&self, end_ms: i64) -> Option<&BalancedBatch> {
+        self.ready.values().skip(1).find(|it| !it.was_far_probe && it.span.max_ms > end_ms)
+    }
+
+    /// Returns the first ready batch for which `is_wanted` holds.
+    pub(super) fn find_ready(
+        &self,
+        is_wanted: impl Fn(&BalancedBatch) -> bool,
+    ) -> Option<&BalancedBatch> {
+        self.ready.values().find(|it| is_wanted(it))
+    }
+
+    /// Whether each ready batch before `position` has failed alone.
+    pub(super) fn has_tested_all_before(&self, position: Position) -> bool {
+        self.ready.range(..position).all(|(_, it)| it.has_failed_alone())
     }
 
     /// Removes the oldest batch whose backoff has ended.

@@ -40,7 +40,7 @@ pub(in crate::sender) struct Suspicion {
     /// How many of those failures were its own, rather than those of a request with other batches.
     pub(in crate::sender) own_failures: u32,
     /// Whether the batch has failed alone and cannot be split.
-    pub(super) is_isolated: bool,
+    pub(in crate::sender) is_isolated: bool,
     /// The server must accept an attempt after this one before a failure counts as a strike.
     since: Option<u64>,
     strikes: u32,

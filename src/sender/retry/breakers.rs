@@ -34,17 +34,12 @@ const RETRY_AFTER_MAX: Duration = Duration::from_secs(300);
 /// A circuit breaker that has not been used for this long is removed, so that breakers for old
 /// topics and servers do not accumulate.
 const IDLE_MAX: Duration = Duration::from_secs(600);
-/// The number of consecutive non-retriable rejections after which a probe may take the newest
-/// record. The likeliest cause of fewer is a single invalid record.
-const NEAR_SAMPLES_MAX: u32 = 4;
 /// The number of consecutive failures for which only the oldest batch tests an unavailable server.
 /// Even then a record may be the cause, such as one above the server's size limit.
 const OLDEST_PROBES_MAX: u32 = 8;
 /// The first failure that is followed by a probe beyond [`Reach::Near`]. The next such probes come
 /// after twice as many failures each, so that few outages end just before one.
 const FIRST_FAR_PROBE: u32 = 16;
-/// The newest batch is a probe only this soon after the oldest one was sent and failed.
-const NEWEST_PROBE_WITHIN: Duration = Duration::from_secs(2);
 
 /// A server counts as working if it has accepted a batch within this time.
 const IN_USE_FOR: Duration = Duration::from_secs(30);
@@ -68,7 +63,6 @@ const ACCEPTED_PER_EXTRA_BATCH: usize = 16;
 pub(crate) struct Attempt {
     pub(crate) server: Target,
     number: u64,
-    started_at: Moment,
 }
 
 /// What the answer to an attempt shows about its server and queue.
@@ -130,8 +124,6 @@ struct Breaker {
     /// Attempts up to this number were already in flight then, so their failures are not counted
     /// again.
     failed_after: u64,
-    /// When the attempt of the last counted failure was started.
-    failed_start: Moment,
     /// The number of the latest send attempt of this queue that this server has accepted, or 0 if
     /// it has accepted none. Attempts are numbered in the order in which they start.
     accepted: u64,
@@ -154,14 +146,14 @@ struct Breaker {
 impl Breaker {
     /// Returns which batch the next probe takes. The oldest alternates with a newer one, because
     /// either may be the cause of the failures.
-    fn reach(&self, now: Moment, is_ordered: bool) -> Reach {
+    fn reach(&self, is_ordered: bool) -> Reach {
         let failures = self.failures;
         if self.is_unretriable {
             // Bad records come in runs, and the oldest batch follows the rejected one.
             return match failures {
                 _ if failures.is_multiple_of(3) => Reach::Oldest,
-                ..NEAR_SAMPLES_MAX => Reach::Near,
-                _ => Reach::Newest,
+                _ if is_far_sample(failures) => Reach::Next,
+                _ => Reach::Near,
             };
         }
         let awaits_oldest = is_ordered && self.is_unavailable && failures < OLDEST_PROBES_MAX;
@@ -171,10 +163,14 @@ impl Breaker {
         if failures < FIRST_FAR_PROBE || !failures.is_power_of_two() {
             return Reach::Near;
         }
-        let may_be_bad_run = failures > FIRST_FAR_PROBE && !self.is_unavailable;
-        let is_prompt = now.since(self.failed_start) < NEWEST_PROBE_WITHIN;
-        if may_be_bad_run && is_prompt { Reach::Newest } else { Reach::Next }
+        Reach::Next
     }
+}
+
+/// Whether the probe after this many failures, from a non-retriable rejection on, may leave
+/// [`Reach::Near`]. Such a probe follows one with the oldest batch.
+fn is_far_sample(failures: u32) -> bool {
+    failures >= FIRST_FAR_PROBE && failures % 3 == 1
 }
 
 /// How far a probe may be from the oldest batch of a queue that keeps order. In other queues,
@@ -184,10 +180,10 @@ pub(crate) enum Reach {
     Oldest,
     /// A batch that may overtake the oldest one anyway.
     Near,
-    /// One record of the next batch, however much newer it is.
+    /// The next record after those.
     Next,
-    /// The newest batch, which gets past a long run of invalid records.
-    Newest,
+    /// The next step through a long run of records that the server rejects.
+    Walk,
 }
 
 /// Limits the size of a queue's requests after a non-retriable rejection, which drops all records
@@ -251,9 +247,9 @@ impl Breakers {
         }
     }
 
-    pub(crate) fn start_attempt(&mut self, now: Moment, server: Target) -> Attempt {
+    pub(crate) fn start_attempt(&mut self, server: Target) -> Attempt {
         self.attempts += 1;
-        Attempt { server, number: self.attempts, started_at: now }
+        Attempt { server, number: self.attempts }
     }
 
     pub(crate) fn observations(&self, queue: &QueueKey, server: Target) -> Observations {
@@ -415,7 +411,8 @@ impl Breakers {
         if breaker.failures > 0 && attempt.number <= breaker.failed_after && !is_first_refusal {
             return;
         }
-        let failures = breaker.failures.saturating_add(1);
+        // The failures of an outage before it are no evidence of a run of invalid records.
+        let failures = if is_first_refusal { 1 } else { breaker.failures.saturating_add(1) };
         let pause = match kind {
             FailureKind::Suspect
                 if breaker.probe_at.is_none() && failures <= SUSPECT_FAILURES_FREE =>
@@ -439,7 +436,11 @@ impl Breakers {
                 let earlier = failures.saturating_sub(SUSPECT_FAILURES_FREE + 1);
                 Some(limits.half_jitter(earlier, &mut self.random))
             }
-            FailureKind::Unretriable if failures == 1 => Some(Duration::ZERO),
+            FailureKind::Unretriable
+                if failures == 1 || self.is_ordered && is_far_sample(failures) =>
+            {
+                Some(Duration::ZERO)
+            }
             FailureKind::Unretriable | FailureKind::Unavailable | FailureKind::ItemsUnavailable => {
                 Some(self.backoff.half_jitter(failures - 1, &mut self.random))
             }
@@ -449,7 +450,6 @@ impl Breakers {
         let breaker = self.touch(now, queue, attempt.server);
         breaker.failures = failures;
         breaker.failed_after = attempts;
-        breaker.failed_start = attempt.started_at;
         breaker.is_unavailable = kind == FailureKind::Unavailable;
         breaker.probe_at = pause.map(|pause| now.after(pause));
     }
@@ -486,7 +486,7 @@ impl Breakers {
                 breaker.probe.take_if(|token| !is_in_flight(*token));
                 if at <= now && breaker.probe.is_none() && !self.throttled.contains_key(server) {
                     let (server, is_sample) = (*server, breaker.is_unretriable);
-                    let reach = breaker.reach(now, self.is_ordered);
+                    let reach = breaker.reach(self.is_ordered);
                     due.push(Probe { queue: queue.clone(), server, reach, is_sample });
                 }
             }

@@ -10,7 +10,7 @@ use crate::outputs::SCHEMES;
 const SECOND: Duration = Duration::from_secs(1);
 
 impl Harness {
-    fn with_fast_link(scheme: &'static str, options: &str) -> Self {
+    pub(super) fn with_fast_link(scheme: &'static str, options: &str) -> Self {
         Self::healthy(scheme, 2, 1 << 30, &format!("&codec=none{options}"))
     }
 
@@ -22,7 +22,7 @@ impl Harness {
         texts
     }
 
-    fn appended(&self) -> Vec<String> {
+    pub(super) fn appended(&self) -> Vec<String> {
         let network = self.network.lock();
         let lines = network.receivers.iter().flat_map(|receiver| &receiver.lines);
         lines.map(|line| line.trim_matches(['<', '~', '>']).to_owned()).collect()

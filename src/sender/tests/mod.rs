@@ -33,6 +33,8 @@ mod harness;
 mod merging;
 mod servers;
 mod topics;
+#[cfg(feature = "http")]
+mod windows;
 
 const SEEDS: u64 = 60;
 const BATCHES: u64 = 40;

@@ -17,7 +17,7 @@ mod store;
 
 use bulk::State;
 use outages::Backlog;
-use scenario::{Action, Output, Scenario, ServerFault};
+use scenario::{Action, Output, Record, Scenario, ServerFault};
 use store::{Failure, Rules};
 
 use crate::primitives::scale::scaled;
@@ -93,6 +93,23 @@ fn restarted_workers_continue_the_streams_of_their_predecessors() {
     scenario.steps.sort_by_key(|(at_ms, _)| *at_ms);
     let report = run::play(&scenario, false);
     assert_eq!((report.result, report.streams), (Ok(()), 3));
+}
+
+#[test]
+fn a_running_worker_sends_the_spools_of_a_dead_one_oldest_first() {
+    for seed in 0..4 {
+        let mut scenario = Scenario::with_store(seed, Output::Otlp, Rules::LENIENT);
+        scenario.setup.options += ["", "&adoption.slots_max=2"][seed as usize % 2];
+        scenario.steps.push((0, Action::Log(vec![Record::HEALTHY])));
+        for run in 1..=5 {
+            let record = Record { age_ms: ((6 - run) * 2 * HOUR_MS) as i64, ..Record::HEALTHY };
+            scenario.steps.push((run * 1_000, Action::RestartSiblings));
+            scenario.steps.push((run * 1_000, Action::LogInSibling(1, vec![record])));
+        }
+        scenario.steps.push((6_000, Action::KillSiblings));
+        let report = run::play(&scenario, false);
+        assert_eq!((report.result, report.streams), (Ok(()), 2), "seed {seed}");
+    }
 }
 
 /// There are more groups than one queue may have batches waiting.

@@ -65,17 +65,16 @@ impl Scenario {
         let fault =
             pick(rng, &[gateway(100), gateway(100), gateway(100), reset, ServerFault::Down]);
         scenario.fail_all(0, fault, outage_ms);
-        // The retry of a batch that is stored, but spans hours, would be late for its own copy.
-        let may_repeat = groups == 300;
         match rng.u8(..4) {
             0 => scenario.fail_all(outage_ms, gateway(50), 20_000),
-            1 if may_repeat => scenario.fail_all(outage_ms + 1_000, ServerFault::Mute, 500),
+            1 => scenario.fail_all(outage_ms + 1_000, ServerFault::Mute, 500),
             _ => {}
         }
         for _ in 0..pick(rng, &[0, 0, 1, 4]) {
             scenario.steps.push((rng.u64(..outage_ms), Action::Kill));
         }
-        if may_repeat && rng.bool() {
+        // After a kill, the delivered parts of a batch that spans hours are late for their copies.
+        if groups == 300 && rng.bool() {
             scenario.steps.push((outage_ms + rng.u64(..12_000), Action::Kill));
         }
         scenario.steps.push((outage_ms + rng.u64(..20_000), Action::KillSiblings));

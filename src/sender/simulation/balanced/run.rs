@@ -129,6 +129,7 @@ impl Run<'_> {
             Action::LogInSibling(number, ref records) => {
                 return self.log_in_sibling(number, records);
             }
+            Action::RestartSiblings => self.siblings.clear(),
             Action::KillSiblings if self.siblings.is_empty() => return,
             Action::KillSiblings => {
                 self.siblings.clear();

@@ -52,6 +52,8 @@ pub(super) enum Action {
     /// Kills all processes.
     Kill,
     KillSiblings,
+    /// Kills the siblings unnoticed, so that their successors get their worker numbers.
+    RestartSiblings,
     /// Blocks one topic, or one day of it.
     Block {
         topic: usize,
