@@ -73,7 +73,16 @@ pub(super) fn witness(
     }
     *reach = Reach::Near;
     if let Some(next) = next.filter(|it| it.entry.max_ms <= end_ms) {
-        return Some(acquire(cx, &next));
+        // What an earlier probe has left of a newer batch is more likely to follow a bad run.
+        let is_left = |it: &BalancedBatch| {
+            it.position() > next.selection.position()
+                && it.batch.attempts == 0
+                && it.span.max_ms <= end_ms
+        };
+        return match queue.find_ready(is_left).map(BalancedBatch::position) {
+            Some(position) => take(queue, position),
+            None => Some(acquire(cx, &next)),
+        };
     }
     let position = queue.newest_probe(end_ms)?;
     take(queue, position)
