@@ -321,8 +321,8 @@ impl Backlog {
             let spool = Spool::new(source, self.now);
             // Another process may have sent some records meanwhile, and left saved batches.
             let mut cursors = std::mem::take(&mut parked.cursors);
-            // Only keyed frames store the outcome of each record. In others, the neighbours of
-            // unresolved records are pending again, and may be behind the cursor.
+            // Earlier versions stored the outcome of each record only in keyed frames. In others,
+            // the neighbours of unresolved records are pending again, and may be behind the cursor.
             cursors.retain(|key, _| key.class == QueueClass::Keyed);
             let suspended = std::mem::take(&mut parked.suspended);
             let opened_at = parked.opened_at;

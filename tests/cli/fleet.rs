@@ -112,8 +112,12 @@ fn lag_and_silence_ignore_the_time_of_a_record() {
     const DAY_MS: i64 = 24 * 3600 * 1000;
     let now_ms = (Clock::start().wall_nanos() / 1_000_000) as i64;
     for timestamp_ms in [now_ms - 30 * DAY_MS, now_ms + DAY_MS] {
-        let (env, next_hop) = (TestEnv::new(), reserved_address());
-        let (relay, metrics) = relay(&env, "relay", &[next_hop]);
+        let env = TestEnv::new();
+        // A relay that knows its next hop to be down takes no batch, so this one only freezes.
+        let next_hop = ReceiverProcess::start(&env.receiver_dir(0), &[]);
+        let (relay, metrics) = relay(&env, "relay", &[next_hop.address]);
+        wait::until("it is connected", || receiver_up(metrics, next_hop.address) == Some(1.0));
+        signal(next_hop.id(), "STOP");
         let mut builder = Builder::with_capacity(0);
         let headers = std::iter::empty();
         builder.push(&Record { timestamp_ms, key: None, value: Some(b"a record"), headers });
