@@ -21,14 +21,41 @@ pub(super) fn find(config: &Config) -> Vec<String> {
     if let Some(origin) = &config.origin {
         warnings.extend(misplaced_options(origin.text()));
     }
-    let levels = config.assignments.iter().filter(|it| it.spec.name == "level");
-    if let Some(level) = levels.max_by_key(|it| it.source) {
-        warnings.extend(level.value.split(',').filter_map(level_as_name));
+    warnings.extend(value(config, "level").split(',').filter_map(level_as_name));
+    warnings.extend(misseparated_names(value(config, "redact")));
+    for option in ["spool.dir", "ring.dir"] {
+        warnings.extend(unexpanded_directory(option, value(config, option)));
     }
     if let Some(LocalTarget::File(path)) = &config.groups.local.place {
         warnings.extend(literal_placeholder(&path.to_string_lossy()));
     }
     warnings
+}
+
+/// Returns the value of `option` that takes precedence, which is empty if none was given.
+fn value<'a>(config: &'a Config, option: &str) -> &'a str {
+    let given = config.assignments.iter().filter(|it| it.spec.name == option);
+    given.max_by_key(|it| it.source).map_or("", |it| &it.value)
+}
+
+/// Finds several names to redact that count as one, and so match nothing.
+fn misseparated_names(names: &str) -> Option<String> {
+    let is_suspect = |name: &&str| name.contains([';', ' ', '|', '"', '\'']);
+    let name = excerpt(names.split(',').map(str::trim).find(is_suspect)?);
+    Some(format!(
+        "redact: `{name}` counts as one name, so its parts are not hidden; separate names with \
+         commas, and do not quote them"
+    ))
+}
+
+fn unexpanded_directory(option: &str, path: &str) -> Option<String> {
+    let is_unexpanded = path.starts_with(['~', '$']) || path.contains("${");
+    is_unexpanded.then(|| {
+        format!(
+            "{option}: `{}` is used literally; `~` and variables are not expanded",
+            excerpt(path)
+        )
+    })
 }
 
 /// Finds a destination whose URL was pasted with its query. Only the first option of that query
@@ -57,6 +84,15 @@ fn misplaced_options(url: &str) -> Option<String> {
 fn level_as_name(directive: &str) -> Option<String> {
     let directive = directive.trim();
     let word = directive.to_ascii_lowercase();
+    if let Some((level, rule)) = word.split_once(' ')
+        && LEVEL_WORDS.contains(&level)
+        && !rule.trim_start().starts_with('=')
+    {
+        return Some(format!(
+            "level: `{}` is one rule; separate rules with commas",
+            excerpt(directive)
+        ));
+    }
     if word.contains('=') || LEVEL_WORDS.contains(&word.as_str()) {
         return None;
     }
@@ -64,6 +100,7 @@ fn level_as_name(directive: &str) -> Option<String> {
         Some((name, level)) if LEVEL_WORDS.contains(&level) && !name.ends_with(':') => {
             format!("{}={level}", &directive[..name.len()])
         }
+        _ if word.starts_with('$') => "the variable's value".to_owned(),
         _ if SWITCHES.contains(&word.as_str()) => "off, or a level such as info".to_owned(),
         _ => nearest(&word, LEVEL_WORDS.into_iter())?,
     };
@@ -81,6 +118,9 @@ fn literal_placeholder(path: &str) -> Option<String> {
     let has_format = name.split('%').skip(1).any(|rest| rest.starts_with(PLACEHOLDER_LETTERS));
     let advice = if path.contains("${") || name.starts_with('$') {
         "variables are not expanded"
+    } else if name.split_once('&').is_some_and(|(_, rest)| rest.contains('=')) {
+        // The rest of the name may hold a credential.
+        return Some("the name of the log file includes options; start them with `?`".to_owned());
     } else if has_braces(name) || has_format {
         "for dated files, set rotate.interval and rotate.pattern"
     } else {
@@ -105,6 +145,11 @@ mod tests {
             ("stdout://?level=warm", "write warn, or warm=trace"),
             ("stdout://?level=info,Silent", "write off"),
             ("stdout://?level=info,Db:debug", "write Db=debug"),
+            ("stdout://?level=warn db=debug", "separate rules with commas"),
+            ("stdout://?level=$LOG_LEVEL", "the variable's value"),
+            ("stdout://?redact=pin,password;token", "`password;token` counts as one name"),
+            ("kafka://b/t?spool.dir=~/spool", "`~/spool` is used literally"),
+            ("file:///a.log&name=secret", "start them with `?`"),
             ("file:///a-{date}.log", "`/a-{date}.log`; for dated files"),
             ("file:///a-%25Y%25m.log", "rotate.pattern"),
             ("file:///${HOME}/a.log", "not expanded"),
@@ -124,6 +169,7 @@ mod tests {
             "file:///a?destination.e=file:///e%3Flevel=error&level=info",
             "file:///a?destination.e=file:///e&level=info",
             "stdout://?level=WARNING,db,hyper::client,shop::error,warm=trace",
+            "stdout://?redact=pin, password&level=warn , db = debug",
             "file:///100%25/a%20b.log",
         ] {
             assert_eq!(warnings(url), "", "{url}");

@@ -200,7 +200,8 @@ fn escape(text: &str) -> String {
     escaped
 }
 
-#[cfg(all(test, feature = "cli"))]
+#[cfg(test)]
+#[cfg(feature = "cli")]
 mod tests {
     use super::*;
     use crate::config::{Config, Destination};

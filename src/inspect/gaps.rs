@@ -130,8 +130,14 @@ impl Numbers {
     /// # Errors
     /// When the ends cannot be read.
     pub(crate) fn with_ends(dirs: &[PathBuf]) -> Result<Self, SourceError> {
-        let told = account::told_ends(dirs)?.into_values();
-        Ok(Self { ends: told.map(|end| (end.instance, end.records)).collect(), ..Self::default() })
+        let mut numbers = Self::default();
+        for end in account::told_ends(dirs)?.into_values() {
+            numbers.ends.insert(end.instance, end.records);
+            // All its records may be elsewhere.
+            let origin = Some(Origin::encode(&end.name, &end.host).as_bytes().into());
+            numbers.instances.insert(end.instance, Seen { origin, stretches: Vec::new() });
+        }
+        Ok(numbers)
     }
 
     pub(crate) fn add(&mut self, span: Span) {

@@ -58,7 +58,9 @@ pub mod segment {
     pub use crate::segments::{BATCH_BYTES_MAX, Found, SegmentReader, StoredBatch};
 }
 
-#[cfg(all(test, feature = "receiver"))]
+#[cfg(test)]
+#[cfg(feature = "receiver")]
 mod live_tests;
-#[cfg(all(test, feature = "receiver"))]
+#[cfg(test)]
+#[cfg(feature = "receiver")]
 mod tests;

@@ -9,11 +9,13 @@ use crate::coordination::ends::Audience;
 use crate::coordination::flush_tracker::OutputState;
 use crate::pipeline::context::DestinationContext;
 use crate::pipeline::prepare;
+use crate::pipeline::recovery::survey;
 use crate::primitives::end::{End, EndKind};
+use crate::primitives::ids::InstanceId;
 use crate::slots::{Slot, SlotDirs};
 
 /// The longest wait for a receiver that neither answers nor fails.
-const WAIT_MAX: Duration = Duration::from_millis(500);
+const WAIT_MAX: Duration = Duration::from_secs(2);
 /// The wait of a stop whose deadline has passed, for example because of another destination.
 const WAIT_MIN: Duration = Duration::from_millis(50);
 const POLL_INTERVAL: Duration = Duration::from_micros(200);
@@ -40,7 +42,7 @@ pub(super) fn tell_at_close(shared: &DestinationContext, own: Option<&End>, rest
     }
     // The receivers may know nothing of these instances, and would look complete without them.
     let left = match shared.flush_tracker.output_state() {
-        OutputState::Working => SlotDirs::of(&shared.settings).left_for_receivers(shared.instance),
+        OutputState::Working => left_instances(shared),
         OutputState::Blocked | OutputState::Failing => Vec::new(),
     };
     let origin = prepare::origin(&shared.settings);
@@ -53,6 +55,17 @@ pub(super) fn tell_at_close(shared: &DestinationContext, own: Option<&End>, rest
     }
     drop(ends);
     await_told(shared, rest);
+}
+
+/// Lists the ended runs of this client whose records may be meant for its receivers.
+fn left_instances(shared: &DestinationContext) -> Vec<InstanceId> {
+    let mut left = SlotDirs::of(&shared.settings).left_for_receivers(shared.instance);
+    for instance in survey::left_behind_for_receivers(&shared.settings) {
+        if !left.contains(&instance) {
+            left.push(instance);
+        }
+    }
+    left
 }
 
 /// Waits until the sender has told all ends, or has found that it cannot.

@@ -74,6 +74,22 @@ pub(crate) fn list(dir: &Path) -> Vec<Pointer> {
     paths_in(dir).iter().filter_map(|path| Pointer::read(path)).collect()
 }
 
+/// Returns the spool roots that this user's clients have had with this `name` and `ring` root.
+pub(crate) fn spool_roots(name: &str, ring: &Path) -> Vec<PathBuf> {
+    let dir = own_dir();
+    let paths = paths_in(&dir);
+    // Anybody can create the directory, and its files lead to commands that users are told to run.
+    if paths.is_empty() || file::check_private_directory(&dir).is_err() {
+        return Vec::new();
+    }
+    let prefix = format!("{name}@");
+    let has_name = |path: &&PathBuf| {
+        path.file_name().is_some_and(|file| file.as_encoded_bytes().starts_with(prefix.as_bytes()))
+    };
+    let pointers = paths.iter().filter(has_name).filter_map(|path| Pointer::read(path));
+    pointers.filter(|pointer| pointer.ring == ring).map(|pointer| pointer.spool).collect()
+}
+
 fn paths_in(dir: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let is_pointer = |entry: &fs::DirEntry| entry.file_name().as_encoded_bytes().contains(&b'@');
@@ -125,7 +141,8 @@ impl Keeper {
     }
 }
 
-#[cfg(all(test, feature = "cli"))]
+#[cfg(test)]
+#[cfg(feature = "cli")]
 mod tests {
     use super::*;
 

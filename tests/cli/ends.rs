@@ -376,3 +376,45 @@ fn a_name_selects_its_instances_and_complete_ones_share_a_row() {
     assert_eq!(misspelled.status.code(), Some(1));
     assert!(message.contains("no client is named shpo, only cart, shop"), "{message}");
 }
+
+#[test]
+fn a_backlog_that_an_edit_has_left_behind_prevents_the_all_clear() {
+    for is_spool_moved in [false, true] {
+        let site = Site::new("receivers");
+        let mistyped = site.url.replace(&site.address.to_string(), &reserved_address().to_string());
+        close_in_outage(open(&mistyped, 10));
+        site.reboot();
+        let mut config = Config::from_url(&site.url).unwrap();
+        if is_spool_moved {
+            config.set("spool.dir", site.env.file("moved").to_str().unwrap()).unwrap();
+        } else {
+            config.set("url", &format!("file://{}", site.env.file("log").display())).unwrap();
+            config.set("destination.central", &format!("receivers://{}/t", site.address)).unwrap();
+        }
+        let client = Client::start(&config).unwrap();
+        log(&client, 1);
+        client.close(wait::TIMEOUT).unwrap();
+        site.assert_verdict("unknown");
+    }
+}
+
+#[test]
+fn a_last_segment_that_is_gone_after_a_reboot_is_a_reported_loss() {
+    let mut site = Site::new("receivers");
+    site.kill_receiver();
+    close_in_outage(open(&site.url, 10));
+    site.reboot();
+    let slot = site.env.slots(&site.env.spool_dir()).pop().unwrap();
+    for file in fs::read_dir(slot).unwrap().map(|entry| entry.unwrap().path()) {
+        if file.extension().is_some_and(|extension| extension == "seg") {
+            fs::remove_file(file).unwrap();
+        }
+    }
+    site.start_receiver();
+    let drained = logdrive(&["drain", site.env.spool_dir().to_str().unwrap(), "--name", "shop"]);
+    assert_eq!(drained.status.code(), Some(1), "{drained:?}");
+    assert_eq!(site.assert_verdict("lost")["lost"], 10);
+    let remarks = logdrive(&["cat", site.dir().to_str().unwrap()]).stderr;
+    let remarks = String::from_utf8(remarks).unwrap();
+    assert!(remarks.contains(": 10 records missing in 1 gap\n"), "{remarks}");
+}

@@ -29,7 +29,7 @@ impl Search {
         builder.case_insensitive(ignores_case).multi_line(true).crlf(true);
         let regex = builder.build().map_err(|error| {
             format!(
-                "--search: {error}\nTo search for a character such as ( or [, write \\( or \\[."
+                "--search: {error}\nTo search for a character such as ( or {{, write \\( or \\{{."
             )
         })?;
         Ok(Self { regex, text: Vec::new(), line: String::new() })

@@ -23,7 +23,7 @@ const LIMITS: Limits = Limits { bytes: RAW_BATCH_BYTES_MAX / 2, records: SLICE_R
 /// of them were readable.
 pub(crate) fn for_each_batch(
     slot: &FoundSlot,
-    visit: &mut dyn FnMut(&PendingBatch<'_>) -> Result<(), Box<dyn Error>>,
+    mut visit: impl FnMut(&PendingBatch<'_>) -> Result<(), Box<dyn Error>>,
 ) -> Result<bool, Box<dyn Error>> {
     let Some(path) = slot.orphaned_arena() else { return Ok(true) };
     let Some(DeadRings { arena, destination, mut consumer }) =

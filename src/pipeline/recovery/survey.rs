@@ -9,13 +9,13 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use crate::config::{Left, Member, Service, Settings};
+use crate::config::{Destination, Left, Member, Service, Settings};
 use crate::inspect;
 use crate::pipeline::recovery::advice;
 use crate::primitives::ids::InstanceId;
 use crate::primitives::plural::counted;
 use crate::primitives::warning::{Warning, WarningKind};
-use crate::slots::{self, FoundSlot, Owner, Owners, SlotDirs};
+use crate::slots::{self, FoundSlot, Owner, Owners, SlotDirs, pointers};
 use crate::sys::mutex::Mutex;
 use crate::sys::per_process::PerProcess;
 use crate::sys::{fork, signal_handlers};
@@ -58,6 +58,19 @@ pub(in crate::pipeline) fn new_warnings(settings: &Settings) -> Vec<Warning> {
     })
 }
 
+/// Lists the orphans that nothing adopts, whose records a receiver should have got, and whose place
+/// the destination with these `settings` has taken.
+pub(in crate::pipeline) fn left_behind_for_receivers(settings: &Settings) -> Vec<InstanceId> {
+    let survey = Survey::new(settings);
+    let is_ours = |slot: &&FoundSlot| {
+        slot.notes.settings.is_some()
+            && slot.destination.as_ref().is_some_and(Destination::may_take_ends)
+            && survey.replacement(slot).is_some_and(|member| member.name == settings.client.name)
+            && survey.is_left_behind(slot)
+    };
+    survey.orphans().iter().filter(is_ours).map(|slot| slot.instance).collect()
+}
+
 /// Decides whether a warning of this kind about these orphans is wanted. There is at least one.
 type IsWanted<'a> = &'a mut dyn FnMut(WarningKind, &[&FoundSlot]) -> bool;
 
@@ -84,8 +97,10 @@ impl<'a> Survey<'a> {
     fn new(settings: &'a Settings) -> Self {
         let service = &*settings.spool.service;
         let mut roots = vec![SlotDirs::new(settings.ring.dir.as_deref(), None, "").ring];
-        for member in &service.members {
-            let root = spool_root(&roots[0], member);
+        let current = Vec::from_iter(service.members.iter().map(|it| spool_root(&roots[0], it)));
+        // After a reboot, nothing else leads to the `spool.dir` of an earlier run.
+        let former = pointers::spool_roots(&service.name, &roots[0]);
+        for root in current.into_iter().chain(former) {
             if !roots.contains(&root) {
                 roots.push(root);
             }
@@ -93,8 +108,12 @@ impl<'a> Survey<'a> {
         Self { settings, service, roots, all: OnceCell::new() }
     }
 
+    fn orphans(&self) -> Vec<FoundSlot> {
+        slots::find_of_service(&self.roots, &self.service.name, Owners::Dead)
+    }
+
     fn warnings(&self, is_wanted: IsWanted<'_>) -> Vec<Warning> {
-        let orphans = slots::find_of_service(&self.roots, &self.service.name, Owners::Dead);
+        let orphans = self.orphans();
         let mut warnings = Vec::new();
         let lost = Vec::from_iter(orphans.iter().filter(|slot| slot.has_lost_rings()));
         if let Some(message) = advice::lost_rings(&lost)
@@ -129,6 +148,11 @@ impl<'a> Survey<'a> {
         }
     }
 
+    /// Returns the destination that has taken the place of the orphan's.
+    fn replacement(&self, slot: &FoundSlot) -> Option<&Member> {
+        self.heir(slot).or_else(|| self.service.successor(left(slot)?))
+    }
+
     /// Returns whether a running process with the orphan's name and destination will adopt it.
     fn is_served(&self, orphan: &FoundSlot) -> bool {
         let list = || slots::find_of_service(&self.roots, &self.service.name, Owners::Any);
@@ -160,7 +184,7 @@ impl<'a> Survey<'a> {
         let bound = if is_exact { "" } else { "at least " };
         let records = counted(count, "record");
         let from = slot.destination.as_ref().map(|it| format!(" for {it}")).unwrap_or_default();
-        let to = self.heir(slot).or_else(|| self.service.successor(left(slot)?));
+        let to = self.replacement(slot);
         let place = to.map_or("there".to_owned(), |to| format!("to {}", to.adopter.destination()));
         let command = advice::drain_from(slot, to.map(|to| &to.url));
         let message = format!(

@@ -22,7 +22,7 @@ const DEFAULT_TOPIC: &str = "logs";
 /// have the same destination and options.
 pub(super) fn groups<'a>(orphans: &[&'a FoundSlot], by_url: bool) -> Vec<Vec<&'a FoundSlot>> {
     let key = |slot: &'a FoundSlot| {
-        let url = by_url.then(|| (&slot.notes.url, &slot.destination));
+        let url = by_url.then_some((&slot.notes.url, &slot.destination));
         (&slot.name, slot.spool_root(), url)
     };
     let (mut rest, mut groups) = (orphans.to_vec(), Vec::new());

@@ -18,6 +18,12 @@ pub(super) fn is_wanted(slot: &Slot, settings: &Settings) -> bool {
         || slot.destination().is_some_and(Destination::may_take_ends)
 }
 
+/// Returns how many record numbers the instance of `slot` has used, if its notes have that.
+pub(super) fn noted_records(slot: &Slot) -> Option<u64> {
+    let is_own = |end: &&End| end.instance == slot.instance() && end.kind == EndKind::Exact;
+    slot.ends().iter().find(is_own).map(|end| end.records)
+}
+
 /// Returns the end of an orphan that has no readable arena.
 pub(super) fn without_rings(slot: &Slot) -> Option<End> {
     // A relay stores no settings, and its instance has no records of its own.

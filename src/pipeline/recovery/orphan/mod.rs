@@ -130,6 +130,14 @@ impl OpenOrphan {
         let mut journal = losses::file::load(&slot)?;
         let wants_end = end::is_wanted(&slot, &options.settings);
         let Some(mut rings) = OrphanRings::open(&slot, &mut positions, options, clock)? else {
+            // Without rings, only the end that the owner has noted shows a missing last segment.
+            if let Some((_, reader)) = &mut spool
+                && let Some(records) = end::noted_records(&slot)
+            {
+                for loss in reader.expect_records_through(records.min(COUNT_MAX)) {
+                    journal.add(&loss);
+                }
+            }
             let has_begun = next.is_some() || spool.iter().any(|it| it.0.next_record() > 0);
             let end = end::without_rings(&slot).filter(|_| wants_end && has_begun);
             return Ok(Self { slot, spool, rings: None, rings_moved_to: None, journal, end });
