@@ -2,7 +2,7 @@
 //! ring directory.
 //!
 //! ```text
-//! /var/tmp/logdrive-<user>/<name>@<checksum>     the ring root and the spool root, a line each
+//! /var/tmp/logdrive-<user>/<name>@<checksums>    the ring root and the spool root, a line each
 //! ```
 //!
 //! That directory survives a reboot, and unlike a home directory it is the same for a service and
@@ -51,7 +51,8 @@ impl Pointer {
 
     fn write(&self, dir: &Path, is_durable: bool) -> io::Result<()> {
         let text = format!("{}\n{}\n", self.ring.display(), self.spool.display());
-        let path = dir.join(format!("{}@{:08x}", self.name, checksum::crc32c(text.as_bytes())));
+        let start = name_start(&self.name, &self.ring);
+        let path = dir.join(format!("{start}{:08x}", checksum::crc32c(text.as_bytes())));
         file::create_private_directory(dir)?;
         let is_new = !path.exists();
         if is_new {
@@ -77,17 +78,22 @@ pub(crate) fn list(dir: &Path) -> Vec<Pointer> {
 /// Returns the spool roots that this user's clients have had with this `name` and `ring` root.
 pub(crate) fn spool_roots(name: &str, ring: &Path) -> Vec<PathBuf> {
     let dir = own_dir();
-    let paths = paths_in(&dir);
+    let start = name_start(name, ring);
+    let mut paths = paths_in(&dir);
+    paths.retain(|path| {
+        path.file_name().is_some_and(|file| file.as_encoded_bytes().starts_with(start.as_bytes()))
+    });
     // Anybody can create the directory, and its files lead to commands that users are told to run.
     if paths.is_empty() || file::check_private_directory(&dir).is_err() {
         return Vec::new();
     }
-    let prefix = format!("{name}@");
-    let has_name = |path: &&PathBuf| {
-        path.file_name().is_some_and(|file| file.as_encoded_bytes().starts_with(prefix.as_bytes()))
-    };
-    let pointers = paths.iter().filter(has_name).filter_map(|path| Pointer::read(path));
+    let pointers = paths.iter().filter_map(|path| Pointer::read(path));
     pointers.filter(|pointer| pointer.ring == ring).map(|pointer| pointer.spool).collect()
+}
+
+/// Returns how the file names of a client's pointers start, so that it need not open the others.
+fn name_start(name: &str, ring: &Path) -> String {
+    format!("{name}@{:08x}", checksum::crc32c(ring.as_os_str().as_encoded_bytes()))
 }
 
 fn paths_in(dir: &Path) -> Vec<PathBuf> {

@@ -98,8 +98,13 @@ impl<'a> Survey<'a> {
         let service = &*settings.spool.service;
         let mut roots = vec![SlotDirs::new(settings.ring.dir.as_deref(), None, "").ring];
         let current = Vec::from_iter(service.members.iter().map(|it| spool_root(&roots[0], it)));
-        // After a reboot, nothing else leads to the `spool.dir` of an earlier run.
-        let former = pointers::spool_roots(&service.name, &roots[0]);
+        // After a reboot, nothing else leads to the `spool.dir` of an earlier run. A client that
+        // only writes files starts faster without this search.
+        let is_local = service.members.iter().all(|it| it.adopter.destination().is_local());
+        let former = match is_local {
+            true => Vec::new(),
+            false => pointers::spool_roots(&service.name, &roots[0]),
+        };
         for root in current.into_iter().chain(former) {
             if !roots.contains(&root) {
                 roots.push(root);
