@@ -34,6 +34,13 @@ impl Known {
     pub(crate) fn names(&self) -> impl Iterator<Item = &'static str> {
         [self.otel, self.ecs].into_iter().chain(self.aliases.iter().copied())
     }
+
+    /// Returns the names that an application may have given to the attribute, and which no format
+    /// writes.
+    #[cfg(feature = "cli")]
+    pub(crate) fn given_names(&self) -> impl Iterator<Item = &'static str> {
+        self.aliases.iter().copied()
+    }
 }
 
 /// Alternative names for the logger, service and host attributes that applications also use for

@@ -78,7 +78,7 @@ fn host_and_name_pass_a_relay_and_select_records() {
 }
 
 /// Filters, and the numbers of the records that they select in the next test.
-const QUERIES: [(&[&str], &[u64]); 43] = [
+const QUERIES: [(&[&str], &[u64]); 44] = [
     (&["--where", "log.level=WARN"], &[2]),
     (&["--where", "severity=error"], &[0]),
     (&["--where", "message=third"], &[2]),
@@ -113,6 +113,7 @@ const QUERIES: [(&[&str], &[u64]); 43] = [
     (&["--search", "Z ERROR first"], &[0]),
     (&["--search", r"^\d{4}-.*Z WARN third"], &[2]),
     (&["--search", "trace.id=abc"], &[0]),
+    (&["--search", "traceId=abc"], &[0]),
     (&["--search", "third.*Oops"], &[2]),
     (&["--search", r#"say "hi" to C:\\dir$"#], &[1]),
     (&["--search", r#"a "b""#], &[1]),
