@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use crate::primitives::shell;
 use crate::record::line;
 use crate::slots::pointers::{self, Pointer};
+use crate::slots::shadows::{self, Erased};
 use crate::slots::{self, FoundSlot};
 use crate::sys::file::effective_user;
 
@@ -48,13 +49,15 @@ pub(crate) struct Finder {
     places: Vec<Place>,
     /// Further directories, from pointers and the environment.
     spool_roots: BTreeSet<PathBuf>,
+    /// The slots of which only a shadow is left.
+    erased: Vec<Erased>,
 }
 
 impl Finder {
     /// Searches only `dirs`, each of which is a `ring.dir` or a `spool.dir`.
     pub(crate) fn in_dirs(dirs: &[PathBuf]) -> Self {
         let places = dirs.iter().cloned().map(Place::on_host).collect();
-        Self { places, spool_roots: BTreeSet::new() }
+        Self { places, spool_roots: BTreeSet::new(), erased: Vec::new() }
     }
 
     /// Searches the default directories, and those in the environment. For the root user, this
@@ -65,28 +68,34 @@ impl Finder {
         if effective_user() == 0 {
             places.extend(places_of_all_users());
         }
-        // After a reboot, the default directories of other users are not among the places.
-        let shared_memory = Path::new("/").join(SHARED_MEMORY);
-        let is_default = |ring: &Path| is_of_user(ring) && ring.parent() == Some(&shared_memory);
-        let spool_roots = spool_roots(&|pointer| {
-            is_default(&pointer.ring) || places.iter().any(|place| place.root == pointer.ring)
-        });
-        Self { places, spool_roots }
+        let spool_roots = spool_roots(&|pointer| is_searched(&places, &pointer.ring));
+        Self { places, spool_roots, erased: Vec::new() }
     }
 
     /// Searches for the spools of the service `name`, or of all. This is [`Finder::on_host`], but a
-    /// ring directory in the environment keeps its clients apart from all others.
+    /// ring directory in the environment keeps its clients apart from all others. It also finds the
+    /// slots that a reboot has erased.
     pub(crate) fn for_service(name: Option<&str>) -> Self {
         if let Some(ring) = variable(RING_VARIABLE) {
             let spool_roots = spool_roots(&|pointer| pointer.ring == ring);
-            return Self { places: vec![Place::on_host(ring)], spool_roots };
+            let erased = erased(&|slot| slot.ring_root() == ring);
+            return Self { places: vec![Place::on_host(ring)], spool_roots, erased };
         }
         let mut finder = Self::on_host();
         if let Some(name) = name {
             // The service may have a ring directory of its own.
             finder.spool_roots = spool_roots(&|pointer| may_belong_to(name, &pointer.name));
         }
+        finder.erased = erased(&|slot| match name {
+            Some(name) => has_name(slot, name),
+            None => is_searched(&finder.places, slot.ring_root()),
+        });
         finder
+    }
+
+    /// Returns the slots of which only a shadow is left. They are among the [`Finder::slots`].
+    pub(crate) fn erased(&self) -> &[Erased] {
+        &self.erased
     }
 
     pub(crate) fn ring_roots(&self) -> impl Iterator<Item = &PathBuf> {
@@ -106,6 +115,7 @@ impl Finder {
             self.places.iter().map(|it| slots::find_by_rings(&it.root, &it.seen_as_root));
         let by_spools = self.spool_roots.iter().map(|root| slots::find(root));
         let mut slots = Vec::from_iter(by_rings.chain(by_spools).flatten().flatten());
+        slots.extend(self.erased.iter().map(|erased| erased.slot.clone()));
         slots.sort_by(|a, b| (&a.name, a.instance).cmp(&(&b.name, b.instance)));
         slots.dedup_by_key(|slot| slot.instance);
         slots
@@ -130,13 +140,28 @@ impl Finder {
 
 /// Returns the spool directory in the environment, and those of the pointers that are wanted.
 fn spool_roots(is_wanted: &dyn Fn(&Pointer) -> bool) -> BTreeSet<PathBuf> {
-    let dirs = match effective_user() {
-        0 => dirs_of_users(Path::new(pointers::PARENT)),
-        _ => vec![pointers::own_dir()],
-    };
-    let wanted = dirs.iter().flat_map(|dir| pointers::list(dir)).filter(is_wanted);
+    let wanted =
+        dirs_of_pointers().into_iter().flat_map(|dir| pointers::list(&dir)).filter(is_wanted);
     let roots = wanted.map(|pointer| pointer.spool).filter(|root| root.is_dir());
     roots.chain(variable(SPOOL_VARIABLE)).collect()
+}
+
+fn erased(is_wanted: &dyn Fn(&FoundSlot) -> bool) -> Vec<Erased> {
+    let all = dirs_of_pointers().into_iter().flat_map(|dir| shadows::erased_in(&dir));
+    all.filter(|erased| is_wanted(&erased.slot)).collect()
+}
+
+fn dirs_of_pointers() -> Vec<PathBuf> {
+    match effective_user() {
+        0 => dirs_of_users(Path::new(pointers::PARENT)),
+        _ => vec![pointers::own_dir()],
+    }
+}
+
+/// Returns whether the `ring` root is one of `places`, or was one before a reboot.
+fn is_searched(places: &[Place], ring: &Path) -> bool {
+    let is_default = is_of_user(ring) && ring.parent() == Some(&Path::new("/").join(SHARED_MEMORY));
+    is_default || places.iter().any(|place| place.root == ring)
 }
 
 /// Returns whether `name` is that of `service`, or looks like that of one of its destinations.

@@ -434,6 +434,12 @@ impl Config {
         self.groups.client.is_temporary = true;
     }
 
+    /// Has a temporary client with the name of one destination report under the name of `service`.
+    #[cfg(feature = "cli")]
+    pub(crate) fn act_for(&mut self, service: &str) {
+        self.groups.client.acts_for = Some(service.to_owned());
+    }
+
     /// Sets the options in `entries`, which all come from `source`. URLs are applied first, so that
     /// the other entries override the options in their query strings.
     fn assign_all(

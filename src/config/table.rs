@@ -102,6 +102,8 @@ options! {
         is_command: bool = false;
         /// Whether a subcommand has opened the client only to deliver orphans or to run a check.
         is_temporary: bool = false;
+        /// The service under whose name a temporary client reports.
+        acts_for: Option<String> = None;
         /// Whether the language runtime raises and handles SIGSEGV in normal operation.
         is_sigsegv_routine: bool = false;
         /// Whether `record.truncate` applies to the records of adapters too.

@@ -223,6 +223,7 @@ impl Pipeline {
     ) -> Result<Self, StartError> {
         // Records from other sources were not logged by this process.
         let pid = others.is_empty().then(std::process::id);
+        survey::restore_erased(&settings);
         let of_earlier_runs = survey::new_warnings(&settings);
         let (mut prepared, arena, options) = prepare_branches(&settings, clock, pid)?;
         let (arena, main) = (Arc::new(arena), prepared[0].shared.clone());

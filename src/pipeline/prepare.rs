@@ -75,6 +75,7 @@ pub(crate) fn destination_info(slot: &Slot, settings: &Settings) -> DestinationI
 /// Returns the value of the `logdrive.origin` header for the records that this process logs.
 pub(crate) fn origin(settings: &Settings) -> String {
     let name = settings.role.as_ref().map_or(&settings.client.name, |role| &role.client);
+    let name = settings.client.acts_for.as_ref().unwrap_or(name);
     Origin::encode(name, &host::own_name().unwrap_or_default())
 }
 

@@ -38,8 +38,8 @@ pub(super) struct StoppingDestination {
 /// The spool and slot of a destination whose threads have ended.
 struct Stopped {
     own: SpoolHandle,
-    /// Whether the slot must stay for ends that no receiver has been told.
-    has_untold: bool,
+    /// Whether the slot must stay for unreported losses, or for ends that no receiver has been told.
+    must_stay: bool,
 }
 
 impl Stopping {
@@ -88,8 +88,7 @@ impl Stopping {
         }
         let mut is_complete = true;
         for (telemetry, is_resolved, own) in ended {
-            let has_unreported = telemetry.shared.mailbox.losses().journal.has_unreported();
-            let remove = |it: Stopped| remove_drained(it.own, has_unreported || it.has_untold);
+            let remove = |it: Stopped| remove_drained(it.own, it.must_stay);
             let is_resolved = own.is_some_and(remove) && is_resolved;
             telemetry.shared.flush_tracker.close(is_resolved);
             telemetry.warn(Check::Final { has_backlog: true });
@@ -151,8 +150,7 @@ impl StoppingDestination {
         let is_hung = shared.mailbox.local_output().batcher_blocked_for() >= HUNG_WRITE;
         let grace = if is_hung { Duration::ZERO } else { GRACE };
         let ended = self.batcher.join_within(rest() + grace).and_then(|thread| thread.batcher);
-        let may_take_ends = shared.settings.target.scheme.may_take_ends();
-        let end = ended.as_ref().filter(|_| may_take_ends).map(|parts| parts.0.end());
+        let end = ended.as_ref().map(|parts| parts.0.end());
         let ended = ended.map(|parts| (last_writer(parts.0), parts.1));
         // Records that remain in the rings have no numbers yet.
         let end = end.filter(|_| matches!(ended, Some((Some(_), _))));
@@ -194,7 +192,12 @@ impl StoppingDestination {
         }
         own.writer = writer;
         let has_untold = ends::note_untold(shared, end.as_ref(), &mut own.slot);
-        Some(Stopped { own, has_untold })
+        let has_records = runs && (own.writer.is_none() || !own.reader.is_drained());
+        let has_unreported = shared.mailbox.losses().journal.has_unreported();
+        if has_untold || has_unreported || has_records && !shared.settings.client.is_temporary {
+            own.slot.write_shadow();
+        }
+        Some(Stopped { own, must_stay: has_untold || has_unreported })
     }
 }
 

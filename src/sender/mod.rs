@@ -77,6 +77,7 @@ mod retry;
 mod router;
 mod runtime;
 mod selection;
+mod shadow_keeper;
 #[cfg(feature = "receiver")]
 #[cfg(test)]
 mod simulation;
@@ -128,6 +129,7 @@ use router::Router;
 use runtime::Runtime;
 pub(crate) use runtime::SystemRuntime;
 use selection::{OWN, Selection};
+use shadow_keeper::ShadowKeeper;
 use withdrawal::{Withdrawal, Withdrawals};
 
 /// The pause after a poller error, and between attempts to repair a failing disk.
@@ -184,6 +186,7 @@ pub(crate) struct Sender {
     deferral: Deferral,
     /// `None` in a relay, which has no records of its own and so reports nothing.
     loss_keeper: Option<LossKeeper>,
+    shadow_keeper: Option<ShadowKeeper>,
     end_teller: EndTeller,
     withdrawals: Withdrawals,
     /// Whether the batcher could write loss reports at the last check, whether any were due, and
@@ -260,6 +263,7 @@ impl Sender {
             compactor: Compactor::default(),
             deferral: Deferral::default(),
             loss_keeper: arena.is_some().then(LossKeeper::default),
+            shadow_keeper: arena.as_ref().and_then(|_| ShadowKeeper::new(&settings)),
             end_teller,
             withdrawals: Withdrawals::default(),
             report_state: [false; 3],
@@ -645,6 +649,10 @@ impl Sender {
             is_on_standby: self.cx.pool.hosts.is_on_standby(),
             lag: self.cx.backlog.lag(wall_ms, |_| true),
         };
+        if let Some(keeper) = &mut self.shadow_keeper {
+            let is_failing = output_state == OutputState::Failing;
+            keeper.maintain(&mut self.cx, &self.mailbox, is_failing, delivery.lag);
+        }
         let receivers = if self.events.is_wanted() { stats.receivers.clone() } else { Vec::new() };
         let taken_at = self.cx.now;
         self.counters.publish(SenderSnapshot { stats, counts, blocked, delivery, taken_at });

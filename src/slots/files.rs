@@ -133,6 +133,11 @@ pub(crate) fn holds_slot_files(dir: &Path) -> bool {
     entries.any(|entry| is_known(&entry.file_name()) || spool::is_own_file(&entry.path()))
 }
 
+/// Returns true only if `dir` is known not to exist. An I/O error proves nothing.
+pub(super) fn is_gone(dir: &Path) -> bool {
+    matches!(dir.try_exists(), Ok(false))
+}
+
 /// Lists the instances that have a directory in `dir`.
 pub(crate) fn instances_in(dir: &Path) -> Vec<InstanceId> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();

@@ -96,11 +96,18 @@ impl FoundSlot {
     /// Returns whether the arena is gone although its owner has not closed the client, as after a
     /// reboot. Any records that were only there are lost.
     pub(crate) fn has_lost_rings(&self) -> bool {
+        // The spool is created after the arena.
+        let had_rings = || self.notes.has_open_rings && self.spool_dir.join(LEDGER_FILE).exists();
         self.owner == Owner::Dead
-            && self.notes.has_open_rings
             && self.arena_bytes.or(self.unreadable_arena_bytes).is_none()
-            // The spool is created after the arena.
-            && self.spool_dir.join(LEDGER_FILE).exists()
+            && (self.notes.is_erased || had_rings())
+    }
+
+    /// Returns whether the spool is gone too, with any records that were not delivered.
+    pub(crate) fn has_lost_spool(&self) -> bool {
+        let has_ledger =
+            || self.spool_dir.join(LEDGER_FILE).metadata().is_ok_and(|it| it.len() > 0);
+        self.notes.is_erased && self.has_lost_rings() && !has_ledger()
     }
 
     /// Returns whether the slot has loss reports that its destination has not received.

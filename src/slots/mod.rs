@@ -26,6 +26,7 @@ mod loss_files;
 mod notes;
 pub(crate) mod pointers;
 mod scan_throttle;
+pub(crate) mod shadows;
 mod slot;
 mod slot_dirs;
 mod sources;

@@ -5,6 +5,7 @@
 //! spool.
 
 use std::fmt;
+use std::ops::Range;
 use std::path::Path;
 
 use crate::config::Destination;
@@ -12,7 +13,9 @@ use crate::primitives::end::End;
 use crate::slots::files::{NO_OWNER, SLOT_FILE, SPOOL_DIR_FILE, read_bounded};
 
 const ADOPTED: &str = "adopted";
+const ERASED: &str = "erased";
 const OPEN_RINGS: &str = "rings";
+const PENDING_PREFIX: &str = "pending ";
 const SETTINGS_PREFIX: &str = "settings ";
 const URL_PREFIX: &str = "url ";
 const BESIDE_PREFIX: &str = "beside ";
@@ -26,9 +29,13 @@ const BYTES_MAX: u64 = 1 << 20;
 pub(crate) struct Notes {
     /// Whether the process that created the slot has ended, so that any owner has adopted it.
     pub(super) is_adopted: bool,
+    /// Whether the slot was restored from its shadow, or a power failure has emptied these notes.
+    pub(super) is_erased: bool,
     /// Whether the rings may hold records that the spool lacks. That ends when the client closes,
     /// or when recovery has read them.
     pub(super) has_open_rings: bool,
+    /// Covers the spooled records that were neither delivered nor reported as lost, for the shadow.
+    pub(super) pending: Range<u64>,
     /// The settings with which that process encoded its records (see `config::writer_settings`).
     pub(crate) settings: Option<String>,
     /// How to reach the slot's destination (see `config::StoredUrl`).
@@ -46,12 +53,15 @@ impl Notes {
         if notes.settings.is_some() || notes.url.is_some() {
             return notes;
         }
-        Self::read(&ring_dir.join(SPOOL_DIR_FILE))
+        let beside_rings = Self::read(&ring_dir.join(SPOOL_DIR_FILE));
+        if notes.is_erased && beside_rings == Self::default() { notes } else { beside_rings }
     }
 
     /// Reads the notes in the file at `path`. Unknown and incomplete lines are skipped.
     pub(super) fn read(path: &Path) -> Self {
-        let text = read_bounded(path, BYTES_MAX).unwrap_or_default();
+        let Ok(text) = read_bounded(path, BYTES_MAX) else { return Self::default() };
+        // Only this file is complete before anybody can see it.
+        let is_blank = path.ends_with(SLOT_FILE) && text.bytes().all(|byte| byte == 0);
         let mut lines = text.split_inclusive('\n').filter_map(|it| it.strip_suffix('\n'));
         let is_released = lines.nth(1) == Some(NO_OWNER);
         let has = |wanted: &str| lines.clone().any(|line| line == wanted);
@@ -63,7 +73,9 @@ impl Notes {
         let is_unclosed = settings.is_some() && url.is_none() && !has(ADOPTED) && !is_released;
         Self {
             is_adopted: has(ADOPTED),
+            is_erased: has(ERASED) || is_blank,
             has_open_rings: has(OPEN_RINGS) || is_unclosed,
+            pending: values(PENDING_PREFIX).find_map(parse_range).unwrap_or(0..0),
             beside: values(BESIDE_PREFIX).filter_map(Destination::parse).collect(),
             ends: values(END_PREFIX).filter_map(End::parse).collect(),
             settings,
@@ -72,13 +84,24 @@ impl Notes {
     }
 }
 
+fn parse_range(text: &str) -> Option<Range<u64>> {
+    let (start, end) = text.split_once(' ')?;
+    Some(start.parse().ok()?..end.parse().ok()?)
+}
+
 impl fmt::Display for Notes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.is_adopted {
             writeln!(f, "{ADOPTED}")?;
         }
+        if self.is_erased {
+            writeln!(f, "{ERASED}")?;
+        }
         if self.has_open_rings {
             writeln!(f, "{OPEN_RINGS}")?;
+        }
+        if self.pending.end > 0 {
+            writeln!(f, "{PENDING_PREFIX}{} {}", self.pending.start, self.pending.end)?;
         }
         if let Some(settings) = &self.settings {
             writeln!(f, "{SETTINGS_PREFIX}{settings}")?;
@@ -105,7 +128,7 @@ mod tests {
 
     #[test]
     fn golden_lines_are_read_and_written() {
-        let lines = "adopted\nrings\nsettings format=text\nurl kafka://a:1/t\n\
+        let lines = "adopted\nerased\nrings\npending 4 9\nsettings format=text\nurl kafka://a:1/t\n\
             beside receivers://srv=file:///a.log\nbeside kafka://b:1\n";
         assert_eq!(read("1 2 3 4", &format!("later\n{lines}url torn")).to_string(), lines);
     }

@@ -21,7 +21,7 @@ use crate::sys::file;
 
 /// The parent of each user's directory of pointers.
 pub(crate) const PARENT: &str = "/var/tmp";
-/// The most pointers that a user has.
+/// The most pointers that a user has, and the most shadows.
 const POINTERS_MAX: usize = 256;
 /// How many of them remain after a cleanup, so that few starts need one.
 const KEPT_MAX: usize = POINTERS_MAX * 3 / 4;
@@ -56,7 +56,7 @@ impl Pointer {
         file::create_private_directory(dir)?;
         let is_new = !path.exists();
         if is_new {
-            make_room(dir);
+            make_room(dir, &leads_to_content);
         }
         // The name determines the content, so concurrent writers agree and nothing is truncated.
         let mut file = file::open_private(&path, OpenOptions::new().write(true).create(true))?;
@@ -78,11 +78,7 @@ pub(crate) fn list(dir: &Path) -> Vec<Pointer> {
 /// Returns the spool roots that this user's clients have had with this `name` and `ring` root.
 pub(crate) fn spool_roots(name: &str, ring: &Path) -> Vec<PathBuf> {
     let dir = own_dir();
-    let start = name_start(name, ring);
-    let mut paths = paths_in(&dir);
-    paths.retain(|path| {
-        path.file_name().is_some_and(|file| file.as_encoded_bytes().starts_with(start.as_bytes()))
-    });
+    let paths = paths_of(&dir, name, ring);
     // Anybody can create the directory, and its files lead to commands that users are told to run.
     if paths.is_empty() || file::check_private_directory(&dir).is_err() {
         return Vec::new();
@@ -91,30 +87,42 @@ pub(crate) fn spool_roots(name: &str, ring: &Path) -> Vec<PathBuf> {
     pointers.filter(|pointer| pointer.ring == ring).map(|pointer| pointer.spool).collect()
 }
 
-/// Returns how the file names of a client's pointers start, so that it need not open the others.
-fn name_start(name: &str, ring: &Path) -> String {
+/// Lists the files in `dir` that seem to be those of the client with this `name` and `ring` root.
+pub(super) fn paths_of(dir: &Path, name: &str, ring: &Path) -> Vec<PathBuf> {
+    let start = name_start(name, ring);
+    let mut paths = paths_in(dir);
+    paths.retain(|path| {
+        path.file_name().is_some_and(|file| file.as_encoded_bytes().starts_with(start.as_bytes()))
+    });
+    paths
+}
+
+/// Returns how the names of a client's files start, so that it need not open the others.
+pub(super) fn name_start(name: &str, ring: &Path) -> String {
     format!("{name}@{:08x}", checksum::crc32c(ring.as_os_str().as_encoded_bytes()))
 }
 
-fn paths_in(dir: &Path) -> Vec<PathBuf> {
+pub(super) fn paths_in(dir: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     let is_pointer = |entry: &fs::DirEntry| entry.file_name().as_encoded_bytes().contains(&b'@');
     entries.filter(is_pointer).take(2 * POINTERS_MAX).map(|entry| entry.path()).collect()
 }
 
-/// Removes pointers if there are too many: first those whose spool directory is empty or gone, and
-/// then the oldest.
-fn make_room(dir: &Path) {
+fn leads_to_content(path: &Path) -> bool {
+    let entries = Pointer::read(path).and_then(|pointer| fs::read_dir(pointer.spool).ok());
+    entries.is_some_and(|mut entries| entries.next().is_some())
+}
+
+/// Removes files from `dir` if there are too many: first those that are not useful, and then the
+/// oldest.
+pub(super) fn make_room(dir: &Path, is_useful: &dyn Fn(&Path) -> bool) {
     let mut paths = paths_in(dir);
     if paths.len() < POINTERS_MAX {
         return;
     }
-    let has_content = |pointer: Pointer| {
-        fs::read_dir(pointer.spool).is_ok_and(|mut entries| entries.next().is_some())
-    };
     sort::by_cached_key(&mut paths, |path| {
         let written = fs::metadata(path).and_then(|it| it.modified());
-        (Pointer::read(path).is_some_and(has_content), written.unwrap_or(SystemTime::UNIX_EPOCH))
+        (is_useful(path), written.unwrap_or(SystemTime::UNIX_EPOCH))
     });
     for path in &paths[..paths.len() - KEPT_MAX] {
         let _stays = fs::remove_file(path);

@@ -2,6 +2,7 @@
 //!
 //! Invariant: a spool directory is locked before other processes can see it under its final name.
 
+use std::ops::Range;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::UNIX_EPOCH;
@@ -18,6 +19,7 @@ use crate::slots::files::{
     read_positions, write_destination, write_positions, write_slot_file,
 };
 use crate::slots::notes::Notes;
+use crate::slots::shadows::Shadow;
 use crate::slots::{SlotError, loss_files};
 use crate::sys::faults::{Point, crash_point};
 use crate::sys::file::remove_if_exists;
@@ -49,6 +51,8 @@ pub(crate) struct Slot {
     /// Earlier locks belong to directories that were moved away. They are kept so that no process
     /// adopts those directories while this one runs.
     pub(super) spool_locks: Vec<SlotLock>,
+    /// The shadow that this process has written, or that an earlier owner may have written.
+    pub(super) shadow: Option<Shadow>,
 }
 
 impl Slot {
@@ -83,6 +87,38 @@ impl Slot {
 
     pub(crate) fn save_notes(&self) -> io::Result<()> {
         write_slot_file(&self.spool_dir, &self.ring_dir, &self.owner, &self.notes)
+    }
+
+    /// Returns whether the slot's files have lost their content, so that it may lack any record.
+    pub(crate) fn is_erased(&self) -> bool {
+        self.notes.is_erased
+    }
+
+    /// Returns the numbers of the records that are known to be gone with an erased spool.
+    pub(crate) fn erased_records(&self) -> Range<u64> {
+        if self.notes.is_erased { self.notes.pending.clone() } else { 0..0 }
+    }
+
+    /// Notes that the spool has the numbers below `end`. Without `start`, there is a loss that the
+    /// destination has not been told, so the start stays where it was.
+    pub(crate) fn set_pending(&mut self, start: Option<u64>, end: u64) {
+        self.notes.pending = start.unwrap_or(self.notes.pending.start)..end;
+    }
+
+    /// Writes the slot's shadow, unless that is current or the slot needs none.
+    pub(crate) fn write_shadow(&mut self) {
+        let Some(shadow) = Shadow::of(self) else { return };
+        if !self.shadow.as_ref().is_some_and(|written| written.has_text_of(&shadow)) {
+            // Logging must not depend on that directory.
+            let _without_shadow = shadow.write();
+            self.shadow = Some(shadow);
+        }
+    }
+
+    pub(crate) fn remove_shadow(&mut self) {
+        if let Some(shadow) = self.shadow.take() {
+            shadow.remove();
+        }
     }
 
     /// Returns whether the spools of this slot and `other` are under the same `<spool root>/<name>`
@@ -138,6 +174,7 @@ impl Slot {
                 let _in_the_way = fs::rename(dir, dir.with_file_name(other.to_string()));
             }
         }
+        self.remove_shadow();
         (self.ring_dir, self.spool_dir) = (ring_dir, spool_dir);
         self.maintain();
     }
@@ -292,6 +329,7 @@ impl Slot {
     /// The spool directory goes last, because scans find the slot through it. A directory with
     /// unknown files is kept, and so is the whole slot if it has an unreadable arena.
     pub(crate) fn remove(mut self) -> io::Result<()> {
+        self.remove_shadow();
         if self.has_unreadable_arena() {
             return Ok(());
         }

@@ -18,10 +18,11 @@ use crate::slots::control::CONTROL_FILE;
 use crate::slots::files::{
     ARENA_FILE, DAMAGED_ARENA_FILE, DESTINATION_FILE, NO_OWNER, POSITIONS_FILE, SLOT_FILE,
     SLOTS_DIR, SPOOL_DIR_FILE, UNREADABLE_ARENA_FILE, application_dir, holds_slot_files,
-    instances_in, is_empty_but_for_the_lock, is_marker, names_of_service, read_destination,
-    read_names, sync_destination, write_slot_file,
+    instances_in, is_empty_but_for_the_lock, is_gone, is_marker, names_of_service,
+    read_destination, read_names, sync_destination, write_slot_file,
 };
 use crate::slots::notes::Notes;
+use crate::slots::shadows::Shadow;
 use crate::slots::slot::{UNFINISHED_EXTENSION, random_instance, unfinished_extension};
 use crate::slots::stats_file::STATS_DIR;
 use crate::slots::{Slot, SlotError, StatsFileWriter, loss_files, workers};
@@ -254,7 +255,13 @@ impl SlotDirs {
     /// under the same root directory, so that the file can be moved with a rename.
     pub(crate) fn create_beside_rings_of(&self, other: &Slot) -> Result<Slot, SlotError> {
         let ring = application_dir(&other.ring_dir).parent().unwrap_or(&self.ring);
-        let notes = Notes { is_adopted: false, ends: Vec::new(), ..other.notes.clone() };
+        let notes = Notes {
+            is_adopted: false,
+            is_erased: false,
+            pending: 0..0,
+            ends: Vec::new(),
+            ..other.notes.clone()
+        };
         let slot_dirs = SlotDirs { ring: ring.to_owned(), notes, ..self.clone() };
         match &other.destination {
             Some(destination) => slot_dirs.create_for(Some(destination)),
@@ -276,6 +283,7 @@ impl SlotDirs {
             notes: self.notes.clone(),
             ring_lock: None,
             spool_locks: Vec::new(),
+            shadow: None,
         };
         let spool = slot.make_spool_dir();
         let ring = match slot.ring_dir == slot.spool_dir {
@@ -310,7 +318,7 @@ impl SlotDirs {
         notes.is_adopted = true;
         write_slot_file(&spool_dir, &ring_dir, &own, &notes).ok()?;
         let destination = self.destination(instance);
-        Some(Slot {
+        let mut slot = Slot {
             instance,
             destination,
             client: None,
@@ -320,7 +328,10 @@ impl SlotDirs {
             notes,
             ring_lock,
             spool_locks,
-        })
+            shadow: None,
+        };
+        slot.shadow = Shadow::of(&slot);
+        Some(slot)
     }
 
     /// Returns whether the slot has something to recover and its recorded owner is not running.
@@ -676,11 +687,6 @@ fn holds_only(dir: &Path, is_expected: &dyn Fn(&OsStr) -> bool) -> bool {
         Ok(mut entries) => entries.all(|entry| entry.is_ok_and(|it| is_expected(&it.file_name()))),
         Err(error) => error.kind() == io::ErrorKind::NotFound,
     }
-}
-
-/// Returns true only if `dir` is known not to exist. An I/O error proves nothing.
-fn is_gone(dir: &Path) -> bool {
-    matches!(dir.try_exists(), Ok(false))
 }
 
 /// Returns whether `dir` is only the ring directory of a slot whose spool is in another directory.

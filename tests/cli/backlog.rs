@@ -103,6 +103,26 @@ impl Service {
         String::from_utf8(self.shell("logdrive spool --name $NAME").stdout).unwrap()
     }
 
+    fn has_shadow(&self) -> bool {
+        self.shell("ls /var/tmp/logdrive-$(id -u)/shadows/$NAME@*").status.success()
+    }
+
+    /// Delivers one record, so that the receiver has a run that is complete.
+    fn run_completely(&self, address: SocketAddr) {
+        let _receiver = self.receiver(address);
+        let (client, _warnings) = self.open(&server(address));
+        client.info("before");
+        client.close(TIMEOUT).unwrap();
+    }
+
+    /// Returns the last line of a strict `verify`, on this host or on one without the slots.
+    fn verdict(&self, is_on_host: bool) -> String {
+        let elsewhere = if is_on_host { "" } else { "LOGDRIVE_RING_DIR=/nowhere" };
+        let dir = self.env.receiver_dir(0);
+        let verify = format!("{elsewhere} logdrive verify --strict {} | tail -n 1", dir.display());
+        self.says(&verify, 0)
+    }
+
     fn receiver(&self, address: SocketAddr) -> ReceiverProcess {
         ReceiverProcess::start_at(address, &self.env.receiver_dir(0), &[])
     }
@@ -119,7 +139,7 @@ impl Service {
 
 impl Drop for Service {
     fn drop(&mut self) {
-        self.shell("rm -f /var/tmp/logdrive-$(id -u)/$NAME@*");
+        self.shell("cd /var/tmp/logdrive-$(id -u) && rm -f $NAME@* shadows/$NAME@*");
     }
 }
 
@@ -200,10 +220,130 @@ fn a_reboot_after_a_close_or_a_recovery_loses_nothing() {
 }
 
 #[test]
+fn a_backlog_that_a_reboot_erases_causes_one_warning_and_a_loss_report() {
+    for (is_killed, is_drained) in [(false, false), (false, true), (true, false), (true, true)] {
+        let (service, address) = (Service::new(), reserved_address());
+        service.run_completely(address);
+        assert!(!service.has_shadow());
+        if is_killed {
+            let (client, _warnings) = service.open(&server(address));
+            client.info("never delivered");
+            let has_it = "grep -q 'pending 0 1' /var/tmp/logdrive-$(id -u)/shadows/$NAME@*";
+            wait::until("its shadow has it", || service.shell(has_it).status.success());
+            // The shadow of a running process is all that a kill and a reboot leave.
+            let shadows = "/var/tmp/logdrive-$(id -u)/shadows";
+            let saved = service.env.disk().display();
+            service.says(&format!("cp {shadows}/$NAME@* {saved}"), 0);
+            client.close(Duration::ZERO).unwrap_err();
+            service.says(&format!("cp {saved}/$NAME@* {shadows}"), 0);
+        } else {
+            service.leave_backlog(&server(address));
+        }
+        assert!(service.verdict(true).starts_with("UNKNOWN"), "{}", service.verdict(true));
+        service.reboot();
+        assert!(service.verdict(true).starts_with("UNKNOWN"), "{}", service.verdict(true));
+        let gone = format!("the spool of 1 earlier run of {} is gone", service.name);
+        assert!(service.says("logdrive spool --name $NAME", 1).contains(&gone));
+
+        let _receiver = service.receiver(address);
+        let said = match is_drained {
+            true => service.says("logdrive drain --name $NAME", 1),
+            false => service.run(&server(address)).remove(0).message,
+        };
+        assert!(said.contains(&gone), "{said}");
+        let verdict = match is_killed {
+            true => "1 record was LOST; the end of 1",
+            false => "3 records were LOST",
+        };
+        assert!(service.verdict(false).starts_with(verdict), "{}", service.verdict(false));
+        assert_eq!(service.run(&server(address)), []);
+        assert!(!service.has_shadow());
+    }
+}
+
+#[test]
+fn an_erased_backlog_stays_known_through_a_second_reboot_in_the_outage() {
+    let (service, address) = (Service::new(), reserved_address());
+    service.run_completely(address);
+    service.leave_backlog(&server(address));
+    service.reboot();
+    let (client, _warnings) = service.open(&server(address));
+    let slots = format!("ls {}/$NAME/@slots | wc -l", service.env.ring_dir().display());
+    wait::until("it has taken over the loss", || service.says(&slots, 0) == "1\n");
+    client.close(Duration::from_millis(100)).unwrap_err();
+    service.reboot();
+    let _receiver = service.receiver(address);
+    service.run(&server(address));
+    assert!(service.verdict(false).contains("3 records missing"), "{}", service.verdict(false));
+}
+
+#[test]
+fn the_report_of_an_erased_backlog_leaves_out_what_was_delivered() {
+    let (service, address) = (Service::new(), reserved_address());
+    let receiver = service.receiver(address);
+    let (client, _warnings) = service.open(&server(address));
+    client.info("delivered");
+    client.flush(TIMEOUT).unwrap();
+    drop(receiver);
+    client.info("erased");
+    wait::until("it is spooled", || service.waiting().contains("waiting  1 records"));
+    client.close(Duration::from_millis(100)).unwrap_err();
+    service.reboot();
+    service.says(&format!("logdrive drain --name $NAME --to {}", service.file()), 1);
+    let log = fs::read_to_string(service.env.file("app.log")).unwrap();
+    assert!(log.contains("1 records from number 1 of"), "{log}");
+}
+
+#[test]
+fn a_delivered_backlog_leaves_no_shadow() {
+    let (service, address) = (Service::new(), reserved_address());
+    service.leave_backlog(&server(address));
+    let (client, _warnings) = service.open(&server(address));
+    client.info("own");
+    let count = "ls /var/tmp/logdrive-$(id -u)/shadows/$NAME@* | wc -l";
+    wait::until("both runs have one", || service.says(count, 0) == "2\n");
+    let _receiver = service.receiver(address);
+    wait::until("both are delivered", || !service.has_shadow());
+    client.close(TIMEOUT).unwrap();
+    service.reboot();
+    assert_eq!(service.run(&server(address)), []);
+    assert!(service.verdict(true).starts_with("complete"), "{}", service.verdict(true));
+}
+
+#[test]
+fn a_slot_that_a_power_failure_has_emptied_causes_a_warning_and_has_an_unknown_end() {
+    let (service, address) = (Service::new(), reserved_address());
+    let spool = service.env.spool_dir();
+    let url = format!("{}?spool.dir={}", server(address), spool.display());
+    service.run_completely(address);
+    service.leave_backlog(&url);
+    service.reboot();
+    service.says(&format!("truncate -s 0 {}/$NAME/@slots/*/*", spool.display()), 0);
+    let _receiver = service.receiver(address);
+    let said = service.run(&url).remove(0).message;
+    assert!(said.starts_with("the spool of 1 earlier run"), "{said}");
+    assert!(service.verdict(false).starts_with("UNKNOWN"), "{}", service.verdict(false));
+}
+
+#[test]
+fn a_missing_segment_is_reported_to_an_output_that_takes_no_ends() {
+    let service = Service::new();
+    let spool = service.env.spool_dir();
+    service.leave_backlog(&format!(
+        "syslog://{}/app?spool.dir={}",
+        reserved_address(),
+        spool.display()
+    ));
+    service.reboot();
+    service.says(&format!("rm {}/$NAME/@slots/*/*.seg", spool.display()), 0);
+    let said = service.says(&format!("logdrive drain --name $NAME --to {}", service.file()), 1);
+    let log = fs::read_to_string(service.env.file("app.log")).unwrap();
+    assert!(log.contains("3 records from number 0 of"), "{log}{said}");
+}
+
+#[test]
 fn finding_nothing_says_where_and_is_no_proof() {
     let service = Service::new();
-    service.leave_backlog(&server(reserved_address()));
-    service.reboot();
     for command in ["spool", "spool --records", "drain"] {
         let said = service.says(&format!("logdrive {command} --name $NAME"), 0);
         assert!(said.contains(service.env.ring_dir().to_str().unwrap()), "{said}");

@@ -71,7 +71,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     config.make_stream_private();
     // Open the files before starting the client. It is a usage error if none can be opened.
     let mut opened = Opened::of(&arguments.files)?;
-    for warning in survey::warnings(&config.settings()?) {
+    let settings = config.settings()?;
+    survey::restore_erased(&settings);
+    for warning in survey::warnings(&settings) {
         stdio::remark(format_args!("logdrive: {}", line::plain(warning.message.as_bytes())));
     }
     let client = Client::start(&config)?;

@@ -48,6 +48,12 @@ pub(crate) fn lost_rings(lost: &[&FoundSlot]) -> Option<String> {
     } else {
         "their number is unknown".to_owned()
     };
+    if lost.iter().any(|slot| slot.has_lost_spool()) {
+        return Some(format!(
+            "the spool of {runs} of {service} is gone, as after a reboot, so any undelivered \
+             records are lost; to keep them next time, set spool.dir and spool.sync; {check}"
+        ));
+    }
     Some(format!(
         "the shared memory of {runs} of {service} is gone, as after a reboot, so records that were \
          not in the spool yet are lost; {check}"

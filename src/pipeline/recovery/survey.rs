@@ -2,7 +2,7 @@
 //! destination adopts, and rings that are gone.
 //!
 //! It runs while the pipeline starts, so that the shortest run warns too, and before adoption
-//! removes the evidence. It reads files, and takes no locks.
+//! removes the evidence. Apart from [`restore_erased`], it only reads files, and takes no locks.
 
 use std::cell::OnceCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -15,7 +15,7 @@ use crate::pipeline::recovery::advice;
 use crate::primitives::ids::InstanceId;
 use crate::primitives::plural::counted;
 use crate::primitives::warning::{Warning, WarningKind};
-use crate::slots::{self, FoundSlot, Owner, Owners, SlotDirs, pointers};
+use crate::slots::{self, FoundSlot, Owner, Owners, SlotDirs, pointers, shadows};
 use crate::sys::mutex::Mutex;
 use crate::sys::per_process::PerProcess;
 use crate::sys::{fork, signal_handlers};
@@ -30,6 +30,14 @@ const BACKLOGS_MAX: usize = 8;
 const WARNED_MAX: usize = 256;
 /// The time in which only one forked process warns of a backlog. A server may fork for each job.
 const FORKED_INTERVAL: Duration = Duration::from_hours(1);
+
+/// Turns the backlogs that a reboot has erased into empty orphans, which the survey then finds.
+pub(crate) fn restore_erased(settings: &Settings) {
+    let service = &settings.spool.service;
+    if !settings.client.is_in_memory && !is_local(service) {
+        shadows::restore(&service.name, &ring_root(settings));
+    }
+}
 
 /// Returns all warnings for a client with `settings`.
 pub(crate) fn warnings(settings: &Settings) -> Vec<Warning> {
@@ -68,7 +76,9 @@ pub(in crate::pipeline) fn left_behind_for_receivers(settings: &Settings) -> Vec
             && survey.replacement(slot).is_some_and(|member| member.name == settings.client.name)
             && survey.is_left_behind(slot)
     };
-    survey.orphans().iter().filter(is_ours).map(|slot| slot.instance).collect()
+    let list = || survey.orphans().iter().filter(is_ours).map(|slot| slot.instance).collect();
+    // Unwind safety: nothing is modified, and a corrupt slot must not keep a client from closing.
+    catch_unwind(AssertUnwindSafe(list)).unwrap_or_default()
 }
 
 /// Decides whether a warning of this kind about these orphans is wanted. There is at least one.
@@ -96,12 +106,10 @@ struct Survey<'a> {
 impl<'a> Survey<'a> {
     fn new(settings: &'a Settings) -> Self {
         let service = &*settings.spool.service;
-        let mut roots = vec![SlotDirs::new(settings.ring.dir.as_deref(), None, "").ring];
+        let mut roots = vec![ring_root(settings)];
         let current = Vec::from_iter(service.members.iter().map(|it| spool_root(&roots[0], it)));
-        // After a reboot, nothing else leads to the `spool.dir` of an earlier run. A client that
-        // only writes files starts faster without this search.
-        let is_local = service.members.iter().all(|it| it.adopter.destination().is_local());
-        let former = match is_local {
+        // After a reboot, nothing else leads to the `spool.dir` of an earlier run.
+        let former = match is_local(service) {
             true => Vec::new(),
             false => pointers::spool_roots(&service.name, &roots[0]),
         };
@@ -198,6 +206,15 @@ impl<'a> Survey<'a> {
         );
         Some(Warning { kind: WarningKind::Undelivered, count, message })
     }
+}
+
+/// Returns whether a client has only local outputs. It starts faster without reading `/var/tmp`.
+fn is_local(service: &Service) -> bool {
+    service.members.iter().all(|it| it.adopter.destination().is_local())
+}
+
+fn ring_root(settings: &Settings) -> PathBuf {
+    SlotDirs::new(settings.ring.dir.as_deref(), None, "").ring
 }
 
 fn left(slot: &FoundSlot) -> Option<Left<'_>> {

@@ -84,6 +84,18 @@ impl Arguments {
         }
     }
 
+    /// Restores the selected slots that a reboot has erased, so that a client can adopt them.
+    fn restore_erased(&self) {
+        if self.dir.is_some() {
+            return;
+        }
+        let finder = Finder::for_service(self.name.as_deref());
+        for erased in finder.erased().iter().filter(|erased| self.selects(&erased.slot)) {
+            // The slot then stays erased, which `plan::obstacle` explains.
+            let _of_another_user = erased.restore();
+        }
+    }
+
     fn selects(&self, slot: &FoundSlot) -> bool {
         let is_named = |name: &String| match self.is_for_directory() {
             true => slot.name == *name,
@@ -126,6 +138,7 @@ struct Job<'a> {
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
+    arguments.restore_erased();
     let (mut selected, of_others): (Vec<_>, Vec<_>) =
         arguments.find()?.into_iter().partition(|slot| arguments.selects(slot));
     if let Some(url) = &arguments.to {
@@ -133,6 +146,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         plan::client_config(url, &arguments.set, arguments.dir.as_deref())?;
     }
     let lost_rings = report::lost_rings(&selected);
+    let has_lost_spool = selected.iter().any(FoundSlot::has_lost_spool);
     let redirected = arguments.redirected_name(&selected);
     if let Some(name) = &redirected {
         selected.retain(|slot| slot.name == *name);
@@ -163,7 +177,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     } else if attempts.values().any(|attempt| matches!(attempt, Attempt::Opened(_))) {
         stdio::remark(format_args!("{}: {}", counted(slots.dead, "slot"), summary.text()));
     }
-    Ok(if is_drained { summary.outcome() } else { Outcome::Bad })
+    Ok(if is_drained && !has_lost_spool { summary.outcome() } else { Outcome::Bad })
 }
 
 /// Plans the clients for the orphans in `selected`, and notes those that none can deliver. With

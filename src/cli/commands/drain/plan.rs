@@ -39,6 +39,9 @@ pub(super) fn obstacle(slot: &FoundSlot) -> Option<String> {
     if root.starts_with(finder::PROCESSES) {
         return Some("it is in a container; run this command there".to_owned());
     }
+    if slot.has_lost_spool() && !slot.spool_dir.exists() {
+        return Some("its loss cannot be recorded; run this command as its user".to_owned());
+    }
     if !root.is_dir() {
         return Some(format!("{} is missing; mount or create it", finder::shown(root)));
     }
@@ -82,6 +85,7 @@ pub(super) fn to_url(
     let mut config = client_config(url, set, Some(group[0].spool_root()))?;
     config.make_temporary();
     config.set("name", &group[0].name)?;
+    config.act_for(group[0].service());
     // Rings whose spool is gone are found only by a client with their ring directory.
     if let Some(slot) = group.iter().find(|slot| !slot.spool_dir.exists()) {
         config.set("ring.dir", &slot.ring_root().to_string_lossy())?;

@@ -120,7 +120,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     }
     let is_good = seen.iter().all(|(slot, view)| {
         let is_whole = view.as_ref().is_ok_and(|view| view.problems.is_empty());
-        is_whole && slot.unreadable_arena_bytes.is_none()
+        is_whole && slot.unreadable_arena_bytes.is_none() && !slot.has_lost_spool()
     });
     Ok(if is_good { Outcome::Good } else { Outcome::Bad })
 }
@@ -147,12 +147,12 @@ fn run_dead_letters(arguments: &Arguments, dir: &Path) -> Result<Outcome, Box<dy
 /// Reads the spool of `slot`. Returns `None` if its owner has removed it meanwhile.
 fn read(slot: FoundSlot) -> Option<Seen> {
     let view = spool::read(&slot.spool_dir, slot.instance).map_err(|error| error.to_string());
-    if slot.spool_dir.exists() {
+    if slot.spool_dir.exists() && !slot.has_lost_spool() {
         return Some((slot, view));
     }
-    // Rings can outlive their spool.
-    slot.orphaned_arena()?;
-    Some((slot, Ok(SpoolView::default())))
+    // Rings and shadows can outlive their spool.
+    let is_left = slot.orphaned_arena().is_some() || slot.has_lost_spool();
+    is_left.then(|| (slot, Ok(SpoolView::default())))
 }
 
 /// Returns whether `root` has a directory of the service `name`, or seems to have one of its

@@ -2,6 +2,7 @@
 
 mod findings;
 mod json;
+mod on_host;
 mod table;
 
 use std::error::Error;
@@ -30,7 +31,8 @@ const QUIET_POLLS_MAX: u32 = 5;
 /// retention do not count as missing. Duplicates with different contents count as corrupt.
 ///
 /// A client tells its receivers its end when it closes, or whoever delivers its backlog does. The
-/// last line says "nothing missing" only if every end is known and nothing was lost.
+/// last line says "nothing missing" only if every end is known and nothing was lost. With --name or
+/// --strict, a run on this host that has not reached the receivers yet counts as an unknown end.
 ///
 /// Exits with 0 if records exist, none is corrupt and every gap is explained, otherwise 1. Reported
 /// losses, refused log calls and unknown ends fail only with --strict.
@@ -65,8 +67,12 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
         std::thread::sleep(POLL_INTERVAL);
         polls < POLLS_MAX && quiet_polls < QUIET_POLLS_MAX
     };
-    let (account, profiles) = Account::awaiting(&arguments.dirs, &arguments.expect, watch, wait)?;
+    let (mut account, mut profiles) =
+        Account::awaiting(&arguments.dirs, &arguments.expect, watch, wait)?;
     drop(progress);
+    if arguments.strict || arguments.name.is_some() {
+        on_host::add_unheard(&mut account, &mut profiles, arguments.name.as_deref());
+    }
     let findings = Findings::new(account, profiles, arguments.name.as_deref());
     let text = if arguments.json { json::line(&findings)? } else { table::text(&findings)? };
     stdio::print(&text)?;

@@ -184,7 +184,10 @@ fn write_advice(out: &mut String, findings: &Findings) -> fmt::Result {
             "On {hosts}, run `logdrive spool {name}`, and then `logdrive drain {name}`."
         )?;
     }
-    Ok(())
+    writeln!(
+        out,
+        "If they find nothing, the spool was erased, as by a reboot, or drained elsewhere."
+    )
 }
 
 /// Lists the first few of `names`.

@@ -4,19 +4,11 @@
 //! they are removed, and a slot that has neither has an unknown end.
 
 use crate::batch::origin::Origin;
-use crate::config::{Destination, Settings};
 use crate::pipeline::losses::refusals;
 use crate::primitives::end::{End, EndKind};
 use crate::ring::Arena;
 use crate::slots::Slot;
 use crate::transport::host;
-
-/// Returns whether the records of `slot` may go to receivers, through its adopter with these
-/// `settings` or through a later one.
-pub(super) fn is_wanted(slot: &Slot, settings: &Settings) -> bool {
-    settings.target.scheme.may_take_ends()
-        || slot.destination().is_some_and(Destination::may_take_ends)
-}
 
 /// Returns how many record numbers the instance of `slot` has used, if its notes have that.
 pub(super) fn noted_records(slot: &Slot) -> Option<u64> {
@@ -27,7 +19,9 @@ pub(super) fn noted_records(slot: &Slot) -> Option<u64> {
 /// Returns the end of an orphan that has no readable arena.
 pub(super) fn without_rings(slot: &Slot) -> Option<End> {
     // A relay stores no settings, and its instance has no records of its own.
-    slot.writer_settings().map(|_| End::new(slot.instance(), EndKind::Cut, &origin(slot)))
+    let is_of_client = slot.writer_settings().is_some() || slot.is_erased();
+    let end = End::new(slot.instance(), EndKind::Cut, &origin(slot));
+    is_of_client.then_some(End { records: slot.erased_records().end, ..end })
 }
 
 /// Returns the end of an orphan, provided that the records in `arena` go to its own spool.

@@ -128,18 +128,19 @@ impl OpenOrphan {
         let (mut spool, mut positions, next) = open_spool(&slot, &options.spool)?;
         crash_point(Point::SlotAdopted);
         let mut journal = losses::file::load(&slot)?;
-        let wants_end = end::is_wanted(&slot, &options.settings);
         let Some(mut rings) = OrphanRings::open(&slot, &mut positions, options, clock)? else {
-            // Without rings, only the end that the owner has noted shows a missing last segment.
-            if let Some((_, reader)) = &mut spool
-                && let Some(records) = end::noted_records(&slot)
-            {
+            // Without rings, only the owner's notes show a missing last segment or an erased spool.
+            let erased = slot.erased_records();
+            if let Some((_, reader)) = &mut spool {
+                let before = erased.start;
+                reader.set_resolved_watermark(spool::ResolvedWatermark { before, doubtful: 0..0 });
+                let records = erased.end.max(end::noted_records(&slot).unwrap_or(0));
                 for loss in reader.expect_records_through(records.min(COUNT_MAX)) {
                     journal.add(&loss);
                 }
             }
             let has_begun = next.is_some() || spool.iter().any(|it| it.0.next_record() > 0);
-            let end = end::without_rings(&slot).filter(|_| wants_end && has_begun);
+            let end = end::without_rings(&slot).filter(|_| has_begun || slot.is_erased());
             return Ok(Self { slot, spool, rings: None, rings_moved_to: None, journal, end });
         };
         // If the arena shows that a record number was assigned but the spool lacks that record, it
@@ -170,11 +171,11 @@ impl OpenOrphan {
                 // The new spool has no ring positions, so they must be stored in the arena itself.
                 rings.consumer.release_read();
                 let rings_moved_to = Some(move_rings(&slot, slot_dirs, &options.spool)?);
-                let end = wants_end.then_some(End { kind: EndKind::Cut, ..rings.end });
+                let end = Some(End { kind: EndKind::Cut, ..rings.end });
                 return Ok(Self { slot, spool, rings: None, rings_moved_to, journal, end });
             }
         }
-        let end = Some(rings.end.clone()).filter(|_| wants_end);
+        let end = Some(rings.end.clone());
         Ok(Self { slot, spool, rings: Some(rings), rings_moved_to: None, journal, end })
     }
 

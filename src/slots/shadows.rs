@@ -1,0 +1,183 @@
+//! A *shadow* is a small file on disk that stands for a slot whose backlog is in shared memory.
+//!
+//! ```text
+//! /var/tmp/logdrive-<user>/shadows/<name>@<checksum><instance>
+//! ```
+//!
+//! It has the slot's directory, its destination and its notes, but no records. A shadow is removed
+//! before its slot, so one that has no slot shows that a backlog was erased, as by a reboot. It is
+//! then restored as an empty slot, for which warnings, tools and adoption work as for any other.
+
+use std::fs::{self, OpenOptions};
+use std::io::{self, Write as _};
+use std::path::{Path, PathBuf};
+
+use crate::config::Destination;
+use crate::primitives::ids::InstanceId;
+use crate::slots::files::{NO_OWNER, application_dir, is_gone, names, read_names};
+use crate::slots::notes::Notes;
+use crate::slots::{FoundSlot, Owner, Slot, pointers};
+use crate::sys::{file, process};
+
+/// The subdirectory of a user's directory of pointers.
+const SHADOWS_DIR: &str = "shadows";
+
+/// The shadow of a slot that this process owns.
+#[derive(Debug)]
+pub(super) struct Shadow {
+    path: PathBuf,
+    text: String,
+}
+
+impl Shadow {
+    /// Returns `None` if the slot's spool has its own directory, or if its destination is unknown
+    /// or local.
+    pub(super) fn of(slot: &Slot) -> Option<Self> {
+        let destination = slot.destination.as_ref().filter(|it| !it.is_local())?;
+        if slot.ring_dir != slot.spool_dir {
+            return None;
+        }
+        let root = application_dir(&slot.spool_dir).parent()?;
+        let start = pointers::name_start(&slot.client_name(), root);
+        let path = own_dir().join(format!("{start}{}", slot.instance));
+        Some(Self { path, text: names(&slot.spool_dir, &destination.stored(), &slot.notes) })
+    }
+
+    pub(super) fn has_text_of(&self, other: &Self) -> bool {
+        self.text == other.text
+    }
+
+    /// Writes the file. It is not synced, so that neither the sender nor a close waits for a disk.
+    pub(super) fn write(&self) -> io::Result<()> {
+        let dir = own_dir();
+        file::create_private_directory(&pointers::own_dir())?;
+        file::create_private_directory(&dir)?;
+        if !self.path.exists() {
+            pointers::make_room(&dir, &|_| true);
+        }
+        let mut file = file::open_private(&self.path, OpenOptions::new().write(true).create(true))?;
+        file.write_all(self.text.as_bytes())?;
+        file.set_len(self.text.len() as u64)
+    }
+
+    pub(super) fn remove(&self) {
+        // A shadow that stays can only cause a needless warning.
+        let _stays = fs::remove_file(&self.path);
+    }
+}
+
+/// A slot of which only the shadow is left.
+#[derive(Clone)]
+pub(crate) struct Erased {
+    pub(crate) slot: FoundSlot,
+    shadow: PathBuf,
+}
+
+impl Erased {
+    /// Returns `None` if the slot exists, or if the shadow is unreadable.
+    fn read(shadow: &Path) -> Option<Self> {
+        let (client, rest) = shadow.file_name()?.to_str()?.split_once('@')?;
+        let (dir, destination) = read_names(shadow).ok()?;
+        // The order matters: a slot that is being removed has already lost its shadow.
+        if !(is_gone(&dir) && shadow.exists()) {
+            return None;
+        }
+        let instance = dir.file_name()?.to_str().filter(|instance| rest.ends_with(instance))?;
+        let name = application_dir(&dir).file_name()?.to_str()?.to_owned();
+        let slot = FoundSlot {
+            client: (client != name).then(|| client.to_owned()),
+            name,
+            instance: InstanceId::parse(instance)?,
+            spool_dir: dir.clone(),
+            ring_dir: dir,
+            owner_name: None,
+            destination: Some(Destination::parse(&destination)?),
+            arena_bytes: None,
+            unreadable_arena_bytes: None,
+            owner: Owner::Dead,
+            notes: Notes { is_erased: true, ..Notes::read(shadow) },
+        };
+        Some(Self { slot, shadow: shadow.to_owned() })
+    }
+
+    /// Creates the slot again, as an orphan without records.
+    pub(crate) fn restore(&self) -> io::Result<()> {
+        // Anybody can create these directories, and a shadow names a path and a server.
+        for dir in self.shadow.ancestors().skip(1).take(2) {
+            file::check_private_directory(dir)?;
+        }
+        let found = self.slot.clone();
+        let mut slot = Slot {
+            instance: found.instance,
+            destination: found.destination,
+            client: found.client,
+            ring_dir: found.ring_dir,
+            spool_dir: found.spool_dir,
+            owner: process::token(),
+            notes: found.notes,
+            ring_lock: None,
+            spool_locks: Vec::new(),
+            shadow: None,
+        };
+        let made = slot.make_spool_dir();
+        if made.is_err() {
+            // Another process may have restored the slot, which dropping must then not release.
+            NO_OWNER.clone_into(&mut slot.owner);
+        }
+        made
+    }
+}
+
+/// Restores the erased slots of this user's client `name` under the `ring` root.
+pub(crate) fn restore(name: &str, ring: &Path) {
+    for shadow in pointers::paths_of(&own_dir(), name, ring) {
+        if let Some(erased) = Erased::read(&shadow).filter(|it| it.slot.spool_root() == ring) {
+            // The shadow stays, so the next process tries again.
+            let _kept = erased.restore();
+        }
+    }
+}
+
+/// Lists the erased slots of the user whose directory of pointers is `dir`.
+#[cfg(feature = "cli")]
+pub(crate) fn erased_in(dir: &Path) -> Vec<Erased> {
+    let shadows = pointers::paths_in(&dir.join(SHADOWS_DIR));
+    shadows.iter().filter_map(|shadow| Erased::read(shadow)).collect()
+}
+
+fn own_dir() -> PathBuf {
+    pointers::own_dir().join(SHADOWS_DIR)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::slots::find;
+
+    const INSTANCE: InstanceId = InstanceId([0xab; 16]);
+
+    #[test]
+    fn a_golden_shadow_is_restored_once_and_only_without_its_slot() {
+        let root = tempfile::tempdir().unwrap();
+        let (rings, shadows) = (root.path().join("rings"), root.path().join("user/shadows"));
+        file::create_private_directory(&shadows).unwrap();
+        let shadow = shadows.join(format!("shop@0123abcd{INSTANCE}"));
+        let dir = rings.join(format!("shop-central/@slots/{INSTANCE}"));
+        let notes = "rings\npending 2 5\nsettings format=text\nurl receivers://a:1/app\n";
+        fs::write(&shadow, format!("{}\nreceivers://a:1\n{notes}", dir.display())).unwrap();
+
+        let erased = Erased::read(&shadow).unwrap();
+        erased.restore().unwrap();
+        assert!(Erased::read(&shadow).is_none());
+        erased.restore().unwrap_err();
+
+        let [slot] = &find(&rings).unwrap()[..] else { panic!("not one slot") };
+        assert_eq!(
+            (slot.service(), &*slot.name, slot.instance),
+            ("shop", "shop-central", INSTANCE)
+        );
+        assert_eq!(slot.destination, Destination::parse("receivers://a:1"));
+        assert_eq!(slot.notes.to_string(), format!("erased\n{notes}"));
+        assert!(slot.has_lost_spool());
+    }
+}
