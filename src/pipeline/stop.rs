@@ -38,7 +38,7 @@ pub(super) struct StoppingDestination {
 /// The spool and slot of a destination whose threads have ended.
 struct Stopped {
     own: SpoolHandle,
-    /// Whether the slot must stay for unreported losses, or for ends that no receiver has been told.
+    /// Whether the slot must stay for unreported losses or untold ends.
     must_stay: bool,
 }
 
