@@ -3,6 +3,7 @@
 //! A filter selects the same records whatever `format` their client has used.
 
 mod attribute;
+mod grep_syntax;
 mod needle;
 mod python_literal;
 mod search;

@@ -6,6 +6,7 @@
 use regex::bytes::{Regex, RegexBuilder};
 
 use crate::batch::RecordView;
+use crate::cli::filter::grep_syntax;
 use crate::cli::filter::needle::Needle;
 use crate::outputs::decoder::Decoder;
 use crate::primitives::clock::UtcMillis;
@@ -15,13 +16,6 @@ use crate::record::value::{Fields, FieldsBuf, Value};
 
 /// The longest run of letters and digits in a time, as in `30T12`.
 const TIME_WORD_BYTES_MAX: usize = 5;
-
-const LETTER_CLASSES: [(&str, &str); 4] = [
-    ("[:alpha:]", r"\p{Alphabetic}"),
-    ("[:alnum:]", r"\p{Alphabetic}\d"),
-    ("[:lower:]", r"\p{Lowercase}"),
-    ("[:upper:]", r"\p{Uppercase}"),
-];
 
 /// A compiled expression, and the buffers of one thread.
 #[derive(Clone)]
@@ -33,7 +27,7 @@ pub(super) struct Search {
 
 impl Search {
     pub(super) fn new(pattern: &str, ignores_case: bool) -> Result<Self, String> {
-        let mut builder = RegexBuilder::new(&in_grep_dialect(pattern));
+        let mut builder = RegexBuilder::new(&grep_syntax::translate(pattern));
         builder.case_insensitive(ignores_case).multi_line(true).crlf(true);
         let regex = builder.build().map_err(|error| {
             format!(
@@ -73,45 +67,6 @@ impl Search {
             push_fields(text, fields);
         }
     }
-}
-
-/// Rewrites the parts of `pattern` that `grep -E` reads differently than the `regex` crate: a brace
-/// that starts no repetition is text, and the POSIX classes of letters cover all of Unicode.
-fn in_grep_dialect(pattern: &str) -> String {
-    let mut out = String::new();
-    let mut rest = pattern;
-    while let Some(first) = rest.chars().next() {
-        let class = LETTER_CLASSES.iter().find(|(posix, _)| rest.starts_with(posix));
-        let is_in_brackets = out.matches('[').count() > out.matches(']').count();
-        let length = if let Some((posix, unicode)) = class.filter(|_| is_in_brackets) {
-            out.push_str(unicode);
-            posix.len()
-        } else if first == '{' && !starts_with_repetition(rest) {
-            out.push_str(r"\{");
-            1
-        } else {
-            let length = if first == '\\' { escape_length(rest) } else { first.len_utf8() };
-            out.push_str(&rest[..length]);
-            length
-        };
-        rest = &rest[length..];
-    }
-    out
-}
-
-/// Returns whether `text` starts with `{N}`, `{N,}` or `{N,M}`.
-fn starts_with_repetition(text: &str) -> bool {
-    let Some((counts, _)) = text[1..].split_once('}') else { return false };
-    counts.starts_with(|it: char| it.is_ascii_digit())
-        && counts.chars().all(|it| it.is_ascii_digit() || it == ',')
-}
-
-/// Returns the length of the escape sequence with which `text` starts, such as `\.` or `\p{Greek}`.
-fn escape_length(text: &str) -> usize {
-    let Some(escaped) = text[1..].chars().next() else { return 1 };
-    let length = 1 + escaped.len_utf8();
-    let has_argument = "pPxuUb".contains(escaped) && text[length..].starts_with('{');
-    text.find('}').filter(|_| has_argument).map_or(length, |end| end + 1)
 }
 
 /// Returns bytes that a stored record must have to match `pattern`, if that is plain text.
@@ -157,28 +112,5 @@ fn push_fields(text: &mut Vec<u8>, fields: Fields<'_>) {
 fn push_pair(text: &mut Vec<u8>, name: &[u8], value: &[u8]) {
     for part in [b"\n", name, b"=", line::without_line_ending(value)] {
         text.extend_from_slice(part);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_pattern_means_what_it_means_to_grep() {
-        for (pattern, found, not_found) in [
-            ("/users/{id}", "GET /users/{id}", "GET /users/id"),
-            (r#"{"n":1"#, r#"{"n":1}"#, r#""n":1"#),
-            (r"\{a}", "{a}", "a"),
-            ("^a{2,3}$", "aaa", "a{2,3}"),
-            ("a{", "a{", "a"),
-            ("caf[[:alpha:]]", "café", "caf1"),
-            ("^[^[:upper:]-]$", "é", "É"),
-            (r"\p{Greek}\x{21}", "λ!", "l!"),
-        ] {
-            let regex = Search::new(pattern, false).unwrap().regex;
-            assert!(regex.is_match(found.as_bytes()), "{pattern}");
-            assert!(!regex.is_match(not_found.as_bytes()), "{pattern}");
-        }
     }
 }
