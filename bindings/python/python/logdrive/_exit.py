@@ -13,6 +13,7 @@ import atexit
 import os
 import sys
 import threading
+import time
 import weakref
 from collections.abc import Callable
 from types import ModuleType, TracebackType
@@ -26,6 +27,8 @@ if TYPE_CHECKING:
 
 # Behind the application's own finalizers, whose default is above 0.
 _FINALIZER_PRIORITY = -100
+# Four of the default switch intervals, after each of which a waiting thread notices finalization.
+_DAEMON_THREADS_SECONDS = 0.02
 
 # A `WeakSet` cannot be listed while another thread adds to it.
 _clients: set[weakref.ref[Client]] = set()
@@ -94,11 +97,25 @@ def _end_all() -> None:
 def _at_exit() -> None:
     _flush_all()
     _keep_globals()
+    if sys.version_info < (3, 11) and threading.active_count() > 1:
+        module = ModuleType("logdrive._daemon_threads")
+        vars(module)["pause"] = _Pause()
+        sys.modules[module.__name__] = module
     util = sys.modules.get("multiprocessing.util")
     if util is not None and not util.is_exiting() and util.process.active_children():
         # The exit handler of multiprocessing runs after this one. It terminates the remaining
         # workers, and then calls the finalizers with a negative priority.
         util.Finalize(None, _flush_all, exitpriority=_FINALIZER_PRIORITY)
+
+
+class _Pause:
+    """Lets the daemon threads that wait for the GIL end before their interpreter is freed.
+
+    In Python 3.10 they write to it when they end, and crash if our exit handler has reused its memory.
+    """
+
+    def __del__(self, sleep: Callable[[float], None] = time.sleep) -> None:
+        sleep(_DAEMON_THREADS_SECONDS)
 
 
 def _keep_globals() -> None:
