@@ -221,6 +221,8 @@ pub fn verify(dirs: &[PathBuf]) -> String {
 /// Runs a `logdrive` subcommand on `dirs`, and returns its exit code and standard output.
 pub fn run(command: &str, dirs: &[PathBuf], arguments: &[&str]) -> (Option<i32>, Vec<u8>) {
     let output = Command::new(env!("CARGO_BIN_EXE_logdrive"))
+        // `verify` would otherwise find the slots of other programs on this host.
+        .envs((command == "verify").then_some(("LOGDRIVE_RING_DIR", "/nonexistent")))
         .arg(command)
         .args(dirs)
         .args(arguments.iter().map(OsStr::new))

@@ -89,12 +89,18 @@ fn assert_same_lines(program: &Path) {
     let dir = tempfile::tempdir().unwrap();
     let mut command = Command::new(program);
     support::succeed(command.arg(dir.path().join("own.log")).arg("exit").arg(file_url(dir.path())));
-    let [own, ours] = ["own.log", "out.log"].map(|name| {
+    let [own, mut ours] = ["own.log", "out.log"].map(|name| {
         let text = fs::read_to_string(dir.path().join(name)).unwrap();
         let mut lines = Vec::from_iter(text.lines().map(str::to_owned));
         lines.sort();
         lines
     });
+    // The thread of the asynchronous logger may log at the very moment at which the exit ends the
+    // pipeline, and that call is repeated in the next one.
+    let repeated = ours.windows(2).position(|it| it[0] == it[1] && it[0].contains("] queued: "));
+    if let Some(index) = repeated {
+        ours.remove(index);
+    }
     assert_eq!(ours, own);
 }
 

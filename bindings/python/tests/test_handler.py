@@ -336,9 +336,11 @@ def test_records_of_other_makes(client, receiver, log, handler):
 def test_records_that_are_none_go_to_handle_error(handler, monkeypatch):
     failures = []
     monkeypatch.setattr(handler, "handleError", failures.append)
-    for record in [None, 1, object()]:
+    # From Python 3.12 on, `Filterer.filter` returns the record, and so discards a false one.
+    records = [1, object()] if sys.version_info >= (3, 12) else [None, 1, object()]
+    for record in records:
         handler.handle(record)
-    assert len(failures) == 3
+    assert failures == records
 
 
 def test_through_a_queue(client, receiver, log):
