@@ -19,6 +19,7 @@ use crate::local::Output;
 use crate::primitives::ids::InstanceId;
 use crate::primitives::loss::{Cause, DropReason, Loss};
 use crate::primitives::lost_total::LostTotal;
+use crate::primitives::warning::{Warning, WarningKind};
 use crate::slots::{Slot, SlotDirs};
 use crate::spool;
 use crate::sys::mutex::Mutex;
@@ -75,6 +76,9 @@ impl SpoolHandle {
             reader.persist();
             return Ok(false);
         };
+        if reader.is_drained() {
+            slot.note_resolved(reader.resolved_end())?;
+        }
         if !spool::remove_drained(writer, reader)? {
             return Ok(false);
         }
@@ -139,7 +143,7 @@ pub(crate) struct Mailbox {
     pub(crate) sender_leave: Leave,
     is_spool_blocking: AtomicBool,
     /// The sender's warnings for the application, at most [`WARNINGS_MAX`].
-    warnings: Mutex<Vec<String>>,
+    warnings: Mutex<Vec<Warning>>,
     /// The number of adopted spools that were handed to the sender and are still open.
     adopted_slots: AtomicUsize,
     parking: Mutex<Parking>,
@@ -289,15 +293,19 @@ impl Mailbox {
         self.thread_request.lock().take()
     }
 
-    /// Queues a warning for the application.
+    /// Queues a warning for the application about its configuration.
     pub(crate) fn add_warning(&self, message: String) {
+        self.warn(Warning { kind: WarningKind::Configuration, count: 0, message });
+    }
+
+    pub(crate) fn warn(&self, warning: Warning) {
         let mut warnings = self.warnings.lock();
         if warnings.len() < WARNINGS_MAX {
-            warnings.push(message);
+            warnings.push(warning);
         }
     }
 
-    pub(crate) fn take_warnings(&self) -> Vec<String> {
+    pub(crate) fn take_warnings(&self) -> Vec<Warning> {
         std::mem::take(&mut self.warnings.lock())
     }
 

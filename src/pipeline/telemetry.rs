@@ -91,8 +91,9 @@ impl Telemetry {
     /// application of them. `check` says whether this is a periodic check, whose warnings are
     /// rate-limited, or the final one at close or exit.
     pub(crate) fn warn(&self, check: Check) {
-        for message in self.shared.mailbox.take_warnings() {
-            self.warnings.add(WarningKind::Configuration, self.settings().labelled(&message));
+        for mut warning in self.shared.mailbox.take_warnings() {
+            warning.message = self.settings().labelled(&warning.message);
+            self.warnings.extend(vec![warning]);
         }
         self.warnings.check(&self.shared, &self.health(), check);
     }

@@ -21,8 +21,10 @@ use crate::outputs::session::Routing;
 use crate::primitives::ids::{InstanceId, Moment};
 use crate::primitives::loss::{Cause, Loss};
 use crate::primitives::lost_total::LostTotal;
+use crate::primitives::plural::counted;
 use crate::primitives::sort;
 use crate::primitives::vec_map::{VecMap, VecSet};
+use crate::primitives::warning::{Warning, WarningKind};
 use crate::sender::arrivals::Arrivals;
 use crate::sender::number_ranges::NumberRanges;
 use crate::sender::selection::{OWN, Position, Selection, SpoolId};
@@ -936,7 +938,12 @@ impl Backlog {
             self.counters.batch.spool_damages.add(damages);
             if !spool.is_journaled {
                 spool.is_journaled = true;
-                recovered.extend(losses.journal.add_recovered(found, &source.lost_totals()));
+                let new = losses.journal.add_recovered(found, &source.lost_totals());
+                // The survey has warned of an erased spool.
+                if *id != OWN && !source.slot.is_erased() {
+                    warn_of_damage(&self.mailbox, &new);
+                }
+                recovered.extend(new);
                 continue;
             }
             if std::mem::take(&mut spool.has_new_losses) || !found.is_empty() {
@@ -960,5 +967,19 @@ impl Backlog {
         }
         recovered.append(&mut self.losses);
         recovered
+    }
+}
+
+/// Warns of the damaged records among the `losses` that were found in an orphan.
+fn warn_of_damage(mailbox: &Mailbox, losses: &[Loss]) {
+    let damaged = losses.iter().filter(|loss| loss.cause == Cause::Damaged);
+    let count = damaged.map(|loss| loss.records.end - loss.records.start).sum();
+    if count > 0 {
+        let message = format!(
+            "dropped {} of an earlier run (damaged): its spool files are corrupt or missing; check \
+             the disk, and spool.sync",
+            counted(count, "record")
+        );
+        mailbox.warn(Warning { kind: WarningKind::Dropped, count, message });
     }
 }

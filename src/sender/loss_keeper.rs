@@ -75,7 +75,8 @@ impl LossKeeper {
 /// Returns whether the files of a drained orphan are the only record of some loss.
 pub(super) fn is_needed(orphan: &SpoolHandle, mailbox: &Mailbox) -> bool {
     let losses = mailbox.losses();
-    !losses.is_safe()
-        && (losses.journal.has_unreported_of(orphan.slot.instance())
-            || orphan.slot.has_unreported_losses())
+    let has_unreported = losses.journal.has_unreported_of(orphan.slot.instance());
+    // Another reboot would erase this process's journal, but not the orphan's shadow.
+    has_unreported && orphan.slot.is_erased()
+        || !losses.is_safe() && (has_unreported || orphan.slot.has_unreported_losses())
 }

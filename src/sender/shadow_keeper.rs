@@ -1,13 +1,14 @@
-//! Gives this process's slot a shadow while it has a backlog, so that a reboot cannot erase that
-//! without a trace (see `slots::shadows`).
+//! Gives each of the sender's slots a shadow while it has a backlog, so that a reboot cannot erase
+//! that without a trace (see `slots::shadows`).
 
 use std::time::Duration;
 
 use crate::config::Settings;
-use crate::coordination::mailbox::Mailbox;
+use crate::coordination::mailbox::{Mailbox, SpoolHandle};
 use crate::primitives::end::End;
 use crate::primitives::ids::Moment;
 use crate::sender::context::SenderContext;
+use crate::sender::selection::OWN;
 
 /// Records that have waited this long are a backlog, even if no server has failed.
 const BACKLOG_LAG: Duration = Duration::from_secs(5);
@@ -17,8 +18,10 @@ const INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub(super) struct ShadowKeeper {
     next_at: Moment,
-    /// Whether the slot had a backlog at the last write or removal.
+    /// Whether there was a backlog at the last write or removal.
     had_backlog: bool,
+    /// The end of this process's own pending records at that time.
+    written_end: u64,
 }
 
 impl ShadowKeeper {
@@ -43,34 +46,45 @@ impl ShadowKeeper {
         lag: Option<Duration>,
     ) {
         let has_unreported = mailbox.losses().journal.has_unreported();
-        let own = cx.backlog.own();
-        let resolved = (!has_unreported).then(|| own.reader.resolved_watermark().before);
-        own.slot.set_pending(resolved, own.reader.totals().records);
-        let has_records = !cx.settings.client.is_temporary && !cx.backlog.own().reader.is_drained();
+        // A close writes the shadow too, after the sender has stopped.
+        note_pending(cx.backlog.own(), has_unreported);
         let time_left = lag.map(|lag| BACKLOG_LAG.saturating_sub(lag));
-        let is_late = time_left.is_some_and(|it| it.is_zero());
-        let has_backlog = match is_failing {
-            true => has_records || mailbox.ends().untold().iter().any(End::has_records),
-            false => has_records && is_late,
-        };
-        if let Some(time_left) = time_left.filter(|_| has_records && !is_late) {
+        if let Some(time_left) = time_left.filter(|it| !it.is_zero()) {
             cx.wake_by(cx.now.after(time_left));
         }
-        // The notes may change during an outage, which is worth a check but no wake-up.
-        let is_due = match has_backlog == self.had_backlog {
-            true => has_backlog && cx.now >= self.next_at,
-            false => cx.is_due(self.next_at),
+        let has_untold = is_failing && mailbox.ends().untold().iter().any(End::has_records);
+        let has_backlog = has_untold || time_left.is_some_and(|it| is_failing || it.is_zero());
+        let end = cx.backlog.own().slot.pending().end;
+        let has_changed = has_backlog != self.had_backlog || has_backlog && end != self.written_end;
+        // The other notes may change too, which is worth a check but no wake-up.
+        let is_due = match has_changed {
+            true => cx.is_due(self.next_at),
+            false => has_backlog && cx.now >= self.next_at,
         };
         if !is_due {
             return;
         }
         self.next_at = cx.now.after(INTERVAL);
         self.had_backlog = has_backlog;
-        let slot = &mut cx.backlog.own().slot;
-        if has_backlog {
-            slot.write_shadow();
+        self.written_end = end;
+        let keeps_records = has_backlog && !cx.settings.client.is_temporary;
+        let own = cx.backlog.own();
+        if has_untold || keeps_records && !own.reader.is_drained() {
+            own.slot.write_shadow();
         } else {
-            slot.remove_shadow();
+            own.slot.remove_shadow();
+        }
+        // An orphan may have died before it had a shadow, and loses one only with its slot.
+        for spool in cx.backlog.open_spools().into_iter().filter(|spool| *spool != OWN) {
+            if let Some(orphan) = cx.backlog.source(spool).filter(|it| !it.reader.is_drained()) {
+                note_pending(orphan, has_unreported);
+                orphan.slot.write_shadow();
+            }
         }
     }
+}
+
+fn note_pending(spool: &mut SpoolHandle, has_unreported: bool) {
+    let pending = spool.reader.resolved_watermark().before..spool.reader.totals().records;
+    spool.slot.set_pending(pending, has_unreported);
 }

@@ -34,7 +34,7 @@ pub(crate) struct Notes {
     /// Whether the rings may hold records that the spool lacks. That ends when the client closes,
     /// or when recovery has read them.
     pub(super) has_open_rings: bool,
-    /// Covers the spooled records that were neither delivered nor reported as lost, for the shadow.
+    /// Covers the spooled records that were neither delivered nor reported as lost.
     pub(super) pending: Range<u64>,
     /// The settings with which that process encoded its records (see `config::writer_settings`).
     pub(crate) settings: Option<String>,

@@ -10,6 +10,7 @@
 
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use crate::config::Destination;
@@ -21,6 +22,9 @@ use crate::sys::{file, process};
 
 /// The subdirectory of a user's directory of pointers.
 const SHADOWS_DIR: &str = "shadows";
+const INSTANCE_DIGITS: usize = 32;
+/// How many shadows of a client are preferred to all further ones of other clients.
+const KEPT_PER_CLIENT: usize = 8;
 
 /// The shadow of a slot that this process owns.
 #[derive(Debug)]
@@ -43,21 +47,36 @@ impl Shadow {
         Some(Self { path, text: names(&slot.spool_dir, &destination.stored(), &slot.notes) })
     }
 
+    /// Returns this shadow with an unknown text, so that the next one is written in any case.
+    pub(super) fn without_text(self) -> Self {
+        Self { text: String::new(), ..self }
+    }
+
+    /// Reads the range of pending records from the file, if there is one.
+    pub(super) fn pending(&self) -> Option<Range<u64>> {
+        Some(Notes::read(&self.path).pending).filter(|pending| pending.end > 0)
+    }
+
     pub(super) fn has_text_of(&self, other: &Self) -> bool {
         self.text == other.text
     }
 
-    /// Writes the file. It is not synced, so that neither the sender nor a close waits for a disk.
+    /// Writes the file. Only a new one is synced, since an outdated one still shows the loss.
     pub(super) fn write(&self) -> io::Result<()> {
         let dir = own_dir();
         file::create_private_directory(&pointers::own_dir())?;
         file::create_private_directory(&dir)?;
-        if !self.path.exists() {
-            pointers::make_room(&dir, &|_| true);
+        let is_new = !self.path.exists();
+        if is_new {
+            make_room(&dir);
         }
         let mut file = file::open_private(&self.path, OpenOptions::new().write(true).create(true))?;
         file.write_all(self.text.as_bytes())?;
-        file.set_len(self.text.len() as u64)
+        file.set_len(self.text.len() as u64)?;
+        if is_new {
+            file.sync_all()?;
+        }
+        Ok(())
     }
 
     pub(super) fn remove(&self) {
@@ -145,6 +164,20 @@ pub(crate) fn erased_in(dir: &Path) -> Vec<Erased> {
     shadows.iter().filter_map(|shadow| Erased::read(shadow)).collect()
 }
 
+/// Removes shadows if there are too many, but some of each client last. One shows a loss.
+fn make_room(dir: &Path) {
+    let all = pointers::paths_in(dir);
+    let client = |path: &Path| {
+        let name = path.as_os_str().as_encoded_bytes();
+        name[..name.len().saturating_sub(INSTANCE_DIGITS)].to_owned()
+    };
+    pointers::make_room(dir, &|path| {
+        let own = client(path);
+        let of_client = all.iter().filter(|other| client(other) == own);
+        of_client.take(KEPT_PER_CLIENT).any(|kept| kept == path)
+    });
+}
+
 fn own_dir() -> PathBuf {
     pointers::own_dir().join(SHADOWS_DIR)
 }
@@ -155,6 +188,19 @@ mod tests {
     use crate::slots::find;
 
     const INSTANCE: InstanceId = InstanceId([0xab; 16]);
+
+    #[test]
+    fn a_client_with_many_shadows_displaces_only_its_own() {
+        let dir = tempfile::tempdir().unwrap();
+        let quiet = dir.path().join(format!("shop@0123abcd{INSTANCE}"));
+        fs::File::create(&quiet).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
+        for run in 0..600 {
+            make_room(dir.path());
+            fs::write(dir.path().join(format!("cron@0123abcd{run:032x}")), "").unwrap();
+        }
+        assert!(quiet.exists());
+        assert!(fs::read_dir(dir.path()).unwrap().count() <= 256);
+    }
 
     #[test]
     fn a_golden_shadow_is_restored_once_and_only_without_its_slot() {

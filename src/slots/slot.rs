@@ -94,15 +94,35 @@ impl Slot {
         self.notes.is_erased
     }
 
-    /// Returns the numbers of the records that are known to be gone with an erased spool.
-    pub(crate) fn erased_records(&self) -> Range<u64> {
-        if self.notes.is_erased { self.notes.pending.clone() } else { 0..0 }
+    /// Returns the noted range of the spool's pending records. All earlier ones are resolved.
+    pub(crate) fn pending(&self) -> Range<u64> {
+        self.notes.pending.clone()
     }
 
-    /// Notes that the spool has the numbers below `end`. Without `start`, there is a loss that the
-    /// destination has not been told, so the start stays where it was.
-    pub(crate) fn set_pending(&mut self, start: Option<u64>, end: u64) {
-        self.notes.pending = start.unwrap_or(self.notes.pending.start)..end;
+    /// Notes that the records below `end` are resolved, before their spool is removed. A slot that
+    /// is left with an end but no spool would otherwise show them as lost.
+    pub(crate) fn note_resolved(&mut self, end: u64) -> io::Result<()> {
+        self.notes.pending = end..end;
+        // The first owner writes its end only when it drops the slot.
+        if self.notes.is_adopted { self.save_notes() } else { Ok(()) }
+    }
+
+    /// Notes the range of the spool's pending records. While the destination has not been told of
+    /// some loss, an earlier start stays, so that the range covers that loss too.
+    pub(crate) fn set_pending(&mut self, pending: Range<u64>, has_unreported: bool) {
+        let noted = &mut self.notes.pending;
+        if !has_unreported || noted.end == 0 {
+            noted.start = pending.start;
+        }
+        noted.end = noted.end.max(pending.end);
+    }
+
+    /// Takes over the shadow that an earlier owner may have written.
+    pub(super) fn adopt_shadow(&mut self) {
+        self.shadow = Shadow::of(self).map(Shadow::without_text);
+        if let Some(pending) = self.shadow.as_ref().and_then(Shadow::pending) {
+            self.notes.pending = pending;
+        }
     }
 
     /// Writes the slot's shadow, unless that is current or the slot needs none.

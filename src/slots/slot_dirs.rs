@@ -22,7 +22,6 @@ use crate::slots::files::{
     read_destination, read_names, sync_destination, write_slot_file,
 };
 use crate::slots::notes::Notes;
-use crate::slots::shadows::Shadow;
 use crate::slots::slot::{UNFINISHED_EXTENSION, random_instance, unfinished_extension};
 use crate::slots::stats_file::STATS_DIR;
 use crate::slots::{Slot, SlotError, StatsFileWriter, loss_files, workers};
@@ -330,7 +329,7 @@ impl SlotDirs {
             spool_locks,
             shadow: None,
         };
-        slot.shadow = Shadow::of(&slot);
+        slot.adopt_shadow();
         Some(slot)
     }
 

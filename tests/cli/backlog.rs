@@ -268,13 +268,14 @@ fn an_erased_backlog_stays_known_through_a_second_reboot_in_the_outage() {
     service.leave_backlog(&server(address));
     service.reboot();
     let (client, _warnings) = service.open(&server(address));
-    let slots = format!("ls {}/$NAME/@slots | wc -l", service.env.ring_dir().display());
-    wait::until("it has taken over the loss", || service.says(&slots, 0) == "1\n");
+    wait::until("the report is spooled", || service.waiting().contains("waiting  1 records"));
     client.close(Duration::from_millis(100)).unwrap_err();
     service.reboot();
     let _receiver = service.receiver(address);
     service.run(&server(address));
-    assert!(service.verdict(false).contains("3 records missing"), "{}", service.verdict(false));
+    let dir = service.env.receiver_dir(0);
+    let reports = service.says(&format!("logdrive cat {} --search logdrive:", dir.display()), 0);
+    assert!(reports.contains("3 records from number 0 of"), "{reports}");
 }
 
 #[test]
@@ -292,6 +293,20 @@ fn the_report_of_an_erased_backlog_leaves_out_what_was_delivered() {
     service.says(&format!("logdrive drain --name $NAME --to {}", service.file()), 1);
     let log = fs::read_to_string(service.env.file("app.log")).unwrap();
     assert!(log.contains("1 records from number 1 of"), "{log}");
+}
+
+#[test]
+fn an_adopted_backlog_gets_a_shadow_if_it_has_none() {
+    let (service, address) = (Service::new(), reserved_address());
+    service.leave_backlog(&server(address));
+    service.says("rm /var/tmp/logdrive-$(id -u)/shadows/$NAME@*", 0);
+    let (client, _warnings) = service.open(&server(address));
+    wait::until("it has one again", || service.has_shadow());
+    client.close(Duration::ZERO).ok();
+    service.reboot();
+    service.says(&format!("logdrive drain --name $NAME --to {}", service.file()), 1);
+    let log = fs::read_to_string(service.env.file("app.log")).unwrap();
+    assert!(log.contains("3 records from number 0 of"), "{log}");
 }
 
 #[test]
@@ -339,6 +354,22 @@ fn a_missing_segment_is_reported_to_an_output_that_takes_no_ends() {
     let said = service.says(&format!("logdrive drain --name $NAME --to {}", service.file()), 1);
     let log = fs::read_to_string(service.env.file("app.log")).unwrap();
     assert!(log.contains("3 records from number 0 of"), "{log}{said}");
+}
+
+#[test]
+fn a_damaged_backlog_causes_a_warning_in_the_next_run() {
+    let (service, address) = (Service::new(), reserved_address());
+    let spool = service.env.spool_dir();
+    let url = format!("{}?spool.dir={}", server(address), spool.display());
+    service.leave_backlog(&url);
+    service.reboot();
+    service.says(&format!("truncate -s 0 {}/$NAME/@slots/*/*.seg", spool.display()), 0);
+    let _receiver = service.receiver(address);
+    let warnings = service.run(&url);
+    assert_eq!(
+        Vec::from_iter(warnings.iter().map(|it| (it.kind, it.count))),
+        [(WarningKind::Dropped, 3)]
+    );
 }
 
 #[test]

@@ -68,6 +68,19 @@ def test_the_end_is_bounded_where_nobody_listens(programs, down):
     assert float(output) < 30
 
 
+def test_an_exit_in_an_outage_notes_that_the_spool_has_everything(programs, down, tmp_path):
+    source = """
+        import logging, logdrive, sys
+        logging.basicConfig(handlers=[logdrive.Handler(sys.argv[1])])
+        for _ in range(10): logging.error("nobody takes it")
+        """
+    programs.run(source, f"{down}&spool.dir={tmp_path}/kept", flags=("-W", "ignore"))
+    [slot] = tmp_path.glob("kept/*/@slots/*/slot")
+    notes = slot.read_text().splitlines()
+    assert "rings" not in notes
+    assert any(" exact 10 " in note for note in notes)
+
+
 @pytest.mark.parametrize("what", ["client.info('x')", "client.flush(0.05)", "logging.error('x')", "client.stats()"])
 def test_daemon_threads_at_the_end_of_the_interpreter(programs, receiver, what):
     source = OPEN + f"""

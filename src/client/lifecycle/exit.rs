@@ -429,12 +429,11 @@ fn end(
     outcomes: Vec<Option<ExitOutcome>>,
     go_on: &mut dyn FnMut() -> bool,
 ) {
-    let is_finalizing = exit::is_finalizing();
     for (client, outcome) in clients.iter().zip(outcomes) {
         let timeout = match outcome {
             Some(outcome) if outcome.is_flushed => STOP_TIMEOUT,
-            // The files stay, but leak checkers report threads that are not joined.
-            Some(outcome) if outcome.are_local_outputs_flushed && is_finalizing => Duration::ZERO,
+            // The files stay, and must say that the rings are empty and where the records end.
+            Some(outcome) if outcome.are_local_outputs_flushed => Duration::ZERO,
             Some(_) | None => continue,
         };
         if client.fork_chain().settings().client.warnings {

@@ -200,9 +200,15 @@ impl<'a> Survey<'a> {
         let to = self.replacement(slot);
         let place = to.map_or("there".to_owned(), |to| format!("to {}", to.adopter.destination()));
         let command = advice::drain_from(slot, to.map(|to| &to.url));
+        let left = if count == 0 && is_exact {
+            "news of a loss".to_owned()
+        } else {
+            format!("{bound}{records}")
+        };
+        let them = if count == 0 && is_exact { "it" } else { "them" };
         let message = format!(
-            "an earlier run left {bound}{records} in the spool{from}, which this run does not \
-             deliver; to send them {place}, run `{command}`"
+            "an earlier run left {left} in the spool{from}, which this run does not \
+             deliver; to send {them} {place}, run `{command}`"
         );
         Some(Warning { kind: WarningKind::Undelivered, count, message })
     }

@@ -21,7 +21,7 @@ pub(super) fn add_unheard(account: &mut Account, profiles: &mut Vec<Profile>, na
     let host = line::plain(host::own_name().unwrap_or_default().as_bytes());
     for slot in Finder::for_service(None).slots() {
         let is_unheard = names.contains(slot.service())
-            && slot.destination.as_ref().is_some_and(Destination::is_receivers)
+            && slot.destination.as_ref().map_or(slot.has_lost_spool(), Destination::is_receivers)
             && account.instances.iter().all(|of| of.instance != slot.instance)
             && has_logged(&slot);
         if is_unheard {

@@ -157,7 +157,9 @@ fn write_details(out: &mut String, of: &InstanceAccount, profile: &Profile) -> f
 fn write_advice(out: &mut String, findings: &Findings) -> fmt::Result {
     let mut hosts_by_name = BTreeMap::<&str, BTreeSet<String>>::new();
     for (of, profile) in findings.instances() {
-        if profile.ending == Ending::Unknown || of.missing > 0 {
+        // A run that has not even a loss at the receivers was found on this host.
+        let is_unheard = profile.ending != Ending::Known && of.records == 0 && of.lost == 0;
+        if profile.ending == Ending::Unknown || of.missing > 0 || is_unheard {
             let hosts = hosts_by_name.entry(&profile.name).or_default();
             hosts.extend(Some(profile.host.clone()).filter(|host| !host.is_empty()));
         }

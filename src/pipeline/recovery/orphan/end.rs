@@ -21,7 +21,7 @@ pub(super) fn without_rings(slot: &Slot) -> Option<End> {
     // A relay stores no settings, and its instance has no records of its own.
     let is_of_client = slot.writer_settings().is_some() || slot.is_erased();
     let end = End::new(slot.instance(), EndKind::Cut, &origin(slot));
-    is_of_client.then_some(End { records: slot.erased_records().end, ..end })
+    is_of_client.then_some(End { records: slot.pending().end, ..end })
 }
 
 /// Returns the end of an orphan, provided that the records in `arena` go to its own spool.

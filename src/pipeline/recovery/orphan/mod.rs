@@ -130,11 +130,11 @@ impl OpenOrphan {
         let mut journal = losses::file::load(&slot)?;
         let Some(mut rings) = OrphanRings::open(&slot, &mut positions, options, clock)? else {
             // Without rings, only the owner's notes show a missing last segment or an erased spool.
-            let erased = slot.erased_records();
+            let pending = slot.pending();
             if let Some((_, reader)) = &mut spool {
-                let before = erased.start;
+                let before = pending.start;
                 reader.set_resolved_watermark(spool::ResolvedWatermark { before, doubtful: 0..0 });
-                let records = erased.end.max(end::noted_records(&slot).unwrap_or(0));
+                let records = pending.end.max(end::noted_records(&slot).unwrap_or(0));
                 for loss in reader.expect_records_through(records.min(COUNT_MAX)) {
                     journal.add(&loss);
                 }
