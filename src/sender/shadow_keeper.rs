@@ -25,15 +25,14 @@ pub(super) struct ShadowKeeper {
 }
 
 impl ShadowKeeper {
-    /// Returns `None` if a client with these `settings` needs no shadow.
+    /// Returns `None` if a client with these `settings` writes no shadows.
     pub(super) fn new(settings: &Settings) -> Option<Self> {
         #[cfg(all(test, feature = "receiver"))]
         if crate::primitives::simulated::now().is_some() {
             return None;
         }
-        let is_needed = settings.spool.dir.is_none()
-            && settings.local.place.is_none()
-            && !settings.client.is_in_memory;
+        // Even with a `spool.dir`, it may adopt a spool that is in shared memory.
+        let is_needed = settings.local.place.is_none() && !settings.client.is_in_memory;
         is_needed.then(Self::default)
     }
 

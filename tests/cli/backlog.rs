@@ -300,9 +300,10 @@ fn an_adopted_backlog_gets_a_shadow_if_it_has_none() {
     let (service, address) = (Service::new(), reserved_address());
     service.leave_backlog(&server(address));
     service.says("rm /var/tmp/logdrive-$(id -u)/shadows/$NAME@*", 0);
-    let (client, _warnings) = service.open(&server(address));
-    wait::until("it has one again", || service.has_shadow());
-    client.close(Duration::ZERO).ok();
+    wait::until("a drain has given it one", || {
+        service.says("logdrive drain --name $NAME --deadline 1s", 1);
+        service.has_shadow()
+    });
     service.reboot();
     service.says(&format!("logdrive drain --name $NAME --to {}", service.file()), 1);
     let log = fs::read_to_string(service.env.file("app.log")).unwrap();

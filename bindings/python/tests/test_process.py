@@ -74,7 +74,7 @@ def test_an_exit_in_an_outage_notes_that_the_spool_has_everything(programs, down
         logging.basicConfig(handlers=[logdrive.Handler(sys.argv[1])])
         for _ in range(10): logging.error("nobody takes it")
         """
-    programs.run(source, f"{down}&spool.dir={tmp_path}/kept", flags=("-W", "ignore"))
+    programs.run(source, f"{down}?spool.dir={tmp_path}/kept", flags=("-W", "ignore"))
     [slot] = tmp_path.glob("kept/*/@slots/*/slot")
     notes = slot.read_text().splitlines()
     assert "rings" not in notes
