@@ -480,6 +480,7 @@ fn filter(arena: &Arena, destination: usize) -> Option<&DestinationInfo> {
 }
 
 #[cfg(test)]
+#[cfg(not(loom))]
 mod tests {
     use std::sync::Arc;
 

@@ -2,7 +2,7 @@
 //!
 //! A client sends it only to a server that lists it in ApiVersions, so neither a Kafka broker nor
 //! an older receiver ever gets it. The request is an array of strings, each the text of an
-//! [`End`](crate::primitives::end::End). The response is an error code.
+//! `primitives::end::End`. The response is an error code.
 
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::{Reader, WireError, Writer};
