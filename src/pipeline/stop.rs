@@ -169,10 +169,11 @@ impl StoppingDestination {
         // alive.
         drop(shared.mailbox.take());
         drop(shared.mailbox.local_output().take_log_file());
-        let sender = sender?;
+        let mut sender = sender?;
         if runs {
             publisher.write(None);
         }
+        let shadow_keeper = sender.take_shadow_keeper();
         let mut own = sender.into_own()?;
         if self.is_resolved
             && !shared.mailbox.losses().journal.has_unreported()
@@ -193,11 +194,11 @@ impl StoppingDestination {
         own.writer = writer;
         let has_untold = ends::note_untold(shared, end.as_ref(), &mut own.slot);
         let has_records = runs && (own.writer.is_none() || !own.reader.is_drained());
-        let has_unreported = shared.mailbox.losses().journal.has_unreported();
-        if has_untold || has_unreported || has_records && !shared.settings.client.is_temporary {
-            own.slot.write_shadow();
+        let must_stay = has_untold || shared.mailbox.losses().journal.has_unreported();
+        if let Some(keeper) = shadow_keeper {
+            keeper.on_close(&mut own.slot, &shared.mailbox, must_stay, has_records);
         }
-        Some(Stopped { own, must_stay: has_untold || has_unreported })
+        Some(Stopped { own, must_stay })
     }
 }
 

@@ -15,7 +15,7 @@ pub(crate) fn by_key<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
 }
 
 /// Computes each key once, for keys that are expensive or can change during the sort.
-pub(crate) fn by_cached_key<T, K: Ord>(items: &mut [T], key: impl Fn(&T) -> K) {
+pub(crate) fn by_cached_key<T, K: Ord>(items: &mut [T], key: impl FnMut(&T) -> K) {
     let keys: Vec<K> = items.iter().map(key).collect();
     for (left, right) in swaps(keys.len(), &|left, right| keys[left].cmp(&keys[right])) {
         items.swap(left, right);

@@ -320,6 +320,11 @@ impl Sender {
         }
     }
 
+    /// Hands the shadows over to the close. Called after the sender thread has exited.
+    pub(crate) fn take_shadow_keeper(&mut self) -> Option<ShadowKeeper> {
+        self.shadow_keeper.take()
+    }
+
     /// Returns the spool of this process. Called after the sender thread has exited.
     pub(crate) fn into_own(self) -> Option<SpoolHandle> {
         self.cx.backlog.into_own()

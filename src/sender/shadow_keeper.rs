@@ -7,8 +7,10 @@ use crate::config::Settings;
 use crate::coordination::mailbox::{Mailbox, SpoolHandle};
 use crate::primitives::end::End;
 use crate::primitives::ids::Moment;
+use crate::primitives::warning::{Warning, WarningKind};
 use crate::sender::context::SenderContext;
 use crate::sender::selection::OWN;
+use crate::slots::{Slot, shadows};
 
 /// Records that have waited this long are a backlog, even if no server has failed.
 const BACKLOG_LAG: Duration = Duration::from_secs(5);
@@ -16,12 +18,17 @@ const BACKLOG_LAG: Duration = Duration::from_secs(5);
 const INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
-pub(super) struct ShadowKeeper {
+pub(crate) struct ShadowKeeper {
+    /// Whether the client's own records are discarded at its close, and so need no shadow.
+    is_temporary: bool,
     next_at: Moment,
     /// Whether there was a backlog at the last write or removal.
     had_backlog: bool,
     /// The end of this process's own pending records at that time.
     written_end: u64,
+    /// Whether a write has failed since the last attempt began.
+    has_failed: bool,
+    has_warned: bool,
 }
 
 impl ShadowKeeper {
@@ -33,7 +40,7 @@ impl ShadowKeeper {
         }
         // Even with a `spool.dir`, it may adopt a spool that is in shared memory.
         let is_needed = settings.local.place.is_none() && !settings.client.is_in_memory;
-        is_needed.then(Self::default)
+        is_needed.then(|| Self { is_temporary: settings.client.is_temporary, ..Self::default() })
     }
 
     /// `lag` is the age of the oldest pending record.
@@ -54,7 +61,8 @@ impl ShadowKeeper {
         let has_untold = is_failing && mailbox.ends().untold().iter().any(End::has_records);
         let has_backlog = has_untold || time_left.is_some_and(|it| is_failing || it.is_zero());
         let end = cx.backlog.own().slot.pending().end;
-        let has_changed = has_backlog != self.had_backlog || has_backlog && end != self.written_end;
+        let is_outdated = self.has_failed || end != self.written_end;
+        let has_changed = has_backlog != self.had_backlog || has_backlog && is_outdated;
         // The other notes may change too, which is worth a check but no wake-up.
         let is_due = match has_changed {
             true => cx.is_due(self.next_at),
@@ -66,10 +74,11 @@ impl ShadowKeeper {
         self.next_at = cx.now.after(INTERVAL);
         self.had_backlog = has_backlog;
         self.written_end = end;
-        let keeps_records = has_backlog && !cx.settings.client.is_temporary;
+        self.has_failed = false;
+        let keeps_records = has_backlog && !self.is_temporary;
         let own = cx.backlog.own();
         if has_untold || keeps_records && !own.reader.is_drained() {
-            own.slot.write_shadow();
+            self.write(&mut own.slot, mailbox);
         } else {
             own.slot.remove_shadow();
         }
@@ -77,9 +86,39 @@ impl ShadowKeeper {
         for spool in cx.backlog.open_spools().into_iter().filter(|spool| *spool != OWN) {
             if let Some(orphan) = cx.backlog.source(spool).filter(|it| !it.reader.is_drained()) {
                 note_pending(orphan, has_unreported);
-                orphan.slot.write_shadow();
+                self.write(&mut orphan.slot, mailbox);
             }
         }
+    }
+
+    /// Writes the shadow of the client's `own` slot, if the close leaves anything in it.
+    /// `must_stay` says whether it has unreported losses or untold ends.
+    pub(crate) fn on_close(
+        mut self,
+        own: &mut Slot,
+        mailbox: &Mailbox,
+        must_stay: bool,
+        has_records: bool,
+    ) {
+        if must_stay || has_records && !self.is_temporary {
+            self.write(own, mailbox);
+        }
+    }
+
+    /// Logging must not depend on the shadows' directory, so a failure only causes a warning.
+    fn write(&mut self, slot: &mut Slot, mailbox: &Mailbox) {
+        let Err(error) = slot.write_shadow() else { return };
+        self.has_failed = true;
+        if self.has_warned {
+            return;
+        }
+        self.has_warned = true;
+        let message = format!(
+            "a reboot would erase the backlog without a loss report, because {} cannot be \
+             written: {error}; set spool.dir to a directory on disk",
+            shadows::own_dir().display()
+        );
+        mailbox.warn(Warning { kind: WarningKind::CrashSafety, count: 0, message });
     }
 }
 

@@ -56,7 +56,7 @@ impl Pointer {
         file::create_private_directory(dir)?;
         let is_new = !path.exists();
         if is_new {
-            make_room(dir, &leads_to_content);
+            make_room(dir, &mut leads_to_content);
         }
         // The name determines the content, so concurrent writers agree and nothing is truncated.
         let mut file = file::open_private(&path, OpenOptions::new().write(true).create(true))?;
@@ -114,8 +114,8 @@ fn leads_to_content(path: &Path) -> bool {
 }
 
 /// Removes files from `dir` if there are too many: first those that are not useful, and then the
-/// oldest.
-pub(super) fn make_room(dir: &Path, is_useful: &dyn Fn(&Path) -> bool) {
+/// oldest. `is_useful` is called at most once for each file.
+pub(super) fn make_room(dir: &Path, is_useful: &mut dyn FnMut(&Path) -> bool) {
     let mut paths = paths_in(dir);
     if paths.len() < POINTERS_MAX {
         return;

@@ -8,6 +8,7 @@
 //! before its slot, so one that has no slot shows that a backlog was erased, as by a reboot. It is
 //! then restored as an empty slot, for which warnings, tools and adoption work as for any other.
 
+use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
 use std::io::{self, Write as _};
 use std::ops::Range;
@@ -66,7 +67,8 @@ impl Shadow {
         let dir = own_dir();
         file::create_private_directory(&pointers::own_dir())?;
         file::create_private_directory(&dir)?;
-        let is_new = !self.path.exists();
+        // A full disk leaves an empty file.
+        let is_new = !fs::metadata(&self.path).is_ok_and(|it| it.len() > 0);
         if is_new {
             make_room(&dir);
         }
@@ -75,12 +77,13 @@ impl Shadow {
         file.set_len(self.text.len() as u64)?;
         if is_new {
             file.sync_all()?;
+            file::sync_directory(&dir)?;
         }
         Ok(())
     }
 
     pub(super) fn remove(&self) {
-        // A shadow that stays can only cause a needless warning.
+        // A shadow that stays causes a false loss report, but never hides a loss.
         let _stays = fs::remove_file(&self.path);
     }
 }
@@ -166,19 +169,18 @@ pub(crate) fn erased_in(dir: &Path) -> Vec<Erased> {
 
 /// Removes shadows if there are too many, but some of each client last. One shows a loss.
 fn make_room(dir: &Path) {
-    let all = pointers::paths_in(dir);
-    let client = |path: &Path| {
+    let mut seen = BTreeMap::<Vec<u8>, usize>::new();
+    pointers::make_room(dir, &mut |path| {
         let name = path.as_os_str().as_encoded_bytes();
-        name[..name.len().saturating_sub(INSTANCE_DIGITS)].to_owned()
-    };
-    pointers::make_room(dir, &|path| {
-        let own = client(path);
-        let of_client = all.iter().filter(|other| client(other) == own);
-        of_client.take(KEPT_PER_CLIENT).any(|kept| kept == path)
+        let client = &name[..name.len().saturating_sub(INSTANCE_DIGITS)];
+        let count = seen.entry(client.to_owned()).or_default();
+        *count += 1;
+        *count <= KEPT_PER_CLIENT
     });
 }
 
-fn own_dir() -> PathBuf {
+/// Returns the directory of this user's shadows.
+pub(crate) fn own_dir() -> PathBuf {
     pointers::own_dir().join(SHADOWS_DIR)
 }
 

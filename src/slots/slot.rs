@@ -126,13 +126,15 @@ impl Slot {
     }
 
     /// Writes the slot's shadow, unless that is current or the slot needs none.
-    pub(crate) fn write_shadow(&mut self) {
-        let Some(shadow) = Shadow::of(self) else { return };
-        if !self.shadow.as_ref().is_some_and(|written| written.has_text_of(&shadow)) {
-            // Logging must not depend on that directory.
-            let _without_shadow = shadow.write();
-            self.shadow = Some(shadow);
+    /// After an error, the next call tries again.
+    pub(crate) fn write_shadow(&mut self) -> io::Result<()> {
+        let Some(shadow) = Shadow::of(self) else { return Ok(()) };
+        if self.shadow.as_ref().is_some_and(|written| written.has_text_of(&shadow)) {
+            return Ok(());
         }
+        let written = shadow.write();
+        self.shadow = Some(if written.is_ok() { shadow } else { shadow.without_text() });
+        written
     }
 
     pub(crate) fn remove_shadow(&mut self) {

@@ -311,6 +311,26 @@ fn an_adopted_backlog_gets_a_shadow_if_it_has_none() {
 }
 
 #[test]
+fn a_shadow_that_cannot_be_written_causes_one_warning_and_is_written_later() {
+    let (service, address) = (Service::new(), reserved_address());
+    service.leave_backlog(&server(address));
+    let shadow = service.says("ls /var/tmp/logdrive-$(id -u)/shadows/$NAME@*", 0);
+    let shadow = Path::new(shadow.trim_end());
+    fs::remove_file(shadow).unwrap();
+    fs::create_dir(shadow).unwrap();
+
+    let (client, warnings) = service.open(&server(address));
+    let is_about_it = |warning: &Warning| warning.kind == WarningKind::CrashSafety;
+    let warning = std::iter::from_fn(|| warnings.recv_timeout(TIMEOUT).ok()).find(is_about_it);
+    fs::remove_dir(shadow).unwrap();
+    let message = warning.unwrap().message;
+    assert!(message.starts_with("a reboot would erase the backlog without a loss"), "{message}");
+    wait::until("it is written", || shadow.is_file());
+    let _is_left = client.close(Duration::ZERO);
+    assert_eq!(warnings.try_iter().find(is_about_it), None);
+}
+
+#[test]
 fn a_delivered_backlog_leaves_no_shadow() {
     let (service, address) = (Service::new(), reserved_address());
     service.leave_backlog(&server(address));
