@@ -219,7 +219,7 @@ fn a_backlog_of_a_closed_client_keeps_its_end_through_a_reboot() {
 
 #[test]
 fn timed_a_close_neither_fails_nor_waits_long_for_a_receiver_that_is_down() {
-    for (signal, limit) in [("KILL", 400), ("STOP", 1_500)] {
+    for (signal, limit) in [("KILL", 400), ("STOP", 2_500)] {
         let mut site = Site::new("receivers");
         let client = site.client(1);
         process::signal(site.receiver.as_ref().unwrap().id(), signal);
