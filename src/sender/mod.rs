@@ -320,6 +320,13 @@ impl Sender {
         }
     }
 
+    /// Does what must not wait for the sender thread. Called before that is started.
+    pub(crate) fn on_start(&mut self, now: Moment) {
+        if let Some(keeper) = &mut self.shadow_keeper {
+            keeper.on_start(&mut self.cx.backlog.own().slot, now);
+        }
+    }
+
     /// Hands the shadows over to the close. Called after the sender thread has exited.
     pub(crate) fn take_shadow_keeper(&mut self) -> Option<ShadowKeeper> {
         self.shadow_keeper.take()

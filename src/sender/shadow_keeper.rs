@@ -1,5 +1,7 @@
 //! Gives each of the sender's slots a shadow while it has a backlog, so that a reboot cannot erase
 //! that without a trace (see `slots::shadows`).
+//!
+//! The client's own slot also has one until its first delivery, since no server knows of it before.
 
 use std::time::Duration;
 
@@ -11,16 +13,23 @@ use crate::primitives::warning::{Warning, WarningKind};
 use crate::sender::context::SenderContext;
 use crate::sender::selection::OWN;
 use crate::slots::{Slot, shadows};
+use crate::sys::signals;
 
 /// Records that have waited this long are a backlog, even if no server has failed.
 const BACKLOG_LAG: Duration = Duration::from_secs(5);
 /// The least time between two writes or removals.
 const INTERVAL: Duration = Duration::from_secs(1);
+/// How long threads that have just started are taken to have a record in the rings. They also start
+/// without one, to adopt orphans.
+const FIRST_RECORD_WAIT: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(crate) struct ShadowKeeper {
     /// Whether the client's own records are discarded at its close, and so need no shadow.
     is_temporary: bool,
+    /// Whether the client may have records, of which it has delivered none.
+    is_unheard: bool,
+    first_record_due: Moment,
     next_at: Moment,
     /// Whether there was a backlog at the last write or removal.
     had_backlog: bool,
@@ -43,6 +52,30 @@ impl ShadowKeeper {
         is_needed.then(|| Self { is_temporary: settings.client.is_temporary, ..Self::default() })
     }
 
+    /// Writes the first shadow of the client's `own` slot. This runs on the thread that starts the
+    /// sender, because a process may end right after its first record.
+    pub(super) fn on_start(&mut self, own: &mut Slot, now: Moment) {
+        let _held_back = signals::block_file_size_signal();
+        self.first_record_due = now.after(FIRST_RECORD_WAIT);
+        self.set_unheard(own, true);
+    }
+
+    fn set_unheard(&mut self, own: &mut Slot, is_unheard: bool) {
+        if self.is_temporary || is_unheard == self.is_unheard {
+            return;
+        }
+        self.is_unheard = is_unheard;
+        if self.had_backlog {
+            return;
+        }
+        if is_unheard {
+            // A healthy run neither waits for a sync nor warns. A backlog does both.
+            let _tried_again = own.write_shadow(false);
+        } else {
+            own.remove_shadow();
+        }
+    }
+
     /// `lag` is the age of the oldest pending record.
     pub(super) fn maintain(
         &mut self,
@@ -54,6 +87,11 @@ impl ShadowKeeper {
         let has_unreported = mailbox.losses().journal.has_unreported();
         // A close writes the shadow too, after the sender has stopped.
         note_pending(cx.backlog.own(), has_unreported);
+        let reader = &cx.backlog.own().reader;
+        let has_resolved = reader.resolved_watermark().before > 0;
+        let has_records = reader.totals().records > 0;
+        let is_unheard = !has_resolved && (has_records || !cx.is_due(self.first_record_due));
+        self.set_unheard(&mut cx.backlog.own().slot, is_unheard);
         let time_left = lag.map(|lag| BACKLOG_LAG.saturating_sub(lag));
         if let Some(time_left) = time_left.filter(|it| !it.is_zero()) {
             cx.wake_by(cx.now.after(time_left));
@@ -79,7 +117,7 @@ impl ShadowKeeper {
         let own = cx.backlog.own();
         if has_untold || keeps_records && !own.reader.is_drained() {
             self.write(&mut own.slot, mailbox);
-        } else {
+        } else if !self.is_unheard {
             own.slot.remove_shadow();
         }
         // An orphan may have died before it had a shadow, and loses one only with its slot.
@@ -107,7 +145,7 @@ impl ShadowKeeper {
 
     /// Logging must not depend on the shadows' directory, so a failure only causes a warning.
     fn write(&mut self, slot: &mut Slot, mailbox: &Mailbox) {
-        let Err(error) = slot.write_shadow() else { return };
+        let Err(error) = slot.write_shadow(true) else { return };
         self.has_failed = true;
         if self.has_warned {
             return;

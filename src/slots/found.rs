@@ -98,9 +98,10 @@ impl FoundSlot {
     pub(crate) fn has_lost_rings(&self) -> bool {
         // The spool is created after the arena.
         let had_rings = || self.notes.has_open_rings && self.spool_dir.join(LEDGER_FILE).exists();
+        let was_erased = self.notes.is_erased && !self.notes.has_only_end_of(self.instance);
         self.owner == Owner::Dead
             && self.arena_bytes.or(self.unreadable_arena_bytes).is_none()
-            && (self.notes.is_erased || had_rings())
+            && (was_erased || had_rings())
     }
 
     /// Returns whether the spool is gone too, with any records that were not delivered.

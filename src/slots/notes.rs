@@ -9,7 +9,8 @@ use std::ops::Range;
 use std::path::Path;
 
 use crate::config::Destination;
-use crate::primitives::end::End;
+use crate::primitives::end::{End, EndKind};
+use crate::primitives::ids::InstanceId;
 use crate::slots::files::{NO_OWNER, SLOT_FILE, SPOOL_DIR_FILE, read_bounded};
 
 const ADOPTED: &str = "adopted";
@@ -30,7 +31,7 @@ pub(crate) struct Notes {
     /// Whether the process that created the slot has ended, so that any owner has adopted it.
     pub(super) is_adopted: bool,
     /// Whether the slot was restored from its shadow, or a power failure has emptied these notes.
-    pub(super) is_erased: bool,
+    pub(crate) is_erased: bool,
     /// Whether the rings may hold records that the spool lacks. That ends when the client closes,
     /// or when recovery has read them.
     pub(super) has_open_rings: bool,
@@ -81,6 +82,16 @@ impl Notes {
             settings,
             url,
         }
+    }
+
+    /// Returns whether the run `instance` has closed and lost nothing, so that its slot has stayed
+    /// only to tell its end.
+    pub(super) fn has_only_end_of(&self, instance: InstanceId) -> bool {
+        let [end] = &self.ends[..] else { return false };
+        end.instance == instance
+            && end.kind == EndKind::Exact
+            && end.refused.is_empty()
+            && self.pending == (end.records..end.records)
     }
 }
 

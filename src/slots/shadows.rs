@@ -1,4 +1,4 @@
-//! A *shadow* is a small file on disk that stands for a slot whose backlog is in shared memory.
+//! A *shadow* is a small file on disk that stands for a slot whose records are only in shared memory.
 //!
 //! ```text
 //! /var/tmp/logdrive-<user>/shadows/<name>@<checksum><instance>
@@ -62,20 +62,20 @@ impl Shadow {
         self.text == other.text
     }
 
-    /// Writes the file. Only a new one is synced, since an outdated one still shows the loss.
-    pub(super) fn write(&self) -> io::Result<()> {
+    /// Writes the file. Even if it `is_durable`, it is synced only until it has a range of records,
+    /// since an outdated range still shows the loss.
+    pub(super) fn write(&self, is_durable: bool) -> io::Result<()> {
         let dir = own_dir();
         file::create_private_directory(&pointers::own_dir())?;
         file::create_private_directory(&dir)?;
-        // A full disk leaves an empty file.
-        let is_new = !fs::metadata(&self.path).is_ok_and(|it| it.len() > 0);
-        if is_new {
+        let must_sync = is_durable && self.pending().is_none();
+        if !self.path.exists() {
             make_room(&dir);
         }
         let mut file = file::open_private(&self.path, OpenOptions::new().write(true).create(true))?;
         file.write_all(self.text.as_bytes())?;
         file.set_len(self.text.len() as u64)?;
-        if is_new {
+        if must_sync {
             file.sync_all()?;
             file::sync_directory(&dir)?;
         }

@@ -127,12 +127,12 @@ impl Slot {
 
     /// Writes the slot's shadow, unless that is current or the slot needs none.
     /// After an error, the next call tries again.
-    pub(crate) fn write_shadow(&mut self) -> io::Result<()> {
+    pub(crate) fn write_shadow(&mut self, is_durable: bool) -> io::Result<()> {
         let Some(shadow) = Shadow::of(self) else { return Ok(()) };
         if self.shadow.as_ref().is_some_and(|written| written.has_text_of(&shadow)) {
             return Ok(());
         }
-        let written = shadow.write();
+        let written = shadow.write(is_durable);
         self.shadow = Some(if written.is_ok() { shadow } else { shadow.without_text() });
         written
     }

@@ -14,7 +14,7 @@ use logdrive::{Client, Config, Warning, WarningKind};
 use crate::endpoints::with_status;
 use crate::support::test_env::{TestEnv, cat_lines};
 use crate::support::wait::{self, TIMEOUT};
-use crate::support::{ReceiverProcess, reserved_address};
+use crate::support::{ReceiverProcess, process, reserved_address};
 
 const BINARY: &str = env!("CARGO_BIN_EXE_logdrive");
 /// A relative `spool.dir` that the shell must not interpret.
@@ -262,6 +262,65 @@ fn a_backlog_that_a_reboot_erases_causes_one_warning_and_a_loss_report() {
 }
 
 #[test]
+fn a_run_that_ends_before_its_first_delivery_stays_unknown_after_a_reboot() {
+    let (service, address) = (Service::new(), reserved_address());
+    service.run_completely(address);
+    let receiver = service.receiver(address);
+    process::signal(receiver.id(), "STOP");
+    let (client, _warnings) = service.open(&server(address));
+    client.info("never delivered");
+    // A kill and a reboot leave only the shadow that exists when the call returns.
+    let shadows = "/var/tmp/logdrive-$(id -u)/shadows";
+    let saved = service.env.disk().display();
+    service.says(&format!("cp {shadows}/$NAME@* {saved}"), 0);
+    client.close(Duration::ZERO).unwrap_err();
+    process::signal(receiver.id(), "KILL");
+    drop(receiver);
+    service.says(&format!("cp {saved}/$NAME@* {shadows}"), 0);
+    service.reboot();
+
+    let _receiver = service.receiver(address);
+    let warning = service.run(&server(address)).remove(0).message;
+    assert!(warning.starts_with("the spool of 1 earlier run"), "{warning}");
+    assert!(service.verdict(false).contains("the end of 1 of 2"), "{}", service.verdict(false));
+}
+
+#[test]
+fn a_running_client_has_no_shadow_after_its_first_delivery() {
+    let (service, address) = (Service::new(), reserved_address());
+    let _receiver = service.receiver(address);
+    let (client, _warnings) = service.open(&server(address));
+    client.info("delivered");
+    client.flush(TIMEOUT).unwrap();
+    wait::until("it is removed", || !service.has_shadow());
+    client.close(TIMEOUT).unwrap();
+}
+
+#[test]
+fn a_receiver_that_stops_before_the_service_causes_no_alarm_after_a_reboot() {
+    for is_drained in [false, true] {
+        let (service, address) = (Service::new(), reserved_address());
+        let receiver = service.receiver(address);
+        let (client, _warnings) = service.open(&server(address));
+        client.info("delivered");
+        client.flush(TIMEOUT).unwrap();
+        drop(receiver);
+        client.close(TIMEOUT).unwrap();
+        assert!(service.has_shadow());
+        service.reboot();
+
+        let _receiver = service.receiver(address);
+        assert!(!service.says("logdrive spool --name $NAME", 0).contains("lost"));
+        if is_drained {
+            assert!(!service.says("logdrive drain --name $NAME", 0).contains("lost"));
+        } else {
+            assert_eq!(service.run(&server(address)), []);
+        }
+        assert!(service.verdict(true).starts_with("complete"), "{}", service.verdict(true));
+    }
+}
+
+#[test]
 fn an_erased_backlog_stays_known_through_a_second_reboot_in_the_outage() {
     let (service, address) = (Service::new(), reserved_address());
     service.run_completely(address);
@@ -290,7 +349,8 @@ fn the_report_of_an_erased_backlog_leaves_out_what_was_delivered() {
     wait::until("it is spooled", || service.waiting().contains("waiting  1 records"));
     client.close(Duration::from_millis(100)).unwrap_err();
     service.reboot();
-    service.says(&format!("logdrive drain --name $NAME --to {}", service.file()), 1);
+    let said = service.says(&format!("logdrive drain --name $NAME --to {}", service.file()), 1);
+    assert!(said.contains("so `logdrive verify` cannot show this loss"), "{said}");
     let log = fs::read_to_string(service.env.file("app.log")).unwrap();
     assert!(log.contains("1 records from number 1 of"), "{log}");
 }

@@ -37,12 +37,21 @@ pub(crate) fn to_deliver(command: &str) -> String {
 /// Describes the orphans in `lost`, which belong to one client and have lost their rings. Returns
 /// `None` if there are none.
 pub(crate) fn lost_rings(lost: &[&FoundSlot]) -> Option<String> {
+    lost_rings_sent_to(lost, None)
+}
+
+/// Like [`lost_rings`], for orphans that are sent `to` another destination than their own.
+pub(crate) fn lost_rings_sent_to(lost: &[&FoundSlot], to: Option<&Destination>) -> Option<String> {
     let service = lost.first()?.service();
     // A process has a slot for each destination.
     let runs = lost.iter().map(|one| lost.iter().filter(|other| other.name == one.name).count());
     let runs = counted(runs.max()? as u64, "earlier run");
     let mut destinations = lost.iter().filter_map(|slot| slot.destination.as_ref());
-    let check = if destinations.any(Destination::is_receivers) {
+    let were_for_receivers = destinations.any(Destination::is_receivers);
+    let check = if were_for_receivers && to.is_some_and(|to| !to.is_receivers()) {
+        "any loss report goes to the URL of --to, so `logdrive verify` cannot show this loss"
+            .to_owned()
+    } else if were_for_receivers {
         let name = shell::flag("--name", service);
         format!("to check, run `logdrive verify --strict {name} DIR` on the receivers' directories")
     } else {

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::config::Adopter;
+use crate::config::{Adopter, Destination};
 use crate::primitives::clock::Clock;
 use crate::primitives::plural::counted;
 use crate::primitives::stdio;
@@ -141,11 +141,13 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     arguments.restore_erased();
     let (mut selected, of_others): (Vec<_>, Vec<_>) =
         arguments.find()?.into_iter().partition(|slot| arguments.selects(slot));
+    let mut to = None;
     if let Some(url) = &arguments.to {
         // A bad option is a usage error, even if there is nothing to drain.
-        plan::client_config(url, &arguments.set, arguments.dir.as_deref())?;
+        let config = plan::client_config(url, &arguments.set, arguments.dir.as_deref())?;
+        to = Some(Destination::of(&config.settings()?));
     }
-    let lost_rings = report::lost_rings(&selected);
+    let lost_rings = report::lost_rings(&selected, to.as_ref());
     let has_lost_spool = selected.iter().any(FoundSlot::has_lost_spool);
     let redirected = arguments.redirected_name(&selected);
     if let Some(name) = &redirected {

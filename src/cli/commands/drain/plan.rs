@@ -39,8 +39,10 @@ pub(super) fn obstacle(slot: &FoundSlot) -> Option<String> {
     if root.starts_with(finder::PROCESSES) {
         return Some("it is in a container; run this command there".to_owned());
     }
-    if slot.has_lost_spool() && !slot.spool_dir.exists() {
-        return Some("its loss cannot be recorded; run this command as its user".to_owned());
+    if slot.notes.is_erased && !slot.spool_dir.exists() {
+        return Some(
+            "it cannot be restored after the reboot; run this command as its user".to_owned(),
+        );
     }
     if !root.is_dir() {
         return Some(format!("{} is missing; mount or create it", finder::shown(root)));

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use crate::config::Adopter;
+use crate::config::{Adopter, Destination};
 use crate::inspect;
 use crate::pipeline::recovery::advice;
 use crate::primitives::ids::InstanceId;
@@ -42,13 +42,14 @@ pub(super) fn records_in(slot: &FoundSlot) -> u64 {
     view.records + slot.records_in_arena().unwrap_or(0)
 }
 
-/// Warns of the `slots` whose rings are gone, and returns their number.
-pub(super) fn lost_rings(slots: &[FoundSlot]) -> u64 {
+/// Warns of the `slots` whose rings are gone, and returns their number. `to` is where they are
+/// redirected.
+pub(super) fn lost_rings(slots: &[FoundSlot], to: Option<&Destination>) -> u64 {
     let mut by_service = BTreeMap::<&str, Vec<&FoundSlot>>::new();
     for slot in slots.iter().filter(|slot| slot.has_lost_rings()) {
         by_service.entry(slot.service()).or_default().push(slot);
     }
-    for message in by_service.values().filter_map(|lost| advice::lost_rings(lost)) {
+    for message in by_service.values().filter_map(|lost| advice::lost_rings_sent_to(lost, to)) {
         remark(&format!("logdrive: {message}"));
     }
     by_service.values().map(|lost| lost.len() as u64).sum()
