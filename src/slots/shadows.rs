@@ -1,4 +1,4 @@
-//! A *shadow* is a small file on disk that stands for a slot whose records are only in shared memory.
+//! A *shadow* is a small file on disk that stands for a slot whose spool is in shared memory.
 //!
 //! ```text
 //! /var/tmp/logdrive-<user>/shadows/<name>@<checksum><instance>
