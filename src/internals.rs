@@ -9,6 +9,14 @@ pub mod cli {
     pub use crate::tools::cli::main;
 }
 
+#[cfg(feature = "cli")]
+pub mod consumer {
+    pub use crate::tools::consumer::wire::{
+        FETCH_VERSIONS, FetchResponse, Fetched, LIST_OFFSETS_VERSIONS, Listed, decode_fetch,
+        decode_list_offsets, encode_fetch, encode_list_offsets,
+    };
+}
+
 pub mod client {
     pub mod exit {
         pub use crate::client::lifecycle::exit::{defer, end_all};

@@ -36,6 +36,7 @@ const LAYERS: &[&str] = &[
     "client",
     "tools",
     "tools/inspect",
+    "tools/consumer",
     "tools/receiver",
     "tools/sidecar",
     "tools/cli",

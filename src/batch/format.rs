@@ -33,9 +33,9 @@ pub const LENGTH_OVERHEAD_BYTES: usize = PARTITION_LEADER_EPOCH;
 const _: () = assert!(HEADER_BYTES == RECORD_COUNT + 4);
 
 const CODEC_MASK: u16 = 0b111;
-const LOG_APPEND_TIME: u16 = 1 << 3;
+pub(crate) const LOG_APPEND_TIME: u16 = 1 << 3;
 const TRANSACTIONAL: u16 = 1 << 4;
-const CONTROL: u16 = 1 << 5;
+pub(crate) const CONTROL: u16 = 1 << 5;
 
 /// The fields of a Kafka record batch header in format v2.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -173,6 +173,14 @@ impl Header {
     ///
     /// The CRC and everything that needs the body is checked by [`crate::batch::validate()`].
     pub fn decode(bytes: &[u8]) -> Result<Header, HeaderError> {
+        let header = Self::decode_unchecked(bytes)?;
+        header.check()?;
+        Ok(header)
+    }
+
+    /// Also accepts what only a broker writes, such as control batches and compacted batches.
+    #[inline]
+    pub(crate) fn decode_unchecked(bytes: &[u8]) -> Result<Header, HeaderError> {
         // The magic is checked first, because an old format may be shorter and deserves the clearer
         // error.
         if let Some(&magic) = bytes.get(MAGIC).filter(|&&magic| magic != MAGIC_V2) {
@@ -183,7 +191,7 @@ impl Header {
         };
         let attributes = u16::from_be_bytes(take(bytes, ATTRIBUTES));
         let number = (attributes & CODEC_MASK) as u8;
-        let header = Header {
+        Ok(Header {
             base_offset: i64::from_be_bytes(take(bytes, BASE_OFFSET)),
             batch_length: i32::from_be_bytes(take(bytes, BATCH_LENGTH)),
             partition_leader_epoch: i32::from_be_bytes(take(bytes, PARTITION_LEADER_EPOCH)),
@@ -197,8 +205,7 @@ impl Header {
             producer_epoch: i16::from_be_bytes(take(bytes, PRODUCER_EPOCH)),
             base_sequence: i32::from_be_bytes(take(bytes, BASE_SEQUENCE)),
             record_count: i32::from_be_bytes(take(bytes, RECORD_COUNT)),
-        };
-        header.check().map(|()| header)
+        })
     }
 
     /// Returns the length of the body according to the length field.

@@ -4,16 +4,21 @@
 //! * `cli` has the subcommands, and its `main` is the entry point.
 //! * `sidecar` reads files, the journal and sockets into a client.
 //! * `receiver` is the Kafka-compatible server and relay. Its principal type is `Receiver`.
+//! * `consumer` reads Kafka topics.
 //! * `inspect` searches and verifies what receivers have stored.
 //!
-//! `address`, `service` and `stdio` are helpers for all four. This is the highest layer: it may use
-//! every other folder, and each of the four may use those below it in the list.
+//! `address`, `connection`, `service` and `stdio` are helpers for all five. This is the highest
+//! layer: it may use every other folder, and each of the five may use those below it in the list.
 
 #[cfg(feature = "cli")]
 pub(crate) mod address;
 // Fuzz targets need the sidecar's parsers, but not the subcommands.
 #[cfg(all(feature = "cli", not(fuzzing)))]
 pub(crate) mod cli;
+#[cfg(feature = "cli")]
+pub(crate) mod connection;
+#[cfg(feature = "cli")]
+pub(crate) mod consumer;
 #[doc(hidden)]
 pub mod inspect;
 #[cfg(feature = "receiver")]

@@ -15,6 +15,7 @@ mod endpoints;
 mod ends;
 mod fleet;
 mod health;
+mod kafka;
 mod live_readers;
 mod local_outputs;
 mod messages;

@@ -8,7 +8,6 @@
 use std::collections::{BTreeMap, HashMap};
 use std::error::Error;
 use std::ops::RangeInclusive;
-use std::path::PathBuf;
 
 use crate::batch::origin::Origin;
 use crate::primitives::clock::{Clock, UtcMillis};
@@ -17,6 +16,7 @@ use crate::primitives::plural::counted;
 use crate::record::line;
 use crate::storage::inspect::source;
 use crate::tools::cli::filter::Filter;
+use crate::tools::cli::stored::Stored;
 use crate::tools::inspect::gaps::Gap;
 use crate::tools::inspect::survey::WalkedRecord;
 use crate::tools::inspect::timeline::{Selector, Timeline};
@@ -30,7 +30,7 @@ const CONFIRMED_BYTES_MAX: u64 = 256 << 20;
 const IN_FLIGHT_MS: i64 = 5_000;
 
 pub(crate) struct GapReport<'a> {
-    dirs: &'a [PathBuf],
+    stored: &'a Stored<'a>,
     filter: &'a Filter,
     /// Whether `--topic` excludes some data. A process numbers the records of all topics together.
     omits_topics: bool,
@@ -53,13 +53,14 @@ struct Nothing;
 
 impl<'a> GapReport<'a> {
     pub(crate) fn new(
-        dirs: &'a [PathBuf],
+        stored: &'a Stored<'a>,
         topic: Option<&str>,
         filter: &'a Filter,
     ) -> Result<Self, Box<dyn Error>> {
         let is_other = |file: &source::SourceFile| Some(file.partition.topic.as_str()) != topic;
-        let omits_topics = topic.is_some() && source::files(dirs, None)?.iter().any(is_other);
-        Ok(Self { dirs, filter, omits_topics, reported: HashMap::new(), has_given_up: false })
+        let omits_topics =
+            topic.is_some() && source::files(stored.dirs(), None)?.iter().any(is_other);
+        Ok(Self { stored, filter, omits_topics, reported: HashMap::new(), has_given_up: false })
     }
 
     /// Reports the new gaps in what `timeline` has read.
@@ -69,7 +70,11 @@ impl<'a> GapReport<'a> {
         }
         let times = timeline.times().clone();
         let gaps = self.new_gaps(timeline, &times)?;
-        let is_partial = self.omits_topics || timeline.numbers().has_omitted();
+        let is_partial = match self.stored {
+            Stored::Directories(_) => self.omits_topics || timeline.numbers().has_omitted(),
+            // The consumer has ruled out the times of which it may lack records.
+            Stored::Topics(_) => false,
+        };
         if is_partial && gaps.as_ref().is_none_or(|gaps| !gaps.is_empty()) {
             // The records may be in batches that the search has skipped.
             self.read_and_check(&times, CONFIRMED_BYTES_MAX)?;
@@ -88,8 +93,8 @@ impl<'a> GapReport<'a> {
         times: &RangeInclusive<i64>,
         bytes_max: u64,
     ) -> Result<(), Box<dyn Error>> {
-        let mut timeline = Timeline::of(self.dirs, None, Some(Box::new(Nothing)))?;
-        timeline.skip_files_before(*times.start());
+        let mut timeline =
+            Timeline::of(self.stored.dirs(), None, *times.start(), Some(Box::new(Nothing)))?;
         let (skipped, all) = timeline.progress();
         if all - skipped > bytes_max {
             self.print(None);
@@ -106,9 +111,12 @@ impl<'a> GapReport<'a> {
         timeline: &mut Timeline,
         times: &RangeInclusive<i64>,
     ) -> Result<Option<Vec<Gap>>, Box<dyn Error>> {
-        let Some(mut gaps) = timeline.numbers().gaps(self.dirs, times)? else { return Ok(None) };
+        let Some(mut gaps) = timeline.numbers().gaps(self.stored.dirs(), times)? else {
+            return Ok(None);
+        };
         let now_ms = (Clock::start().wall_nanos() / 1_000_000).cast_signed();
-        let is_recent = |time_ms: i64| time_ms.abs_diff(now_ms) < IN_FLIGHT_MS.cast_unsigned();
+        let recent = timeline.listed_ms() - IN_FLIGHT_MS..now_ms + IN_FLIGHT_MS;
+        let is_recent = |time_ms: i64| recent.contains(&time_ms);
         gaps.retain(|gap| {
             self.filter.allows(gap.origin.as_deref().map(Origin))
                 && self.reported.get(&gap.instance).is_none_or(|end| gap.records.end > *end)
@@ -147,10 +155,15 @@ impl<'a> GapReport<'a> {
             let others = counted((totals.len() - LINES_MAX) as u64, "other client");
             stdio::remark(format_args!("logdrive: there are also gaps in the records of {others}"));
         }
-        stdio::remark(format_args!(
-            "logdrive: missing records were lost, or are with another receiver; run `logdrive \
-             verify` with the directories of all receivers"
-        ));
+        let elsewhere = match self.stored {
+            Stored::Directories(_) => {
+                "with another receiver; run `logdrive verify` with the directories of all receivers"
+            }
+            Stored::Topics(_) => {
+                "in another topic; run `logdrive verify` with the URLs of all topics"
+            }
+        };
+        stdio::remark(format_args!("logdrive: missing records were lost, or are {elsewhere}"));
     }
 }
 
@@ -182,7 +195,7 @@ impl Total {
 fn owner(gap: &Gap) -> String {
     match gap.origin.as_deref().map(Origin) {
         Some(origin) => format!("{} on {}", line::plain(origin.name()), line::plain(origin.host())),
-        None => format!("instance {}", gap.instance),
+        None => format!("run {}", gap.instance),
     }
 }
 

@@ -26,6 +26,7 @@ mod prometheus;
 mod record_json;
 mod retention;
 mod sites;
+mod stored;
 mod summary;
 mod target;
 mod totals;

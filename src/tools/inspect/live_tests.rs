@@ -200,7 +200,7 @@ proptest! {
     fn cat_prints_what_was_stored_and_follow_prints_the_rest(seed: u64) {
         let (mut receivers, mut printed) = (Receivers::new(seed), Vec::new());
         let (owed, deleted_before) = (receivers.stored(), receivers.deleted.clone());
-        let mut timeline = Timeline::of(&receivers.dirs, None, None).unwrap();
+        let mut timeline = Timeline::of(&receivers.dirs, None, i64::MIN, None).unwrap();
         receivers.work();
         while read_step(&mut timeline, &mut printed) {
             receivers.work();
@@ -269,7 +269,7 @@ fn batches_appended_while_the_read_ahead_is_full_are_read_after_a_rescan() {
         partition.file.write_all(&batches.collect::<Vec<_>>()).unwrap();
     };
     append(0..STORED);
-    let mut timeline = Timeline::of(&dirs, None, None).unwrap();
+    let mut timeline = Timeline::of(&dirs, None, i64::MIN, None).unwrap();
     while printed.is_empty() {
         assert!(read_step(&mut timeline, &mut printed));
     }
@@ -307,7 +307,7 @@ fn a_time_range_finds_records_that_are_older_than_the_first_of_their_batch() {
     let ((dirs, mut partition), mut printed) = (one_partition(root.path()), Vec::new());
     let batches = [batch(0..2, 0, |at| [900, 100][at as usize]), batch(2..3, 2, |_| 900)];
     partition.file.write_all(&batches.concat()).unwrap();
-    let mut timeline = Timeline::of(&dirs, None, None).unwrap();
+    let mut timeline = Timeline::of(&dirs, None, i64::MIN, None).unwrap();
     timeline.restrict_to(0..=500);
     while read_step(&mut timeline, &mut printed) {}
     assert_eq!(printed, [1, 0]);

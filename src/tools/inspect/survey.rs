@@ -140,20 +140,32 @@ pub(super) fn walk(
     let mut covered_until = 0;
     let mut origin = None;
     let mut views = RecordIter::new(header, records);
+    let is_compacted = header.last_offset_delta >= header.record_count;
+    let mut next_position = 0;
     for index in 0_u32.. {
         let rest = views.rest();
         let Some(view) = views.next().transpose()? else { break };
         let time = view.timestamp_ms;
         found.oldest_ms = Some(found.oldest_ms.map_or(time, |oldest| oldest.min(time)));
+        // The record's index before Kafka compacted the batch.
+        let position = if is_compacted { view.offset_delta.cast_unsigned() } else { index };
         if let Some(identity) = batch::identity(&view) {
-            covered_until = index.saturating_add(identity.record_count);
+            covered_until = position.saturating_add(identity.record_count);
             origin = Origin::of(&view);
             let (instance, first_record) = (identity.instance, identity.first_record);
             found.runs.push(Run { index, count: 0, owner: Owner::Ours { instance, first_record } });
-        } else if index >= covered_until && !found.ends_foreign() {
+        } else if position >= covered_until && !found.ends_foreign() {
             origin = None;
             found.runs.push(Run { index, count: 0, owner: Owner::Foreign });
+        } else if position > next_position
+            && let Some(&Run { count, owner: Owner::Ours { instance, first_record }, .. }) =
+                found.runs.last()
+        {
+            let passed = u64::from(count) + u64::from(position - next_position);
+            let first_record = first_record.saturating_add(passed);
+            found.runs.push(Run { index, count: 0, owner: Owner::Ours { instance, first_record } });
         }
+        next_position = position.saturating_add(1);
         if let Some(run) = found.runs.last_mut() {
             let encoded = &rest[..rest.len() - views.rest().len()];
             visit(&WalkedRecord { view: &view, encoded, origin, run: *run });

@@ -220,7 +220,7 @@ fn timeline_emits_records_before_the_scan_is_complete() {
     let dir = store(place.path(), "t", &[]);
     let many = foreign_batch((-1, -1), &[&[]]).repeat(76_000);
     std::fs::write(dir.join("t-0").join(layout::segment_name(0)), many).unwrap();
-    let mut timeline = Timeline::of(&[dir], None, None).unwrap();
+    let mut timeline = Timeline::of(&[dir], None, i64::MIN, None).unwrap();
     let mut records = 0;
     while records == 0 {
         let visit = |_: &CataloguedRecord<'_>, _: Option<Origin<'_>>| {
@@ -293,7 +293,7 @@ proptest::proptest! {
         let dirs = [dir.path().to_owned()];
         let account = Account::of(&dirs).unwrap();
         let catalogue = Catalogue::of(&dirs, None).unwrap();
-        let mut timeline = Timeline::of(&dirs, None, None).unwrap();
+        let mut timeline = Timeline::of(&dirs, None, i64::MIN, None).unwrap();
         let mut by_time = 0;
         while timeline
             .read(|_, _| {

@@ -6,6 +6,8 @@
 //! kafka-oracle`.
 
 #[cfg(test)]
+mod consumer;
+#[cfg(test)]
 mod requests;
 #[cfg(test)]
 mod responses;

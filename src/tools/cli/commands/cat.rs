@@ -1,4 +1,4 @@
-//! `logdrive cat`: prints the records in receiver directories, without duplicates.
+//! `logdrive cat`: prints the records in receiver directories or Kafka topics, without duplicates.
 
 use std::error::Error;
 use std::fs::File;
@@ -18,7 +18,9 @@ use crate::tools::cli::filter::Filter;
 use crate::tools::cli::gap_report::GapReport;
 use crate::tools::cli::printer::{Format, Printer};
 use crate::tools::cli::progress::Progress;
+use crate::tools::cli::stored::Stored;
 use crate::tools::cli::{Outcome, wrong_dir};
+use crate::tools::consumer::Consumer;
 use crate::tools::inspect::catalogue::Catalogue;
 use crate::tools::inspect::records::CataloguedRecord;
 use crate::tools::inspect::timeline::{Selector, Timeline};
@@ -34,10 +36,12 @@ const RECENT_MS: [i64; 4] =
 const AHEAD_MS_MAX: i64 = 5_000;
 /// The interval between checks for new data with `--follow`.
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(100);
+/// The same for Kafka, where a check sends a request to every broker.
+const KAFKA_FOLLOW_INTERVAL: Duration = Duration::from_millis(250);
 /// The number of those intervals between two checks for gaps.
 const INTERVALS_PER_GAP_CHECK: u64 = 100;
 
-/// Print the records stored by receivers, without duplicates.
+/// Print the records stored by receivers or in Kafka, without duplicates.
 ///
 /// Merges all directories, topics and processes by time. Each thread's records keep their order
 /// within a topic. Records that arrived very late (after 128 MiB or 65,536 newer batches) may be
@@ -47,17 +51,21 @@ const INTERVALS_PER_GAP_CHECK: u64 = 100;
 /// Prints what was stored when it started, also while receivers are running. Standard error names
 /// the gaps in each client's records, and says if retention deletes records before they are read.
 ///
+/// Reading Kafka joins no consumer group and commits nothing. If a partition is unavailable for
+/// request.timeout (30s), the command exits with 2; with --follow, it keeps trying.
+///
 /// Exits with 1 if some data is unreadable; run "logdrive verify" for details.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   logdrive cat logs --since 10m --level warn
   logdrive cat logs --name shop --origin -n 20
   logdrive cat logs --search 'timeout|KeyError' -i
-  logdrive cat logs --follow --where order=4711")]
+  logdrive cat logs --follow --where order=4711
+  logdrive cat kafka://broker:9092/app --since 10m")]
 pub(crate) struct Arguments {
-    /// Receiver data directories.
-    #[arg(required = true, value_name = "DIR")]
-    dirs: Vec<PathBuf>,
+    /// Receiver data directories, or kafka:// URLs of topics, with any TLS and SASL options.
+    #[arg(required = true, value_name = "DIR|URL")]
+    sources: Vec<PathBuf>,
     /// Only print records of this topic.
     #[arg(long)]
     topic: Option<String>,
@@ -85,35 +93,47 @@ pub(crate) struct Arguments {
 enum Order {
     /// By timestamp.
     Time,
-    /// By process, then in logging order. Reads all data before printing.
+    /// By process, then in logging order. Reads all data before printing. Not for Kafka.
     Process,
 }
 
 impl Arguments {
-    fn gap_report(&self) -> Result<GapReport<'_>, Box<dyn Error>> {
-        GapReport::new(&self.dirs, self.topic.as_deref(), &self.filter)
+    fn gap_report<'a>(&'a self, stored: &'a Stored<'a>) -> Result<GapReport<'a>, Box<dyn Error>> {
+        GapReport::new(stored, self.topic.as_deref(), &self.filter)
     }
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let topic = arguments.topic.as_deref();
-    if source::files(&arguments.dirs, topic)?.is_empty()
-        && let Outcome::Bad = wrong_dir::explain(&arguments.dirs, topic)
-    {
-        return Ok(Outcome::Bad);
+    let stored = &Stored::parse(&arguments.sources)?;
+    match stored {
+        Stored::Directories(dirs) => {
+            if source::files(dirs, topic)?.is_empty()
+                && let Outcome::Bad = wrong_dir::explain(dirs, topic)
+            {
+                return Ok(Outcome::Bad);
+            }
+            wrong_dir::warn_of_renamed(dirs);
+        }
+        Stored::Topics(_) if topic.is_some() => {
+            return Err("--topic is for directories; write kafka://BROKER/TOPIC".into());
+        }
+        Stored::Topics(_) if arguments.order == Order::Process => {
+            return Err("--order process is for directories; Kafka is read in time order".into());
+        }
+        Stored::Topics(_) => {}
     }
-    wrong_dir::warn_of_renamed(&arguments.dirs);
     let shows_all = io::stdout().is_terminal() || arguments.filter.searches_whole_record();
     let format = arguments.format.unwrap_or(if shows_all { Format::Line } else { Format::Text });
     let out = BufWriter::with_capacity(1 << 20, io::stdout().lock());
     let mut printer = Printer::new(out, format, arguments.origin);
     let now_ms = (Clock::start().wall_nanos() / NANOS_PER_MILLI).cast_signed();
     let printed = match arguments.order {
-        Order::Time => print_by_time(arguments, now_ms, &mut printer),
+        Order::Time => print_by_time(arguments, stored, now_ms, &mut printer),
         Order::Process if arguments.follow => {
             return Err("--follow cannot be used with --order process".into());
         }
-        Order::Process => print_by_process(arguments, now_ms, &mut printer),
+        Order::Process => print_by_process(arguments, stored, now_ms, &mut printer),
     };
     let damaged = match printed {
         // The reader closed the pipe, as `head` does. That is not an error.
@@ -137,8 +157,14 @@ fn report_skipped() {
     stdio::remark(format_args!("logdrive: some records were deleted before they could be read"));
 }
 
-fn advise_if_empty(arguments: &Arguments, printer: &Printer<impl Write>) {
-    if let Some(advice) = arguments.filter.advice().filter(|_| !printer.has_records()) {
+fn advise_if_empty(arguments: &Arguments, stored: &Stored<'_>, printer: &Printer<impl Write>) {
+    let advice = match stored {
+        Stored::Topics(_) if arguments.filter.needs_origin() => {
+            Some("clients do not tell Kafka their name and host; use --where with an attribute")
+        }
+        Stored::Topics(_) | Stored::Directories(_) => arguments.filter.advice(),
+    };
+    if let Some(advice) = advice.filter(|_| !printer.has_records()) {
         stdio::remark(format_args!("logdrive: no stored record matches; {advice}"));
     }
 }
@@ -158,15 +184,16 @@ fn is_stdout_a_file() -> bool {
 /// Prints in time order, and returns the number of unreadable ranges.
 fn print_by_time(
     arguments: &Arguments,
+    stored: &Stored<'_>,
     now_ms: i64,
     printer: &mut Printer<impl Write>,
 ) -> Result<u64, Box<dyn Error>> {
     let times = arguments.filter.times(now_ms);
     let mut timeline = match arguments.lines {
-        Some(count) => print_last(arguments, &times, now_ms, count, printer)?,
-        None => print_stored(arguments, &times, printer)?,
+        Some(count) => print_last(arguments, stored, &times, now_ms, count, printer)?,
+        None => print_stored(arguments, stored, &times, printer)?,
     };
-    let mut gaps = arguments.gap_report()?;
+    let mut gaps = arguments.gap_report(stored)?;
     let mut reported = 0;
     let mut interval = 0;
     loop {
@@ -180,7 +207,7 @@ fn print_by_time(
             report_skipped();
         }
         if interval == 0 {
-            advise_if_empty(arguments, printer);
+            advise_if_empty(arguments, stored, printer);
         }
         if interval % INTERVALS_PER_GAP_CHECK == 0 {
             gaps.check(&mut timeline)?;
@@ -189,7 +216,10 @@ fn print_by_time(
         if !arguments.follow {
             return Ok(damaged);
         }
-        std::thread::sleep(FOLLOW_INTERVAL);
+        std::thread::sleep(match stored {
+            Stored::Directories(_) => FOLLOW_INTERVAL,
+            Stored::Topics(_) => KAFKA_FOLLOW_INTERVAL,
+        });
         timeline.rescan()?;
         while print_next(&mut timeline, &times, printer)? {}
     }
@@ -199,6 +229,7 @@ fn print_by_time(
 /// have too few. Returns a timeline that continues after them.
 fn print_last(
     arguments: &Arguments,
+    stored: &Stored<'_>,
     times: &RangeInclusive<i64>,
     now_ms: i64,
     count: usize,
@@ -207,22 +238,32 @@ fn print_last(
     let starts = RECENT_MS.map(|span| now_ms.min(*times.end()).saturating_sub(span));
     for start in starts.into_iter().filter(|start| start > times.start()) {
         printer.hold_last(count);
-        let mut timeline = print_stored(arguments, &(start..=*times.end()), printer)?;
+        let mut timeline = print_stored(arguments, stored, &(start..=*times.end()), printer)?;
         // A record from the future belongs before those that its process logged next, and they may
         // be older than `start`.
-        if printer.held_until(last_write_ms(arguments)?.saturating_add(AHEAD_MS_MAX)) == count {
+        if printer
+            .held_until(last_write_ms(arguments, stored, now_ms)?.saturating_add(AHEAD_MS_MAX))
+            == count
+        {
             // Older records may still arrive.
             timeline.restrict_to(times.clone());
             return Ok(timeline);
         }
     }
     printer.hold_last(count);
-    print_stored(arguments, times, printer)
+    print_stored(arguments, stored, times, printer)
 }
 
-/// Returns when a record was last stored, in Unix milliseconds.
-fn last_write_ms(arguments: &Arguments) -> Result<i64, Box<dyn Error>> {
-    let files = snapshot::take(&arguments.dirs, arguments.topic.as_deref())?;
+/// Returns when a record was last stored, in Unix milliseconds. Kafka does not tell that.
+fn last_write_ms(
+    arguments: &Arguments,
+    stored: &Stored<'_>,
+    now_ms: i64,
+) -> Result<i64, Box<dyn Error>> {
+    if let Stored::Topics(_) = stored {
+        return Ok(now_ms);
+    }
+    let files = snapshot::take(stored.dirs(), arguments.topic.as_deref())?;
     let latest = files.iter().filter(|file| file.bytes > 0).filter_map(|file| file.modified).max();
     let latest = latest.and_then(|at| at.duration_since(UNIX_EPOCH).ok()).unwrap_or_default();
     Ok(latest.as_millis().try_into().unwrap_or(i64::MAX))
@@ -231,11 +272,23 @@ fn last_write_ms(arguments: &Arguments) -> Result<i64, Box<dyn Error>> {
 /// Prints the stored records within `times`, and returns a timeline that continues after them.
 fn print_stored(
     arguments: &Arguments,
+    stored: &Stored<'_>,
     times: &RangeInclusive<i64>,
     printer: &mut Printer<impl Write>,
 ) -> Result<Timeline, Box<dyn Error>> {
     let selector = arguments.filter.matcher()?.map(|it| Box::new(it) as Box<dyn Selector>);
-    let mut timeline = Timeline::of(&arguments.dirs, arguments.topic.as_deref(), selector)?;
+    let mut timeline = match stored {
+        Stored::Directories(dirs) => {
+            Timeline::of(dirs, arguments.topic.as_deref(), *times.start(), selector)?
+        }
+        Stored::Topics(topics) => {
+            let mut consumer = Consumer::open(topics, *times.start())?;
+            if arguments.follow {
+                consumer.wait_out_outages();
+            }
+            Timeline::new(Box::new(consumer), selector)
+        }
+    };
     timeline.restrict_to(times.clone());
     let mut progress = Progress::start(is_stdout_a_file());
     while print_next(&mut timeline, times, printer)? {
@@ -262,10 +315,11 @@ fn print_next(
 /// the number of corrupt byte ranges found in the segment files.
 fn print_by_process(
     arguments: &Arguments,
+    stored: &Stored<'_>,
     now_ms: i64,
     printer: &mut Printer<impl Write>,
 ) -> Result<u64, Box<dyn Error>> {
-    let files = snapshot::take(&arguments.dirs, arguments.topic.as_deref())?;
+    let files = snapshot::take(stored.dirs(), arguments.topic.as_deref())?;
     let (catalogue, mut has_skipped) = Catalogue::of_snapshot(&files)?;
     let times = arguments.filter.times(now_ms);
     let mut matcher = arguments.filter.matcher()?;
@@ -285,7 +339,7 @@ fn print_by_process(
     if has_skipped {
         report_skipped();
     }
-    advise_if_empty(arguments, printer);
-    arguments.gap_report()?.read_and_check(&times, u64::MAX)?;
+    advise_if_empty(arguments, stored, printer);
+    arguments.gap_report(stored)?.read_and_check(&times, u64::MAX)?;
     Ok(catalogue.damaged)
 }

@@ -123,6 +123,11 @@ impl Filter {
         self.search.is_some()
     }
 
+    /// Returns whether `--name` or `--host` is given.
+    pub(crate) fn needs_origin(&self) -> bool {
+        self.name.is_some() || self.host.is_some()
+    }
+
     /// Returns whether `--name` and `--host` allow the records of `origin`.
     pub(crate) fn allows(&self, origin: Option<Origin<'_>>) -> bool {
         let is_equal = |wanted: Option<&String>, found: Option<&[u8]>| {

@@ -1,6 +1,6 @@
-//! Streams the records of several receiver directories in time order, without duplicates.
+//! Streams the records of receiver directories or Kafka topics in time order, without duplicates.
 //!
-//! It works in three stages. The scanner reads ahead. `workers` decompress what it has read, and
+//! It works in three stages. A `source` reads ahead. `workers` decompress what it has read, and
 //! find the batches with records that the search selects (see `selection`). Their positions and
 //! earliest timestamps are queued (see `queue`). When a batch reaches the front of the queue, its
 //! records are read again unless they are still in memory (see `open_batch`), and merged by time
@@ -14,37 +14,45 @@ mod open_batch;
 mod outliers;
 mod queue;
 mod selection;
+mod source;
 mod workers;
 
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
+use crate::batch::HEADER_BYTES;
 use crate::batch::origin::Origin;
+use crate::primitives::clock::Clock;
 use crate::storage::inspect::source::SourceError;
 use crate::storage::segments::CLOCK_SKEW_MAX;
 use crate::tools::inspect::gaps::Numbers;
 use crate::tools::inspect::records::{CataloguedRecord, ReadError, Readers};
-use crate::tools::inspect::scanner::{ScannedFile, Scanner};
+use crate::tools::inspect::scanner::Scanner;
 use crate::tools::inspect::timeline::open_batch::OpenBatch;
-use crate::tools::inspect::timeline::queue::{BatchChain, Head, MergeQueue, QueuedBatch};
+use crate::tools::inspect::timeline::queue::{
+    BatchChain, Head, KeptBatch, MergeQueue, QueuedBatch,
+};
 use crate::tools::inspect::timeline::selection::{NANOS_PER_MILLI, Searcher, Selection};
+use crate::tools::inspect::timeline::source::Files;
 use crate::tools::inspect::timeline::workers::Workers;
 
 pub(crate) use crate::tools::inspect::timeline::selection::{Selector, TIME_NAME};
+pub(crate) use crate::tools::inspect::timeline::source::{Location, Source};
 
 /// How much of a chain is kept from a decompressed block. Other chains may displace the block
 /// before the chain's next batch is due.
 const KEPT_BYTES_MAX: usize = 32 << 10;
 
-/// A time-ordered cursor over the records of several directories.
+/// A time-ordered cursor over the records of a [`Source`].
 pub(crate) struct Timeline {
-    scanner: Scanner,
+    source: Box<dyn Source>,
     workers: Workers,
     queue: MergeQueue,
     readers: Readers,
     searcher: Searcher,
     damaged: u64,
+    listed_ms: i64,
     numbers: Numbers,
     /// Whether the file of a queued batch was deleted before the batch's records could be read.
     has_skipped: bool,
@@ -55,7 +63,8 @@ pub(crate) struct Timeline {
 
 impl Timeline {
     /// Opens a timeline over the receiver directories `dirs`. If `topic` is given, other topics are
-    /// skipped. If `selector` is given, only the records that it selects are returned.
+    /// skipped, and so are the files that have no records from `since_ms` on. If `selector` is
+    /// given, only the records that it selects are returned.
     ///
     /// # Errors
     ///
@@ -63,37 +72,46 @@ impl Timeline {
     pub(crate) fn of(
         dirs: &[PathBuf],
         topic: Option<&str>,
+        since_ms: i64,
         selector: Option<Box<dyn Selector>>,
     ) -> Result<Self, SourceError> {
-        let searcher = Searcher::new(selector);
         let numbers = Numbers::with_ends(dirs)?;
-        Ok(Self {
-            scanner: Scanner::of(dirs, topic)?,
+        let mut files = Files { scanner: Scanner::of(dirs, topic)?, skipped_before_ms: None };
+        if let Ok(since_ms) = u64::try_from(since_ms) {
+            let since = Duration::from_millis(since_ms).saturating_sub(CLOCK_SKEW_MAX);
+            if files.scanner.skip_older(SystemTime::UNIX_EPOCH + since) {
+                files.skipped_before_ms = since.as_millis().try_into().ok();
+            }
+        }
+        Ok(Self { numbers, ..Self::new(Box::new(files), selector) })
+    }
+
+    /// Like [`Timeline::of`], for any source.
+    pub(crate) fn new(source: Box<dyn Source>, selector: Option<Box<dyn Selector>>) -> Self {
+        let searcher = Searcher::new(selector);
+        Self {
+            source,
             workers: Workers::start(&searcher),
             queue: MergeQueue::default(),
             readers: Readers::default(),
             searcher,
             damaged: 0,
-            numbers,
+            listed_ms: now_ms(),
+            numbers: Numbers::default(),
             has_skipped: false,
             times: i64::MIN..=i64::MAX,
-        })
+        }
     }
 
-    /// Skips the files and batches that lie wholly before or after `times`, in Unix milliseconds.
+    /// Skips the batches that lie wholly before or after `times`, in Unix milliseconds.
     /// All records of the other batches are returned, even those outside the range.
     pub(crate) fn restrict_to(&mut self, times: RangeInclusive<i64>) {
-        self.skip_files_before(*times.start());
         self.times = times;
     }
 
-    /// Skips the files that have no records from `since_ms` on, in Unix milliseconds.
-    pub(crate) fn skip_files_before(&mut self, since_ms: i64) {
-        let Ok(since_ms) = u64::try_from(since_ms) else { return };
-        let since = Duration::from_millis(since_ms).saturating_sub(CLOCK_SKEW_MAX);
-        if self.scanner.skip_older(SystemTime::UNIX_EPOCH + since) {
-            self.numbers.omit_before(since.as_millis().try_into().unwrap_or(i64::MAX));
-        }
+    /// Returns when the data was last listed, in Unix milliseconds.
+    pub(crate) fn listed_ms(&self) -> i64 {
+        self.listed_ms
     }
 
     /// Returns the range that was given to [`Timeline::restrict_to`].
@@ -103,6 +121,9 @@ impl Timeline {
 
     /// Returns the record numbers of the batches that were read so far.
     pub(crate) fn numbers(&mut self) -> &mut Numbers {
+        if let Some(time_ms) = self.source.absent_before_ms() {
+            self.numbers.omit_before(time_ms);
+        }
         &mut self.numbers
     }
 
@@ -114,12 +135,12 @@ impl Timeline {
 
     /// Returns whether records were deleted before they were read, since the last call.
     pub(crate) fn take_skipped(&mut self) -> bool {
-        self.scanner.take_skipped() | std::mem::take(&mut self.has_skipped)
+        self.source.take_skipped() | std::mem::take(&mut self.has_skipped)
     }
 
     /// Returns the number of bytes scanned so far and the total size of the listed files.
     pub(crate) fn progress(&self) -> (u64, u64) {
-        self.scanner.progress()
+        self.source.progress()
     }
 
     /// Checks for new data. Call it after [`Timeline::read`] has returned false.
@@ -131,7 +152,8 @@ impl Timeline {
         // The cached readers are stale: files have grown, and their indices change.
         self.readers = Readers::default();
         self.queue.restart();
-        self.scanner.rescan()
+        self.listed_ms = now_ms();
+        self.source.rescan()
     }
 
     /// Advances by one step: either decompresses the next batch, or calls `visit` with one or more
@@ -159,13 +181,14 @@ impl Timeline {
     fn read_ahead(&mut self) -> Result<(), SourceError> {
         loop {
             while !self.workers.is_full()
-                && let Some(turn) = self.scanner.read()?
+                && let Some(turn) = self.source.read()?
             {
                 self.workers.submit(turn, self.times.clone());
             }
             let Some(time) = self.workers.next_time() else { return Ok(()) };
             let has_come = |next| next <= time.saturating_mul(NANOS_PER_MILLI);
-            if self.queue.is_full() && self.queue.next_time().is_some_and(has_come) {
+            let is_due = self.queue.is_full() && self.queue.next_time().is_some_and(has_come);
+            if is_due || self.queue.is_over_budget() {
                 return Ok(());
             }
             let Some((file, findings)) = self.workers.take() else { return Ok(()) };
@@ -177,20 +200,21 @@ impl Timeline {
                 self.numbers.add(span);
             }
             for candidate in findings.candidates {
-                self.queue.add(file, &self.scanner.files()[file], candidate);
+                self.queue.add(file, &self.source.location(file), candidate);
             }
         }
     }
 
     fn open(&mut self, chain: BatchChain) -> Result<(), ReadError> {
-        let Some(QueuedBatch { file, position, entries, selection, .. }) =
+        let Some(QueuedBatch { file, position, entries, selection, kept, .. }) =
             self.queue.take_queued(chain)
         else {
             return Ok(());
         };
-        let selection = match selection {
-            Some(selection) => Ok(Some(selection)),
-            None => self.read_again(chain, file, position),
+        let selection = match (selection, kept) {
+            (Some(selection), _) => Ok(Some(selection)),
+            (None, Some(kept)) => self.select(file, &kept).map(Some),
+            (None, None) => self.read_again(chain, file, position),
         };
         match selection {
             Ok(Some(selection)) => {
@@ -208,6 +232,12 @@ impl Timeline {
         Ok(())
     }
 
+    fn select(&mut self, file: usize, batch: &KeptBatch) -> Result<Box<Selection>, ReadError> {
+        let selection = self.searcher.select(&batch.header, &batch.encoded[HEADER_BYTES..]);
+        let path = &self.source.location(file).source.path;
+        selection.map(Box::new).map_err(|_| ReadError::Changed(path.clone()))
+    }
+
     /// Reads the selected records of a queued batch. Returns `None` if its file was deleted.
     fn read_again(
         &mut self,
@@ -215,15 +245,15 @@ impl Timeline {
         file: usize,
         position: u64,
     ) -> Result<Option<Box<Selection>>, ReadError> {
-        let Self { scanner, queue, readers, searcher, .. } = self;
-        let selection = load(readers, searcher, scanner.files(), file, position)?;
+        let Self { source, queue, readers, searcher, .. } = self;
+        let selection = load(readers, searcher, &**source, file, position)?;
         if readers.has_decompressed(file, position) {
             // An error occurs again, and is reported, when that batch is due.
             queue.hold_next(chain, KEPT_BYTES_MAX, |file, position| {
                 if !readers.has_decompressed(file, position) {
                     return None;
                 }
-                load(readers, searcher, scanner.files(), file, position).ok()?
+                load(readers, searcher, &**source, file, position).ok()?
             });
         }
         Ok(selection)
@@ -240,7 +270,7 @@ impl Timeline {
         let turn_ends = self.queue.next_turn();
         let outliers = self.queue.outliers(chain);
         loop {
-            batch.visit_next(self.scanner.files(), &mut visit)?;
+            batch.visit_next(&*self.source, &mut visit)?;
             let next = batch.next_time().map(|time| outliers.merge_time(time));
             if next.is_none_or(|next| turn_ends.is_some_and(|end| (next, chain) > end)) {
                 self.queue.put(chain, batch);
@@ -250,18 +280,23 @@ impl Timeline {
     }
 }
 
+fn now_ms() -> i64 {
+    Clock::start().wall_nanos().cast_signed() / NANOS_PER_MILLI
+}
+
 fn load(
     readers: &mut Readers,
     searcher: &mut Searcher,
-    files: &[ScannedFile],
+    source: &dyn Source,
     file: usize,
     position: u64,
 ) -> Result<Option<Box<Selection>>, ReadError> {
-    let Some(batch) = readers.listed_batch(file, &files[file].listed, position)? else {
+    let Some(listed) = source.location(file).listed else { return Ok(None) };
+    let Some(batch) = readers.listed_batch(file, listed, position)? else {
         return Ok(None);
     };
     match searcher.select(&batch.header, batch.body) {
         Ok(selection) => Ok(Some(Box::new(selection))),
-        Err(_) => Err(ReadError::Changed(files[file].listed.source.path.clone())),
+        Err(_) => Err(ReadError::Changed(listed.source.path.clone())),
     }
 }

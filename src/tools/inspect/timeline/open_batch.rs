@@ -4,8 +4,8 @@ use crate::batch::RecordIter;
 use crate::batch::origin::Origin;
 use crate::tools::inspect::catalogue::Entry;
 use crate::tools::inspect::records::{CataloguedRecord, ReadError};
-use crate::tools::inspect::scanner::ScannedFile;
 use crate::tools::inspect::timeline::selection::Selection;
+use crate::tools::inspect::timeline::source::Source;
 
 /// A decompressed batch whose records are emitted one at a time, in time order.
 pub(super) struct OpenBatch {
@@ -47,7 +47,7 @@ impl OpenBatch {
     /// Calls `visit` with the next record, if there is one.
     pub(super) fn visit_next<E: From<ReadError>>(
         &mut self,
-        files: &[ScannedFile],
+        source: &dyn Source,
         visit: &mut impl FnMut(&CataloguedRecord<'_>, Option<Origin<'_>>) -> Result<(), E>,
     ) -> Result<(), E> {
         let Some(location) = self.selection.locations.pop() else { return Ok(()) };
@@ -58,7 +58,7 @@ impl OpenBatch {
         };
         let view = view.map_err(ReadError::from)?;
         let offset = header.base_offset.saturating_add(view.offset_delta.into());
-        let file = &files[entry.file].listed.source;
+        let file = source.location(entry.file).source;
         let number = location.index - entry.index;
         let origin = location.origin.map(|index| Origin(&origins[index as usize]));
         visit(&CataloguedRecord { file, entry, number, offset, view }, origin)

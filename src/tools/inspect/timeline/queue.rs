@@ -12,11 +12,11 @@ use crate::batch::Header;
 use crate::primitives::ids::InstanceId;
 use crate::tools::inspect::catalogue::Entry;
 use crate::tools::inspect::duplicates::{ForeignBatchId, SeenRecords};
-use crate::tools::inspect::scanner::ScannedFile;
 use crate::tools::inspect::survey::{Owner, Run};
 use crate::tools::inspect::timeline::open_batch::OpenBatch;
 use crate::tools::inspect::timeline::outliers::Outliers;
 use crate::tools::inspect::timeline::selection::{Candidate, NANOS_PER_MILLI, Selection};
+use crate::tools::inspect::timeline::source::Location;
 
 /// The total size on disk of the queued batches at which the queue counts as full.
 const AHEAD_BYTES_MAX: u64 = 128 << 20;
@@ -27,6 +27,8 @@ const AHEAD_MAX: usize = 1 << 16;
 const OPEN_BYTES_MAX: usize = 64 << 20;
 /// The memory budget for the records of queued batches. Without them, a batch is read again.
 const HELD_BYTES_MAX: usize = 32 << 20;
+/// The memory budget for queued batches that cannot be read again.
+const KEPT_BYTES_MAX: usize = 128 << 20;
 /// How many queued batches of a chain `hold_next` considers.
 const HELD_BATCHES_MAX: usize = 128;
 
@@ -34,7 +36,7 @@ const HELD_BATCHES_MAX: usize = 128;
 /// Different sequences are merged by time.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(super) enum BatchChain {
-    /// The batches of one instance in one topic. The second field is the topic's ID.
+    /// The batches of one instance in one topic. The second field is a `Location::order`.
     Process(InstanceId, usize),
     /// A batch that is ordered by time alone, because not all of its records come from the same
     /// logdrive instance. The field is a serial number that makes the key unique.
@@ -43,7 +45,7 @@ pub(super) enum BatchChain {
 
 /// The location of a batch that the scanner has found and whose records are yet to be emitted.
 pub(super) struct QueuedBatch {
-    /// The index of the batch's file in `Scanner::files`.
+    /// The batch's `Turn::file`.
     pub file: usize,
     /// The byte position of the batch in its file.
     pub position: u64,
@@ -51,11 +53,18 @@ pub(super) struct QueuedBatch {
     pub entries: Vec<Entry>,
     /// The selected records, if they are held in memory.
     pub selection: Option<Box<Selection>>,
+    /// The batch itself, if it cannot be read again.
+    pub kept: Option<Box<KeptBatch>>,
     bytes: u64,
     /// The timestamp of the batch's oldest record, in Unix nanoseconds.
     starts: i64,
     /// The modification time of its file, in Unix nanoseconds.
     stored: i64,
+}
+
+pub(super) struct KeptBatch {
+    pub header: Header,
+    pub encoded: Vec<u8>,
 }
 
 /// The batch that comes next in a `BatchChain`, a sequence of batches with a fixed order.
@@ -83,6 +92,7 @@ pub(super) struct MergeQueue {
     reached: Option<i64>,
     open_bytes: usize,
     held_bytes: usize,
+    kept_bytes: usize,
     seen: SeenRecords,
 }
 
@@ -92,16 +102,22 @@ impl MergeQueue {
         self.ahead_bytes >= AHEAD_BYTES_MAX || self.ahead.len() >= AHEAD_MAX
     }
 
+    /// Returns whether records must be emitted now, even if a partition may have earlier ones.
+    pub(super) fn is_over_budget(&self) -> bool {
+        self.kept_bytes >= KEPT_BYTES_MAX
+    }
+
     /// Returns the earliest timestamp among the batches that can be emitted next, in Unix
     /// nanoseconds, or `None` if there are none.
     pub(super) fn next_time(&self) -> Option<i64> {
         self.heads.first_key_value().map(|((time, _), _)| *time)
     }
 
-    /// Queues `batch` without the records that were seen before. `index` is the index of `file` in
-    /// `Scanner::files`.
-    pub(super) fn add(&mut self, index: usize, file: &ScannedFile, batch: Candidate) {
-        let Candidate { position, bytes, header, runs, oldest_ms, selection } = batch;
+    /// Queues `batch` without the records that were seen before. `index` is the `Turn::file`.
+    pub(super) fn add(&mut self, index: usize, file: &Location<'_>, batch: Candidate) {
+        let Candidate { position, bytes, header, runs, oldest_ms, selection, encoded, has_key } =
+            batch;
+        let order = if has_key { file.keyed_order } else { file.order };
         let mut entries = Vec::new();
         for run in &runs {
             for Run { index: first, count, owner } in self.fresh(run, file, &header) {
@@ -114,18 +130,21 @@ impl MergeQueue {
             ([Run { owner: Owner::Ours { instance, first_record }, .. }, rest @ ..], _)
                 if rest.iter().all(|run| run.owner.instance() == Some(*instance)) =>
             {
-                (BatchChain::Process(*instance, file.topic), *first_record)
+                (BatchChain::Process(*instance, order), *first_record)
             }
             _ => (BatchChain::Batch(self.arrivals), 0),
         };
         let starts = oldest_ms.saturating_mul(NANOS_PER_MILLI);
-        let modified = file.listed.modified.and_then(|it| it.duration_since(UNIX_EPOCH).ok());
+        let modified = file.listed.and_then(|it| it.modified?.duration_since(UNIX_EPOCH).ok());
         let stored = modified.and_then(|it| it.as_nanos().try_into().ok()).unwrap_or(i64::MAX);
         let selection = selection.filter(|it| self.held_bytes + it.bytes() <= HELD_BYTES_MAX);
         self.held_bytes += selection.as_ref().map_or(0, |it| it.bytes());
+        let encoded = encoded.filter(|_| file.listed.is_none() && selection.is_none());
+        let kept = encoded.map(|encoded| Box::new(KeptBatch { header, encoded }));
+        self.kept_bytes += kept.as_ref().map_or(0, |it| it.encoded.len());
         self.ahead_bytes += bytes;
         let ahead =
-            QueuedBatch { file: index, position, entries, selection, bytes, starts, stored };
+            QueuedBatch { file: index, position, entries, selection, kept, bytes, starts, stored };
         self.ahead.insert((chain, first_record, self.arrivals), ahead);
         self.update_outliers(chain);
         // The new batch may precede the chain's current head, or show that it is an outlier.
@@ -180,7 +199,7 @@ impl MergeQueue {
         }
     }
 
-    fn fresh(&mut self, run: &Run, file: &ScannedFile, header: &Header) -> Vec<Run> {
+    fn fresh(&mut self, run: &Run, file: &Location<'_>, header: &Header) -> Vec<Run> {
         let Owner::Ours { instance, first_record } = run.owner else {
             let name = ForeignBatchId::of(header, run.index, file.partition);
             let is_fresh = name.is_none_or(|name| self.seen.is_fresh(name));
@@ -225,6 +244,7 @@ impl MergeQueue {
         let key = *self.first_of(chain)?.0;
         let ahead = self.ahead.remove(&key)?;
         self.ahead_bytes -= ahead.bytes;
+        self.kept_bytes -= ahead.kept.as_ref().map_or(0, |it| it.encoded.len());
         self.held_bytes -= ahead.selection.as_ref().map_or(0, |it| it.bytes());
         self.update_outliers(chain);
         Some(ahead)

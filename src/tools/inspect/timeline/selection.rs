@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use crate::batch::{HEADER_BYTES, Header, RecordView};
+use crate::batch::{HEADER_BYTES, Header, RecordIter, RecordView};
 use crate::storage::segments::Piece;
 use crate::tools::inspect::gaps::Span;
 use crate::tools::inspect::survey;
@@ -86,6 +86,10 @@ pub(super) struct Candidate {
     pub oldest_ms: i64,
     /// The records to emit, or `None` if they must be read again.
     pub selection: Option<Box<Selection>>,
+    /// The whole batch, unless it is a part of a compressed segment.
+    pub encoded: Option<Vec<u8>>,
+    /// Whether the first record has a key.
+    pub has_key: bool,
 }
 
 /// What some pieces of a file have yielded.
@@ -124,7 +128,11 @@ impl Searcher {
         for piece in pieces {
             match piece {
                 Piece::Batch { position, header, bytes } => {
+                    let next = findings.candidates.len();
                     self.add(position, &header, &bytes[HEADER_BYTES..], times, &mut findings);
+                    if let Some(candidate) = findings.candidates.get_mut(next) {
+                        candidate.encoded = Some(bytes);
+                    }
                 }
                 Piece::Block { block, .. } if block.header.latest_ms < *times.start() => {
                     findings.has_omitted = true;
@@ -180,6 +188,8 @@ impl Searcher {
         let records = survey::uncompressed(header, body, &mut self.scratch)?;
         Span::collect(header, records, spans)?;
         let bytes = (HEADER_BYTES + header.body_bytes()) as u64;
+        let first = RecordIter::new(header, records).next().transpose()?;
+        let has_key = first.is_some_and(|record| record.key.is_some());
         let candidate = |runs, oldest_ms, selection| Candidate {
             position,
             bytes,
@@ -187,6 +197,8 @@ impl Searcher {
             runs,
             oldest_ms,
             selection,
+            encoded: None,
+            has_key,
         };
         let Some(selector) = &mut self.selector else {
             let survey = survey::walk(header, records, |_| {})?;

@@ -3,7 +3,6 @@
 use serde_json::Value;
 use zeroize::Zeroizing;
 
-use super::connection::{Connection, Probe, Result};
 use super::verdict::Verdict;
 use crate::config::Api;
 use crate::outputs::http::head::Head;
@@ -11,6 +10,7 @@ use crate::outputs::http::{Reply, Response, body};
 use crate::outputs::lines::is_page;
 use crate::outputs::otlp;
 use crate::outputs::session::Answer;
+use crate::tools::connection::{Connection, Probe, Result};
 
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 /// Phrases in the errors that Elasticsearch, Splunk, ClickHouse and Loki return for a request

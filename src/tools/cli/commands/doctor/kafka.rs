@@ -1,14 +1,14 @@
 //! Checks a broker or receiver: handshake, authentication, topic metadata and producer ID.
 
-use super::connection::{Connection, Probe, Result};
 use super::verdict::Verdict;
-use crate::outputs::session::{Event, Routing, Session, TopicState};
+use crate::outputs::session::{Event, Routing, TopicState};
+use crate::tools::connection::{Connection, Probe, Result};
 
 pub(super) fn check(probe: &Probe<'_>, connection: &mut Connection) -> Result<Verdict> {
     let settings = probe.settings;
     let mut session = settings.connect()(probe.connection_info(connection)?)?;
     let cluster = loop {
-        match next_event(probe, connection, &mut *session)? {
+        match probe.next_event(connection, &mut *session)? {
             Event::Ready => {
                 let cluster = session.cluster().ok_or("the protocol has no metadata")?;
                 // Responses come in order, so the metadata is the last one.
@@ -46,24 +46,4 @@ pub(super) fn check(probe: &Probe<'_>, connection: &mut Connection) -> Result<Ve
     }
     verdict.brokers = cluster.brokers.into_iter().map(|it| (it.host, it.port)).collect();
     Ok(verdict)
-}
-
-fn next_event(
-    probe: &Probe<'_>,
-    connection: &mut Connection,
-    session: &mut dyn Session,
-) -> Result<Event> {
-    loop {
-        if let Some(event) = session.poll_event() {
-            return Ok(event);
-        }
-        while let Some(transmit) = session.poll_transmit() {
-            connection.write(&transmit.head)?;
-        }
-        let bytes = connection.read().map_err(|error| probe.mismatch(error))?;
-        if bytes.is_empty() {
-            return Err(probe.mismatch("the server closed the connection"));
-        }
-        session.handle_bytes(connection.now(), &bytes)?;
-    }
 }

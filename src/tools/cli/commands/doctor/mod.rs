@@ -2,7 +2,6 @@
 //!
 //! For syslog, it can check only the connection and its shutdown.
 
-mod connection;
 mod http;
 mod kafka;
 mod local;

@@ -5,7 +5,6 @@ use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::thread;
 use std::time::Duration;
 
-use super::connection::{Connection, Probe, Result};
 use super::verdict::Verdict;
 use super::{Findings, POLL_INTERVAL, http, kafka};
 use crate::config::{Api, Discovery, Settings};
@@ -14,6 +13,7 @@ use crate::outputs::transport::host::authority;
 use crate::pipeline::credentials::{CredentialReloader, Keyring};
 use crate::pipeline::hosts::Hosts;
 use crate::primitives::clock::Clock;
+use crate::tools::connection::{Connection, Probe, Result};
 
 /// The number of servers that are checked concurrently.
 const THREADS_MAX: usize = 32;

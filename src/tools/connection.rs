@@ -6,19 +6,19 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use crate::config::Settings;
-use crate::outputs::session::ConnectionInfo;
+use crate::outputs::session::{ConnectionInfo, Event, Session};
 use crate::outputs::transport::{Poller, Socket, SocketOptions};
 use crate::pipeline::credentials::Keyring;
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::Moment;
 
-pub(super) type Result<T> = std::result::Result<T, Box<dyn Error>>;
+pub(crate) type Result<T> = std::result::Result<T, Box<dyn Error>>;
 
 const READ_BYTES: usize = 16 << 10;
 const TIMED_OUT: &str = "timed out waiting for";
 
 /// One address of a server, and how to connect to it.
-pub(super) struct Probe<'a> {
+pub(crate) struct Probe<'a> {
     pub settings: &'a Settings,
     pub keyring: &'a Keyring,
     pub server: (&'a str, u16),
@@ -27,7 +27,7 @@ pub(super) struct Probe<'a> {
 }
 
 impl Probe<'_> {
-    pub(super) fn connect(&self) -> Result<Connection> {
+    pub(crate) fn connect(&self) -> Result<Connection> {
         let options = SocketOptions { user_timeout: self.settings.transport.tcp_user_timeout };
         let (mut poller, mut socket) = (Poller::new()?, Socket::connect(self.address, &options)?);
         poller.register(&socket, 0)?;
@@ -40,13 +40,34 @@ impl Probe<'_> {
         Ok(connection)
     }
 
-    pub(super) fn connection_info(&self, connection: &Connection) -> Result<ConnectionInfo<'_>> {
+    pub(crate) fn connection_info(&self, connection: &Connection) -> Result<ConnectionInfo<'_>> {
         Ok(self.keyring.connection_info(connection.now(), self.server)?)
+    }
+
+    /// Drives `session` until it has an event.
+    pub(crate) fn next_event(
+        &self,
+        connection: &mut Connection,
+        session: &mut dyn Session,
+    ) -> Result<Event> {
+        loop {
+            if let Some(event) = session.poll_event() {
+                return Ok(event);
+            }
+            while let Some(transmit) = session.poll_transmit() {
+                connection.write(&transmit.head)?;
+            }
+            let bytes = connection.read().map_err(|error| self.mismatch(error))?;
+            if bytes.is_empty() {
+                return Err(self.mismatch("the server closed the connection"));
+            }
+            session.handle_bytes(connection.now(), &bytes)?;
+        }
     }
 
     /// Builds the error for a response that is missing or cannot be parsed. It suggests checking
     /// the protocol, TLS and credentials, unless `cause` already has advice after a semicolon.
-    pub(super) fn mismatch(&self, cause: impl std::fmt::Display) -> Box<dyn Error> {
+    pub(crate) fn mismatch(&self, cause: impl std::fmt::Display) -> Box<dyn Error> {
         let cause = cause.to_string();
         if cause.contains("; ") {
             return cause.into();
@@ -62,7 +83,7 @@ impl Probe<'_> {
     }
 }
 
-pub(super) struct Connection {
+pub(crate) struct Connection {
     socket: Socket,
     poller: Poller,
     clock: Clock,
@@ -70,11 +91,16 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn now(&self) -> Moment {
+    pub(crate) fn now(&self) -> Moment {
         self.clock.moment()
     }
 
-    pub(super) fn write(&mut self, mut bytes: &[u8]) -> io::Result<()> {
+    /// Moves the deadline to `timeout` from now.
+    pub(crate) fn set_timeout(&mut self, timeout: Duration) {
+        self.deadline = self.now().after(timeout);
+    }
+
+    pub(crate) fn write(&mut self, mut bytes: &[u8]) -> io::Result<()> {
         while !bytes.is_empty() {
             let sent = self.wait("the server to read", |it| it.send(&[IoSlice::new(bytes)]))?;
             bytes = &bytes[sent..];
@@ -84,7 +110,7 @@ impl Connection {
 
     /// Waits for data from the server and returns it. An empty result means that the server has
     /// closed the connection.
-    pub(super) fn read(&mut self) -> io::Result<Vec<u8>> {
+    pub(crate) fn read(&mut self) -> io::Result<Vec<u8>> {
         let mut buffer = vec![0; READ_BYTES];
         let count = self.wait("a response", |socket| {
             socket.flush()?;
@@ -98,7 +124,7 @@ impl Connection {
         Ok(buffer)
     }
 
-    pub(super) fn shutdown(&mut self) -> io::Result<()> {
+    pub(crate) fn shutdown(&mut self) -> io::Result<()> {
         self.wait("the server to read", |socket| Ok(socket.finish()?.then_some(())))
     }
 

@@ -1,0 +1,184 @@
+//! The read position in one partition, and the batches that were fetched from it.
+//!
+//! Kafka assigns offsets without gaps, so an absent offset proves that retention or compaction has
+//! removed a record. Such a record is taken to be no later than the next batch that remains.
+
+use crate::batch::format::{CONTROL, LENGTH_OVERHEAD_BYTES, LOG_APPEND_TIME};
+use crate::batch::{self, Header, RecordIter};
+use crate::primitives::clock::Clock;
+use crate::storage::inspect::source::SourceFile;
+use crate::storage::segments::Piece;
+use crate::tools::consumer::failure::Failure;
+use crate::tools::inspect::survey;
+
+pub(super) struct Partition {
+    pub source: SourceFile,
+    /// The offset at which reading began.
+    first: i64,
+    /// The offset to fetch next.
+    next: i64,
+    /// The offset at which reading stops.
+    end: i64,
+    /// The fetched batches. Their positions are offsets.
+    pieces: Vec<Piece>,
+    read_bytes: u64,
+    /// The times of the last three batches.
+    recent_ms: [i64; 3],
+    /// The time of the latest batch that follows removed records.
+    removed_until_ms: Option<i64>,
+    /// When removed records were noticed that no batch has followed yet.
+    noticed_ms: Option<i64>,
+}
+
+impl Partition {
+    /// Starts at the offset `wanted` of a partition whose records begin at `earliest`.
+    pub(super) fn new(source: SourceFile, earliest: i64, wanted: i64) -> Self {
+        // The preceding offset shows whether records before the wanted one were removed.
+        let next = wanted.saturating_sub(1).max(0);
+        let mut partition = Self {
+            source,
+            first: next.max(earliest),
+            next,
+            end: 0,
+            pieces: Vec::new(),
+            read_bytes: 0,
+            recent_ms: [i64::MIN; 3],
+            removed_until_ms: None,
+            noticed_ms: None,
+        };
+        partition.skip_to(earliest);
+        partition
+    }
+
+    pub(super) fn next_offset(&self) -> i64 {
+        self.next
+    }
+
+    /// Sets the offset at which reading stops.
+    pub(super) fn set_end(&mut self, end: i64) -> Result<(), Failure> {
+        if end < self.end {
+            return Err(Failure::Fatal(format!(
+                "its end has moved back from offset {} to {end}, so Kafka has lost records",
+                self.end
+            )));
+        }
+        self.end = end;
+        Ok(())
+    }
+
+    /// Notes that there are no records before `offset`. Returns whether any of them were unread.
+    pub(super) fn skip_to(&mut self, offset: i64) -> bool {
+        let has_skipped = offset > self.next;
+        if has_skipped {
+            self.next = offset;
+            self.notice_removal();
+        }
+        has_skipped
+    }
+
+    fn notice_removal(&mut self) {
+        self.noticed_ms = Some((Clock::start().wall_nanos() / 1_000_000).cast_signed());
+    }
+
+    /// Returns the time up to which Kafka may have removed records, in Unix milliseconds.
+    pub(super) fn removed_until_ms(&self) -> Option<i64> {
+        self.removed_until_ms.max(self.noticed_ms)
+    }
+
+    pub(super) fn needs_fetch(&self) -> bool {
+        self.pieces.is_empty() && self.next < self.end
+    }
+
+    pub(super) fn take_pieces(&mut self) -> Vec<Piece> {
+        std::mem::take(&mut self.pieces)
+    }
+
+    /// Returns the time up to which it was fetched. The median ignores one batch from the future.
+    pub(super) fn reached_ms(&self) -> i64 {
+        let mut times = self.recent_ms;
+        times.sort_unstable();
+        times[1]
+    }
+
+    pub(super) fn read_bytes(&self) -> u64 {
+        self.read_bytes
+    }
+
+    /// Estimates the size of the remaining batches.
+    pub(super) fn unread_bytes(&self) -> u64 {
+        let record_bytes = self.read_bytes as f64 / (self.next - self.first).max(1) as f64;
+        (record_bytes * (self.end - self.next) as f64) as u64
+    }
+
+    /// Takes the complete batches among the `records` of a Fetch response.
+    pub(super) fn add(&mut self, mut records: &[u8]) -> Result<(), Failure> {
+        while self.next < self.end
+            && let Some(bytes) = split_batch(&mut records)
+        {
+            self.add_batch(bytes).map_err(|cause| {
+                Failure::Fatal(format!("the batch at offset {} is unreadable: {cause}", self.next))
+            })?;
+        }
+        Ok(())
+    }
+
+    fn add_batch(&mut self, bytes: &[u8]) -> Result<(), Box<dyn std::error::Error>> {
+        let mut header = Header::decode_unchecked(bytes)?;
+        let (head, body) = bytes.split_first_chunk().ok_or("it has no header")?;
+        let offsets = i64::from(header.last_offset_delta) + 1;
+        let is_compacted = offsets != i64::from(header.record_count);
+        let checksum = batch::verify_crc(head, body);
+        if is_compacted {
+            // Nothing else confirms where the batch ends.
+            checksum?;
+        }
+        let end = header.base_offset.saturating_add(offsets);
+        if end <= self.next {
+            return Ok(());
+        }
+        self.skip_to(header.base_offset);
+        self.next = end;
+        self.read_bytes += bytes.len() as u64;
+        if checksum.is_err() {
+            self.pieces.push(Piece::Damaged(end.cast_unsigned()));
+            return Ok(());
+        }
+        if header.attributes & CONTROL == 0 && header.record_count > 0 {
+            self.note_time(&header);
+            if header.attributes & LOG_APPEND_TIME != 0 {
+                header.max_timestamp = latest_record_ms(&header, body);
+            }
+            let position = header.base_offset.cast_unsigned();
+            self.pieces.push(Piece::Batch { position, header, bytes: bytes.to_vec() });
+        }
+        if is_compacted {
+            self.notice_removal();
+        }
+        Ok(())
+    }
+
+    fn note_time(&mut self, header: &Header) {
+        if let Some(noticed_ms) = self.noticed_ms.take() {
+            let until_ms = header.max_timestamp.min(noticed_ms);
+            self.removed_until_ms = self.removed_until_ms.max(Some(until_ms));
+        }
+        self.recent_ms.rotate_left(1);
+        // Compaction can replace the base timestamp with the time at which to delete tombstones.
+        self.recent_ms[2] = header.base_timestamp.min(header.max_timestamp);
+    }
+}
+
+/// Removes the first batch from `records`, if it is complete.
+fn split_batch<'a>(records: &mut &'a [u8]) -> Option<&'a [u8]> {
+    let length = records.get(..LENGTH_OVERHEAD_BYTES)?.last_chunk()?;
+    records.split_off(..LENGTH_OVERHEAD_BYTES + u32::from_be_bytes(*length) as usize)
+}
+
+/// With `LogAppendTime`, the header has the broker's time, but the records keep their own. If they
+/// are unreadable, whoever parses the batch reports that.
+fn latest_record_ms(header: &Header, body: &[u8]) -> i64 {
+    let mut scratch = Vec::new();
+    let records = survey::uncompressed(header, body, &mut scratch).unwrap_or_default();
+    let times = RecordIter::new(header, records).flatten().map(|record| record.timestamp_ms);
+    times.max().unwrap_or(header.max_timestamp)
+}

@@ -1,0 +1,135 @@
+//! A partition's batches, as Kafka stores, compacts and deletes them.
+
+use std::ops::Range;
+
+use logdrive::batch::{self, Builder, Codec, HEADER_BYTES, Header, Record, RecordIter};
+use logdrive::checksum::crc32c;
+use logdrive::clock::UtcMillis;
+
+use crate::support::BatchSpec;
+
+pub const LOG_APPEND_TIME: u16 = 1 << 3;
+pub const TRANSACTIONAL: u16 = 1 << 4;
+pub const CONTROL: u16 = 1 << 5;
+
+/// Runs log one record a minute.
+pub fn time_ms(number: u64) -> i64 {
+    1_700_000_000_000 + 60_000 * number.cast_signed()
+}
+
+pub fn time(number: u64) -> String {
+    UtcMillis(time_ms(number)).to_string()
+}
+
+#[derive(Clone)]
+pub struct Batch {
+    pub header: Header,
+    pub body: Vec<u8>,
+}
+
+impl Batch {
+    /// Records of run 1, whose values are their numbers.
+    pub fn of(numbers: Range<u64>) -> Self {
+        let spec = BatchSpec::of(numbers.start, (numbers.end - numbers.start) as u32);
+        Self::new(BatchSpec { codec: Codec::Zstd, ..spec }, None, numbers)
+    }
+
+    /// Records whose values are the `minutes` at which they were logged.
+    pub fn new(
+        spec: BatchSpec,
+        key: Option<&[u8]>,
+        minutes: impl IntoIterator<Item = u64>,
+    ) -> Self {
+        let mut builder = Builder::with_capacity(0);
+        for minute in minutes {
+            builder.push(&Record {
+                timestamp_ms: time_ms(minute),
+                key,
+                value: Some(minute.to_string().as_bytes()),
+                headers: std::iter::empty(),
+            });
+        }
+        Self::decode(&spec.seal(builder))
+    }
+
+    pub fn decode(bytes: &[u8]) -> Self {
+        Self { header: Header::decode(bytes).unwrap(), body: bytes[HEADER_BYTES..].to_vec() }
+    }
+
+    /// One record of another producer, with the value `x`.
+    pub fn foreign(minute: u64, attributes: u16) -> Self {
+        let header =
+            Header { attributes, codec: Codec::None, ..Self::of(minute..minute + 1).header };
+        Self { header, body: vec![14, 0, 0, 0, 1, 2, b'x', 0] }.sealed()
+    }
+
+    /// Like [`Batch::of`], after compaction has left only the records `kept`.
+    pub fn compacted(numbers: Range<u64>, kept: &[u64]) -> Self {
+        let spec = BatchSpec::of(numbers.start, (numbers.end - numbers.start) as u32);
+        let whole = Self::new(spec, Some(b"key"), numbers.clone());
+        let mut records = RecordIter::new(&whole.header, &whole.body);
+        let mut body = Vec::new();
+        for number in numbers {
+            let rest = records.rest();
+            records.next();
+            if kept.contains(&number) {
+                body.extend_from_slice(&rest[..rest.len() - records.rest().len()]);
+            }
+        }
+        Self { header: Header { record_count: kept.len() as i32, ..whole.header }, body }.sealed()
+    }
+
+    pub fn appended_at(mut self, minute: u64) -> Self {
+        self.header.attributes |= LOG_APPEND_TIME;
+        self.header.max_timestamp = time_ms(minute);
+        self.sealed()
+    }
+
+    fn sealed(mut self) -> Self {
+        let Header { producer_id, base_sequence, .. } = self.header;
+        let bytes = self.body.len() as u32;
+        self.header.batch_length = 49 + bytes.cast_signed();
+        let mut head = self.header.encode();
+        self.header.crc =
+            batch::bind(&mut head, crc32c(&self.body), bytes, producer_id, 0, base_sequence);
+        self
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        [&self.header.encode()[..], &self.body].concat()
+    }
+}
+
+#[derive(Default)]
+pub struct Log {
+    pub leader: i32,
+    pub start: i64,
+    pub end: i64,
+    pub batches: Vec<Batch>,
+}
+
+impl Log {
+    pub fn append(&mut self, mut batch: Batch) {
+        batch.header.base_offset = self.end;
+        self.end += i64::from(batch.header.last_offset_delta) + 1;
+        self.batches.push(batch);
+    }
+
+    fn batches_from(&self, offset: i64) -> impl Iterator<Item = &Batch> {
+        let last = |header: &Header| header.base_offset + i64::from(header.last_offset_delta);
+        self.batches.iter().filter(move |batch| last(&batch.header) >= offset)
+    }
+
+    pub fn offset_at(&self, time_ms: i64) -> i64 {
+        let found = self.batches_from(self.start).find(|it| it.header.max_timestamp >= time_ms);
+        found.map_or(-1, |batch| batch.header.base_offset)
+    }
+
+    /// Returns one batch and a part of the next, as if the size limit were reached there.
+    pub fn read(&self, offset: i64) -> Vec<u8> {
+        let mut batches = self.batches_from(offset).map(Batch::encode);
+        let mut bytes = batches.next().unwrap_or_default();
+        bytes.extend(batches.flatten().take(HEADER_BYTES - 1));
+        bytes
+    }
+}
