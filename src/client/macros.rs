@@ -59,7 +59,7 @@ macro_rules! log {
             ),
             _ => {
                 // Without this hint, the compiler loads the level twice.
-                ::core::hint::cold_path();
+                $crate::statement::cold_path();
                 ::core::result::Result::Ok(())
             }
         }
@@ -371,7 +371,7 @@ mod tests {
     #[test]
     fn a_formatter_can_log() {
         let log = Client::for_tests().unwrap();
-        let noisy = std::fmt::from_fn(|out| {
+        let noisy = crate::sys::backport::from_fn(|out| {
             log.info("inner");
             out.write_str("outer")
         });

@@ -174,7 +174,7 @@ mod tests {
     fn the_rotation_interval_is_a_duration_or_months() {
         let file = || Builder::default().url("file:///a");
         let read = |builder: Builder| builder.build().unwrap().settings().unwrap().local.rotation();
-        let (hour, month) = (Duration::from_hours(1), RotationInterval::Months(1));
+        let (hour, month) = (Duration::from_secs(3600), RotationInterval::Months(1));
         assert_eq!(
             read(file().rotate_interval(hour)).interval,
             Some(RotationInterval::Every(hour))

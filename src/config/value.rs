@@ -192,7 +192,7 @@ impl Value for Duration {
             return None;
         };
         // Where a month would be valid, `1M` is more likely meant as that than as a minute.
-        if max >= Duration::from_hours(31 * 24) && text.trim().ends_with('M') {
+        if max >= Duration::from_secs(31 * 24 * 3600) && text.trim().ends_with('M') {
             return None;
         }
         parse_duration(text).filter(|value| (min..=max).contains(value))
@@ -428,7 +428,7 @@ mod tests {
             assert_eq!(parse_duration(text), Some(Duration::from_micros(micros)), "{text}");
         }
         for (text, hours) in [("1h", 1), ("1d", 24), ("2w", 336), ("1h60m", 2), ("1d 12h", 36)] {
-            assert_eq!(parse_duration(text), Some(Duration::from_hours(hours)), "{text}");
+            assert_eq!(parse_duration(text), Some(Duration::from_secs(hours * 3600)), "{text}");
         }
     }
 
@@ -445,7 +445,7 @@ mod tests {
 
     #[test]
     fn a_capital_m_is_a_minute_only_where_it_cannot_mean_a_month() {
-        let minute = Duration::from_mins(1);
+        let minute = Duration::from_secs(60);
         let parse =
             |text, days: u32| Duration::parse(text, &Kind::Duration(minute, minute * 1440 * days));
         assert_eq!(parse("1M", 1), Some(minute));

@@ -9,6 +9,7 @@ use std::fmt;
 use std::time::{Duration, Instant, SystemTime};
 
 use crate::primitives::ids::Moment;
+use crate::sys::backport;
 use crate::sys::sync::set_once::SetOnce;
 use crate::sys::time::{tsc, uptime};
 
@@ -101,7 +102,7 @@ impl Clock {
         match self.source {
             TickSource::TimeStampCounter => tsc::ticks(),
             TickSource::Monotonic => {
-                std::hint::cold_path();
+                backport::cold_path();
                 self.moment().0
             }
         }

@@ -173,8 +173,11 @@ impl SiteCounter {
     /// Adds one record to the counts of its call site. `bytes` is the record's size in the output.
     #[inline(always)]
     pub(crate) fn count_call(&mut self, call: &Call<'_>, bytes: usize) {
+        if let SiteTag(index @ 1..) = call.site {
+            self.tagged.count(index, bytes);
+            return;
+        }
         match call.time {
-            _ if let SiteTag(index @ 1..) = call.site => self.tagged.count(index, bytes),
             Time::Ticks(_) => self.registered.count(call.index, bytes),
             Time::WallNanos(nanos) => self.count_labelled(nanos, bytes, &|| {
                 let label = |id| Label::of_event(id, |at| call.text(id, at));

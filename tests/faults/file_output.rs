@@ -26,7 +26,7 @@ fn files(dir: &Path) -> Vec<PathBuf> {
     paths.retain(|path| path.file_name().unwrap().to_str().unwrap().starts_with("app.log"));
     paths.sort_by_key(|path| (path.ends_with("app.log"), path.clone()));
     // Compression was interrupted just before it deleted the original.
-    paths.dedup_by(|gzip, plain| *gzip == plain.with_added_extension("gz"));
+    paths.dedup_by(|gzip, plain| *gzip.as_os_str() == *format!("{}.gz", plain.display()));
     paths
 }
 

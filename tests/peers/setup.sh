@@ -159,6 +159,10 @@ rust-cross)
     # The standard libraries for macOS and Windows, and the compiler that built them.
     conda_install --no-deps rust{,-std-{"$(uname -m)"-unknown-linux-gnu,aarch64-apple-darwin,x86_64-pc-windows-msvc}}=1.96.0
     ;;
+rust-oldest)
+    # The minimum version, as in Cargo.toml.
+    conda_install --no-deps rust{,-std-"$(uname -m)"-unknown-linux-gnu}=1.89.0
+    ;;
 rust-source)
     # The standard library's source, for targets of which conda-forge has no build.
     conda_install --no-deps rust{,-src,-std-"$(uname -m)"-unknown-linux-gnu}=1.96.0

@@ -118,7 +118,7 @@ unsafe fn log(
             place.write(argument?);
         }
         // SAFETY: as many were written as there are values.
-        unsafe { few[..values.len()].assume_init_ref() }
+        unsafe { std::slice::from_raw_parts(few.as_ptr().cast(), values.len()) }
     };
     Ok(AdapterApi::of(logger).log_format(severity, format, location, arguments))
 }

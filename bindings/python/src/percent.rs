@@ -51,7 +51,8 @@ fn first_piece(template: &[u8]) -> Option<(Piece<'_>, usize)> {
     Some(match template {
         [] => return None,
         [b'%', b'%', ..] => (Piece::Text(b"%"), 2),
-        [b'%', b'(', ..] if let Some(close) = find(b')') => {
+        [b'%', b'(', ..] if template.contains(&b')') => {
+            let close = find(b')')?;
             let end = end_of_format(close + 1);
             (Piece::Named { name: &template[2..close], format: &template[close + 1..end] }, end)
         }

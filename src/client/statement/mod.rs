@@ -14,6 +14,7 @@ use crate::primitives::error::Code;
 use crate::record::site::{Descriptor, Dialect, Location, TYPED_LOCATION};
 pub use crate::record::statement::Argument;
 use crate::record::value::{FieldsBuf, Value};
+pub use crate::sys::backport::cold_path;
 use crate::sys::downcast::Erased;
 
 /// Builds the call-site descriptor of a logging macro call. `arguments` has one entry per format

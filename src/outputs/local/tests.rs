@@ -39,7 +39,7 @@ impl Site {
         fs::write(&path, text).unwrap();
         let modified = self.dir.path().metadata().unwrap().modified().unwrap();
         let file = fs::File::options().append(true).open(path).unwrap();
-        file.set_modified(modified - Duration::from_hours(24 * days)).unwrap();
+        file.set_modified(modified - Duration::from_secs(24 * days * 3600)).unwrap();
     }
 
     /// Writes `text` to the log, as if at `seconds` since 1970.
@@ -362,7 +362,7 @@ fn a_daily_file_is_named_after_its_own_day_whatever_a_wrong_clock_has_left() {
     let site = Site::new();
     site.add_rotated("2099-01-01T00-00-00.000Z", "future", 0);
     site.write_at("old\n", 3 * 86_400 - 1);
-    let interval = Some(RotationInterval::Every(Duration::from_hours(24)));
+    let interval = Some(RotationInterval::Every(Duration::from_secs(24 * 3600)));
     site.write(Rotation { interval, keep: Some(1), ..Rotation::default() }, (DEAD, 0), "new\n");
     assert_eq!(site.names()[1..], ["app.log", "app.log.1970-01-03T23-59-59.000Z"]);
 }
@@ -376,7 +376,7 @@ fn periods_follow_the_time_zone_and_are_numbered_if_they_repeat() {
     let zone = crate::primitives::zone::Zone::load("America/Los_Angeles").unwrap();
     for (hours, period) in [(1, "2020-03-08T22"), (24, "2020-03-08"), (168, "2020-03-02")] {
         let site = Site::new();
-        let interval = Some(RotationInterval::Every(Duration::from_hours(hours)));
+        let interval = Some(RotationInterval::Every(Duration::from_secs(hours * 3600)));
         let rotation =
             Rotation { interval, names_periods: true, zone: zone.clone(), ..Rotation::default() };
         for instance in [DEAD, OTHER] {
@@ -390,7 +390,7 @@ fn periods_follow_the_time_zone_and_are_numbered_if_they_repeat() {
 
 #[test]
 fn rotated_files_are_deleted_by_age_and_by_total_size() {
-    let by_age = Rotation { age: Some(Duration::from_hours(60)), ..Rotation::default() };
+    let by_age = Rotation { age: Some(Duration::from_secs(60 * 3600)), ..Rotation::default() };
     let by_size = Rotation { total_bytes: Some(11), ..Rotation::default() };
     for rotation in [by_age, by_size] {
         let site = Site::new();

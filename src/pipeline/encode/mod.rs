@@ -40,6 +40,7 @@ use crate::ring::Slice;
 use crate::ring::slice::Encoded;
 use crate::storage::spool;
 use crate::storage::spool::CommitError;
+use crate::sys::backport;
 
 /// The limit on the uncompressed size that the encoder targets for a batch, however well its
 /// records compress. Recovery also derives the size of its slices from this limit.
@@ -665,7 +666,7 @@ impl Encoder {
         if self.open[index].has_room(bytes) {
             return Ok(());
         }
-        std::hint::cold_path();
+        backport::cold_path();
         if !self.open[index].builder.is_empty() {
             return self.seal(index, group);
         }

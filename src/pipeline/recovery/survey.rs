@@ -30,7 +30,7 @@ const BACKLOGS_MAX: usize = 8;
 /// The most warnings that a process remembers having issued.
 const WARNED_MAX: usize = 256;
 /// The time in which only one forked process warns of a backlog. A server may fork for each job.
-const FORKED_INTERVAL: Duration = Duration::from_hours(1);
+const FORKED_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// Does the part of the survey that needs `/var/tmp`, because a log call may start a pipeline and
 /// must not wait for that disk. Turns the backlogs that a reboot has erased into empty orphans, and

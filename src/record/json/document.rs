@@ -244,11 +244,14 @@ fn write_member(
             value.with_encoded(|bytes| write_hexadecimal(out, bytes));
             out.push(b'"');
         }
-        Step::Integer(key, _) if let Some(number) = alias::integer(value) => {
-            key.write(out);
-            write_integer(out, number);
-        }
         Step::Value(key) | Step::Integer(_, key) => {
+            if let Step::Integer(integer_key, _) = step
+                && let Some(number) = alias::integer(value)
+            {
+                integer_key.write(out);
+                write_integer(out, number);
+                return;
+            }
             let out = others.unwrap_or(out);
             key.write(out);
             write_value(out, value, Keys::Indexable);

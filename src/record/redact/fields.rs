@@ -138,12 +138,14 @@ fn scan_string(
 fn unescape(text: &[u8], mut emit: impl FnMut(u8, usize)) {
     let mut at = 0;
     while at < text.len() {
+        if let [b'\\', b'u', digits @ ..] = &text[at..]
+            && let Some(character) = code_point(digits)
+        {
+            character.encode_utf8(&mut [0; 4]).bytes().for_each(|byte| emit(byte, at));
+            at += 6;
+            continue;
+        }
         let (byte, length) = match &text[at..] {
-            [b'\\', b'u', digits @ ..] if let Some(character) = code_point(digits) => {
-                character.encode_utf8(&mut [0; 4]).bytes().for_each(|byte| emit(byte, at));
-                at += 6;
-                continue;
-            }
             [b'\\', b'n' | b'r', ..] => (b'\n', 2),
             [b'\\', b't', ..] => (b'\t', 2),
             [b'\\', escaped, ..] => (*escaped, 2),

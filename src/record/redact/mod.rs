@@ -278,12 +278,10 @@ impl Redactor {
                 for (at, (name, member)) in members.enumerate() {
                     let path: Cow<'_, _> = match value.kind() {
                         Kind::Map => [parent, name].join(&b'.').into(),
-                        _ if let (1, Some(key)) = (at, key)
-                            && self.names.contains(key) =>
-                        {
-                            key.into()
-                        }
-                        _ => parent.into(),
+                        _ => key
+                            .filter(|key| at == 1 && self.names.contains(key))
+                            .unwrap_or(parent)
+                            .into(),
                     };
                     if self.names.contains(&path) {
                         self.attributes.push(name, Value::String(REDACTED.as_bytes()));

@@ -11,6 +11,7 @@ use crate::record::site::SiteId;
 use crate::record::tag::{SiteTag, Tag};
 use crate::record::value::Fields;
 use crate::record::{self, Body, FLAG_EVENT_TIME, FLAG_STATEMENT, RecordView, Severity, Time};
+use crate::sys::backport;
 
 /// Marks an encoded statement as referring to a registered descriptor. The marker is the
 /// statement's third byte. Older versions had no descriptors, and used that byte for the syntax
@@ -214,7 +215,7 @@ fn copy(to: &mut [u8], from: &[u8]) {
     }
     if from.len() > 32 {
         // Keeps the register spills around the call off the other paths.
-        std::hint::cold_path();
+        backport::cold_path();
         to.copy_from_slice(from);
     } else if from.len() >= 16 {
         ends::<16>(to, from);

@@ -17,6 +17,7 @@ use crate::record::{self, Severity};
 use crate::ring::cursor::{AHEAD_BYTES, Binding, Busy, Cursor, LEAF_BYTES, TABLE};
 use crate::ring::layout;
 use crate::ring::position::SingleWriterAtomic;
+use crate::sys::backport;
 use crate::sys::faults::{self, Canary};
 use crate::sys::memory::prefetch;
 use crate::sys::signal::stack_canary::StackCanary;
@@ -153,18 +154,18 @@ impl<'a> Held<'a> {
         let pair = unsafe { &*table }.pair(key);
         let mut entry = &pair[0];
         if !serves(&entry.get(), key, severity_bit) {
-            std::hint::cold_path();
+            backport::cold_path();
             entry = &pair[1];
             if !serves(&entry.get(), key, severity_bit) {
                 return None;
             }
         }
         let Some(cursor) = entry.get().cursor() else {
-            std::hint::cold_path();
+            backport::cold_path();
             return None;
         };
         if cursor.is_busy() {
-            std::hint::cold_path();
+            backport::cold_path();
             return None;
         }
         let busy = cursor.enter(canary);
@@ -172,7 +173,7 @@ impl<'a> Held<'a> {
         let binding = unsafe { &*entry.as_ptr() };
         // Until the cursor was marked, a signal handler could replace the entry.
         if !serves(binding, key, severity_bit) {
-            std::hint::cold_path();
+            backport::cold_path();
             return None;
         }
         Some(Self { binding, busy })
@@ -237,7 +238,7 @@ pub(crate) fn write<const N: usize, const S: usize>(
     if held.is_valid() {
         return true;
     }
-    std::hint::cold_path();
+    backport::cold_path();
     // SAFETY: the binding was valid, and a busy cursor's writer is not dropped.
     let arena = unsafe { &*cursor.arena.get() };
     arena.confirm_published().is_ok()
@@ -245,7 +246,7 @@ pub(crate) fn write<const N: usize, const S: usize>(
 
 #[inline(always)]
 fn declined() -> bool {
-    std::hint::cold_path();
+    backport::cold_path();
     false
 }
 
@@ -303,12 +304,12 @@ fn starts_readable_block(text: &[u8]) -> bool {
     const PAGE_BYTES: usize = 4096;
     // An empty text may have an address that is not mapped.
     if text.is_empty() || text.len() > BLOCK_BYTES {
-        std::hint::cold_path();
+        backport::cold_path();
         return false;
     }
     let block_end = text.as_ptr().addr().wrapping_add(BLOCK_BYTES);
     if block_end % PAGE_BYTES < BLOCK_BYTES {
-        std::hint::cold_path();
+        backport::cold_path();
         return false;
     }
     true
@@ -350,21 +351,21 @@ unsafe fn copy_exactly(to: *mut u8, text: &[u8]) {
 /// Returns `value`, but hides from the compiler where it comes from.
 #[inline(always)]
 fn opaque(value: u64) -> u64 {
-    std::cfg_select! {
-        all(any(target_arch = "x86_64", target_arch = "aarch64"), not(miri)) => {
-            let mut hidden = value;
-            // SAFETY: the assembly is only a comment.
-            unsafe {
-                std::arch::asm!(
-                    "/* {} */",
-                    inout(reg) hidden,
-                    options(nomem, nostack, preserves_flags),
-                );
-            }
-            hidden
+    #[cfg(all(any(target_arch = "x86_64", target_arch = "aarch64"), not(miri)))]
+    {
+        let mut hidden = value;
+        // SAFETY: the assembly is only a comment.
+        unsafe {
+            std::arch::asm!(
+                "/* {} */",
+                inout(reg) hidden,
+                options(nomem, nostack, preserves_flags),
+            );
         }
-        _ => { value }
+        hidden
     }
+    #[cfg(not(all(any(target_arch = "x86_64", target_arch = "aarch64"), not(miri))))]
+    value
 }
 
 /// # Safety

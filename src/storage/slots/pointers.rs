@@ -25,7 +25,7 @@ const POINTERS_MAX: usize = 256;
 /// How many of them remain after a cleanup, so that few starts need one.
 const KEPT_MAX: usize = POINTERS_MAX * 3 / 4;
 /// How often a running client touches its pointer. Systems remove old files from [`PARENT`].
-const REFRESH_INTERVAL: Duration = Duration::from_hours(24);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 
 /// Returns the directory of this user's pointers.
 pub(crate) fn own_dir() -> PathBuf {

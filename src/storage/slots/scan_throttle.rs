@@ -79,7 +79,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let slot = SlotDirs::new(Some(dir.path()), None, "test").create().unwrap();
         let found = crate::storage::slots::find(dir.path()).unwrap().remove(0);
-        let claim = |kind, hours| claim_warning(&found, kind, Duration::from_hours(hours));
+        let claim =
+            |kind, hours: u64| claim_warning(&found, kind, Duration::from_secs(hours * 3600));
         let claims = [claim("a", 1), claim("a", 1), claim("b", 1), claim("a", 0)];
         assert_eq!(claims, [true, false, true, true]);
         slot.remove().unwrap();

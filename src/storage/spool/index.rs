@@ -11,6 +11,7 @@ use std::sync::Arc;
 use crate::storage::spool::format::array_at;
 use crate::storage::spool::frame::Frame;
 use crate::storage::spool::segment_state::FrameTotals;
+use crate::sys::backport;
 
 const RUN_FRAMES_MAX: u64 = 256;
 /// The number of index entries (about 56 bytes each) to keep in memory. Beyond it, the entries of
@@ -289,7 +290,7 @@ impl Index {
     /// segment boundaries.
     pub(super) fn remove_segments(&mut self, records: &Range<u64>) {
         self.queues.retain(|_, queue| {
-            for (_, run) in queue.runs.extract_if(records.clone(), |_, _| true) {
+            for (_, run) in backport::extract_if(&mut queue.runs, records.clone(), |_, _| true) {
                 queue.totals.subtract(&run.totals);
                 self.loaded -= run.entries.len();
             }

@@ -1,16 +1,14 @@
 //! Tells a program's string literals from text that it has built at run time.
 
-cfg_select! {
-    all(target_os = "linux", target_pointer_width = "64", not(miri)) => {
-        pub(crate) use elf::{contains, prepare};
-    }
-    _ => {
-        pub(crate) fn prepare() {}
+#[cfg(all(target_os = "linux", target_pointer_width = "64", not(miri)))]
+pub(crate) use elf::{contains, prepare};
 
-        pub(crate) fn contains(_text: &[u8]) -> bool {
-            false
-        }
-    }
+#[cfg(not(all(target_os = "linux", target_pointer_width = "64", not(miri))))]
+pub(crate) fn prepare() {}
+
+#[cfg(not(all(target_os = "linux", target_pointer_width = "64", not(miri))))]
+pub(crate) fn contains(_text: &[u8]) -> bool {
+    false
 }
 
 #[cfg(all(target_os = "linux", target_pointer_width = "64", not(miri)))]

@@ -3,8 +3,7 @@
 use std::ffi::CStr;
 use std::ops::Range;
 
-pub(crate) use libc::__error as errno_location;
-pub(crate) use libc::ntp_adjtime as adjtimex;
+pub(crate) use libc::{__error as errno_location, ntp_adjtime as adjtimex};
 
 /// Darwin's `CLOCK_MONOTONIC` has only microseconds.
 pub(crate) const MONOTONIC_CLOCK: libc::clockid_t = libc::CLOCK_UPTIME_RAW;

@@ -2,8 +2,7 @@
 
 use std::ffi::CStr;
 
-pub(crate) use libc::__errno_location as errno_location;
-pub(crate) use libc::adjtimex;
+pub(crate) use libc::{__errno_location as errno_location, adjtimex};
 
 pub(crate) use crate::sys::thread::thread_stack::find as thread_stack;
 

@@ -4,29 +4,25 @@
 //! unsupported, so callers take the same fallbacks as on an old Linux kernel. Building with
 //! `--cfg logdrive_posix` selects it on Linux, for testing.
 
+#[cfg(target_vendor = "apple")]
+mod darwin_libc;
+#[cfg(all(target_os = "linux", not(logdrive_posix)))]
+mod linux;
+#[cfg(not(target_vendor = "apple"))]
+mod linux_libc;
+#[cfg(not(all(target_os = "linux", not(logdrive_posix))))]
+mod posix;
+
 use std::ffi::CStr;
 
-cfg_select! {
-    all(target_os = "linux", not(logdrive_posix)) => {
-        mod linux;
-        pub(crate) use linux::*;
-    }
-    _ => {
-        mod posix;
-        pub(crate) use posix::*;
-    }
-}
-
-cfg_select! {
-    target_vendor = "apple" => {
-        mod darwin_libc;
-        pub(super) use darwin_libc::*;
-    }
-    _ => {
-        mod linux_libc;
-        pub(super) use linux_libc::*;
-    }
-}
+#[cfg(target_vendor = "apple")]
+pub(super) use darwin_libc::*;
+#[cfg(all(target_os = "linux", not(logdrive_posix)))]
+pub(crate) use linux::*;
+#[cfg(not(target_vendor = "apple"))]
+pub(super) use linux_libc::*;
+#[cfg(not(all(target_os = "linux", not(logdrive_posix))))]
+pub(crate) use posix::*;
 
 /// The `madvise` requests that only Linux has.
 #[derive(Clone, Copy)]

@@ -57,20 +57,18 @@ pub(crate) fn register(handler: extern "C" fn()) {
 /// Registers `handler` to get the exit status, before the handlers that were registered earlier. It
 /// has an effect only with glibc, since no other C library tells a handler the status.
 pub(crate) fn register_for_status(handler: extern "C" fn(c_int, *mut c_void)) {
-    cfg_select! {
-        all(target_env = "gnu", not(miri)) => {
-            unsafe extern "C" {
-                fn on_exit(handler: extern "C" fn(c_int, *mut c_void), data: *mut c_void) -> c_int;
-            }
-            // Unlike `atexit`, it does not run or forget the handler when its library is unloaded.
-            crate::sys::module::pin();
-            // SAFETY: the handler cannot unwind, ignores its argument, and stays loaded.
-            unsafe { on_exit(handler, std::ptr::null_mut()) };
+    #[cfg(all(target_env = "gnu", not(miri)))]
+    {
+        unsafe extern "C" {
+            fn on_exit(handler: extern "C" fn(c_int, *mut c_void), data: *mut c_void) -> c_int;
         }
-        _ => {
-            let _never_called = handler;
-        }
+        // Unlike `atexit`, it does not run or forget the handler when its library is unloaded.
+        crate::sys::module::pin();
+        // SAFETY: the handler cannot unwind, ignores its argument, and stays loaded.
+        unsafe { on_exit(handler, std::ptr::null_mut()) };
     }
+    #[cfg(not(all(target_env = "gnu", not(miri))))]
+    let _never_called = handler;
 }
 
 /// Registers `handler` to run before all the application's exit handlers and static destructors.

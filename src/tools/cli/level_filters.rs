@@ -96,10 +96,10 @@ fn open_if_named(link: &Path, name: &str) -> Option<File> {
 }
 
 /// The flag that opens a file only as a reference to it.
-const PATH_ONLY: i32 = cfg_select! {
-    target_os = "linux" => { libc::O_PATH }
-    _ => { libc::O_NONBLOCK }
-};
+#[cfg(target_os = "linux")]
+const PATH_ONLY: i32 = libc::O_PATH;
+#[cfg(not(target_os = "linux"))]
+const PATH_ONLY: i32 = libc::O_NONBLOCK;
 
 fn own_pid(process: &Path) -> Option<u32> {
     let status = fs::read(process.join("status")).ok()?;

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use logdrive::internals::client::SharedHandle;
+use logdrive::internals::sys::backport;
 use logdrive::{Code, Logger};
 use logdrive_bindings::client::OpenClient;
 use logdrive_bindings::recent;
@@ -96,7 +97,7 @@ pub(crate) fn remove_client(owner: i64) -> Result<OpenClient, Code> {
         Entry::Client(_) => *handle == owner,
         Entry::SharedHandle { client, .. } | Entry::Logger { client, .. } => *client == owner,
     };
-    let gone: Vec<_> = table.entries.extract_if(.., is_of_owner).collect();
+    let gone = backport::extract_if(&mut table.entries, .., is_of_owner);
     // Dropped outside the lock, because the last clone of a logger may unmap its arena.
     drop(table);
     drop(gone);

@@ -10,6 +10,7 @@ use crate::client::facade::TARGET;
 use crate::client::facade::adapter::{FILE, LINE};
 use crate::client::facade::scratch::Scratch;
 use crate::client::to_value::Bytes;
+use crate::sys::backport;
 
 /// The name of the field in which `tracing` passes an event's message.
 const MESSAGE: &str = "message";
@@ -162,7 +163,7 @@ impl Visit for Fields<'_> {
 }
 
 fn sources<'a>(error: &'a (dyn Error + 'static), separator: &'a str) -> impl fmt::Display + 'a {
-    fmt::from_fn(move |f| {
+    backport::from_fn(move |f| {
         let chain = std::iter::successors(error.source(), |&source| source.source());
         chain.take(SOURCES_MAX).enumerate().try_for_each(|(at, source)| {
             write!(f, "{}{source}", if at == 0 { "" } else { separator })

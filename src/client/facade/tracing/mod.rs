@@ -37,7 +37,6 @@ mod make_writer;
 mod own_levels;
 mod probe;
 
-use std::fmt;
 use std::sync::Arc;
 
 use tracing_core::span::{Attributes, Id, Record};
@@ -57,6 +56,7 @@ use crate::client::logger::adapter_api::AdapterApi;
 use crate::client::logger::frameworks::Framework;
 use crate::record::directives::Threshold;
 use crate::record::{Severity, value};
+use crate::sys::backport;
 
 pub use level::ClientLevel;
 pub use make_writer::EventWriter;
@@ -255,7 +255,7 @@ impl Layer {
         };
         let mut visible = inner.scope().filter(is_visible).peekable();
         if visible.peek().is_some() && !scratch.has(self.span_attribute) {
-            let names = fmt::from_fn(|f| {
+            let names = backport::from_fn(|f| {
                 let spans = inner.scope().from_root().filter(is_visible);
                 spans.enumerate().try_for_each(|(at, span)| {
                     f.write_str(if at == 0 { "" } else { ":" })?;

@@ -91,7 +91,7 @@ impl Rotation {
     fn period_around(&self, unix_ms: u64) -> Option<Range<i64>> {
         let interval = self.interval?;
         // When the clocks go back, only short intervals take place a second time.
-        let local_ms = match interval.length() < Duration::from_hours(1) {
+        let local_ms = match interval.length() < Duration::from_secs(3600) {
             true => self.zone.local_ms(unix_ms),
             false => self.zone.highest_local_ms(unix_ms),
         };

@@ -56,7 +56,7 @@ impl RotationInterval {
     pub(super) fn length(self) -> Duration {
         match self {
             Self::Every(span) => span,
-            Self::Months(count) => Duration::from_hours(28 * 24) * count.into(),
+            Self::Months(count) => Duration::from_secs(28 * 24 * 3600) * count.into(),
         }
     }
 }
@@ -94,7 +94,7 @@ impl RotationStart {
     /// Returns the interval after which this time comes again.
     pub(crate) fn recurrence(self) -> RotationInterval {
         let days = if self.has_weekday() { 7 } else { 1 };
-        RotationInterval::Every(Duration::from_hours(24 * days))
+        RotationInterval::Every(Duration::from_secs(24 * days * 3600))
     }
 }
 

@@ -47,7 +47,7 @@ fn interval(text: &str) -> RotationInterval {
     let (count, unit) = text.split_at(text.find(char::is_alphabetic).unwrap());
     let count: u8 = count.parse().unwrap();
     let units = [("m", 1), ("h", 60), ("d", 24 * 60), ("w", 7 * 24 * 60)];
-    let span = units.iter().find(|it| it.0 == unit).map(|it| Duration::from_mins(it.1));
+    let span = units.iter().find(|it| it.0 == unit).map(|it| Duration::from_secs(it.1 * 60));
     span.map_or(RotationInterval::Months(count), |it| RotationInterval::Every(it * count.into()))
 }
 

@@ -10,8 +10,10 @@ const NAMES_MAX: usize = 8;
 /// Describes the cause of `error` and how to fix it. `is_client` says which side saw the error, and
 /// so whose options can fix it.
 pub(super) fn explain(error: &Error, is_client: bool) -> String {
+    if let Some(defect) = defect::of(error) {
+        return format!("TLS: {}", defect.text());
+    }
     let text = match error {
-        _ if let Some(defect) = defect::of(error) => defect.text(),
         Error::InvalidCertificate(error) => {
             return format!("TLS: invalid peer certificate: {}", certificate(error, is_client));
         }

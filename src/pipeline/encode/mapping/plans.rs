@@ -5,6 +5,7 @@ use crate::record::plan::Plan;
 use crate::record::shapes::Shapes;
 use crate::record::site::{Call, Table};
 use crate::record::value::Fields;
+use crate::sys::backport;
 
 /// The limit on the memory of an encoder's cached plans. Once it is
 /// reached, records that have no plan yet use the slower general encoders.
@@ -123,7 +124,7 @@ impl Plans {
         if let Some(at) = site.variants.position(variant) {
             return Some((site.variants.plans[at].1.as_ref()?, variable));
         }
-        std::hint::cold_path();
+        backport::cold_path();
         let variants = if site.variants.plans.len() < SITE_PLANS_MAX {
             &mut site.variants
         } else {

@@ -3,6 +3,7 @@
 //! This file uses only `std`, because `tests/interop/kafka/model.rs` includes it to compare each
 //! rule with a real broker.
 
+use crate::sys::backport;
 use std::collections::{BTreeMap, VecDeque};
 
 pub(super) const MESSAGE_TOO_LARGE: i16 = 10;
@@ -137,7 +138,7 @@ impl Log {
     pub(super) fn expire_producers(&mut self, now_ms: i64, expiration_ms: i64) {
         let is_expired =
             |_: &i64, it: &mut Producer| now_ms - it.last_timestamp_ms >= expiration_ms;
-        for (id, _) in self.producers.extract_if(.., is_expired) {
+        for (id, _) in backport::extract_if(&mut self.producers, .., is_expired) {
             for entry in self.entries.iter_mut().filter(|entry| entry.producer_id == id) {
                 entry.forgotten_at_ms.get_or_insert(now_ms);
             }

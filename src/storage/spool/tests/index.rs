@@ -40,7 +40,8 @@ fn a_long_backlog_is_found_and_resolved_in_any_order() {
             assert_eq!(found, model.range(start..).next().copied(), "seed {seed}, step {step}");
             let records = start..start + random.u64(..120);
             let resolved = reader.resolve_records(&key, records.clone(), Resolution::Delivered);
-            assert!(resolved.into_iter().flatten().eq(model.extract_if(records, |_| true)));
+            assert!(resolved.into_iter().flatten().eq(model.range(records.clone()).copied()));
+            model.retain(|record| !records.contains(record));
             let info = reader.queue(&key).unwrap();
             let ends = (Some(&info.oldest.first_record), Some(&info.newest.first_record));
             assert_eq!(ends, (model.first(), model.last()));

@@ -27,7 +27,7 @@ use crate::tools::cli::control::{Answer, Application, Expectation, Response};
 use crate::tools::cli::{Outcome, units};
 use crate::tools::stdio;
 
-const DURATION_MAX: Duration = Duration::from_hours(7 * 24);
+const DURATION_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// Show or temporarily change the levels and the rate limit of running processes.
 ///

@@ -24,6 +24,7 @@ use crate::ring::consumer::Limits;
 use crate::ring::{Admission, Slice, StreamSet};
 use crate::stats::Counters;
 use crate::storage::slots::{Slot, SourcesDir};
+use crate::sys::backport;
 use crate::sys::sync::mutex::Mutex;
 use crate::tools::service;
 use crate::tools::sidecar::journal::Checkpoint;
@@ -232,14 +233,15 @@ impl Queue {
 impl State {
     fn append(&mut self, records: Slice, kind: &InputKind) {
         let (count, bytes) = (u64::from(records.records()), records.bytes());
-        let mut chunk =
-            match self.chunks.pop_back_if(|last| last.records.bytes() + bytes <= CHUNK_BYTES) {
-                Some(mut last) => {
-                    last.records.append(&records, 0);
-                    last
-                }
-                None => Chunk { records, ..Chunk::default() },
-            };
+        let mut chunk = match backport::pop_back_if(&mut self.chunks, |last| {
+            last.records.bytes() + bytes <= CHUNK_BYTES
+        }) {
+            Some(mut last) => {
+                last.records.append(&records, 0);
+                last
+            }
+            None => Chunk { records, ..Chunk::default() },
+        };
         if let InputKind::Datagram(_) = kind {
             chunk.datagram_bytes += bytes;
             self.datagram_bytes += bytes;
@@ -345,7 +347,8 @@ impl RecordSource for QueueSource {
     fn release(&mut self, positions: &[SourcePosition], _next_record: u64) {
         self.queue.checkpoint.lock().commit(positions);
         for (_, committed) in SourcePosition::of_source(positions, SourceId::INBOX) {
-            while let Some((_, count)) = self.in_flight.pop_front_if(|(last, _)| *last <= committed)
+            while let Some((_, count)) =
+                backport::pop_front_if(&mut self.in_flight, |(last, _)| *last <= committed)
             {
                 self.queue.state.lock().unrepeatable -= count;
             }

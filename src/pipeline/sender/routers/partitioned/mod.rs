@@ -580,13 +580,15 @@ impl PartitionedRouter {
             _ if !is_led => {
                 set_failure(&mut topic.failure, cx.now, "no leader of the topic is reachable")
             }
-            _ if self.idempotence(topic) == Idempotence::Pending
-                && let Some(obstacle) = &self.producer.obstacle =>
-            {
-                set_failure(&mut topic.failure, cx.now, obstacle);
+            _ => {
+                if self.idempotence(topic) == Idempotence::Pending
+                    && let Some(obstacle) = &self.producer.obstacle
+                {
+                    set_failure(&mut topic.failure, cx.now, obstacle);
+                } else if topic.probe_at.is_none() {
+                    topic.failure = None;
+                }
             }
-            _ if topic.probe_at.is_none() => topic.failure = None,
-            _ => {}
         }
         !is_denied && topic.count.is_some()
     }

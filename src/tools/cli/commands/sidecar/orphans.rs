@@ -14,6 +14,7 @@ use crate::primitives::clock::Clock;
 use crate::primitives::ids::Moment;
 use crate::storage::slots;
 use crate::storage::slots::{FoundSlot, Owner};
+use crate::sys::backport;
 use crate::{Client, Config, InstanceId};
 
 use crate::tools::cli::commands::sidecar::events;
@@ -63,7 +64,7 @@ impl OrphanRecovery {
             let sender = client.stats().sender;
             sender.adoption_done && sender.adopted_slots == 0
         };
-        for (_, client) in self.clients.extract_if(.., is_done) {
+        for (_, client) in backport::extract_if(&mut self.clients, .., is_done) {
             // A slot adopted since the check is orphaned again, and a later scan finds it.
             let _rest = client.close(CLOSE_DEADLINE);
         }

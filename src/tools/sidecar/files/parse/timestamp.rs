@@ -220,10 +220,10 @@ impl Timestamps {
     #[inline(always)]
     fn of_text(&self, line: &[u8], now: u64) -> Option<ParsedTime> {
         match &self.format {
-            None if let Some((written, _)) = RawTimestamp::year_first(line) => {
-                self.zone.read(&written, now)
-            }
-            None => self.in_header(line, now),
+            None => match RawTimestamp::year_first(line) {
+                Some((written, _)) => self.zone.read(&written, now),
+                None => self.in_header(line, now),
+            },
             Some(format) => self.formatted(format, line, now),
         }
     }
