@@ -5,6 +5,7 @@ use std::io::Write;
 use std::os::unix::fs::symlink;
 
 use crate::Host;
+use crate::support::test_env;
 
 #[test]
 fn line_split_by_a_rotation_is_reassembled() {
@@ -135,4 +136,30 @@ fn the_daemon_set_reads_earlier_lines_once() {
     let mut texts = host.texts(2);
     texts.sort();
     assert_eq!(texts, ["before the first start", "before the restart"]);
+}
+
+#[test]
+fn a_lost_log_is_reported_under_the_sidecars_name_with_an_end() {
+    let mut host = Host::new();
+    let pattern = host.pattern();
+    let arguments = ["--tail", &pattern, "--start", "beginning"];
+    for name in ["read.log", "lost.log"] {
+        fs::write(host.log(name), format!("{name}\n")).unwrap();
+    }
+    host.start(&arguments);
+    host.texts(2);
+    fs::remove_file(host.log("read.log")).unwrap();
+    host.stop();
+    fs::remove_file(host.log("lost.log")).unwrap();
+    host.start(&arguments);
+    host.texts(3);
+    host.stop();
+    let (_, output) = test_env::run("verify", &[host.env.receiver_dir(0)], &["--json"]);
+    let account: serde_json::Value = serde_json::from_slice(&output).unwrap();
+    let runs = account["instances"].as_array().unwrap();
+    let sidecar = runs.iter().find(|run| run["records"] == 2).unwrap();
+    let loss = runs.iter().find(|run| run["lost"] == 1).unwrap();
+    for field in ["name", "host", "end"] {
+        assert!(!loss[field].is_null() && loss[field] == sidecar[field], "{field}: {account}");
+    }
 }

@@ -2,15 +2,19 @@
 //!
 //! Each reason gets a random instance ID, under which its drops are numbered from 0. A normal loss
 //! record then reports the whole range, so `verify` shows it and a repeated report is harmless.
+//! With each report, the instance gets an exact end, which has the sidecar's name and host.
+//!
 //! Drops mostly happen while the spool is full, so uncommitted reports are also kept in a file (a
 //! sequence of loss headers) for the next run.
 
 use std::path::PathBuf;
 use std::{fs, io};
 
+use crate::pipeline::source::EndReporter;
 use crate::primitives::ids::{InstanceId, StreamId};
 use crate::primitives::loss;
 use crate::primitives::loss::{Cause, DropReason, Loss};
+use crate::primitives::lost_total::{self, LostTotal};
 use crate::record::{Record, Severity};
 use crate::ring::Slice;
 use crate::sys::fs::file::remove_if_exists;
@@ -66,19 +70,25 @@ impl DropReports {
     }
 
     /// Returns a loss record for each count that has grown since its last report.
-    pub(crate) fn report(&mut self, ticks: u64) -> Slice {
+    pub(crate) fn report(&mut self, ticks: u64, ends: &EndReporter) -> Slice {
         let mut slice = Slice::default();
         for entry in self.entries.iter_mut().filter(|one| one.reported < one.loss.count()) {
             entry.reported = entry.loss.count();
             let (count, cause) = (entry.reported, entry.loss.cause.name());
             let body =
                 format!("logdrive: the sidecar dropped {count} input records in total ({cause})");
+            let Loss { instance, cause, .. } = entry.loss;
+            let total = LostTotal { instance, cause, total: count, end: 0 }.to_string();
+            ends.report(&entry.loss);
             slice.push(&Record {
                 severity: Severity::Error,
                 stream: StreamId(0),
                 ticks,
                 key: None,
-                attributes: &[(loss::HEADER_NAME, &entry.loss.to_header())],
+                attributes: &[
+                    (loss::HEADER_NAME, &entry.loss.to_header()),
+                    (lost_total::HEADER_NAME, total.as_bytes()),
+                ],
                 body: body.as_bytes(),
             });
         }

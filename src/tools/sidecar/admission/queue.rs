@@ -15,7 +15,7 @@ use tokio::sync::watch;
 use super::drops::DropReports;
 use super::numbers::RecordNumbers;
 use super::policy::{CHUNK_BYTES, Records};
-use crate::pipeline::source::RecordSource;
+use crate::pipeline::source::{EndReporter, RecordSource};
 use crate::primitives::clock::Clock;
 use crate::primitives::ids::{Moment, PartId, SourceId, SourcePosition, StreamId};
 use crate::primitives::loss::DropReason;
@@ -116,6 +116,7 @@ impl Queue {
             in_flight: VecDeque::new(),
             report: None,
             report_at: Moment(0),
+            ends: None,
         };
         (queue, Box::new(drain))
     }
@@ -275,6 +276,7 @@ struct QueueSource {
     /// The sequence number of the newest queued loss report. `None` once it is in the spool.
     report: Option<u64>,
     report_at: Moment,
+    ends: Option<EndReporter>,
 }
 
 impl QueueSource {
@@ -284,7 +286,8 @@ impl QueueSource {
         if self.report.is_some() {
             return;
         }
-        let reports = self.queue.drops.lock().report(self.clock.ticks());
+        let Some(ends) = &self.ends else { return };
+        let reports = self.queue.drops.lock().report(self.clock.ticks(), ends);
         if !reports.is_empty() {
             let mut state = self.queue.state.lock();
             state.append(reports, &InputKind::Request);
@@ -303,6 +306,10 @@ impl RecordSource for QueueSource {
 
     fn count_in(&mut self, counters: &Arc<Counters>) {
         self.queue.counters.get_or_init(|| counters.clone());
+    }
+
+    fn set_end_reporter(&mut self, reporter: EndReporter) {
+        self.ends = Some(reporter);
     }
 
     fn drain(&mut self, slice: &mut Slice, limits: Limits) -> bool {

@@ -79,7 +79,7 @@ pub(crate) enum State {
     /// The checkpoint is for a configured glob instead of a file. It stores the glob in `path` and
     /// the time of its last scan in `since`.
     Glob = 2,
-    /// The file was rotated, has been read to its end and has not changed for a while. It is still
+    /// The file has been read to its end, and is deleted, or rotated and quiet. It is still
     /// checked for new lines, but no loss is reported if it disappears.
     Drained = 3,
     /// The content has been read to its end and cannot grow. The checkpoint is kept so that a

@@ -37,7 +37,8 @@
 //! * If the file is replaced by a longer copy (rsync), the sidecar resumes, if at least 256 bytes
 //!   match.
 //! * If the file is overwritten or shortened, the sidecar starts again.
-//! * If the file is deleted, the sidecar reads it until it has been quiet for 30 s.
+//! * If the file is deleted, the sidecar reads it until it has been quiet for 30 s. Once it is
+//!   read to its end, a restart reports no loss.
 //!
 //! A file outside the globs is read only if it has a followed file's fingerprint, or is a missed
 //! rotation: newly written, with that file's name plus a number or date (`app.log.2.gz`,

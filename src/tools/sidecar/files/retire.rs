@@ -1,6 +1,7 @@
 //! Releases what finished generations hold: descriptors, disk space and checkpoints.
 
 use std::collections::{BTreeSet, HashMap};
+use std::fs::Metadata;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::Duration;
@@ -8,6 +9,7 @@ use std::time::Duration;
 use crate::sys::fs::file_id::FileId;
 use crate::tools::sidecar::files::checkpoint::{Stamp, State};
 use crate::tools::sidecar::files::handles::Handles;
+use crate::tools::sidecar::files::parse::pod;
 use crate::tools::sidecar::files::reader::ROTATED_QUIET;
 use crate::tools::sidecar::files::table::{Generation, Table};
 use crate::tools::sidecar::files::{Now, SECOND};
@@ -31,7 +33,7 @@ pub(crate) struct Deleted {
     pub(crate) has_abandoned: bool,
 }
 
-/// Marks rotated files as `Drained` once they are fully read and have stopped changing.
+/// Marks rotated files as `Drained` once they are fully read, and are quiet or deleted.
 ///
 /// Also closes deleted files, to free their disk space: those that are read and idle, and, oldest
 /// first, those that exceed `deleted_bytes_max`.
@@ -53,7 +55,8 @@ pub(crate) fn rotated_files(table: &mut Table, handles: &mut Handles, now: Now) 
             metadata.as_ref().is_none_or(|metadata| Stamp::of(metadata) == known.saved.stamp);
         let (is_read, quiet) =
             (is_unchanged && known.unread_bytes() == 0, now.moment.since(known.changed_at));
-        if is_read && quiet >= ROTATED_QUIET {
+        let has_ended = metadata.as_ref().is_some_and(|it| ended_by_deletion(known, it));
+        if is_read && (has_ended || quiet >= ROTATED_QUIET) {
             table.update(number, |known| known.saved.state = State::Drained);
         }
         let Some(metadata) = metadata.filter(|metadata| metadata.nlink() == 0) else { continue };
@@ -75,6 +78,15 @@ pub(crate) fn rotated_files(table: &mut Table, handles: &mut Handles, now: Now) 
         });
     }
     deleted
+}
+
+/// Returns whether the file is deleted, with no sign of a writer. A container's log is deleted only
+/// after its writer has closed it.
+fn ended_by_deletion(known: &Generation, metadata: &Metadata) -> bool {
+    // A deletion sets only the change time, and a write sets both.
+    let changed = (metadata.ctime(), metadata.ctime_nsec());
+    let modified = (metadata.mtime(), metadata.mtime_nsec());
+    metadata.nlink() == 0 && (changed > modified || pod::is_container_path(&known.saved.path))
 }
 
 /// Closes the longest-idle files while descriptors are scarce.

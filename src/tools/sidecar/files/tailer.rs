@@ -73,7 +73,8 @@ pub(crate) struct Tailer {
     /// The generations whose last read failed, with the reason.
     read_failures: BTreeMap<u32, String>,
     polled_at: Moment,
-    ticked_at: Moment,
+    /// When the next tick is due.
+    tick_at: Moment,
 }
 
 /// The scan schedule and the results of the last scan.
@@ -125,7 +126,7 @@ impl Tailer {
     ) -> Self {
         let (rules, inspector, queue, scans, busy, advanced, goals, store_problem) =
             Default::default();
-        let (watch, polled_at, ticked_at) = (Watcher::new(), Moment(0), Moment(0));
+        let (watch, polled_at, tick_at) = (Watcher::new(), Moment(0), Moment(0));
         Self {
             control,
             table,
@@ -143,7 +144,7 @@ impl Tailer {
             store_problem,
             read_failures: BTreeMap::new(),
             polled_at,
-            ticked_at,
+            tick_at,
         }
     }
 
@@ -174,7 +175,7 @@ impl Tailer {
             self.reader.take_due(now.moment).into_iter().for_each(|number| self.queue.push(number));
             self.queue.retry();
         }
-        if is_scan_due || now.moment.since(self.ticked_at) >= TICK_INTERVAL {
+        if is_scan_due || now.moment >= self.tick_at {
             self.tick(now);
         }
         if let Some(goals) = &mut self.goals {
@@ -246,6 +247,11 @@ impl Tailer {
         let (number, path) =
             (known.saved.number, known.location.as_ref().unwrap_or(&known.saved.path));
         self.read_failures.remove(&number);
+        let is_read = self.table.get(number).is_some_and(|known| known.unread_bytes() == 0);
+        if known.is_deleted && known.unread_bytes() > 0 && is_read {
+            // Until a tick has marked it as drained, a restart would report it as lost.
+            self.tick_at = now.moment;
+        }
         match turn {
             ReadResult::More => self.queue.push(number),
             ReadResult::End => {
@@ -502,7 +508,7 @@ impl Tailer {
     }
 
     fn tick(&mut self, now: Now) {
-        self.ticked_at = now.moment;
+        self.tick_at = now.moment.after(TICK_INTERVAL);
         // Only a rotated file can be outside the watched directories.
         let reports_all_writes = self.watch.reports_all_writes();
         let unsure = self.table.iter().filter(|known| !reports_all_writes || known.is_rotated);

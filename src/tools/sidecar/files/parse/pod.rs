@@ -24,7 +24,7 @@ pub(super) fn attributes<'a>(path: &'a Path, links: &'a [PathBuf]) -> Vec<Attrib
     attributes
 }
 
-pub(super) fn is_container_path(path: &Path) -> bool {
+pub(crate) fn is_container_path(path: &Path) -> bool {
     !of_path(path).is_empty()
 }
 

@@ -173,6 +173,38 @@ fn a_file_deleted_in_an_outage_is_reported_once_with_its_unread_bytes() {
 }
 
 #[test]
+fn a_deleted_file_that_was_read_to_its_end_is_no_loss_after_a_kill() {
+    for end in [100, 150] {
+        let mut rig = following("*.log", "");
+        rig.is_spool_full = true;
+        rig.append("app.log", lines(100..end));
+        rig.remove("app.log");
+        while rig.control.metrics().deleted_bytes == 0 {
+            rig.round(100);
+        }
+        rig.is_spool_full = false;
+        rig.round(1);
+        rig.round(1);
+        rig.kill();
+        assert_ships(&mut rig, &lines(0..end));
+        assert_eq!(rig.control.take_losses(), 0, "{}", rig.warnings);
+    }
+}
+
+#[test]
+fn a_deleted_file_that_is_still_written_is_a_loss_after_a_kill() {
+    let mut rig = following("*.log", "");
+    let mut writer = File::options().append(true).open(rig.path("app.log")).unwrap();
+    rig.remove("app.log");
+    rig.run(12);
+    writer.write_all(lines(100..110).as_bytes()).unwrap();
+    rig.run(3);
+    rig.kill();
+    assert_ships(&mut rig, &lines(0..110));
+    assert_eq!(rig.control.take_losses(), 1);
+}
+
+#[test]
 fn a_copy_that_lacks_lines_read_before_the_truncation_is_not_shipped_again() {
     let mut rig = following("*.log", "");
     rig.append("app.log.1", lines(0..90));
