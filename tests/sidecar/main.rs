@@ -6,12 +6,14 @@
 mod support;
 
 mod admission;
+mod api_server;
 mod authentication;
 mod configuration;
 mod containers;
 mod diagnostics;
 mod files;
 mod http_input;
+mod kubernetes;
 mod orphans;
 mod otlp;
 mod reload;

@@ -8,7 +8,7 @@ use crate::support::sidecar::Host;
 use crate::support::{http_get, reserved_address, wait};
 
 /// The metrics endpoint of a running sidecar.
-pub struct Metrics(SocketAddr);
+pub struct Metrics(pub SocketAddr);
 
 impl Host {
     /// Starts the sidecar with `config` and waits until every source has tried to start.

@@ -1,5 +1,6 @@
 //! A sidecar process and the receiver that it delivers to.
 
+use std::io::Write;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
@@ -89,6 +90,30 @@ impl Host {
         let dir = self.env.file("logs");
         std::fs::create_dir_all(&dir).unwrap();
         dir.join(name)
+    }
+
+    /// Appends a line to a container's log. `pod` is its directory: `NAMESPACE_NAME_UID`.
+    pub fn write_pod_log(&self, pod: &str, text: &str) {
+        let dir = self.log("pods").join(pod).join("app");
+        std::fs::create_dir_all(&dir).unwrap();
+        let file = std::fs::File::options().append(true).create(true).open(dir.join("0.log"));
+        let line = format!("2026-01-01T00:00:00.0Z stdout F {text}\n");
+        file.unwrap().write_all(line.as_bytes()).unwrap();
+    }
+
+    /// Has `pod` log `text`, and returns the attributes with which that arrives.
+    pub fn pod_attributes(&self, pod: &str, text: &str) -> serde_json::Value {
+        self.write_pod_log(pod, text);
+        self.record(text)["attributes"].clone()
+    }
+
+    /// Has `pod` log until a line arrives with this attribute.
+    pub fn await_pod_attribute(&self, pod: &str, name: &str, value: &str) {
+        let mut count = 0;
+        wait::until(&format!("{pod} has {name}={value}"), || {
+            count += 1;
+            self.pod_attributes(pod, &format!("{pod} {value} {count}"))[name] == value
+        });
     }
 
     pub fn pattern(&self) -> String {

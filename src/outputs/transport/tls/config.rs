@@ -61,6 +61,12 @@ impl Connector {
         Ok(Self(Arc::new(config)))
     }
 
+    /// Returns the rustls configuration, for clients that do their own I/O.
+    #[cfg(feature = "cli")]
+    pub(crate) fn into_config(self) -> Arc<ClientConfig> {
+        self.0
+    }
+
     /// Starts a session that verifies the server against `server_name`, a DNS name or IP address.
     pub(crate) fn start(&self, server_name: &str) -> Result<Session, TlsError> {
         let name = ServerName::try_from(server_name.to_owned())

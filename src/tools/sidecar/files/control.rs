@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 use std::hash::{BuildHasher, RandomState};
 use std::mem;
 use std::path::Path;
+use std::sync::Arc;
 
 use crate::pipeline::source::Unread;
 use crate::sys::sync::mutex::Mutex;
 use crate::tools::sidecar::files::notice::Notice;
 use crate::tools::sidecar::files::parse::emitter::Counts;
 use crate::tools::sidecar::files::rules::Rule;
+use crate::tools::sidecar::kubernetes::PodCache;
 
 /// The maximum number of warnings waiting to be logged. Further ones are only counted.
 const PENDING_MAX: usize = 1_000;
@@ -18,6 +20,7 @@ const REMEMBERED_MAX: usize = 200_000;
 
 #[derive(Default)]
 pub(crate) struct Control {
+    pub(crate) pods: Arc<PodCache>,
     commands: Mutex<Commands>,
     status: Mutex<Status>,
     warnings: Mutex<Warnings>,
@@ -57,6 +60,8 @@ pub(crate) struct Metrics {
     pub(crate) lost_bytes: u64,
     /// The size of the deleted files that are still open.
     pub(crate) deleted_bytes: u64,
+    /// Records that were shipped without their pod's metadata.
+    pub(crate) unknown_pod_records: u64,
 }
 
 #[derive(Default)]

@@ -50,6 +50,7 @@ pub fn log_file(file: &[u8]) {
             let input = Input {
                 path,
                 links: &Default::default,
+                pod: None,
                 prefix,
                 offset: offset as u64,
                 bytes,

@@ -14,7 +14,7 @@
 //! | schedule | `tailer`, `queue`, `watch` |
 //! | find files | `listing`, `globs`, `names`, `symlinks` |
 //! | identify them | `reconcile` (the decisions), `contents` (their I/O), `fingerprint` |
-//! | read them | `reader`, `handles`, `archive`, `parse` |
+//! | read them | `reader`, `handles`, `archive`, `parse`, `pods` |
 //! | remember them | `table`, `checkpoint`, `store`, `retire` |
 //!
 //! # Rotation
@@ -99,6 +99,7 @@ mod listing;
 mod names;
 mod notice;
 pub(crate) mod parse;
+mod pods;
 pub(crate) mod preview;
 mod queue;
 mod reader;

@@ -32,6 +32,8 @@ pub(crate) enum Notice {
     /// was not rotated.
     NoRotation(Arc<Path>),
     TooManyFiles,
+    UnknownPod,
+    TooMuchMetadata,
 }
 
 impl Notice {
@@ -78,6 +80,13 @@ impl fmt::Display for Notice {
                 f,
                 "skipped: no glob matches it, and {} was not rotated; add it to --tail to ship it",
                 origin.display()
+            ),
+            Self::UnknownPod => f.write_str(
+                "shipping without pod metadata: the API server has not reported this pod on the \
+                 node that --kubernetes-node names",
+            ),
+            Self::TooMuchMetadata => f.write_str(
+                "some of the pod's labels or annotations are left out: they are too many or too long",
             ),
             Self::TooManyFiles => write!(
                 f,

@@ -77,6 +77,7 @@ fn preview(
     let input = Input {
         path: &target.path,
         links: &|| symlinks::follow(&target.path, &found.path),
+        pod: None,
         prefix: &bytes[..bytes.len().min(Mark::BYTES)],
         offset: 0,
         bytes: &bytes,

@@ -24,6 +24,7 @@ use crate::tools::sidecar::files::parse::emitter::Sink;
 use crate::tools::sidecar::files::parse::{Boundary, Input, Parser, Progress};
 use crate::tools::sidecar::files::table::{Generation, Table};
 use crate::tools::sidecar::files::{Now, symlinks};
+use crate::tools::sidecar::kubernetes::PodMetadata;
 
 /// The number of bytes read from one file before the next file is served. More are read if a single
 /// record is longer.
@@ -43,7 +44,7 @@ pub(crate) enum ReadResult {
     More,
     /// Nothing more can be consumed now.
     End,
-    /// Too many archives are open.
+    /// Too many archives are open, or the pod's metadata is pending.
     Deferred,
     /// The file was truncated or overwritten: its content no longer matches the saved checksums.
     Changed,
@@ -85,6 +86,7 @@ struct ParserState {
     progress: Progress,
     /// The file's symlink chain, resolved when the parser first needs it.
     links: OnceCell<Arc<[PathBuf]>>,
+    pod: Option<Arc<PodMetadata>>,
     turn_bytes: usize,
 }
 
@@ -144,6 +146,7 @@ impl Reader {
         table: &mut Table,
         known: &Generation,
         previous: Option<&Generation>,
+        pod: Option<Arc<PodMetadata>>,
         sink: &mut dyn Sink,
         now: Now,
     ) -> ReadResult {
@@ -152,8 +155,14 @@ impl Reader {
             let rotated = || table.at(&first.saved.path).filter_map(|other| other.previous).max();
             let mut progress = Progress::default();
             progress.previous = first.previous.or_else(rotated);
-            Box::new(ParserState { progress, links: OnceCell::new(), turn_bytes: TURN_BYTES })
+            Box::new(ParserState {
+                progress,
+                links: OnceCell::new(),
+                pod: None,
+                turn_bytes: TURN_BYTES,
+            })
         });
+        session.pod = pod;
         let turn = self
             .consume(table, known, previous, &mut session, sink, now)
             .unwrap_or_else(|turn| turn);
@@ -221,7 +230,8 @@ impl Reader {
         let prefix = &window.prefix[..window.prefix.len().min(Mark::BYTES)];
         let location = previous.unwrap_or(known).location.as_deref().unwrap_or(path);
         let links = &|| session.links.get_or_init(|| symlinks::follow(path, location)).clone();
-        let input = Input { path, links, prefix, offset, bytes, boundary };
+        let pod = session.pod.as_deref();
+        let input = Input { path, links, pod, prefix, offset, bytes, boundary };
         let (emitted, progress) = (self.parser.counts.emitted, &mut session.progress);
         let mut consumed = self.parser.parse(input, &rule.format, progress, sink, now);
         if window.is_archive && window.is_end && !progress.may_continue && !sink.is_full() {

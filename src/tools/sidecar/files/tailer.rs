@@ -20,6 +20,7 @@ use crate::tools::sidecar::files::fingerprint::Mark;
 use crate::tools::sidecar::files::listing::{ListedFile, Listing};
 use crate::tools::sidecar::files::notice::{Notice, unreadable};
 use crate::tools::sidecar::files::parse::emitter::Sink;
+use crate::tools::sidecar::files::pods::{FilePods, Lookup};
 use crate::tools::sidecar::files::queue::ReadQueue;
 use crate::tools::sidecar::files::reader::{ReadResult, Reader};
 use crate::tools::sidecar::files::reconcile::{TIME_SLACK, reconcile};
@@ -60,6 +61,7 @@ pub(crate) struct Tailer {
     watch: Watcher,
     queue: ReadQueue,
     scans: Scans,
+    pods: FilePods,
     /// The checkpoint numbers of the files that were written recently. They are polled every
     /// `BUSY_INTERVAL`.
     busy: BTreeSet<u32>,
@@ -138,6 +140,7 @@ impl Tailer {
             watch,
             queue,
             scans,
+            pods: FilePods::default(),
             busy,
             advanced,
             goals,
@@ -207,7 +210,7 @@ impl Tailer {
                 self.queue.pop(&self.table, |number| self.reader.may_continue(number), now.moment)
         {
             let emitted = self.reader.parser.counts.emitted;
-            let turn = self.reader.read(&mut self.table, &known, previous.as_ref(), sink, now);
+            let turn = self.read(&known, previous.as_ref(), sink, now);
             if self.reader.parser.counts.emitted > emitted {
                 self.advanced.extend(previous.iter().chain([&known]).map(|read| read.saved.number));
             } else {
@@ -241,6 +244,37 @@ impl Tailer {
             marks.into_iter().for_each(|(number, mark)| self.table.commit(number, mark));
             self.save(true);
         }
+    }
+
+    /// Reads the next block of `known`, unless it should wait for its pod's metadata.
+    fn read(
+        &mut self,
+        known: &Generation,
+        previous: Option<&Generation>,
+        sink: &mut dyn Sink,
+        now: Now,
+    ) -> ReadResult {
+        // A wait must not put lines at risk that no later run could read.
+        let may_wait = !known.is_deleted && self.reader.finish.is_none();
+        let lookup = self.pods.look_up(known.saved.number, &self.control.pods, now.moment);
+        let is_unknown = matches!(lookup, Lookup::Pending | Lookup::Missing);
+        let pod = match lookup {
+            Lookup::NoPod => None,
+            Lookup::Found(pod) => Some(pod),
+            Lookup::Pending if may_wait => return ReadResult::Deferred,
+            Lookup::Pending | Lookup::Missing => self.control.pods.fallback(),
+        };
+        if pod.as_ref().is_some_and(|pod| pod.is_truncated) {
+            self.control.notify(&known.saved.path, &Notice::TooMuchMetadata);
+        }
+        let before = self.reader.parser.counts.emitted;
+        let turn = self.reader.read(&mut self.table, known, previous, pod, sink, now);
+        let emitted = self.reader.parser.counts.emitted - before;
+        if is_unknown && emitted > 0 {
+            self.control.notify(&known.saved.path, &Notice::UnknownPod);
+            self.control.update(|status| status.metrics.unknown_pod_records += emitted);
+        }
+        turn
     }
 
     fn end_turn(&mut self, known: &Generation, turn: ReadResult, now: Now) {
@@ -309,6 +343,7 @@ impl Tailer {
         let mut failures = disk.failures;
         outcome.notices.iter().for_each(|(path, notice)| self.control.notify(path, notice));
         failures.extend(self.open_and_queue());
+        self.pods.update(&self.table, &self.control.pods, now.moment);
         self.report(&listing, |id| failures.get(&id));
         self.track_never_read(&listing, &failures);
         self.scans.pause =

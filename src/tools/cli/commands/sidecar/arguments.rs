@@ -4,6 +4,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 use crate::tools::sidecar::files::config::TailFlags;
+use crate::tools::sidecar::kubernetes::KubernetesFlags;
 
 /// Collect logs from files, the journal, syslog, HTTP and OpenTelemetry.
 ///
@@ -26,6 +27,8 @@ pub(crate) struct Arguments {
     pub to: Option<String>,
     #[command(flatten)]
     pub files: TailFlags,
+    #[command(flatten)]
+    pub kubernetes: KubernetesFlags,
     /// Accept OpenTelemetry logs over gRPC and HTTP on IP:PORT. SDKs default to port 4317 for gRPC
     /// and 4318 for HTTP. May be repeated.
     #[arg(long, value_name = "ADDRESS")]

@@ -79,6 +79,10 @@ fn describe(setup: &Setup) -> Result<String, Box<dyn Error>> {
         text.push_str(&format!("{to}, spool {}\n", spool.display()));
         let record_bytes_max = usize::try_from(settings.ring.record_bytes_max)?;
         text.push_str(&preview::describe(&destination.files, record_bytes_max)?);
+        if let Some(kubernetes) = &destination.kubernetes {
+            let node = kubernetes.node();
+            text.push_str(&format!("  pod metadata of node {node} (not in the samples)\n"));
+        }
         if destination.journal.is_some() {
             text.push_str("  systemd journal\n");
         }

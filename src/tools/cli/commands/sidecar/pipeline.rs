@@ -23,6 +23,7 @@ use crate::tools::service;
 use crate::tools::sidecar::admission::{Queue, RecordLimits, Source};
 use crate::tools::sidecar::files::{Control, Files};
 use crate::tools::sidecar::journal::JournalSource;
+use crate::tools::sidecar::kubernetes::{Kubernetes, PodWatcher};
 use crate::tools::sidecar::listen::{Listen, Listeners, SocketPool};
 use crate::{Client, Event, WarningKind};
 
@@ -48,6 +49,7 @@ pub(super) struct Pipeline {
     started_at: Moment,
     files: Arc<Control>,
     has_files: bool,
+    pod_watcher: Option<PodWatcher>,
     queue: Arc<Queue>,
     listeners: Listeners,
     journal: Option<JournalSource>,
@@ -100,6 +102,7 @@ impl Pipeline {
             clock,
             files,
             has_files: false,
+            pod_watcher: None,
             queue,
             journal: None,
             monitor: Monitor::new(settings.spool.dir.is_some()),
@@ -114,6 +117,8 @@ impl Pipeline {
 
     /// Starts, changes and stops sources to match `destination`.
     pub(crate) fn configure(&mut self, destination: &Destination) -> Result<(), Box<dyn Error>> {
+        // Before the rules, so that no line is read without its metadata.
+        self.watch_pods(destination.kubernetes.as_ref())?;
         let rules = destination.files.iter().map(|tail| tail.rules(Some(&self.client)));
         self.files.set_rules(rules.collect::<Result<Vec<_>, _>>()?.concat());
         self.has_files = !destination.files.is_empty();
@@ -126,6 +131,18 @@ impl Pipeline {
             }
         }
         self.listeners.configure(&destination.listeners)
+    }
+
+    fn watch_pods(&mut self, config: Option<&Kubernetes>) -> Result<(), Box<dyn Error>> {
+        if self.pod_watcher.as_ref().map(PodWatcher::config) == config {
+            return Ok(());
+        }
+        self.pod_watcher = None;
+        self.files.pods.set_node(config.map(Kubernetes::node));
+        if let Some(config) = config {
+            self.pod_watcher = Some(PodWatcher::start(config, self.files.pods.clone())?);
+        }
+        Ok(())
     }
 
     /// Stops the listeners that `destination` does not have.

@@ -18,6 +18,7 @@ use crate::tools::cli::target;
 use crate::tools::cli::target::{Defaults, Target, warn_once};
 use crate::tools::sidecar::files::config::Tail;
 use crate::tools::sidecar::journal::Journal;
+use crate::tools::sidecar::kubernetes::Kubernetes;
 use crate::tools::sidecar::listen::{Listen, Protocol};
 
 /// The sidecar's default options.
@@ -45,6 +46,8 @@ pub(crate) struct Destination {
     pub client: ClientSetup,
     /// Files to follow.
     pub files: Vec<Tail>,
+    /// The source of pod metadata for those files, if it is enabled.
+    pub kubernetes: Option<Kubernetes>,
     /// The journal source, if it is enabled.
     pub journal: Option<Journal>,
     /// Sockets to listen on.
@@ -71,6 +74,7 @@ struct File {
     destination: BTreeMap<String, FileDestination>,
     #[serde(default)]
     tail: Vec<Tail>,
+    kubernetes: Option<Kubernetes>,
     journal: Option<Journal>,
     #[serde(default)]
     http: Vec<Listen>,
@@ -95,6 +99,12 @@ pub(super) fn read(arguments: &Arguments) -> Result<Setup, Box<dyn Error>> {
         None => File::default(),
     };
     file.tail.extend(arguments.files.section());
+    file.kubernetes = arguments.kubernetes.apply(file.kubernetes);
+    if file.kubernetes.is_some() && file.tail.is_empty() {
+        return Err(
+            "pod metadata is added only to files: pass --tail '/var/log/pods/*/*/*.log'".into()
+        );
+    }
     if arguments.journal {
         file.journal.get_or_insert_default();
     }
@@ -159,7 +169,10 @@ fn setup(file: File) -> Result<Setup, Box<dyn Error>> {
         let client = ClientSetup { to, spool: spool.clone(), set };
         let checked = client.config().map(drop);
         let (files, journal, listeners) = (Vec::new(), None, Vec::new());
-        setup.insert(name.clone(), Destination { client, files, journal, listeners });
+        setup.insert(
+            name.clone(),
+            Destination { client, files, kubernetes: None, journal, listeners },
+        );
         checked.map_err(|error| of_destination(&name, error))
     };
     if let Some(to) = file.to {
@@ -185,6 +198,7 @@ fn setup(file: File) -> Result<Setup, Box<dyn Error>> {
             tail.exclude_output(&log_globs(path, &local.rotation()));
         }
         destination.files.push(tail);
+        destination.kubernetes.clone_from(&file.kubernetes);
     }
     if let Some(journal) = file.journal {
         let destination = find(&mut setup, &journal.destination)?;

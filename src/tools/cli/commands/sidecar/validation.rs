@@ -47,6 +47,9 @@ fn check_sources(destination: &Destination, settings: &Settings) -> Result<(), B
     for tail in &destination.files {
         tail.rules(Some(&client))?;
     }
+    if let Some(kubernetes) = &destination.kubernetes {
+        kubernetes.check().map_err(|error| format!("kubernetes: {error}"))?;
+    }
     if let Some(journal) = &destination.journal {
         journal.policy(&client, limits)?;
     }

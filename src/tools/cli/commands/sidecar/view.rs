@@ -86,6 +86,7 @@ pub(super) fn page(sidecar: &SidecarView) -> Page {
     let unread = views.iter().map(|one| (one.label(), one.files.unread()));
     prometheus::add_unread(&mut page, &unread.collect::<Vec<_>>());
     add_file_metrics(&mut page, views);
+    add_kubernetes_metrics(&mut page, views);
     add_syslog_metrics(&mut page, views);
     let (mut up, mut filtered) = (Vec::new(), Vec::new());
     for one in views {
@@ -104,6 +105,21 @@ pub(super) fn page(sidecar: &SidecarView) -> Page {
         filtered,
     );
     page
+}
+
+/// The API server does not affect readiness, because logs are shipped without it.
+fn add_kubernetes_metrics(page: &mut Page, views: &[PipelineView]) {
+    let mut add = |name, kind, help, value: fn(&Control) -> u64| {
+        let enabled = views.iter().filter(|one| one.files.pods.is_enabled());
+        let samples = enabled
+            .map(|one| Sample { labels: vec![one.label()], value: value(&one.files) as f64 });
+        page.add(name, kind, help, samples);
+    };
+    let help = "Whether the node's pods are being watched.";
+    add("kubernetes_up", Kind::Gauge, help, |files| files.pods.is_watching().into());
+    let help = "Records shipped without their pod's metadata.";
+    let unknown = |files: &Control| files.metrics().unknown_pod_records;
+    add("kubernetes_unknown_pod_records_total", Kind::Counter, help, unknown);
 }
 
 fn add_syslog_metrics(page: &mut Page, views: &[PipelineView]) {

@@ -30,7 +30,7 @@ pub(crate) trait Sink {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Counts {
     pub(crate) emitted: u64,
-    /// Dropped by `severity_min` or `leave_out`.
+    /// Dropped by `severity_min`, `leave_out` or a pod's annotation.
     pub(crate) filtered: u64,
     /// Shipped without the JSON fields or the timestamp that the configuration asks for.
     pub(crate) unparsed: u64,
@@ -118,6 +118,8 @@ pub(crate) struct Emitter<'a> {
     pub(crate) format: &'a Format,
     /// The attributes of every record.
     pub(crate) common: Vec<Attribute<'a>>,
+    /// Whether all records are filtered out, because their pod has opted out.
+    pub(crate) is_excluded: bool,
     pub(crate) bytes_max: usize,
     /// Nanoseconds since the epoch.
     pub(crate) now: u64,
@@ -220,7 +222,8 @@ impl<'a> Emitter<'a> {
         }
         let severity = meta.severity.unwrap_or(format.severity);
         let takes = |text: &[u8]| format.filter.accepts(severity, text);
-        meta.is_filtered = !takes(raw.text)
+        meta.is_filtered = self.is_excluded
+            || !takes(raw.text)
             || !format.filter.leave_out.is_empty()
                 && message.is_some_and(|message| !takes(message.text(&mut self.scratch.unescaped)));
         self.counts.unparsed += u64::from(is_unparsed && !meta.is_filtered);

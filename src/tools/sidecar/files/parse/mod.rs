@@ -59,6 +59,7 @@ use crate::primitives::ids::{Moment, StreamId};
 use crate::record::Severity;
 use crate::tools::sidecar::files::Now;
 use crate::tools::sidecar::filter::Filter;
+use crate::tools::sidecar::kubernetes::PodMetadata;
 use crate::tools::sidecar::time::PreviousTime;
 
 mod access;
@@ -129,6 +130,7 @@ pub(crate) struct Input<'a> {
     /// Returns the paths that `path` leads through if it is a symlink. They contain the pod and
     /// container names, so it is called only for container logs.
     pub(crate) links: &'a dyn Fn() -> Arc<[PathBuf]>,
+    pub(crate) pod: Option<&'a PodMetadata>,
     /// The first bytes of the file, which give its encoding.
     pub(crate) prefix: &'a [u8],
     pub(crate) offset: u64,
@@ -243,6 +245,7 @@ impl Parser {
         let emitter = Emitter {
             format,
             common: std::iter::once(("file", path.as_bytes())).chain(fixed).collect(),
+            is_excluded: input.pod.is_some_and(|pod| pod.is_excluded),
             bytes_max: self.record_bytes_max,
             now: now.wall,
             previous: progress.previous,
@@ -325,7 +328,13 @@ impl<'a> Pass<'a> {
 
     fn container(&mut self, joiner: &mut Joiner, links: &'a [PathBuf]) -> usize {
         self.emitter.lookahead = &[];
-        self.emitter.add_resource(&pod::attributes(self.input.path, links));
+        let mut resource: Vec<(&str, &str)> = pod::attributes(self.input.path, links);
+        for (name, value) in self.input.pod.iter().flat_map(|pod| &pod.attributes) {
+            if self.emitter.common.iter().all(|(configured, _)| configured != name) {
+                resource.push((name, value));
+            }
+        }
+        self.emitter.add_resource(&resource);
         joiner.join(self.text, self.splitter.records, self.input.boundary == Boundary::Final);
         self.close_records(joiner);
         let (mut released, mut consumed) = (0, 0);

@@ -8,6 +8,8 @@
 
 use std::path::{Path, PathBuf};
 
+use crate::tools::sidecar::kubernetes::PodKey;
+
 const ID_BYTES: usize = 64;
 
 type Attribute<'a> = (&'static str, &'a str);
@@ -22,6 +24,13 @@ pub(super) fn attributes<'a>(path: &'a Path, links: &'a [PathBuf]) -> Vec<Attrib
         }
     }
     attributes
+}
+
+/// Returns the pod that `path` or its `links` belong to.
+pub(crate) fn key(path: &Path, links: &[PathBuf]) -> Option<PodKey> {
+    let attributes = attributes(path, links);
+    let value = |name| attributes.iter().find(|(known, _)| *known == name).map(|(_, value)| *value);
+    Some(PodKey::new(value("namespace")?, value("pod")?, value("pod_uid")?))
 }
 
 pub(crate) fn is_container_path(path: &Path) -> bool {

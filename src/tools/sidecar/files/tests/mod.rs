@@ -8,6 +8,7 @@ use std::time::SystemTime;
 use super::*;
 
 mod model;
+mod pod_metadata;
 mod scenarios;
 
 const MILLI: u64 = 1_000_000;

@@ -84,6 +84,7 @@ impl Feed {
         let input = Input {
             path,
             links: &Default::default,
+            pod: None,
             prefix: &self.bytes,
             offset: self.offset as u64,
             bytes,

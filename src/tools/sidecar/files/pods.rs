@@ -1,0 +1,76 @@
+//! Finds the pod of each followed file, and decides how long its lines wait for the pod's metadata.
+//!
+//! A log can appear before the API server's event for its pod. The lines of an unknown pod
+//! therefore stay in their file for up to [`WAIT_MAX`], once per pod. Other files are not delayed.
+
+use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::primitives::ids::Moment;
+use crate::tools::sidecar::files::parse::pod;
+use crate::tools::sidecar::files::symlinks;
+use crate::tools::sidecar::files::table::{Generation, Table};
+use crate::tools::sidecar::kubernetes::{PodCache, PodKey, PodMetadata};
+
+const WAIT_MAX: Duration = Duration::from_secs(5);
+/// If a pod is unknown for this long, the watch may be dead, so the pods are listed again.
+const REFRESH_DELAY: Duration = Duration::from_secs(1);
+
+pub(super) enum Lookup {
+    /// The file is no pod's log, or pod metadata is disabled.
+    NoPod,
+    Found(Arc<PodMetadata>),
+    /// The metadata may arrive soon.
+    Pending,
+    /// The metadata has not arrived in time.
+    Missing,
+}
+
+#[derive(Default)]
+pub(super) struct FilePods {
+    /// By checkpoint number. A key is kept, because the symlinks that give it vanish with the pod.
+    keys: HashMap<u32, Option<PodKey>>,
+    waits: HashMap<PodKey, Wait>,
+}
+
+struct Wait {
+    since: Moment,
+    has_refreshed: bool,
+}
+
+impl FilePods {
+    /// Takes over the result of a scan, and lets `cache` forget the pods that have no files left.
+    pub(super) fn update(&mut self, table: &Table, cache: &PodCache, now: Moment) {
+        if !cache.is_enabled() {
+            *self = Self::default();
+            return;
+        }
+        self.keys.retain(|number, _| table.get(*number).is_some_and(Generation::is_followed));
+        for known in table.iter().filter(|known| known.is_followed()) {
+            let Some(location) = &known.location else { continue };
+            let path = &known.saved.path;
+            let find = || pod::key(path, &symlinks::follow(path, location));
+            self.keys.entry(known.saved.number).or_insert_with(find);
+        }
+        let used: HashSet<&PodKey> = self.keys.values().flatten().collect();
+        self.waits.retain(|key, _| used.contains(key));
+        cache.evict(|key| used.contains(key), now);
+    }
+
+    /// Looks up the pod of generation `number`, which is about to be read.
+    pub(super) fn look_up(&mut self, number: u32, cache: &PodCache, now: Moment) -> Lookup {
+        let Some(Some(key)) = self.keys.get(&number) else { return Lookup::NoPod };
+        if let Some(metadata) = cache.get(key) {
+            return Lookup::Found(metadata);
+        }
+        let wait =
+            self.waits.entry(key.clone()).or_insert(Wait { since: now, has_refreshed: false });
+        let waited = now.since(wait.since);
+        if waited >= REFRESH_DELAY && !wait.has_refreshed {
+            wait.has_refreshed = true;
+            cache.request_refresh();
+        }
+        if waited < WAIT_MAX { Lookup::Pending } else { Lookup::Missing }
+    }
+}

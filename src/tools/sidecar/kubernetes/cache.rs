@@ -1,0 +1,100 @@
+//! The pods that the watcher has seen, kept until their files are read.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::Notify;
+
+use super::{PodKey, PodMetadata};
+use crate::primitives::ids::Moment;
+use crate::sys::sync::mutex::Mutex;
+
+/// Further pods get no metadata.
+const PODS_MAX: usize = 10_000;
+/// How long a deleted pod without files is kept, because a directory scan may still find some.
+const UNUSED_TIME: Duration = Duration::from_secs(60);
+
+#[derive(Default)]
+pub(crate) struct PodCache {
+    state: Mutex<State>,
+    refresh: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    fallback: Option<Arc<PodMetadata>>,
+    pods: HashMap<PodKey, Entry>,
+    is_watching: bool,
+}
+
+struct Entry {
+    metadata: Arc<PodMetadata>,
+    is_deleted: bool,
+    unused_since: Option<Moment>,
+}
+
+impl PodCache {
+    /// Enables pod metadata for `node`, or disables it.
+    pub(crate) fn set_node(&self, node: Option<&str>) {
+        let mut state = self.state.lock();
+        match node {
+            Some(node) => state.fallback = Some(Arc::new(PodMetadata::of_node(node))),
+            None => *state = State::default(),
+        }
+    }
+
+    pub(crate) fn is_enabled(&self) -> bool {
+        self.state.lock().fallback.is_some()
+    }
+
+    pub(crate) fn get(&self, key: &PodKey) -> Option<Arc<PodMetadata>> {
+        self.state.lock().pods.get(key).map(|entry| entry.metadata.clone())
+    }
+
+    /// Returns the metadata for an unknown pod.
+    pub(crate) fn fallback(&self) -> Option<Arc<PodMetadata>> {
+        self.state.lock().fallback.clone()
+    }
+
+    pub(crate) fn insert(&self, key: PodKey, metadata: PodMetadata, is_deleted: bool) {
+        let pods = &mut self.state.lock().pods;
+        if pods.len() < PODS_MAX || pods.contains_key(&key) {
+            let metadata = Arc::new(metadata);
+            pods.insert(key, Entry { metadata, is_deleted, unused_since: None });
+        }
+    }
+
+    /// Prepares for a new list, which inserts the pods that still exist.
+    pub(super) fn mark_all_deleted(&self) {
+        for entry in self.state.lock().pods.values_mut() {
+            entry.is_deleted = true;
+        }
+    }
+
+    /// Forgets the deleted pods that have had no files for [`UNUSED_TIME`].
+    pub(crate) fn evict(&self, has_files: impl Fn(&PodKey) -> bool, now: Moment) {
+        self.state.lock().pods.retain(|key, entry| {
+            let since = entry.unused_since.unwrap_or(now);
+            entry.unused_since = (entry.is_deleted && !has_files(key)).then_some(since);
+            entry.unused_since.is_none_or(|since| now.since(since) < UNUSED_TIME)
+        });
+    }
+
+    /// Asks the watcher to list the pods again.
+    pub(crate) fn request_refresh(&self) {
+        self.refresh.notify_one();
+    }
+
+    pub(super) async fn refresh_requested(&self) {
+        self.refresh.notified().await;
+    }
+
+    pub(crate) fn is_watching(&self) -> bool {
+        self.state.lock().is_watching
+    }
+
+    pub(super) fn set_watching(&self, is_watching: bool) {
+        self.state.lock().is_watching = is_watching;
+    }
+}

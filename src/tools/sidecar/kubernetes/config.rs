@@ -1,0 +1,71 @@
+//! The `--kubernetes-*` flags and the `[kubernetes]` section.
+
+use std::error::Error;
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+
+use super::api::ApiServer;
+use crate::primitives::names;
+
+const HEADING: &str = "Kubernetes (see docs/sidecar.md)";
+/// Where Kubernetes mounts a pod's service account.
+const CREDENTIALS: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
+const NODE_BYTES_MAX: usize = 253;
+
+// clap would show a doc comment as help.
+#[derive(Clone, Debug, clap::Args)]
+pub(crate) struct KubernetesFlags {
+    /// Add the labels and owners of this node's pods to their logs, and skip pods with the
+    /// annotation logdrive.io/exclude=true
+    #[arg(long, value_name = "NAME", help_heading = HEADING)]
+    kubernetes_node: Option<String>,
+    /// Also add this annotation of a pod. May be repeated
+    #[arg(long, value_name = "KEY", help_heading = HEADING)]
+    kubernetes_annotation: Vec<String>,
+    /// Directory with the files token and ca.crt [default: that of the pod's service account]
+    #[arg(long, value_name = "DIR", help_heading = HEADING)]
+    kubernetes_credentials: Option<PathBuf>,
+}
+
+impl KubernetesFlags {
+    /// Returns the configuration file's `section` with the flags applied.
+    pub(crate) fn apply(&self, section: Option<Kubernetes>) -> Option<Kubernetes> {
+        let has_section = section.is_some();
+        let mut merged = section.unwrap_or_default();
+        merged.node = self.kubernetes_node.clone().or(merged.node);
+        merged.annotations.extend_from_slice(&self.kubernetes_annotation);
+        merged.credentials = self.kubernetes_credentials.clone().or(merged.credentials);
+        (has_section || merged != Kubernetes::default()).then_some(merged)
+    }
+}
+
+/// The `[kubernetes]` section.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Kubernetes {
+    node: Option<String>,
+    #[serde(default)]
+    pub(super) annotations: Vec<String>,
+    credentials: Option<PathBuf>,
+}
+
+impl Kubernetes {
+    pub(crate) fn node(&self) -> &str {
+        self.node.as_deref().unwrap_or_default()
+    }
+
+    pub(super) fn credentials(&self) -> &Path {
+        self.credentials.as_deref().unwrap_or(Path::new(CREDENTIALS))
+    }
+
+    /// Checks the node's name, the server's address and the credentials, without connecting.
+    pub(crate) fn check(&self) -> Result<(), Box<dyn Error>> {
+        let node = self.node();
+        if !names::is_plain(node, NODE_BYTES_MAX) {
+            let fix = "set --kubernetes-node to the pod's spec.nodeName";
+            return Err(format!("invalid node name `{node}`: {fix}").into());
+        }
+        Ok(ApiServer::new(self)?.check_credentials()?)
+    }
+}

@@ -1,0 +1,119 @@
+//! Turns a pod's `metadata` object into the attributes of its records.
+
+use std::collections::BTreeMap;
+
+use serde::Deserialize;
+
+use super::Kubernetes;
+
+/// The annotation by which a pod opts out.
+const EXCLUDE: &str = "logdrive.io/exclude";
+/// The annotation with the UID that the kubelet uses for a static pod, also in its log's path.
+const MIRROR: &str = "kubernetes.io/config.mirror";
+/// The label with the suffix that a Deployment gives to the name of a ReplicaSet.
+const TEMPLATE_HASH: &str = "pod-template-hash";
+/// The limits on what a pod adds to each record, so that no store rejects the record for it.
+const ATTRIBUTES_MAX: usize = 64;
+const ATTRIBUTE_BYTES_MAX: usize = 8 << 10;
+
+/// Identifies a pod as its log directory does. The UID tells apart the pods that had one name, and
+/// the name keeps a pod from posing as another with [`MIRROR`].
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct PodKey(String);
+
+impl PodKey {
+    pub(crate) fn new(namespace: &str, name: &str, uid: &str) -> Self {
+        Self(format!("{namespace}_{name}_{uid}"))
+    }
+}
+
+/// The fields that are used of the API's `ObjectMeta` and `ListMeta`.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct ObjectMeta {
+    pub(super) resource_version: String,
+    namespace: String,
+    name: String,
+    uid: String,
+    labels: BTreeMap<String, String>,
+    annotations: BTreeMap<String, String>,
+    owner_references: Vec<Owner>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Owner {
+    kind: String,
+    name: String,
+    controller: bool,
+}
+
+impl ObjectMeta {
+    pub(super) fn key(&self) -> PodKey {
+        PodKey::new(&self.namespace, &self.name, self.annotations.get(MIRROR).unwrap_or(&self.uid))
+    }
+
+    fn owner(&self) -> Option<&Owner> {
+        let owners = &self.owner_references;
+        owners.iter().find(|owner| owner.controller).or(owners.first())
+    }
+
+    /// Derived from the ReplicaSet's name, because a lookup would need another permission.
+    fn deployment(&self) -> Option<&str> {
+        let owner = self.owner().filter(|owner| owner.kind == "ReplicaSet")?;
+        owner.name.strip_suffix(self.labels.get(TEMPLATE_HASH)?)?.strip_suffix('-')
+    }
+}
+
+/// What the file source needs to know about a pod.
+#[derive(Debug, Default)]
+pub(crate) struct PodMetadata {
+    pub(crate) attributes: Vec<(String, String)>,
+    pub(crate) is_excluded: bool,
+    /// Whether attributes were left out because of the limits.
+    pub(crate) is_truncated: bool,
+}
+
+impl PodMetadata {
+    /// Returns what is known about any pod of `node`.
+    pub(super) fn of_node(node: &str) -> Self {
+        Self { attributes: vec![("node".to_owned(), node.to_owned())], ..Self::default() }
+    }
+
+    pub(super) fn new(pod: &ObjectMeta, config: &Kubernetes) -> Self {
+        let mut metadata = Self::of_node(config.node());
+        metadata.is_excluded =
+            pod.annotations.get(EXCLUDE).is_some_and(|value| value.eq_ignore_ascii_case("true"));
+        if let Some(Owner { kind, name, .. }) = pod.owner() {
+            metadata.add("pod_owner".to_owned(), &format!("{kind}/{name}"));
+        }
+        if let Some(name) = pod.deployment() {
+            metadata.add("deployment".to_owned(), name);
+        }
+        for (key, value) in &pod.labels {
+            metadata.add(attribute_name("pod_labels", key), value);
+        }
+        for key in &config.annotations {
+            if let Some(value) = pod.annotations.get(key) {
+                metadata.add(attribute_name("pod_annotations", key), value);
+            }
+        }
+        metadata
+    }
+
+    fn add(&mut self, name: String, value: &str) {
+        let used: usize = self.attributes.iter().map(|(name, text)| name.len() + text.len()).sum();
+        let bytes = used + name.len() + value.len();
+        if self.attributes.len() >= ATTRIBUTES_MAX || bytes > ATTRIBUTE_BYTES_MAX {
+            self.is_truncated = true;
+        } else if self.attributes.iter().all(|(known, _)| *known != name) {
+            self.attributes.push((name, value.to_owned()));
+        }
+    }
+}
+
+/// Replaces the dots in `key`. Elasticsearch would otherwise reject the records of a pod with the
+/// label `app` once it has indexed those of another with `app.kubernetes.io/name`.
+fn attribute_name(group: &str, key: &str) -> String {
+    format!("{group}.{}", key.replace('.', "_"))
+}

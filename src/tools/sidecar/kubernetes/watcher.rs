@@ -1,0 +1,169 @@
+//! Keeps the cache current: lists the node's pods, and then watches them.
+//!
+//! A watch that ends or loses its connection resumes at its last resource version. After any other
+//! failure, such as 410 Gone, the pods are listed again. A connection can also die silently. That
+//! shows as a watch without bookmarks, or earlier as the log of an unknown pod.
+
+use std::error::Error;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::StatusCode;
+use tokio::runtime::{self, Runtime};
+use tokio::time::{sleep, timeout};
+
+use super::api::{ApiError, ApiServer, Event, Object};
+use super::{Kubernetes, PodCache, PodMetadata};
+use crate::primitives::clock::Clock;
+use crate::tools::service;
+
+/// A watch is reopened after this long without an event. The server sends a bookmark every minute.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
+/// The pause between two attempts, to which a random backoff is added.
+const PAUSE_MIN: Duration = Duration::from_millis(250);
+const BACKOFF_MAX: Duration = Duration::from_secs(15);
+
+/// Watches in a thread of its own until it is dropped.
+pub(crate) struct PodWatcher {
+    config: Kubernetes,
+    runtime: Option<Runtime>,
+}
+
+impl PodWatcher {
+    pub(crate) fn start(config: &Kubernetes, cache: Arc<PodCache>) -> Result<Self, Box<dyn Error>> {
+        let server = ApiServer::new(config)?;
+        let runtime = runtime::Builder::new_multi_thread()
+            .worker_threads(1)
+            .thread_name("logdrive-pods")
+            .enable_all()
+            .build()?;
+        let task = Task { server, config: config.clone(), cache, version: None, failure: None };
+        runtime.spawn(task.run());
+        Ok(Self { config: config.clone(), runtime: Some(runtime) })
+    }
+
+    pub(crate) fn config(&self) -> &Kubernetes {
+        &self.config
+    }
+}
+
+impl Drop for PodWatcher {
+    fn drop(&mut self) {
+        // Dropping the runtime would wait for a DNS lookup.
+        if let Some(runtime) = self.runtime.take() {
+            runtime.shutdown_background();
+        }
+    }
+}
+
+struct Task {
+    server: ApiServer,
+    config: Kubernetes,
+    cache: Arc<PodCache>,
+    /// The resource version that the cache has reached. `None` if a list is needed.
+    version: Option<String>,
+    /// The failure that was last logged, until a watch starts.
+    failure: Option<String>,
+}
+
+impl Task {
+    async fn run(mut self) {
+        let clock = Clock::start();
+        let cache = self.cache.clone();
+        let mut backoff = Duration::ZERO;
+        loop {
+            let started_at = clock.moment();
+            // A refresh must not cancel a list, or a slow one might never finish.
+            let listed = self.list_if_needed().await;
+            let attempt = async {
+                let result = match listed {
+                    Ok(version) => self.watch(&version).await,
+                    Err(error) => Err(error),
+                };
+                if let Err(error) = result {
+                    self.fail(&error);
+                }
+                if clock.moment().since(started_at) >= BACKOFF_MAX {
+                    backoff = Duration::ZERO;
+                }
+                backoff = (2 * backoff).clamp(PAUSE_MIN, BACKOFF_MAX);
+                sleep(backoff.mul_f64(fastrand::Rng::with_seed(clock.wall_nanos()).f64())).await;
+            };
+            tokio::select! {
+                biased;
+                () = attempt => {}
+                () = cache.refresh_requested() => self.version = None,
+            }
+            sleep(PAUSE_MIN).await;
+        }
+    }
+
+    /// Returns the resource version from which to watch.
+    async fn list_if_needed(&mut self) -> Result<String, ApiError> {
+        if let Some(version) = &self.version {
+            return Ok(version.clone());
+        }
+        let list = self.server.list().await?;
+        self.cache.mark_all_deleted();
+        for pod in list.items.iter().flatten() {
+            self.store(pod, false);
+        }
+        self.version = Some(list.metadata.resource_version.clone());
+        Ok(list.metadata.resource_version)
+    }
+
+    async fn watch(&mut self, version: &str) -> Result<(), ApiError> {
+        let mut response = self.server.watch(version).await?;
+        if !self.cache.is_watching() {
+            service::info(&format!("watching the pods of node {}", self.config.node()));
+        }
+        self.cache.set_watching(true);
+        self.failure = None;
+        while let Ok(event) = timeout(IDLE_TIMEOUT, response.next_event()).await {
+            let Some(event) = event? else { break };
+            self.apply(event)?;
+        }
+        Ok(())
+    }
+
+    fn apply(&mut self, event: Event) -> Result<(), ApiError> {
+        let is_deleted = matches!(event, Event::Deleted(_));
+        let object = match event {
+            Event::Added(pod) | Event::Modified(pod) | Event::Deleted(pod) => {
+                self.store(&pod, is_deleted);
+                pod
+            }
+            Event::Bookmark(object) => object,
+            Event::Error { code } => {
+                let status = code.try_into().unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
+                return Err(ApiError::Status(status));
+            }
+        };
+        self.version = Some(object.metadata.resource_version);
+        Ok(())
+    }
+
+    fn store(&self, pod: &Object, is_deleted: bool) {
+        let metadata = PodMetadata::new(&pod.metadata, &self.config);
+        self.cache.insert(pod.metadata.key(), metadata, is_deleted);
+    }
+
+    fn fail(&mut self, error: &ApiError) {
+        if !matches!(error, ApiError::Io(_) | ApiError::Http(_) | ApiError::Timeout(_)) {
+            self.version = None;
+        }
+        // Resource versions expire in normal operation.
+        if matches!(error, ApiError::Status(StatusCode::GONE)) {
+            return;
+        }
+        self.cache.set_watching(false);
+        let cause = error.to_string();
+        if self.failure.as_ref() != Some(&cause) {
+            service::warn(&format!(
+                "cannot watch pods at {}, so new pods' logs get no metadata: {cause}",
+                self.server.address()
+            ));
+        }
+        self.failure = Some(cause);
+    }
+}
