@@ -128,6 +128,23 @@ package_jar() {
     jar --update --file "$packages/logdrive-$version-module.jar" -C "$work/jar" META-INF
 }
 
+# Usage: package_image TARGET...
+# One OCI archive has the static commands of the musl targets, from the trees of package_archive.
+package_image() {
+    local target tree root architecture roots=()
+    for target in "$@"; do
+        [[ $target == *-musl ]] || continue
+        tree=$work/logdrive-$version-$target root=$work/image/$target architecture=amd64
+        [[ $target == x86_64-* ]] || architecture=arm64
+        install -D -t "$root/usr/local/bin" "$tree/bin/logdrive"
+        mkdir -p "$root/usr/local/share"
+        cp -r "$tree/share/doc" "$root/usr/local/share/"
+        roots+=("$architecture=$root")
+    done
+    [ ${#roots[@]} -gt 0 ] || return 0
+    python3 packaging/image.py "$packages/logdrive-$version-image.tar" "$version" "${roots[@]}"
+}
+
 package_sources() {
     maturin sdist --manifest-path "$python_manifest" --out "$packages"
     cargo package --locked --no-verify --target-dir "$work/crates" -p logdrive-macros -p logdrive

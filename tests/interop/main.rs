@@ -8,6 +8,7 @@ mod support;
 mod browser;
 mod elasticsearch;
 mod kafka;
+mod kubernetes;
 mod producers;
 mod proxy;
 mod several_hosts;

@@ -19,6 +19,7 @@ declare -A system_packages=(
     [faketime]=libfaketime
     [file-systems]='e2fsprogs xfsprogs btrfs-progs fuse2fs fuse3'
     [haproxy]=haproxy
+    [image]='skopeo umoci ca-certificates'
     [java]='openjdk-17-jdk-headless maven'
     [network]='iproute2 nftables procps curl'
     [rsyslog]=rsyslog
@@ -194,6 +195,7 @@ clickhouse)
         awk '$1 == "Inst" && $2 ~ /^lib/ { print $2 }')
     apt_unpack clickhouse-server clickhouse-common "${libraries[@]}"
     ;;
+kubernetes) conda_install kubernetes-{server,client}=1.34.3 etcd=3.4.16 kubernetes-helm=4.2.0 ;;
 redis) conda_install redis-server=8.8.0 ;;
 python-programs)
     # With redis-py 8.2, an RQ worker can wait a minute for its subscriber thread when it exits.

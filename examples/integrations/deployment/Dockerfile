@@ -11,7 +11,8 @@ RUN apt-get update && apt-get install -y --no-install-recommends ca-certificates
 COPY --from=build /usr/local/bin/logdrive /usr/local/bin/
 RUN useradd --system --uid 10001 --home-dir /var/lib/logdrive logdrive \
     && install -d -m 0700 -o logdrive -g logdrive /var/lib/logdrive
-USER logdrive
+# Kubernetes can check runAsNonRoot only for a numeric user.
+USER 10001
 VOLUME /var/lib/logdrive
 EXPOSE 9092
 ENTRYPOINT ["logdrive"]

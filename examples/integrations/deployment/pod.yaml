@@ -10,9 +10,14 @@ spec:
     runAsUser: 10001
     runAsGroup: 10001
     fsGroup: 10001
+    runAsNonRoot: true
+    seccompProfile: { type: RuntimeDefault }
   containers:
     - name: shop
       image: registry.example/shop:1
+      securityContext:
+        allowPrivilegeEscalation: false
+        capabilities: { drop: [ALL] }
       env:
         - name: LOGDRIVE_URL
           value: "receivers://logs.monitoring.svc:9092/shop"

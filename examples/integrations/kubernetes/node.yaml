@@ -1,5 +1,6 @@
 # Ships the container logs of each node. Checkpoints and the spool stay on the node, so the next
 # pod resumes where this one stopped and --drain-on-exit is not needed.
+# It does not use the API server. The chart in packaging/helm also adds pod metadata.
 apiVersion: apps/v1
 kind: DaemonSet
 metadata:

@@ -6,9 +6,19 @@ metadata:
 spec:
   # The application's shutdown, then up to close.deadline each for reading and for delivery.
   terminationGracePeriodSeconds: 60
+  # One user for both containers, so that the sidecar can read the files.
+  securityContext:
+    runAsUser: 10001
+    runAsGroup: 10001
+    fsGroup: 10001
+    runAsNonRoot: true
+    seccompProfile: { type: RuntimeDefault }
   containers:
     - name: shop
       image: registry.example/shop:1
+      securityContext:
+        allowPrivilegeEscalation: false
+        capabilities: { drop: [ALL] }
       volumeMounts:
         - name: logs
           mountPath: /var/log/shop
@@ -17,6 +27,9 @@ spec:
       # Starts before the application and stops after it.
       restartPolicy: Always
       image: registry.example/logdrive:0.2.2
+      securityContext:
+        allowPrivilegeEscalation: false
+        capabilities: { drop: [ALL] }
       args:
         - sidecar
         - --to=receivers://logs.monitoring.svc:9092/shop

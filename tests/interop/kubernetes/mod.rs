@@ -1,0 +1,153 @@
+//! The Helm chart, the example manifests and pod metadata, with a real API server. The tests stand
+//! in for the kubelet: they run the chart's commands, and write tokens and log files.
+
+mod cluster;
+
+use std::net::SocketAddr;
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use crate::support::listeners::Metrics;
+use crate::support::process::Running;
+use crate::support::sidecar::Host;
+use crate::support::{certificates, is_ready, reserved_address, wait};
+use cluster::Cluster;
+
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+const APP: &str = "pod_labels.app";
+const RECEIVER: &str = "statefulset/logs-receiver";
+const SIDECAR: &str = "daemonset/logs-sidecar";
+
+fn install(cluster: &Cluster, flags: &str) -> Result<String, String> {
+    cluster.try_run(&format!(
+        "helm upgrade --install logs '{ROOT}/packaging/helm' -n monitoring --create-namespace \
+         --set image.repository=registry.example/logdrive {flags}"
+    ))
+}
+
+fn start_with_chart() -> Cluster {
+    let cluster = Cluster::start();
+    install(&cluster, "--set sidecar.includeAnnotations={team}").unwrap();
+    cluster.run("kubectl create serviceaccount default");
+    cluster
+}
+
+fn pod_template(cluster: &Cluster, workload: &str) -> Value {
+    let line = format!("kubectl get -n monitoring {workload} -o jsonpath={{.spec.template}}");
+    serde_json::from_str(&cluster.run(&line)).unwrap()
+}
+
+/// Returns the command of `workload`, with the addresses and paths of `host`.
+fn command(cluster: &Cluster, workload: &str, host: &Host, metrics: SocketAddr) -> Command {
+    let replacements = [
+        ("receivers://logs.monitoring.svc:9092/pods", host.url()),
+        ("0.0.0.0:9092", host.address.to_string()),
+        ("0.0.0.0:9598", metrics.to_string()),
+        ("/var/lib/logdrive/data", host.env.receiver_dir(0).display().to_string()),
+        ("/var/lib/logdrive", host.env.spool_dir().display().to_string()),
+        ("/var/log/pods", host.log("pods").display().to_string()),
+        ("$(NODE_NAME)", "node-1".to_owned()),
+    ];
+    let mut text = pod_template(cluster, workload)["spec"]["containers"][0]["args"].to_string();
+    for (from, to) in replacements {
+        text = text.replace(from, &to);
+    }
+    assert!(!text.contains(".svc") && !text.contains("0.0.0.0"), "{text}");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
+    command.args(serde_json::from_str::<Vec<String>>(&text).unwrap());
+    command.env("KUBERNETES_SERVICE_HOST", cluster.address.ip().to_string());
+    command.env("KUBERNETES_SERVICE_PORT", cluster.address.port().to_string());
+    command
+}
+
+/// Writes a token of the sidecar's service account, which is valid while the new `secret` exists.
+fn issue_token(cluster: &Cluster, secret: &str) {
+    cluster.run(&format!("kubectl create -n monitoring secret generic {secret}"));
+    let token = cluster.run(&format!(
+        "kubectl create -n monitoring token logs-sidecar --bound-object-kind Secret \
+         --bound-object-name {secret}"
+    ));
+    certificates::write(&cluster.dir().join("token"), &token);
+}
+
+fn pod(node: &str, app: &str) -> Value {
+    json!({
+        "metadata": {"labels": {"app": app}, "annotations": {"team": "sales"}},
+        "spec": {"nodeName": node, "containers": [{"name": "app", "image": "shop"}]},
+    })
+}
+
+#[test]
+fn the_chart_and_the_examples_have_the_least_privileges() {
+    let cluster = start_with_chart();
+    cluster.run("kubectl label namespace default pod-security.kubernetes.io/enforce=restricted");
+    let refusal = cluster.create_pod("plain", pod("node-1", "web")).unwrap_err();
+    assert!(refusal.contains("violates PodSecurity"), "{refusal}");
+    let mut receiver = pod_template(&cluster, RECEIVER);
+    let image = concat!("registry.example/logdrive:", env!("CARGO_PKG_VERSION"));
+    assert_eq!(receiver["spec"]["containers"][0]["image"], image);
+    // As the StatefulSet's controller does.
+    receiver["spec"]["volumes"] =
+        json!([{"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]);
+    cluster.create_pod("receiver", receiver).unwrap();
+    for example in ["deployment/pod", "kubernetes/pod", "kubernetes/node"] {
+        let file = format!("{ROOT}/examples/integrations/{example}.yaml");
+        cluster.run(&format!("kubectl create --dry-run=server --validate=strict -f '{file}'"));
+    }
+    let user = "system:serviceaccount:monitoring:logs-sidecar";
+    let may = |action| cluster.try_run(&format!("kubectl auth can-i -A --as {user} {action}"));
+    may("watch pods").unwrap();
+    for action in ["get pods", "patch pods", "list secrets", "list nodes"] {
+        may(action).unwrap_err();
+    }
+    let error = install(&cluster, "--set receiver.enabled=false").unwrap_err();
+    assert!(error.contains("set sidecar.to"), "{error}");
+    install(&cluster, "--set receiver.enabled=false,sidecar.to=kafka://broker/pods").unwrap();
+    assert_eq!(cluster.run("kubectl get -n monitoring statefulsets,services -o name"), "");
+}
+
+#[test]
+fn the_charts_sidecar_follows_its_pods_through_an_outage_and_a_token_rotation() {
+    let mut cluster = start_with_chart();
+    let mut host = Host::new();
+    host.receiver.take().unwrap().terminate();
+    let probes = [reserved_address(), reserved_address()];
+    let _receiver = Running::start(&mut command(&cluster, RECEIVER, &host, probes[0]));
+    let web = cluster.create_pod("web", pod("node-1", "first")).unwrap();
+    host.write_pod_log(&web, "before the start");
+    issue_token(&cluster, "old");
+    let mut sidecar = command(&cluster, SIDECAR, &host, probes[1]);
+    host.sidecar =
+        Some(sidecar.arg("--kubernetes-credentials").arg(cluster.dir()).spawn().unwrap());
+    wait::until("both are ready", || probes.map(is_ready) == [Some(true); 2]);
+    assert_eq!(host.record("before the start")["attributes"]["pod_annotations.team"], "sales");
+    cluster.run("kubectl label pod web --overwrite app=second");
+    host.await_pod_attribute(&web, APP, "second");
+
+    cluster.run("kubectl delete pod web --force");
+    let successor = cluster.create_pod("web", pod("node-1", "third")).unwrap();
+    assert_eq!(host.pod_attributes(&successor, "same name")[APP], "third");
+    assert_eq!(host.pod_attributes(&web, "deleted")[APP], "second");
+    let remote = cluster.create_pod("remote", pod("node-2", "remote")).unwrap();
+    assert_eq!(host.pod_attributes(&remote, "other node")[APP], Value::Null);
+
+    let metrics = Metrics(probes[1]);
+    issue_token(&cluster, "new");
+    cluster.run("kubectl delete -n monitoring secret old");
+    cluster.kill_server();
+    wait::until("the outage shows", || metrics.sum("kubernetes_up") == 0);
+    assert_eq!(host.pod_attributes(&successor, "outage")[APP], "third");
+    assert_eq!(host.pod_attributes("default_unknown_1", "unknown")["node"], "node-1");
+    assert_eq!(metrics.unready(), None);
+    cluster.start_server();
+    cluster.run("kubectl label pod web --overwrite app=fourth");
+    host.await_pod_attribute(&successor, APP, "fourth");
+
+    let mut private = pod("node-1", "private");
+    private["metadata"]["annotations"]["logdrive.io/exclude"] = "true".into();
+    host.write_pod_log(&cluster.create_pod("private", private).unwrap(), "private");
+    wait::until("the line is filtered", || metrics.sum("records_filtered_total") == 1);
+    assert_eq!(metrics.sum("kubernetes_up"), 1);
+    host.stop();
+}
