@@ -21,7 +21,7 @@ use crate::tools::sidecar::files::fingerprint::{Head, Mark};
 use crate::tools::sidecar::files::handles::Handles;
 use crate::tools::sidecar::files::notice::Notice;
 use crate::tools::sidecar::files::parse::emitter::Sink;
-use crate::tools::sidecar::files::parse::{Boundary, Input, Parser, Progress};
+use crate::tools::sidecar::files::parse::{Boundary, Input, Parser, Progress, pod};
 use crate::tools::sidecar::files::table::{Generation, Table};
 use crate::tools::sidecar::files::{Now, symlinks};
 use crate::tools::sidecar::kubernetes::PodMetadata;
@@ -220,9 +220,10 @@ impl Reader {
             .then_some(FINISHING_QUIET)
             .or(known.is_rotated.then_some(ROTATED_QUIET));
         let final_at = quiet.map(|quiet| changed_at.after(quiet));
+        let flush = self.finish == Some(Finish::CompleteLines) || is_of_removed_container(known);
         let boundary = match window.is_end {
             true if final_at.is_some_and(|at| at <= now.moment) => Boundary::Final,
-            true => Boundary::EndOfFile { flush: self.finish == Some(Finish::CompleteLines) },
+            true => Boundary::EndOfFile { flush },
             false if session.turn_bytes >= bytes_max => Boundary::BufferFull,
             false => Boundary::More,
         };
@@ -309,6 +310,13 @@ impl Reader {
                 && head.overlaps(&window.prefix);
         if is_same { Ok(()) } else { Err(ReadResult::Changed) }
     }
+}
+
+/// Returns whether `known` is a container's live log and was deleted. Its last record cannot grow,
+/// and a crash would lose it while it waits for the flush timeout.
+fn is_of_removed_container(known: &Generation) -> bool {
+    let path = &known.saved.path;
+    known.is_deleted && known.location.as_ref() == Some(path) && pod::is_container_path(path)
 }
 
 fn open_archive<'a>(

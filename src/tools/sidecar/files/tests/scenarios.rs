@@ -192,6 +192,19 @@ fn a_deleted_file_that_was_read_to_its_end_is_no_loss_after_a_kill() {
 }
 
 #[test]
+#[cfg(target_os = "linux")]
+fn the_last_record_of_a_removed_container_does_not_wait_for_more_lines() {
+    let mut rig = Rig::new("*/*/*.log", "records = 'traces'\nflush_timeout = '1m'");
+    rig.append("shop_web_1/app/0.log", "2026-01-01T00:00:00.0Z stdout F last\n");
+    rig.start();
+    rig.run(1);
+    rig.remove("shop_web_1/app/0.log");
+    rig.run(1);
+    rig.kill();
+    assert_ships(&mut rig, "last");
+}
+
+#[test]
 fn a_deleted_file_that_is_still_written_is_a_loss_after_a_kill() {
     let mut rig = following("*.log", "");
     let mut writer = File::options().append(true).open(rig.path("app.log")).unwrap();
