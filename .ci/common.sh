@@ -26,6 +26,7 @@ slow_models=(
     a_partition_gets_every_record_once
     a_single_flip_anywhere
     batches_appended_while_the_read_ahead_is_full
+    each_period_of_a_day
     equal_receivers_get_equal_shares
     every_record_arrives_and_no_receiver_stores
     load_balancer::tests::rebinding::

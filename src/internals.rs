@@ -243,3 +243,8 @@ pub mod sys {
         pub use crate::sys::signal::stack_canary::MarkedCell;
     }
 }
+
+#[cfg(feature = "receiver")]
+pub mod verification {
+    pub use crate::tools::inspect::verification::summary::of_period;
+}

@@ -1,6 +1,6 @@
 //! `make demo`: eight threads log to three receivers, one of which is killed with SIGKILL and
 //! restarted in the middle; then every line is read back from the receivers' files and compared
-//! with what was logged.
+//! with what was logged. It ends with the verdict that `logdrive verify` gives for that period.
 //!
 //! If files are given as arguments, the threads log their lines repeatedly. Otherwise they log
 //! synthetic web, JSON and Java log lines. The demo runs for about 20 seconds at a steady rate, and
@@ -18,6 +18,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use logdrive::clock::Clock;
+use logdrive::internals::verification;
 use logdrive::{Client, Config, Severity};
 
 use crate::account::Logged;
@@ -66,6 +67,7 @@ fn demo(files: &[String]) -> Result<bool, Box<dyn Error>> {
     let clock = Clock::start();
     let mut screen = Screen::new(lines.description());
     let start = clock.moment();
+    let since_ms = wall_ms(clock);
     let logged = std::thread::scope(|scope| -> Result<Vec<Logged>, Box<dyn Error>> {
         let threads: Vec<_> = (0..THREADS)
             .map(|thread| {
@@ -80,6 +82,7 @@ fn demo(files: &[String]) -> Result<bool, Box<dyn Error>> {
         let logged = logged.collect();
         watched.map(|()| logged)
     })?;
+    let until_ms = wall_ms(clock);
     let is_flushed = client.flush(FLUSH_DEADLINE).is_ok();
     let stats = client.stats();
     screen.show(&stats, &receivers, clock.moment().since(start), true);
@@ -90,7 +93,13 @@ fn demo(files: &[String]) -> Result<bool, Box<dyn Error>> {
     }
     let verdict = account::compare(&logged, &dirs)?;
     screen.verdict(&verdict, &stats);
-    Ok(verdict.is_clean() && stats.refused_total() == 0)
+    let line = verification::of_period(&dirs, since_ms..until_ms)?.unwrap_or_default();
+    println!("\n  The verdict of `logdrive verify`, from the receivers' files alone:\n  {line}");
+    Ok(verdict.is_clean() && stats.refused_total() == 0 && line.starts_with("complete"))
+}
+
+fn wall_ms(clock: Clock) -> i64 {
+    (clock.wall_nanos() / 1_000_000).cast_signed()
 }
 
 /// Opens a client that sends to all three receivers. Also returns the temporary directory that

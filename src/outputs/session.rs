@@ -305,6 +305,9 @@ pub trait ClusterSession {
     /// Returns whether the server is a receiver that takes the ends of instances.
     fn takes_ends(&self) -> bool;
 
+    /// Returns whether those may be watermarks.
+    fn takes_watermarks(&self) -> bool;
+
     /// Sends the text of some ends. The response arrives as [`Event::EndsAnswered`] with `token`.
     fn tell_ends(&mut self, now: Moment, token: u64, ends: &[String]) -> bool;
 

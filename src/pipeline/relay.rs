@@ -281,6 +281,14 @@ impl Relay {
         true
     }
 
+    /// Queues `watermarks` for the next hop.
+    pub(crate) fn ingest_watermarks(&self, watermarks: &[End]) {
+        for watermark in watermarks {
+            self.ends().add_watermark(watermark.clone());
+        }
+        self.shared.sender.wake();
+    }
+
     /// Returns the ends that wait for the next hop.
     pub(crate) fn ends(&self) -> MutexGuard<'_, Ends> {
         self.shared.mailbox.ends()

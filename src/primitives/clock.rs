@@ -132,6 +132,11 @@ impl Clock {
             .map_or(0, |since| u64::try_from(since.as_nanos()).unwrap_or(u64::MAX))
     }
 
+    /// Returns the wall-clock time in Unix milliseconds.
+    pub(crate) fn wall_ms(&self) -> i64 {
+        (self.wall_nanos() / 1_000_000).cast_signed()
+    }
+
     /// Returns a new calibration from the current tick counter and wall-clock time. Its tick rate
     /// is the average since the clock's start.
     pub fn calibrate(&self) -> Calibration {
@@ -147,6 +152,12 @@ impl Clock {
         };
         Calibration { ticks, wall_nanos, nanos_per_tick }
     }
+}
+
+/// Returns `time` in Unix milliseconds, or 0 if it is before 1970.
+pub(crate) fn unix_ms(time: SystemTime) -> i64 {
+    let since = time.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
 
 /// The monotonic clock in nanoseconds since the first call, for callers without a [`Clock`].

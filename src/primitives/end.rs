@@ -1,7 +1,7 @@
 //! What is known about the end of an instance, and its text in slots, requests and receivers.
 //!
 //! ```text
-//! CHECKSUM INSTANCE KIND RECORDS REFUSED NAME HOST
+//! CHECKSUM INSTANCE KIND RECORDS REFUSED NAME HOST [FIRST TIME RECEIVED]
 //! ```
 //!
 //! Several processes may state the end of one instance. [`End::merge`] gives the same kind and
@@ -10,11 +10,12 @@
 //! `CHECKSUM` covers what follows its space, in 8 hex digits. `KIND` is `open`, `cut`, `exact` or
 //! `damaged`, and of several lines for an instance, the later kind in this list and the highest
 //! counts apply. The instance has used the numbers below `RECORDS`. `REFUSED` is `-`, or
-//! `REASON=TOTAL` items separated by commas. Further fields and invalid lines are ignored.
+//! `REASON=TOTAL` items separated by commas. The last three fields are Unix milliseconds, or `-` if
+//! unknown. Further fields and invalid lines are ignored.
 //!
 //! An end is an instance's final count of record numbers and of refused calls. As a record it would
 //! appear in users' topics, so it has a request of its own, which only receivers advertise. That
-//! has the API key 27748 and version 0. Its body is an array of strings, and that of the response
+//! has the API key 27748. Its body is an array of strings, and that of the response
 //! an error code. A relay passes an end only to another receiver.
 //!
 //! * `exact`:
@@ -31,6 +32,9 @@
 //!     for itself, since its batches carry no name.
 //!   * Means: The instance exists.
 //!
+//! An `open` end with a `TIME` is a *watermark*: the running client had accepted `RECORDS` records
+//! by then. Watermarks are neither merged, saved nor retried, because the next one follows soon.
+//!
 //! A close waits at most 2 s for this, and not at all for a server that is failing. Ends that could
 //! not be sent are saved in the slot, which then stays even without records. Whoever removes a
 //! drained orphan takes its ends into its own slot, so an outage leaves one such slot, with up to
@@ -38,12 +42,15 @@
 //! destination does not support them.
 
 use std::fmt;
+use std::time::Duration;
 
 use crate::primitives::checksum::crc32c;
 use crate::primitives::ids::InstanceId;
 
 /// The most ends that a process or a slot holds. Beyond it, the oldest stay unknown.
 pub(crate) const UNTOLD_MAX: usize = 512;
+/// The longest time between two watermarks of a client that keeps up with its records.
+pub(crate) const WATERMARK_INTERVAL: Duration = Duration::from_secs(15);
 /// The size limit of the text.
 pub(crate) const TEXT_BYTES_MAX: usize = 1024;
 /// The size limit of the name and of the host.
@@ -52,7 +59,7 @@ const WORD_BYTES_MAX: usize = 255;
 const REASONS_MAX: usize = 16;
 /// The highest count that is accepted, so that sums cannot overflow.
 const COUNT_MAX: u64 = 1 << 62;
-/// The field of refusals if there are none.
+/// The field of refusals if there are none, and of an unknown time.
 const NONE: &str = "-";
 
 /// How much is known. Of two statements, the later variant applies.
@@ -94,14 +101,33 @@ pub(crate) struct End {
     pub name: String,
     /// The host name, or empty if it is unknown.
     pub host: String,
+    /// The instance has accepted no record before this time, in Unix milliseconds.
+    pub first_ms: Option<i64>,
+    /// When the instance's own process took the counts.
+    pub time_ms: Option<i64>,
+    /// When a receiver stored the statement, by the receiver's clock.
+    pub received_ms: Option<i64>,
 }
 
 impl End {
     /// Creates an end without records. `origin` is a name, a space and a host.
     pub(crate) fn new(instance: InstanceId, kind: EndKind, origin: &str) -> Self {
         let (name, host) = origin.split_once(' ').unwrap_or((origin, ""));
-        let (name, host) = (word(name), word(host));
-        Self { instance, kind, records: 0, refused: Vec::new(), name, host }
+        Self {
+            instance,
+            kind,
+            records: 0,
+            refused: Vec::new(),
+            name: word(name),
+            host: word(host),
+            first_ms: None,
+            time_ms: None,
+            received_ms: None,
+        }
+    }
+
+    pub(crate) fn is_watermark(&self) -> bool {
+        self.kind == EndKind::Open && self.time_ms.is_some()
     }
 
     /// Raises the number of calls that were refused for `reason`.
@@ -130,6 +156,8 @@ impl End {
         }
         self.kind = self.kind.max(other.kind);
         self.records = self.records.max(other.records);
+        self.first_ms = self.first_ms.into_iter().chain(other.first_ms).min();
+        self.time_ms = self.time_ms.max(other.time_ms);
         for (reason, total) in &other.refused {
             self.set_refused(reason, *total);
         }
@@ -164,7 +192,13 @@ impl End {
         let refusals = fields.next()?;
         let name = word(fields.next()?);
         let host = word(fields.next()?);
-        let mut end = Self { instance, kind, records, refused: Vec::new(), name, host };
+        let mut next_time = || fields.next()?.parse().ok().filter(|time_ms| *time_ms >= 0);
+        let first_ms = next_time();
+        let time_ms = next_time();
+        let received_ms = next_time();
+        let refused = Vec::new();
+        let mut end =
+            Self { instance, kind, records, refused, name, host, first_ms, time_ms, received_ms };
         for refusal in refusals.split(',').filter(|refusal| *refusal != NONE) {
             let (reason, total) = refusal.split_once('=')?;
             end.set_refused(reason, total.parse().ok()?);
@@ -175,12 +209,19 @@ impl End {
 
 impl fmt::Display for End {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { instance, kind, records, refused, name, host } = self;
+        let Self { instance, kind, records, refused, name, host, .. } = self;
         let refusals = refused.iter().map(|(reason, total)| format!("{reason}={total}"));
         let refusals = Vec::from_iter(refusals).join(",");
         let refusals = if refusals.is_empty() { NONE } else { &refusals };
         let (kind, records) = (kind.name(), COUNT_MAX.min(*records));
-        let text = format!("{instance} {kind} {records} {refusals} {name} {host}");
+        let mut text = format!("{instance} {kind} {records} {refusals} {name} {host}");
+        let times = [self.first_ms, self.time_ms, self.received_ms];
+        if times != [None; 3] {
+            for time_ms in times {
+                text.push(' ');
+                text += &time_ms.map_or(NONE.to_owned(), |time_ms| time_ms.to_string());
+            }
+        }
         write!(f, "{:08x} {text}", crc32c(text.as_bytes()))
     }
 }
@@ -212,6 +253,9 @@ mod tests {
         end.set_refused("starting", 0);
         end.set_refused("invalid", 1);
         assert_eq!(end.to_string(), checked(&text.replace('-', "ring_full=7,invalid=1")));
+        end.first_ms = Some(5);
+        end.received_ms = Some(9);
+        assert!(end.to_string().ends_with(" shop web1 5 - 9"));
         assert_eq!(End::parse(&end.to_string()), Some(end));
     }
 

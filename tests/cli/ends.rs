@@ -93,8 +93,10 @@ impl Site {
         assert_eq!(json["complete"], verdict != "incomplete");
         assert_eq!(code, Some((verdict == "incomplete").into()));
         assert_eq!(strict_code, Some((verdict != "complete").into()));
-        assert_eq!(text.ends_with(&format!("\n{ALL_CLEAR}\n")), verdict == "complete", "{text}");
-        assert_eq!(text.contains("nothing missing"), verdict == "complete", "{text}");
+        let is_complete = verdict == "complete";
+        assert_eq!(text.lines().last().unwrap().starts_with("complete: "), is_complete, "{text}");
+        let is_all_clear = is_complete && json["downtimes"] == json!([]);
+        assert_eq!(text.ends_with(&format!("\n{ALL_CLEAR}\n")), is_all_clear, "{text}");
         json
     }
 }

@@ -20,6 +20,7 @@ mod live_readers;
 mod local_outputs;
 mod messages;
 mod monitoring;
+mod periods;
 mod receiver;
 mod relay;
 mod retention;

@@ -30,10 +30,10 @@ fn close(segment: &Path) {
 }
 
 #[test]
-fn retention_in_one_topic_does_not_explain_the_loss_of_another() {
+fn retention_in_one_topic_does_not_explain_a_later_loss_of_another() {
     let env = TestEnv::new();
     let dir = env.receiver_dir(0);
-    let [audit, old, _new] = fill(&dir, ["audit", "old", "new"]);
+    let [old, audit, _new] = fill(&dir, ["old", "audit", "new"]);
     make_old(&old);
     close(&old);
     let _receiver = ReceiverProcess::start(&dir, &["--keep", "1d"]);
@@ -45,7 +45,7 @@ fn retention_in_one_topic_does_not_explain_the_loss_of_another() {
     fs::remove_file(audit).unwrap();
     let account = verify();
     assert_eq!(account["complete"], false);
-    assert_eq!(account["instances"][0]["gaps"], json!([{"first": 0, "count": 10}]));
+    assert_eq!(account["instances"][0]["gaps"], json!([{"first": 10, "count": 10}]));
     assert_eq!(account["instances"][0]["deleted"], 10);
 }
 

@@ -207,7 +207,7 @@ fn verify_expect_detects_missing_final_records() {
         (code == Some(0), String::from_utf8(out).unwrap())
     };
     let (is_complete, out) = verify(stats.accepted);
-    assert!(is_complete && out.contains("nothing missing"), "{out}");
+    assert!(is_complete && out.contains("\ncomplete: "), "{out}");
     let (is_complete, out) = verify(stats.accepted + 2);
     assert!(!is_complete && out.contains("missing: records 100 to 101"), "{out}");
     let (is_complete, out) = verify(stats.accepted - 1);

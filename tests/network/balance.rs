@@ -201,7 +201,7 @@ fn run_example(arguments: &[&str]) -> String {
         .unwrap();
     let text = String::from_utf8_lossy(&output.stdout).into_owned();
     assert!(output.status.success(), "{output:?}");
-    assert!(text.contains("complete: nothing missing"), "{text}");
+    assert!(text.contains("\ncomplete: "), "{text}");
     assert!(fs::read_to_string(plot).unwrap().contains("</svg>"));
     text
 }

@@ -83,11 +83,12 @@ const FILES: &[(&str, &[&str])] = &[
     ("pipeline/shared/prepare.rs", &["the arena"]),
     ("storage/segments/compress.rs", &["a compressed segment"]),
     ("storage/segments/deleted.rs", &["the list of a receiver's deleted records"]),
-    ("storage/segments/ends.rs", &["the ends that a receiver has stored"]),
+    ("storage/segments/ends.rs", &["the ends or watermarks that a receiver has stored"]),
     (
         "storage/segments/segment.rs",
         &["a segment", "its marker of future timestamps", "its marker of a failed sync"],
     ),
+    ("storage/segments/uptime.rs", &["the times at which a receiver was up"]),
     ("storage/slots/backlog_markers.rs", &["a backlog marker"]),
     ("storage/slots/files.rs", &["the positions of an unreadable arena", "a slot's destination"]),
     ("storage/slots/loss_files.rs", &["the loss journal"]),

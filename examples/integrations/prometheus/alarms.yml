@@ -81,3 +81,17 @@ groups:
         for: 10m
         annotations:
           summary: "{{ $labels.instance }} cannot be scraped"
+      - alert: LogIncomplete
+        expr: logdrive_verify_lost_records > 0
+        for: 5m
+        annotations:
+          summary: "the log of {{ $labels.name }} lacks records: {{ $labels.reason }}"
+      - alert: LogRunSilent
+        expr: logdrive_verify_silent_runs > 0
+        for: 5m
+        annotations:
+          summary: "a run of {{ $labels.name }} fell silent, so its last records may be lost"
+      - alert: LogNotVerified
+        expr: time() - logdrive_verify_checked_timestamp_seconds > 1800 or logdrive_verify_damaged_places > 0
+        annotations:
+          summary: "{{ $labels.instance }} cannot verify the log; see its status page"

@@ -130,3 +130,36 @@ tests:
         alertname: LogRecordsLost
       - eval_time: 30m
         alertname: LogDiskRefused
+  - interval: 1m
+    input_series:
+      - series: 'logdrive_verify_lost_records{instance="logs1", name="shop", reason="missing"}'
+        values: "0 7 0 0 399x10 0x30"
+      - series: 'logdrive_verify_silent_runs{instance="logs1", name="shop"}'
+        values: "0x3 1x10 0x30"
+      - series: 'logdrive_verify_checked_timestamp_seconds{instance="logs1"}'
+        values: "0+60x5 300x40"
+    alert_rule_test:
+      - eval_time: 1m
+        alertname: LogIncomplete
+      - eval_time: 10m
+        alertname: LogIncomplete
+        exp_alerts:
+          - exp_labels: {instance: logs1, name: shop, reason: missing}
+            exp_annotations:
+              summary: "the log of shop lacks records: missing"
+      - eval_time: 10m
+        alertname: LogRunSilent
+        exp_alerts:
+          - exp_labels: {instance: logs1, name: shop}
+            exp_annotations:
+              summary: "a run of shop fell silent, so its last records may be lost"
+      - eval_time: 20m
+        alertname: LogRunSilent
+      - eval_time: 30m
+        alertname: LogNotVerified
+      - eval_time: 40m
+        alertname: LogNotVerified
+        exp_alerts:
+          - exp_labels: {instance: logs1}
+            exp_annotations:
+              summary: "logs1 cannot verify the log; see its status page"

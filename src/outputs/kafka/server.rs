@@ -29,7 +29,7 @@ pub(crate) const SASL: [ApiRange; 2] =
     [range(ApiKey::SaslHandshake, 0, 1), range(ApiKey::SaslAuthenticate, 0, 1)];
 
 /// The additional API that the receiver advertises if it takes the ends of instances.
-pub(crate) const ENDS: ApiRange = range(ApiKey::Ends, 0, 0);
+pub(crate) const ENDS: ApiRange = range(ApiKey::Ends, 0, 1);
 
 /// A request that a client sent.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -26,6 +26,8 @@ pub(crate) enum PeerSupport {
 pub(crate) struct Ends {
     pub peer_support: PeerSupport,
     untold: Vec<End>,
+    /// The unsent watermarks, oldest first. Those of an outage later show when its losses were.
+    watermarks: Vec<End>,
     /// Whether some of them are in no slot, so that a crash would forget them.
     has_unsaved: bool,
     /// Whether the sender has found that it cannot tell them now.
@@ -45,6 +47,27 @@ impl Ends {
     pub(crate) fn add_transient(&mut self, end: &End) {
         end.add_to(&mut self.untold);
         self.is_stuck = false;
+    }
+
+    /// Queues `watermark`, in place of the oldest if there are too many. Returns false if the
+    /// destination takes none.
+    pub(crate) fn add_watermark(&mut self, watermark: End) -> bool {
+        if self.peer_support == PeerSupport::Unsupported {
+            return false;
+        }
+        if self.watermarks.len() >= UNTOLD_MAX {
+            self.watermarks.remove(0);
+        }
+        self.watermarks.push(watermark);
+        true
+    }
+
+    pub(crate) fn has_watermarks(&self) -> bool {
+        !self.watermarks.is_empty()
+    }
+
+    pub(crate) fn take_watermarks(&mut self) -> Vec<End> {
+        std::mem::take(&mut self.watermarks)
     }
 
     pub(crate) fn untold(&self) -> &[End] {

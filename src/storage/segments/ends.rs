@@ -1,97 +1,200 @@
-//! The ends of instances that a receiver was told.
+//! The ends and watermarks that a receiver was told.
 //!
 //! ```text
-//! <dir>/ends/<creation time in ms>    the text of one `End` per line
+//! <dir>/ends/<creation time in ms>          the text of one `End` per line
+//! <dir>/watermarks/<creation time in ms>    the same, for those that are watermarks
 //! ```
 //!
 //! They are outside the segments, so no reader of records sees them. Files are appended to and
 //! deleted whole. A line that is torn or corrupt fails its checksum, and its end is then unknown.
 //!
-//! A file has up to 1,000 lines, and there are at most 100 files.
+//! Both expire with the records. Watermarks also have a size limit, because idle clients keep
+//! sending them. Without them, `verify` places records in a period by their timestamps alone.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashSet;
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{Read, Write};
+use std::ops::RangeInclusive;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 use std::{fs, io};
 
+use crate::primitives::clock::unix_ms;
 use crate::primitives::end::{End, TEXT_BYTES_MAX};
-use crate::primitives::ids::InstanceId;
 use crate::primitives::sort;
 use crate::storage::segments::{layout, open_private};
 use crate::sys::fs::file;
 
-const DIR_NAME: &str = "ends";
-/// The limits on the lines of a file and on the files. Together they hold no more instances than
-/// the list of deleted records, without which an end would make deleted records look missing.
-const FILE_LINES_MAX: usize = 1_000;
-const FILES_MAX: usize = 100;
-const FILE_BYTES_MAX: u64 = (FILE_LINES_MAX * (TEXT_BYTES_MAX + 2)) as u64;
+/// A file of this size gets no more lines.
+const FILE_BYTES: u64 = 256 << 10;
+/// The most that is read of a file. Earlier versions wrote up to 1,000 lines of any length.
+const FILE_BYTES_MAX: u64 = 1_000 * (TEXT_BYTES_MAX as u64 + 2);
+/// The most files that wait for a sync. Older ones have long been written back.
+const UNSYNCED_MAX: usize = 100;
 
-/// Appends ends to the newest file in a receiver's directory.
+/// One of the two directories.
+#[derive(Clone)]
+pub(crate) struct EndFiles(PathBuf);
+
+impl EndFiles {
+    pub(crate) fn ends(receiver_dir: &Path) -> Self {
+        Self(receiver_dir.join("ends"))
+    }
+
+    pub(crate) fn watermarks(receiver_dir: &Path) -> Self {
+        Self(receiver_dir.join("watermarks"))
+    }
+
+    pub(crate) fn dir(&self) -> &Path {
+        &self.0
+    }
+
+    /// Calls `visit` with each end in the files that were written to within `times`. Returns when
+    /// the last of them was written. An end without a time of arrival gets its file's last write.
+    pub(crate) fn read(
+        &self,
+        times: RangeInclusive<i64>,
+        visit: &mut dyn FnMut(End),
+    ) -> io::Result<Option<i64>> {
+        let mut newest_ms = None;
+        for number in self.numbers()?.into_iter().take_while(|it| it.cast_signed() <= *times.end())
+        {
+            let Some(written_ms) = self.written_ms(number)?.filter(|it| it >= times.start()) else {
+                continue;
+            };
+            newest_ms = Some(written_ms);
+            for mut end in self.text(number)?.lines().filter_map(End::parse) {
+                end.received_ms.get_or_insert(written_ms);
+                visit(end);
+            }
+        }
+        Ok(newest_ms)
+    }
+
+    /// Calls `visit` with each end in the last `count` files.
+    pub(crate) fn read_newest(&self, count: usize, visit: &mut dyn FnMut(End)) -> io::Result<()> {
+        let from_ms =
+            self.numbers()?.iter().rev().nth(count).map_or(i64::MIN, |it| it.cast_signed());
+        self.read(from_ms..=i64::MAX, visit).map(|_newest_ms| ())
+    }
+
+    /// Deletes the files that were last written before `horizon_ms`.
+    pub(crate) fn delete_before(&self, horizon_ms: i64) -> io::Result<()> {
+        for number in self.numbers()? {
+            if self.written_ms(number)?.is_some_and(|written_ms| written_ms < horizon_ms) {
+                file::remove_if_exists(&self.path(number))?;
+            } else if number.cast_signed() >= horizon_ms {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn path(&self, number: u64) -> PathBuf {
+        self.0.join(format!("{number:020}"))
+    }
+
+    /// Lists the files, oldest first, and ignores other entries.
+    fn numbers(&self) -> io::Result<Vec<u64>> {
+        let mut numbers = Vec::new();
+        if !self.0.is_dir() {
+            return Ok(numbers);
+        }
+        for entry in fs::read_dir(&self.0)? {
+            let entry = entry?;
+            let number = entry.file_name().to_str().and_then(|name| name.parse().ok());
+            numbers.extend(number.filter(|number| self.path(*number) == entry.path()));
+        }
+        sort::ascending(&mut numbers);
+        Ok(numbers)
+    }
+
+    /// Returns when a file was last written, or `None` if it has been deleted.
+    fn written_ms(&self, number: u64) -> io::Result<Option<i64>> {
+        let modified = fs::metadata(self.path(number)).and_then(|metadata| metadata.modified());
+        Ok(layout::unless_deleted(modified)?.map(unix_ms))
+    }
+
+    /// Returns the content of a file, which is empty if it has been deleted.
+    fn text(&self, number: u64) -> io::Result<String> {
+        let opened = file::open_private(&self.path(number), OpenOptions::new().read(true));
+        let mut bytes = Vec::new();
+        if let Some(file) = layout::unless_deleted(opened)? {
+            file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
+        }
+        Ok(String::from_utf8_lossy(&bytes).into_owned())
+    }
+}
+
+/// The file that is being appended to.
+#[derive(Default)]
+struct ActiveFile {
+    number: u64,
+    bytes: u64,
+    /// Its ends, without their times of arrival.
+    texts: HashSet<String>,
+    /// Whether its last line may be incomplete.
+    is_torn: bool,
+}
+
+/// Appends to one of the two directories. It never continues a file of an earlier process.
 pub(crate) struct EndWriter {
-    dir: PathBuf,
+    files: EndFiles,
     /// A file that is this old gets no more lines, so that retention can delete it.
     file_age: Duration,
-    /// The number of the newest file and its lines, once it has been read.
-    newest: Option<(u64, HashSet<String>)>,
+    /// The limit on the size of all files.
+    bytes_max: u64,
+    active: Option<ActiveFile>,
     unsynced: Vec<u64>,
 }
 
 impl EndWriter {
-    pub(crate) fn new(receiver_dir: &Path, file_age: Duration) -> Self {
-        Self { dir: receiver_dir.join(DIR_NAME), file_age, newest: None, unsynced: Vec::new() }
+    pub(crate) fn new(files: EndFiles, file_age: Duration, bytes_max: u64) -> Self {
+        Self { files, file_age, bytes_max, active: None, unsynced: Vec::new() }
     }
 
-    /// Appends `end`, unless the newest file has it. A client tells it on each of its connections.
+    /// Appends `end`, unless the active file has it. A client tells it on each of its connections.
     pub(crate) fn append(&mut self, end: &End, now_ms: u64) -> io::Result<()> {
-        // After a failure, the file is read again.
-        let (mut number, mut lines) = match self.newest.take() {
-            Some(newest) => newest,
-            None => self.open_newest(now_ms)?,
+        let has_room = |active: &ActiveFile| {
+            let age = Duration::from_millis(now_ms.saturating_sub(active.number));
+            active.bytes < FILE_BYTES && age < self.file_age
         };
-        let age = Duration::from_millis(now_ms.saturating_sub(number));
-        if lines.len() >= FILE_LINES_MAX || age >= self.file_age {
-            number = now_ms.max(number.saturating_add(1));
-            lines.clear();
-            self.make_room()?;
+        let active = match self.active.take().filter(has_room) {
+            Some(active) => active,
+            None => self.next_file(now_ms)?,
+        };
+        let path = self.files.path(active.number);
+        let mut file = open_private(&path, OpenOptions::new().append(true).create(true))?;
+        let active = self.active.insert(active);
+        let text = end.to_string();
+        if active.texts.contains(&text) {
+            return Ok(());
         }
-        let line = end.to_string();
-        if !lines.contains(&line) {
-            self.open(number)?.write_all(format!("{line}\n").as_bytes())?;
-            lines.insert(line);
-            if self.unsynced.last() != Some(&number) {
-                self.unsynced.drain(..self.unsynced.len().saturating_sub(FILES_MAX));
-                self.unsynced.push(number);
-            }
-        }
-        self.newest = Some((number, lines));
-        Ok(())
-    }
-
-    /// Finds and reads the newest file, and ends its last line if that is torn.
-    fn open_newest(&self, now_ms: u64) -> io::Result<(u64, HashSet<String>)> {
-        DirBuilder::new().recursive(true).mode(0o700).create(&self.dir)?;
-        let number = numbers(&self.dir)?.last().copied().unwrap_or(now_ms);
-        let text = read_file(&self.dir, number)?;
-        if !text.is_empty() && !text.ends_with('\n') {
-            self.open(number)?.write_all(b"\n")?;
-        }
-        Ok((number, text.lines().map(str::to_owned).collect()))
-    }
-
-    fn open(&self, number: u64) -> io::Result<File> {
-        open_private(&path(&self.dir, number), OpenOptions::new().append(true).create(true))
-    }
-
-    /// Deletes the oldest files, so that another one keeps to the limit.
-    fn make_room(&self) -> io::Result<()> {
-        for number in numbers(&self.dir)?.into_iter().rev().skip(FILES_MAX - 1) {
-            file::remove_if_exists(&path(&self.dir, number))?;
+        let stamped = End { received_ms: Some(now_ms.cast_signed()), ..end.clone() };
+        let line = format!("{}{stamped}\n", if active.is_torn { "\n" } else { "" });
+        active.is_torn = true;
+        file.write_all(line.as_bytes())?;
+        active.is_torn = false;
+        active.bytes += line.len() as u64;
+        active.texts.insert(text);
+        if self.unsynced.last() != Some(&active.number) {
+            self.unsynced.drain(..self.unsynced.len().saturating_sub(UNSYNCED_MAX));
+            self.unsynced.push(active.number);
         }
         Ok(())
+    }
+
+    /// Names a new file, and deletes the oldest ones if it would exceed the size limit.
+    fn next_file(&self, now_ms: u64) -> io::Result<ActiveFile> {
+        DirBuilder::new().recursive(true).mode(0o700).create(self.files.dir())?;
+        let numbers = self.files.numbers()?;
+        let files_max = usize::try_from(self.bytes_max / FILE_BYTES).unwrap_or(usize::MAX).max(2);
+        for number in numbers.iter().rev().skip(files_max - 1) {
+            file::remove_if_exists(&self.files.path(*number))?;
+        }
+        let number = numbers.last().map_or(now_ms, |last| now_ms.max(last.saturating_add(1)));
+        Ok(ActiveFile { number, ..ActiveFile::default() })
     }
 
     pub(crate) fn needs_sync(&self) -> bool {
@@ -103,116 +206,59 @@ impl EndWriter {
             return Ok(());
         }
         for number in std::mem::take(&mut self.unsynced) {
-            if let Some(file) = layout::unless_deleted(File::open(path(&self.dir, number)))? {
+            if let Some(file) = layout::unless_deleted(File::open(self.files.path(number)))? {
                 file.sync_data()?;
             }
         }
-        file::sync_directory(&self.dir)?;
-        self.dir.parent().map_or(Ok(()), file::sync_directory)
+        file::sync_directory(self.files.dir())?;
+        self.files.dir().parent().map_or(Ok(()), file::sync_directory)
     }
-}
-
-/// Adds the ends in `receiver_dir` to `ends`.
-pub(crate) fn read(receiver_dir: &Path, ends: &mut BTreeMap<InstanceId, End>) -> io::Result<()> {
-    let dir = receiver_dir.join(DIR_NAME);
-    for number in numbers(&dir)? {
-        for end in read_file(&dir, number)?.lines().filter_map(End::parse) {
-            match ends.get_mut(&end.instance) {
-                Some(known) => known.merge(&end),
-                None => drop(ends.insert(end.instance, end)),
-            }
-        }
-    }
-    Ok(())
-}
-
-/// Deletes the files in `receiver_dir` that were last written before `horizon`.
-pub(crate) fn delete_before(receiver_dir: &Path, horizon: SystemTime) -> io::Result<()> {
-    let dir = receiver_dir.join(DIR_NAME);
-    for number in numbers(&dir)? {
-        let path = path(&dir, number);
-        if let Some(metadata) = layout::unless_deleted(fs::metadata(&path))?
-            && metadata.modified()? < horizon
-        {
-            file::remove_if_exists(&path)?;
-        }
-    }
-    Ok(())
-}
-
-fn path(dir: &Path, number: u64) -> PathBuf {
-    dir.join(format!("{number:020}"))
-}
-
-/// Lists the files in `dir`, oldest first, and ignores other entries.
-fn numbers(dir: &Path) -> io::Result<Vec<u64>> {
-    let mut numbers = Vec::new();
-    if !dir.is_dir() {
-        return Ok(numbers);
-    }
-    for entry in fs::read_dir(dir)? {
-        let entry = entry?;
-        let number = entry.file_name().to_str().and_then(|name| name.parse().ok());
-        numbers.extend(number.filter(|number| path(dir, *number) == entry.path()));
-    }
-    sort::ascending(&mut numbers);
-    Ok(numbers)
-}
-
-/// Returns the content of a file, which is empty if it has been deleted.
-fn read_file(dir: &Path, number: u64) -> io::Result<String> {
-    let opened = file::open_private(&path(dir, number), OpenOptions::new().read(true));
-    let mut bytes = Vec::new();
-    if let Some(file) = layout::unless_deleted(opened)? {
-        file.take(FILE_BYTES_MAX).read_to_end(&mut bytes)?;
-    }
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::primitives::end::EndKind;
+    use crate::primitives::ids::InstanceId;
 
     const AGE: Duration = Duration::from_secs(1);
 
-    fn end(id: u128) -> End {
-        End::new(InstanceId(id.to_be_bytes()), EndKind::Exact, "shop web1")
+    fn end(id: u64) -> End {
+        End::new(InstanceId(u128::from(id).to_be_bytes()), EndKind::Exact, "shop web1")
     }
 
-    fn ids(dir: &Path) -> Vec<u128> {
-        let mut ends = BTreeMap::new();
-        read(dir, &mut ends).unwrap();
-        ends.keys().map(|instance| u128::from_be_bytes(instance.0)).collect()
+    fn ids(files: &EndFiles) -> Vec<u128> {
+        let mut ids = Vec::new();
+        let mut add = |end: End| ids.push(u128::from_be_bytes(end.instance.0));
+        files.read(0..=i64::MAX, &mut add).unwrap();
+        ids
     }
 
     #[test]
-    fn a_restart_continues_after_a_torn_line_and_repeats_nothing() {
+    fn a_torn_line_costs_no_other_and_a_repeated_end_is_stored_once() {
         let dir = tempfile::tempdir().unwrap();
-        EndWriter::new(dir.path(), AGE).append(&end(1), 5).unwrap();
-        let file = dir.path().join("ends/00000000000000000005");
-        let torn = format!("{}\n{}", end(1), &end(2).to_string()[..60]);
-        fs::write(&file, &torn).unwrap();
-        let mut writer = EndWriter::new(dir.path(), AGE);
-        for id in [3, 1, 3] {
-            writer.append(&end(id), 6).unwrap();
-        }
+        let files = EndFiles::ends(dir.path());
+        fs::create_dir(files.dir()).unwrap();
+        fs::write(files.path(6), format!("{}\n{}", end(1), &end(2).to_string()[..60])).unwrap();
+        let mut writer = EndWriter::new(files.clone(), AGE, u64::MAX);
+        writer.append(&end(3), 6).unwrap();
+        writer.append(&end(3), 8).unwrap();
         writer.sync().unwrap();
-        assert_eq!(fs::read_to_string(file).unwrap(), format!("{torn}\n{}\n", end(3)));
-        assert_eq!(ids(dir.path()), [1, 3]);
+        assert_eq!(ids(&files), [1, 3]);
+        let text = fs::read_to_string(dir.path().join("ends/00000000000000000007")).unwrap();
+        assert!(text.ends_with(" shop web1 - - 6\n"), "{text}");
     }
 
     #[test]
-    fn the_lines_and_the_files_are_bounded() {
-        let dir = tempfile::tempdir().unwrap();
-        let mut writer = EndWriter::new(dir.path(), AGE);
-        let (lines, files) = (FILE_LINES_MAX as u128, FILES_MAX as u128);
-        for id in 0..=lines {
-            writer.append(&end(id), 0).unwrap();
+    fn only_a_size_limit_deletes_the_oldest_files() {
+        for (bytes_max, first) in [(u64::MAX, 0), (3 * FILE_BYTES, 147)] {
+            let dir = tempfile::tempdir().unwrap();
+            let files = EndFiles::ends(dir.path());
+            let mut writer = EndWriter::new(files.clone(), AGE, bytes_max);
+            for second in 0..150 {
+                writer.append(&end(second), 1_000 * second).unwrap();
+            }
+            assert_eq!(ids(&files), Vec::from_iter(first..150));
         }
-        for second in 1..files {
-            writer.append(&end(lines + second), 2_000 * second as u64).unwrap();
-        }
-        assert_eq!(ids(dir.path()), Vec::from_iter(lines..lines + files));
     }
 }

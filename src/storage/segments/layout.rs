@@ -5,6 +5,8 @@
 //! <dir>/clean-stop                             summaries of the last segments, for the next start
 //! <dir>/deleted                                what retention has deleted, see `deleted`
 //! <dir>/ends/<time>                            the ends of instances, see `ends`
+//! <dir>/watermarks/<time>                      the counts of running instances, see `ends`
+//! <dir>/uptime                                 when the receiver was up, see `uptime`
 //! <dir>/<topic>-<partition>/<offset>.log       a segment, named by its first offset in 20 digits
 //! <dir>/<topic>-<partition>/<offset>.log.torn  the tail that recovery truncated; never read
 //! <dir>/<topic>-<partition>/<offset>.log.doubt an empty marker: a sync of the segment failed

@@ -3,7 +3,8 @@
 //! [`layout`] names the files, [`Segment`] appends and [`SegmentReader`] reads. [`End`] finds the
 //! append position after a crash, and [`Deleted`] tracks what retention removed. [`compress`]
 //! replaces a closed segment with the smaller form that `compressed` defines. [`ends`] keeps the
-//! ends of instances. This folder may use `batch` and the folders below it.
+//! ends of instances, and [`uptime`] the times at which a receiver ran. This folder may use `batch`
+//! and the folders below it.
 
 pub(crate) mod compress;
 mod compressed;
@@ -15,8 +16,9 @@ mod piece;
 mod plain_reader;
 mod reader;
 mod segment;
+pub(crate) mod uptime;
 
-pub(crate) use deleted::{Deleted, DeletedRecords, RecordRanges};
+pub(crate) use deleted::{Deleted, RecordEnds};
 pub use found::{BATCH_BYTES_MAX, Found, StoredBatch};
 pub(crate) use piece::Piece;
 pub(crate) use reader::End;

@@ -38,6 +38,13 @@ impl Progress {
         // A closed terminal must not stop the command.
         let _gone = write!(io::stderr().lock(), "\r{read} of {all} MB read\x1b[K");
     }
+
+    /// Replaces the line with `text`.
+    pub(crate) fn say(&mut self, text: &str) {
+        let Some(clock) = &self.clock else { return };
+        self.shown_at = clock.moment();
+        let _gone = write!(io::stderr().lock(), "\r{text}\x1b[K");
+    }
 }
 
 impl Drop for Progress {

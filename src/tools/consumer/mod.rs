@@ -90,7 +90,7 @@ impl Source for Consumer {
                 self.turns.push(Reverse((partition.reached_ms().max(time), index)));
             }
             if !pieces.is_empty() {
-                return Ok(Some(Turn { file: index, pieces, time }));
+                return Ok(Some(Turn { file: index, position: 0, pieces, time }));
             }
         }
         Ok(None)

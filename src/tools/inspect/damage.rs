@@ -1,6 +1,7 @@
 //! The description of damage that verification reports.
 
-use std::path::PathBuf;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
 
 /// A damaged byte range of a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,4 +14,11 @@ pub struct Damage {
     pub bytes: u64,
     /// A description of the damage.
     pub problem: String,
+}
+
+impl Damage {
+    pub(crate) fn at(path: &Path, positions: Range<u64>, problem: String) -> Self {
+        let bytes = positions.end.saturating_sub(positions.start);
+        Self { path: path.to_owned(), position: positions.start, bytes, problem }
+    }
 }

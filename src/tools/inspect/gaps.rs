@@ -1,7 +1,7 @@
 //! Finds the records that are absent from the batches that a search has read.
 //!
 //! It looks only at the first record of most batches, and so does not know whether a loss report
-//! explains a gap. [`account`] does.
+//! explains a gap. `verification` does.
 
 use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
@@ -9,13 +9,18 @@ use std::path::PathBuf;
 
 use crate::batch::origin::Origin;
 use crate::batch::{self, Header, RecordError, RecordIter};
+use crate::primitives::end::End;
 use crate::primitives::ids::InstanceId;
-use crate::storage::inspect::source::SourceError;
+use crate::storage::inspect::source::{self, SourceError};
+use crate::storage::segments::ends::EndFiles;
+use crate::tools::inspect::expired::Expired;
 use crate::tools::inspect::survey::Owner;
-use crate::tools::inspect::{account, survey};
+use crate::tools::inspect::{ranges, survey};
 
 /// The maximum number of stretches over all instances. Each takes 32 bytes.
 const STRETCHES_MAX: usize = 1 << 20;
+/// The most files of ends that are read in a directory. They hold about 100,000 ends.
+const END_FILES_MAX: usize = 48;
 
 /// Consecutive records of one instance in one batch.
 pub(crate) struct Span {
@@ -131,11 +136,17 @@ impl Numbers {
     /// When the ends cannot be read.
     pub(crate) fn with_ends(dirs: &[PathBuf]) -> Result<Self, SourceError> {
         let mut numbers = Self::default();
-        for end in account::told_ends(dirs)?.into_values() {
-            numbers.ends.insert(end.instance, end.records);
+        let mut add = |end: End| {
+            let known = numbers.ends.entry(end.instance).or_default();
+            *known = end.records.max(*known);
             // All its records may be elsewhere.
             let origin = Some(Origin::encode(&end.name, &end.host).as_bytes().into());
             numbers.instances.insert(end.instance, Seen { origin, stretches: Vec::new() });
+        };
+        for dir in dirs {
+            EndFiles::ends(dir)
+                .read_newest(END_FILES_MAX, &mut add)
+                .map_err(source::error_at(dir))?;
         }
         Ok(numbers)
     }
@@ -181,15 +192,15 @@ impl Numbers {
             return Ok(None);
         }
         self.join();
-        let mut deleted = account::deleted_records(dirs)?;
+        let expired = Expired::read(dirs, self.omitted_before.unwrap_or(i64::MIN))?;
         let mut gaps = Vec::new();
         for (instance, Seen { origin, stretches }) in &self.instances {
             let present = Vec::from_iter(stretches.iter().map(|it| it.records.clone()));
             // A search that ends at some time has not read the last records.
             let told = self.ends.get(instance).filter(|_| *times.end() == i64::MAX);
             let end = present.last().map(|last| last.end).max(told.copied()).unwrap_or(0);
-            let deleted = deleted.remove(&instance.0).unwrap_or_default();
-            for records in account::unexplained(&present, &deleted, end) {
+            let kept = expired.end_of(*instance)..end;
+            for records in ranges::without(&[kept], present) {
                 let next = stretches.partition_point(|it| it.records.start < records.start);
                 let gap = Gap {
                     instance: *instance,

@@ -2,7 +2,6 @@
 //! delete files between any two steps of a reader. tests/cli/live_readers.rs does the same with
 //! real processes.
 
-use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
 use std::fs::{self, File};
 use std::io::Write;
@@ -16,10 +15,11 @@ use crate::batch::{self, Builder, Codec, Compressor, Record};
 use crate::primitives::ids::{BatchIdentity, InstanceId};
 use crate::storage::segments::compress::{Outcome, compress};
 use crate::storage::segments::{Deleted, Found, SegmentReader, layout};
-use crate::tools::inspect::account::Account;
 use crate::tools::inspect::catalogue::Catalogue;
 use crate::tools::inspect::records::{CataloguedRecord, ReadError};
 use crate::tools::inspect::timeline::Timeline;
+use crate::tools::inspect::verification::Period;
+use crate::tools::inspect::verification::directories::{Request, Verifier};
 use crate::tools::inspect::{records, snapshot};
 
 const INSTANCE: InstanceId = InstanceId([1; 16]);
@@ -111,8 +111,7 @@ impl Partition {
         let (path, numbers) = self.segments.pop_front().unwrap();
         let root = self.dir.parent().unwrap();
         let mut deleted = Deleted::read(root).unwrap();
-        deleted
-            .add([(INSTANCE, numbers.iter().map(|number| *number..number + 1).collect())].into());
+        deleted.add([(INSTANCE, numbers.iter().max().unwrap() + 1)].into());
         deleted.write(root).unwrap();
         fs::remove_file(path).unwrap();
         numbers
@@ -241,16 +240,16 @@ proptest! {
 
     #[test]
     fn verify_finds_nothing_missing_or_damaged(seed: u64) {
-        let receivers = RefCell::new(Receivers::new(seed));
-        let (dirs, mut looks) = (receivers.borrow().dirs.clone(), 0);
-        let wait = |_has_grown| {
-            receivers.borrow_mut().finish();
-            receivers.borrow_mut().work();
-            looks += 1;
-            looks < 2
-        };
-        let work = |_, _| receivers.borrow_mut().work();
-        let (account, _) = Account::awaiting(&dirs, &[], work, wait).unwrap();
+        let mut receivers = Receivers::new(seed);
+        let dirs = receivers.dirs.clone();
+        let request = Request { dirs: &dirs, period: Period::ALL_TIME, expected: &[], name: None };
+        let mut verifier = Verifier::read(request, &mut |_, _| receivers.work()).unwrap();
+        receivers.finish();
+        receivers.work();
+        verifier.refresh().unwrap();
+        let mut judgement = verifier.judge().unwrap();
+        verifier.add_damage(&mut judgement).unwrap();
+        let account = judgement.account;
         assert_eq!((account.missing(), &account.damaged[..]), (0, &[][..]));
     }
 }

@@ -4,8 +4,8 @@
 //! * `snapshot` lists files and their lengths, so that live directories can be read.
 //! * `catalogue` and `records` read records in logging order, without duplicates.
 //! * `timeline` searches them, reads them in time order and follows growing files.
-//! * `account` checks that no record is missing, and `collisions` that duplicates are equal.
-//!   `profile` has an instance's name, host and end.
+//! * `verification` checks that no record is missing, and `account` is its public result.
+//! * `expired` finds the records whose absence retention explains.
 //! * `gaps` finds the records that are absent from what a search has read.
 //! * [`spool`] reports the backlog of a spool.
 //!
@@ -17,15 +17,13 @@ pub mod account;
 #[cfg(feature = "receiver")]
 pub mod catalogue;
 #[cfg(feature = "receiver")]
-mod collisions;
-#[cfg(feature = "receiver")]
 mod damage;
 #[cfg(feature = "receiver")]
 pub(crate) mod duplicates;
 #[cfg(feature = "receiver")]
-pub(crate) mod gaps;
+pub(crate) mod expired;
 #[cfg(feature = "receiver")]
-pub(crate) mod profile;
+pub(crate) mod gaps;
 #[cfg(feature = "receiver")]
 pub mod ranges;
 #[cfg(feature = "receiver")]
@@ -38,6 +36,8 @@ pub(crate) mod snapshot;
 pub mod survey;
 #[cfg(feature = "receiver")]
 pub(crate) mod timeline;
+#[cfg(feature = "receiver")]
+pub(crate) mod verification;
 
 pub use crate::storage::inspect::{source, spool};
 

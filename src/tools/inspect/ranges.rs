@@ -18,6 +18,10 @@ pub struct Coverage {
 }
 
 impl Ranges {
+    pub(crate) fn of(ranges: impl Iterator<Item = Range<u64>>) -> Self {
+        Self(ranges.collect())
+    }
+
     /// Adds `count` numbers starting at `first`, saturating at `u64::MAX`.
     pub fn add(&mut self, first: u64, count: u64) {
         let range = first..first.saturating_add(count);
@@ -46,18 +50,6 @@ impl Ranges {
         }
         coverage
     }
-
-    /// Returns the numbers that were added more than once, as disjoint ranges in ascending order.
-    pub(crate) fn repeated(&self) -> Vec<Range<u64>> {
-        let mut sorted = self.0.clone();
-        sorted.sort_by_key(|range| range.start);
-        let (mut overlaps, mut end) = (Self::default(), 0);
-        for range in sorted {
-            overlaps.add(range.start, range.end.min(end).saturating_sub(range.start));
-            end = end.max(range.end);
-        }
-        overlaps.coverage().covered
-    }
 }
 
 impl Coverage {
@@ -70,6 +62,54 @@ impl Coverage {
             .filter(|gap| !gap.is_empty())
             .collect()
     }
+}
+
+/// Returns how many numbers `ranges` have, counting each occurrence.
+pub(crate) fn count(ranges: &[Range<u64>]) -> u64 {
+    count_within(ranges, &(0..u64::MAX))
+}
+
+/// Like [`count`], for the numbers within `limits`.
+pub(crate) fn count_within(ranges: &[Range<u64>], limits: &Range<u64>) -> u64 {
+    let length =
+        |it: &Range<u64>| it.end.min(limits.end).saturating_sub(it.start.max(limits.start));
+    ranges.iter().map(length).fold(0, u64::saturating_add)
+}
+
+/// Returns the numbers of `ranges` that `removed` lacks. Each list is disjoint and ascending.
+pub(crate) fn without(
+    ranges: &[Range<u64>],
+    removed: impl IntoIterator<Item = Range<u64>>,
+) -> Vec<Range<u64>> {
+    let mut rest = Vec::new();
+    let mut removed = removed.into_iter().peekable();
+    for range in ranges {
+        let mut start = range.start;
+        while let Some(next) = removed.peek().filter(|next| next.start < range.end) {
+            rest.push(start..next.start);
+            start = start.max(next.end);
+            if next.end > range.end {
+                break;
+            }
+            removed.next();
+        }
+        rest.push(start..range.end);
+    }
+    rest.retain(|range| !range.is_empty());
+    rest
+}
+
+/// Removes up to `count` of the lowest numbers below `end` from the ascending `ranges`. Returns how
+/// many it has removed.
+pub(crate) fn take_oldest(ranges: &mut Vec<Range<u64>>, count: u64, end: u64) -> u64 {
+    let mut taken = 0;
+    for range in ranges.iter_mut() {
+        let part = range.end.min(end).saturating_sub(range.start).min(count - taken);
+        range.start += part;
+        taken += part;
+    }
+    ranges.retain(|range| !range.is_empty());
+    taken
 }
 
 #[cfg(test)]
@@ -97,8 +137,9 @@ mod tests {
                 (0..highest as u64).filter(|n| counts[*n as usize] == 0).collect();
             let gaps: Vec<_> = coverage.gaps().into_iter().flatten().collect();
             prop_assert_eq!(gaps, missing);
-            let repeated: Vec<_> = (0..256).filter(|n| counts[*n as usize] > 1).collect();
-            prop_assert_eq!(Vec::from_iter(set.repeated().into_iter().flatten()), repeated);
+            let asked = [3..40, 41..42, 90..250];
+            let rest = without(&asked, coverage.covered).into_iter().flatten();
+            prop_assert!(rest.eq(asked.into_iter().flatten().filter(|n| counts[*n as usize] == 0)));
         });
     }
 

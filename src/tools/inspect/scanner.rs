@@ -8,6 +8,7 @@
 use std::cmp::Reverse;
 use std::collections::{BinaryHeap, HashMap};
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -32,6 +33,8 @@ const OPEN_FILES_MAX: usize = 64;
 pub(crate) struct Turn {
     /// The index of the file in `Scanner::files`.
     pub file: usize,
+    /// The position of the first piece in that file, or 0 if the source has no files.
+    pub position: u64,
     pub pieces: Vec<Piece>,
     /// The time up to which every partition had been read before, in Unix milliseconds.
     pub time: i64,
@@ -51,6 +54,8 @@ pub(crate) struct ScannedFile {
     /// The Kafka offset after the last record that was read from the file, or `None` if the rest of
     /// the file was skipped.
     next_offset: Option<u64>,
+    /// The incomplete batch at the end of an active segment, once it is reached.
+    pub torn: Option<Range<u64>>,
 }
 
 impl ScannedFile {
@@ -175,7 +180,15 @@ impl Scanner {
                 known.is_some_and(|it| it.is_finished && listed.is_unchanged(&it.listed));
             let topic = self.number(&listed.source.partition.topic);
             let partition = self.number(&listed.source.partition.directory_name());
-            let file = ScannedFile { listed, topic, partition, position, is_finished, next_offset };
+            let file = ScannedFile {
+                listed,
+                topic,
+                partition,
+                position,
+                is_finished,
+                next_offset,
+                torn: None,
+            };
             // Records can be both written and deleted between two listings.
             let is_first = self.files.last().is_none_or(|before| before.dir() != file.dir());
             if is_first && let Some(Some(offset)) = read_until.get(&file.dir()) {
@@ -212,6 +225,7 @@ impl Scanner {
             // There may be thousands of partitions, so read little of each at first.
             let batches_max = if time == i64::MIN { TURN_BATCHES_MIN } else { TURN_BATCHES };
             let mut pieces = Vec::new();
+            let position = self.files[at].position;
             let has_more = self.read_pieces(at, batches_max, &mut pieces)?;
             let reached = median_time(&pieces).map_or(time, |median| median.max(time));
             if has_more {
@@ -220,7 +234,7 @@ impl Scanner {
                 self.turns.push(Reverse((reached, at + 1)));
             }
             if !pieces.is_empty() {
-                return Ok(Some(Turn { file: at, pieces, time }));
+                return Ok(Some(Turn { file: at, position, pieces, time }));
             }
         }
         Ok(None)
@@ -245,6 +259,7 @@ impl Scanner {
             };
             // The receiver may still be writing the rest of this batch.
             if matches!(piece, Piece::Torn(_)) && !has_next_segment {
+                file.torn = Some(file.position..piece.end());
                 return Ok(false);
             }
             file.advance_past(&piece);

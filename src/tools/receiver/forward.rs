@@ -203,6 +203,10 @@ impl Forwarder {
         waits_until: Option<Moment>,
         now: Moment,
     ) -> Result<bool, Moment> {
+        if ends.iter().all(End::is_watermark) {
+            self.relay.ingest_watermarks(ends);
+            return Ok(true);
+        }
         if waits_until.is_none() && !self.relay.ingest_ends(ends) {
             return Ok(false);
         }

@@ -16,6 +16,9 @@ pub use crate::sys::fs::file::Sync;
 const SEGMENTS_PER_RETENTION: u32 = 8;
 /// For how long a file takes the ends of instances, if retention is only by size.
 const ENDS_FILE_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
+/// The watermarks take at most this share of `keep_bytes` in addition, and `WATERMARK_BYTES_MAX`.
+const WATERMARK_SHARE: u64 = 64;
+const WATERMARK_BYTES_MAX: u64 = 1 << 30;
 /// The highest value of both connection limits.
 const CONNECTIONS_LIMIT: usize = 1 << 20;
 
@@ -165,6 +168,10 @@ impl Options {
             (None, Some(_)) => ENDS_FILE_AGE,
             (None, None) => Duration::MAX,
         }
+    }
+
+    pub(crate) fn watermark_bytes_max(&self) -> u64 {
+        WATERMARK_BYTES_MAX.min(self.keep_bytes.unwrap_or(u64::MAX) / WATERMARK_SHARE)
     }
 
     /// Validates the options. The error names the option, its value and the valid range.

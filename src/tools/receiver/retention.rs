@@ -14,10 +14,6 @@
 //! With `--keep-bytes`, active segments go last, unless they have been idle for `--segment-age`. A
 //! segment covers at most an eighth of `--keep` and of `--keep-bytes`, down to 1 s and 1 MiB.
 //! Nothing within the limits is deleted, even on a full disk.
-//!
-//! A receiver remembers the numbers of up to 200,000 ranges of deleted records, and only counts
-//! older ones. Among those, `verify` reports how many are missing but not which, and a record that
-//! was stored twice can hide a missing one.
 
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
@@ -27,10 +23,12 @@ use std::thread::JoinHandle;
 use std::time::{Duration, SystemTime};
 use std::{fs, io};
 
-use crate::primitives::clock::Clock;
+use crate::primitives::clock::{Clock, unix_ms};
+use crate::primitives::end::WATERMARK_INTERVAL;
 use crate::storage::inspect::source;
 use crate::storage::inspect::source::SourceError;
-use crate::storage::segments::{Deleted, Found, RecordRanges, SegmentReader, ends, layout};
+use crate::storage::segments::ends::EndFiles;
+use crate::storage::segments::{Deleted, Found, RecordEnds, SegmentReader, layout};
 use crate::sys::fs::file;
 use crate::tools::inspect::snapshot::ListedFile;
 use crate::tools::inspect::survey::Owner;
@@ -42,6 +40,11 @@ use crate::tools::receiver::stats::Counters;
 
 /// The interval between retention checks.
 const INTERVAL: Duration = Duration::from_secs(5);
+/// Without a deletion, the time that retention has reached is saved once it has advanced this far.
+const SAVE_INTERVAL: Duration = Duration::from_secs(60);
+/// Watermarks outlast that time by this much, so that each client's last one before it remains.
+const WATERMARK_MARGIN: Duration =
+    SAVE_INTERVAL.saturating_add(WATERMARK_INTERVAL.saturating_mul(2));
 /// The rate-limiting key for warnings about retention errors.
 const WARNING_KIND: &str = "keeping";
 
@@ -109,6 +112,7 @@ impl RetentionThread {
             counters,
             unsaved: None,
             deleted_until: None,
+            saved_until: None,
             undeletable: HashMap::new(),
         };
         let clock = Clock::start();
@@ -147,9 +151,11 @@ struct Retention {
     unsaved: Option<Deleted>,
     /// When the newest segment that was due for deletion had last been written.
     deleted_until: Option<SystemTime>,
+    /// The time that retention had reached when that was last put into the list.
+    saved_until: Option<SystemTime>,
     /// The records of the segments that the last check could not remove, so that a retry need not
     /// read them again.
-    undeletable: HashMap<PathBuf, RecordRanges>,
+    undeletable: HashMap<PathBuf, RecordEnds>,
 }
 
 impl Retention {
@@ -165,8 +171,7 @@ impl Retention {
         // Segments that could not be listed or deleted still need their ends.
         let horizon = ends_horizon(&files, self.limits, self.deleted_until, now);
         if let Some(horizon) = horizon.filter(|_| failures.is_empty()) {
-            let deleted = ends::delete_before(&self.dir, horizon);
-            failures.extend(deleted.map_err(source::error_at(&self.dir)).err());
+            failures.extend(self.delete_ends(horizon).map_err(source::error_at(&self.dir)).err());
         }
         let mut segments_due = due(files.clone(), self.limits, now);
         let is_due = |file: &&SegmentInfo| segments_due.deleted.contains(&file.path);
@@ -176,6 +181,7 @@ impl Retention {
         for path in &segments_due.deleted {
             failures.extend(self.delete(path, known.remove(path)).err());
         }
+        failures.extend(self.advance(now).err());
         failures.extend(self.save().err());
         // Their successors can be created now, and preserve the partitions' offsets.
         segments_due.rolled.extend(closed);
@@ -184,14 +190,42 @@ impl Retention {
         failures
     }
 
+    fn delete_ends(&self, horizon: SystemTime) -> io::Result<()> {
+        EndFiles::ends(&self.dir).delete_before(unix_ms(horizon))?;
+        let earlier_ms = horizon.checked_sub(WATERMARK_MARGIN).map_or(0, unix_ms);
+        EndFiles::watermarks(&self.dir).delete_before(earlier_ms)
+    }
+
+    /// Puts the time that the age limit has reached into the list, once there is a list. Another
+    /// receiver may have deleted all records up to that time, and may then have been retired.
+    fn advance(&mut self, now: SystemTime) -> Result<(), SourceError> {
+        let Some(until) = self.limits.age.and_then(|age| now.checked_sub(age)) else {
+            return Ok(());
+        };
+        let step = SAVE_INTERVAL.min(self.limits.segment_age);
+        let is_due = self.saved_until.is_none_or(|saved| saved + step <= until);
+        if is_due && Deleted::path(&self.dir).exists() {
+            let mut deleted = self.take_list()?;
+            deleted.before_ms = deleted.before_ms.max(Some(unix_ms(until)));
+            self.unsaved = Some(deleted);
+            self.saved_until = Some(until);
+        }
+        Ok(())
+    }
+
+    fn take_list(&mut self) -> Result<Deleted, SourceError> {
+        let list = self.unsaved.take().map_or_else(|| Deleted::read(&self.dir), Ok);
+        list.map_err(source::error_at(&Deleted::path(&self.dir)))
+    }
+
     /// Deletes the segment at `path`. `known` are its records, if an earlier attempt has read them.
-    fn delete(&mut self, path: &Path, known: Option<RecordRanges>) -> Result<(), SourceError> {
+    fn delete(&mut self, path: &Path, known: Option<RecordEnds>) -> Result<(), SourceError> {
         let bytes = fs::metadata(path).map_err(source::error_at(path))?.len();
         let records = known.map_or_else(|| records_in(path), Ok).map_err(source::error_at(path))?;
-        let before = self.unsaved.take().map_or_else(|| Deleted::read(&self.dir), Ok);
-        let before = before.map_err(source::error_at(&Deleted::path(&self.dir)))?;
+        let before = self.take_list()?;
         let mut after = before.clone();
         after.add(records.clone());
+        after.before_ms = after.before_ms.max(self.deleted_until.map(unix_ms));
         self.unsaved = Some(after);
         let removed = match self.save() {
             Err(failure) if !file::is_disk_full(&failure.error) => Err(failure),
@@ -272,16 +306,12 @@ fn ends_horizon(
     }
 }
 
-/// Returns the records that the segment at `path` holds or reports as lost.
-fn records_in(path: &Path) -> io::Result<RecordRanges> {
-    let (mut records, mut scratch) = (RecordRanges::new(), Vec::new());
+/// Returns the ends of the records that the segment at `path` holds or reports as lost.
+fn records_in(path: &Path) -> io::Result<RecordEnds> {
+    let (mut records, mut scratch) = (RecordEnds::new(), Vec::new());
     let mut add = |instance, first: u64, count: u64| {
-        let ranges = records.entry(instance).or_default();
-        let end = first.saturating_add(count);
-        match ranges.last_mut() {
-            Some(last) if last.end == first => last.end = end,
-            Some(_) | None => ranges.push(first..end),
-        }
+        let end = records.entry(instance).or_default();
+        *end = first.saturating_add(count).max(*end);
     };
     let mut reader = SegmentReader::open(path)?;
     while let Some(found) = reader.next_found()? {

@@ -255,8 +255,11 @@ impl Service {
     pub(crate) fn check_readiness(&mut self, now: Moment) {
         let cause = match &mut self.sink {
             Sink::Forward(forwarder) => forwarder.unready_cause(now),
-            Sink::Store(_) => {
+            Sink::Store(store) => {
                 let Some(checked) = self.storage_check.poll(now) else { return };
+                if checked.is_ok() {
+                    store.note_uptime();
+                }
                 checked.err().map(|error| format!("cannot store records: {}", with_remedy(&error)))
             }
         };

@@ -16,9 +16,10 @@ use crate::primitives::clock::Clock;
 use crate::primitives::end::End;
 use crate::primitives::ids::Moment;
 use crate::storage::segments;
-use crate::storage::segments::ends::EndWriter;
+use crate::storage::segments::ends::{EndFiles, EndWriter};
 use crate::storage::segments::layout;
 use crate::storage::segments::layout::TopicPartition;
+use crate::storage::segments::uptime::UptimeWriter;
 use crate::tools::receiver::clean_stop::{Summaries, Summary};
 use crate::tools::receiver::dedupe::{DedupeWindow, ProducerBatch};
 use crate::tools::receiver::error::StoreError;
@@ -91,6 +92,9 @@ pub(crate) struct Store {
     by_topic: HashMap<String, usize>,
     window: DedupeWindow,
     ends: EndWriter,
+    /// They are never synced, because the next one of each client says more.
+    watermarks: EndWriter,
+    uptime: UptimeWriter,
     clock: Clock,
     policy: RollPolicy,
     topics_max: usize,
@@ -130,7 +134,13 @@ impl Store {
             entries: Vec::new(),
             by_topic: HashMap::new(),
             window: DedupeWindow::new(options.dedupe_producers_max, options.dedupe_batches_max),
-            ends: EndWriter::new(&root, options.ends_file_age()),
+            ends: EndWriter::new(EndFiles::ends(&root), options.ends_file_age(), u64::MAX),
+            watermarks: EndWriter::new(
+                EndFiles::watermarks(&root),
+                options.ends_file_age(),
+                options.watermark_bytes_max(),
+            ),
+            uptime: UptimeWriter::new(&root),
             clock: Clock::start(),
             policy: RollPolicy {
                 segment_bytes: options.effective_segment_bytes(),
@@ -201,7 +211,16 @@ impl Store {
             return Err(storage_check::below_reserve(&self.root, self.reserve_bytes));
         }
         let now_ms = self.clock.wall_nanos() / 1_000_000;
-        ends.iter().try_for_each(|end| self.ends.append(end, now_ms))
+        for end in ends {
+            let writer = if end.is_watermark() { &mut self.watermarks } else { &mut self.ends };
+            writer.append(end, now_ms)?;
+        }
+        Ok(())
+    }
+
+    /// Notes that the receiver is able to store.
+    pub(crate) fn note_uptime(&mut self) {
+        let _counts_as_downtime = self.uptime.poll(self.clock.wall_ms());
     }
 
     /// Starts a new segment in the partition in `dir`, so that retention can delete the current
@@ -237,7 +256,8 @@ impl Store {
 
     /// Saves a summary of each active segment that is synced, so that the next start need not scan
     /// it, and releases the directory.
-    pub(crate) fn close(self) -> io::Result<()> {
+    pub(crate) fn close(mut self) -> io::Result<()> {
+        let _counts_as_downtime = self.uptime.write(self.clock.wall_ms());
         let mut by_index = Vec::from_iter(self.entries.iter().map(|it| it.partition.summary()));
         self.window.visit(|index, batch, offset| {
             if let Some(summary) = &mut by_index[index] {

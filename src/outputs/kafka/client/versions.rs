@@ -29,7 +29,7 @@ const METADATA: (i16, i16) = (1, 13);
 /// transactions.
 const INIT_PRODUCER_ID: (i16, i16) = (0, 4);
 /// The range of Ends versions that the client supports.
-const ENDS: (i16, i16) = (0, 0);
+const ENDS: (i16, i16) = (0, 1);
 
 /// The version in which a session first sends Kafka's ApiVersions request. If the broker rejects
 /// this version as unsupported, the session repeats the request in version 0.

@@ -1,4 +1,4 @@
-//! Ends (27748), version 0: logdrive's own request, which tells a receiver the ends of instances.
+//! Ends (27748): logdrive's own request, which tells a receiver the ends of instances.
 //!
 //! A client sends it only to a server that lists it in ApiVersions, so neither a Kafka broker nor
 //! an older receiver ever gets it. The request is an array of strings, each the text of an
@@ -6,6 +6,10 @@
 
 use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::{Reader, WireError, Writer};
+
+/// Version 1 has the same layout as version 0, but may carry watermarks. A receiver of version 0
+/// would delete final ends to make room for them.
+pub(crate) const WATERMARKS_VERSION: i16 = 1;
 
 /// An Ends request.
 #[derive(Clone, Debug, PartialEq, Eq)]

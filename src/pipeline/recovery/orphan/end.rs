@@ -33,6 +33,7 @@ pub(super) fn of_rings(slot: &Slot, arena: &Arena, destination: usize) -> End {
     if info.instance != slot.instance() {
         return end;
     }
+    end.first_ms = slot.created_nanos().map(|nanos| (nanos / 1_000_000).cast_signed());
     refusals::add_to_end(arena, destination, &mut end);
     if arena.is_copy() {
         // The process that owns the original may have kept running.

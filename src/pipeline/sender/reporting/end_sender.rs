@@ -1,7 +1,8 @@
 //! Tells receivers the ends of instances, and keeps the untold ones in this process's slot.
 //!
 //! A *round* sends some ends on every connection, so that each receiver's directory shows what the
-//! others should have. One receiver that has stored them is enough.
+//! others should have. One receiver that has stored them is enough. Watermarks are sent once on
+//! every connection, outside the rounds.
 //!
 //! Invariant: no end is told while a loss is unreported. That loss may be of an instance that no
 //! receiver knows, and the end would then make the receivers look complete.
@@ -21,6 +22,8 @@ use crate::ring::Arena;
 
 /// The most ends in one request, which then has at most 64 KiB.
 const ROUND_ENDS_MAX: usize = 64;
+/// The token of a request with watermarks, which no round has.
+const WATERMARKS_TOKEN: u64 = 0;
 /// How long a round waits for the first receiver to store its ends.
 const ROUND_TIME: Duration = Duration::from_secs(2);
 /// How long it then waits for the other receivers, including those that are still connecting.
@@ -136,6 +139,9 @@ impl EndSender {
         {
             ends.add_transient(&end);
         }
+        if ends.has_watermarks() && !has_unreported && has_receiver(cx) {
+            send_watermarks(cx, &ends.take_watermarks());
+        }
         if ends.untold().is_empty() {
             return;
         }
@@ -217,6 +223,17 @@ impl Round {
             }
         }
         cx.wake_by(self.until);
+    }
+}
+
+fn send_watermarks(cx: &mut SenderContext, watermarks: &[End]) {
+    let texts = Vec::from_iter(watermarks.iter().map(End::to_string));
+    for lane in cx.pool.ids() {
+        if let Some(cluster) = cx.pool.cluster(lane).filter(|it| it.takes_watermarks()) {
+            for texts in texts.chunks(ROUND_ENDS_MAX) {
+                cluster.tell_ends(cx.now, WATERMARKS_TOKEN, texts);
+            }
+        }
     }
 }
 

@@ -25,7 +25,7 @@ mod grep_syntax;
 mod needle;
 mod python_literal;
 mod search;
-mod when;
+pub(crate) mod when;
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;

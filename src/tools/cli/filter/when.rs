@@ -17,7 +17,7 @@ const TIMES: [&str; 2] = ["%H:%M", "%H:%M:%S"];
 
 /// A value of `--since` or `--until`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum When {
+pub(crate) enum When {
     /// A local time of day without a date.
     Clock(Time),
     /// A local date and time.
@@ -29,7 +29,7 @@ pub(super) enum When {
 }
 
 impl When {
-    pub(super) fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str) -> Result<Self, String> {
         let day_time = || {
             let found = DAY_TIMES.iter().find_map(|form| DateTime::strptime(form, text).ok());
             found.or_else(|| Date::strptime(DAY, text).ok().map(DateTime::from))
@@ -73,7 +73,7 @@ impl When {
 }
 
 /// Returns the range from `since` to `until` in Unix milliseconds.
-pub(super) fn times(
+pub(crate) fn times(
     since: Option<When>,
     until: Option<When>,
     now_ms: i64,

@@ -93,6 +93,11 @@ const CHARTS: &[Chart] = &[
         metrics: &[("spool_bytes", "in the spool"), ("files_unread_bytes", "unread in files")],
     },
     Chart {
+        title: "Verified runs",
+        shown: Shown::Level,
+        metrics: &[("verify_runs", "all"), ("verify_silent_runs", "silent")],
+    },
+    Chart {
         title: "Free disk space in bytes",
         shown: Shown::Level,
         metrics: &[("disk_free_bytes", "free")],

@@ -1,14 +1,16 @@
 //! The result as JSON. Released fields keep their names and meaning.
 
 use std::io;
+use std::ops::Range;
 
 use serde::Serialize;
 
 use crate::primitives::clock::UtcMillis;
-use crate::tools::cli::commands::verify::findings::{Findings, Verdict};
 use crate::tools::cli::json;
 use crate::tools::inspect::account::{Damage, InstanceAccount};
-use crate::tools::inspect::profile::{Ending, Profile};
+use crate::tools::inspect::verification::Period;
+use crate::tools::inspect::verification::findings::{Findings, Verdict};
+use crate::tools::inspect::verification::profile::{Ending, Profile};
 
 pub(super) fn line(findings: &Findings) -> io::Result<String> {
     json::line(&AccountJson::new(findings))
@@ -18,6 +20,9 @@ pub(super) fn line(findings: &Findings) -> io::Result<String> {
 struct AccountJson<'a> {
     complete: bool,
     verdict: Verdict,
+    #[serde(flatten)]
+    period: Option<PeriodJson>,
+    downtimes: Vec<DowntimeJson>,
     unknown_ends: u64,
     lost: u64,
     missing: u64,
@@ -36,9 +41,12 @@ struct AccountJson<'a> {
 impl<'a> AccountJson<'a> {
     fn new(findings: &'a Findings) -> Self {
         let account = &findings.account;
+        let period = findings.period;
         Self {
             complete: findings.is_complete(),
             verdict: findings.verdict(),
+            period: (!period.is_all_time()).then(|| PeriodJson::new(findings)),
+            downtimes: findings.downtimes.iter().map(DowntimeJson::new).collect(),
             unknown_ends: findings.unknown_ends(),
             lost: account.lost(),
             missing: account.missing(),
@@ -52,12 +60,59 @@ impl<'a> AccountJson<'a> {
                 records: account.foreign_records,
                 duplicates: account.foreign_duplicates,
             },
-            instances: findings.instances().map(|(of, it)| InstanceJson::new(of, it)).collect(),
+            instances: findings
+                .instances()
+                .map(|(of, it)| InstanceJson::new(of, it, period))
+                .collect(),
             damaged: account.damaged.iter().map(DamageJson::new).collect(),
             torn: account.torn.iter().map(DamageJson::new).collect(),
             set_aside: account.set_aside.iter().map(DamageJson::new).collect(),
         }
     }
+}
+
+fn time(time_ms: i64) -> String {
+    UtcMillis(time_ms).to_string()
+}
+
+#[derive(Serialize)]
+struct PeriodJson {
+    since: String,
+    until: String,
+    complete_until: Option<String>,
+    silent: u64,
+    lost_earlier: u64,
+}
+
+impl PeriodJson {
+    fn new(findings: &Findings) -> Self {
+        Self {
+            since: time(findings.period.since_ms),
+            until: time(findings.period.until_ms),
+            complete_until: findings.complete_until_ms().map(time),
+            silent: findings.silent(),
+            lost_earlier: findings.lost_earlier(),
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct DowntimeJson {
+    since: String,
+    until: Option<String>,
+}
+
+impl DowntimeJson {
+    fn new(times: &Range<i64>) -> Self {
+        Self { since: time(times.start), until: (times.end < i64::MAX).then(|| time(times.end)) }
+    }
+}
+
+#[derive(Serialize)]
+struct InstancePeriodJson {
+    silent: bool,
+    last_heard: Option<String>,
+    complete_until: Option<String>,
 }
 
 #[derive(Serialize)]
@@ -74,6 +129,8 @@ struct InstanceJson<'a> {
     host: Option<&'a str>,
     last_time: Option<String>,
     end: &'static str,
+    #[serde(flatten)]
+    period: Option<InstancePeriodJson>,
     batches: u64,
     records: u64,
     duplicates: u64,
@@ -90,13 +147,20 @@ struct InstanceJson<'a> {
 }
 
 impl<'a> InstanceJson<'a> {
-    fn new(account: &InstanceAccount, profile: &'a Profile) -> Self {
+    fn new(account: &InstanceAccount, profile: &'a Profile, period: Period) -> Self {
         let known = |text: &'a str| Some(text).filter(|text| !text.is_empty());
         Self {
             instance: account.instance.to_string(),
             name: known(&profile.name),
             host: known(&profile.host),
-            last_time: profile.last_ms.map(|time| UtcMillis(time).to_string()),
+            last_time: profile.last_ms.map(time),
+            period: (!period.is_all_time()).then(|| InstancePeriodJson {
+                silent: profile.is_silent,
+                last_heard: profile.heard_ms.map(time),
+                complete_until: Some(profile.complete_until_ms)
+                    .filter(|it| *it > period.since_ms)
+                    .map(time),
+            }),
             end: match profile.ending {
                 Ending::Known => "known",
                 Ending::Unknown => "unknown",

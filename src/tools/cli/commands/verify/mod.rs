@@ -1,38 +1,19 @@
 //! `logdrive verify`: checks that receiver directories hold every record that was logged.
 //!
-//! The last line is one of these:
-//!
-//! * `complete: nothing missing, ...`:
-//!   * `verdict` in JSON: `complete`.
-//!   * Meaning: Every end is known, and nothing was lost.
-//!   * Exit code: 0.
-//!   * With `--strict`: 0.
-//! * `UNKNOWN: ...`:
-//!   * `verdict` in JSON: `unknown`.
-//!   * Meaning: There is no gap, but records may be missing at an end.
-//!   * Exit code: 0.
-//!   * With `--strict`: 1.
-//! * `... were LOST`, or `REFUSED`:
-//!   * `verdict` in JSON: `lost`.
-//!   * Meaning: The client gave up accepted records, or log calls failed. The row has the reason.
-//!   * Exit code: 0.
-//!   * With `--strict`: 1.
-//! * `NOT complete: ...`:
-//!   * `verdict` in JSON: `incomplete`.
-//!   * Meaning: Records are corrupt, or absent without a report. They may be in a spool, or in a
-//!     directory that you left out.
-//!   * Exit code: 1.
-//!   * With `--strict`: 1.
-//! * None:
-//!   * `verdict` in JSON: `empty`.
-//!   * Meaning: There are no records of logdrive's clients, or none with that name.
-//!   * Exit code: 1, or 0 if other producers have written.
-//!   * With `--strict`: 1.
+//! | Last line | `verdict` in JSON | Exit code | With `--strict` |
+//! |---|---|---|---|
+//! | `complete ...` | `complete` | 0 | 0 |
+//! | `UNKNOWN: ...` | `unknown` | 0 | 1 |
+//! | `... were LOST`, or `REFUSED` | `lost` | 0 | 1 |
+//! | `NOT complete: ...` | `incomplete` | 1 | 1 |
+//! | None | `empty` | 1, or 0 if other producers have written | 1 |
 //!
 //! With more than 20 runs, the complete ones of each name share a row. `--json` has every run, with
 //! its `name`, `host`, `last_time` and `end`, which is `known`, `unknown` or `rings_lost`. The
 //! field `complete` corresponds to the exit code without `--strict`, and `verdict` to the last
-//! line.
+//! line. With a period, each run also has `silent`, `last_heard` and `complete_until`, and its
+//! counts are those of the period. The totals of files, batches, records and bytes are of all that
+//! was read.
 //!
 //! Receivers learn of a run within an outage only when its host reaches them again, through the
 //! service's next run or `logdrive drain`. With `--name` or `--strict`, `verify` also lists such
@@ -43,45 +24,52 @@
 //! number must be equal in key, value and attributes. Up to 262,144 repeated numbers are compared,
 //! and an even sample if there are more.
 
-mod findings;
 mod json;
 mod on_host;
+mod receivers;
 mod table;
+mod watch;
 
 use std::error::Error;
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::primitives::clock::{Clock, UtcMillis};
 use crate::primitives::ids::InstanceId;
-use crate::storage::segments::Deleted;
-use crate::tools::cli::commands::verify::findings::{Findings, Verdict};
-use crate::tools::cli::progress::Progress;
+use crate::primitives::zone;
+use crate::storage::inspect::source;
+use crate::tools::cli::filter::when::{self, When};
 use crate::tools::cli::{Outcome, wrong_dir};
-use crate::tools::inspect::account::Account;
+use crate::tools::inspect::expired::Expired;
+use crate::tools::inspect::verification::Period;
+use crate::tools::inspect::verification::findings::{Findings, Verdict};
 use crate::tools::stdio;
 
-/// The interval between checks for records that may still be in flight.
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The maximum number of checks for records that may still be in flight. `QUIET_POLLS_MAX` ends the
-/// wait earlier, after that many consecutive checks in which no file has grown.
-const POLLS_MAX: u32 = 50;
-const QUIET_POLLS_MAX: u32 = 5;
+/// The default period of `--watch`.
+const WATCH_SINCE: When = When::Ago(Duration::from_secs(3_600));
+const WATCH_UNTIL: When = When::Ago(Duration::from_secs(60));
 
 /// Check whether receivers have every record that was logged.
 ///
 /// Pass the directories of all receivers, since each holds only part of the data. They may be
-/// running: records in flight get about 5 s to arrive, and then show as missing. Records deleted by
-/// retention do not count as missing. Duplicates with different contents count as corrupt.
+/// running: records in flight get about 5 s to arrive, and then show as missing. Records as old as
+/// those that retention has deleted do not count as missing. Duplicates with different contents
+/// count as corrupt.
 ///
-/// A client tells its receivers its end when it closes, or whoever delivers its backlog does. The
-/// last line says "nothing missing" only if every end is known and nothing was lost. With --name or
-/// --strict, a run on this host that has not reached the receivers yet counts as an unknown end.
+/// For running services, give a period with --since or --until. A run is complete for it if it has
+/// no gap there, and has ended or was heard of afterwards. Running clients report every 15 s, so a
+/// period that ends now takes that long. Without a period, only a run that has ended is complete.
+///
+/// With --name or --strict, a run on this host that has not reached the receivers yet counts as
+/// silent, or as an unknown end.
 ///
 /// Exits with 0 if records exist, none is corrupt and every gap is explained, otherwise 1. Reported
-/// losses, refused log calls and unknown ends fail only with --strict.
+/// losses, refused log calls, silent runs and unknown ends fail only with --strict.
 #[derive(clap::Args)]
-#[command(after_help = "Example:
-  logdrive verify --strict --name shop receiver1/logs receiver2/logs")]
+#[command(after_help = "Examples:
+  logdrive verify --strict --since 1h --until 1m --name shop receiver1/logs receiver2/logs
+  logdrive verify --watch --metrics 127.0.0.1:9599 receiver1/logs receiver2/logs")]
 pub(crate) struct Arguments {
     /// Receiver data directories.
     #[arg(required = true, value_name = "DIR")]
@@ -89,7 +77,14 @@ pub(crate) struct Arguments {
     /// Check only the clients with this name, and those whose name is unknown.
     #[arg(long)]
     name: Option<String>,
-    /// Fail unless every end is known, and no record was lost or refused.
+    /// Check the records that were logged from this time on: 02:00, "2026-12-23 02:00",
+    /// 2026-12-23T02:00:00Z, or a duration ago such as 1h.
+    #[arg(long, value_name = "TIME", value_parser = When::parse)]
+    since: Option<When>,
+    /// Check the records that were logged up to this time, rather than up to now.
+    #[arg(long, value_name = "TIME", value_parser = When::parse)]
+    until: Option<When>,
+    /// Fail unless every run is complete, and no record was lost or refused.
     #[arg(long)]
     strict: bool,
     /// State the end of an instance: `instance` and `accepted` from its statistics after closing.
@@ -99,59 +94,82 @@ pub(crate) struct Arguments {
     /// Print the result as JSON.
     #[arg(long)]
     json: bool,
+    /// Repeat the check, and print each verdict. The default period is --since 1h --until 1m.
+    #[arg(long)]
+    watch: bool,
+    /// With --watch, serve the result at /metrics on IP:PORT.
+    #[arg(long, alias = "listen", value_name = "ADDRESS", requires = "watch")]
+    metrics: Option<SocketAddr>,
+}
+
+impl Arguments {
+    fn period(&self, now_ms: i64) -> Result<Period, String> {
+        let since = self.since.or(self.watch.then_some(WATCH_SINCE));
+        let until = self.until.or(self.watch.then_some(WATCH_UNTIL));
+        if since.is_none() && until.is_none() {
+            return Ok(Period::ALL_TIME);
+        }
+        let times = when::times(since, until, now_ms, &zone::local());
+        let period = Period { since_ms: 0.max(*times.start()), until_ms: now_ms.min(*times.end()) };
+        if period.since_ms >= period.until_ms {
+            let [since, until] = [period.since_ms, period.until_ms].map(UtcMillis);
+            return Err(format!(
+                "the period from {since} to {until} is empty; change --since or --until"
+            ));
+        }
+        Ok(period)
+    }
 }
 
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
-    let mut progress = Progress::start(true);
-    let watch = |read, all| progress.show(|| (read, all));
-    let (mut polls, mut quiet_polls) = (0, 0);
-    let wait = |has_grown| {
-        (polls, quiet_polls) = (polls + 1, if has_grown { 0 } else { quiet_polls + 1 });
-        std::thread::sleep(POLL_INTERVAL);
-        polls < POLLS_MAX && quiet_polls < QUIET_POLLS_MAX
-    };
-    let (mut account, mut profiles) =
-        Account::awaiting(&arguments.dirs, &arguments.expect, watch, wait)?;
-    drop(progress);
-    if arguments.strict || arguments.name.is_some() {
-        on_host::add_unheard(&mut account, &mut profiles, arguments.name.as_deref());
+    let clock = Clock::start();
+    if arguments.watch {
+        return watch::run(arguments, clock);
     }
-    let findings = Findings::new(account, profiles, arguments.name.as_deref());
+    let findings = verify(arguments, clock)?;
     let text = if arguments.json { json::line(&findings)? } else { table::text(&findings)? };
     stdio::print(&text)?;
     wrong_dir::warn_of_renamed(&arguments.dirs);
-    if findings.account.files == 0 {
+    if findings.account.files == 0 && source::files(&arguments.dirs, None)?.is_empty() {
         wrong_dir::explain(&arguments.dirs, None);
     }
-    if let Some(cause) = why_empty(&findings, arguments) {
-        stdio::remark(format_args!("logdrive: {cause}: nothing was verified"));
+    if let Some(text) = why_empty(&findings, arguments) {
+        stdio::remark(format_args!("logdrive: {text}"));
     }
     let is_good =
         findings.is_complete() && (!arguments.strict || findings.verdict() == Verdict::Complete);
     Ok(if is_good { Outcome::Good } else { Outcome::Bad })
 }
 
+fn verify(arguments: &Arguments, clock: Clock) -> Result<Findings, Box<dyn Error>> {
+    let period = arguments.period(clock.wall_ms())?;
+    Ok(receivers::verify(arguments, period, clock)?)
+}
+
 /// Explains why there was nothing to verify, if that is so.
 fn why_empty(findings: &Findings, arguments: &Arguments) -> Option<String> {
-    if let Some(name) = arguments.name.as_ref().filter(|_| !findings.has_name) {
+    let period = findings.period;
+    let cause = if period.since_ms > period.until_ms {
+        format!("retention has deleted records up to {}", UtcMillis(period.since_ms))
+    } else if let Some(name) = arguments.name.as_ref().filter(|_| !findings.has_name) {
         let hint = match findings.other_names.is_empty() {
             true => String::new(),
             false => format!(", only {}", table::some_of(&findings.other_names)),
         };
-        return Some(format!("no client is named {}{hint}", name.escape_debug()));
-    }
-    if findings.verdict() != Verdict::Empty {
+        let within = if period.is_all_time() { "" } else { " in the period" };
+        format!("no client{within} is named {}{hint}", name.escape_debug())
+    } else if findings.verdict() != Verdict::Empty {
         return None;
-    }
-    let mut deleted = arguments.dirs.iter().flat_map(|dir| Deleted::read(dir));
-    let cause = if findings.account.batches > 0 {
-        "only logdrive's clients number their records, and none was found"
-    } else if deleted.any(|deleted| !deleted.instances().is_empty()) {
-        "no records remain after deletion by retention"
+    } else if findings.account.foreign_batches > 0 {
+        "only logdrive's clients number their records, and none was found".to_owned()
+    } else if !period.is_all_time() {
+        "no run was found in the period".to_owned()
+    } else if Expired::read(&arguments.dirs, i64::MAX).is_ok_and(|expired| !expired.is_empty()) {
+        "no records remain after deletion by retention".to_owned()
     } else {
-        "no record was found"
+        "no record was found".to_owned()
     };
-    Some(cause.to_owned())
+    Some(format!("{cause}: nothing was verified"))
 }
 
 fn parse_expected(text: &str) -> Result<(InstanceId, u64), String> {

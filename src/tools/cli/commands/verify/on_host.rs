@@ -4,16 +4,20 @@ use std::collections::BTreeSet;
 
 use crate::config::Destination;
 use crate::outputs::transport::host;
+use crate::primitives::clock::unix_ms;
 use crate::record::line;
 use crate::storage::inspect::spool;
-use crate::storage::slots::FoundSlot;
+use crate::storage::slots::{FoundSlot, Owner};
 use crate::tools::cli::finder::Finder;
-use crate::tools::inspect::account::{Account, InstanceAccount};
-use crate::tools::inspect::profile::{Ending, Profile};
+use crate::tools::inspect::account::InstanceAccount;
+use crate::tools::inspect::verification::directories::Verifier;
+use crate::tools::inspect::verification::profile::{Ending, Profile};
+use crate::tools::inspect::verification::{Judgement, Period};
 
 /// Adds an instance with an unknown end for each such run of the service `name`. Without a name,
 /// the services are those that the receivers know.
-pub(super) fn add_unheard(account: &mut Account, profiles: &mut Vec<Profile>, name: Option<&str>) {
+pub(super) fn add_unheard(judgement: &mut Judgement, verifier: &Verifier<'_>, name: Option<&str>) {
+    let Judgement { period, account, profiles, .. } = judgement;
     let names = match name {
         Some(name) => BTreeSet::from([name.to_owned()]),
         None => profiles.iter().map(|profile| profile.name.clone()).collect(),
@@ -23,6 +27,7 @@ pub(super) fn add_unheard(account: &mut Account, profiles: &mut Vec<Profile>, na
         let is_unheard = names.contains(slot.service())
             && slot.destination.as_ref().map_or(slot.has_lost_spool(), Destination::is_receivers)
             && account.instances.iter().all(|of| of.instance != slot.instance)
+            && (period.is_all_time() || !verifier.knows(slot.instance) && is_in(&slot, *period))
             && has_logged(&slot);
         if is_unheard {
             account.instances.push(without_records(&slot));
@@ -30,9 +35,21 @@ pub(super) fn add_unheard(account: &mut Account, profiles: &mut Vec<Profile>, na
                 name: slot.service().to_owned(),
                 host: host.clone(),
                 ending: if slot.has_lost_spool() { Ending::RingsLost } else { Ending::Unknown },
+                is_silent: true,
+                complete_until_ms: period.since_ms,
                 ..Profile::default()
             });
         }
+    }
+}
+
+/// Returns whether the run of `slot` may have logged in `period`. When it ended is not recorded.
+fn is_in(slot: &FoundSlot, period: Period) -> bool {
+    let oldest_ms = spool::read(&slot.spool_dir, slot.instance).ok().and_then(|it| it.oldest_ms);
+    match oldest_ms {
+        Some(oldest_ms) => oldest_ms <= period.until_ms,
+        // The records in the rings of a running process are recent.
+        None => slot.owner != Owner::Alive && slot.created().map(unix_ms) <= Some(period.until_ms),
     }
 }
 

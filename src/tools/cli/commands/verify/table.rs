@@ -6,9 +6,10 @@ use std::fmt::{self, Write as _};
 use crate::primitives::clock::UtcMillis;
 use crate::primitives::plural::counted;
 use crate::primitives::shell;
-use crate::tools::cli::commands::verify::findings::{Findings, Verdict};
 use crate::tools::inspect::account::{Account, Damage, InstanceAccount};
-use crate::tools::inspect::profile::{Ending, Profile};
+use crate::tools::inspect::verification::findings::Findings;
+use crate::tools::inspect::verification::profile::{Ending, Profile};
+use crate::tools::inspect::verification::{Period, summary};
 
 /// The maximum number of gaps or damaged ranges listed. All are counted. With more instances than
 /// this, those of one name that are complete share a row.
@@ -19,8 +20,15 @@ const NAMED_MAX: usize = 5;
 const UNKNOWN: &str = "-";
 const HEAD: [&str; 9] =
     ["name", "host", "last record", "instance", "end", "records", "duplicates", "lost", "missing"];
+const PERIOD_HEAD: [&str; HEAD.len()] =
+    ["name", "host", "last heard", "run", "state", "records", "duplicates", "lost", "missing"];
 /// The columns from this one on have numbers.
 const FIRST_NUMBER: usize = 5;
+const WHY_UNKNOWN: &str = "An end is unknown while its process is still running, if it was killed or \
+    could not deliver\nand nobody has recovered it, or if the client or receiver is too old.\n\
+    To check running processes, give a period, such as --since 1h --until 1m.";
+const WHY_SILENT: &str = "A run falls silent if it was killed and nobody has recovered it, or if it \
+    cannot deliver.\nSo does an idle one if the client or receiver is too old, or its clock is behind.";
 
 /// One instance, or the complete instances of one name.
 type Group<'a> = Vec<(&'a InstanceAccount, &'a Profile)>;
@@ -30,7 +38,7 @@ pub(super) fn text(findings: &Findings) -> Result<String, fmt::Error> {
     let Account { files, batches, records, bytes, .. } = account;
     let totals = [(files, "file"), (batches, "batch"), (records, "record"), (bytes, "byte")];
     writeln!(out, "{}", totals.map(|(count, noun)| counted(*count, noun)).join(", "))?;
-    write_table(&mut out, &groups(findings))?;
+    write_table(&mut out, &groups(findings), findings.period)?;
     if account.foreign_batches > 0 {
         let Account { foreign_batches, foreign_records, foreign_duplicates, .. } = account;
         writeln!(
@@ -43,10 +51,33 @@ pub(super) fn text(findings: &Findings) -> Result<String, fmt::Error> {
     list_damage(&mut out, "torn end (never acknowledged)", &account.torn)?;
     list_damage(&mut out, "set aside", &account.set_aside)?;
     write_advice(&mut out, findings)?;
-    if let Some(verdict) = verdict(findings) {
-        writeln!(out, "\n{verdict}")?;
+    write_limits(&mut out, findings)?;
+    if let Some(verdict) = summary::line(findings) {
+        writeln!(out)?;
+        if verdict == summary::ALL_CLEAR {
+            writeln!(out, "There are {}.", summary::scope(findings))?;
+        }
+        writeln!(out, "{verdict}")?;
     }
     Ok(out)
+}
+
+/// Says what the verdict does not cover.
+fn write_limits(out: &mut String, findings: &Findings) -> fmt::Result {
+    if let Some(time) = findings.expired_ms.map(UtcMillis) {
+        writeln!(out, "\nRetention has reached {time}, so earlier gaps are not checked.")?;
+    }
+    if findings.lost_earlier() > 0 {
+        let records = counted(findings.lost_earlier(), "earlier record");
+        writeln!(out, "\nThe loss of {records} was reported in this period; widen --since.")?;
+    }
+    if !findings.downtimes.is_empty() {
+        writeln!(out, "\nReceivers may not know of a run that began and ended in an outage:")?;
+    }
+    for times in findings.downtimes.iter().rev().take(LISTED_MAX) {
+        writeln!(out, "  {}", summary::downtime(times))?;
+    }
+    list_rest(out, findings.downtimes.len())
 }
 
 /// Returns the instances of each row, ordered by name, host and time.
@@ -67,24 +98,23 @@ fn groups(findings: &Findings) -> Vec<Group<'_>> {
 }
 
 fn is_complete(of: &InstanceAccount, profile: &Profile) -> bool {
-    profile.ending == Ending::Known
-        && profile.refused.is_empty()
-        && [of.lost, of.missing, of.beyond] == [0; 3]
+    !profile.is_silent && profile.refused.is_empty() && [of.lost, of.missing, of.beyond] == [0; 3]
 }
 
-fn write_table(out: &mut String, groups: &[Group<'_>]) -> fmt::Result {
+fn write_table(out: &mut String, groups: &[Group<'_>], period: Period) -> fmt::Result {
     if groups.is_empty() {
         return Ok(());
     }
-    let rows = Vec::from_iter(groups.iter().map(cells));
-    let mut widths = HEAD.map(str::len);
+    let rows = Vec::from_iter(groups.iter().map(|group| cells(group, period)));
+    let head = if period.is_all_time() { HEAD } else { PERIOD_HEAD };
+    let mut widths = head.map(str::len);
     for row in &rows {
         for (width, cell) in widths.iter_mut().zip(row) {
             *width = cell.chars().count().max(*width);
         }
     }
     writeln!(out)?;
-    write_row(out, &HEAD.map(str::to_owned), &widths)?;
+    write_row(out, &head.map(str::to_owned), &widths)?;
     for (row, group) in rows.iter().zip(groups) {
         write_row(out, row, &widths)?;
         if let [(of, profile)] = group[..] {
@@ -106,11 +136,12 @@ fn write_row(out: &mut String, cells: &[String], widths: &[usize]) -> fmt::Resul
     writeln!(out)
 }
 
-fn cells(group: &Group<'_>) -> [String; HEAD.len()] {
+fn cells(group: &Group<'_>, period: Period) -> [String; HEAD.len()] {
     let (first, profile) = group[0];
     let known = |text: &str| if text.is_empty() { UNKNOWN } else { text }.to_owned();
     let hosts = BTreeSet::from_iter(group.iter().map(|(_, it)| &it.host)).len() as u64;
-    let last_ms = group.iter().filter_map(|(_, it)| it.last_ms).max();
+    let time_of = |it: &Profile| if period.is_all_time() { it.last_ms } else { it.heard_ms };
+    let last_ms = group.iter().filter_map(|(_, it)| time_of(it)).max();
     let sum = |count: fn(&InstanceAccount) -> u64| {
         group.iter().map(|(of, _)| count(of)).fold(0, u64::saturating_add).to_string()
     };
@@ -120,14 +151,26 @@ fn cells(group: &Group<'_>) -> [String; HEAD.len()] {
         last_ms.map_or(UNKNOWN.to_owned(), |time| UtcMillis(time).to_string()),
         match group.len() {
             1 => first.instance.to_string(),
-            count => counted(count as u64, "instance"),
+            count => counted(count as u64, if period.is_all_time() { "instance" } else { "run" }),
         },
-        if profile.ending == Ending::Known { "known" } else { "UNKNOWN" }.to_owned(),
+        state(group, period).to_owned(),
         sum(|of| of.records),
         sum(|of| of.duplicates),
         sum(|of| of.lost),
         sum(|of| of.missing),
     ]
+}
+
+fn state(group: &Group<'_>, period: Period) -> &'static str {
+    let is_silent = group.iter().any(|(_, profile)| profile.is_silent);
+    let has_ended = group.iter().all(|(_, profile)| profile.ending == Ending::Known);
+    match period.is_all_time() {
+        true if is_silent => "UNKNOWN",
+        true => "known",
+        false if is_silent => "SILENT",
+        false if has_ended => "ended",
+        false => "running",
+    }
 }
 
 fn write_details(out: &mut String, of: &InstanceAccount, profile: &Profile) -> fmt::Result {
@@ -147,7 +190,7 @@ fn write_details(out: &mut String, of: &InstanceAccount, profile: &Profile) -> f
     if let Some(expected) = of.expected.filter(|_| of.beyond > 0) {
         writeln!(out, "  {} records more than the {expected} that were expected", of.beyond)?;
     }
-    if profile.ending == Ending::RingsLost {
+    if profile.is_silent && profile.ending == Ending::RingsLost {
         writeln!(out, "  its rings were lost, as in a reboot, with any records that they held")?;
     }
     Ok(())
@@ -155,11 +198,12 @@ fn write_details(out: &mut String, of: &InstanceAccount, profile: &Profile) -> f
 
 /// Says why ends are unknown or records are missing, and where to look for the records.
 fn write_advice(out: &mut String, findings: &Findings) -> fmt::Result {
+    let is_unexplained = |profile: &Profile| profile.is_silent && profile.ending == Ending::Unknown;
     let mut hosts_by_name = BTreeMap::<&str, BTreeSet<String>>::new();
     for (of, profile) in findings.instances() {
         // A run that has not even a loss at the receivers was found on this host.
-        let is_unheard = profile.ending != Ending::Known && of.records == 0 && of.lost == 0;
-        if profile.ending == Ending::Unknown || of.missing > 0 || is_unheard {
+        let is_unheard = profile.is_silent && of.records == 0 && of.lost == 0;
+        if is_unexplained(profile) || of.missing > 0 || is_unheard {
             let hosts = hosts_by_name.entry(&profile.name).or_default();
             hosts.extend(Some(profile.host.clone()).filter(|host| !host.is_empty()));
         }
@@ -171,12 +215,8 @@ fn write_advice(out: &mut String, findings: &Findings) -> fmt::Result {
     if findings.account.missing() > 0 {
         writeln!(out, "Missing records may be in a spool, or in another receiver's directory.")?;
     }
-    if findings.instances().any(|(_, profile)| profile.ending == Ending::Unknown) {
-        writeln!(
-            out,
-            "An end is unknown while its process is still running, if it was killed or could not \
-             deliver\nand nobody has recovered it, or if the client or receiver is too old."
-        )?;
+    if findings.instances().any(|(_, profile)| is_unexplained(profile)) {
+        writeln!(out, "{}", if findings.period.is_all_time() { WHY_UNKNOWN } else { WHY_SILENT })?;
     }
     for (name, hosts) in hosts_by_name {
         let hosts = if hosts.is_empty() { "its host".to_owned() } else { some_of(&hosts) };
@@ -199,41 +239,6 @@ pub(super) fn some_of(names: &BTreeSet<String>) -> String {
         0 => first,
         more => format!("{first} and {more} more"),
     }
-}
-
-/// Returns the last line. An empty result is explained on standard error instead.
-fn verdict(findings: &Findings) -> Option<String> {
-    let account = &findings.account;
-    let mut parts = Vec::new();
-    let prefix = match findings.verdict() {
-        Verdict::Empty => return None,
-        Verdict::Complete => return Some("complete: nothing missing, nothing damaged".to_owned()),
-        Verdict::Unknown => "UNKNOWN: records may be missing; ",
-        Verdict::Lost => "",
-        Verdict::Incomplete => {
-            let (missing, damaged) = (account.missing(), account.damaged.len());
-            parts.push(format!("{missing} records missing, {damaged} places damaged"));
-            "NOT complete: "
-        }
-    };
-    if findings.beyond() > 0 {
-        parts.push(format!("{} more than expected", counted(findings.beyond(), "record")));
-    }
-    match (account.lost(), findings.refused()) {
-        (0, 0) => {}
-        (lost, 0) => parts.push(format!("{} LOST", records_were(lost))),
-        (0, refused) => parts.push(format!("{} REFUSED", records_were(refused))),
-        (lost, refused) => parts.push(format!("{} LOST and {refused} REFUSED", records_were(lost))),
-    }
-    if findings.unknown_ends() > 0 {
-        let all = counted(account.instances.len() as u64, "instance");
-        parts.push(format!("the end of {} of {all} is unknown", findings.unknown_ends()));
-    }
-    Some(format!("{prefix}{}", parts.join("; ")))
-}
-
-fn records_were(count: u64) -> String {
-    format!("{} {}", counted(count, "record"), if count == 1 { "was" } else { "were" })
 }
 
 fn list_damage(out: &mut String, what: &str, places: &[Damage]) -> fmt::Result {

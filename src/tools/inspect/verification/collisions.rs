@@ -27,9 +27,10 @@ pub(super) type Spans = HashMap<InstanceId, Range<u64>>;
 pub(super) type Repeated = HashMap<InstanceId, Vec<Range<u64>>>;
 
 /// Finds records that have the same instance and record number but different contents. Returns the
-/// first such case for each instance. Only the numbers in `repeated` are compared.
+/// first such case for each instance. Only the numbers in `repeated` are compared. A file without
+/// spans may have any of them.
 pub(super) fn find<'a>(
-    files: impl Iterator<Item = (&'a ListedFile, &'a Spans)>,
+    files: impl Iterator<Item = (&'a ListedFile, Option<&'a Spans>)>,
     repeated: &Repeated,
 ) -> Result<Vec<Damage>, SourceError> {
     let lengths = repeated.values().flatten().map(|range| range.end - range.start);
@@ -40,7 +41,8 @@ pub(super) fn find<'a>(
         next.is_some_and(|range| range.start < numbers.end)
     };
     let (mut digests, mut found, mut scratch) = (HashMap::new(), BTreeMap::new(), Vec::new());
-    for (file, _) in files.filter(|(_, spans)| spans.iter().any(|(id, it)| is_repeated(id, it))) {
+    let has_repeated = |spans: &Spans| spans.iter().any(|(id, it)| is_repeated(id, it));
+    for (file, _) in files.filter(|(_, spans)| spans.map_or(!repeated.is_empty(), has_repeated)) {
         file.walk(0, |item| {
             let Found::Batch(batch) = item else { return };
             let compare = |record: &RecordView<'_>, instance, number: u64| {

@@ -1,0 +1,71 @@
+//! Verifies the directories of receivers once, and waits for what is still on its way to them.
+
+use std::time::Duration;
+
+use crate::primitives::clock::Clock;
+use crate::primitives::end::WATERMARK_INTERVAL;
+use crate::storage::inspect::source::SourceError;
+use crate::tools::cli::commands::verify::{Arguments, on_host};
+use crate::tools::cli::progress::Progress;
+use crate::tools::inspect::verification::directories::{Request, Verifier};
+use crate::tools::inspect::verification::findings::Findings;
+use crate::tools::inspect::verification::{Judgement, Period, downtime};
+
+/// The interval between checks for records that may still be in flight.
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+/// The maximum number of checks for records that may still be in flight. `QUIET_POLLS_MAX` ends the
+/// wait earlier, after that many consecutive checks in which no file has grown.
+const POLLS_MAX: u32 = 50;
+const QUIET_POLLS_MAX: u32 = 5;
+/// The interval between checks for watermarks.
+const WATERMARK_POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// A running client is heard of again within this time, in milliseconds.
+const SILENCE_MS_MAX: i64 = WATERMARK_INTERVAL.as_millis() as i64 + 5_000;
+
+pub(super) fn verify(
+    arguments: &Arguments,
+    period: Period,
+    clock: Clock,
+) -> Result<Findings, SourceError> {
+    let name = arguments.name.as_deref();
+    let request = Request { dirs: &arguments.dirs, period, expected: &arguments.expect, name };
+    let mut progress = Progress::start(!arguments.watch);
+    let mut listed_ms = clock.wall_ms();
+    let mut verifier = Verifier::read(request, &mut |read, all| progress.show(|| (read, all)))?;
+    let mut judgement = verifier.judge()?;
+    while awaits_watermark(&judgement, name, listed_ms) && are_up(arguments, clock)? {
+        progress.say("waiting for idle clients to report; --until 1m avoids this");
+        std::thread::sleep(WATERMARK_POLL_INTERVAL);
+        listed_ms = clock.wall_ms();
+        verifier.refresh()?;
+        judgement = verifier.judge()?;
+    }
+    let mut quiet_polls = 0;
+    for _ in 0..POLLS_MAX {
+        if quiet_polls == QUIET_POLLS_MAX || judgement.named(name).all(|(of, _)| of.missing == 0) {
+            break;
+        }
+        std::thread::sleep(POLL_INTERVAL);
+        quiet_polls = if verifier.refresh()? { 0 } else { quiet_polls + 1 };
+        judgement = verifier.judge()?;
+    }
+    verifier.add_damage(&mut judgement)?;
+    if arguments.strict || name.is_some() {
+        on_host::add_unheard(&mut judgement, &verifier, name);
+    }
+    let downtimes = downtime::of(&arguments.dirs, clock.wall_ms())?;
+    Ok(Findings::new(judgement, downtimes, name))
+}
+
+/// Returns whether the next watermark of some run was not overdue yet at `listed_ms`.
+fn awaits_watermark(judgement: &Judgement, name: Option<&str>, listed_ms: i64) -> bool {
+    let recent = listed_ms - SILENCE_MS_MAX..=judgement.period.until_ms;
+    let silent = judgement.named(name).filter(|(_, profile)| profile.is_silent);
+    let mut times = silent.filter_map(|(_, profile)| profile.heard_ms);
+    !judgement.period.is_all_time() && times.any(|heard_ms| recent.contains(&heard_ms))
+}
+
+fn are_up(arguments: &Arguments, clock: Clock) -> Result<bool, SourceError> {
+    let downtimes = downtime::of(&arguments.dirs, clock.wall_ms())?;
+    Ok(downtimes.last().is_none_or(|last| last.end < i64::MAX))
+}

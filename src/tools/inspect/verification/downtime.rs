@@ -1,0 +1,34 @@
+//! Finds the times at which all receivers were down. They cannot know of a run within such a time.
+
+use std::ops::Range;
+use std::path::PathBuf;
+
+use crate::storage::inspect::source::{self, SourceError};
+use crate::storage::segments::uptime;
+
+/// Returns those times since the first receiver of `dirs` started, in order. The last one ends at
+/// `i64::MAX` if they are still down at `now_ms`. The result is empty if a receiver is too old to
+/// record its uptime.
+pub(crate) fn of(dirs: &[PathBuf], now_ms: i64) -> Result<Vec<Range<i64>>, SourceError> {
+    let mut uptimes = Vec::new();
+    for dir in dirs {
+        let of_dir = uptime::read(dir).map_err(source::error_at(dir))?;
+        if of_dir.is_empty() && !source::files(std::slice::from_ref(dir), None)?.is_empty() {
+            return Ok(Vec::new());
+        }
+        uptimes.extend(of_dir);
+    }
+    uptimes.sort_unstable_by_key(|times| times.start);
+    let mut downtimes = Vec::new();
+    let mut up_until_ms = uptimes.first().map_or(now_ms, |first| first.start);
+    for times in uptimes {
+        if times.start > up_until_ms {
+            downtimes.push(up_until_ms..times.start);
+        }
+        up_until_ms = up_until_ms.max(times.end);
+    }
+    if up_until_ms < now_ms - uptime::SILENCE_MS_MAX {
+        downtimes.push(up_until_ms..i64::MAX);
+    }
+    Ok(downtimes)
+}

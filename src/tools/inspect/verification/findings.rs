@@ -1,0 +1,127 @@
+//! Selects the instances to check, and reaches the verdict.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use crate::tools::inspect::account::{Account, InstanceAccount};
+use crate::tools::inspect::verification::profile::{Ending, Profile};
+use crate::tools::inspect::verification::{Judgement, Period};
+
+/// The answer to "was anything lost?". The first variant that applies is the verdict.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(feature = "cli", derive(serde::Serialize), serde(rename_all = "snake_case"))]
+pub(crate) enum Verdict {
+    /// Records are missing without a report, corrupt, or more than were expected.
+    Incomplete,
+    /// Records were reported as lost, or log calls were refused.
+    Lost,
+    /// No instance was found, or none with the name.
+    Empty,
+    /// There is no gap, but records may be missing at the end of some instance.
+    Unknown,
+    Complete,
+}
+
+pub(crate) struct Findings {
+    pub(crate) period: Period,
+    /// The time before which retention keeps records from being checked, if it does.
+    pub(crate) expired_ms: Option<i64>,
+    /// When all receivers were down, as far as that limits the verdict.
+    pub(crate) downtimes: Vec<Range<i64>>,
+    /// It has only the selected instances.
+    pub(crate) account: Account,
+    /// The profile of each of them, in the same order.
+    profiles: Vec<Profile>,
+    /// False if a name was asked for, and no instance has it.
+    pub(crate) has_name: bool,
+    /// The names of the instances that were left out.
+    pub(crate) other_names: BTreeSet<String>,
+}
+
+impl Findings {
+    /// Keeps the instances that have `name`, or may have it. Damage may concern any name.
+    pub(crate) fn new(
+        judgement: Judgement,
+        mut downtimes: Vec<Range<i64>>,
+        name: Option<&str>,
+    ) -> Self {
+        let Judgement { period, expired_ms, mut account, profiles: all } = judgement;
+        let since_ms = expired_ms.unwrap_or(period.since_ms);
+        downtimes.retain(|times| times.end > since_ms && times.start < period.until_ms);
+        // Without a period, the verdict ends where the directories do.
+        downtimes.retain(|times| times.end < i64::MAX || !period.is_all_time());
+        let has_name = name.is_none_or(|name| all.iter().any(|profile| profile.name == name));
+        let (mut profiles, mut other_names) = (Vec::new(), BTreeSet::new());
+        for (of, profile) in std::mem::take(&mut account.instances).into_iter().zip(all) {
+            if profile.may_be_named(name) {
+                account.instances.push(of);
+                profiles.push(profile);
+            } else {
+                other_names.insert(profile.name);
+            }
+        }
+        Self { period, expired_ms, downtimes, account, profiles, has_name, other_names }
+    }
+
+    pub(crate) fn instances(&self) -> impl Iterator<Item = (&InstanceAccount, &Profile)> {
+        self.account.instances.iter().zip(&self.profiles)
+    }
+
+    /// Returns whether records exist, none is corrupt, and every gap is explained.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.has_name && self.has_data() && self.verdict() != Verdict::Incomplete
+    }
+
+    /// In a period, all runs may have been idle.
+    fn has_data(&self) -> bool {
+        match self.period.is_all_time() {
+            true => self.account.batches > 0,
+            false => !self.account.instances.is_empty() || self.account.foreign_batches > 0,
+        }
+    }
+
+    pub(crate) fn silent(&self) -> u64 {
+        self.profiles.iter().filter(|profile| profile.is_silent).count() as u64
+    }
+
+    pub(crate) fn lost_earlier(&self) -> u64 {
+        self.profiles.iter().map(|profile| profile.lost_earlier).fold(0, u64::saturating_add)
+    }
+
+    /// Returns the time up to which all runs are complete, if there is one in the period.
+    pub(crate) fn complete_until_ms(&self) -> Option<i64> {
+        let until_ms = self.profiles.iter().map(|profile| profile.complete_until_ms).min()?;
+        let is_known =
+            !self.period.is_all_time() && self.has_name && self.account.damaged.is_empty();
+        (is_known && until_ms > self.period.since_ms).then_some(until_ms)
+    }
+
+    pub(crate) fn refused(&self) -> u64 {
+        self.profiles.iter().map(Profile::refused_total).fold(0, u64::saturating_add)
+    }
+
+    pub(crate) fn beyond(&self) -> u64 {
+        self.account.instances.iter().map(|of| of.beyond).fold(0, u64::saturating_add)
+    }
+
+    pub(crate) fn unknown_ends(&self) -> u64 {
+        self.profiles.iter().filter(|profile| profile.ending != Ending::Known).count() as u64
+    }
+
+    pub(crate) fn verdict(&self) -> Verdict {
+        let account = &self.account;
+        if account.missing() > 0 || self.beyond() > 0 || !account.damaged.is_empty() {
+            Verdict::Incomplete
+        } else if account.lost() > 0 || self.refused() > 0 {
+            Verdict::Lost
+        } else if !self.has_name || account.instances.is_empty() {
+            Verdict::Empty
+        } else if self.silent() > 0 {
+            Verdict::Unknown
+        } else if !self.has_data() {
+            Verdict::Empty
+        } else {
+            Verdict::Complete
+        }
+    }
+}

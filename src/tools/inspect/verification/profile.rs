@@ -1,0 +1,50 @@
+//! What `verify` knows about an instance besides its record numbers.
+
+/// Whether the number of an instance's records is known.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Ending {
+    /// It is still running, has not been recovered, or is of an older version.
+    #[default]
+    Unknown,
+    /// Its rings were lost or damaged, so nobody can tell.
+    RingsLost,
+    Known,
+}
+
+/// Whose an instance is, when it last logged, and how it ended. Times are Unix milliseconds.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Profile {
+    /// The client's `name` as printable text, or empty if it is unknown.
+    pub name: String,
+    /// The same for the host.
+    pub host: String,
+    /// The time of the newest record that was read.
+    pub last_ms: Option<i64>,
+    pub ending: Ending,
+    /// The number of refused log calls by reason, ordered by reason.
+    pub refused: Vec<(String, u64)>,
+    /// The time of its last record or watermark.
+    pub heard_ms: Option<i64>,
+    pub has_watermarks: bool,
+    /// Whether it has records that are dated later than they were logged.
+    pub is_ahead: bool,
+    /// Whether it may have logged more in the period than is known.
+    pub is_silent: bool,
+    /// All that it logged from the start of the period up to this time is stored.
+    pub complete_until_ms: i64,
+    /// The latest time that is known to precede its first missing record.
+    pub missing_after_ms: Option<i64>,
+    /// The number of records from before the period whose loss was reported in it.
+    pub lost_earlier: u64,
+}
+
+impl Profile {
+    /// Returns whether it has `name`, if one is given. An instance without a name may have any.
+    pub(crate) fn may_be_named(&self, name: Option<&str>) -> bool {
+        name.is_none_or(|name| self.name == name || self.name.is_empty())
+    }
+
+    pub(crate) fn refused_total(&self) -> u64 {
+        self.refused.iter().map(|(_, total)| *total).fold(0, u64::saturating_add)
+    }
+}

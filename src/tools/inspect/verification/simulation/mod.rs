@@ -1,0 +1,215 @@
+//! A day of a fleet, with deploys, kills, an outage, a retired receiver and retention. The verdict
+//! for each period is compared with the simulation's own count of what was logged and stored.
+//!
+//! tests/cli/periods.rs checks the rules of these clients and receivers with real processes.
+
+mod run;
+mod store;
+
+use std::ops::Range;
+use std::path::Path;
+
+use crate::primitives::end::EndKind;
+use crate::tools::inspect::verification::Period;
+use crate::tools::inspect::verification::directories::{Request, Verifier};
+use crate::tools::inspect::verification::findings::{Findings, Verdict};
+use run::{Run, Service, WATERMARK_MS};
+use store::{Sent, Store};
+
+const TICK: i64 = 5_000;
+const MINUTE: i64 = 60_000;
+const HOUR: i64 = 60 * MINUTE;
+const START: i64 = 480_000 * HOUR;
+const KEEP: i64 = 3 * HOUR;
+const OUTAGE: Range<i64> = START + 5 * HOUR..START + 6 * HOUR + 7 * MINUTE;
+/// The third receiver gets nothing from then on, and is removed once it is empty.
+const RETIREMENT: i64 = START + 10 * HOUR;
+/// From then on, nothing is lost.
+const CALM: i64 = START + 20 * HOUR;
+
+const USUAL: Service = Service { ticks_per_record: 2, offset_ms: 0, has_watermarks: true };
+const SERVICES: [Service; 5] = [
+    USUAL,
+    Service { ticks_per_record: 1_000, ..USUAL },
+    Service { ticks_per_record: 6, offset_ms: -24 * HOUR, ..USUAL },
+    Service { ticks_per_record: 6, offset_ms: 2 * HOUR, ..USUAL },
+    Service { ticks_per_record: 30, has_watermarks: false, ..USUAL },
+];
+
+struct Fleet {
+    random: fastrand::Rng,
+    now_ms: i64,
+    stores: Vec<Store>,
+    runs: Vec<Run>,
+    /// The index in `runs` of each service's present run.
+    running: Vec<usize>,
+}
+
+impl Fleet {
+    fn new(root: &Path, seed: u64) -> Self {
+        let store = |minutes: i64| Store::new(root.join(minutes.to_string()), minutes * MINUTE);
+        Self {
+            random: fastrand::Rng::with_seed(seed),
+            now_ms: START,
+            stores: [3, 7, 20].map(store).into(),
+            runs: (0..).zip(SERVICES).map(|(id, service)| Run::new(id, service, START)).collect(),
+            running: (0..SERVICES.len()).collect(),
+        }
+    }
+
+    fn tick(&mut self) {
+        self.now_ms += TICK;
+        for service in 0..SERVICES.len() {
+            self.work(service);
+        }
+        if !OUTAGE.contains(&self.now_ms) {
+            for run in 0..self.runs.len() {
+                self.deliver(run);
+            }
+        }
+        if self.now_ms % (5 * MINUTE) == 0 {
+            for store in &mut self.stores {
+                store.expire(self.now_ms - KEEP);
+            }
+            self.stores.pop_if(|store| store.is_empty());
+        }
+    }
+
+    fn work(&mut self, service: usize) {
+        let now_ms = self.now_ms;
+        let run = &mut self.runs[self.running[service]];
+        if !OUTAGE.contains(&now_ms) {
+            run.report_losses(now_ms);
+        }
+        if self.random.u32(..run.service.ticks_per_record) == 0 {
+            run.log(now_ms);
+        }
+        if now_ms < CALM && run.service.has_watermarks && self.random.u32(..15_000) == 0 {
+            run.refused_ms.push(now_ms);
+        }
+        run.count_if_due(now_ms);
+        match self.random.u32(..if OUTAGE.contains(&now_ms) { 3_000 } else { 10_000 }) {
+            0..3 => run.state(EndKind::Exact, Some(now_ms)),
+            3 => run.state(EndKind::Exact, None),
+            4 if now_ms < CALM => run.vanish(),
+            _ => return,
+        }
+        self.running[service] = self.runs.len();
+        self.runs.push(Run::new(self.runs.len(), SERVICES[service], now_ms));
+    }
+
+    fn deliver(&mut self, index: usize) {
+        let run = &mut self.runs[index];
+        let stores = &mut self.stores[..if self.now_ms < RETIREMENT { 3 } else { 2 }];
+        for sent in std::mem::take(&mut run.spool) {
+            let record = &mut run.logged[sent.number as usize];
+            record.copies = match self.random.u32(..2_500) {
+                // A power failure takes it from the receiver's page cache.
+                0 if self.now_ms < CALM && run.service.has_watermarks => continue,
+                1..4 => 2,
+                _ => 1,
+            };
+            for _ in 0..record.copies {
+                stores[self.random.usize(..stores.len())].append(&sent, self.now_ms);
+            }
+            if run.service.offset_ms == 0 {
+                run.heard_ms = run.heard_ms.max(Some(record.time_ms));
+            }
+        }
+        for end in std::mem::take(&mut run.untold) {
+            stores[self.random.usize(..stores.len())].tell(&end, self.now_ms);
+            run.heard_ms = run.heard_ms.max(end.time_ms);
+            run.has_told_end |= end.kind == EndKind::Exact;
+        }
+    }
+
+    /// Checks a period, whose limits are given as ages. They lie between two ticks.
+    fn check(&self, since_ms: i64, until_ms: i64) -> Verdict {
+        let now_ms = self.now_ms - TICK / 2;
+        let period = Period { since_ms: now_ms - since_ms, until_ms: now_ms - until_ms };
+        let findings = verify(&self.stores, period);
+        assert!(findings.account.damaged.is_empty());
+        for run in &self.runs {
+            compare(run, &findings);
+        }
+        findings.verdict()
+    }
+}
+
+fn verify(stores: &[Store], period: Period) -> Findings {
+    let dirs = Vec::from_iter(stores.iter().map(|store| store.dir.clone()));
+    let request = Request { dirs: &dirs, period, expected: &[], name: None };
+    let verifier = Verifier::read(request, &mut |_, _| {}).unwrap();
+    let mut judgement = verifier.judge().unwrap();
+    verifier.add_damage(&mut judgement).unwrap();
+    Findings::new(judgement, Vec::new(), None)
+}
+
+fn compare(run: &Run, findings: &Findings) {
+    let Period { since_ms, until_ms } = findings.period;
+    let times = since_ms..=until_ms;
+    let widened = since_ms - WATERMARK_MS..=until_ms + WATERMARK_MS;
+    let found = findings.instances().find(|(of, _)| of.instance == run.instance);
+    let context = format!("{times:?} {} {:?} {found:?}", run.instance, run.service);
+    let absent = run.absent(&times);
+    let is_silent = !run.has_told_end && run.heard_ms.is_some_and(|it| times.contains(&it));
+    let Some((of, profile)) = found else {
+        let is_unheard = !run.has_told_end && run.heard_ms < Some(since_ms);
+        let has_nothing = run.within(&times).count() == 0 && run.refused(&times) == 0;
+        return assert!(is_unheard || has_nothing && !is_silent, "left out: {context}");
+    };
+    let lost = of.lost + of.missing;
+    assert_eq!(profile.is_silent, is_silent, "{context}");
+    assert!(lost <= run.absent(&widened).len() as u64, "false alarm: {context}");
+    assert!(profile.refused_total() <= run.refused(&widened), "false alarm: {context}");
+    if !is_silent {
+        assert!(lost >= absent.len() as u64, "false all-clear: {context}");
+        assert!(profile.refused_total() >= run.refused(&times), "false all-clear: {context}");
+    }
+    assert!(absent.iter().all(|it| *it >= profile.complete_until_ms), "too late: {context}");
+    if run.service.offset_ms == 0 {
+        let stored = Vec::from_iter(run.within(&times).map(|it| it.copies).filter(|it| *it > 0));
+        assert_eq!(of.records, stored.len() as u64, "{context}");
+        assert_eq!(of.records + of.duplicates, stored.iter().sum::<u64>(), "{context}");
+    }
+}
+
+#[test]
+fn each_period_of_a_day_agrees_with_an_independent_count() {
+    let mut verdicts = Vec::new();
+    for seed in 0..crate::primitives::scale::scaled(5, 200) {
+        println!("seed {seed}");
+        let root = tempfile::tempdir_in("/dev/shm").unwrap();
+        let mut fleet = Fleet::new(root.path(), seed);
+        while fleet.now_ms < START + 24 * HOUR {
+            fleet.tick();
+            if fleet.now_ms % (20 * MINUTE) == 0 {
+                verdicts.push(fleet.check(21 * MINUTE, MINUTE));
+                let until_ms = fleet.random.i64(1..KEEP / MINUTE) * MINUTE;
+                let since_ms = until_ms + fleet.random.i64(1..40) * MINUTE;
+                verdicts.push(fleet.check(since_ms, until_ms));
+            }
+        }
+        assert_eq!(fleet.stores.len(), 2, "the retired receiver is gone");
+        let account = verify(&fleet.stores, Period::ALL_TIME).account;
+        assert_eq!([account.missing(), account.lost()], [0, 0]);
+    }
+    for verdict in [Verdict::Complete, Verdict::Unknown, Verdict::Lost, Verdict::Incomplete] {
+        assert!(verdicts.contains(&verdict), "no period was {verdict:?}");
+    }
+}
+
+#[test]
+fn a_period_reads_only_its_segments() {
+    let root = tempfile::tempdir_in("/dev/shm").unwrap();
+    let mut store = Store::new(root.path().to_owned(), 10 * MINUTE);
+    let instance = Run::new(0, USUAL, START).instance;
+    for number in 0..1_200 {
+        let timestamp_ms = START + number as i64 * TICK;
+        store.append(&Sent { instance, number, timestamp_ms, report: None }, timestamp_ms);
+    }
+    let period = Period { since_ms: START + 42 * MINUTE, until_ms: START + 43 * MINUTE };
+    let findings = verify(&[store], period);
+    assert_eq!(findings.verdict(), Verdict::Complete);
+    assert_eq!([findings.account.files, findings.account.instances[0].records], [2, 13]);
+}

@@ -1,0 +1,106 @@
+//! The verdict as one line of text.
+
+use std::ops::Range;
+use std::path::PathBuf;
+
+use crate::primitives::clock::UtcMillis;
+use crate::primitives::plural::counted;
+use crate::storage::inspect::source::SourceError;
+use crate::tools::inspect::verification::directories::{Request, Verifier};
+use crate::tools::inspect::verification::findings::{Findings, Verdict};
+use crate::tools::inspect::verification::{Period, downtime};
+
+/// Scripts compare this line. It is used only if nothing limits the verdict.
+pub(crate) const ALL_CLEAR: &str = "complete: nothing missing, nothing damaged";
+
+/// Verifies `dirs` for the period `times_ms` without waiting, and returns the line.
+///
+/// # Errors
+/// When a directory or file cannot be read.
+pub fn of_period(dirs: &[PathBuf], times_ms: Range<i64>) -> Result<Option<String>, SourceError> {
+    let period = Period { since_ms: times_ms.start, until_ms: times_ms.end };
+    let request = Request { dirs, period, expected: &[], name: None };
+    let verifier = Verifier::read(request, &mut |_read, _all| {})?;
+    let mut judgement = verifier.judge()?;
+    verifier.add_damage(&mut judgement)?;
+    Ok(line(&Findings::new(judgement, downtime::of(dirs, period.until_ms)?, None)))
+}
+
+/// Returns the line, or `None` if there was nothing to verify.
+pub(crate) fn line(findings: &Findings) -> Option<String> {
+    let account = &findings.account;
+    let mut parts = Vec::new();
+    let prefix = match findings.verdict() {
+        Verdict::Empty => return None,
+        Verdict::Complete => return Some(complete(findings)),
+        Verdict::Unknown => "UNKNOWN: records may be missing; ",
+        Verdict::Lost => "",
+        Verdict::Incomplete => {
+            let (missing, damaged) = (account.missing(), account.damaged.len());
+            parts.push(format!("{missing} records missing, {damaged} places damaged"));
+            "NOT complete: "
+        }
+    };
+    if findings.beyond() > 0 {
+        parts.push(format!("{} more than expected", counted(findings.beyond(), "record")));
+    }
+    match (account.lost(), findings.refused()) {
+        (0, 0) => {}
+        (lost, 0) => parts.push(format!("{} LOST", records_were(lost))),
+        (0, refused) => parts.push(format!("{} REFUSED", records_were(refused))),
+        (lost, refused) => parts.push(format!("{} LOST and {refused} REFUSED", records_were(lost))),
+    }
+    if findings.silent() > 0 {
+        parts.push(silence(findings));
+    }
+    Some(format!("{prefix}{}", parts.join("; ")))
+}
+
+/// Says what a complete result covers.
+pub(crate) fn scope(findings: &Findings) -> String {
+    let runs = counted(findings.account.instances.len() as u64, "run");
+    format!("no gaps in the {runs} that reached a receiver")
+}
+
+pub(crate) fn downtime(times: &Range<i64>) -> String {
+    let from = UtcMillis(times.start);
+    match times.end {
+        i64::MAX => format!("all receivers have been down since {from}"),
+        until => format!("all receivers were down from {from} to {}", UtcMillis(until)),
+    }
+}
+
+fn complete(findings: &Findings) -> String {
+    let limit = match &findings.downtimes[..] {
+        [] => String::new(),
+        [only] => format!("; {}", downtime(only)),
+        several => format!("; all receivers were down {} times", several.len()),
+    };
+    if !findings.period.is_all_time() {
+        let until = UtcMillis(findings.period.until_ms);
+        format!("complete up to {until}: {}{limit}", scope(findings))
+    } else if limit.is_empty() {
+        ALL_CLEAR.to_owned()
+    } else {
+        format!("complete: {}{limit}", scope(findings))
+    }
+}
+
+fn silence(findings: &Findings) -> String {
+    let silent = findings.silent();
+    let all = findings.account.instances.len() as u64;
+    if findings.period.is_all_time() {
+        return format!("the end of {silent} of {} is unknown", counted(all, "instance"));
+    }
+    let profiles = findings.instances().filter(|(_, profile)| profile.is_silent);
+    let when = match profiles.filter_map(|(_, profile)| profile.heard_ms).min().map(UtcMillis) {
+        Some(time) if silent == 1 => format!(" at {time}"),
+        Some(time) => format!(", the first at {time}"),
+        None => String::new(),
+    };
+    format!("{silent} of {} fell silent{when}", counted(all, "run"))
+}
+
+fn records_were(count: u64) -> String {
+    format!("{} {}", counted(count, "record"), if count == 1 { "was" } else { "were" })
+}

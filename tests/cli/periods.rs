@@ -1,0 +1,160 @@
+//! The verdict of `verify` for a period, with running clients, and `verify --watch`.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use logdrive::clock::{Clock, UtcMillis};
+use logdrive::{Client, Code, Config, Severity};
+use serde_json::{Value, json};
+
+use crate::support::test_env::{TestEnv, run};
+use crate::support::{
+    ReceiverProcess, http_get, is_ready, logdrive, process, reserved_address, wait,
+};
+
+fn deliver(client: &Client, count: u32) {
+    for number in 0..count {
+        client.log(Severity::Info, format!("line {number}")).unwrap();
+    }
+    client.flush(wait::TIMEOUT).unwrap();
+}
+
+/// Returns a time between what has happened and what follows.
+fn now() -> String {
+    let clock = Clock::start();
+    let time_ms = clock.wall_nanos() / 1_000_000 + 20;
+    wait::until("it has passed", || clock.wall_nanos() / 1_000_000 > time_ms + 20);
+    UtcMillis(time_ms as i64).to_string()
+}
+
+/// Checks the verdict and the exit code of `--strict`, and returns the JSON.
+#[track_caller]
+fn assert_verdict(dirs: &[PathBuf], period: &[&str], verdict: &str) -> Value {
+    let (code, out) = run("verify", dirs, &[period, &["--strict", "--json"]].concat());
+    let found: Value = serde_json::from_slice(&out).unwrap();
+    assert_eq!(found["verdict"], verdict, "{found}");
+    assert_eq!(code, Some((verdict != "complete").into()));
+    found
+}
+
+fn last_line(dirs: &[PathBuf], period: &[&str]) -> String {
+    let out = String::from_utf8(run("verify", dirs, period).1).unwrap();
+    out.lines().last().unwrap().to_owned()
+}
+
+#[test]
+fn an_idle_service_is_complete_and_its_lost_tail_is_found() {
+    for (scheme, has_relay) in [("receivers", false), ("kafka", false), ("receivers", true)] {
+        let env = TestEnv::new();
+        let dirs = [env.receiver_dir(0)];
+        let receiver = ReceiverProcess::start(&dirs[0], &[]);
+        let next = format!("receivers://{}?ring.dir={}", receiver.address, env.file("r").display());
+        let relay = ReceiverProcess::start(&env.file("relay"), &["--forward", &next]);
+        let address = if has_relay { relay.address } else { receiver.address };
+        let url = env.url_with_scheme(scheme, &[address], "name=idle");
+        let client = Client::start(&Config::from_url(&url).unwrap()).unwrap();
+        deliver(&client, 3);
+        client.stream("audit").unwrap().info("last");
+        client.flush(wait::TIMEOUT).unwrap();
+        let until = now();
+        let period = ["--since", "1h", "--until", &until, "--name", "idle"];
+        let found = assert_verdict(&dirs, &period, "complete");
+        assert_eq!([&found["records"], &found["complete_until"]], [&json!(4), &json!(until)]);
+        let line = format!("complete up to {until}: no gaps in the 1 run that reached a receiver");
+        assert_eq!(last_line(&dirs, &period), line);
+        assert_verdict(&dirs, &[], "unknown");
+        fs::remove_dir_all(dirs[0].join("audit-0")).unwrap();
+        assert_eq!(assert_verdict(&dirs, &period, "incomplete")["missing"], 1);
+    }
+}
+
+#[test]
+fn a_run_that_takes_records_with_it_is_silent_in_that_period_only() {
+    let (env, pod) = (TestEnv::new(), TestEnv::new());
+    let (dirs, address) = ([env.receiver_dir(0)], reserved_address());
+    let receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
+    let client = pod.client(&[address], "name=pod");
+    deliver(&client, 1);
+    let before = now();
+    deliver(&client, 1);
+    receiver.terminate();
+    client.info("lost with the pod");
+    client.close(Duration::from_millis(50)).unwrap_err();
+    drop(pod);
+    assert_verdict(&dirs, &["--until", &before], "complete");
+    let found = assert_verdict(&dirs, &["--since", &before], "unknown");
+    let heard = found["instances"][0]["last_heard"].as_str().unwrap();
+    let line = format!("UNKNOWN: records may be missing; 1 of 1 run fell silent at {heard}");
+    assert_eq!(last_line(&dirs, &["--since", &before]), line);
+
+    let after = now();
+    let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
+    let client = env.client(&[address], "name=pod");
+    deliver(&client, 1);
+    client.close(wait::TIMEOUT).unwrap();
+    let found = assert_verdict(&dirs, &["--since", &after], "complete");
+    let [from, to] = ["since", "until"].map(|it| found["downtimes"][0][it].as_str().unwrap());
+    assert!([&before, from, &after, to].is_sorted(), "{found}");
+    let outage = format!("; all receivers were down from {from} to {to}");
+    assert!(last_line(&dirs, &["--since", &after]).ends_with(&outage));
+}
+
+#[test]
+fn a_retired_receiver_is_not_needed_once_the_others_have_deleted_its_time() {
+    let env = TestEnv::new();
+    let dirs = [env.receiver_dir(0)];
+    let address = reserved_address();
+    let retired = ReceiverProcess::start_at(address, &env.receiver_dir(1), &[]);
+    let client = env.client(&[address], "name=retiring");
+    deliver(&client, 5);
+    retired.terminate();
+    let expiring = ReceiverProcess::start_at(address, &dirs[0], &["--keep", "1s"]);
+    deliver(&client, 1);
+    assert_eq!(assert_verdict(&dirs, &[], "incomplete")["missing"], 5);
+    wait::until("it is deleted", || !dirs[0].join("lines-0/00000000000000000000.log").exists());
+    expiring.terminate();
+    let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
+    deliver(&client, 1);
+    client.close(wait::TIMEOUT).unwrap();
+    assert_eq!(assert_verdict(&dirs, &[], "complete")["instances"][0]["deleted"], 6);
+    assert_verdict(&dirs, &["--since", "1h"], "complete");
+    assert_verdict(&dirs, &["--since", "2h", "--until", "1h"], "empty");
+}
+
+#[test]
+fn watch_serves_the_result_of_each_service() {
+    let (env, metrics) = (TestEnv::new(), reserved_address());
+    let dir = env.receiver_dir(0);
+    let receiver = ReceiverProcess::start(&dir, &[]);
+    let [good, bad] = ["name=good", "name=bad"].map(|it| env.client(&[receiver.address], it));
+    assert_eq!(bad.log(Severity::Info, vec![b'x'; 1 << 20]), Err(Code::RecordTooLarge));
+    bad.close(wait::TIMEOUT).unwrap();
+    deliver(&good, 1);
+    let until = now();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
+    command.args(["verify", "--watch", "--until", &until, "--metrics", &metrics.to_string()]);
+    let watch = command.arg(&dir).stdout(Stdio::piped()).spawn().unwrap();
+    wait::until("it has a result", || is_ready(metrics) == Some(true));
+    let page = http_get(metrics, "/metrics", "*/*").unwrap();
+    process::terminate(watch.id());
+    let output = watch.wait_with_output().unwrap();
+    assert!(output.status.success() && output.stdout.starts_with(b"1 record was REFUSED\n"));
+    let until_ms = logdrive::clock::parse_rfc3339(until.as_bytes()).unwrap() / 1_000_000;
+    for sample in [
+        &format!(r#"complete_timestamp_seconds{{name="good"}} {}"#, until_ms as f64 / 1e3),
+        r#"lost_records{name="good",reason="refused"} 0"#,
+        r#"lost_records{name="bad",reason="refused"} 1"#,
+        r#"silent_runs{name="good"} 0"#,
+    ] {
+        assert!(page.contains(&format!("\nlogdrive_verify_{sample}\n")), "{sample}: {page}");
+    }
+}
+
+#[test]
+fn a_reversed_period_is_an_error() {
+    let output = logdrive(&["verify", "--since", "1m", "--until", "1h", "logs"]);
+    assert!(!output.status.success());
+    assert!(String::from_utf8(output.stderr).unwrap().contains("is empty; change --since"));
+}
