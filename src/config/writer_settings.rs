@@ -33,6 +33,9 @@ pub(crate) fn encode(settings: &Settings) -> String {
     for (name, value) in &batch.resource {
         push(&format!("resource.{}", escape(name)), value);
     }
+    if batch.json_types {
+        push("json.types", "true");
+    }
     if let Some(format) = batch.documents {
         push("documents", format.name());
     }
@@ -68,6 +71,7 @@ pub(crate) fn with_worker(line: &str, worker: u32) -> String {
 pub(crate) fn apply(line: &str, own: &Settings) -> Settings {
     let mut settings = own.clone();
     settings.batch.resource.clear();
+    settings.batch.json_types = false;
     for (name, value) in pairs(line) {
         let text = Some(value.clone()).filter(|value| !value.is_empty());
         match name.as_str() {
@@ -116,6 +120,7 @@ fn set(batch: &mut BatchSettings, name: &str, value: String) {
         "timestamps" => set_word::<Timestamps>(&mut batch.timestamps, &value),
         "template" => set_word::<Template>(&mut batch.template, &value),
         "passthrough" => batch.passthrough = value == "true",
+        "json.types" => batch.json_types = value == "true",
         "aliases" => batch.aliases = value == "true",
         "attributes" => batch.attributes = Some(value).filter(|value| !value.is_empty()),
         "documents" => batch.documents = Format::parse(&value, &Kind::Flag),

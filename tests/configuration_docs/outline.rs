@@ -115,7 +115,7 @@ pub const SECTIONS: &[Section] = &[
             "format", "attributes", "redact", "record.thread", "template", "passthrough",
             "timestamps",
         ],
-        tuning: &["aliases", "record.bytes_max", "record.truncate"],
+        tuning: &["json.types", "aliases", "record.bytes_max", "record.truncate"],
     },
     Section {
         title: "Files and standard streams",

@@ -94,7 +94,7 @@ impl KeyTable {
         let mut keys = Vec::from_iter(taken.map(Key::new));
         let attributes = fields.chain(resource).zip(meanings.concat());
         for (index, ((given, value), known)) in attributes.enumerate() {
-            let (mut name, mut step) = field(schema, known, given, value.kind());
+            let (mut name, mut step) = field(style, known, given, value.kind());
             let (is_map, is_repeated) = (value.kind() == Kind::Map, !used.insert(name.clone()));
             let is_overridden = index >= own
                 && match schema {
@@ -142,21 +142,27 @@ impl KeyTable {
 /// with other attributes. `known` is set if it is a standard attribute, such as the trace ID.
 ///
 /// The returned `Step` holds empty JSON keys. The caller sets them after resolving name conflicts.
-fn field(schema: Schema, known: Option<&Known>, given: &[u8], kind: Kind) -> (String, Step) {
+fn field(style: Style, known: Option<&Known>, given: &[u8], kind: Kind) -> (String, Step) {
+    let schema = style.schema;
     let unset = EncodedKey::default;
+    let is_binary_id = kind == Kind::Bytes
+        && known.is_some_and(|it| matches!(it.role, Role::TraceId | Role::SpanId));
     if schema == Schema::Plain {
         let name = String::from_utf8_lossy(given).into_owned();
         let is_fixed = schema.fixed().any(|fixed| fixed == name);
-        return (if is_fixed { escaped(&name) } else { name }, Step::String(unset()));
+        let step = match style.json_types {
+            true if is_binary_id => Step::Hexadecimal(unset()),
+            true => Step::Value(unset()),
+            false => Step::String(unset()),
+        };
+        return (if is_fixed { escaped(&name) } else { name }, step);
     }
     let (name, exception) = (keys::path(given), schema.names().exception);
     if let Some(index) = EXCEPTION.iter().position(|attribute| *attribute == name) {
         return (exception[index].to_owned(), Step::Exception(index));
     }
     match known {
-        Some(known)
-            if matches!((known.role, kind), (Role::TraceId | Role::SpanId, Kind::Bytes)) =>
-        {
+        Some(known) if is_binary_id => {
             (schema.name_of(known).to_owned(), Step::Hexadecimal(unset()))
         }
         Some(known) if known.role == Role::Integer => {

@@ -12,7 +12,7 @@
 //! | `service`, `host` | unchanged | `service.name`, `host.name` | as `otel` |
 //! | `trace_id`, `span_id` | unchanged | unchanged | `trace.id`, `span.id` |
 //! | `exception.*` | unchanged | `exception` object | `error` object |
-//! | Origin | omitted | `host.name`, `process.pid` | as `otel` |
+//! | Origin | only with `json.types` | `host.name`, `process.pid` | as `otel` |
 //!
 //! * Add static fields with `attributes=service:shop`.
 //! * `traceId`, `spanId`, `otelTraceID` and `otelSpanID` are aliases of the trace fields, also in
@@ -26,7 +26,7 @@
 //!
 //! # Types
 //!
-//! | Type | `otel`, `ecs` | OTLP |
+//! | Type | `otel`, `ecs`, `json.types` | OTLP |
 //! |---|---|---|
 //! | Null, boolean, string | The JSON type | The OTLP type |
 //! | Signed or unsigned 64-bit integer | Number | Integer; string from 2^63 |

@@ -13,7 +13,7 @@ pub(super) const EXCEPTION: [&str; 3] =
 /// The layout of a record as a JSON document: the names and types of its built-in fields.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Schema {
-    /// `format=json`: attributes keep their names, and their values are strings.
+    /// `format=json`: attributes keep their names, and their values are strings by default.
     Plain,
     /// OpenTelemetry's conventions.
     Otel,
@@ -32,6 +32,8 @@ pub(crate) struct Style {
     /// Whether a message that is itself a JSON object becomes the document, instead of a string
     /// inside it (the `passthrough` option).
     pub(crate) passthrough: bool,
+    /// Whether attributes keep their types in [`Schema::Plain`] too (the `json.types` option).
+    pub(crate) json_types: bool,
     /// Whether every document needs `@timestamp`, whatever its schema.
     pub(crate) needs_timestamp: bool,
 }
@@ -62,7 +64,7 @@ impl Style {
         };
         let has = |option: &[u8]| words.clone().any(|word| word == option);
         let (aliases, passthrough) = (has(b"aliases"), has(b"passthrough"));
-        Some(Self { schema, aliases, passthrough, needs_timestamp: false })
+        Some(Self { schema, aliases, passthrough, ..Self::default() })
     }
 }
 

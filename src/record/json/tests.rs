@@ -8,8 +8,13 @@ use crate::record::Entry;
 use crate::record::value::FieldsBuf;
 use crate::record::value::tests::{encoded_fields, fields};
 
-const ECS: Style =
-    Style { schema: Schema::Ecs, aliases: true, passthrough: false, needs_timestamp: false };
+const ECS: Style = Style {
+    schema: Schema::Ecs,
+    aliases: true,
+    passthrough: false,
+    json_types: false,
+    needs_timestamp: false,
+};
 const OTEL: Style = Style { schema: Schema::Otel, ..ECS };
 const TIME: &str = "2026-12-22T17:30:35.003456789Z";
 

@@ -19,7 +19,8 @@
 //!   writer's `format`, `passthrough`, `aliases`, `timestamps`, `template`, `attributes` and each
 //!   `resource.NAME`, and for a local output `layout` and `time_zone`, as a URL query. An HTTP
 //!   output spools text, and has the format of its documents in `documents`. OTLP adds its
-//!   `service`, and the `worker` number last; without it, that is 0.
+//!   `service`, and the `worker` number last; without it, that is 0. `json.types` is there only if
+//!   it is on.
 //! * Further lines of `slot` and `spool`: `erased` if the slot was restored from its backlog
 //!   marker, or its `slot` file was found empty. `discarded` if it has only the loss reports of a
 //!   discarded backlog, which any destination may take. `rings` until the client has closed or

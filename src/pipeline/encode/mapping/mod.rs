@@ -40,7 +40,7 @@ use crate::primitives::loss;
 use crate::primitives::names::{SEVERITY_HEADER, TEMPLATE_NAME, is_of_line, is_reserved};
 use crate::record::context::Shared;
 use crate::record::given_line::GivenLine;
-use crate::record::json::{self, Encoder, Schema, Style};
+use crate::record::json::{self, Encoder, Schema};
 use crate::record::plan::{Compiler, Inherited, Outline, Placeholder, Plan, Renderer};
 use crate::record::redact::Screen;
 use crate::record::site::{Call, Table};
@@ -486,9 +486,8 @@ impl Documents {
     /// Not inlined for the same reason as [`Layout::with_headers`].
     #[inline(never)]
     fn layout(schema: Schema, settings: &BatchSettings, resource: Resource) -> Layout {
-        let BatchSettings { aliases, passthrough, .. } = *settings;
         Layout::Document(Box::new(Self {
-            encoder: Encoder::new(Style { schema, aliases, passthrough, needs_timestamp: false }),
+            encoder: Encoder::new(settings.style(schema)),
             resource,
             severities: Severity::ALL.map(|severity| CommonHeaders::new(severity_of(severity))),
             document: Vec::new(),

@@ -141,9 +141,12 @@ fn settings(rng: &mut Rng) -> (RecordMapper, bool) {
         timestamps: pick(rng, &[BatchSettings::default().timestamps, Timestamps::Nanoseconds]),
         attributes: rng.bool().then(|| "service:shop, host.name:web1".to_owned()),
         aliases: rng.bool(),
+        json_types: format == Format::Json && rng.bool(),
         ..BatchSettings::default()
     };
-    let sends_types = scheme.makes_documents || matches!(format, Format::Otel | Format::Ecs);
+    let sends_types = scheme.makes_documents
+        || settings.json_types
+        || matches!(format, Format::Otel | Format::Ecs);
     (RecordMapper::new(&settings, Fields::default(), scheme), sends_types)
 }
 
