@@ -45,7 +45,7 @@ pub use format::{
     set_leader_epoch, verify_crc,
 };
 pub use identity::identity;
-pub(crate) use reader::EncodedHeaders;
+pub(crate) use reader::{EncodedHeaders, Headers};
 pub use reader::{RecordError, RecordIter, RecordView};
 pub use split::{Rewrite, SplitBatch, SplitError, Times, cut, cut_each, split};
 pub use validate::{BatchError, Validation, validate};

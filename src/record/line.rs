@@ -26,7 +26,7 @@ pub(crate) fn append<'a>(
 }
 
 /// Appends a space and the escaped `part`, unless that is empty.
-pub(crate) fn append_part(out: &mut String, part: &[u8]) {
+fn append_part(out: &mut String, part: &[u8]) {
     if !part.is_empty() {
         out.push(' ');
         append_plain(out, part);
@@ -94,17 +94,34 @@ pub(crate) fn is_printable_ascii(bytes: &[u8]) -> bool {
 /// Returns whether `word` is ASCII that needs no quotes as a name or a value.
 #[inline]
 pub(crate) fn is_bare_ascii(word: &[u8]) -> bool {
-    let is_bare = |byte| matches!(byte, b'!'..=b'~') & (byte != b'"') & (byte != b'=');
     !word.is_empty() && all_bytes(word, is_bare)
+}
+
+#[inline(always)]
+fn is_bare(byte: u8) -> bool {
+    matches!(byte, b'!'..=b'~') & (byte != b'"') & (byte != b'=')
+}
+
+/// Returns the number of bytes that [`is_bare_ascii`] does not allow in a word.
+#[inline]
+pub(crate) fn count_not_bare(text: &[u8]) -> usize {
+    let count = |block: &[u8; 32]| block.iter().fold(0, |sum, it| sum + u8::from(!is_bare(*it)));
+    let (blocks, rest) = text.as_chunks();
+    let mut last = [b'a'; 32];
+    last[..rest.len()].copy_from_slice(rest);
+    blocks.iter().chain([&last]).map(|block| usize::from(count(block))).sum()
 }
 
 #[inline(always)]
 fn all_bytes(bytes: &[u8], is_match: impl Fn(u8) -> bool) -> bool {
     // Without an early exit, the loop vectorizes. The last block overlaps the one before it.
     let check = |part: &[u8]| part.iter().fold(true, |all, byte| all & is_match(*byte));
-    match bytes.last_chunk::<16>() {
-        Some(last) => check(last) && bytes.as_chunks::<16>().0.iter().all(|block| check(block)),
-        None => check(bytes),
+    if let Some(last) = bytes.last_chunk::<16>() {
+        check(last) && bytes.as_chunks::<16>().0.iter().all(|block| check(block))
+    } else if let Some((first, last)) = bytes.first_chunk::<8>().zip(bytes.last_chunk::<8>()) {
+        check(first) && check(last)
+    } else {
+        bytes.iter().all(|byte| is_match(*byte))
     }
 }
 
@@ -141,8 +158,10 @@ pub(crate) fn append_word(out: &mut String, word: &[u8]) {
         '!'..='~' => false,
         _ => c.is_whitespace() || controls_terminal(c),
     };
+    let needs_no_escape = |byte| matches!(byte, b' '..=b'~') & (byte != b'"') & (byte != b'\\');
     match str::from_utf8(word) {
         Ok(plain) if is_bare_ascii(word) => out.push_str(plain),
+        Ok(plain) if all_bytes(word, needs_no_escape) => out.extend(["\"", plain, "\""]),
         Ok(plain) if !plain.is_empty() && !plain.contains(needs_quotes) => out.push_str(plain),
         Ok(_) | Err(_) => {
             out.push('"');

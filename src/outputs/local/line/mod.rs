@@ -22,21 +22,21 @@
 //! The time zone is loaded when the client opens. `local` follows `TZ`, and in Java the JVM's
 //! default zone. If the system's database lacks the JVM's zone, its current offset applies.
 
+mod default_line;
 pub(crate) mod foreign_layout;
 mod formatter;
 mod layout;
 
-use std::fmt::Write as _;
 use std::io::Write as _;
 
 pub(crate) use formatter::{Event, Formatter, Pattern};
 pub(crate) use layout::Layout;
 
-use crate::batch::{RecordIter, RecordView};
+use crate::batch::{Headers, RecordIter, RecordView};
 use crate::outputs::local::formatting::{Formatting, LineForm};
+use crate::outputs::local::line::default_line::DefaultLine;
 use crate::outputs::local::line::formatter::EVENT_TIME;
 use crate::outputs::local::lines::Lines;
-use crate::primitives::clock::{UtcMillis, UtcNanos};
 use crate::primitives::names::{LINE_NAME, SEVERITY_HEADER, TIME_HEADER, VERBATIM, is_reserved};
 use crate::primitives::time_format::NANOS_PER_SECOND;
 use crate::primitives::zone::Zone;
@@ -45,6 +45,8 @@ use crate::record::value::{Fields, FieldsBuf, Value};
 use crate::record::{Entry, line};
 
 const RESET: &str = "\x1b[0m";
+/// The attribute that shows a record's key.
+const KEY: &[u8] = b"key";
 /// How the message of each record that logdrive itself adds begins.
 const NOTICE_PREFIX: &[u8] = b"logdrive: ";
 
@@ -77,54 +79,11 @@ pub(super) struct Renderer {
     json: Option<(Style, Encoder)>,
     /// The formatter of a layout. Without one, text has the default line.
     formatter: Option<Formatter>,
-    zone: Zone,
     formatting: Formatting,
     pid: u32,
-    surroundings: Surroundings,
+    default_line: DefaultLine,
     fields: FieldsBuf,
     document: Vec<u8>,
-}
-
-/// Caches the parts of a plain-text line that surround the message: the timestamp and severity
-/// before it, and the attributes after it. Consecutive records often have the same values, so this
-/// text can be reused.
-#[derive(Default)]
-struct Surroundings {
-    before: String,
-    after: String,
-    /// The encoded Kafka headers of the record that this cache was rendered from. The cached
-    /// severity and attributes can be reused only for a record with identical headers.
-    headers: Vec<u8>,
-    has_key: bool,
-    timestamp_ms: Option<i64>,
-    timestamp: String,
-}
-
-impl Surroundings {
-    #[inline]
-    fn fits(&self, record: &RecordView<'_>) -> bool {
-        self.timestamp_ms == Some(record.timestamp_ms)
-            && (!self.has_key && record.key.is_none())
-            && self.headers == record.headers().as_bytes()
-    }
-
-    fn render(&mut self, record: &RecordView<'_>, zone: &Zone) {
-        let (severity, nanos, attributes) = parts(record);
-        if self.timestamp_ms.replace(record.timestamp_ms) != Some(record.timestamp_ms) {
-            self.timestamp.clear();
-            write_default_time(&mut self.timestamp, zone, record, None);
-        }
-        record.headers().as_bytes().clone_into(&mut self.headers);
-        self.has_key = record.key.is_some();
-        self.before.clear();
-        match nanos {
-            Some(_) => write_default_time(&mut self.before, zone, record, nanos),
-            None => self.before.push_str(&self.timestamp),
-        }
-        line::append_part(&mut self.before, severity.unwrap_or_default());
-        self.after.clear();
-        line::append_attributes(&mut self.after, attributes);
-    }
 }
 
 impl Renderer {
@@ -135,10 +94,9 @@ impl Renderer {
         Self {
             json: json.map(|style| (style, Encoder::new(style))),
             formatter: layout.map(|layout| Formatter::new(layout, &zone, has_colour)),
-            zone,
             formatting,
             pid: std::process::id(),
-            surroundings: Surroundings::default(),
+            default_line: DefaultLine::new(zone),
             fields: FieldsBuf::unbounded(),
             document: Vec::new(),
         }
@@ -244,7 +202,7 @@ impl Renderer {
                 Some(formatter) => {
                     append_in_layout(out, formatter, record, is_own.then_some(self.pid))
                 }
-                None => self.append_text(out, record),
+                None => self.default_line.append(out, record),
             },
             Some(_) if is_own => append_json(out, value),
             Some((style, _)) if is_document(&record.message(), *style, &mut self.fields) => {
@@ -265,22 +223,6 @@ impl Renderer {
                 append_json(out, &self.document);
             }
         }
-    }
-
-    fn append_text(&mut self, out: &mut Vec<u8>, record: &RecordView<'_>) {
-        if !self.surroundings.fits(record) {
-            self.surroundings.render(record, &self.zone);
-        }
-        out.extend_from_slice(self.surroundings.before.as_bytes());
-        let message = line::without_line_ending(record.value.unwrap_or_default());
-        if !message.is_empty() {
-            out.push(b' ');
-            match line::is_printable(message) {
-                true => out.extend_from_slice(message),
-                false => out.extend_from_slice(line::plain(message).as_bytes()),
-            }
-        }
-        out.extend_from_slice(self.surroundings.after.as_bytes());
     }
 }
 
@@ -338,37 +280,48 @@ fn exact_nanos(record: &RecordView<'_>, digits: &[u8]) -> Option<u64> {
     ((nanos / 1_000_000).cast_signed() == record.timestamp_ms).then_some(nanos)
 }
 
-/// Writes the record's time in RFC 3339 format, with nanoseconds if `nanos` has them.
-fn write_default_time(out: &mut String, zone: &Zone, record: &RecordView<'_>, nanos: Option<u64>) {
-    let millis = record.timestamp_ms;
-    // None of these can fail.
-    match nanos {
-        Some(nanos) if zone.is_default() => _ = write!(out, "{}", UtcNanos(nanos)),
-        None if zone.is_default() => _ = write!(out, "{}", UtcMillis(millis)),
-        Some(nanos) => _ = zone.write(out, "%FT%T%.9f%:z", nanos.into()),
-        None => _ = zone.write(out, "%FT%T%.3f%:z", i128::from(millis) * 1_000_000),
-    }
-}
-
 pub(crate) type Attribute<'a> = (&'a [u8], Option<&'a [u8]>);
 
 /// Splits a record into its severity, its Unix time in nanoseconds if it has a time header, and its
-/// attributes, which include its key.
+/// other headers.
 ///
 /// Only leading headers count as the severity and time. A later header with one of those names is
 /// an ordinary attribute.
+#[inline(always)]
+fn split_headers<'a>(record: &RecordView<'a>) -> (Option<&'a [u8]>, Option<u64>, Headers<'a>) {
+    let mut headers = record.headers();
+    let mut severity = None;
+    if let Some((value, rest)) = leading(&headers, SEVERITY_HEADER) {
+        severity = value;
+        headers = rest;
+    }
+    if let Some((Some(digits), rest)) = leading(&headers, TIME_HEADER)
+        && let Some(nanos) = exact_nanos(record, digits)
+    {
+        return (severity, Some(nanos), rest);
+    }
+    (severity, None, headers)
+}
+
+/// If the first header that is not reserved has this `name`, returns its value and those after it.
+#[inline(always)]
+fn leading<'a>(headers: &Headers<'a>, name: &[u8]) -> Option<(Option<&'a [u8]>, Headers<'a>)> {
+    let mut rest = headers.clone();
+    loop {
+        let (first, value) = rest.next()?;
+        if !is_reserved(first) {
+            return (first == name).then_some((value, rest));
+        }
+    }
+}
+
+/// Like [`split_headers`], but returns the attributes, which include the record's key.
 fn parts<'a>(
     record: &RecordView<'a>,
 ) -> (Option<&'a [u8]>, Option<u64>, impl Iterator<Item = Attribute<'a>> + Clone) {
-    let mut headers = record.headers().filter(|(name, _)| !is_reserved(name)).peekable();
-    let severity = headers.next_if(|(name, _)| *name == SEVERITY_HEADER).and_then(|it| it.1);
-    let nanos_of = |(name, digits): &Attribute<'_>| {
-        exact_nanos(record, digits.filter(|_| *name == TIME_HEADER)?)
-    };
-    let nanos = headers.peek().and_then(nanos_of);
-    headers.next_if(|_| nanos.is_some());
-    let key = record.key.map(|key| (&b"key"[..], Some(key)));
-    (severity, nanos, key.into_iter().chain(headers))
+    let (severity, nanos, headers) = split_headers(record);
+    let key = record.key.map(|key| (KEY, Some(key)));
+    (severity, nanos, key.into_iter().chain(headers.filter(|(name, _)| !is_reserved(name))))
 }
 
 fn colour(severity: &[u8]) -> Option<&'static str> {
@@ -415,6 +368,7 @@ mod tests {
     use super::*;
     use crate::batch::{Builder, Compressor, DecompressedBatch, Record};
     use crate::outputs::local::Margins;
+    use crate::primitives::clock::UtcMillis;
     use crate::primitives::ids::{BatchIdentity, InstanceId};
 
     fn render(renderer: Renderer, value: &str, headers: &[(&str, &str)]) -> String {
@@ -555,6 +509,31 @@ mod tests {
             render_all(Renderer::new(LineStyle::default(), Display::default()), "message", records)
         };
         assert_eq!(text(&records), String::from_iter(records.chunks(1).map(text)));
+    }
+
+    #[test]
+    fn the_default_line_equals_that_of_the_general_encoder() {
+        let rng = &mut fastrand::Rng::with_seed(1);
+        let word = |rng: &mut fastrand::Rng| {
+            let mut word = "w".repeat(rng.choice([0, 1, 3, 7, 9, 16, 20, 31, 63, 64]).unwrap());
+            let odd = [" ", "=", "\"", "\\", " \\", "\n", "\x7f", "é", "\u{2028}", "logdrive."];
+            word.insert_str(rng.usize(..=word.len()), odd.get(rng.usize(..60)).unwrap_or(&""));
+            word
+        };
+        for _ in 0..3000 {
+            let pairs = Vec::from_iter((0..rng.usize(..5)).map(|_| [word(rng), word(rng)]));
+            let mut headers = vec![("severity", "INFO")];
+            headers.extend(pairs.iter().map(|[name, value]| (name.as_str(), value.as_str())));
+            let records = [(); 3].map(|()| (rng.i64(-1500..1500), None, &headers[..]));
+            let mut expected = String::new();
+            for (millis, ..) in records {
+                let attributes = pairs.iter().map(|it| (it[0].as_bytes(), Some(it[1].as_bytes())));
+                line::append(&mut expected, UtcMillis(millis), Some(b"INFO"), b"text", attributes);
+                expected.push('\n');
+            }
+            let renderer = Renderer::new(LineStyle::default(), Display::default());
+            assert_eq!(render_all(renderer, "text", &records), expected);
+        }
     }
 
     #[test]
