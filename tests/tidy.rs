@@ -101,6 +101,7 @@ const PROTOCOL_NEUTRAL: (&str, &[&str]) = ("src/pipeline/sender/", &["kafka", "s
 /// Where `unsafe` is allowed, in addition to inline test modules (loom's cells need it).
 const UNSAFE_IN: &[&str] = &[
     "src/sys/",
+    "src/client/facade/tracing/own_levels.rs",
     "src/ring/cursor/leaf.rs",
     "src/ring/cursor/mod.rs",
     "src/ring/raw.rs",

@@ -7,6 +7,8 @@ use std::fmt::Write as _;
 pub(crate) const POINT: &[u8] = b".";
 /// The number of bytes that a `Text` holds without allocating.
 const SHORT_BYTES: usize = 1024;
+/// The longest string that [`copy_piece`] copies.
+const PIECE_BYTES_MAX: usize = 32;
 /// The maximum precision that [`round_fixed`] supports.
 pub(super) const FIXED_PRECISION_MAX: usize = 9;
 
@@ -44,6 +46,7 @@ impl Text {
         self.long.truncate(bytes);
     }
 
+    #[inline]
     pub(crate) fn as_bytes(&self) -> &[u8] {
         if self.long.is_empty() { &self.short[..self.used] } else { &self.long }
     }
@@ -72,15 +75,28 @@ impl Text {
     /// Appends three byte strings in order. For short strings, this is faster than three calls of
     /// `push`.
     #[inline(always)]
-    pub(crate) fn push_all(&mut self, [first, second, third]: [&[u8]; 3]) {
-        let end = self.used + first.len() + second.len() + third.len();
-        match self.short.get_mut(self.used..end) {
-            Some(room) if self.long.is_empty() => {
-                copy_short(copy_short(copy_short(room, first), second), third);
-                self.used = end;
-            }
-            _ => [first, second, third].into_iter().for_each(|piece| self.push_long(piece)),
+    pub(crate) fn push_all<const N: usize>(&mut self, first: [u8; N], second: &[u8], third: &[u8]) {
+        if second.len() <= PIECE_BYTES_MAX
+            && third.len() <= PIECE_BYTES_MAX
+            && self.used <= SHORT_BYTES - (N + 2 * PIECE_BYTES_MAX)
+            && self.long.is_empty()
+        {
+            // With room for the longest pieces, the copies need no bounds checks.
+            let room = &mut self.short[self.used..][..N + 2 * PIECE_BYTES_MAX];
+            room[..N].copy_from_slice(&first);
+            copy_piece(&mut room[N..][..second.len()], second);
+            copy_piece(&mut room[N + second.len()..][..third.len()], third);
+            self.used += N + second.len() + third.len();
+        } else {
+            self.push_each(first, second, third);
         }
+    }
+
+    #[inline(never)]
+    fn push_each<const N: usize>(&mut self, first: [u8; N], second: &[u8], third: &[u8]) {
+        self.push(&first);
+        self.push(second);
+        self.push(third);
     }
 
     #[cold]
@@ -164,21 +180,23 @@ pub(super) fn round_fixed(number: f64, precision: usize) -> Option<(u64, u64)> {
     Some((rounded / unit, rounded % unit))
 }
 
-/// Copies `from` to the start of `room`, and returns the unused rest of `room`. For 4 to 16 bytes,
-/// it uses two overlapping stores, which are faster than a call of `memcpy`.
+/// Copies up to `PIECE_BYTES_MAX` bytes between slices of equal length. Overlapping stores are
+/// faster for that than a call of `memcpy`.
 #[inline(always)]
-fn copy_short<'a>(room: &'a mut [u8], from: &[u8]) -> &'a mut [u8] {
+fn copy_piece(to: &mut [u8], from: &[u8]) {
     #[inline(always)]
     fn ends<const N: usize>(to: &mut [u8], from: &[u8]) -> Option<()> {
         *to.first_chunk_mut::<N>()? = *from.first_chunk()?;
         *to.last_chunk_mut::<N>()? = *from.last_chunk()?;
         Some(())
     }
-    let (to, rest) = room.split_at_mut(from.len());
-    if from.len() > 16 || ends::<8>(to, from).or_else(|| ends::<4>(to, from)).is_none() {
-        to.copy_from_slice(from);
-    }
-    rest
+    match from.len() {
+        4..8 => ends::<4>(to, from),
+        8..16 => ends::<8>(to, from),
+        16.. => ends::<16>(to, from),
+        2..4 => ends::<2>(to, from),
+        0..2 => ends::<1>(to, from),
+    };
 }
 
 impl fmt::Write for Text {

@@ -142,7 +142,7 @@ fn tracing_events_include_event_and_span_fields() {
         "\"span\":\"request:query\"",
     ];
     assert_holds(&lines[0], &expected);
-    assert!(!lines[0].contains("/cart") && !lines[0].contains("\"rows\":\"3\""), "{}", lines[0]);
+    assert_holds(&lines[0], &[r#""request.path":"/cart""#, r#""query.rows":"3""#]);
     assert_holds(&lines[1], &["\"target\":\"elsewhere\"", "\"yes\":\"true\"", "INFO"]);
     assert!(!lines[1].contains("span"), "{}", lines[1]);
 }
@@ -174,6 +174,8 @@ fn attribute_names_are_unique_and_bridged_events_keep_their_target() {
         ("span", "mine"),
         ("target", "four"),
         ("_logdrive.x", "1"),
+        ("tracing.target", "facades::contents"),
+        ("tracing.span", "job"),
         ("_target", "outer"),
         ("path", "/cart"),
     ];

@@ -1,9 +1,11 @@
 //! Adapters that are installed for a whole process, beside other layers.
 
+use std::io::Write;
 use std::process::Command;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use logdrive::facade::tracing::layer;
+use logdrive::facade::tracing::{Layer, layer};
 use logdrive::internals::sys::backport;
 use logdrive::{Client, facade};
 use tracing::{Event, Level, Metadata, Subscriber};
@@ -12,13 +14,15 @@ use tracing_core::metadata::Kind;
 use tracing_subscriber::filter::LevelFilter;
 use tracing_subscriber::layer::Context;
 use tracing_subscriber::prelude::*;
-use tracing_subscriber::registry::LookupSpan;
+use tracing_subscriber::registry::{LookupSpan, Registry};
 
 use crate::support::test_env::{TestEnv, cat_lines};
 use crate::support::{ReceiverProcess, logdrive, wait};
 
 const URL: &str = "FACADES_GLOBAL_URL";
 const SCENARIO: &str = "FACADES_GLOBAL_SCENARIO";
+
+type Slot = Option<Box<dyn tracing_subscriber::Layer<Registry> + Send + Sync>>;
 
 /// Runs a scenario of `child_process`, and returns the delivered messages.
 fn delivered(scenario: &str, options: &str) -> Vec<String> {
@@ -35,6 +39,7 @@ fn run(scenario: &str, options: &str) -> (Vec<String>, String) {
         .args(["global::child_process", "--exact", "--nocapture"])
         .env(URL, env.url(&[receiver.address], options))
         .env(SCENARIO, scenario)
+        .env("RUST_LOG", "shop=info,db=debug")
         .env("LOGDRIVE_CLOSE_DEADLINE", "1m")
         .output()
         .unwrap();
@@ -143,6 +148,90 @@ fn the_level_command_changes_what_log_and_tracing_enable() {
     assert_eq!(lines, ["started", "log 1", "tracing 1"]);
 }
 
+#[test]
+fn the_layer_with_levels_works_in_every_set_up_and_limits_no_other_layer() {
+    for set_up in ["alone", "above", "below", "finish", "reload"] {
+        assert_eq!(delivered(&format!("levels {set_up}"), ""), ["order", "query"], "{set_up}");
+    }
+}
+
+#[test]
+fn the_level_command_reaches_a_reloaded_layer() {
+    let lines = delivered("reloaded control", "level=info&name=shop");
+    let lines = Vec::from_iter(lines.iter().filter(|line| !line.starts_with("logdrive:")));
+    assert_eq!(lines, ["started", "log 1", "tracing 1"]);
+}
+
+#[test]
+fn log_follows_the_environment_or_else_its_own_level() {
+    assert_eq!(delivered("env RUST_LOG", ""), ["order", "query"]);
+    assert_eq!(delivered("env NO_SUCH_VARIABLE", ""), ["unnamed"]);
+}
+
+#[test]
+fn a_writer_has_the_level_of_a_log_call_and_warns_if_it_needs_one() {
+    let (lines, stderr) = run("formatter", "level=warn");
+    assert_eq!(lines, ["ERROR: failed"]);
+    assert_eq!(stderr.matches("does not know the levels").count(), 1, "{stderr}");
+}
+
+fn levels(client: &Client, set_up: &str) {
+    let registry = tracing_subscriber::registry();
+    let layer = Layer::new(client);
+    match set_up {
+        "alone" => registry.with(layer.with_env("RUST_LOG")).init(),
+        "above" => registry.with(Console).with(layer.with_env("RUST_LOG")).init(),
+        "below" => registry.with(layer.with_env("RUST_LOG")).with(Console).init(),
+        "finish" => {
+            let subscriber = tracing_subscriber::fmt().with_max_level(Level::TRACE).finish();
+            subscriber.with(Console).with(layer.with_env("RUST_LOG")).init();
+        }
+        _ => {
+            let (slot, handle) = tracing_subscriber::reload::Layer::new(Slot::None);
+            registry.with(slot).with(Console).init();
+            handle.reload(Some(layer.with_env("RUST_LOG").boxed())).unwrap();
+        }
+    }
+    tracing::info!(target: "shop", "order");
+    tracing::debug!(target: "shop", "hidden");
+    tracing::debug!(target: "db", "query");
+    tracing::trace!(target: "db", "hidden");
+    let is_alone = set_up == "alone";
+    assert_eq!(tracing::debug_span!(target: "shop", "hidden").is_disabled(), is_alone);
+    assert_eq!(CONSOLE_EVENTS.load(Ordering::Relaxed), if is_alone { 0 } else { 4 });
+}
+
+fn log_with_env(client: &Client, variable: &str) {
+    facade::log::Bridge::new(client).with_env(variable).install(log::LevelFilter::Warn).unwrap();
+    log::info!(target: "shop", "order");
+    log::debug!(target: "shop", "hidden");
+    log::debug!(target: "db::pool", "query");
+    log::error!(target: "web", "unnamed");
+}
+
+/// Writes to its stream as fern does.
+struct Formatter(Mutex<facade::Writer>);
+
+impl log::Log for Formatter {
+    fn enabled(&self, _: &log::Metadata<'_>) -> bool {
+        true
+    }
+
+    fn log(&self, record: &log::Record<'_>) {
+        writeln!(self.0.lock().unwrap(), "{}: {}", record.level(), record.args()).unwrap();
+    }
+
+    fn flush(&self) {}
+}
+
+fn formatter(client: &Client) {
+    let formatter = Formatter(facade::Writer::new(client).into());
+    facade::log::install_formatter(formatter, log::LevelFilter::Info).unwrap();
+    log::info!("hidden");
+    log::error!("failed");
+    writeln!(facade::Writer::new(client), "without a level").unwrap();
+}
+
 fn directives(client: &Client) {
     use log::Log as _;
 
@@ -161,10 +250,18 @@ fn directives(client: &Client) {
     }
 }
 
-fn control(client: &Client) {
+fn control(client: &Client, is_reloaded: bool) {
     let _guard = facade::log::install(client, log::LevelFilter::Warn).unwrap();
-    let subscriber = tracing_subscriber::registry().with(layer(client));
-    tracing::subscriber::set_global_default(subscriber).unwrap();
+    let registry = tracing_subscriber::registry();
+    if is_reloaded {
+        let (slot, handle) = tracing_subscriber::reload::Layer::new(Slot::None);
+        tracing::subscriber::set_global_default(registry.with(slot)).unwrap();
+        handle.reload(Some(Layer::new(client).with_levels(LevelFilter::INFO).boxed())).unwrap();
+        // With `tracing-log`, a reload sets this level.
+        log::set_max_level(log::LevelFilter::Warn);
+    } else {
+        tracing::subscriber::set_global_default(registry.with(layer(client))).unwrap();
+    }
     let url = std::env::var(URL).unwrap();
     let rings = url.split(['?', '&']).find_map(|it| it.strip_prefix("ring.dir=")).unwrap();
     // The command fails for a rule that matches no known logger.
@@ -263,7 +360,9 @@ fn child_process() {
         "panic" => panic(&client),
         "record" => record(&client),
         "directives" => directives(&client),
-        "control" => control(&client),
+        "control" => control(&client, false),
+        "reloaded control" => control(&client, true),
+        "formatter" => formatter(&client),
         "hint" => hint(&client),
         "targets" => targets(&client),
         "guard" | "closed" => {
@@ -286,7 +385,11 @@ fn child_process() {
             }));
             panic!("last words");
         }
-        other => panic!("no scenario {other}"),
+        other => match other.split_once(' ') {
+            Some(("levels", set_up)) => levels(&client, set_up),
+            Some(("env", variable)) => log_with_env(&client, variable),
+            _ => panic!("no scenario {other}"),
+        },
     }
     assert!(client.flush_checked(wait::TIMEOUT).unwrap().is_complete());
     client.close(wait::TIMEOUT).unwrap();

@@ -15,3 +15,4 @@ mod macros;
 mod masking;
 mod options;
 mod reentrance;
+mod spans;

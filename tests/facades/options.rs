@@ -105,11 +105,12 @@ fn a_writer_ends_a_record_at_a_final_newline_a_flush_or_its_drop() {
         writer.write_all(piece.as_bytes()).unwrap();
     }
     writer.flush().unwrap();
+    writeln!(writer, "{:#?}", [1]).unwrap();
     writer.write_all(b"dropped").unwrap();
     drop(writer);
     let records = client.logged();
     let texts: Vec<_> = records.iter().map(|it| it.text.as_str()).collect();
-    assert_eq!(texts, ["one record", "two\nlines", "flushed", "dropped"]);
+    assert_eq!(texts, ["one record", "two\nlines", "flushed", "[\n    1,\n]", "dropped"]);
     assert!(records.iter().all(|it| it.severity == Severity::Warn));
 }
 

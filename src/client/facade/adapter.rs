@@ -299,7 +299,7 @@ impl Adapter {
                 }
             };
             let Some(route) = route else { return Ok(()) };
-            self.api().write_message(route, None, body, true, tag)
+            self.api().write_unreserved(route, body, tag)
         });
         match outcome {
             None => self.api().refuse_as_reentrant(),

@@ -10,6 +10,14 @@ use crate::stats::Snapshot;
 ///
 /// The client stays open for the global logger. Later records, such as those of tasks that a
 /// runtime cancels at shutdown, are delivered by the flush at exit, so you need not keep the guard.
+///
+/// ```
+/// let client = logdrive::Client::open("stdout://?name=shop")?;
+/// let guard = logdrive::facade::Guard::new(&client);
+/// client.info("stopping");
+/// drop(guard); // waits until the line is written
+/// # Ok::<(), logdrive::Error>(())
+/// ```
 #[derive(Debug)]
 pub struct Guard {
     client: Client,

@@ -2,7 +2,8 @@
 //!
 //! ```no_run
 //! let client = logdrive::Client::open("receivers://localhost:9092/app-logs?name=shop")?;
-//! logdrive::facade::log::install(&client, log::LevelFilter::Info)?;
+//! let bridge = logdrive::facade::log::Bridge::new(&client);
+//! bridge.with_env("RUST_LOG").install(log::LevelFilter::Info)?;
 //! log::info!(path = "/cart", status = 200; "request served");
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
@@ -22,6 +23,8 @@ use crate::primitives::own_thread;
 use crate::record::Severity;
 use crate::record::directives::Threshold;
 
+pub use crate::client::facade::log_formatter::install_formatter;
+
 /// The value of `log::max_level()` that the application had set, or 0 if none is saved. It is
 /// stored as the `LevelFilter` plus 1.
 ///
@@ -30,7 +33,7 @@ use crate::record::directives::Threshold;
 static OWN_MAX_LEVEL: AtomicUsize = AtomicUsize::new(0);
 
 /// Installs `client` as the global logger, for records that pass both `level` and the client's own
-/// level.
+/// level. To follow `RUST_LOG`, use [`Bridge::with_env`].
 ///
 /// # Errors
 ///
@@ -81,7 +84,30 @@ fn level_filter(threshold: Threshold) -> LevelFilter {
     enabled.last().map_or(LevelFilter::Off, |level| level.to_level_filter())
 }
 
+/// Parses `LEVEL`, `TARGET` or `TARGET=LEVEL` into a prefix of targets and its level.
+fn parse_directive(directive: &str) -> Option<(&str, LevelFilter)> {
+    if let Ok(level) = directive.parse() {
+        return Some(("", level));
+    }
+    match directive.split_once('=').unwrap_or((directive, "")) {
+        (target, "") => Some((target, LevelFilter::Trace)),
+        (target, level) => Some((target, level.trim().parse().ok()?)),
+    }
+}
+
 /// A logger for the `log` crate that writes to a client.
+///
+/// ```
+/// use log::LevelFilter;
+/// use logdrive::facade::log::Bridge;
+///
+/// let client = logdrive::Client::for_tests()?;
+/// Bridge::new(&client).with_target_level("sqlx", LevelFilter::Warn).install(LevelFilter::Info)?;
+/// log::info!(target: "sqlx::query", "hidden");
+/// log::info!(status = 200; "served");
+/// assert_eq!(client.logged()[0].text, "served");
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Clone, Debug)]
 pub struct Bridge {
     adapter: Adapter,
@@ -109,6 +135,44 @@ impl Bridge {
         self
     }
 
+    /// Adds the targets and levels in the environment `variable`, usually `RUST_LOG`.
+    ///
+    /// They mean the same as to env_logger, so `db=debug` alone turns other targets off. If the
+    /// variable is unset or empty, the level given to [`Bridge::install`] applies. An invalid
+    /// directive or a `/pattern` is ignored, with a warning.
+    #[must_use]
+    pub fn with_env(mut self, variable: &str) -> Self {
+        let text = std::env::var_os(variable).unwrap_or_default();
+        let text = text.to_string_lossy();
+        let client = self.adapter.client.clone();
+        let ignore = |part: &str| {
+            let advice = "use a list of levels and targets, such as info,db=debug";
+            client.warn_of_configuration(format!("{variable}: ignoring {part:?}; {advice}"));
+        };
+        let (directives, pattern) = text.split_at(text.find('/').unwrap_or(text.len()));
+        if !pattern.is_empty() {
+            ignore(pattern);
+        }
+        let earlier_count = self.targets.len();
+        for directive in directives.split(',').map(str::trim).filter(|it| !it.is_empty()) {
+            match parse_directive(directive) {
+                Some((prefix, level)) => self = self.with_target_level(prefix, level),
+                None => ignore(directive),
+            }
+        }
+        if self.targets.len() > earlier_count {
+            self.set_default_level(LevelFilter::Off);
+        }
+        self
+    }
+
+    /// Sets the level of the targets that match no prefix, unless they have one.
+    fn set_default_level(&mut self, level: LevelFilter) {
+        if self.targets.last().is_none_or(|(prefix, _)| !prefix.is_empty()) {
+            self.targets.push((String::new(), level));
+        }
+    }
+
     /// Sets how long [`Log::flush`] waits, even if delivery makes no progress. By default it gives
     /// up on each destination that has stalled.
     #[must_use]
@@ -118,14 +182,14 @@ impl Bridge {
     }
 
     /// Installs this bridge as the global logger. `level` applies to all targets that match no
-    /// prefix given to `with_target_level`.
+    /// prefix of `with_target_level` or `with_env`.
     ///
     /// # Errors
     ///
     /// Fails if a global logger is already set.
     pub fn install(mut self, level: LevelFilter) -> Result<Guard, SetLoggerError> {
-        self.targets.push((String::new(), level));
-        let level_max = self.targets.iter().fold(level, |max, (_, level)| max.max(*level));
+        self.set_default_level(level);
+        let level_max = self.targets.iter().map(|(_, level)| *level).max().unwrap_or(level);
         let client = self.adapter.client.clone();
         self.set_as_global()?;
         ::log::set_max_level(level_max);
@@ -233,7 +297,7 @@ impl<'v> kv::VisitValue<'v> for Named<'_> {
     }
 }
 
-fn severity(level: Level) -> Severity {
+pub(super) fn severity(level: Level) -> Severity {
     match level {
         Level::Error => Severity::Error,
         Level::Warn => Severity::Warn,

@@ -1,7 +1,9 @@
 //! Adapters for `log`, `tracing` and `slog`, each behind the feature of its name, and a [`Writer`]
 //! for applications that keep their own format.
 //!
-//! Scalar values keep their types. The target (or slog's module) becomes the attribute `target`,
+//! Scalar values keep their types in typed formats, such as `format=json&json.types=true`.
+//!
+//! The target (or slog's module) becomes the attribute `target`,
 //! unless the record has its own. An attribute name with the reserved prefix `logdrive.` gets a
 //! leading underscore. The frameworks cannot report errors to their callers, so refused records are
 //! counted in [`Client::stats`](crate::Client::stats).
@@ -18,14 +20,16 @@
 //! that is logged while another is being formatted on the same thread is refused as `reentrant`,
 //! unless it comes from a panic hook.
 //!
-//! With env_logger's `Target::Pipe`, all records of a `Writer` have one severity. Turn off a
-//! formatter's ANSI colours unless the output is a file or the console.
+//! With a `Writer`, turn off the formatter's ANSI colours unless the output is a file or the
+//! console.
 
 #[macro_use]
 mod adapter;
 mod guard;
 #[cfg(feature = "log")]
 pub mod log;
+#[cfg(feature = "log")]
+mod log_formatter;
 mod scratch;
 #[cfg(feature = "slog")]
 pub mod slog;

@@ -6,6 +6,7 @@ use std::fmt::Write;
 
 use crate::client::to_value::ToValue;
 use crate::primitives::names::RESERVED_PREFIX;
+use crate::record::statement::Argument;
 use crate::record::tag::Tag;
 use crate::record::value::{FieldsBuf, Value};
 
@@ -31,11 +32,38 @@ pub(super) fn with_scratch<T>(mut assemble: impl FnMut(&mut Scratch) -> T) -> Op
     outcome.unwrap_or_else(|_| Some(assemble(&mut Scratch::default())))
 }
 
+/// A Bloom filter of attribute names, which saves most searches for a name that is absent.
+#[derive(Clone, Copy, Default)]
+pub(super) struct NameSet(u128);
+
+impl NameSet {
+    #[inline(always)]
+    pub(super) fn of(name: &[u8]) -> Self {
+        /// 2^32 divided by the golden ratio.
+        const FACTOR: u32 = 0x9e37_79b9;
+        let Some((first, last)) = name.first().zip(name.last()) else { return Self(1) };
+        let key = (name.len() as u32) << 16 | u32::from(*first) << 8 | u32::from(*last);
+        Self(1 << (key.wrapping_mul(FACTOR) >> 25))
+    }
+
+    #[inline]
+    pub(super) fn add(&mut self, other: Self) {
+        self.0 |= other.0;
+    }
+
+    #[inline]
+    pub(super) fn may_overlap(self, other: Self) -> bool {
+        self.0 & other.0 != 0
+    }
+}
+
 /// One record's text and attributes.
 #[derive(Default)]
 pub(super) struct Scratch {
     pub(super) text: String,
     pub(super) attributes: FieldsBuf,
+    /// The names of `attributes`, except for reserved ones.
+    pub(super) names: NameSet,
     pub(super) tag: Tag,
     /// Whether the output supports typed attributes. If not, values such as floats, bytes and null
     /// are stored as the text that the logging framework would print.
@@ -47,13 +75,15 @@ pub(super) struct Scratch {
 }
 
 impl Scratch {
-    fn clear(&mut self) {
+    #[inline]
+    pub(super) fn clear(&mut self) {
         self.text.clear();
         self.text.shrink_to(KEPT_BYTES_MAX);
         if self.attributes.fields().as_bytes().len() > KEPT_BYTES_MAX {
             self.attributes = FieldsBuf::default();
         }
         self.attributes.clear();
+        self.names = NameSet::default();
         self.is_detached = false;
     }
 
@@ -71,20 +101,57 @@ impl Scratch {
     pub(super) fn add(&mut self, name: &str, value: impl ToValue) {
         let Some(scalar) = value.as_argument() else { return };
         if name.starts_with(RESERVED_PREFIX) {
-            scalar.write_field(["_", name].concat().as_str(), true, 0, &mut self.attributes);
-        } else {
-            scalar.write_field(name, true, 0, &mut self.attributes);
+            return self.add_reserved(name, scalar);
         }
+        self.names.add(NameSet::of(name.as_bytes()));
+        scalar.write_field(name, true, 0, &mut self.attributes);
     }
 
+    #[cold]
+    fn add_reserved(&mut self, name: &str, scalar: Argument<'_>) {
+        let name = ["_", name].concat();
+        self.names.add(NameSet::of(name.as_bytes()));
+        scalar.write_field(&name, true, 0, &mut self.attributes);
+    }
+
+    /// Adds an attribute whose name is not reserved.
+    pub(super) fn push(&mut self, name: &[u8], value: Value<'_>) {
+        self.names.add(NameSet::of(name));
+        self.attributes.push(name, value);
+    }
+
+    /// A faster [`Scratch::add`] for a scalar, whose code is specific to the value's type.
+    #[inline(always)]
+    pub(super) fn add_scalar(&mut self, name: &str, value: Value<'_>) {
+        if name.starts_with(RESERVED_PREFIX) {
+            return self.push_reserved(name, value);
+        }
+        self.names.add(NameSet::of(name.as_bytes()));
+        value.with_encoded(
+            #[inline(always)]
+            |bytes| self.attributes.push_encoded(name.as_bytes(), value.kind(), bytes),
+        );
+    }
+
+    #[cold]
+    fn push_reserved(&mut self, name: &str, value: Value<'_>) {
+        self.push(["_", name].concat().as_bytes(), value);
+    }
+
+    #[inline(always)]
     pub(super) fn has(&self, name: impl AsRef<[u8]>) -> bool {
-        self.attributes.fields().get(name).is_some()
+        self.names.may_overlap(NameSet::of(name.as_ref())) && self.search(name.as_ref())
+    }
+
+    #[inline(never)]
+    fn search(&self, name: &[u8]) -> bool {
+        self.attributes.fields().pairs().any(|(other, _)| other == name)
     }
 
     /// Adds an attribute unless there is one of that name.
     pub(super) fn add_new(&mut self, name: &str, value: &str) {
         if !self.has(name) {
-            self.attributes.push(name, Value::String(value.as_bytes()));
+            self.add_scalar(name, Value::String(value.as_bytes()));
         }
     }
 }

@@ -24,6 +24,14 @@ use crate::record::Severity;
 
 /// A drain that logs to the topic in the client's URL. It never fails, since refused records are
 /// counted in the client's statistics, so it needs neither `Fuse` nor `Mutex`.
+///
+/// ```
+/// let client = logdrive::Client::for_tests()?;
+/// let log = slog::Logger::root(logdrive::facade::slog::Drain::new(&client), slog::o!());
+/// slog::info!(log, "served"; "status" => 200);
+/// assert_eq!(client.logged()[0].attribute("status"), Some("200"));
+/// # Ok::<(), logdrive::Error>(())
+/// ```
 #[derive(Clone, Debug)]
 pub struct Drain {
     adapter: Adapter,

@@ -1,6 +1,8 @@
 //! An `io::Write` whose lines become records.
 
-use std::io;
+use std::cell::Cell;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::{fmt, io};
 
 use crate::client::Client;
 use crate::client::facade::adapter::{Adapter, Admission};
@@ -11,16 +13,36 @@ use crate::record::given_line::push_line;
 
 /// Text that has no line end yet is logged when it reaches this size.
 const PENDING_BYTES_MAX: usize = 1 << 20;
+const UNKNOWN_LEVEL: &str = "facade::Writer does not know the levels of its lines, so the client's \
+    level discards them all as INFO; use facade::log::install_formatter or Writer::with_severity";
+
+thread_local! {
+    /// The severity of the `log` record that this thread is passing to a formatter.
+    pub(super) static CALL_SEVERITY: Cell<Option<Severity>> = const { Cell::new(None) };
+}
 
 /// A writer that logs the output of an existing formatter, such as `tracing_subscriber::fmt` or
 /// env_logger.
 ///
-/// A record ends with each write that ends in a newline, so a multi-line event stays one record.
+/// A record ends with each `write` or `write!` that ends in a newline, so a multi-line event stays
+/// one record.
+///
 /// A file or stream without a `layout` gets exactly the written bytes. Other destinations get them
 /// as the message, without the newline. Writes never fail, and `flush` does not wait for the
 /// network.
 ///
-/// With the feature `tracing`, it is also a `MakeWriter` that keeps each event's level.
+/// With the feature `tracing`, it is also a `MakeWriter` that keeps each event's level. With
+/// `log`, install the formatter with `facade::log::install_formatter` to keep the levels.
+///
+/// ```
+/// use std::io::Write;
+///
+/// let client = logdrive::Client::for_tests()?;
+/// let mut writer = logdrive::facade::Writer::new(&client);
+/// writeln!(writer, "failed\nCaused by: {}", std::io::ErrorKind::StorageFull)?;
+/// assert_eq!(client.logged().len(), 1);
+/// # Ok::<(), Box<dyn std::error::Error>>(())
+/// ```
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct Writer {
@@ -35,7 +57,7 @@ impl Writer {
         let upstream = Upstream::new("facade::Writer", advice);
         let adapter = Adapter::behind(client, upstream);
         adapter.api().formatter().announce();
-        Self { adapter, line: Line::new(Severity::Info) }
+        Self { adapter, line: Line::new(None) }
     }
 
     /// Writes to the stream (Kafka topic) `name` instead of the one in the client's URL.
@@ -49,10 +71,10 @@ impl Writer {
     }
 
     /// Sets the severity of the records, which is INFO by default. Events written through
-    /// `MakeWriter` use their own level instead.
+    /// `MakeWriter` or `install_formatter` use their own level instead.
     #[must_use]
     pub fn with_severity(mut self, severity: Severity) -> Self {
-        self.line.severity = severity;
+        self.line.severity = Some(severity);
         self
     }
 }
@@ -61,6 +83,11 @@ impl io::Write for Writer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.line.write(&self.adapter, bytes);
         Ok(bytes.len())
+    }
+
+    fn write_fmt(&mut self, text: fmt::Arguments<'_>) -> io::Result<()> {
+        self.line.write_formatted(&self.adapter, text);
+        Ok(())
     }
 
     fn flush(&mut self) -> io::Result<()> {
@@ -78,7 +105,7 @@ impl Drop for Writer {
 /// Collects the bytes that are written to a `Writer` until a newline completes the record.
 #[derive(Debug)]
 pub(super) struct Line {
-    pub(super) severity: Severity,
+    pub(super) severity: Option<Severity>,
     /// The outcome of checking the levels and the rate limit in advance, which is possible if the
     /// call site is known. `Some(Some(_))` means that the line is logged, and `Some(None)` that it
     /// is discarded. `None` means that it is checked once it is complete.
@@ -87,17 +114,27 @@ pub(super) struct Line {
 }
 
 impl Line {
-    pub(super) fn new(severity: Severity) -> Self {
+    pub(super) fn new(severity: Option<Severity>) -> Self {
         Self { severity, decision: None, pending: Vec::new() }
     }
 
     pub(super) fn write(&mut self, adapter: &Adapter, bytes: &[u8]) {
-        let is_complete = bytes.ends_with(b"\n");
-        if is_complete && self.pending.is_empty() {
+        if bytes.ends_with(b"\n") && self.pending.is_empty() {
             return self.log(adapter, bytes);
         }
         self.pending.extend_from_slice(bytes);
-        if is_complete || self.pending.len() >= PENDING_BYTES_MAX {
+        self.finish_if_complete(adapter);
+    }
+
+    /// Like one [`Line::write`] of the whole `text`, any piece of which may end in a newline.
+    pub(super) fn write_formatted(&mut self, adapter: &Adapter, text: fmt::Arguments<'_>) {
+        // If a value fails to format, what it has written is kept.
+        let _partial = fmt::write(self, text);
+        self.finish_if_complete(adapter);
+    }
+
+    fn finish_if_complete(&mut self, adapter: &Adapter) {
+        if self.pending.ends_with(b"\n") || self.pending.len() >= PENDING_BYTES_MAX {
             self.finish(adapter);
         }
     }
@@ -110,14 +147,34 @@ impl Line {
         }
     }
 
+    fn admit(&self, adapter: &Adapter) -> Option<Admission> {
+        static HAS_WARNED: AtomicBool = AtomicBool::new(false);
+        let severity = CALL_SEVERITY.get().or(self.severity);
+        let may_hide_errors = severity.is_none()
+            && !adapter.logger.is_enabled(Severity::Info)
+            && adapter.logger.is_enabled(Severity::Error);
+        // Relaxed: the flag guards no other data.
+        if may_hide_errors && !HAS_WARNED.swap(true, Ordering::Relaxed) {
+            adapter.client.warn_of_configuration(UNKNOWN_LEVEL.to_owned());
+        }
+        adapter.admit(severity.unwrap_or(Severity::Info), None)
+    }
+
     fn log(&self, adapter: &Adapter, line: &[u8]) {
         let text = line.strip_suffix(b"\n").unwrap_or(line);
-        let admission = self.decision.unwrap_or_else(|| adapter.admit(self.severity, None));
+        let admission = self.decision.unwrap_or_else(|| self.admit(adapter));
         adapter.log(admission, |scratch| {
             scratch.text.push_str(&String::from_utf8_lossy(text));
             if adapter.api().options().writes_lines {
                 push_line(&mut scratch.attributes, scratch.text.as_bytes(), line);
             }
         });
+    }
+}
+
+impl fmt::Write for Line {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        self.pending.extend_from_slice(text.as_bytes());
+        Ok(())
     }
 }

@@ -196,6 +196,17 @@ impl<'l> AdapterApi<'l> {
         self.logger.writer.push_fields(route, key, Tagged { body, tag }, caller)
     }
 
+    /// Like [`AdapterApi::write_message`], for an adapter that has renamed its reserved attributes.
+    #[cfg(any(feature = "log", feature = "tracing", feature = "slog"))]
+    pub(crate) fn write_unreserved(
+        self,
+        route: Route,
+        body: Structured<'_>,
+        tag: Tag,
+    ) -> Result<(), Code> {
+        self.logger.writer.push_routed(route, None, &[], Tagged { body, tag }, Caller::Adapter)
+    }
+
     /// Logs the unformatted `values` of the registered call site `id`, for a call that this logger
     /// has routed.
     pub fn write_values(

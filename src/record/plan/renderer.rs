@@ -74,15 +74,16 @@ pub(crate) fn append_words(out: &mut Vec<u64>, context: Fields<'_>) {
 
 /// Returns a word for each value of `fields`, with offsets in their encoding.
 #[inline(always)]
-fn words_of(mut fields: Fields<'_>) -> impl Iterator<Item = u64> {
-    let bytes = fields.as_bytes().len();
+fn words_of(fields: Fields<'_>) -> impl Iterator<Item = u64> {
+    let mut at = 0;
     std::iter::from_fn(move || {
-        let (_, kind, value) = fields.next_encoded()?;
-        let offset = bytes - fields.as_bytes().len() - value.len();
+        let field = fields.extent_at(at)?;
+        at = field.end();
+        if field.kind == Kind::String as u8 || field.kind == Kind::Bytes as u8 {
+            return Some((field.value_at as u64) << 32 | field.value_bytes as u64);
+        }
+        let value = fields.as_bytes().get(field.value_at..at)?;
         Some(match value.first_chunk() {
-            _ if kind == Kind::String as u8 || kind == Kind::Bytes as u8 => {
-                (offset as u64) << 32 | value.len() as u64
-            }
             Some(word) => u64::from_le_bytes(*word),
             None => value.first().copied().unwrap_or_default().into(),
         })

@@ -227,11 +227,16 @@ impl FieldsBuf {
 
     #[inline(always)]
     fn write(&mut self, name: &[u8], value: Value<'_>) {
+        value.with_encoded(|bytes| self.push_encoded(name, value.kind(), bytes));
+    }
+
+    /// Appends a scalar of this `kind`, whose encoding is `bytes`, without the limits of an array
+    /// or map.
+    #[inline(always)]
+    pub(crate) fn push_encoded(&mut self, name: &[u8], kind: Kind, bytes: &[u8]) {
         let name = &name[..name.len().min(u16::MAX.into())];
-        value.with_encoded(|bytes| {
-            let bytes = &bytes[..bytes.len().min(VALUE_BYTES_MAX)];
-            self.bytes.push_all([&value.kind().head(name.len(), bytes.len()), name, bytes]);
-        });
+        let bytes = &bytes[..bytes.len().min(VALUE_BYTES_MAX)];
+        self.bytes.push_all(kind.head(name.len(), bytes.len()), name, bytes);
     }
 
     /// Fills in the type and value length in the header of the field at offset `start`. Everything

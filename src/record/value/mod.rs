@@ -27,7 +27,9 @@ pub const FIELD_HEAD_BYTES: usize = 6;
 pub const DEPTH_MAX: usize = 32;
 const KIND_SHIFT: u32 = 28;
 /// The longest value that the encoding can hold. Far above the limit of a record.
-const VALUE_BYTES_MAX: usize = (1 << KIND_SHIFT) - 1;
+pub(super) const VALUE_BYTES_MAX: usize = (1 << KIND_SHIFT) - 1;
+/// For each [`Kind`], one more than the size of its values, or 0 if that varies.
+const FIXED_BYTES: [u8; 16] = [0, 1, 2, 9, 9, 9, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
 
 /// The type of a [`Value`]. The numbers are part of the ring format.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -163,6 +165,23 @@ impl<'a> Value<'a> {
     }
 }
 
+/// Where a field lies within [`Fields`], according to its header.
+#[derive(Clone, Copy)]
+pub(super) struct Extent {
+    /// The discriminant of its [`Kind`].
+    pub(super) kind: u8,
+    pub(super) name_bytes: usize,
+    pub(super) value_at: usize,
+    pub(super) value_bytes: usize,
+}
+
+impl Extent {
+    #[inline(always)]
+    pub(super) fn end(self) -> usize {
+        self.value_at + self.value_bytes
+    }
+}
+
 /// Encoded fields: an iterator over names and values. Names may repeat.
 ///
 /// The bytes are well-formed and nested at most [`DEPTH_MAX`] deep, so readers may recurse.
@@ -176,19 +195,43 @@ impl<'a> Fields<'a> {
         Self(bytes).is_valid(DEPTH_MAX).then_some(Self(bytes))
     }
 
-    fn is_valid(mut self, depth: usize) -> bool {
-        while !self.is_empty() {
-            match self.next() {
-                None => return false,
-                Some((_, Value::Array(inner) | Value::Map(inner)))
-                    if depth == 0 || !inner.is_valid(depth - 1) =>
-                {
-                    return false;
-                }
-                Some(_) => {}
+    fn is_valid(self, depth: usize) -> bool {
+        let mut at = 0;
+        while let Some(field) = self.extent_at(at) {
+            let is_scalar = field.kind == Kind::String as u8
+                || usize::from(FIXED_BYTES[usize::from(field.kind)]) == field.value_bytes + 1;
+            if !is_scalar && !self.has_valid_value(at, depth) {
+                return false;
             }
+            at = field.end();
         }
-        true
+        at == self.0.len()
+    }
+
+    #[inline(never)]
+    fn has_valid_value(self, at: usize, depth: usize) -> bool {
+        match Self(&self.0[at..]).next() {
+            Some((_, Value::Array(inner) | Value::Map(inner))) => {
+                depth > 0 && inner.is_valid(depth - 1)
+            }
+            Some(_) => true,
+            None => false,
+        }
+    }
+
+    /// Reads the header of the field at the offset `at`. A loop over offsets needs fewer bounds
+    /// checks than one that splits off each name and value.
+    #[inline(always)]
+    pub(super) fn extent_at(self, at: usize) -> Option<Extent> {
+        let head = self.0.get(at..)?.first_chunk::<FIELD_HEAD_BYTES>()?;
+        let name_bytes = usize::from(u16::from_le_bytes(*head.first_chunk()?));
+        let word = u32::from_le_bytes(*head.last_chunk()?);
+        Some(Extent {
+            kind: (word >> KIND_SHIFT) as u8,
+            name_bytes,
+            value_at: at + FIELD_HEAD_BYTES + name_bytes,
+            value_bytes: word as usize & VALUE_BYTES_MAX,
+        })
     }
 
     /// Returns the encoding of the remaining fields.
@@ -251,6 +294,23 @@ impl<'a> Iterator for Fields<'a> {
     fn next(&mut self) -> Option<Self::Item> {
         let (name, kind, bytes) = self.next_encoded()?;
         Some((name, Value::decode(kind, bytes)?))
+    }
+}
+
+/// A copy of [`Fields`], which can be read without another validation.
+#[cfg(feature = "tracing")]
+#[derive(Default)]
+pub(crate) struct OwnedFields(Box<[u8]>);
+
+#[cfg(feature = "tracing")]
+impl OwnedFields {
+    pub(crate) fn new(fields: Fields<'_>) -> Self {
+        Self(fields.0.into())
+    }
+
+    #[inline]
+    pub(crate) fn fields(&self) -> Fields<'_> {
+        Fields(&self.0)
     }
 }
 

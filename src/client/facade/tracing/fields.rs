@@ -1,5 +1,6 @@
 //! Converts the fields of events and spans to a message and attributes.
 
+use std::convert::identity;
 use std::error::Error;
 use std::fmt;
 
@@ -10,6 +11,7 @@ use crate::client::facade::TARGET;
 use crate::client::facade::adapter::{FILE, LINE};
 use crate::client::facade::scratch::Scratch;
 use crate::client::to_value::Bytes;
+use crate::record::value::Value;
 use crate::sys::backport;
 
 /// The name of the field in which `tracing` passes an event's message.
@@ -48,6 +50,7 @@ enum Place {
 }
 
 impl Fields<'_> {
+    #[inline(always)]
     fn place(&self, field: &Field) -> Place {
         match (field.name(), self.origin) {
             (TARGET, Origin::Span) => Place::Attribute(SPAN_TARGET),
@@ -84,6 +87,7 @@ impl Fields<'_> {
         self.scratch
     }
 
+    #[inline(always)]
     fn take(&mut self, field: &Field, value: fmt::Arguments<'_>) {
         match self.place(field) {
             Place::Text => self.start_message().write_text(value),
@@ -94,10 +98,10 @@ impl Fields<'_> {
 }
 
 macro_rules! scalars {
-    ($($method:ident $type:ty),+) => {$(
+    ($($method:ident $type:ty: $add:ident $convert:path),+) => {$(
         fn $method(&mut self, field: &Field, value: $type) {
             match self.place(field) {
-                Place::Attribute(name) => self.scratch.add(name, value),
+                Place::Attribute(name) => self.scratch.$add(name, $convert(value)),
                 Place::Text | Place::Nowhere => self.record_debug(field, &value),
             }
         }
@@ -105,7 +109,9 @@ macro_rules! scalars {
 }
 
 impl Visit for Fields<'_> {
-    scalars!(record_i64 i64, record_u64 u64, record_i128 i128, record_u128 u128, record_bool bool);
+    scalars!(record_i64 i64: add_scalar Value::Signed, record_u64 u64: add_scalar Value::Unsigned);
+    scalars!(record_bool bool: add_scalar Value::Bool);
+    scalars!(record_i128 i128: add identity, record_u128 u128: add identity);
 
     fn record_f64(&mut self, field: &Field, value: f64) {
         match self.place(field) {
@@ -138,7 +144,9 @@ impl Visit for Fields<'_> {
     fn record_str(&mut self, field: &Field, value: &str) {
         match self.place(field) {
             Place::Text => self.start_message().text.push_str(value),
-            Place::Attribute(name) => self.scratch.add(name, value),
+            Place::Attribute(name) => {
+                self.scratch.add_scalar(name, Value::String(value.as_bytes()))
+            }
             Place::Nowhere => {}
         }
     }

@@ -11,6 +11,17 @@ use crate::client::logger::adapter_api::AdapterApi;
 
 /// A `tracing` filter that hides events and spans below the client's level from logdrive's layer.
 /// The subscriber's other layers still receive them.
+///
+/// ```
+/// use logdrive::facade::tracing::{ClientLevel, Layer};
+/// use tracing_subscriber::{Registry, filter::Filtered, prelude::*};
+///
+/// let client = logdrive::Client::open("memory://?level=warn")?;
+/// let layer: Filtered<Layer, ClientLevel, Registry> = Layer::new(&client).filtered();
+/// tracing_subscriber::registry().with(layer).init();
+/// assert!(!tracing::enabled!(tracing::Level::INFO));
+/// # Ok::<(), logdrive::Error>(())
+/// ```
 #[derive(Debug)]
 pub struct ClientLevel {
     pub(super) client: Client,

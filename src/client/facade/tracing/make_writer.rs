@@ -1,6 +1,6 @@
 //! [`Writer`] as the destination of `tracing_subscriber::fmt`.
 
-use std::io;
+use std::{fmt, io};
 
 use tracing_core::Metadata;
 use tracing_subscriber::fmt::MakeWriter;
@@ -10,6 +10,14 @@ use crate::client::facade::tracing::{severity, site};
 use crate::client::facade::writer::{Line, Writer};
 
 /// Writes one formatted event. Created by [`Writer`] as a `MakeWriter`.
+///
+/// ```
+/// let client = logdrive::Client::for_tests()?;
+/// tracing_subscriber::fmt().with_writer(logdrive::facade::Writer::new(&client)).init();
+/// tracing::warn!("slow");
+/// assert_eq!(client.logged()[0].severity, logdrive::Severity::Warn);
+/// # Ok::<(), logdrive::Error>(())
+/// ```
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct EventWriter<'a> {
@@ -25,8 +33,9 @@ impl<'a> MakeWriter<'a> for Writer {
     }
 
     fn make_writer_for(&'a self, metadata: &Metadata<'_>) -> EventWriter<'a> {
-        let mut line = Line::new(severity(*metadata.level()));
-        line.decision = Some(self.adapter.admit(line.severity, Some(site(metadata))));
+        let severity = severity(*metadata.level());
+        let mut line = Line::new(Some(severity));
+        line.decision = Some(self.adapter.admit(severity, Some(site(metadata))));
         EventWriter { adapter: &self.adapter, line }
     }
 }
@@ -35,6 +44,11 @@ impl io::Write for EventWriter<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.line.write(self.adapter, bytes);
         Ok(bytes.len())
+    }
+
+    fn write_fmt(&mut self, text: fmt::Arguments<'_>) -> io::Result<()> {
+        self.line.write_formatted(self.adapter, text);
+        Ok(())
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -1,28 +1,41 @@
 //! A layer for `tracing`. The fields of an event and of its spans become attributes.
 //!
-//! ```no_run
-//! use tracing_subscriber::layer::SubscriberExt;
-//! use tracing_subscriber::util::SubscriberInitExt;
+//! ```
+//! use logdrive::facade::tracing::Layer;
+//! use tracing_subscriber::prelude::*;
 //!
-//! let client = logdrive::Client::open("receivers://localhost:9092/app-logs?name=shop")?;
-//! let layer = logdrive::facade::tracing::Layer::new(&client).with_env("RUST_LOG");
-//! tracing_subscriber::registry().with(layer).init();
-//! let _entered = tracing::info_span!("request", path = "/cart").entered();
-//! tracing::info!(status = 200, "served"); // attributes: status, target, span, path
-//! # Ok::<(), Box<dyn std::error::Error>>(())
+//! let client = logdrive::Client::open("stdout://?name=shop")?;
+//! tracing_subscriber::registry().with(Layer::new(&client).with_env("RUST_LOG")).init();
+//! let _order = tracing::info_span!("order", id = 4711).entered();
+//! let _item = tracing::info_span!("item", id = 99).entered();
+//! tracing::info!(target: "shop", count = 2, "reserved");
+//! # Ok::<(), logdrive::Error>(())
 //! ```
 //!
-//! The attribute `span` has the names of the spans, outermost first, joined by colons. If a field
-//! name repeats, the event's value wins, then the innermost span's. Events that `tracing-log`
-//! bridges from `log` keep their original target. A span contributes its name and fields only to
-//! records that go where its own level would go. With `level=info&recorder=debug`, a DEBUG span
-//! appears in the flight recorder's records, but not in INFO records.
+//! ```text
+//! 2026-12-31T09:30:00.373Z INFO reserved count=2 target=shop span=order:item id=99 order.id=4711
+//! ```
+//!
+//! # Attributes
+//!
+//! The attribute `span` has the names of the spans, outermost first. If a field name repeats, the
+//! event or else the innermost span keeps it, and the others get their span's name as a prefix. If
+//! that is taken too, as in a recursion, the third span from the event has `span3.order.id`. If an
+//! event has its own field `target` or `span`, ours is `tracing.target` or `tracing.span`. Events
+//! that `tracing-log` bridges from `log` keep their original target.
+//!
+//! A span contributes its name and fields only to records that go where its own level would go.
+//! With `level=info&recorder=debug`, a DEBUG span appears in the flight recorder's records, but not
+//! in INFO records.
 //!
 //! Destinations share each record, so a DEBUG or TRACE span is omitted for all of them if the level
 //! of one excludes it.
 //!
-//! With `reload`, use `Layer::new`, since `reload` cannot add the per-layer filter of `layer()`.
-//! Keep a clone of the client, or a reload closes it and blocks all logging threads meanwhile.
+//! # Beside other layers
+//!
+//! With `reload`, keep a clone of the client, or a reload closes it and blocks all logging threads
+//! meanwhile. Also give the other layers filters, or tracing-subscriber can limit them to the most
+//! verbose level of the reloadable one.
 //!
 //! A layer that accepts more events than another can change that one's output, and logdrive accepts
 //! everything by default. Logging or `log_enabled!` in an event's arguments can then hide the event
@@ -31,11 +44,14 @@
 //! such as `.with(LevelFilter::INFO)`.
 
 mod bridged;
+mod callsites;
 mod fields;
 mod level;
 mod make_writer;
 mod own_levels;
 mod probe;
+mod spans;
+mod timing;
 
 use std::sync::Arc;
 
@@ -51,12 +67,16 @@ use crate::client::facade::adapter::{Adapter, Admission, Site};
 use crate::client::facade::scratch::Scratch;
 use crate::client::facade::tracing::bridged::BridgedSite;
 use crate::client::facade::tracing::fields::{Fields, Origin};
+use crate::client::facade::tracing::own_levels::OwnLevels;
 use crate::client::facade::tracing::probe::Probe;
+use crate::client::facade::tracing::spans::{LayerId, SpanBuffers, SpanState};
+use crate::client::facade::tracing::timing::Timing;
 use crate::client::logger::adapter_api::AdapterApi;
 use crate::client::logger::frameworks::Framework;
+use crate::primitives::clock::monotonic_nanos;
+use crate::record::Severity;
 use crate::record::directives::Threshold;
-use crate::record::{Severity, value};
-use crate::sys::backport;
+use crate::record::value::Value;
 
 pub use level::ClientLevel;
 pub use make_writer::EventWriter;
@@ -67,11 +87,15 @@ const BRIDGED: &str = "log event";
 /// The prefix of the default name, `event FILE:LINE`, that the `tracing` macros give to an event
 /// without an explicit name.
 const UNNAMED_PREFIX: &str = "event ";
+/// The attribute for the target of an event that has its own field `target`.
+const SHADOWED_TARGET: &str = "tracing.target";
+/// The message of the record at a span's end, as in `tracing_subscriber::fmt`.
+const END_MESSAGE: &str = "close";
 
 /// Returns a layer with the default options: `Layer::new(client).filtered()`.
 ///
-/// Like any layer with a per-layer filter, the result cannot be added through `reload`. Use
-/// [`Layer::new`] for that.
+/// Like any layer with a per-layer filter, the result cannot be added through `reload` or to
+/// `fmt().finish()`. [`Layer::with_levels`] works everywhere.
 pub fn layer<S>(client: &Client) -> Filtered<Layer, ClientLevel, S>
 where
     S: Subscriber + for<'a> LookupSpan<'a>,
@@ -87,17 +111,34 @@ pub fn set_level(client: &Client, level: Severity) {
 }
 
 /// A `tracing` layer that logs the events at or above the client's level. It keeps the client open.
+///
+/// Set its options, and then give it your filter with [`Layer::with_levels`] or
+/// [`Layer::with_env`].
+///
+/// ```
+/// use logdrive::facade::tracing::Layer;
+/// use tracing_subscriber::{filter::LevelFilter, prelude::*};
+///
+/// let client = logdrive::Client::for_tests()?;
+/// let layer = Layer::new(&client).with_location(true).with_levels(LevelFilter::INFO);
+/// tracing_subscriber::registry().with(layer).init();
+/// tracing::info!(status = 200, "served");
+/// assert_eq!(client.logged()[0].attribute("status"), Some("200"));
+/// # Ok::<(), logdrive::Error>(())
+/// ```
 #[derive(Debug)]
 pub struct Layer {
     adapter: Adapter,
     span_attribute: &'static str,
     sends_event_names: bool,
+    sends_span_ends: bool,
+    id: LayerId,
     /// The client asks it for the effect of a temporary level while the layer exists.
     _probe: Arc<Probe>,
 }
 
 impl Layer {
-    /// Creates a layer without a per-layer filter, which can be added or replaced through `reload`.
+    /// Creates a layer that only the client's `level` filters, which by default passes everything.
     pub fn new(client: &Client) -> Self {
         let probe = Arc::new(Probe::new(AdapterApi::of(client).levels()));
         AdapterApi::of(client).levels().add_framework(&(probe.clone() as Arc<dyn Framework>));
@@ -105,6 +146,8 @@ impl Layer {
             adapter: Adapter::new(client),
             span_attribute: "span",
             sends_event_names: false,
+            sends_span_ends: false,
+            id: LayerId::next(),
             _probe: probe,
         }
     }
@@ -115,6 +158,15 @@ impl Layer {
     #[must_use]
     pub fn with_event_names(mut self, is_enabled: bool) -> Self {
         self.sends_event_names = is_enabled;
+        self
+    }
+
+    /// Logs the record `close` at the end of each span, like `FmtSpan::CLOSE`. It has the span's
+    /// level, target and final fields. `duration_ms` is the span's lifetime, and `busy_ms` the time
+    /// for which it was entered.
+    #[must_use]
+    pub fn with_span_ends(mut self, is_enabled: bool) -> Self {
+        self.sends_span_ends = is_enabled;
         self
     }
 
@@ -137,7 +189,8 @@ impl Layer {
     }
 
     /// Logs the events that pass the application's `filter`, such as an `EnvFilter`. Unlike
-    /// `with_filter`, this lets `logdrive level` and the flight recorder have more events.
+    /// `with_filter`, this lets `logdrive level` and the flight recorder have more events. The
+    /// result can be added to a registry, to `fmt().finish()`, or through `reload`.
     ///
     /// ```
     /// use tracing_subscriber::filter::Targets;
@@ -154,7 +207,7 @@ impl Layer {
         S: Subscriber + for<'a> LookupSpan<'a>,
         F: Filter<S> + Send + Sync + 'static,
     {
-        own_levels::combine(self, Arc::new(filter))
+        OwnLevels::new(self, Arc::new(filter))
     }
 
     /// Like [`Layer::with_levels`], with the targets and levels in the environment `variable`,
@@ -192,96 +245,167 @@ impl Layer {
         context: &Context<'_, S>,
         passes: &dyn Fn(&Metadata<'_>) -> bool,
     ) {
-        let metadata = event.metadata();
         self.adapter.log(Some(admission), |scratch| {
-            let origin = match metadata.name() {
-                BRIDGED => Origin::Bridged { sends_location: self.adapter.sends_location },
-                _ => Origin::Event,
-            };
-            event.record(&mut Fields { scratch, origin });
-            scratch.add_new(TARGET, metadata.target());
-            if origin == Origin::Event {
-                self.adapter.add_location(scratch, metadata.file(), metadata.line());
-                if self.sends_event_names && !metadata.name().starts_with(UNNAMED_PREFIX) {
-                    scratch.add_new("event.name", metadata.name());
-                }
-            }
+            self.add_event(scratch, event);
             scratch.is_detached = !event.is_contextual()
                 && (event.is_root() || event.parent() != context.current_span().id());
             if let Some(innermost) = context.event_span(event) {
                 self.add_spans(scratch, admission, &innermost, passes);
-                if self.adapter.api().levels().recorder_threshold() != Threshold::OFF
-                    && let Some(request) = request_span(&innermost)
-                {
-                    scratch.tag = scratch.tag.in_span(request.id().into_u64());
-                }
             }
         });
     }
 
-    /// Returns whether any record may include `span`.
-    fn is_enabled<S: for<'a> LookupSpan<'a>>(&self, span: &SpanRef<'_, S>) -> bool {
-        let metadata = span.metadata();
-        let levels = self.adapter.api().levels();
-        levels.keeps_span(severity(*metadata.level()), site(metadata).origin())
+    fn add_event(&self, scratch: &mut Scratch, event: &Event<'_>) {
+        let metadata = event.metadata();
+        if metadata.name() == BRIDGED {
+            let origin = Origin::Bridged { sends_location: self.adapter.sends_location };
+            event.record(&mut Fields { scratch, origin });
+            return scratch.add_new(TARGET, metadata.target());
+        }
+        event.record(&mut Fields { scratch, origin: Origin::Event });
+        match scratch.has(TARGET) {
+            true => scratch.add_new(SHADOWED_TARGET, metadata.target()),
+            false => scratch.add_scalar(TARGET, Value::String(metadata.target().as_bytes())),
+        }
+        self.adapter.add_location(scratch, metadata.file(), metadata.line());
+        if self.sends_event_names && !metadata.name().starts_with(UNNAMED_PREFIX) {
+            scratch.add_new("event.name", metadata.name());
+        }
     }
 
-    /// Stores `values` in the span's extensions, replacing earlier values of the same name.
-    fn store<S: for<'a> LookupSpan<'a>>(&self, span: Option<SpanRef<'_, S>>, values: &Record<'_>) {
-        let Some(span) = span.filter(|span| self.is_enabled(span)) else { return };
-        let sends_types = self.adapter.api().options().sends_types;
-        let scratch = &mut Scratch { sends_types, ..Scratch::default() };
-        // Values are formatted before the extensions are locked, because formatting can log or read
-        // this span.
-        values.record(&mut Fields { scratch, origin: Origin::Span });
-        let mut extensions = span.extensions_mut();
-        if let Some(earlier) = extensions.get_mut::<SpanFields>() {
-            earlier.add_to(scratch);
+    /// Like [`Layer::log`], for the end of `span`.
+    fn log_end<S: for<'a> LookupSpan<'a>>(
+        &self,
+        span: &SpanRef<'_, S>,
+        admission: Admission,
+        passes: &dyn Fn(&Metadata<'_>) -> bool,
+    ) {
+        let metadata = span.metadata();
+        let timing = span.extensions().get::<SpanState>().and_then(|state| state.timing);
+        self.adapter.log(Some(admission), |scratch| {
+            scratch.text.push_str(END_MESSAGE);
+            if let Some(timing) = timing {
+                timing.add_to(scratch, monotonic_nanos());
+            }
+            scratch.add_new(TARGET, metadata.target());
+            self.adapter.add_location(scratch, metadata.file(), metadata.line());
+            // The span has been left, so the thread's OpenTelemetry context is that of another.
+            scratch.is_detached = true;
+            self.add_spans(scratch, admission, span, passes);
+        });
+    }
+
+    /// Stores the state of a new span. `is_passed` is the verdict of the application's filter.
+    fn begin_span<S: for<'a> LookupSpan<'a>>(
+        &self,
+        span: &SpanRef<'_, S>,
+        attributes: &Attributes<'_>,
+        is_passed: bool,
+    ) {
+        self.store(span, &Record::new(attributes.values()), &|state| {
+            if is_passed {
+                state.passed_by = Some(self.id);
+            }
+            if self.sends_span_ends {
+                state.timing = Some(Timing::new(monotonic_nanos()));
+            }
+        });
+    }
+
+    /// Adds `values` to the state of `span`, and applies `change` to it. This does nothing if no
+    /// record may include the span.
+    fn store<S: for<'a> LookupSpan<'a>>(
+        &self,
+        span: &SpanRef<'_, S>,
+        values: &Record<'_>,
+        change: &dyn Fn(&mut SpanState),
+    ) {
+        let metadata = span.metadata();
+        let api = self.adapter.api();
+        let level = severity(*metadata.level());
+        if !self.is_always_shown(level) && !api.levels().keeps_span(level, site(metadata).origin())
+        {
+            return;
         }
-        extensions.replace(SpanFields(scratch.attributes.fields().as_bytes().into()));
+        SpanBuffers::with(&mut |buffers| {
+            let scratch = &mut buffers.fields;
+            scratch.sends_types = api.options().sends_types;
+            // Values are formatted before the extensions are locked, because formatting can log or
+            // read this span.
+            values.record(&mut Fields { scratch, origin: Origin::Span });
+            let mut extensions = span.extensions_mut();
+            let mut state = extensions.remove::<SpanState>().unwrap_or_default();
+            state.update(scratch);
+            change(&mut state);
+            extensions.insert(state);
+        });
+    }
+
+    /// Calls `change` with the span's timing and the current time, if this layer logs its end.
+    fn update_timing<S: Subscriber + for<'a> LookupSpan<'a>>(
+        &self,
+        id: &Id,
+        context: &Context<'_, S>,
+        change: fn(&mut Timing, u64),
+    ) {
+        if self.sends_span_ends
+            && let Some(span) = context.span(id)
+            && let Some(state) = span.extensions_mut().get_mut::<SpanState>()
+            && let Some(timing) = &mut state.timing
+        {
+            change(timing, monotonic_nanos());
+        }
+    }
+
+    /// A quick check that the client's levels let every record include a span of this `level`.
+    #[inline]
+    fn is_always_shown(&self, level: Severity) -> bool {
+        level >= Severity::Info && !self.adapter.api().needs_origin(level)
+    }
+
+    /// Returns whether the application's filter is known to have passed the span at its creation.
+    fn has_passed(&self, state: Option<&SpanState>) -> bool {
+        state.is_some_and(|state| state.passed_by == Some(self.id))
     }
 
     fn add_spans<S: for<'a> LookupSpan<'a>>(
         &self,
         scratch: &mut Scratch,
         admission: Admission,
-        inner: &SpanRef<'_, S>,
+        innermost: &SpanRef<'_, S>,
         passes: &dyn Fn(&Metadata<'_>) -> bool,
     ) {
-        let is_visible = |span: &SpanRef<'_, S>| {
-            let metadata = span.metadata();
-            self.adapter.shows_span(admission, severity(*metadata.level()), site(metadata))
-                && passes(metadata)
-        };
-        let mut visible = inner.scope().filter(is_visible).peekable();
-        if visible.peek().is_some() && !scratch.has(self.span_attribute) {
-            let names = backport::from_fn(|f| {
-                let spans = inner.scope().from_root().filter(is_visible);
-                spans.enumerate().try_for_each(|(at, span)| {
-                    f.write_str(if at == 0 { "" } else { ":" })?;
-                    f.write_str(span.name())
-                })
-            });
-            scratch.add(self.span_attribute, format_args!("{names}"));
-        }
-        for span in visible {
-            if let Some(fields) = span.extensions().get::<SpanFields>() {
-                fields.add_to(scratch);
+        SpanBuffers::with(&mut |buffers| {
+            let mut inherit = |span: &SpanRef<'_, S>| {
+                let metadata = span.metadata();
+                let level = severity(*metadata.level());
+                if !self.is_always_shown(level)
+                    && !self.adapter.shows_span(admission, level, site(metadata))
+                {
+                    return;
+                }
+                let extensions = span.extensions();
+                let state = extensions.get();
+                if self.has_passed(state) {
+                    return buffers.inherit(span.name(), state, scratch, self.span_attribute);
+                }
+                // The application's filter may lock them too.
+                drop(extensions);
+                if passes(metadata) {
+                    let extensions = span.extensions();
+                    buffers.inherit(span.name(), extensions.get(), scratch, self.span_attribute);
+                }
+            };
+            inherit(innermost);
+            for outer in std::iter::successors(innermost.parent(), SpanRef::parent) {
+                inherit(&outer);
             }
-        }
-    }
-}
-
-/// A span's encoded fields, which are stored in its extensions.
-struct SpanFields(Box<[u8]>);
-
-impl SpanFields {
-    /// Adds the span's fields to `scratch`, except for names that it already has.
-    fn add_to(&self, scratch: &mut Scratch) {
-        for (name, value) in value::Fields::parse(&self.0).unwrap_or_default() {
-            if !scratch.has(name) {
-                scratch.attributes.push(name, value);
-            }
+            buffers.add_to(scratch, self.span_attribute);
+        });
+        if self.adapter.api().levels().recorder_threshold() != Threshold::OFF
+            && let Some(request) = request_span(innermost)
+        {
+            scratch.tag = scratch.tag.in_span(request.id().into_u64());
         }
     }
 }
@@ -302,11 +426,34 @@ where
     }
 
     fn on_new_span(&self, attributes: &Attributes<'_>, id: &Id, context: Context<'_, S>) {
-        self.store(context.span(id), &Record::new(attributes.values()));
+        if let Some(span) = context.span(id) {
+            self.begin_span(&span, attributes, true);
+        }
     }
 
     fn on_record(&self, id: &Id, values: &Record<'_>, context: Context<'_, S>) {
-        self.store(context.span(id), values);
+        if let Some(span) = context.span(id) {
+            self.store(&span, values, &|_| {});
+        }
+    }
+
+    fn on_enter(&self, id: &Id, context: Context<'_, S>) {
+        self.update_timing(id, &context, Timing::enter);
+    }
+
+    fn on_exit(&self, id: &Id, context: Context<'_, S>) {
+        self.update_timing(id, &context, Timing::exit);
+    }
+
+    fn on_close(&self, id: Id, context: Context<'_, S>) {
+        if self.sends_span_ends
+            && let Some(span) = context.span(&id)
+        {
+            let metadata = span.metadata();
+            let admission = self.adapter.admit(severity(*metadata.level()), Some(site(metadata)));
+            let Some(admission) = admission else { return };
+            self.log_end(&span, admission, &|_| true);
+        }
     }
 
     fn on_event(&self, event: &Event<'_>, context: Context<'_, S>) {
@@ -325,11 +472,13 @@ fn request_span<'a, S: LookupSpan<'a>>(innermost: &SpanRef<'a, S>) -> Option<Spa
     innermost.scope().filter(is_request).last().or_else(|| innermost.scope().last())
 }
 
+#[inline]
 fn site<'a>(metadata: &Metadata<'a>) -> Site<'a> {
     let (module, file, line) = (metadata.module_path(), metadata.file(), metadata.line());
     Site { target: metadata.target(), module, file, line }
 }
 
+#[inline]
 fn severity(level: Level) -> Severity {
     match level {
         Level::ERROR => Severity::Error,
