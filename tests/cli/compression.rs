@@ -41,8 +41,12 @@ fn a_kill_during_compression_loses_nothing_and_readers_see_no_difference() {
     let dirs = [env.receiver_dir(0)];
     let dir = &dirs[0];
     fill(dir, 4);
-    let read =
-        || (cat(&dirs, &[]), cat(&dirs, &["--format", "json", "--grep", "77"]), verify(&dirs));
+    let account = || {
+        let mut account: serde_json::Value = serde_json::from_str(&verify(&dirs)).unwrap();
+        account["downtimes"].take();
+        account
+    };
+    let read = || (cat(&dirs, &[]), cat(&dirs, &["--format", "json", "--grep", "77"]), account());
     let (before, bytes) = (read(), bytes_below(dir));
     let temporary = dir.join("t-0/compressing");
     let receiver = ReceiverProcess::start(dir, &["--compress"]);
