@@ -110,7 +110,7 @@ int main(int count, char **arguments) {
   LOGDRIVE_INFOF(access_log, "stopped");
   /* Not delivered in five seconds? Then the next start of this program sends the rest. */
   if (logdrive_close(client, 5000) != LOGDRIVE_OK) {
-    fprintf(stderr, "some records are still stored\n");
+    fprintf(stderr, "some records are still waiting\n");
   }
   return 0;
 }

@@ -66,7 +66,7 @@ int main(int count, char **arguments) {
   log.info("stopped");
   // Not delivered in five seconds? Then the next start of this program sends the rest.
   if (client.close(5000) != LOGDRIVE_OK) {
-    std::cerr << "some records are still stored\n";
+    std::cerr << "some records are still waiting\n";
   }
   return 0;
 }

@@ -51,7 +51,7 @@ codes! {
     /// A configuration name, value or combination is wrong; the message names it.
     Configuration = 6, "CONFIGURATION", "the configuration is invalid";
     /// The deadline passed before all accepted records were acknowledged. They remain stored.
-    DeadlineExceeded = 7, "DEADLINE_EXCEEDED", "the deadline passed; the records are still stored";
+    DeadlineExceeded = 7, "DEADLINE_EXCEEDED", "the deadline passed; the records are still waiting";
     /// An operating system call failed; the message has its error.
     Io = 8, "IO", "an operating system call failed";
     /// The client already has 64 streams.

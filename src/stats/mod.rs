@@ -612,7 +612,7 @@ impl fmt::Display for Snapshot {
         let sender = &self.sender;
         write!(
             f,
-            "accepted {}, delivered {}, stored {}, dropped {}, refused {}",
+            "accepted {}, delivered {}, waiting {}, dropped {}, refused {}",
             self.accepted,
             sender.delivered,
             sender.stored,

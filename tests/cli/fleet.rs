@@ -264,5 +264,5 @@ fn top_and_the_log_show_a_relay_whose_next_hop_is_frozen() {
     signal(next_hop.id(), "CONT");
     wait::until("it has recovered", || top().ends_with(" ok\n"));
     let (_, log) = relay.terminate();
-    assert!(log.contains("1 records pending: no acknowledgement yet"), "{log}");
+    assert!(log.contains("1 records waiting: no acknowledgement yet"), "{log}");
 }

@@ -126,7 +126,7 @@ fn a_process_and_its_records_count_once_whatever_its_destinations() {
     expect_on_top(&env, &["shop running 1", "shop-copy running 1"]);
     let top = logdrive(&["top", "--dir", path(&env.ring_dir())]);
     let text = String::from_utf8(top.stdout).unwrap();
-    assert!(text.contains("processes: 1,") && text.contains("pending 1,"), "{text}");
+    assert!(text.contains("processes: 1,") && text.contains("waiting 1,"), "{text}");
     expect_metrics(&env, &["logdrive_destination_of{name=\"shop-copy\",client=\"shop\"} 1"]);
 }
 

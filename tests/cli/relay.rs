@@ -108,7 +108,7 @@ fn relay_closes_connection_of_a_client_that_disconnects_before_its_response() {
         (stats.batches, stats.connections_open) == (1, 0)
     });
     let text = reported.recv_timeout(wait::TIMEOUT).unwrap();
-    assert!(text.contains("cannot forward to the next hop, 1 records pending"), "{text}");
+    assert!(text.contains("cannot forward to the next hop, 1 records waiting"), "{text}");
     assert!(text.contains(&format!("{} (Connection refused", chain.last)), "{text}");
     let _last = chain.start_last();
     wait::until("the batch goes on", || cat_lines(&[chain.dir()]).len() == 1);

@@ -233,7 +233,7 @@ fn storage_error_is_explained() {
     let late = client.flush(Duration::ZERO).unwrap_err();
     assert_eq!(late.code(), Code::DeadlineExceeded);
     let late = late.to_string();
-    assert!(late.starts_with("the deadline passed; the records are still stored: 127."), "{late}");
+    assert!(late.starts_with("the deadline passed; the records are still waiting: 127."), "{late}");
     assert!(late.contains(reason), "{late}");
     client.close(Duration::ZERO).unwrap_err();
 }

@@ -152,7 +152,7 @@ static TEXTS: [&CStr; 15] = [
     c"log call refused: this thread is already inside a log call",
     c"an argument is malformed",
     c"the configuration is invalid",
-    c"the deadline passed; the records are still stored",
+    c"the deadline passed; the records are still waiting",
     c"an operating system call failed",
     c"too many streams: the limit is 64 per client",
     c"too many threads log at once: raise ring.threads_max",

@@ -259,7 +259,7 @@ impl Delivery {
         // A closed terminal must not stop the delivery.
         let _gone = write!(
             err,
-            "\r{} read, {delivered} delivered, {:.0}/s, {} pending, {connected} of {} connected\x1b[K",
+            "\r{} read, {delivered} delivered, {:.0}/s, {} waiting, {connected} of {} connected\x1b[K",
             stats.accepted,
             delivered as f64 / seconds.max(0.001),
             Summary::of(&stats, seconds).stored,

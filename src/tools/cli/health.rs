@@ -144,7 +144,7 @@ pub(crate) fn silent(age_ms: u64) -> Option<Problem> {
 pub(crate) fn stalled(count: u64, waited: Duration) -> Option<Problem> {
     (count > 0 && waited >= WAIT_MAX).then(|| {
         let message = format!(
-            "{} pending, the oldest for {} s; see the process's log for the cause",
+            "{} waiting, the oldest for {} s; see the process's log for the cause",
             records(count),
             waited.as_secs()
         );

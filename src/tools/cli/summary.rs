@@ -180,7 +180,7 @@ impl Summary {
             let _infallible = write!(text, "; {}", self.discovery_failure);
         }
         if self.stored > 0 {
-            let _infallible = write!(text, "; {} pending", counted(self.stored, "record"));
+            let _infallible = write!(text, "; {} waiting", counted(self.stored, "record"));
             text.push_str(&self.backlog_cause());
         } else if !self.dropped.is_empty() {
             for server in self.receivers.iter().filter(|one| !one.last_failure.is_empty()) {

@@ -271,7 +271,7 @@ impl Forwarder {
             let stored = stats.stored;
             let errors = stats.delivery_errors();
             let cause = if errors.is_empty() { "no acknowledgement yet" } else { &errors };
-            format!("cannot forward to the next hop, {stored} records pending: {cause}")
+            format!("cannot forward to the next hop, {stored} records waiting: {cause}")
         })
     }
 

@@ -59,7 +59,7 @@ const CHARTS: &[Chart] = &[
     Chart {
         title: "Lag in seconds",
         shown: Shown::Level,
-        metrics: &[("oldest_record_age_seconds", "oldest pending record")],
+        metrics: &[("oldest_record_age_seconds", "oldest waiting record")],
     },
     Chart {
         title: "Seconds since the last record",

@@ -26,7 +26,7 @@ pub(super) fn log(event: &Event, stats: Option<&Snapshot>) {
         Event::PromiseWeaker { text } => warn(text),
         Event::SlotAdopted { stored: 0, .. } => {}
         Event::SlotAdopted { stored, .. } => {
-            info(&format!("recovered {stored} undelivered records from an earlier run"))
+            info(&format!("recovered {stored} waiting records from an earlier run"))
         }
         Event::SlotLeft { instance, reason } => warn(&format!(
             "cannot recover the spool of run {instance} ({reason}); see `logdrive spool`"

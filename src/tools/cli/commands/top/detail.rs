@@ -27,7 +27,7 @@ pub(crate) fn lines(row: &Row) -> Vec<String> {
         format!("destination: {destination}"),
         String::new(),
         format!(
-            "accepted {}, delivered {}, pending {} ({} bytes)",
+            "accepted {}, delivered {}, waiting {} ({} bytes)",
             count("accepted"),
             count("delivered"),
             units::count(process.waiting.records as f64),

@@ -39,7 +39,7 @@ const COLUMNS: [Column; 9] = [
     Column { title: "OUT/s", width: 6, cell: |row, _| rate(row.rates.map(|r| r.delivered)) },
     Column { title: "REFUSED", width: 7, cell: |row, _| whole(row.refused) },
     Column { title: "LOST", width: 6, cell: |row, _| whole(row.dropped) },
-    Column { title: "PENDING", width: 7, cell: |row, _| whole(row.process.waiting.records) },
+    Column { title: "WAITING", width: 7, cell: |row, _| whole(row.process.waiting.records) },
     Column { title: "LAG", width: 7, cell: behind },
     Column { title: "SPOOL", width: 5, cell: spool },
     Column { title: "STATE", width: 8, cell: state },
@@ -158,7 +158,7 @@ fn totals(rows: &[&Row], now_ms: u64) -> [String; 2] {
     [
         format!("{time}  processes: {}, lag {behind}", processes.len()),
         format!(
-            "in {}/s, out {}/s, pending {}, refused {}, lost {}",
+            "in {}/s, out {}/s, waiting {}, refused {}, lost {}",
             once(|row| row.rates.map_or(0.0, |rates| rates.accepted)),
             once(|row| row.rates.map_or(0.0, |rates| rates.delivered)),
             once(|row| row.process.waiting.records as f64),

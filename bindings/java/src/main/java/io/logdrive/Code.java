@@ -17,7 +17,7 @@ public enum Code {
   /** A configuration name, value or combination is wrong. */
   CONFIGURATION("the configuration is invalid"),
   /** The call timed out. The records remain in the spool. */
-  DEADLINE_EXCEEDED("the deadline passed; the records are still stored"),
+  DEADLINE_EXCEEDED("the deadline passed; the records are still waiting"),
   /** A system call failed. */
   IO("an operating system call failed"),
   /** More than 64 streams of one client. */
