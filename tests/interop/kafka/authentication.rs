@@ -8,7 +8,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use logdrive::clock::Clock;
 use logdrive::{Client, Config, Severity, Snapshot};
 
-use crate::kafka::peers::{Peer, consume};
+use crate::kafka::peers::{Consumed, Peer, consume};
+use crate::kafka::reading;
 use crate::kafka::records::{Arrived, text};
 use crate::support::certificates;
 use crate::support::certificates::Authority;
@@ -119,12 +120,13 @@ fn url(kafka: &mut Peer, dir: &Path, listener: &str, topic: &str, options: &str)
     format!("{scheme}://{hosts}/{topic}?ring.dir={ring}&backoff.max=1s&{more}&{options}")
 }
 
-fn check(kafka: &Peer, topic: &str, stats: &Snapshot, count: u64) {
+fn check(kafka: &Peer, topic: &str, stats: &Snapshot, count: u64) -> Vec<Consumed> {
     assert_eq!((stats.accepted, stats.sender.delivered, stats.sender.stored), (count, count, 0));
     let consumed = consume(&kafka.bootstrap, topic);
     let arrived = Arrived::new(&consumed);
     arrived.check("secured", count);
     assert_eq!(arrived.count(), count, "{topic}");
+    consumed
 }
 
 #[test]
@@ -156,12 +158,14 @@ fn check_every_mechanism(kafka: &mut Peer, dir: &Path, listener: &str) {
     for mechanism in MECHANISMS {
         let topic = format!("{listener}-{mechanism}");
         kafka.execute(&format!("create {topic} 2 1"));
-        let client = open(kafka, dir, listener, &topic, &credentials(dir, mechanism, "password"));
+        let options = credentials(dir, mechanism, "password");
+        let client = open(kafka, dir, listener, &topic, &options);
         for number in 0..count {
             client.log(Severity::Info, text("secured", number)).unwrap();
         }
         client.flush(TIMEOUT).unwrap();
-        check(kafka, &topic, &client.close(TIMEOUT).unwrap(), count);
+        let consumed = check(kafka, &topic, &client.close(TIMEOUT).unwrap(), count);
+        reading::check(&url(kafka, dir, listener, &topic, &options), &consumed);
     }
 }
 

@@ -13,6 +13,7 @@ use logdrive::clock::Clock;
 use logdrive::{Client, Config, Severity};
 
 use crate::kafka::peers::{Peer, consume};
+use crate::kafka::reading;
 use crate::kafka::records::{Arrived, text};
 use crate::support::scale::scaled;
 
@@ -151,7 +152,9 @@ fn application_kills_cause_no_loss_or_duplicates() {
     let client = open(&kafka.bootstrap, "restarted", dir.path());
     wait_until(|| client.adoption_done() && client.stats().sender.stored == 0);
     client.close(DEADLINE).unwrap();
-    let arrived = Arrived::new(&consume(&kafka.bootstrap, "restarted"));
+    let consumed = consume(&kafka.bootstrap, "restarted");
+    reading::check(&format!("kafka://{}/restarted", kafka.bootstrap), &consumed);
+    let arrived = Arrived::new(&consumed);
     for run in 0..runs {
         for thread in 0..THREADS {
             arrived.check(&format!("run{run}-{thread}"), accepted_by(dir.path(), run, thread));

@@ -17,6 +17,7 @@ mod leader_changes;
 mod model;
 mod peers;
 mod poison;
+mod reading;
 mod records;
 mod relay;
 mod sequence_exhaustion;
