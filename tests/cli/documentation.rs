@@ -125,7 +125,15 @@ fn documented_command_lines_parse() {
 fn every_url_in_an_example_has_a_name() {
     let schemes = ["kafka", "receivers", "elasticsearch", "otlp", "syslog", "file", "std", "http"];
     // An additional destination takes no name in its URL, and these commands select by name.
-    let exempt = ["destination.", "sidecar-audit", "logdrive drain", "logdrive spool", "xmlns="];
+    let exempt = [
+        "destination.",
+        "sidecar-audit",
+        "logdrive drain",
+        "logdrive spool",
+        "logdrive cat",
+        "logdrive verify",
+        "xmlns=",
+    ];
     let mut urls = Vec::new();
     for page in pages() {
         let lines = page.shell.lines().chain(page.code.lines());

@@ -24,7 +24,7 @@ pub(super) type Endpoint = (String, u16);
 
 pub(super) struct Cluster {
     settings: Settings,
-    clock: Clock,
+    pub clock: Clock,
     credentials: CredentialReloader,
     bootstrap: Hosts,
     connections: HashMap<Endpoint, Broker>,

@@ -4,6 +4,7 @@
 //! first, and then either reads up to those ends or fails. Like Kafka's consumer by default, it
 //! also returns the records of aborted transactions.
 //!
+//! * `verifier` passes the batches of a period to the tally.
 //! * `topic` finds leaders and offsets, fetches, and retries.
 //! * `partition` splits responses into batches, and notices what Kafka has removed.
 //! * `cluster` has the connections, each of which is a `broker`.
@@ -14,6 +15,7 @@ mod cluster;
 mod failure;
 mod partition;
 mod topic;
+pub(crate) mod verifier;
 pub(crate) mod wire;
 
 use std::cmp::Reverse;
@@ -74,6 +76,12 @@ impl Consumer {
         }
     }
 
+    /// Returns the time before which Kafka may have removed records, in Unix milliseconds.
+    fn removed_before_ms(&self) -> Option<i64> {
+        let until_ms = self.partitions().filter_map(Partition::removed_until_ms).max()?;
+        Some(until_ms.saturating_add(DISORDER_MS_MAX))
+    }
+
     fn partitions(&self) -> impl Iterator<Item = &Partition> {
         self.topics.iter().flat_map(|topic| &topic.partitions)
     }
@@ -119,9 +127,8 @@ impl Source for Consumer {
     }
 
     fn absent_before_ms(&self) -> Option<i64> {
-        let removed = self.partitions().filter_map(Partition::removed_until_ms).max();
-        let unread = (self.since_ms > 0).then_some(self.since_ms);
-        removed.max(unread).map(|time| time.saturating_add(DISORDER_MS_MAX))
+        let unread = (self.since_ms > 0).then(|| self.since_ms.saturating_add(DISORDER_MS_MAX));
+        self.removed_before_ms().max(unread)
     }
 
     fn take_skipped(&mut self) -> bool {

@@ -13,6 +13,9 @@ use crate::tools::inspect::survey;
 
 pub(super) struct Partition {
     pub source: SourceFile,
+    clock: Clock,
+    has_earlier_records: bool,
+    is_compacted: bool,
     /// The offset at which reading began.
     first: i64,
     /// The offset to fetch next.
@@ -32,11 +35,14 @@ pub(super) struct Partition {
 
 impl Partition {
     /// Starts at the offset `wanted` of a partition whose records begin at `earliest`.
-    pub(super) fn new(source: SourceFile, earliest: i64, wanted: i64) -> Self {
+    pub(super) fn new(source: SourceFile, earliest: i64, wanted: i64, clock: Clock) -> Self {
         // The preceding offset shows whether records before the wanted one were removed.
         let next = wanted.saturating_sub(1).max(0);
         let mut partition = Self {
             source,
+            clock,
+            has_earlier_records: next > earliest,
+            is_compacted: false,
             first: next.max(earliest),
             next,
             end: 0,
@@ -48,6 +54,16 @@ impl Partition {
         };
         partition.skip_to(earliest);
         partition
+    }
+
+    /// Returns whether it has records before the offset at which reading began.
+    pub(super) fn has_earlier_records(&self) -> bool {
+        self.has_earlier_records
+    }
+
+    /// Returns whether compaction has removed records among those that were fetched.
+    pub(super) fn is_compacted(&self) -> bool {
+        self.is_compacted
     }
 
     pub(super) fn next_offset(&self) -> i64 {
@@ -77,7 +93,7 @@ impl Partition {
     }
 
     fn notice_removal(&mut self) {
-        self.noticed_ms = Some((Clock::start().wall_nanos() / 1_000_000).cast_signed());
+        self.noticed_ms = Some(self.clock.wall_ms());
     }
 
     /// Returns the time up to which Kafka may have removed records, in Unix milliseconds.
@@ -136,7 +152,8 @@ impl Partition {
         if end <= self.next {
             return Ok(());
         }
-        self.skip_to(header.base_offset);
+        let follows_gap = self.skip_to(header.base_offset);
+        self.is_compacted |= is_compacted || follows_gap;
         self.next = end;
         self.read_bytes += bytes.len() as u64;
         if checksum.is_err() {

@@ -14,7 +14,6 @@ use crate::outputs::kafka::errors::ErrorCode;
 use crate::outputs::kafka::wire::list_offsets::{self, EARLIEST, LATEST};
 use crate::outputs::kafka::wire::metadata::{self, NO_TOPIC_ID};
 use crate::outputs::kafka::wire::{ApiKey, Reader, fetch};
-use crate::primitives::clock::Clock;
 use crate::record::line;
 use crate::storage::inspect::source::{SourceError, SourceFile};
 use crate::storage::segments::Piece;
@@ -100,7 +99,7 @@ impl Topic {
         attempt: impl Fn(&mut Self) -> Result<(), Failure>,
     ) -> Result<(), SourceError> {
         let mut outcome = attempt(self);
-        let clock = Clock::start();
+        let clock = self.cluster.clock;
         let mut deadline = Some(clock.moment().after(self.timeout));
         let mut backoff = BACKOFF_MIN;
         while let Err(Failure::Retriable(cause)) = &outcome {
@@ -172,7 +171,7 @@ impl Topic {
             let path = partition.directory_name().into();
             let source = SourceFile { path, partition, is_last: true };
             let wanted = if found[at] < 0 { ends[at] } else { found[at] };
-            self.partitions.push(Partition::new(source, earliest[at], wanted));
+            self.partitions.push(Partition::new(source, earliest[at], wanted, self.cluster.clock));
         }
         Ok(())
     }

@@ -3,3 +3,4 @@
 mod cat;
 mod cluster;
 mod log;
+mod verify;

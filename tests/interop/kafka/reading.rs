@@ -20,6 +20,13 @@ pub fn check(url: &str, consumed: &[Consumed]) {
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success() && stderr.is_empty(), "{stderr}");
     assert_same(&String::from_utf8(output.stdout).unwrap(), consumed);
+    let found = verify(url, &[]);
+    assert!(found["complete"] == true && found["records"] == consumed.len(), "{found}");
+}
+
+fn verify(url: &str, arguments: &[&str]) -> Value {
+    let output = support::logdrive(&[&["verify", url, "--json"], arguments].concat());
+    serde_json::from_slice(&output.stdout).unwrap_or_else(|_| panic!("{output:?}"))
 }
 
 fn assert_same(json: &str, consumed: &[Consumed]) {
@@ -69,6 +76,7 @@ fn a_topic_is_read_while_its_brokers_are_killed() {
         assert_eq!(consumed.len(), 4_000 * broker);
         kafka.execute(&format!("kill {broker}"));
         check(&url, &consumed);
+        assert_eq!(verify(&url, &["--since", "1h"])["verdict"], "complete");
         kafka.execute(&format!("start {broker}"));
         kafka.execute("await killed 3");
     }
@@ -80,7 +88,7 @@ fn a_topic_is_read_while_its_brokers_are_killed() {
 }
 
 #[test]
-fn what_a_broker_changes_or_removes_causes_no_alarm() {
+fn only_a_real_loss_causes_an_alarm() {
     let cleaner = [
         "log.cleaner.enable=true",
         "log.cleaner.backoff.ms=200",
@@ -112,8 +120,24 @@ fn what_a_broker_changes_or_removes_causes_no_alarm() {
         client.close(DEADLINE).unwrap();
         check(&format!("kafka://{}/{topic}", kafka.bootstrap), &consume(&kafka.bootstrap, topic));
     }
+    check_recreated_topic(&mut kafka);
     let output = support::logdrive(&["cat", &format!("kafka://{}/typo", kafka.bootstrap)]);
     assert_eq!(output.status.code(), Some(2), "{output:?}");
     // This would fail if reading had created it.
     kafka.execute("create typo 1 1");
+}
+
+/// A topic that is recreated loses acknowledged records, and its offsets do not show that.
+fn check_recreated_topic(kafka: &mut Peer) {
+    kafka.execute("create recreated 3 1");
+    let dir = tempfile::tempdir().unwrap();
+    let client = open(&kafka.bootstrap, "recreated", dir.path());
+    log_keyed(&client, 0..399);
+    kafka.execute("delete recreated");
+    // The client creates it again.
+    log_keyed(&client, 399..1_000);
+    client.close(DEADLINE).unwrap();
+    assert_eq!(consume(&kafka.bootstrap, "recreated").len(), 601);
+    let found = verify(&format!("kafka://{}/recreated", kafka.bootstrap), &["--since", "1h"]);
+    assert!(found["verdict"] == "incomplete" && found["missing"] == 399, "{found}");
 }

@@ -22,7 +22,15 @@ pub(crate) enum Verdict {
     Complete,
 }
 
+/// Where the records were read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Store {
+    Receivers,
+    Kafka { partitions: u64 },
+}
+
 pub(crate) struct Findings {
+    pub(crate) store: Store,
     pub(crate) period: Period,
     /// The time before which retention keeps records from being checked, if it does.
     pub(crate) expired_ms: Option<i64>,
@@ -60,7 +68,16 @@ impl Findings {
                 other_names.insert(profile.name);
             }
         }
-        Self { period, expired_ms, downtimes, account, profiles, has_name, other_names }
+        Self {
+            store: Store::Receivers,
+            period,
+            expired_ms,
+            downtimes,
+            account,
+            profiles,
+            has_name,
+            other_names,
+        }
     }
 
     pub(crate) fn instances(&self) -> impl Iterator<Item = (&InstanceAccount, &Profile)> {
@@ -82,6 +99,22 @@ impl Findings {
 
     pub(crate) fn silent(&self) -> u64 {
         self.profiles.iter().filter(|profile| profile.is_silent).count() as u64
+    }
+
+    pub(crate) fn is_kafka(&self) -> bool {
+        self.store != Store::Receivers
+    }
+
+    pub(crate) fn unknown_tails(&self) -> u64 {
+        self.profiles.iter().filter(|profile| profile.has_unknown_tail).count() as u64
+    }
+
+    /// Returns how many absent records may belong to the period, and may have been in Kafka.
+    pub(crate) fn unchecked(&self) -> u64 {
+        if !self.is_kafka() || self.period.is_all_time() {
+            return 0;
+        }
+        self.account.instances.iter().map(|of| of.deleted).fold(0, u64::saturating_add)
     }
 
     pub(crate) fn lost_earlier(&self) -> u64 {
@@ -116,7 +149,7 @@ impl Findings {
             Verdict::Lost
         } else if !self.has_name || account.instances.is_empty() {
             Verdict::Empty
-        } else if self.silent() > 0 {
+        } else if self.silent() > 0 || self.unchecked() > 0 {
             Verdict::Unknown
         } else if !self.has_data() {
             Verdict::Empty

@@ -288,6 +288,13 @@ impl InstanceTally {
         is_listed.then_some((account, profile))
     }
 
+    /// Returns the end of the last gap that may have begun before `time_ms`, or 0.
+    pub(super) fn absent_before(&self, time_ms: i64) -> u64 {
+        let absent = ranges::without(&[self.numbers()], self.received.ranges());
+        let early = absent.iter().take_while(|gap| self.time_before(gap.start) < time_ms);
+        early.last().map_or(0, |gap| gap.end)
+    }
+
     /// Returns the latest time that is known to precede the `absent` record.
     fn time_before(&self, absent: u64) -> i64 {
         let start = self.statements.start().map(|start| start.time_ms);

@@ -30,6 +30,8 @@ pub(crate) struct Profile {
     pub is_ahead: bool,
     /// Whether it may have logged more in the period than is known.
     pub is_silent: bool,
+    /// Replaces `is_silent` for a period in Kafka, where ended and idle runs look the same.
+    pub has_unknown_tail: bool,
     /// All that it logged from the start of the period up to this time is stored.
     pub complete_until_ms: i64,
     /// The latest time that is known to precede its first missing record.

@@ -32,6 +32,7 @@ pub(crate) fn line(findings: &Findings) -> Option<String> {
     let mut parts = Vec::new();
     let prefix = match findings.verdict() {
         Verdict::Empty => return None,
+        Verdict::Complete if findings.is_kafka() => return Some(complete_in_kafka(findings)),
         Verdict::Complete => return Some(complete(findings)),
         Verdict::Unknown => "UNKNOWN: records may be missing; ",
         Verdict::Lost => "",
@@ -52,6 +53,9 @@ pub(crate) fn line(findings: &Findings) -> Option<String> {
     }
     if findings.silent() > 0 {
         parts.push(silence(findings));
+    }
+    if findings.unchecked() > 0 {
+        parts.push(format!("{} cannot be checked", counted(findings.unchecked(), "absent record")));
     }
     Some(format!("{prefix}{}", parts.join("; ")))
 }
@@ -86,8 +90,30 @@ fn complete(findings: &Findings) -> String {
     }
 }
 
+fn complete_in_kafka(findings: &Findings) -> String {
+    let runs = counted(findings.account.instances.len() as u64, "run");
+    let scope = format!("in the {runs} that reached Kafka");
+    let from = findings.expired_ms.map(|time_ms| format!(" from {}", UtcMillis(time_ms)));
+    let from = from.unwrap_or_default();
+    if findings.period.is_all_time() {
+        return format!("complete{from}: no gaps {scope}");
+    }
+    let times = format!("{from} up to {}", UtcMillis(findings.period.until_ms));
+    match findings.unknown_tails() {
+        0 => format!("complete{times}: no gaps {scope}"),
+        count => format!("no gaps{times} {scope}; {}", unknown_tails(count)),
+    }
+}
+
+fn unknown_tails(count: u64) -> String {
+    format!("the tail of {} cannot be known in Kafka", counted(count, "run"))
+}
+
 fn silence(findings: &Findings) -> String {
     let silent = findings.silent();
+    if findings.is_kafka() {
+        return unknown_tails(silent);
+    }
     let all = findings.account.instances.len() as u64;
     if findings.period.is_all_time() {
         return format!("the end of {silent} of {} is unknown", counted(all, "instance"));

@@ -128,7 +128,9 @@ impl Tally {
     }
 
     fn add_record(&mut self, record: &RecordView<'_>, instance: InstanceId, number: u64) {
-        if batch::identity(record).is_some() {
+        // In a compacted batch, the numbers can also jump without an identity header.
+        let is_next = self.spans.last().is_some_and(|span| span.records.end == number);
+        if !is_next || batch::identity(record).is_some() {
             self.spans.push(Span::new(instance, number));
             // Nearly every batch repeats the origin.
             if let Some(of) = self.instance(instance)
@@ -210,6 +212,15 @@ impl Tally {
     pub(super) fn repeated(&self) -> Repeated {
         let all = self.instances.iter().map(|(instance, of)| (*instance, of.repeated()));
         all.filter(|(_, repeated)| !repeated.is_empty()).collect()
+    }
+
+    /// Returns the gaps that may have begun before `time_ms`, as expired.
+    pub(crate) fn absent_before(&self, time_ms: i64) -> Expired {
+        let mut expired = Expired::default();
+        for (instance, of) in &self.instances {
+            expired.add(*instance, of.absent_before(time_ms));
+        }
+        expired
     }
 
     /// Returns the result so far. It lists no files and no damage.

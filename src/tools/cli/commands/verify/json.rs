@@ -81,6 +81,7 @@ struct PeriodJson {
     until: String,
     complete_until: Option<String>,
     silent: u64,
+    unknown_tails: u64,
     lost_earlier: u64,
 }
 
@@ -91,6 +92,7 @@ impl PeriodJson {
             until: time(findings.period.until_ms),
             complete_until: findings.complete_until_ms().map(time),
             silent: findings.silent(),
+            unknown_tails: findings.unknown_tails(),
             lost_earlier: findings.lost_earlier(),
         }
     }
@@ -111,6 +113,7 @@ impl DowntimeJson {
 #[derive(Serialize)]
 struct InstancePeriodJson {
     silent: bool,
+    unknown_tail: bool,
     last_heard: Option<String>,
     complete_until: Option<String>,
 }
@@ -156,6 +159,7 @@ impl<'a> InstanceJson<'a> {
             last_time: profile.last_ms.map(time),
             period: (!period.is_all_time()).then(|| InstancePeriodJson {
                 silent: profile.is_silent,
+                unknown_tail: profile.has_unknown_tail,
                 last_heard: profile.heard_ms.map(time),
                 complete_until: Some(profile.complete_until_ms)
                     .filter(|it| *it > period.since_ms)

@@ -1,8 +1,8 @@
-//! `logdrive verify`: checks that receiver directories hold every record that was logged.
+//! `logdrive verify`: checks that receivers or Kafka hold every record that was logged.
 //!
 //! | Last line | `verdict` in JSON | Exit code | With `--strict` |
 //! |---|---|---|---|
-//! | `complete ...` | `complete` | 0 | 0 |
+//! | `complete ...`, or `no gaps ...` in Kafka | `complete` | 0 | 0 |
 //! | `UNKNOWN: ...` | `unknown` | 0 | 1 |
 //! | `... were LOST`, or `REFUSED` | `lost` | 0 | 1 |
 //! | `NOT complete: ...` | `incomplete` | 1 | 1 |
@@ -20,11 +20,15 @@
 //! runs of its own host, with an unknown end. For other hosts, the answer holds up to their
 //! `last record`.
 //!
+//! Kafka has no ends. With a period, a run without a later record there is not `silent`, but has an
+//! `unknown_tail`, which does not change the verdict. Duplicates are counted but not compared.
+//!
 //! Older clients and receivers do not record ends, so `--expect` states them. Records with the same
 //! number must be equal in key, value and attributes. Up to 262,144 repeated numbers are compared,
 //! and an even sample if there are more.
 
 mod json;
+mod kafka;
 mod on_host;
 mod receivers;
 mod table;
@@ -40,6 +44,7 @@ use crate::primitives::ids::InstanceId;
 use crate::primitives::zone;
 use crate::storage::inspect::source;
 use crate::tools::cli::filter::when::{self, When};
+use crate::tools::cli::stored::Stored;
 use crate::tools::cli::{Outcome, wrong_dir};
 use crate::tools::inspect::expired::Expired;
 use crate::tools::inspect::verification::Period;
@@ -50,7 +55,7 @@ use crate::tools::stdio;
 const WATCH_SINCE: When = When::Ago(Duration::from_secs(3_600));
 const WATCH_UNTIL: When = When::Ago(Duration::from_secs(60));
 
-/// Check whether receivers have every record that was logged.
+/// Check whether receivers or Kafka have every record that was logged.
 ///
 /// Pass the directories of all receivers, since each holds only part of the data. They may be
 /// running: records in flight get about 5 s to arrive, and then show as missing. Records as old as
@@ -64,16 +69,20 @@ const WATCH_UNTIL: When = When::Ago(Duration::from_secs(60));
 /// With --name or --strict, a run on this host that has not reached the receivers yet counts as
 /// silent, or as an unknown end.
 ///
+/// For Kafka, pass the URLs of all topics that the runs log to. It has neither the names nor the
+/// ends of runs. A period is therefore checked only for gaps and loss reports, also with --strict.
+///
 /// Exits with 0 if records exist, none is corrupt and every gap is explained, otherwise 1. Reported
 /// losses, refused log calls, silent runs and unknown ends fail only with --strict.
 #[derive(clap::Args)]
 #[command(after_help = "Examples:
   logdrive verify --strict --since 1h --until 1m --name shop receiver1/logs receiver2/logs
-  logdrive verify --watch --metrics 127.0.0.1:9599 receiver1/logs receiver2/logs")]
+  logdrive verify --watch --metrics 127.0.0.1:9599 receiver1/logs receiver2/logs
+  logdrive verify --since 1h --until 1m kafka://broker:9092/app")]
 pub(crate) struct Arguments {
-    /// Receiver data directories.
-    #[arg(required = true, value_name = "DIR")]
-    dirs: Vec<PathBuf>,
+    /// Receiver data directories, or kafka:// URLs of topics, with any TLS and SASL options.
+    #[arg(required = true, value_name = "DIR|URL")]
+    sources: Vec<PathBuf>,
     /// Check only the clients with this name, and those whose name is unknown.
     #[arg(long)]
     name: Option<String>,
@@ -123,15 +132,18 @@ impl Arguments {
 
 pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     let clock = Clock::start();
+    let stored = &Stored::parse(&arguments.sources)?;
     if arguments.watch {
-        return watch::run(arguments, clock);
+        return watch::run(arguments, stored, clock);
     }
-    let findings = verify(arguments, clock)?;
+    let findings = verify(arguments, stored, clock)?;
     let text = if arguments.json { json::line(&findings)? } else { table::text(&findings)? };
     stdio::print(&text)?;
-    wrong_dir::warn_of_renamed(&arguments.dirs);
-    if findings.account.files == 0 && source::files(&arguments.dirs, None)?.is_empty() {
-        wrong_dir::explain(&arguments.dirs, None);
+    if let Stored::Directories(dirs) = stored {
+        wrong_dir::warn_of_renamed(dirs);
+        if findings.account.files == 0 && source::files(dirs, None)?.is_empty() {
+            wrong_dir::explain(dirs, None);
+        }
     }
     if let Some(text) = why_empty(&findings, arguments) {
         stdio::remark(format_args!("logdrive: {text}"));
@@ -141,9 +153,16 @@ pub(crate) fn run(arguments: &Arguments) -> Result<Outcome, Box<dyn Error>> {
     Ok(if is_good { Outcome::Good } else { Outcome::Bad })
 }
 
-fn verify(arguments: &Arguments, clock: Clock) -> Result<Findings, Box<dyn Error>> {
+fn verify(
+    arguments: &Arguments,
+    stored: &Stored<'_>,
+    clock: Clock,
+) -> Result<Findings, Box<dyn Error>> {
     let period = arguments.period(clock.wall_ms())?;
-    Ok(receivers::verify(arguments, period, clock)?)
+    Ok(match stored {
+        Stored::Directories(_) => receivers::verify(arguments, period, clock)?,
+        Stored::Topics(topics) => kafka::verify(arguments, topics, period, clock)?,
+    })
 }
 
 /// Explains why there was nothing to verify, if that is so.
@@ -153,6 +172,7 @@ fn why_empty(findings: &Findings, arguments: &Arguments) -> Option<String> {
         format!("retention has deleted records up to {}", UtcMillis(period.since_ms))
     } else if let Some(name) = arguments.name.as_ref().filter(|_| !findings.has_name) {
         let hint = match findings.other_names.is_empty() {
+            true if findings.is_kafka() => " (Kafka is not told names; omit --name)".to_owned(),
             true => String::new(),
             false => format!(", only {}", table::some_of(&findings.other_names)),
         };
@@ -164,7 +184,9 @@ fn why_empty(findings: &Findings, arguments: &Arguments) -> Option<String> {
         "only logdrive's clients number their records, and none was found".to_owned()
     } else if !period.is_all_time() {
         "no run was found in the period".to_owned()
-    } else if Expired::read(&arguments.dirs, i64::MAX).is_ok_and(|expired| !expired.is_empty()) {
+    } else if !findings.is_kafka()
+        && Expired::read(&arguments.sources, i64::MAX).is_ok_and(|expired| !expired.is_empty())
+    {
         "no records remain after deletion by retention".to_owned()
     } else {
         "no record was found".to_owned()

@@ -28,7 +28,7 @@ pub(super) fn verify(
     clock: Clock,
 ) -> Result<Findings, SourceError> {
     let name = arguments.name.as_deref();
-    let request = Request { dirs: &arguments.dirs, period, expected: &arguments.expect, name };
+    let request = Request { dirs: &arguments.sources, period, expected: &arguments.expect, name };
     let mut progress = Progress::start(!arguments.watch);
     let mut listed_ms = clock.wall_ms();
     let mut verifier = Verifier::read(request, &mut |read, all| progress.show(|| (read, all)))?;
@@ -53,7 +53,7 @@ pub(super) fn verify(
     if arguments.strict || name.is_some() {
         on_host::add_unheard(&mut judgement, &verifier, name);
     }
-    let downtimes = downtime::of(&arguments.dirs, clock.wall_ms())?;
+    let downtimes = downtime::of(&arguments.sources, clock.wall_ms())?;
     Ok(Findings::new(judgement, downtimes, name))
 }
 
@@ -66,6 +66,6 @@ fn awaits_watermark(judgement: &Judgement, name: Option<&str>, listed_ms: i64) -
 }
 
 fn are_up(arguments: &Arguments, clock: Clock) -> Result<bool, SourceError> {
-    let downtimes = downtime::of(&arguments.dirs, clock.wall_ms())?;
+    let downtimes = downtime::of(&arguments.sources, clock.wall_ms())?;
     Ok(downtimes.last().is_none_or(|last| last.end < i64::MAX))
 }

@@ -7,7 +7,7 @@ use crate::primitives::clock::UtcMillis;
 use crate::primitives::plural::counted;
 use crate::primitives::shell;
 use crate::tools::inspect::account::{Account, Damage, InstanceAccount};
-use crate::tools::inspect::verification::findings::Findings;
+use crate::tools::inspect::verification::findings::{Findings, Store};
 use crate::tools::inspect::verification::profile::{Ending, Profile};
 use crate::tools::inspect::verification::{Period, summary};
 
@@ -29,6 +29,12 @@ const WHY_UNKNOWN: &str = "An end is unknown while its process is still running,
     To check running processes, give a period, such as --since 1h --until 1m.";
 const WHY_SILENT: &str = "A run falls silent if it was killed and nobody has recovered it, or if it \
     cannot deliver.\nSo does an idle one if the client or receiver is too old, or its clock is behind.";
+const WHY_MISSING_IN_KAFKA: &str = "A run numbers the records of all its topics together, so pass \
+    the URL of each.\nMissing records may also be waiting: run `logdrive spool` on their host.";
+const WHY_UNCHECKED: &str = "Absent records may be much older than the period, if their run was \
+    idle.\nAn earlier --since finds them, unless retention has deleted them.";
+const WHY_UNKNOWN_IN_KAFKA: &str = "Kafka is not told when a run ends or is idle, so a loss after \
+    its last record leaves no gap.";
 
 /// One instance, or the complete instances of one name.
 type Group<'a> = Vec<(&'a InstanceAccount, &'a Profile)>;
@@ -36,7 +42,11 @@ type Group<'a> = Vec<(&'a InstanceAccount, &'a Profile)>;
 pub(super) fn text(findings: &Findings) -> Result<String, fmt::Error> {
     let (mut out, account) = (String::new(), &findings.account);
     let Account { files, batches, records, bytes, .. } = account;
-    let totals = [(files, "file"), (batches, "batch"), (records, "record"), (bytes, "byte")];
+    let sources = match &findings.store {
+        Store::Receivers => (files, "file"),
+        Store::Kafka { partitions } => (partitions, "partition"),
+    };
+    let totals = [sources, (batches, "batch"), (records, "record"), (bytes, "byte")];
     writeln!(out, "{}", totals.map(|(count, noun)| counted(*count, noun)).join(", "))?;
     write_table(&mut out, &groups(findings), findings.period)?;
     if account.foreign_batches > 0 {
@@ -50,7 +60,10 @@ pub(super) fn text(findings: &Findings) -> Result<String, fmt::Error> {
     list_damage(&mut out, "damaged", &account.damaged)?;
     list_damage(&mut out, "torn end (never acknowledged)", &account.torn)?;
     list_damage(&mut out, "set aside", &account.set_aside)?;
-    write_advice(&mut out, findings)?;
+    match findings.store {
+        Store::Receivers => write_advice(&mut out, findings)?,
+        Store::Kafka { .. } => write_kafka_advice(&mut out, findings)?,
+    }
     write_limits(&mut out, findings)?;
     if let Some(verdict) = summary::line(findings) {
         writeln!(out)?;
@@ -65,7 +78,8 @@ pub(super) fn text(findings: &Findings) -> Result<String, fmt::Error> {
 /// Says what the verdict does not cover.
 fn write_limits(out: &mut String, findings: &Findings) -> fmt::Result {
     if let Some(time) = findings.expired_ms.map(UtcMillis) {
-        writeln!(out, "\nRetention has reached {time}, so earlier gaps are not checked.")?;
+        let cause = if findings.is_kafka() { "Retention or compaction" } else { "Retention" };
+        writeln!(out, "\n{cause} has reached {time}, so earlier gaps are not checked.")?;
     }
     if findings.lost_earlier() > 0 {
         let records = counted(findings.lost_earlier(), "earlier record");
@@ -169,6 +183,7 @@ fn state(group: &Group<'_>, period: Period) -> &'static str {
         true => "known",
         false if is_silent => "SILENT",
         false if has_ended => "ended",
+        false if group.iter().any(|(_, profile)| profile.has_unknown_tail) => "unknown",
         false => "running",
     }
 }
@@ -230,6 +245,22 @@ fn write_advice(out: &mut String, findings: &Findings) -> fmt::Result {
         out,
         "If they find nothing, the spool was erased, as by a reboot, or drained elsewhere."
     )
+}
+
+fn write_kafka_advice(out: &mut String, findings: &Findings) -> fmt::Result {
+    if findings.account.missing() > 0 {
+        writeln!(out, "\n{WHY_MISSING_IN_KAFKA}")?;
+    }
+    if findings.unchecked() > 0 && findings.expired_ms.is_none() {
+        writeln!(out, "\n{WHY_UNCHECKED}")?;
+    }
+    if findings.silent() > 0 || findings.unknown_tails() > 0 {
+        writeln!(out, "\n{WHY_UNKNOWN_IN_KAFKA}")?;
+    }
+    if findings.silent() > 0 {
+        writeln!(out, "To check only for gaps, give a period, such as --since 1h --until 1m.")?;
+    }
+    Ok(())
 }
 
 /// Lists the first few of `names`.

@@ -11,6 +11,7 @@ use crate::sys::sync::mutex::Mutex;
 use crate::tools::cli::commands::verify::{Arguments, json};
 use crate::tools::cli::metrics::Kind::Gauge;
 use crate::tools::cli::metrics::{Page, Sample};
+use crate::tools::cli::stored::Stored;
 use crate::tools::cli::{Outcome, metrics};
 use crate::tools::inspect::verification::findings::{Findings, Verdict};
 use crate::tools::inspect::verification::summary;
@@ -49,7 +50,11 @@ struct State {
 }
 
 /// Runs until a signal ends the process. It writes no file, and so has nothing to finish.
-pub(super) fn run(arguments: &Arguments, clock: Clock) -> Result<Outcome, Box<dyn Error>> {
+pub(super) fn run(
+    arguments: &Arguments,
+    stored: &Stored<'_>,
+    clock: Clock,
+) -> Result<Outcome, Box<dyn Error>> {
     // The first process of a container ignores the signals for which it has no handler.
     for signal in [signal_hook::consts::SIGINT, signal_hook::consts::SIGTERM] {
         signal_hook::flag::register_conditional_shutdown(signal, 0, Arc::new(true.into()))?;
@@ -62,7 +67,7 @@ pub(super) fn run(arguments: &Arguments, clock: Clock) -> Result<Outcome, Box<dy
     service::notify_ready();
     loop {
         let start = clock.moment();
-        match super::verify(arguments, clock) {
+        match super::verify(arguments, stored, clock) {
             Ok(findings) => {
                 let line =
                     summary::line(&findings).or_else(|| super::why_empty(&findings, arguments));

@@ -1,0 +1,135 @@
+//! `logdrive verify kafka://`.
+
+use std::process::{Command, Stdio};
+
+use serde_json::{Value, json};
+
+use crate::kafka::cat::sixty_records;
+use crate::kafka::cluster::Cluster;
+use crate::kafka::log::{Batch, CONTROL, TRANSACTIONAL, time};
+use crate::support::process::{Running, logdrive_on_terminal};
+use crate::support::{BatchSpec, http_get, reserved_address, wait};
+
+/// Checks the verdict, and the `counts` of the first run.
+#[track_caller]
+fn check(cluster: &Cluster, arguments: &[&str], verdict: &str, counts: &Value) {
+    let output = cluster.run("verify", "logs", &[arguments, &["--json", "--strict"]].concat());
+    assert_eq!(output.code, i32::from(verdict != "complete"), "{output:?}");
+    let found: Value = serde_json::from_str(&output.stdout).unwrap();
+    assert_eq!(found["verdict"], verdict, "{found}");
+    for (name, count) in counts.as_object().unwrap() {
+        assert_eq!(found["instances"][0][name], *count, "{name}: {found}");
+    }
+}
+
+#[track_caller]
+fn check_period(cluster: &Cluster, [since, until]: [u64; 2], verdict: &str, counts: &Value) {
+    check(cluster, &["--since", &time(since), "--until", &time(until)], verdict, counts);
+}
+
+#[test]
+fn a_period_can_be_complete_but_a_tail_cannot_be_known() {
+    let cluster = sixty_records();
+    check_period(&cluster, [54, 57], "complete", &json!({"records": 4, "unknown_tail": false}));
+    assert!(cluster.state().fetches < 10, "older batches are not fetched");
+    cluster.state().log(1).append(Batch::of(0..3).appended_at(70));
+    cluster.state().log(1).append(Batch::foreign(70, TRANSACTIONAL));
+    cluster.state().log(1).append(Batch::foreign(70, TRANSACTIONAL | CONTROL));
+    check(&cluster, &[], "unknown", &json!({"records": 60, "duplicates": 3}));
+    check(&cluster, &["--expect", &format!("{}:60", "01".repeat(16))], "complete", &json!({}));
+    let output = cluster.run("verify", "logs", &["--strict", "--since", &time(50)]);
+    let last = output.stdout.lines().last().unwrap();
+    assert!(output.code == 0 && last.starts_with("no gaps up to"), "{output:?}");
+    assert!(last.ends_with("the tail of 1 run cannot be known in Kafka"), "{last}");
+    let output = cluster.run("verify", "logs", &["--name", "shop"]);
+    assert!(output.code == 1 && output.stderr.contains("omit --name"), "{output:?}");
+}
+
+#[test]
+fn a_gap_is_missing_until_a_report_or_another_topic_explains_it() {
+    let cluster = Cluster::start(vec![vec![Batch::of(0..2)], vec![Batch::of(5..9)]]);
+    check(&cluster, &[], "incomplete", &json!({"missing": 3}));
+    check_period(&cluster, [6, 7], "complete", &json!({"records": 2}));
+    cluster.add_partition("audit", vec![Batch::of(2..5)]);
+    check(&cluster, &[&cluster.url("audit")], "unknown", &json!({"records": 9}));
+    cluster.state().log(0).append(Batch::decode(&BatchSpec::of(9, 1).loss_report(2, 3)));
+    check(&cluster, &[], "lost", &json!({"lost": 3, "missing": 0}));
+}
+
+#[test]
+fn the_search_widens_to_tell_a_quiet_run_from_a_lost_beginning() {
+    let start = |first| {
+        let others = (1..9).map(|minute| Batch::foreign(10 * minute, 0));
+        let last = Batch::new(BatchSpec::of(2, 2), None, [100, 110]);
+        Cluster::start(vec![[first].into_iter().chain(others).chain([last]).collect()])
+    };
+    check_period(&start(Batch::of(0..2)), [95, 105], "complete", &json!({"records": 1}));
+    check_period(&start(Batch::foreign(0, 0)), [95, 105], "incomplete", &json!({"missing": 2}));
+}
+
+#[test]
+fn retention_explains_only_the_gaps_of_its_time() {
+    let cluster = sixty_records();
+    cluster.state().log(0).start = 2;
+    cluster.state().log(1).start = 8;
+    check(&cluster, &[], "unknown", &json!({"deleted": 10, "missing": 0}));
+    check_period(&cluster, [10, 50], "unknown", &json!({"deleted": 6, "complete_until": null}));
+    check_period(&cluster, [30, 50], "complete", &json!({"records": 21}));
+    check(&cluster, &["--until", &time(50)], "complete", &json!({"records": 23}));
+    cluster.state().log(2).append(Batch::of(63..64));
+    check(&cluster, &[], "incomplete", &json!({"deleted": 10, "missing": 3}));
+    // Nothing tells how recent the records of an empty partition were.
+    cluster.state().log(1).start = 20;
+    check_period(&cluster, [30, 50], "unknown", &json!({"missing": 0}));
+}
+
+#[test]
+fn a_compacted_topic_is_checked_from_where_compaction_ends() {
+    let cluster = Cluster::start(vec![vec![
+        Batch::compacted(0..6, &[0, 3, 5]),
+        Batch::of(6..8),
+        Batch::compacted(8..10, &[9]),
+        Batch::of(10..12),
+        Batch::of(12..20),
+    ]]);
+    cluster.state().log(0).batches.remove(1);
+    check(&cluster, &[], "unknown", &json!({"records": 13, "missing": 0}));
+    let output = cluster.run("verify", "logs", &["--since", &time(0), "--until", &time(15)]);
+    assert!(output.stdout.contains("\ncomplete from 2023-11-14T22:24:25.000Z up to"), "{output:?}");
+    cluster.state().log(0).append(Batch::of(22..24));
+    check_period(&cluster, [0, 22], "incomplete", &json!({"missing": 2}));
+}
+
+#[test]
+fn records_in_flight_fill_gaps_and_make_no_new_ones() {
+    let cluster = Cluster::start(vec![vec![Batch::of(0..2), Batch::of(4..6)], Vec::new()]);
+    cluster.state().on_fetch = Some(|state| {
+        state.on_fetch = None;
+        state.log(1).append(Batch::of(2..4));
+        state.log(1).append(Batch::of(8..9));
+    });
+    let (status, screen) = logdrive_on_terminal(&["verify", &cluster.url("logs")], "");
+    assert!(status.success() && screen.contains("\rwaiting for records"), "{screen}");
+}
+
+#[test]
+fn damage_and_an_unavailable_partition_fail() {
+    let cluster = sixty_records();
+    cluster.state().log(2).batches[9].header.crc = 0;
+    check(&cluster, &[], "incomplete", &json!({"missing": 0}));
+    cluster.state().on_fetch = Some(|state| state.log(1).leader = -1);
+    let output = cluster.run("verify", "logs?request.timeout=1s", &[]);
+    assert!(output.code == 2 && output.stdout.is_empty(), "{output:?}");
+}
+
+#[test]
+fn watch_counts_missing_records_but_no_silent_runs() {
+    let cluster = Cluster::start(vec![vec![Batch::of(0..2), Batch::of(5..9)]]);
+    let metrics = reserved_address();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_logdrive"));
+    command.args(["verify", "--watch", "--since", &time(0), "--metrics", &metrics.to_string()]);
+    let _watch = Running::start(command.arg(cluster.url("logs")).stdout(Stdio::null()));
+    let page = || http_get(metrics, "/metrics", "*/*").unwrap_or_default();
+    wait::until("it has a result", || page().contains("reason=\"missing\"} 3\n"));
+    assert!(page().contains("logdrive_verify_silent_runs{name=\"\"} 0\n"), "{}", page());
+}
