@@ -37,6 +37,8 @@
 //! meanwhile. Also give the other layers filters, or tracing-subscriber can limit them to the most
 //! verbose level of the reloadable one.
 //!
+//! In tracing-subscriber, an empty `Vec` of layers disables all other layers, so use `None`.
+//!
 //! A layer that accepts more events than another can change that one's output, and logdrive accepts
 //! everything by default. Logging or `log_enabled!` in an event's arguments can then hide the event
 //! or let it pass (<https://github.com/tokio-rs/tracing/issues/2519>), and `Span::current()` can be
