@@ -9,7 +9,7 @@ BUILD := build wheel jar
 LINT := fmt clippy scripts shared-build host-features
 GATE := doctest process privileged models faults exactly-once c python java compat
 # What only the full run has.
-FULL := docs book install-test image interop network loom fuzz-smoke posix c-package wire faults-absent darwin msrv rust-hosts aarch64 twin programs timing
+FULL := docs book install-test image interop network loom fuzz-smoke posix c-package tracing-counts wire faults-absent darwin msrv rust-hosts aarch64 twin programs timing
 CHECKS := $(TEST) $(BUILD) $(LINT) $(GATE) $(FULL)
 TASKS := setup soak miri audit release bench bench-bindings
 
