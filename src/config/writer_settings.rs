@@ -174,6 +174,14 @@ mod tests {
     }
 
     #[test]
+    fn recovered_json_has_types_only_if_its_writer_had() {
+        let typed = settings("stdout://?format=json&json.types=true");
+        let strings = settings("stdout://?format=json");
+        assert!(apply(&encode(&typed), &strings).sends_types());
+        assert!(!apply(&encode(&strings), &typed).sends_types());
+    }
+
+    #[test]
     fn golden_line_replaces_the_settings_of_the_reader() {
         let mut writer = settings("stdout://?layout={time:%H} {message}&attributes=version:2.0");
         writer.batch.resource.push(("a=b".to_owned(), "é&\n".to_owned()));
