@@ -88,11 +88,14 @@ impl fmt::Display for Code {
 }
 
 /// An error: a [`Code`] and a detailed message.
+///
+/// The message includes all causes, so the error has no `source`, which a report would print again.
+/// Use [`Error::downcast_ref`] to inspect a cause.
 #[derive(Clone, Debug)]
 pub struct Error {
     code: Code,
     detail: String,
-    source: Option<Arc<dyn std::error::Error + Send + Sync>>,
+    cause: Option<Arc<dyn std::error::Error + Send + Sync>>,
 }
 
 impl PartialEq for Error {
@@ -103,26 +106,36 @@ impl PartialEq for Error {
 
 impl Eq for Error {}
 
-// The source is one of this crate's errors, which have no interior mutability.
+// The cause is one of this crate's errors, which have no interior mutability.
 impl UnwindSafe for Error {}
 impl RefUnwindSafe for Error {}
 
 impl Error {
     /// Creates an error with a detailed message.
     pub fn new(code: Code, detail: impl Into<String>) -> Self {
-        Self { code, detail: detail.into(), source: None }
+        Self { code, detail: detail.into(), cause: None }
     }
 
     pub(crate) fn caused_by(
         code: Code,
-        source: impl std::error::Error + Send + Sync + 'static,
+        cause: impl std::error::Error + Send + Sync + 'static,
     ) -> Self {
-        Self { code, detail: source.to_string(), source: Some(Arc::new(source)) }
+        Self { code, detail: cause.to_string(), cause: Some(Arc::new(cause)) }
     }
 
     /// Returns the result code.
     pub fn code(&self) -> Code {
         self.code
+    }
+
+    /// Returns the underlying error of type `E`, such as a
+    /// [`ConfigError`](crate::config::ConfigError) or an [`io::Error`](std::io::Error).
+    pub fn downcast_ref<E: std::error::Error + 'static>(&self) -> Option<&E> {
+        let mut cause: &(dyn std::error::Error + 'static) = self.cause.as_deref()?;
+        while !cause.is::<E>() {
+            cause = cause.source()?;
+        }
+        cause.downcast_ref()
     }
 }
 
@@ -144,11 +157,7 @@ impl fmt::Display for Error {
 
 impl std::error::Error for Code {}
 
-impl std::error::Error for Error {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        Some(self.source.as_deref()?)
-    }
-}
+impl std::error::Error for Error {}
 
 #[cfg(test)]
 mod tests {

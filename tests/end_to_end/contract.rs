@@ -167,9 +167,12 @@ fn adapters_truncate_by_default() {
 }
 
 #[test]
-fn errors_expose_their_source() {
+fn an_error_exposes_its_cause_without_repeating_it() {
     let error = Client::open("memory://?linger=soon").unwrap_err();
-    assert!(error.source().unwrap().is::<ConfigError>());
+    assert!(error.to_string().contains("`soon` is invalid"), "{error}");
+    assert!(error.source().is_none());
+    assert!(error.downcast_ref::<ConfigError>().unwrap().source().is_none());
+    assert!(error.downcast_ref::<std::io::Error>().is_none());
 }
 
 #[test]
