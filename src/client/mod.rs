@@ -6,6 +6,7 @@
 //! A log call writes to the calling thread's ring; this module never handles batches, spools or
 //! protocols. It may use every folder except `tools`.
 
+mod async_close;
 mod capture;
 #[cfg(any(feature = "log", feature = "tracing", feature = "slog"))]
 pub mod facade;
@@ -566,6 +567,26 @@ impl Client {
     /// `DeadlineExceeded` if records remain. The next process with the same `name` delivers them.
     pub fn close(self, deadline: Duration) -> Result<Snapshot, Error> {
         self.close_within(Some(deadline))
+    }
+
+    /// Like [`Client::close`], without blocking the thread. Works on any async runtime.
+    ///
+    /// Once the future has been polled, the close continues even if the future is dropped. It
+    /// blocks only if no thread can be started.
+    ///
+    /// ```
+    /// async fn shut_down(log: logdrive::Client) -> Result<(), logdrive::Error> {
+    ///     let stats = log.close_async(std::time::Duration::from_secs(5)).await?;
+    ///     println!("{} records were dropped", stats.dropped_total());
+    ///     Ok(())
+    /// }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// As for [`Client::close`].
+    pub async fn close_async(self, deadline: Duration) -> Result<Snapshot, Error> {
+        async_close::close(self, deadline).await
     }
 
     /// Like [`Client::close`], and waits as dropping the client does: up to `close.deadline`, and

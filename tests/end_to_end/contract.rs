@@ -65,6 +65,32 @@ fn an_outage_is_reported_and_a_closed_client_does_not_wait() {
 }
 
 #[test]
+fn an_asynchronous_close_has_the_result_of_a_close() {
+    let env = TestEnv::new();
+    let receiver = ScriptedReceiver::start(&[], 0);
+    let client = env.client(&[receiver.address], "");
+    client.info("arrives");
+    assert_eq!(block_on(client.close_async(TIMEOUT)).unwrap().sender.delivered, 1);
+
+    let client = env.client(&[reserved_address()], "warnings=false");
+    client.info("waits");
+    let error = block_on(client.close_async(Duration::from_millis(20))).unwrap_err();
+    assert_eq!(error.code(), Code::DeadlineExceeded);
+}
+
+#[test]
+fn an_asynchronous_close_does_not_block_and_outlives_its_future() {
+    let env = TestEnv::new();
+    let (client, warnings) = open(&env.url(&[reserved_address()], ""));
+    client.info("waits");
+    let mut close = Box::pin(client.clone().close_async(Duration::from_secs(2)));
+    assert!(close.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+    drop(close);
+    while warnings.recv_timeout(TIMEOUT).unwrap().kind != WarningKind::Undelivered {}
+    assert!(client.is_closed());
+}
+
+#[test]
 fn a_rejection_is_reported_by_a_warning_and_by_one_flush() {
     let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[], 0));
     receiver.refuse(b"invalid");
