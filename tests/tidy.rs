@@ -78,6 +78,7 @@ const INNER_LAYERS: &[(&str, &[&str])] = &[
             "limits",
             "level_rules",
             "levels",
+            "test_console",
             "direct",
             "frameworks",
             "options",

@@ -122,7 +122,7 @@ mod tests {
 
     #[test]
     fn reading_records_frees_space_for_more() {
-        let log = Client::for_tests().unwrap();
+        let log = crate::TestClient::silent().unwrap();
         let text = "x".repeat(1000);
         let mut logged = 0;
         for _ in 0..3 {

@@ -266,7 +266,7 @@ levels! { $
 mod tests {
     use proptest::prelude::*;
 
-    use crate::{Client, Severity, TestClient};
+    use crate::{Severity, TestClient};
 
     /// Asserts that a statement yields the same text as `format!`, both when it is formatted in the
     /// call and when formatting is deferred.
@@ -281,7 +281,7 @@ mod tests {
     }
 
     fn logs() -> [TestClient; 2] {
-        [TestClient::without_statements().unwrap(), Client::for_tests().unwrap()]
+        [TestClient::without_statements().unwrap(), TestClient::silent().unwrap()]
     }
 
     #[test]
@@ -370,7 +370,7 @@ mod tests {
 
     #[test]
     fn a_formatter_can_log() {
-        let log = Client::for_tests().unwrap();
+        let log = TestClient::silent().unwrap();
         let noisy = crate::sys::backport::from_fn(|out| {
             log.info("inner");
             out.write_str("outer")
@@ -426,7 +426,7 @@ mod tests {
 
     #[test]
     fn padded_scalars_are_deferred() {
-        let log = Client::for_tests().unwrap();
+        let log = TestClient::silent().unwrap();
         for _ in 0..1000 {
             info!(log, "{:99}{:99x}{:>99}{:99.1}", 1, 2_u8, "", 0.5);
         }

@@ -201,6 +201,9 @@ impl Client {
 
     /// Opens a client that captures records in memory, without files, threads or connections.
     ///
+    /// Each log call also prints its line, which `cargo test` shows if that test fails. To print
+    /// nothing, open the URL `memory://` instead.
+    ///
     /// ```
     /// let log = logdrive::Client::for_tests()?;
     /// log.warn("slow request");
@@ -212,7 +215,7 @@ impl Client {
     ///
     /// `Io` if memory cannot be mapped.
     pub fn for_tests() -> Result<TestClient, Error> {
-        Ok(TestClient { client: Client::start(&Config::from_url("memory://")?)? })
+        Ok(TestClient { client: Client::start(&Config::from_url("memory://?console=stderr")?)? })
     }
 
     /// Like [`Client::open`], with an explicit configuration. Does not read the environment.
@@ -892,6 +895,12 @@ impl TestClient {
     /// Removes and returns the records logged by all threads, in call order.
     pub fn logged(&self) -> Vec<LoggedRecord> {
         self.take_records()
+    }
+
+    /// Opens a test client that prints nothing, so that its calls take the fast path.
+    #[cfg(test)]
+    pub(crate) fn silent() -> Result<Self, Error> {
+        Ok(Self { client: Client::start(&Config::from_url("memory://")?)? })
     }
 
     /// Opens a test client that formats every message in the log call. A call defers formatting

@@ -91,6 +91,27 @@ fn an_asynchronous_close_does_not_block_and_outlives_its_future() {
 }
 
 #[test]
+fn the_test_harness_captures_the_lines_of_a_test_client() {
+    if std::env::var_os(CHILD).is_some() {
+        let log = Client::for_tests().unwrap();
+        for order in 0..3 {
+            logdrive::debug!(log.named("db"), user = "ada", "order {}", order);
+            log.warn("plain");
+        }
+        // As in a global logger.
+        return std::mem::forget(log);
+    }
+    let mut child = Command::new(std::env::current_exe().unwrap());
+    child.args([std::thread::current().name().unwrap(), "--exact", "--show-output"]);
+    let output = child.env(CHILD, "1").env_remove("RUST_TEST_NOCAPTURE").output().unwrap();
+    assert_eq!(String::from_utf8(output.stderr).unwrap(), "");
+    let captured = String::from_utf8(output.stdout).unwrap();
+    for part in ["DEBUG", "order ", "user=ada", "=db", "WARN plain"] {
+        assert_eq!(captured.matches(part).count(), 3, "{part} in {captured}");
+    }
+}
+
+#[test]
 fn a_rejection_is_reported_by_a_warning_and_by_one_flush() {
     let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[], 0));
     receiver.refuse(b"invalid");

@@ -7,7 +7,7 @@ use crate::client::lifecycle::fork_chain::ForkChain;
 use crate::client::lifecycle::process::ProcessState;
 use crate::client::logger::levels::Levels;
 use crate::client::logger::route::Route;
-use crate::client::logger::wait_hook;
+use crate::client::logger::{test_console, wait_hook};
 use crate::pipeline::DirectOutcome;
 use crate::primitives::error::Code;
 use crate::primitives::own_thread;
@@ -26,6 +26,10 @@ pub(super) fn write(
     encode: &dyn Fn(&mut Slice),
 ) -> Result<DirectOutcome, Code> {
     let settings = &chain.settings().client;
+    if settings.is_in_memory {
+        test_console::print(chain, encode);
+        return Ok(DirectOutcome::default());
+    }
     // A FATAL record may come from a crash handler.
     let is_flushed = route.severity < Severity::Fatal
         && settings.flush_on.is_some_and(|lowest| route.severity >= lowest);

@@ -32,6 +32,7 @@ mod released;
 pub(crate) mod route;
 pub(super) mod shared;
 pub(crate) mod site_writer;
+mod test_console;
 mod trail;
 mod values;
 pub(crate) mod wait_hook;

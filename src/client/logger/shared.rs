@@ -14,7 +14,7 @@ use crate::client::logger::levels::Levels;
 use crate::client::logger::options::RecordOptions;
 use crate::client::logger::route::Route;
 use crate::client::logger::{direct, wait_hook};
-use crate::config::RingFull;
+use crate::config::{Console, RingFull};
 use crate::pipeline::control::{Controlled, Effect, Overrides};
 use crate::pipeline::flush::Occasion;
 use crate::pipeline::{DirectOutcome, Switch};
@@ -131,8 +131,18 @@ impl LoggerCore {
         }
         let has_direct_writes = settings.has_direct_writes();
         levels.set_writes_direct(has_direct_writes && settings.client.direct_writes);
+        let has_test_console =
+            settings.client.is_in_memory && settings.batch.console == Console::Stderr;
+        if has_test_console {
+            // Only the slow path prints.
+            levels.flush_from(Severity::Trace);
+        }
         Self {
-            has_direct_writes,
+            has_direct_writes: if settings.client.is_in_memory {
+                has_test_console
+            } else {
+                has_direct_writes
+            },
             levels,
             first_key: new_keys(STREAMS_MAX),
             options: RecordOptions::new(settings),
