@@ -235,19 +235,22 @@ impl Client {
     /// As for [`Client::start`].
     #[doc(hidden)]
     pub fn start_as(config: &Config, start: Start) -> Result<Self, Error> {
-        let settings = Arc::new(config.settings()?);
+        let mut settings = config.settings()?;
         if settings.client.is_in_memory {
-            let (fork_chain, arena) = ForkChain::without_pipeline(settings).map_err(start_error)?;
+            let (fork_chain, arena) =
+                ForkChain::without_pipeline(Arc::new(settings)).map_err(start_error)?;
             return Ok(Self::over(fork_chain, Some(Consumer::new(arena))));
         }
         // A pipeline that starts later skips this check, because buffering in memory is better
         // than not logging at all.
         pipeline::check_dirs(&settings).map_err(start_error)?;
+        let locks = pipeline::rotate_on_open(&mut settings);
+        let settings = Arc::new(settings);
         let fork_chain = match start {
             Start::Now => ForkChain::start(settings, Vec::new()),
             Start::Lazy => ForkChain::lazy(settings),
         };
-        let client = Self::over(fork_chain.map_err(start_error)?, None);
+        let client = Self::over(fork_chain.map_err(start_error)?.holding(locks), None);
         if !client.fork_chain().settings().client.is_command {
             client.fork_chain().recover_last_lines();
         }
@@ -290,9 +293,10 @@ impl Client {
     ) -> Result<Self, Error> {
         let mut settings = config.settings()?;
         settings.spool.memory_bytes_max = Some(0);
-        let started = pipeline::check_dirs(&settings)
-            .and_then(|()| ForkChain::start(Arc::new(settings), others));
-        Ok(Self::over(started.map_err(start_error)?, None))
+        pipeline::check_dirs(&settings).map_err(start_error)?;
+        let locks = pipeline::rotate_on_open(&mut settings);
+        let fork_chain = ForkChain::start(Arc::new(settings), others).map_err(start_error)?;
+        Ok(Self::over(fork_chain.holding(locks), None))
     }
 
     fn over(fork_chain: ForkChain, capture: Option<Consumer>) -> Self {

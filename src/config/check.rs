@@ -84,7 +84,7 @@ fn check_local(settings: &Settings) -> Result<(), ConfigError> {
         _ if rotation.names_periods && rotation.interval.is_none() => {
             ("rotate.name", "a period needs rotate.interval")
         }
-        _ if rotates && rotation.bytes.is_none() && rotation.interval.is_none() => {
+        _ if rotates && !rotation.has_trigger() => {
             ("rotate.*", "nothing would be rotated; set rotate.bytes or rotate.interval")
         }
         _ if transport.standby.is_some() => ("standby", NO_SERVERS),

@@ -9,10 +9,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::config::Settings;
-use crate::outputs::local::{OpenLog, Output, ReservedLog};
+use crate::outputs::local::{LocalTarget, OpenLock, OpenLog, Output, ReservedLog};
 use crate::pipeline::shared::context::DestinationContext;
+use crate::pipeline::shared::local_output::file_options;
 use crate::record::Severity;
 use crate::sys::fs::file;
+use crate::sys::signal::signals;
 
 pub(super) struct LogFiles {
     missing: Vec<Missing>,
@@ -37,6 +39,27 @@ impl HeldLogFiles {
         let destinations = client.destinations.iter().map(Arc::as_ref).chain([client]);
         Self { _logs: destinations.filter_map(open_as_root).map(OpenLog::into_reserved).collect() }
     }
+}
+
+/// Applies `rotate.on_open`, before the pipeline opens the files. Returns the locks to hold while
+/// the client is open. A failure becomes one of the warnings in `client`.
+pub(crate) fn rotate_on_open(client: &mut Settings) -> Vec<OpenLock> {
+    let mut locks = Vec::new();
+    if client.client.is_temporary {
+        return locks;
+    }
+    let mut warnings = Vec::new();
+    let additional = client.destinations.iter().skip(1).map(Arc::as_ref);
+    for settings in additional.chain([&*client]).filter(|it| it.local.rotate_on_open) {
+        let Some(LocalTarget::File(path)) = &settings.local.place else { continue };
+        let _held_back = signals::block_file_size_signal();
+        match OpenLock::take(path, file_options(settings)) {
+            Ok(lock) => locks.extend(lock),
+            Err(error) => warnings.push(format!("rotate.on_open: {error}; appending to the file")),
+        }
+    }
+    client.client.ignored_variables.append(&mut warnings);
+    locks
 }
 
 /// Opens or creates the file of a destination. Returns `None` for any user but root.

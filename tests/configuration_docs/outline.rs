@@ -122,7 +122,8 @@ pub const SECTIONS: &[Section] = &[
         introduction: "See docs/local-outputs.md for examples.",
         common: &[
             "layout", "time_zone", "rotate.interval", "rotate.at", "rotate.bytes", "rotate.pattern",
-            "rotate.name", "rotate.keep", "rotate.age", "rotate.total_bytes", "rotate.compress",
+            "rotate.on_open", "rotate.name", "rotate.keep", "rotate.age", "rotate.total_bytes",
+            "rotate.compress",
             "file.mode",
         ],
         tuning: &[],

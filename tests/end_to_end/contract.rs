@@ -112,6 +112,33 @@ fn the_test_harness_captures_the_lines_of_a_test_client() {
 }
 
 #[test]
+fn only_the_first_of_overlapping_clients_rotates_on_open() {
+    let env = TestEnv::new();
+    let dir = tempfile::tempdir().unwrap();
+    let url = format!("file://{}/app.log?name=shop&rotate.on_open=true", dir.path().display());
+    let log = |text: &str| {
+        let client = Client::builder().url(&url).ring_dir(env.ring_dir()).open().unwrap();
+        client.info(text);
+        client.flush(TIMEOUT).unwrap();
+        client
+    };
+    let first = log("first");
+    let second = log("second");
+    first.close(TIMEOUT).unwrap();
+    log("third").close(TIMEOUT).unwrap();
+    second.clone().close(TIMEOUT).unwrap();
+    log("restarted").close(TIMEOUT).unwrap();
+
+    let mut names =
+        Vec::from_iter(dir.path().read_dir().unwrap().map(|it| it.unwrap().file_name()));
+    names.sort();
+    let count_lines =
+        |name| std::fs::read_to_string(dir.path().join(name)).unwrap().lines().count();
+    // The lock, the log and the rotated file.
+    assert_eq!(Vec::from_iter(names.iter().map(count_lines)), [0, 1, 3], "{names:?}");
+}
+
+#[test]
 fn a_rejection_is_reported_by_a_warning_and_by_one_flush() {
     let (env, receiver) = (TestEnv::new(), ScriptedReceiver::start(&[], 0));
     receiver.refuse(b"invalid");

@@ -74,6 +74,7 @@ const CREATIONS: &[&str] = &[
 /// What each of those calls creates: (file under `src/`, one kind for each call).
 const FILES: &[(&str, &[&str])] = &[
     ("outputs/local/file.rs", &["the trial file of `logdrive doctor`"]),
+    ("outputs/local/open_lock.rs", &["the lock of `rotate.on_open`"]),
     ("outputs/local/open_log.rs", &["a log file"]),
     ("outputs/local/redo_log.rs", &["a log file's redo log"]),
     ("outputs/local/rotation/copy.rs", &["the lock of compression", "a rotated file's copy"]),

@@ -23,6 +23,7 @@ use crate::client::lifecycle::process::ProcessState;
 use crate::client::lifecycle::topics::Topics;
 use crate::client::lifecycle::{control_watch, exit_flag, fork_count};
 use crate::config::Settings;
+use crate::outputs::local::OpenLock;
 use crate::pipeline;
 use crate::pipeline::flush::Occasion;
 use crate::pipeline::source::RecordSource;
@@ -143,6 +144,8 @@ pub(crate) struct ForkChain {
     opener_view: FileView,
     /// Only the opener locks this, so a fork cannot leave it locked for anyone who waits.
     held_log_files: Mutex<HeldLogFiles>,
+    /// Nobody waits for this mutex, because a fork can leave it locked.
+    open_locks: Mutex<Vec<OpenLock>>,
     topics: Topics,
     /// When [`ForkChain::poll_children`] is next due, in nanoseconds of `clock`.
     children_due_at: AtomicU64,
@@ -189,6 +192,7 @@ impl ForkChain {
             opener_pid: std::process::id(),
             opener_view: FileView::current(),
             held_log_files: Mutex::new(HeldLogFiles::default()),
+            open_locks: Mutex::default(),
             children_due_at: AtomicU64::new(0),
             client: None,
         }
@@ -218,6 +222,11 @@ impl ForkChain {
         let chain = Self::unstarted(settings);
         chain.append(&chain.first, ProcessState::without_pipeline(arena.clone()));
         Ok((chain, arena))
+    }
+
+    /// Keeps the locks of `rotate.on_open` until the client is closed.
+    pub(crate) fn holding(self, locks: Vec<OpenLock>) -> Self {
+        Self { open_locks: Mutex::new(locks), ..self }
     }
 
     /// Sets the client that the chain belongs to. Its pipelines pass it the overrides of the
@@ -527,6 +536,9 @@ impl ForkChain {
         self.leave_redo_logs();
         if let Some(writer) = self.writer_without_pipeline() {
             writer.close();
+        }
+        if let Some(mut locks) = self.open_locks.try_lock() {
+            locks.clear();
         }
         // Release: publishes the final statistics and warnings.
         self.has_stopped.store(true, Ordering::Release);

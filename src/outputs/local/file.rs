@@ -359,6 +359,29 @@ impl LogFile {
         written
     }
 
+    /// Rotates the log unless it is missing or empty. It waits for another writer until `deadline`.
+    pub(super) fn rotate_now(mut self, path: &Path, deadline: Deadline) -> io::Result<()> {
+        self.follow(path);
+        if !fs::metadata(&self.path).is_ok_and(|metadata| metadata.len() > 0) {
+            return Ok(());
+        }
+        let redo_path = Companion::RedoLog.path(&self.path);
+        let mut redo_log =
+            RedoLog::open(&redo_path).map_err(|error| failed("open", &redo_path, &error))?;
+        if !redo_log.try_lock(deadline) {
+            return Err(failed("lock", &redo_path, &ErrorKind::TimedOut.into()));
+        }
+        redo_log.read_head()?;
+        self.recover(&mut redo_log)?;
+        let log = self.current_log()?;
+        redo_log.copy_access(&log.metadata)?;
+        let written_ms = last_write_ms(log, &redo_log);
+        self.archive.rename(&self.path, written_ms, self.now_ms())?;
+        // The new file gets the permissions of the old one.
+        self.reopen_log()?;
+        if redo_log.is_needed() { Ok(()) } else { redo_log.remove() }
+    }
+
     /// Resolves the links of `path` again.
     fn follow(&mut self, path: &Path) {
         path.clone_into(&mut self.configured_path);
@@ -477,9 +500,7 @@ impl LogFile {
     ) -> io::Result<Plan<'a>> {
         let log = self.open_log();
         redo_log.copy_access(&log.metadata)?;
-        // The modification time may already lie in the next interval.
-        let last = redo_log.intent().filter(|intent| intent.file == log.id);
-        let written_ms = last.map_or(log.modified_ms(), |intent| intent.receipt.time_ms);
+        let written_ms = last_write_ms(log, redo_log);
         let (index, mut receipt) =
             first.map_or_else(Receipt::unnumbered, |it| redo_log.receipt(it, self.obsolete));
         let now_ms = self.now_ms();
@@ -663,6 +684,13 @@ impl Appender {
         }
         redo_log.commit(intent)
     }
+}
+
+/// Returns the time that decided the interval of the last write to `log`.
+fn last_write_ms(log: &OpenLog, redo_log: &RedoLog) -> u64 {
+    // The modification time may already lie in the next interval.
+    let last = redo_log.intent().filter(|intent| intent.file == log.id);
+    last.map_or(log.modified_ms(), |intent| intent.receipt.time_ms)
 }
 
 /// Returns the length of the leading lines that fit into `bytes_max`, without separating a line

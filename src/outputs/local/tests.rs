@@ -124,6 +124,16 @@ fn a_write_that_is_interrupted_at_any_byte_is_completed_once() {
 }
 
 #[test]
+fn rotation_on_open_first_completes_an_interrupted_write() {
+    let site = Site::new();
+    site.kill_after(6);
+    let _lock = OpenLock::take(&site.path, FileOptions::default()).unwrap();
+    assert_eq!(site.contents(), [String::new(), format!("old\n{LINES}")]);
+    site.recover();
+    assert_eq!(site.contents()[0], "other\nfour\n");
+}
+
+#[test]
 fn an_interrupted_write_is_completed_in_the_renamed_file() {
     let site = Site::new();
     site.kill_after(6);

@@ -32,12 +32,7 @@ impl LocalOutput {
         let options = OutputOptions {
             place: settings.local.place.clone()?,
             stream: settings.local.stream,
-            file: FileOptions {
-                rotation: settings.local.rotation(),
-                mode: settings.local.mode(),
-                syncs: settings.spool.sync != Sync::None,
-                formatting: settings.local.formatting.clone(),
-            },
+            file: file_options(settings),
             style: line_style(settings),
         };
         Some(Arc::new(Self {
@@ -74,6 +69,15 @@ impl LocalOutput {
             own.failures += 1;
             BLOCKED.clone_into(&mut own.last_failure);
         }
+    }
+}
+
+pub(crate) fn file_options(settings: &Settings) -> FileOptions {
+    FileOptions {
+        rotation: settings.local.rotation(),
+        mode: settings.local.mode(),
+        syncs: settings.spool.sync != Sync::None,
+        formatting: settings.local.formatting.clone(),
     }
 }
 

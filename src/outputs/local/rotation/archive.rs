@@ -114,7 +114,13 @@ impl Archive {
         self.thread.take().map(Thread::join);
     }
 
-    fn rename(&self, path: &Path, written_ms: u64, now_ms: u64) -> io::Result<()> {
+    /// Like [`Archive::rotate`], but leaves retention and compression to the next maintenance.
+    pub(in crate::outputs::local) fn rename(
+        &self,
+        path: &Path,
+        written_ms: u64,
+        now_ms: u64,
+    ) -> io::Result<()> {
         if let Some(Err(error)) = self.rotation.pattern.as_ref().map(|it| names::claim(path, it)) {
             self.warnings.add(Fault::PatternTaken, &error);
         }

@@ -56,6 +56,7 @@ pub(crate) struct Rotation {
     pub(crate) bytes: Option<u64>,
     pub(crate) interval: Option<RotationInterval>,
     pub(crate) start: Option<RotationStart>,
+    pub(crate) on_open: bool,
     pub(crate) names_periods: bool,
     pub(crate) pattern: Option<Pattern>,
     pub(crate) keep: Option<u32>,
@@ -66,6 +67,11 @@ pub(crate) struct Rotation {
 }
 
 impl Rotation {
+    /// Returns whether any option starts a new file.
+    pub(crate) fn has_trigger(&self) -> bool {
+        self.bytes.is_some() || self.interval.is_some() || self.on_open
+    }
+
     /// Returns the start of the interval that contains a Unix time, as a local time in milliseconds
     /// since 1970. Returns `None` without `rotate.interval`.
     pub(super) fn period_of(&self, unix_ms: u64) -> Option<i64> {
