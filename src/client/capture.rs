@@ -51,6 +51,15 @@ impl Capture {
 }
 
 /// A captured record. Invalid UTF-8 is replaced with U+FFFD.
+///
+/// ```
+/// # let log = logdrive::Client::for_tests()?;
+/// logdrive::warn!(log, status = 503, "request failed");
+/// let record = &log.logged()[0];
+/// assert_eq!(record.text, "request failed");
+/// assert_eq!(record.attribute("status"), Some("503"));
+/// # Ok::<(), logdrive::Error>(())
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct LoggedRecord {

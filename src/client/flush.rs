@@ -25,6 +25,15 @@ const TIMER_RESOLUTION: Duration = Duration::from_millis(10);
 ///
 /// [`Client::flush_checked`]: crate::Client::flush_checked
 /// [`Client::flush_async`]: crate::Client::flush_async
+///
+/// ```
+/// # let log = logdrive::Client::for_tests()?;
+/// let report = log.flush_checked(std::time::Duration::from_secs(5))?;
+/// if !report.is_complete() {
+///     eprintln!("{} records were dropped, {} refused", report.dropped, report.refused);
+/// }
+/// # Ok::<(), logdrive::Error>(())
+/// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct FlushReport {

@@ -4,6 +4,14 @@ use crate::record::json;
 use crate::stats::{Health, Snapshot};
 
 /// The state of one destination. See [`Client::health`](crate::Client::health).
+///
+/// ```
+/// # let log = logdrive::Client::for_tests()?;
+/// for destination in log.health() {
+///     println!("{}: {} records are waiting", destination.name, destination.stats.sender.stored);
+/// }
+/// # Ok::<(), logdrive::Error>(())
+/// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct DestinationHealth {
@@ -17,6 +25,14 @@ pub struct DestinationHealth {
 }
 
 /// A fault that affects delivery or durability.
+///
+/// ```
+/// # let log = logdrive::Client::for_tests()?;
+/// for problem in &log.health()[0].problems {
+///     eprintln!("{}: {}", problem.kind, problem.message);
+/// }
+/// # Ok::<(), logdrive::Error>(())
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Problem {

@@ -242,6 +242,13 @@ macro_rules! levels {
         /// It logs a message with optional attributes, and returns no result.
         ///
         /// Refused records are counted in [`Client::stats`](crate::Client::stats).
+        ///
+        /// ```
+        /// # let log = logdrive::Client::for_tests()?;
+        #[doc = concat!("logdrive::", stringify!($name), r#"!(log, user = "ada", "order {}", 7);"#)]
+        /// assert_eq!(log.logged()[0].text, "order 7");
+        /// # Ok::<(), logdrive::Error>(())
+        /// ```
         #[macro_export]
         macro_rules! $name {
             ($dollar log:expr $dollar(, $dollar($dollar statement:tt)*)?) => {{

@@ -67,6 +67,14 @@ const FIRST_STREAM: StreamId = StreamId(0);
 ///
 /// A forked child can keep using the client. Its first record creates its own files and threads.
 ///
+/// ```no_run
+/// let log = logdrive::Client::open("file:///var/log/shop/app.log?name=shop")?;
+/// logdrive::info!(log, user = "ada", "order {} placed", 4711);
+/// let stats = log.close(std::time::Duration::from_secs(5))?;
+/// assert_eq!(stats.dropped_total(), 0);
+/// # Ok::<(), logdrive::Error>(())
+/// ```
+///
 /// # Waiting
 ///
 /// The limits depend on the kind of destination. A *local output* is a file or a standard stream,
@@ -890,6 +898,17 @@ impl Drop for ClientInner {
 /// A client that captures records for a test. See [`Client::for_tests`].
 ///
 /// It dereferences to [`Client`]. It holds 16 MiB of unread records, and then returns `RingFull`.
+///
+/// ```
+/// fn check_out(log: &logdrive::Logger) {
+///     log.warn("the cart is empty");
+/// }
+///
+/// let log = logdrive::Client::for_tests()?;
+/// check_out(&log);
+/// assert_eq!(log.logged()[0].text, "the cart is empty");
+/// # Ok::<(), logdrive::Error>(())
+/// ```
 #[derive(Debug)]
 pub struct TestClient {
     client: Client,

@@ -46,6 +46,16 @@ pub trait ToValue {
 }
 
 /// Receives one value from [`ToValue`]. Very large, deep or cyclic values are truncated.
+///
+/// ```
+/// struct Point(f64, f64);
+///
+/// impl logdrive::ToValue for Point {
+///     fn write_value(&self, writer: logdrive::ValueWriter<'_>) {
+///         writer.array([self.0, self.1]);
+///     }
+/// }
+/// ```
 #[derive(Debug)]
 pub struct ValueWriter<'a> {
     pub(super) name: &'a str,
@@ -99,6 +109,12 @@ impl ValueWriter<'_> {
 }
 
 /// Binary data as an attribute value. A plain `&[u8]` is an array of numbers.
+///
+/// ```
+/// # let log = logdrive::Client::for_tests()?;
+/// logdrive::info!(log, digest = logdrive::Bytes(&[0xca, 0xfe]), "upload finished");
+/// # Ok::<(), logdrive::Error>(())
+/// ```
 #[derive(Clone, Copy, Debug)]
 pub struct Bytes<'a>(pub &'a [u8]);
 

@@ -57,6 +57,11 @@ macro_rules! choices {
 
 choices! {
     /// What a rotated log file is named after.
+    ///
+    /// ```
+    /// # use logdrive::{Client, config::RotatedName};
+    /// let builder = Client::builder().rotate_name(RotatedName::Period);
+    /// ```
     RotatedName {
         /// The UTC time of its last line.
         Time = "time",
@@ -65,6 +70,11 @@ choices! {
     }
 
     /// When a process follows `logdrive level` (`control`).
+    ///
+    /// ```
+    /// # use logdrive::{Client, config::Control};
+    /// let builder = Client::builder().control(Control::Eager);
+    /// ```
     Control {
         /// From its first record, which starts the background threads.
         Lazy = "lazy",
@@ -75,6 +85,11 @@ choices! {
     }
 
     /// What the value of a Kafka record holds (`format`).
+    ///
+    /// ```
+    /// # use logdrive::{Client, config::Format};
+    /// let builder = Client::builder().format(Format::Json);
+    /// ```
     Format {
         /// The text as the application gave it; severity and attributes are record headers.
         Text = "text",
@@ -86,6 +101,11 @@ choices! {
         Ecs = "ecs",
     }
     /// The resolution of a record's timestamp (`timestamps`).
+    ///
+    /// ```
+    /// # use logdrive::{Client, config::Timestamps};
+    /// let builder = Client::builder().timestamps(Timestamps::Nanoseconds);
+    /// ```
     Timestamps {
         /// Milliseconds, in Kafka's own timestamp field.
         Milliseconds = "ms",
@@ -93,6 +113,11 @@ choices! {
         Nanoseconds = "ns",
     }
     /// How records identify the statement that logged them (`template`).
+    ///
+    /// ```
+    /// # use logdrive::{Client, config::Template};
+    /// let builder = Client::builder().template(Template::Id);
+    /// ```
     Template {
         /// No attribute is added.
         None = "none",
@@ -102,6 +127,11 @@ choices! {
         Text = "text",
     }
     /// Whether records are also printed locally (`console`).
+    ///
+    /// ```
+    /// # use logdrive::{Client, config::Console};
+    /// let builder = Client::builder().console(Console::Stderr);
+    /// ```
     Console {
         /// Records are not printed.
         None = "none" | "false",
@@ -109,6 +139,11 @@ choices! {
         Stderr = "stderr" | "true",
     }
     /// What a log call does when the arena is full (`ring.full`).
+    ///
+    /// ```
+    /// # use logdrive::{Client, config::RingFull};
+    /// let builder = Client::builder().ring_full(RingFull::Block);
+    /// ```
     RingFull {
         /// Returns at once; the record is counted as refused.
         Refuse = "refuse",
@@ -116,6 +151,11 @@ choices! {
         Block = "block",
     }
     /// What happens when the spool reaches its quota (`spool.full`).
+    ///
+    /// ```
+    /// # use logdrive::{Client, config::SpoolFull};
+    /// let builder = Client::builder().spool_full(SpoolFull::DropNewest);
+    /// ```
     SpoolFull {
         /// The oldest batches are evicted and counted as dropped.
         DropOldest = "drop_oldest",
@@ -125,6 +165,11 @@ choices! {
         Block = "block",
     }
     /// The order in which a backlog is sent (`spool.order`).
+    ///
+    /// ```
+    /// # use logdrive::{Client, config::SpoolOrder};
+    /// let builder = Client::builder().spool_order(SpoolOrder::FreshFirst);
+    /// ```
     SpoolOrder {
         /// Oldest records first.
         Strict = "strict",
@@ -132,6 +177,11 @@ choices! {
         FreshFirst = "fresh_first",
     }
     /// How segment files are written (`spool.store`).
+    ///
+    /// ```
+    /// # use logdrive::{Client, config::SpoolStore};
+    /// let builder = Client::builder().spool_store(SpoolStore::File);
+    /// ```
     SpoolStore {
         /// Chosen according to the file system.
         Auto = "auto",
@@ -141,6 +191,11 @@ choices! {
         File = "file",
     }
     /// The SASL authentication mechanism (`sasl.mechanism`), in Kafka's spelling.
+    ///
+    /// ```
+    /// # use logdrive::{Client, config::SaslMechanism};
+    /// let builder = Client::builder().sasl_mechanism(SaslMechanism::ScramSha512);
+    /// ```
     SaslMechanism {
         /// No authentication.
         None = "none",
@@ -154,6 +209,11 @@ choices! {
         OauthBearer = "OAUTHBEARER",
     }
     /// How the destination's servers are found (`discovery`).
+    ///
+    /// ```
+    /// # use logdrive::{Client, config::Discovery};
+    /// let builder = Client::builder().discovery(Discovery::File);
+    /// ```
     Discovery {
         /// The URL's hosts are the servers, or a cluster's bootstrap servers.
         Hosts = "hosts",
@@ -176,6 +236,11 @@ words! {
 }
 
 /// How batches are compressed (`codec`).
+///
+/// ```
+/// # use logdrive::{Client, config::Compression};
+/// let builder = Client::builder().codec(Compression::Auto);
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compression {
     /// Every batch uses this codec.

@@ -7,6 +7,12 @@ use std::io;
 use crate::primitives::error::{Code, Error};
 
 /// An invalid configuration. The failed operation has no effect.
+///
+/// ```
+/// # use logdrive::config::{Config, ConfigError};
+/// let error = Config::new().set("levl", "info").unwrap_err();
+/// assert!(matches!(error, ConfigError::UnknownOption { .. }));
+/// ```
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// No option has this name.

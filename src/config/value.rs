@@ -377,6 +377,11 @@ const PATH_BYTES_MAX: usize = 4096;
 
 /// A value that [`Builder`](crate::config::Builder) accepts for an option of type `T`. For
 /// `Option<T>`, pass a plain `T`.
+///
+/// ```
+/// let linger = std::time::Duration::from_millis(20);
+/// let builder = logdrive::Client::builder().name("shop").linger(linger);
+/// ```
 pub trait OptionValue<T> {
     /// Returns the value as [`Config::set`](crate::Config::set) spells it, or `None` if it is not
     /// UTF-8.

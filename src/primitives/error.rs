@@ -12,6 +12,14 @@ macro_rules! codes {
         $variant:ident = $number:literal, $name:literal, $text:literal;
     )+) => {
         /// A result code. The numeric values are part of the ABI.
+        ///
+        /// ```
+        /// # let log = logdrive::Client::for_tests()?;
+        /// # use logdrive::{Code, Severity};
+        /// let huge = "x".repeat(1 << 20);
+        /// assert_eq!(log.log(Severity::Info, huge), Err(Code::RecordTooLarge));
+        /// # Ok::<(), logdrive::Error>(())
+        /// ```
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         #[repr(i32)]
         pub enum Code {
@@ -91,6 +99,12 @@ impl fmt::Display for Code {
 ///
 /// The message includes all causes, so the error has no `source`, which a report would print again.
 /// Use [`Error::downcast_ref`] to inspect a cause.
+///
+/// ```
+/// let error = logdrive::Client::open("stdout://?levl=info").unwrap_err();
+/// assert_eq!(error.code(), logdrive::Code::Configuration);
+/// assert!(error.to_string().contains("unknown option `levl`"));
+/// ```
 #[derive(Clone, Debug)]
 pub struct Error {
     code: Code,

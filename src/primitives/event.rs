@@ -10,6 +10,14 @@ use crate::primitives::ids::InstanceId;
 ///
 /// Events are informational: [`Client::stats`](crate::Client::stats) is accurate even if some are
 /// dropped.
+///
+/// ```
+/// let builder = logdrive::Client::builder().on_event(|event| {
+///     if let logdrive::Event::ReceiverDown { address, .. } = event {
+///         eprintln!("{address} is down");
+///     }
+/// });
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Event {

@@ -6,6 +6,10 @@ use std::time::Duration;
 /// The random 128-bit ID of one client in one process. It also names the client's slot.
 ///
 /// A restarted or forked process gets a new ID, so `(instance, record number)` never repeats.
+///
+/// ```
+/// assert_eq!(logdrive::InstanceId([0xab; 16]).to_string(), "ab".repeat(16));
+/// ```
 #[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct InstanceId(pub [u8; 16]);
 

@@ -19,6 +19,10 @@ pub(crate) const CLOSED_PIPE: &str = "the reader has closed the pipe";
 /// A client checks for problems every second, and reports each cause at most once a minute. A close
 /// or exit reports the remaining losses. At exit, they go to standard error even if there is a
 /// callback.
+///
+/// ```
+/// let builder = logdrive::Client::builder().on_warning(|warning| eprintln!("logs: {warning}"));
+/// ```
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Warning {
@@ -32,6 +36,14 @@ pub struct Warning {
 }
 
 /// The category of a [`Warning`].
+///
+/// ```
+/// let builder = logdrive::Client::builder().on_warning(|warning| {
+///     if warning.kind == logdrive::WarningKind::Dropped {
+///         eprintln!("{} records were lost", warning.count);
+///     }
+/// });
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum WarningKind {

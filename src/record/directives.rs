@@ -70,6 +70,11 @@ pub(super) enum Match {
 }
 
 /// Why a text is not a list of level directives.
+///
+/// ```
+/// let error = "db=loud".parse::<logdrive::config::Directives>().unwrap_err();
+/// assert!(error.to_string().contains("loud"));
+/// ```
 #[derive(Clone, Debug, Error, PartialEq, Eq)]
 #[error("{0}")]
 pub struct DirectivesError(String);

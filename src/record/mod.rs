@@ -89,6 +89,13 @@ const FLAGS: u8 = FLAG_KEY
 pub(crate) const SUPPRESSED_NAME: &str = "logdrive.suppressed";
 
 /// The severity of a record. Variants are ordered from least to most severe.
+///
+/// ```
+/// # let log = logdrive::Client::for_tests()?;
+/// log.set_level(logdrive::Severity::Warn);
+/// assert!(!log.is_enabled(logdrive::Severity::Info));
+/// # Ok::<(), logdrive::Error>(())
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[repr(u8)]
 pub enum Severity {

@@ -125,6 +125,14 @@ pub struct EventCounters {
 }
 
 /// Statistics for one server of the destination.
+///
+/// ```
+/// # let log = logdrive::Client::for_tests()?;
+/// for server in log.stats().sender.receivers.iter().filter(|server| !server.is_connected) {
+///     eprintln!("{}: {}", server.address, server.last_failure);
+/// }
+/// # Ok::<(), logdrive::Error>(())
+/// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReceiverStats {
     /// The resolved `host:port`, or the host name if it does not resolve.
@@ -150,6 +158,13 @@ pub const ANSWER_SECONDS: [&str; 8] = ["0.001", "0.005", "0.02", "0.1", "0.5", "
 const OBSTACLES_MAX: usize = 4;
 
 /// Delivery statistics.
+///
+/// ```
+/// # let log = logdrive::Client::for_tests()?;
+/// let sender = log.stats().sender;
+/// println!("{} records are delivered, {} are waiting", sender.delivered, sender.stored);
+/// # Ok::<(), logdrive::Error>(())
+/// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SenderStats {
     /// Records acknowledged.
@@ -418,6 +433,14 @@ impl Health {
 /// ```
 ///
 /// Except for `stored` and `adopted_stored`, they never decrease while `instance` stays the same.
+///
+/// ```
+/// # let log = logdrive::Client::for_tests()?;
+/// let stats = log.stats();
+/// assert_eq!(stats.dropped_total() + stats.refused_total(), 0);
+/// println!("{}", stats.to_json());
+/// # Ok::<(), logdrive::Error>(())
+/// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Snapshot {
     /// The instance ID that `logdrive verify` prints: 32 hex digits. Empty until the client has
@@ -525,6 +548,16 @@ pub(crate) fn add_count(counts: &mut Vec<(&'static str, u64)>, reason: &'static 
 }
 
 /// The value of one statistic in a [`Snapshot`].
+///
+/// ```
+/// # let log = logdrive::Client::for_tests()?;
+/// for (name, value) in log.stats().figures() {
+///     if let logdrive::stats::StatValue::Number(number) = value {
+///         println!("{name} {number}");
+///     }
+/// }
+/// # Ok::<(), logdrive::Error>(())
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[doc(alias = "Figure")]
 pub enum StatValue<'a> {

@@ -22,6 +22,11 @@ use thiserror::Error;
 use output::CappedOutput;
 
 /// The compression codec of a batch body. The discriminants are Kafka's codec numbers.
+///
+/// ```
+/// # use logdrive::{Client, config::Codec};
+/// let builder = Client::builder().codec(Codec::Zstd);
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum Codec {

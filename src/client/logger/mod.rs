@@ -61,6 +61,14 @@ use crate::ring::Refusal;
 /// Writes records to one stream (Kafka topic) of a client. Thread-safe and cheap to clone.
 ///
 /// It keeps its client open, unless that is closed explicitly.
+///
+/// ```
+/// # let log = logdrive::Client::for_tests()?;
+/// let db = log.named("db").with(&logdrive::Context::new().with("shard", 3));
+/// db.warn("slow query");
+/// assert_eq!(log.logged()[0].attribute("shard"), Some("3"));
+/// # Ok::<(), logdrive::Error>(())
+/// ```
 #[derive(Clone)]
 pub struct Logger {
     writer: RecordWriter,

@@ -32,7 +32,15 @@ macro_rules! once {
 }
 
 /// Runs a log statement the first time and then every `n`-th time, or only once if `n` is 0.
-/// See [`once!`](crate::once!) for an example.
+///
+/// ```
+/// # let log = logdrive::Client::for_tests()?;
+/// for row in 0..250 {
+///     logdrive::every_n!(100, logdrive::info!(log, "at row {row}"));
+/// }
+/// assert_eq!(log.logged().len(), 3);
+/// # Ok::<(), logdrive::Error>(())
+/// ```
 #[macro_export]
 macro_rules! every_n {
     ($n:expr, $statement:expr $(,)?) => {
@@ -42,7 +50,17 @@ macro_rules! every_n {
     };
 }
 
-/// Runs a log statement at most once per [`Duration`]. See [`once!`](crate::once!) for an example.
+/// Runs a log statement at most once per [`Duration`].
+///
+/// ```
+/// # let log = logdrive::Client::for_tests()?;
+/// let hour = std::time::Duration::from_secs(3600);
+/// for row in 0..250 {
+///     logdrive::every!(hour, logdrive::info!(log, "at row {row}"));
+/// }
+/// assert_eq!(log.logged().len(), 1);
+/// # Ok::<(), logdrive::Error>(())
+/// ```
 #[macro_export]
 macro_rules! every {
     ($interval:expr, $statement:expr $(,)?) => {

@@ -15,6 +15,11 @@ use std::time::Duration;
 use crate::sys::os;
 
 /// When written data is synced to the disk.
+///
+/// ```
+/// # use logdrive::{Client, config::SpoolSync};
+/// let builder = Client::builder().spool_sync(SpoolSync::Batch);
+/// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Sync {
     /// Never. The data survives a process crash, but may not survive a power loss.

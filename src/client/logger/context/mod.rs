@@ -134,6 +134,15 @@ fn with_legal_names(fields: Fields<'_>, then: &mut dyn FnMut(Fields<'_>)) {
 }
 
 /// An entered [`Context`]. Dropping it ends the scope, and any scope that was entered after it.
+///
+/// ```
+/// # let log = logdrive::Client::for_tests()?;
+/// let scope = logdrive::Context::new().with("user", "ada").enter();
+/// log.info("signed in");
+/// drop(scope);
+/// assert_eq!(log.logged()[0].attribute("user"), Some("ada"));
+/// # Ok::<(), logdrive::Error>(())
+/// ```
 #[derive(Debug)]
 #[must_use = "the scope ends when this is dropped"]
 pub struct Scope {

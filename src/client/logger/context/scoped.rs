@@ -9,6 +9,13 @@ use crate::client::logger::context::Context;
 
 pin_project! {
     /// A future that runs in a [`Context`]. It is the result of [`Context::scope`].
+    ///
+    /// ```
+    /// async fn serve(log: &logdrive::Logger) {
+    ///     let request = logdrive::Context::new().with("user", "ada");
+    ///     request.scope(async { log.info("signed in") }).await;
+    /// }
+    /// ```
     #[derive(Debug)]
     #[must_use = "futures do nothing unless they are awaited"]
     pub struct Scoped<F> {

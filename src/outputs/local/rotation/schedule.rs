@@ -17,6 +17,11 @@ const WEEKDAYS: [&str; 7] =
     ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
 /// How often a log file is rotated (`rotate.interval`).
+///
+/// ```
+/// # use logdrive::{Client, config::RotationInterval};
+/// let builder = Client::builder().rotate_interval(RotationInterval::Months(1));
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[non_exhaustive]
 pub enum RotationInterval {

@@ -37,6 +37,11 @@ pub(crate) use sasl::Authentication;
 use sasl::{Pending, SecretMessage, printable};
 
 /// Which acknowledgement a batch waits for.
+///
+/// ```
+/// # use logdrive::{Client, config::Acks};
+/// let builder = Client::builder().acks(Acks::Leader);
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Acks {
     /// All in-sync replicas have the batch.
