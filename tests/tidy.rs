@@ -9,6 +9,8 @@ use std::path::Path;
 
 use text::{Comments, function_name, has_word, is_test_module, names_after, path_roots, strip};
 
+#[path = "tidy/hidden.rs"]
+mod hidden;
 #[path = "tidy/resources.rs"]
 mod resources;
 #[path = "tidy/text.rs"]
