@@ -3,6 +3,7 @@
 //! Such a client uses no files, threads or sockets. Records stay in private memory until the test
 //! reads them.
 
+use crate::primitives::sort;
 use crate::record::value::FieldsBuf;
 use crate::record::{Reader, RecordView, Severity};
 use crate::ring::Consumer;
@@ -45,7 +46,7 @@ impl Capture {
             }
         }
         consumer.reclaim_closed();
-        records.sort_by_key(|(time, _)| *time);
+        sort::by_key(&mut records, |(time, _)| *time);
         records.into_iter().map(|(_, record)| record).collect()
     }
 }

@@ -1,11 +1,11 @@
 //! A set of record numbers, stored as disjoint ranges.
 
-use std::collections::BTreeMap;
+use crate::primitives::chunk_map::ChunkMap;
 use std::ops::Range;
 
 /// Maps the start of each range to its end. No two ranges touch.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct RangeSet(BTreeMap<u64, u64>);
+pub(crate) struct RangeSet(ChunkMap<u64, u64>);
 
 impl RangeSet {
     pub(crate) fn insert(&mut self, mut range: Range<u64>) {

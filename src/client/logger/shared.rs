@@ -20,6 +20,7 @@ use crate::pipeline::flush::Occasion;
 use crate::pipeline::{DirectOutcome, Switch};
 use crate::primitives::error::Code;
 use crate::primitives::ids::{Moment, STREAMS_MAX, StreamId};
+use crate::primitives::sort;
 use crate::record::limits::Limits;
 use crate::record::site::label::{self, Label};
 use crate::record::volume::SiteCounts;
@@ -478,7 +479,7 @@ impl LoggerCore {
         if let Some((_, set)) = self.levels.limits.current() {
             selectors.extend(set.unmatched_rules());
         }
-        selectors.sort();
+        sort::ascending(&mut selectors);
         selectors.dedup();
         selectors
     }

@@ -75,7 +75,6 @@ mod partitions;
 mod run_queue;
 mod topic;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -94,6 +93,7 @@ use crate::pipeline::sender::routers::batch::{Encoding, PendingBatch};
 use crate::pipeline::sender::routers::producer::{Idempotence, ProducerIdManager};
 use crate::pipeline::sender::routers::retry;
 use crate::pipeline::sender::routers::retry::{DENIED_PAUSE, NO_TIME, Verdict};
+use crate::primitives::chunk_map::ChunkMap;
 use crate::primitives::ids::{EndpointId, LaneId, Moment};
 use crate::primitives::sort;
 use crate::primitives::token_map::TokenMap;
@@ -207,7 +207,7 @@ struct Departures {
 }
 
 pub(crate) struct PartitionedRouter {
-    topics: BTreeMap<Arc<str>, Topic>,
+    topics: ChunkMap<Arc<str>, Topic>,
     cluster: Cluster,
     pub(crate) producer: ProducerIdManager,
     /// The topic and partition of each batch in flight, by the ID of the send attempt (its token).
@@ -239,7 +239,7 @@ pub(crate) struct PartitionedRouter {
 impl PartitionedRouter {
     pub(crate) fn new(settings: &Settings, seed: u64) -> Self {
         Self {
-            topics: BTreeMap::new(),
+            topics: ChunkMap::new(),
             cluster: Cluster::new(seed),
             producer: ProducerIdManager::new(settings),
             in_flight: TokenMap::default(),
@@ -256,9 +256,9 @@ impl PartitionedRouter {
     }
 
     fn topic(&mut self, name: &Arc<str>) -> &mut Topic {
-        self.topics
-            .entry(Arc::clone(name))
-            .or_insert_with(|| Topic::new(Arc::clone(name), self.random.u64(..)))
+        self.topics.get_or_insert_with(Arc::clone(name), || {
+            Topic::new(Arc::clone(name), self.random.u64(..))
+        })
     }
 
     /// Requests metadata and a producer ID if they are needed.
