@@ -83,6 +83,7 @@ pub(super) fn service_of_one(settings: &Settings, given: &Given, is_named: bool)
     Service { name: member.name.clone(), is_named, opener, members: vec![member] }
 }
 
+#[inline(never)]
 fn place((host, port): &(String, u16)) -> String {
     authority(host, *port)
 }

@@ -7,8 +7,8 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use crate::primitives::clock;
 use crate::primitives::ids::RingId;
+use crate::primitives::{clock, sort};
 use crate::record::request::{Candidate, Request};
 use crate::record::tag::Tag;
 use crate::record::value::FieldsBuf;
@@ -206,7 +206,7 @@ impl<'a> Scan<'a> {
                 self.search(index, &mut |record, ticks| ticks <= until && record.is_anonymous());
             }
         }
-        self.found.sort_by_key(|found| (found.ticks, found.buffer.at, found.position));
+        sort::by_key(&mut self.found, |found| (found.ticks, found.buffer.at, found.position));
         self.found.dedup_by_key(|found| (found.buffer.at, found.position));
         self.found
     }
