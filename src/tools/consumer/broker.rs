@@ -35,7 +35,7 @@ pub(super) struct Response {
 
 impl Broker {
     pub(super) fn connect(probe: &Probe<'_>) -> Result<Self> {
-        let mut connection = probe.connect()?;
+        let mut connection = probe.connect().map_err(|error| probe.mismatch(error))?;
         // The handshake is the same as a producer's.
         let mut session = probe.settings.connect()(probe.connection_info(&connection)?)?;
         while !matches!(probe.next_event(&mut connection, &mut *session)?, Event::Ready) {}
