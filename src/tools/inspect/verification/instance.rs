@@ -227,7 +227,8 @@ impl InstanceTally {
 
     /// Returns whether the instance has ended or fallen silent before `period`.
     fn is_past(&self, period: Period) -> bool {
-        if self.statements.has_ended_before {
+        // The instance under which a sidecar counts lost files goes on after each of its ends.
+        if self.statements.ended_before >= Some(self.found_end().max(self.stated_end())) {
             return self.statements.heard_ms < Some(period.since_ms);
         }
         self.heard_ms().max(self.mentioned_ms) < Some(period.since_ms)

@@ -29,8 +29,8 @@ pub(super) struct Statements {
     pub has_doubt: bool,
     /// Whether its rings were found damaged in the period.
     pub has_damage: bool,
-    /// Whether it had ended before the period.
-    pub has_ended_before: bool,
+    /// The count with which it had ended before the period.
+    pub ended_before: Option<u64>,
 }
 
 /// Returns a time by which `end` was true. A client's clock that runs ahead proves nothing.
@@ -58,7 +58,9 @@ impl Statements {
             self.has_damage |= end.kind == EndKind::Damaged;
         }
         let is_before = time_ms < period.since_ms;
-        self.has_ended_before |= is_before && matches!(end.kind, EndKind::Exact | EndKind::Cut);
+        if is_before && matches!(end.kind, EndKind::Exact | EndKind::Cut) {
+            self.ended_before = self.ended_before.max(Some(end.records));
+        }
         if !is_count(end) {
             return;
         }

@@ -213,3 +213,17 @@ fn a_period_reads_only_its_segments() {
     assert_eq!(findings.verdict(), Verdict::Complete);
     assert_eq!([findings.account.files, findings.account.instances[0].records], [2, 13]);
 }
+
+#[test]
+fn a_loss_after_an_earlier_end_of_its_instance_is_in_the_period() {
+    let root = tempfile::tempdir_in("/dev/shm").unwrap();
+    let store = Store::new(root.path().to_owned(), HOUR);
+    let mut run = Run::new(0, USUAL, START);
+    for now_ms in [START, START + 30 * MINUTE] {
+        run.log(now_ms);
+        run.state(EndKind::Exact, None);
+        store.tell(&run.untold.pop().unwrap(), now_ms);
+    }
+    let period = Period { since_ms: START + 20 * MINUTE, until_ms: START + 40 * MINUTE };
+    assert_eq!(verify(&[store], period).account.missing(), 1);
+}
