@@ -40,6 +40,8 @@ receiver:
   replicas: 3
   storage: 50Gi
   storageClassName: ""
+  # An existing ReadWriteMany claim for all receivers, instead of a volume each. It enables `verify`.
+  sharedClaim: ""
   # Retention per receiver. Keep the size well below `storage`.
   keep: 7d
   keepBytes: 40GiB
@@ -50,6 +52,21 @@ receiver:
   resources:
     requests: { cpu: 100m, memory: 128Mi }
     limits: { memory: 1Gi }
+  podAnnotations: {}
+  priorityClassName: ""
+  nodeSelector: { kubernetes.io/os: linux }
+  tolerations: []
+
+# The Deployment that runs `logdrive verify --watch` on `receiver.sharedClaim`.
+verify:
+  since: 1h
+  # Long enough for the attribute cache of NFS.
+  until: 3m
+  # After scaling the receivers down, their earlier number.
+  directories: 0
+  resources:
+    requests: { cpu: 100m, memory: 64Mi }
+    limits: { memory: 512Mi }
   podAnnotations: {}
   priorityClassName: ""
   nodeSelector: { kubernetes.io/os: linux }

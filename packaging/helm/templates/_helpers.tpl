@@ -1,4 +1,4 @@
-{{/* Each takes a dictionary of the `root` context and the `component`: sidecar or receiver. */}}
+{{/* Each takes a dictionary of the `root` context and the `component`: sidecar, receiver or verify. */}}
 
 {{- define "logdrive.selector" -}}
 app.kubernetes.io/name: logdrive

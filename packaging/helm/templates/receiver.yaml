@@ -60,7 +60,7 @@ spec:
             - receive
             - --listen={{ .Values.listenAddress }}:9092
             # A volume's root may be world-writable, which a receiver refuses.
-            - --dir=/var/lib/logdrive/data
+            - --dir=/var/lib/logdrive/{{ if .Values.receiver.sharedClaim }}$(POD_NAME){{ else }}data{{ end }}
             # Acknowledged records survive the failure of the node.
             - --sync=100ms
             - --keep={{ .Values.receiver.keep }}
@@ -69,6 +69,8 @@ spec:
             {{- range .Values.receiver.extraArgs }}
             - {{ quote . }}
             {{- end }}
+          env:
+            - { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
           ports:
             - { name: logs, containerPort: 9092 }
             - { name: metrics, containerPort: 9598 }
@@ -77,6 +79,10 @@ spec:
             {{- range .Values.receiver.extraVolumeMounts }}
             - {{ toJson . }}
             {{- end }}
+      {{- if .Values.receiver.sharedClaim }}
+      {{- $data := dict "name" "data" "persistentVolumeClaim" (dict "claimName" .Values.receiver.sharedClaim) }}
+      volumes: {{ toJson (append .Values.receiver.extraVolumes $data) }}
+      {{- else }}
       volumes: {{ toJson .Values.receiver.extraVolumes }}
   volumeClaimTemplates:
     - metadata:
@@ -88,4 +94,5 @@ spec:
         {{- end }}
         resources:
           requests: { storage: {{ quote .Values.receiver.storage }} }
+      {{- end }}
 {{- end }}

@@ -11,13 +11,14 @@ use serde_json::{Value, json};
 use crate::support::listeners::Metrics;
 use crate::support::process::Running;
 use crate::support::sidecar::Host;
-use crate::support::{certificates, is_ready, reserved_address, wait};
+use crate::support::{certificates, http_get, is_ready, reserved_address, wait};
 use cluster::Cluster;
 
 const ROOT: &str = env!("CARGO_MANIFEST_DIR");
 const APP: &str = "pod_labels.app";
 const RECEIVER: &str = "statefulset/logs-receiver";
 const SIDECAR: &str = "daemonset/logs-sidecar";
+const VERIFY: &str = "deployment/logs-verify";
 
 fn install(cluster: &Cluster, flags: &str) -> Result<String, String> {
     cluster.try_run(&format!(
@@ -48,6 +49,7 @@ fn command(cluster: &Cluster, workload: &str, host: &Host, metrics: SocketAddr) 
         ("/var/lib/logdrive", host.env.spool_dir().display().to_string()),
         ("/var/log/pods", host.log("pods").display().to_string()),
         ("$(NODE_NAME)", "node-1".to_owned()),
+        ("$(POD_NAME)", "logs-receiver-0".to_owned()),
     ];
     let mut text = pod_template(cluster, workload)["spec"]["containers"][0]["args"].to_string();
     for (from, to) in replacements {
@@ -105,6 +107,28 @@ fn the_chart_and_the_examples_have_the_least_privileges() {
     assert!(error.contains("set sidecar.to"), "{error}");
     install(&cluster, "--set receiver.enabled=false,sidecar.to=kafka://broker/pods").unwrap();
     assert_eq!(cluster.run("kubectl get -n monitoring statefulsets,services -o name"), "");
+}
+
+#[test]
+fn the_chart_verifies_the_receivers_on_a_shared_claim() {
+    let cluster = Cluster::start();
+    install(&cluster, "--set receiver.sharedClaim=logs,receiver.replicas=1,verify.until=0s")
+        .unwrap();
+    cluster.run("kubectl create serviceaccount default");
+    cluster.run("kubectl label namespace default pod-security.kubernetes.io/enforce=restricted");
+    cluster.create_pod("receiver", pod_template(&cluster, RECEIVER)).unwrap();
+    cluster.create_pod("verify", pod_template(&cluster, VERIFY)).unwrap();
+    let mut host = Host::new();
+    host.receiver.take().unwrap().terminate();
+    let _receiver = Running::start(&mut command(&cluster, RECEIVER, &host, reserved_address()));
+    let client = host.env.client(&[host.address], "name=shop");
+    client.info("line");
+    client.close(wait::TIMEOUT).unwrap();
+    let metrics = reserved_address();
+    let _verify = Running::start(&mut command(&cluster, VERIFY, &host, metrics));
+    wait::until("it is ready", || is_ready(metrics) == Some(true));
+    let page = http_get(metrics, "/metrics", "*/*").unwrap();
+    assert!(page.contains("logdrive_verify_runs{name=\"shop\"} 1\n"), "{page}");
 }
 
 #[test]
