@@ -38,13 +38,14 @@ sidecar:
 receiver:
   enabled: true
   replicas: 3
+  # Kubernetes does not let an upgrade change the volumes of a StatefulSet.
   storage: 50Gi
   storageClassName: ""
   # An existing ReadWriteMany claim for all receivers, instead of a volume each. It enables `verify`.
   sharedClaim: ""
-  # Retention per receiver. Keep the size well below `storage`.
+  # Retention per receiver. The default size is 80% of `storage`.
   keep: 7d
-  keepBytes: 40GiB
+  keepBytes: ""
   # Further flags of `logdrive receive`, such as those for TLS.
   extraArgs: []
   extraVolumes: []

@@ -43,3 +43,14 @@ readinessProbe:
   httpGet: { path: /ready, port: metrics }
   timeoutSeconds: 5
 {{- end }}
+
+{{/* Takes the values of `receiver` instead. */}}
+{{- define "logdrive.keepBytes" -}}
+{{- if .keepBytes }}
+{{- .keepBytes }}
+{{- else if regexMatch "^[0-9]+Gi$" (toString .storage) }}
+{{- div (mul (trimSuffix "Gi" .storage) 1024 4) 5 }}MiB
+{{- else }}
+{{- fail "set receiver.keepBytes, or give receiver.storage in Gi" }}
+{{- end }}
+{{- end }}

@@ -64,7 +64,7 @@ spec:
             # Acknowledged records survive the failure of the node.
             - --sync=100ms
             - --keep={{ .Values.receiver.keep }}
-            - --keep-bytes={{ .Values.receiver.keepBytes }}
+            - --keep-bytes={{ include "logdrive.keepBytes" .Values.receiver }}
             - --metrics={{ .Values.listenAddress }}:9598
             {{- range .Values.receiver.extraArgs }}
             - {{ quote . }}
