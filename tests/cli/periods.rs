@@ -71,7 +71,7 @@ fn an_idle_service_is_complete_and_its_lost_tail_is_found() {
 }
 
 #[test]
-fn a_run_that_takes_records_with_it_is_silent_in_that_period_only() {
+fn a_run_that_takes_records_with_it_is_silent_and_the_outage_is_named() {
     let (env, pod) = (TestEnv::new(), TestEnv::new());
     let (dirs, address) = ([env.receiver_dir(0)], reserved_address());
     let receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
@@ -90,15 +90,16 @@ fn a_run_that_takes_records_with_it_is_silent_in_that_period_only() {
     assert_eq!(last_line(&dirs, &["--since", &before]), line);
 
     let after = now();
+    assert_verdict(&dirs, &["--since", &after], "unknown");
     let _receiver = ReceiverProcess::start_at(address, &dirs[0], &[]);
-    let client = env.client(&[address], "name=pod");
+    let client = env.client(&[address], "name=job");
     deliver(&client, 1);
     client.close(wait::TIMEOUT).unwrap();
-    let found = assert_verdict(&dirs, &["--since", &after], "complete");
+    let found = assert_verdict(&dirs, &["--since", &after, "--name", "job"], "complete");
     let [from, to] = ["since", "until"].map(|it| found["downtimes"][0][it].as_str().unwrap());
     assert!([&before, from, &after, to].is_sorted(), "{found}");
     let outage = format!("; all receivers were down from {from} to {to}");
-    assert!(last_line(&dirs, &["--since", &after]).ends_with(&outage));
+    assert!(last_line(&dirs, &["--since", &after, "--name", "job"]).ends_with(&outage));
 }
 
 #[test]
@@ -153,8 +154,13 @@ fn watch_serves_the_result_of_each_service() {
 }
 
 #[test]
-fn a_reversed_period_is_an_error() {
-    let output = logdrive(&["verify", "--since", "1m", "--until", "1h", "logs"]);
-    assert!(!output.status.success());
-    assert!(String::from_utf8(output.stderr).unwrap().contains("is empty; change --since"));
+fn a_reversed_period_and_an_empty_mount_point_are_errors() {
+    let dir = tempfile::tempdir().unwrap();
+    for (until, error) in [("2h", "is empty; change --since"), ("1m", "not a receiver's directory")]
+    {
+        let output =
+            logdrive(&["verify", "--since", "1h", "--until", until, dir.path().to_str().unwrap()]);
+        assert!(!output.status.success());
+        assert!(String::from_utf8(output.stderr).unwrap().contains(error));
+    }
 }

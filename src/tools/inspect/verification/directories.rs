@@ -22,7 +22,9 @@ use crate::tools::inspect::expired::Expired;
 use crate::tools::inspect::scanner::{Scanner, Turn};
 use crate::tools::inspect::verification::segment_check::SegmentCheck;
 use crate::tools::inspect::verification::tally::{Place, Tally};
-use crate::tools::inspect::verification::{Judgement, Period, collisions};
+use crate::tools::inspect::verification::{
+    Judgement, Period, SILENCE_MS_MAX, collisions, downtime,
+};
 
 /// How far beyond the period the segments are read at first.
 const MARGIN_MS: i64 = 60_000;
@@ -73,17 +75,19 @@ impl<'a> Verifier<'a> {
         watch: &mut dyn FnMut(u64, u64),
     ) -> Result<Self, SourceError> {
         if request.period.is_all_time() {
-            let mut verifier = Self::read_from(request, i64::MIN, watch)?;
+            let mut verifier = Self::read_from(request, i64::MIN, 0, watch)?;
             verifier.tally.freeze();
             return Ok(verifier);
         }
         if let Some(before_ms) = Expired::read(request.dirs, i64::MAX)?.before_ms {
             request.period.since_ms = request.period.since_ms.max(before_ms);
         }
+        let downtimes = downtime::of(request.dirs, request.period.until_ms)?;
+        let alive_ms =
+            downtime::start_of_uptime(&downtimes, SILENCE_MS_MAX, request.period.since_ms);
         let mut margin_ms = MARGIN_MS;
         loop {
-            let from_ms = request.period.since_ms.saturating_sub(margin_ms);
-            let mut verifier = Self::read_from(request, from_ms, watch)?;
+            let mut verifier = Self::read_from(request, alive_ms, margin_ms, watch)?;
             if !verifier.needs_earlier_segments()? {
                 verifier.read_earlier_ends()?;
                 verifier.read_later_segments(watch)?;
@@ -93,11 +97,14 @@ impl<'a> Verifier<'a> {
         }
     }
 
+    /// Reads from `margin_ms` before `alive_ms`, which is as for [`Tally::assume_alive_since`].
     fn read_from(
         request: Request<'a>,
-        from_ms: i64,
+        alive_ms: i64,
+        margin_ms: i64,
         watch: &mut dyn FnMut(u64, u64),
     ) -> Result<Self, SourceError> {
+        let from_ms = alive_ms.saturating_sub(margin_ms);
         let mut ends = Vec::new();
         for dir in request.dirs {
             ends.push(UnreadEnds { files: EndFiles::ends(dir), from_ms });
@@ -107,6 +114,7 @@ impl<'a> Verifier<'a> {
         }
         // Read the ends before listing the files, because an instance tells its end last.
         let mut tally = Tally::new(request.period, request.expected);
+        tally.assume_alive_since(alive_ms);
         read_ends(&mut ends, &mut tally)?;
         let mut scanner = Scanner::of(request.dirs, None)?;
         let from = Duration::from_millis(from_ms.max(0).cast_unsigned());

@@ -32,3 +32,14 @@ pub(crate) fn of(dirs: &[PathBuf], now_ms: i64) -> Result<Vec<Range<i64>>, Sourc
     }
     Ok(downtimes)
 }
+
+/// Returns the time from which receivers were up for `uptime_ms` until `until_ms`.
+pub(super) fn start_of_uptime(downtimes: &[Range<i64>], uptime_ms: i64, until_ms: i64) -> i64 {
+    let mut start_ms = until_ms.saturating_sub(uptime_ms);
+    for times in downtimes.iter().rev().filter(|times| times.start < until_ms) {
+        if times.end > start_ms {
+            start_ms -= times.end.min(until_ms) - times.start;
+        }
+    }
+    start_ms
+}

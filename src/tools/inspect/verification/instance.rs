@@ -226,12 +226,14 @@ impl InstanceTally {
     }
 
     /// Returns whether the instance has ended or fallen silent before `period`.
-    fn is_past(&self, period: Period) -> bool {
+    fn is_past(&self, period: Period, alive_ms: i64) -> bool {
         // The instance under which a sidecar counts lost files goes on after each of its ends.
         if self.statements.ended_before >= Some(self.found_end().max(self.stated_end())) {
             return self.statements.heard_ms < Some(period.since_ms);
         }
-        self.heard_ms().max(self.mentioned_ms) < Some(period.since_ms)
+        self.heard_ms() < Some(alive_ms)
+            && self.mentioned_ms < Some(period.since_ms)
+            && !self.statements.has_doubt
             && self.expected.is_none()
             && !period.is_all_time()
     }
@@ -242,17 +244,18 @@ impl InstanceTally {
     }
 
     /// Returns the result, or `None` if the instance has nothing to do with `period`. Its records
-    /// below `expired_end` have expired.
+    /// below `expired_end` have expired. If it was heard of since `alive_ms`, it may still have run.
     pub(super) fn judge(
         &self,
         instance: InstanceId,
         period: Period,
+        alive_ms: i64,
         expired_end: u64,
     ) -> Option<(InstanceAccount, Profile)> {
         if period.since_ms > period.until_ms || self.is_later(period) {
             return None;
         }
-        let is_past = self.is_past(period);
+        let is_past = self.is_past(period, alive_ms);
         let numbers = if is_past { u64::MAX..u64::MAX } else { self.numbers() };
         let absent = ranges::without(std::slice::from_ref(&numbers), self.received.ranges());
         let account = self.account(instance, &numbers, &absent, expired_end);
@@ -281,7 +284,8 @@ impl InstanceTally {
             true => profile.is_silent,
             false => {
                 profile.heard_ms >= Some(period.since_ms)
-                    || profile.is_silent && self.statements.has_doubt
+                    || profile.is_silent
+                        && (self.statements.has_doubt || profile.heard_ms >= Some(alive_ms))
             }
         };
         let has_findings = !profile.refused.is_empty() || profile.lost_earlier > 0;

@@ -15,9 +15,10 @@
 //! Timestamps narrow them only where they agree with the watermarks, because a sidecar takes its
 //! timestamps from other programs' lines.
 //!
-//! An instance is *silent* if it was heard of in the period, but has no final end, and no record
-//! or watermark after the period. One that fell silent earlier is left out: receivers cannot tell
-//! a process that is cut off from one that was killed.
+//! An instance is *silent* if it may have run in the period, but has no final end, and no record or
+//! watermark after the period. It may have run until its next watermark was overdue while some
+//! receiver was up. After that it is left out: receivers cannot tell a process that is cut off from
+//! one that was killed.
 
 mod collisions;
 pub(crate) mod directories;
@@ -35,9 +36,12 @@ mod stretches;
 pub(crate) mod summary;
 pub(crate) mod tally;
 
+use crate::primitives::end::WATERMARK_INTERVAL;
 use crate::tools::inspect::account::{Account, InstanceAccount};
 use profile::Profile;
 
+/// A running client is heard of again within this time, in milliseconds.
+pub(crate) const SILENCE_MS_MAX: i64 = WATERMARK_INTERVAL.as_millis() as i64 + 5_000;
 /// How far two times may disagree, in milliseconds. Some file systems keep only seconds.
 const TOLERANCE_MS: i64 = 2_000;
 

@@ -25,7 +25,7 @@ pub(super) struct Statements {
     pub after: Option<Count>,
     /// When the instance itself last stated its count.
     pub heard_ms: Option<i64>,
-    /// Whether a statement in the period says that records wait on its host, or may be lost.
+    /// Whether a statement that arrived in the period leaves open what it has logged since.
     pub has_doubt: bool,
     /// Whether its rings were found damaged in the period.
     pub has_damage: bool,
@@ -57,6 +57,9 @@ impl Statements {
             self.has_doubt |= !is_count(end);
             self.has_damage |= end.kind == EndKind::Damaged;
         }
+        // It is running, even if its clock is behind.
+        self.has_doubt |=
+            end.is_watermark() && end.received_ms.is_some_and(|it| period.contains(it));
         let is_before = time_ms < period.since_ms;
         if is_before && matches!(end.kind, EndKind::Exact | EndKind::Cut) {
             self.ended_before = self.ended_before.max(Some(end.records));

@@ -63,7 +63,8 @@ pub(crate) fn line(findings: &Findings) -> Option<String> {
 /// Says what a complete result covers.
 pub(crate) fn scope(findings: &Findings) -> String {
     let runs = counted(findings.account.instances.len() as u64, "run");
-    format!("no gaps in the {runs} that reached a receiver")
+    let since = findings.expired_ms.map(|time_ms| format!(" since {}", UtcMillis(time_ms)));
+    format!("no gaps{} in the {runs} that reached a receiver", since.unwrap_or_default())
 }
 
 pub(crate) fn downtime(times: &Range<i64>) -> String {

@@ -32,6 +32,7 @@ pub(crate) struct Place {
 
 pub(crate) struct Tally {
     period: Period,
+    alive_ms: i64,
     /// The counts of all that was read. It has no instances.
     totals: Account,
     instances: HashMap<InstanceId, Box<InstanceTally>>,
@@ -52,6 +53,7 @@ impl Tally {
         }
         Self {
             period,
+            alive_ms: period.since_ms,
             totals: Account::default(),
             instances,
             foreign: SeenRecords::default(),
@@ -59,6 +61,11 @@ impl Tally {
             spans: Vec::new(),
             scratch: Vec::new(),
         }
+    }
+
+    /// An instance without an end that was heard of since `time_ms` may have run in the period.
+    pub(super) fn assume_alive_since(&mut self, time_ms: i64) {
+        self.alive_ms = time_ms;
     }
 
     pub(crate) fn period(&self) -> Period {
@@ -231,7 +238,8 @@ impl Tally {
         instances.sort_unstable_by_key(|(instance, _)| **instance);
         for (instance, of) in instances {
             account.records = account.records.saturating_sub(of.refusal_reports.len() as u64);
-            if let Some((of, profile)) = of.judge(*instance, self.period, expired.end_of(*instance))
+            if let Some((of, profile)) =
+                of.judge(*instance, self.period, self.alive_ms, expired.end_of(*instance))
             {
                 account.instances.push(of);
                 profiles.push(profile);

@@ -65,6 +65,7 @@ const WATCH_UNTIL: When = When::Ago(Duration::from_secs(60));
 /// For running services, give a period with --since or --until. A run is complete for it if it has
 /// no gap there, and has ended or was heard of afterwards. Running clients report every 15 s, so a
 /// period that ends now takes that long. Without a period, only a run that has ended is complete.
+/// A run that fell silent before the period is left out, so check periods without breaks.
 ///
 /// With --name or --strict, a run on this host that has not reached the receivers yet counts as
 /// silent, or as an unknown end.

@@ -27,7 +27,7 @@ pub(super) fn add_unheard(judgement: &mut Judgement, verifier: &Verifier<'_>, na
         let is_unheard = names.contains(slot.service())
             && slot.destination.as_ref().map_or(slot.has_lost_spool(), Destination::is_receivers)
             && account.instances.iter().all(|of| of.instance != slot.instance)
-            && (period.is_all_time() || !verifier.knows(slot.instance) && is_in(&slot, *period))
+            && (period.is_all_time() || is_in(&slot, *period, verifier))
             && has_logged(&slot);
         if is_unheard {
             account.instances.push(without_records(&slot));
@@ -44,12 +44,13 @@ pub(super) fn add_unheard(judgement: &mut Judgement, verifier: &Verifier<'_>, na
 }
 
 /// Returns whether the run of `slot` may have logged in `period`. When it ended is not recorded.
-fn is_in(slot: &FoundSlot, period: Period) -> bool {
+fn is_in(slot: &FoundSlot, period: Period, verifier: &Verifier<'_>) -> bool {
     let oldest_ms = spool::read(&slot.spool_dir, slot.instance).ok().and_then(|it| it.oldest_ms);
     match oldest_ms {
         Some(oldest_ms) => oldest_ms <= period.until_ms,
         // The records in the rings of a running process are recent.
-        None => slot.owner != Owner::Alive && slot.created().map(unix_ms) <= Some(period.until_ms),
+        None if slot.owner == Owner::Alive || verifier.knows(slot.instance) => false,
+        None => slot.created().map(unix_ms) <= Some(period.until_ms),
     }
 }
 

@@ -1,15 +1,17 @@
 //! Verifies the directories of receivers once, and waits for what is still on its way to them.
 
+use std::io;
+use std::path::Path;
 use std::time::Duration;
 
 use crate::primitives::clock::Clock;
-use crate::primitives::end::WATERMARK_INTERVAL;
-use crate::storage::inspect::source::SourceError;
+use crate::storage::inspect::source::{self, SourceError};
+use crate::storage::segments::layout;
 use crate::tools::cli::commands::verify::{Arguments, on_host};
 use crate::tools::cli::progress::Progress;
 use crate::tools::inspect::verification::directories::{Request, Verifier};
 use crate::tools::inspect::verification::findings::Findings;
-use crate::tools::inspect::verification::{Judgement, Period, downtime};
+use crate::tools::inspect::verification::{Judgement, Period, SILENCE_MS_MAX, downtime};
 
 /// The interval between checks for records that may still be in flight.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -19,14 +21,17 @@ const POLLS_MAX: u32 = 50;
 const QUIET_POLLS_MAX: u32 = 5;
 /// The interval between checks for watermarks.
 const WATERMARK_POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// A running client is heard of again within this time, in milliseconds.
-const SILENCE_MS_MAX: i64 = WATERMARK_INTERVAL.as_millis() as i64 + 5_000;
 
 pub(super) fn verify(
     arguments: &Arguments,
     period: Period,
     clock: Clock,
 ) -> Result<Findings, SourceError> {
+    if !period.is_all_time() {
+        for dir in &arguments.sources {
+            check_is_of_receiver(dir).map_err(source::error_at(dir))?;
+        }
+    }
     let name = arguments.name.as_deref();
     let request = Request { dirs: &arguments.sources, period, expected: &arguments.expect, name };
     let mut progress = Progress::start(!arguments.watch);
@@ -55,6 +60,14 @@ pub(super) fn verify(
     }
     let downtimes = downtime::of(&arguments.sources, clock.wall_ms())?;
     Ok(Findings::new(judgement, downtimes, name))
+}
+
+/// A mount that has dropped leaves an empty directory, which would look like a quiet period.
+fn check_is_of_receiver(dir: &Path) -> io::Result<()> {
+    if layout::partitions(dir)?.is_empty() && !dir.join(layout::LOCK_FILE).exists() {
+        return Err(io::Error::other("not a receiver's directory; check the path or its mount"));
+    }
+    Ok(())
 }
 
 /// Returns whether the next watermark of some run was not overdue yet at `listed_ms`.

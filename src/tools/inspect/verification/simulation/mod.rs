@@ -63,6 +63,9 @@ impl Fleet {
             self.work(service);
         }
         if !OUTAGE.contains(&self.now_ms) {
+            for store in &mut self.stores {
+                store.uptime.poll(self.now_ms).unwrap();
+            }
             for run in 0..self.runs.len() {
                 self.deliver(run);
             }
@@ -152,10 +155,22 @@ fn compare(run: &Run, findings: &Findings) {
     let found = findings.instances().find(|(of, _)| of.instance == run.instance);
     let context = format!("{times:?} {} {:?} {found:?}", run.instance, run.service);
     let absent = run.absent(&times);
-    let is_silent = !run.has_told_end && run.heard_ms.is_some_and(|it| times.contains(&it));
+    // In the outage, and soon after it, a run that was alive at its start has had no chance.
+    let alive_ms = match (OUTAGE.start - TICK..OUTAGE.end + 20_000).contains(&since_ms) {
+        true => OUTAGE.start - TICK - 20_000 + 0.max(since_ms - OUTAGE.end),
+        false => since_ms - 20_000,
+    };
+    let is_silent =
+        !run.has_told_end && run.heard_ms.is_some_and(|it| (alive_ms..=until_ms).contains(&it));
     let Some((of, profile)) = found else {
-        let is_unheard = !run.has_told_end && run.heard_ms < Some(since_ms);
+        let is_unheard = !run.has_told_end && run.heard_ms.is_none();
         let has_nothing = run.within(&times).count() == 0 && run.refused(&times) == 0;
+        // An older client sends nothing while it is idle.
+        let is_unheard = is_unheard
+            || !run.service.has_watermarks
+                && !run.has_told_end
+                && !is_silent
+                && run.heard_ms < Some(since_ms);
         return assert!(is_unheard || has_nothing && !is_silent, "left out: {context}");
     };
     let lost = of.lost + of.missing;
@@ -226,4 +241,13 @@ fn a_loss_after_an_earlier_end_of_its_instance_is_in_the_period() {
     }
     let period = Period { since_ms: START + 20 * MINUTE, until_ms: START + 40 * MINUTE };
     assert_eq!(verify(&[store], period).account.missing(), 1);
+}
+
+#[test]
+fn a_run_whose_clock_is_behind_is_not_left_out() {
+    let root = tempfile::tempdir_in("/dev/shm").unwrap();
+    let store = Store::new(root.path().to_owned(), HOUR);
+    store.tell(&Run::new(0, USUAL, START).untold[0], START + 30 * MINUTE);
+    let period = Period { since_ms: START + 20 * MINUTE, until_ms: START + 40 * MINUTE };
+    assert_eq!(verify(&[store], period).silent(), 1);
 }

@@ -12,6 +12,7 @@ use crate::primitives::end::End;
 use crate::primitives::ids::{BatchIdentity, InstanceId};
 use crate::primitives::loss::{self, Loss};
 use crate::storage::segments::ends::EndFiles;
+use crate::storage::segments::uptime::UptimeWriter;
 use crate::storage::segments::{Deleted, RecordEnds, layout};
 
 /// A record, which is sent in a batch of its own.
@@ -32,6 +33,7 @@ struct Segment {
 
 pub(super) struct Store {
     pub dir: PathBuf,
+    pub uptime: UptimeWriter,
     file_age_ms: i64,
     segments: VecDeque<Segment>,
     next_offset: u64,
@@ -42,7 +44,13 @@ impl Store {
         for name in ["app-0", "ends", "watermarks"] {
             fs::create_dir_all(dir.join(name)).unwrap();
         }
-        Self { dir, file_age_ms, segments: VecDeque::new(), next_offset: 0 }
+        Self {
+            uptime: UptimeWriter::new(&dir),
+            dir,
+            file_age_ms,
+            segments: VecDeque::new(),
+            next_offset: 0,
+        }
     }
 
     pub(super) fn append(&mut self, sent: &Sent, now_ms: i64) {
