@@ -62,7 +62,7 @@ impl BlockedQueues {
         sort::by_key(&mut queues, |queue| std::cmp::Reverse(queue.blocked_for));
         queues.truncate(BLOCKED_QUEUES_MAX);
         for BlockedQueue { cause, .. } in &mut queues {
-            cause.truncate(backport::floor_char_boundary(&cause, CAUSE_BYTES_MAX));
+            cause.truncate(backport::floor_char_boundary(cause, CAUSE_BYTES_MAX));
         }
         Self { queues, taken_at }
     }

@@ -3,7 +3,6 @@
 //! This file uses only `std`, because `tests/interop/kafka/model.rs` includes it to compare each
 //! rule with a real broker.
 
-use crate::sys::backport;
 use std::collections::{BTreeMap, VecDeque};
 
 pub(super) const MESSAGE_TOO_LARGE: i16 = 10;
@@ -136,9 +135,11 @@ impl Log {
     /// `ProducerStateManager.isProducerExpired` goes by the timestamp of the last batch, not by the
     /// time of its append. Old or omitted timestamps expire an active producer.
     pub(super) fn expire_producers(&mut self, now_ms: i64, expiration_ms: i64) {
-        let is_expired =
-            |_: &i64, it: &mut Producer| now_ms - it.last_timestamp_ms >= expiration_ms;
-        for (id, _) in backport::extract_if(&mut self.producers, .., is_expired) {
+        for (id, producer) in std::mem::take(&mut self.producers) {
+            if now_ms - producer.last_timestamp_ms < expiration_ms {
+                self.producers.insert(id, producer);
+                continue;
+            }
             for entry in self.entries.iter_mut().filter(|entry| entry.producer_id == id) {
                 entry.forgotten_at_ms.get_or_insert(now_ms);
             }
