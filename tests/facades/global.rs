@@ -290,7 +290,9 @@ fn reload(client: &Client) {
 
 fn panic(client: &Client) {
     tracing_subscriber::registry().with(layer(client)).init();
-    std::panic::set_hook(Box::new(|it| tracing::error!("{}", it.payload_as_str().unwrap())));
+    std::panic::set_hook(Box::new(|it| {
+        tracing::error!("{}", it.payload().downcast_ref::<&str>().unwrap())
+    }));
     let log = || tracing::info!("{}", backport::from_fn(|_| panic!("broken invariant")));
     assert!(std::panic::catch_unwind(log).is_err());
 }
