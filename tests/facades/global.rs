@@ -382,7 +382,7 @@ fn child_process() {
         "abort" => {
             registry.with(layer(&client)).init();
             std::panic::set_hook(Box::new(|panic| {
-                tracing::error!("{}", panic.payload_as_str().unwrap());
+                tracing::error!("{}", panic.payload().downcast_ref::<&str>().unwrap());
                 std::process::abort();
             }));
             panic!("last words");
