@@ -181,10 +181,9 @@ impl Verifier {
         if period.since_ms > self.requested_ms {
             judgement.expired_ms = Some(period.since_ms);
         }
-        if judgement.instances().any(|(of, _)| of.deleted > 0) {
-            let within = removed_ms.filter(|time_ms| *time_ms >= period.since_ms);
-            judgement.expired_ms = judgement.expired_ms.max(within);
-        }
+        // A whole run may be gone without leaving a gap.
+        let within = removed_ms.filter(|time_ms| *time_ms >= period.since_ms);
+        judgement.expired_ms = judgement.expired_ms.max(within);
         if period.is_all_time() {
             return judgement;
         }

@@ -84,6 +84,16 @@ fn retention_explains_only_the_gaps_of_its_time() {
 }
 
 #[test]
+fn a_removal_in_the_period_is_named_even_without_a_gap() {
+    let run = Batch::new(BatchSpec::of(0, 2), None, [10, 11]);
+    let cluster = Cluster::start(vec![vec![Batch::foreign(5, 0), run]]);
+    cluster.state().log(0).start = 1;
+    cluster.state().log(0).batches.remove(0);
+    let output = cluster.run("verify", "logs", &["--since", &time(0)]);
+    assert!(output.stdout.contains("\nno gaps from 2023-"), "{output:?}");
+}
+
+#[test]
 fn a_compacted_topic_is_checked_from_where_compaction_ends() {
     let cluster = Cluster::start(vec![vec![
         Batch::compacted(0..6, &[0, 3, 5]),

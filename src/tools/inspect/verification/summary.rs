@@ -94,7 +94,8 @@ fn complete(findings: &Findings) -> String {
 fn complete_in_kafka(findings: &Findings) -> String {
     let runs = counted(findings.account.instances.len() as u64, "run");
     let scope = format!("in the {runs} that reached Kafka");
-    let from = findings.expired_ms.map(|time_ms| format!(" from {}", UtcMillis(time_ms)));
+    let from_ms = findings.expired_ms.filter(|time_ms| *time_ms < findings.period.until_ms);
+    let from = from_ms.map(|time_ms| format!(" from {}", UtcMillis(time_ms)));
     let from = from.unwrap_or_default();
     if findings.period.is_all_time() {
         return format!("complete{from}: no gaps {scope}");

@@ -29,6 +29,7 @@ struct Service {
     dropped: u64,
     refused: u64,
     earlier: u64,
+    unchecked: u64,
     complete_until_ms: i64,
 }
 
@@ -101,6 +102,9 @@ impl Report {
             service.dropped = service.dropped.saturating_add(of.lost);
             service.refused = service.refused.saturating_add(profile.refused_total());
             service.earlier = service.earlier.saturating_add(profile.lost_earlier);
+            if findings.is_kafka() {
+                service.unchecked = service.unchecked.saturating_add(of.deleted);
+            }
             service.complete_until_ms = service.complete_until_ms.min(profile.complete_until_ms);
         }
         let downtimes = findings.downtimes.iter();
@@ -130,6 +134,7 @@ impl Report {
                 ("dropped", it.dropped),
                 ("refused", it.refused),
                 ("earlier", it.earlier),
+                ("unchecked", it.unchecked),
             ];
             counts.map(|(reason, count)| Sample {
                 labels: vec![("name", name), ("reason", reason)],
