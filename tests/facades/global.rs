@@ -150,7 +150,7 @@ fn the_level_command_changes_what_log_and_tracing_enable() {
 
 #[test]
 fn the_layer_with_levels_works_in_every_set_up_and_limits_no_other_layer() {
-    for set_up in ["alone", "above", "below", "finish", "reload"] {
+    for set_up in ["alone", "above", "below", "finish", "reloadable", "reload"] {
         assert_eq!(delivered(&format!("levels {set_up}"), ""), ["order", "query"], "{set_up}");
     }
 }
@@ -182,6 +182,11 @@ fn levels(client: &Client, set_up: &str) {
         "alone" => registry.with(layer.with_env("RUST_LOG")).init(),
         "above" => registry.with(Console).with(layer.with_env("RUST_LOG")).init(),
         "below" => registry.with(layer.with_env("RUST_LOG")).with(Console).init(),
+        "reloadable" => {
+            let (layer, _handle) =
+                tracing_subscriber::reload::Layer::new(layer.with_env("RUST_LOG"));
+            registry.with(Console).with(layer).init();
+        }
         "finish" => {
             let subscriber = tracing_subscriber::fmt().with_max_level(Level::TRACE).finish();
             subscriber.with(Console).with(layer.with_env("RUST_LOG")).init();

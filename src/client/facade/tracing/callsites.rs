@@ -35,6 +35,8 @@ fn supports_filters<S>() -> bool {
 pub(super) struct Callsites<S> {
     filtered: Filtered<Identity, Wanted<S>, S>,
     is_registered: bool,
+    /// Set once the subscriber has found the per-layer filter, which `reload` hides from it.
+    found: OnceLock<()>,
     /// The maximum level before this layer came. The hint of an unregistered filter also limits the
     /// other layers, so it must not be lower.
     level_of_others: OnceLock<LevelFilter>,
@@ -44,7 +46,12 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Callsites<S> {
     pub(super) fn new(client: &Client, own: SharedFilter<S>) -> Self {
         let wanted = Wanted { of_client: ClientLevel::new(client), own };
         let filtered = Filtered::new(Identity::new(), wanted);
-        Self { filtered, is_registered: false, level_of_others: OnceLock::new() }
+        Self {
+            filtered,
+            is_registered: false,
+            found: OnceLock::new(),
+            level_of_others: OnceLock::new(),
+        }
     }
 
     /// Registers the per-layer filter, if possible. A reload does not call this.
@@ -60,6 +67,10 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Callsites<S> {
         supports_filters::<S>().then_some(&self.filtered)
     }
 
+    pub(super) fn note_found(&self) {
+        self.found.get_or_init(|| ());
+    }
+
     pub(super) fn interest(&self, metadata: &'static Metadata<'static>) -> Interest {
         if self.is_registered {
             return self.filtered.register_callsite(metadata);
@@ -72,7 +83,8 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Callsites<S> {
     pub(super) fn max_level_hint(&self) -> Option<LevelFilter> {
         let wanted = self.filtered.filter().max_level_hint()?;
         if self.is_registered {
-            return Some(wanted);
+            // The subscriber would apply the hint of a hidden filter to its unfiltered layers.
+            return Some(if self.found.get().is_some() { wanted } else { LevelFilter::TRACE });
         }
         Some(wanted.max(*self.level_of_others.get_or_init(LevelFilter::current)))
     }

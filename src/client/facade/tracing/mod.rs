@@ -97,7 +97,7 @@ const END_MESSAGE: &str = "close";
 /// Returns a layer with the default options: `Layer::new(client).filtered()`.
 ///
 /// Like any layer with a per-layer filter, the result cannot be added through `reload` or to
-/// `fmt().finish()`. [`Layer::with_levels`] works everywhere.
+/// `fmt().finish()`. [`Layer::with_levels`] works there too.
 pub fn layer<S>(client: &Client) -> Filtered<Layer, ClientLevel, S>
 where
     S: Subscriber + for<'a> LookupSpan<'a>,

@@ -174,6 +174,8 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> tracing_subscriber::Layer<S> for Ow
     #[allow(unsafe_code, reason = "a subscriber finds per-layer filters only through this method")]
     unsafe fn downcast_raw(&self, id: TypeId) -> Option<*const ()> {
         // SAFETY: the result is that of a layer within `self`, so it is valid for as long.
-        unsafe { self.callsites.filtered()?.downcast_raw(id) }
+        let found = unsafe { self.callsites.filtered()?.downcast_raw(id) }?;
+        self.callsites.note_found();
+        Some(found)
     }
 }
