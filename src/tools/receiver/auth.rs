@@ -24,6 +24,15 @@ use crate::tools::receiver::options::Options;
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Why the TLS files or the SASL user file cannot be used. The error never contains a secret.
+///
+/// ```
+/// # use logdrive::receiver::*;
+/// # fn example(options: Options) -> Result<(), Box<dyn std::error::Error>> {
+/// if let Err(ReceiverError::Guard(error)) = Receiver::start(options) {
+///     eprintln!("check the credentials: {error}");
+/// }
+/// # Ok(()) }
+/// ```
 #[derive(Debug, Error)]
 pub enum GuardError {
     /// The certificate, key or CA file is invalid.
@@ -38,7 +47,6 @@ pub enum GuardError {
         /// The file.
         path: PathBuf,
         /// The parse error.
-        #[source]
         error: UsersError,
     },
     /// The password file is accessible to users other than its owner.

@@ -8,6 +8,15 @@ use crate::pipeline::StartError;
 use crate::tools::receiver::auth::GuardError;
 
 /// An error that prevented a receiver from starting, or stopped it.
+///
+/// ```
+/// # use logdrive::receiver::*;
+/// # fn example(options: Options) -> Result<(), Box<dyn std::error::Error>> {
+/// if let Err(ReceiverError::Listen { address, .. }) = Receiver::start(options) {
+///     eprintln!("choose another address than {address}");
+/// }
+/// # Ok(()) }
+/// ```
 #[derive(Debug, thiserror::Error)]
 pub enum ReceiverError {
     /// An option is invalid.
@@ -25,21 +34,40 @@ pub enum ReceiverError {
         /// The address.
         address: SocketAddr,
         /// The operating system error.
-        #[source]
         error: io::Error,
     },
     /// The relay's spool or sender cannot be started.
     #[error("cannot forward: {0}")]
-    Forward(#[from] StartError),
+    Forward(StartError),
     /// Spawning a thread or polling sockets failed.
     #[error("the receiver cannot run: {0}")]
-    Io(#[from] io::Error),
+    Io(io::Error),
     /// The receiver panicked and could not restart. Acknowledged records are not lost.
     #[error("the receiver's thread panicked; please report it")]
     Panicked,
 }
 
+// `#[from]` would also make the cause the source, which repeats the message.
+impl From<StartError> for ReceiverError {
+    fn from(error: StartError) -> Self {
+        Self::Forward(error)
+    }
+}
+
+impl From<io::Error> for ReceiverError {
+    fn from(error: io::Error) -> Self {
+        Self::Io(error)
+    }
+}
+
 /// Why a receiver's directory cannot be used.
+///
+/// ```
+/// # use logdrive::receiver::*;
+/// # fn example(error: ReceiverError) -> Result<(), Box<dyn std::error::Error>> {
+/// let is_running = matches!(error, ReceiverError::Store(StoreError::InUse(_)));
+/// # Ok(()) }
+/// ```
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// Another receiver holds the directory's lock.
@@ -54,7 +82,6 @@ pub enum StoreError {
         /// The file or directory.
         path: PathBuf,
         /// The operating system error.
-        #[source]
         error: io::Error,
     },
 }

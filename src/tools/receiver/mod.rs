@@ -141,6 +141,15 @@ pub(crate) use status::Status;
 const DROP_DEADLINE: Duration = Duration::from_secs(1);
 
 /// A running receiver. Thread-safe. Dropping it stops it.
+///
+/// ```
+/// # use logdrive::receiver::*;
+/// # fn example() -> Result<(), Box<dyn std::error::Error>> {
+/// let receiver = Receiver::start(Options::new("127.0.0.1:0".parse()?, "logs"))?;
+/// println!("send to receivers://{}/app", receiver.local_addr());
+/// receiver.wait()?;
+/// # Ok(()) }
+/// ```
 pub struct Receiver {
     local_addr: SocketAddr,
     observer: Observer,
@@ -153,6 +162,14 @@ pub struct Receiver {
 }
 
 /// A handle for reading a receiver's statistics from any thread, even after it stops.
+///
+/// ```
+/// # use logdrive::receiver::*;
+/// # fn example(receiver: Receiver) -> Result<(), Box<dyn std::error::Error>> {
+/// let observer = receiver.observer();
+/// std::thread::spawn(move || println!("{} records", observer.stats().records));
+/// # Ok(()) }
+/// ```
 #[derive(Clone)]
 pub struct Observer {
     counters: Arc<Counters>,
@@ -176,6 +193,15 @@ impl Observer {
 }
 
 /// A handle for stopping a receiver or reloading its credentials from any thread.
+///
+/// ```
+/// # use logdrive::receiver::*;
+/// # fn example(receiver: Receiver) -> Result<(), Box<dyn std::error::Error>> {
+/// let stopper = receiver.stopper();
+/// std::thread::spawn(move || stopper.stop(std::time::Duration::from_secs(5)));
+/// receiver.wait()?;
+/// # Ok(()) }
+/// ```
 #[derive(Clone)]
 pub struct Stopper {
     clock: Clock,

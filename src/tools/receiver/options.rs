@@ -23,6 +23,15 @@ const WATERMARK_BYTES_MAX: u64 = 1 << 30;
 const CONNECTIONS_LIMIT: usize = 1 << 20;
 
 /// Options of a receiver. Start from [`Options::new`]; every other field has a default.
+///
+/// ```
+/// # use logdrive::receiver::*;
+/// # fn example() -> Result<(), Box<dyn std::error::Error>> {
+/// let mut options = Options::new("127.0.0.1:9092".parse()?, "logs");
+/// options.keep_bytes = Some(10 << 30);
+/// let receiver = Receiver::start(options)?;
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Options {
     /// Listen address. Port 0 picks a free port.
@@ -97,6 +106,14 @@ pub struct Options {
 }
 
 /// Relay settings: the server to forward to (the next hop), and when to acknowledge a batch.
+///
+/// ```
+/// # use logdrive::receiver::*;
+/// # fn example(mut options: Options) -> Result<(), Box<dyn std::error::Error>> {
+/// let config = logdrive::Config::from_url("kafka://broker:9092")?;
+/// options.forward = Some(Forward { config, acknowledge: Acknowledge::Delivered });
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug)]
 pub struct Forward {
     /// Client configuration for the next hop. Its topic is ignored: batches keep their own.
@@ -106,6 +123,13 @@ pub struct Forward {
 }
 
 /// When a relay acknowledges a batch.
+///
+/// ```
+/// # use logdrive::receiver::*;
+/// # fn example(config: logdrive::Config) -> Result<(), Box<dyn std::error::Error>> {
+/// let forward = Forward { config, acknowledge: Acknowledge::Stored };
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Acknowledge {
     /// After the next hop acknowledges it. Permanent rejections are returned to the producer.

@@ -17,6 +17,13 @@ use crate::tools::receiver::warnings::Warnings;
 macro_rules! refusals {
     ($($(#[doc = $doc:literal])+ $variant:ident = $name:literal;)+) => {
         /// Why a batch was not stored or a connection was closed.
+        ///
+        /// ```
+        /// # use logdrive::receiver::*;
+        /// # fn example(receiver: Receiver) -> Result<(), Box<dyn std::error::Error>> {
+        /// let oversized = receiver.stats().refused_for(Refusal::TooLarge);
+        /// # Ok(()) }
+        /// ```
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         pub enum Refusal {
             $($(#[doc = $doc])+ $variant,)+
@@ -253,6 +260,14 @@ pub(crate) fn add(counter: &AtomicU64, amount: u64) {
 }
 
 /// A snapshot of a receiver's statistics since startup.
+///
+/// ```
+/// # use logdrive::receiver::*;
+/// # fn example(receiver: Receiver) -> Result<(), Box<dyn std::error::Error>> {
+/// let stats = receiver.stats();
+/// println!("{} records in {} bytes", stats.records, stats.bytes);
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
     /// Connections accepted.
@@ -285,6 +300,15 @@ pub struct Stats {
 }
 
 /// A relay's delivery statistics, including records recovered from earlier runs.
+///
+/// ```
+/// # use logdrive::receiver::*;
+/// # fn example(relay: Receiver) -> Result<(), Box<dyn std::error::Error>> {
+/// if let Some(forwarded) = relay.stats().forwarded {
+///     println!("{} records are waiting", forwarded.stored);
+/// }
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Forwarded {
     /// Records that the next hop acknowledged.

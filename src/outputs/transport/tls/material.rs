@@ -11,6 +11,15 @@ use crate::outputs::transport::private_file::{Unreadable, read};
 use crate::outputs::transport::tls::{AUTHORITIES, CERTIFICATE, KEY, TlsError};
 
 /// The paths of the TLS files.
+///
+/// ```
+/// # #[cfg(feature = "receiver")] {
+/// # use logdrive::receiver::*;
+/// # fn example(mut options: Options) -> Result<(), Box<dyn std::error::Error>> {
+/// let identity = Some(("server.pem".into(), "server.key".into()));
+/// options.tls = Some(TlsFiles { identity, authorities: None });
+/// # Ok(()) } }
+/// ```
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Files {
     /// The CAs that may sign the peer's certificate. `None` selects the system's roots.

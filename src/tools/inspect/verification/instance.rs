@@ -244,7 +244,7 @@ impl InstanceTally {
     }
 
     /// Returns the result, or `None` if the instance has nothing to do with `period`. Its records
-    /// below `expired_end` have expired. If it was heard of since `alive_ms`, it may still have run.
+    /// below `expired_end` have expired. It may have run if it was heard of since `alive_ms`.
     pub(super) fn judge(
         &self,
         instance: InstanceId,
