@@ -81,7 +81,7 @@ fn invalid_batches_get_kafka_error_codes_and_are_not_stored() {
     }
     assert_eq!(receiver.stats().batches, 0);
     let names: Vec<_> = std::fs::read_dir(dir.path().join("r")).unwrap().collect();
-    assert_eq!(names.len(), 1, "the lock and nothing else");
+    assert_eq!(names.len(), 2, "only the lock and the uptime");
     assert_eq!(client.produce("t", &good).unwrap(), (0, 0));
 }
 
