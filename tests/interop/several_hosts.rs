@@ -76,6 +76,6 @@ fn the_recipe_searches_and_verifies_receivers_on_several_hosts() {
         assert!(output.status.success(), "{output:?}");
         let text = String::from_utf8(output.stdout).unwrap();
         assert_eq!(text.matches("INFO paid order=").count(), 2, "{text}");
-        assert_eq!(text.contains("nothing missing"), script == mounted, "{text}");
+        assert_eq!(text.ends_with("2 runs that reached a receiver\n"), script == mounted, "{text}");
     }
 }

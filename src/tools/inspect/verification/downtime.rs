@@ -12,9 +12,14 @@ use crate::storage::segments::uptime;
 pub(crate) fn of(dirs: &[PathBuf], now_ms: i64) -> Result<Vec<Range<i64>>, SourceError> {
     let mut uptimes = Vec::new();
     for dir in dirs {
-        let of_dir = uptime::read(dir).map_err(source::error_at(dir))?;
+        let mut of_dir = uptime::read(dir).map_err(source::error_at(dir))?;
         if of_dir.is_empty() && !source::files(std::slice::from_ref(dir), None)?.is_empty() {
             return Ok(Vec::new());
+        }
+        // The last line of a running receiver lags behind.
+        if let Some(last) = of_dir.last_mut().filter(|it| it.end >= now_ms - uptime::SILENCE_MS_MAX)
+        {
+            last.end = last.end.max(now_ms);
         }
         uptimes.extend(of_dir);
     }
@@ -27,7 +32,7 @@ pub(crate) fn of(dirs: &[PathBuf], now_ms: i64) -> Result<Vec<Range<i64>>, Sourc
         }
         up_until_ms = up_until_ms.max(times.end);
     }
-    if up_until_ms < now_ms - uptime::SILENCE_MS_MAX {
+    if up_until_ms < now_ms {
         downtimes.push(up_until_ms..i64::MAX);
     }
     Ok(downtimes)
@@ -42,4 +47,19 @@ pub(super) fn start_of_uptime(downtimes: &[Range<i64>], uptime_ms: i64, until_ms
         }
     }
     start_ms
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn receivers_that_have_just_started_one_after_another_had_no_outage() {
+        let roots = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let dirs = roots.each_ref().map(|root| root.path().to_owned());
+        uptime::UptimeWriter::new(&dirs[0]).write(1_000).unwrap();
+        uptime::UptimeWriter::new(&dirs[1]).write(1_015).unwrap();
+        assert_eq!(of(&dirs, 1_200).unwrap(), []);
+        assert_eq!(of(&dirs, 9_000).unwrap().pop(), Some(1_015..i64::MAX));
+    }
 }
