@@ -23,7 +23,7 @@ const LINES_MAX: usize = 4_096;
 /// The interval between two writes.
 const INTERVAL_MS: i64 = 1_000;
 /// A receiver that has not written for this long is down.
-pub(crate) const SILENCE_MS_MAX: i64 = 5_000;
+pub(crate) const PAUSE_MS_MAX: i64 = 5_000;
 
 /// The line of the present stretch.
 struct Line {
@@ -51,7 +51,7 @@ impl UptimeWriter {
     pub(crate) fn write(&mut self, now_ms: i64) -> io::Result<()> {
         let options = &mut OpenOptions::new();
         let mut file = open_private(&self.dir.join(FILE_NAME), options.write(true).create(true))?;
-        let continues = |line: &Line| (0..=SILENCE_MS_MAX).contains(&(now_ms - line.times.end));
+        let continues = |line: &Line| (0..=PAUSE_MS_MAX).contains(&(now_ms - line.times.end));
         let mut line = match self.line.take().filter(continues) {
             Some(line) => line,
             None => {

@@ -17,8 +17,7 @@ pub(crate) fn of(dirs: &[PathBuf], now_ms: i64) -> Result<Vec<Range<i64>>, Sourc
             return Ok(Vec::new());
         }
         // The last line of a running receiver lags behind.
-        if let Some(last) = of_dir.last_mut().filter(|it| it.end >= now_ms - uptime::SILENCE_MS_MAX)
-        {
+        if let Some(last) = of_dir.last_mut().filter(|it| it.end >= now_ms - uptime::PAUSE_MS_MAX) {
             last.end = last.end.max(now_ms);
         }
         uptimes.extend(of_dir);
