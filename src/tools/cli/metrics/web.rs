@@ -182,7 +182,7 @@ fn status(page: &Page) -> String {
         false => badge("down", name, "failed"),
     });
     for (title, badges) in [
-        ("Receivers", String::from_iter(servers)),
+        ("Servers", String::from_iter(servers)),
         ("Files and console", outputs.collect()),
         ("Sources", sources.collect()),
     ] {
@@ -360,7 +360,7 @@ mod tests {
             page.servers.insert(address.to_owned(), Condition::Up);
         }
         let html = status(&page);
-        assert!(html.contains("stderr: working") && !html.contains("Receivers"), "{html}");
+        assert!(html.contains("stderr: working") && !html.contains("Servers"), "{html}");
     }
 
     #[test]

@@ -55,7 +55,7 @@ pub(crate) fn lines(row: &Row) -> Vec<String> {
     lines.extend(files(&process.unread));
     let is_local = process.destination.as_ref().is_some_and(Destination::is_local);
     lines.extend(receivers(
-        if is_local { "OUTPUT" } else { "RECEIVER" },
+        if is_local { "OUTPUT" } else { "SERVER" },
         snapshot["receivers"].as_array().map_or(&[], Vec::as_slice),
         &process.servers,
     ));
