@@ -1,6 +1,8 @@
 //! The peak memory of `logdrive verify` for one hour of 10,000 processes, on generated data at two
 //! sizes. It needs GNU time, and 2 GB in the temporary directory.
 
+mod support;
+
 use std::error::Error;
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
@@ -101,7 +103,8 @@ impl Fleet {
         let limits = [self.start_ms, self.start_ms + HOUR_MS - 1];
         let [since, until] = limits.map(|time_ms| UtcMillis(time_ms.cast_signed()).to_string());
         let mut command = Command::new("time");
-        command.args(["--format=%M", env!("CARGO_BIN_EXE_logdrive"), "verify"]).args(&self.dirs);
+        command.arg("--format=%M").arg(support::command().get_program());
+        command.arg("verify").args(&self.dirs);
         let output = command.args(["--since", &since, "--until", &until]).output()?;
         let text = String::from_utf8(output.stdout)?;
         assert!(text.contains(&format!("no gaps in the {PROCESSES} runs")), "{text}");
