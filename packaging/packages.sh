@@ -89,6 +89,7 @@ package_deb() {
     dpkg-deb --raw-extract "$tree.deb" "$tree"
     sed -zi 's/\(\nDescription:\).*\(\n logdrive receives\)/\1 crash-safe log receiver and shipper\2/' \
         "$tree/DEBIAN/control"
+    packaging/install-manual.sh "$tree/usr/share/doc/logdrive"
     (cd "$tree" && find usr -type f -print0 | sort -z | xargs -0 md5sum >DEBIAN/md5sums)
     dpkg-deb --root-owner-group -Zgzip --build "$tree" "$packages"
 }

@@ -94,6 +94,15 @@
         <directory>src/main/resources</directory>
         <filtering>true</filtering>
       </resource>
+      <!-- The pages that error messages cite. -->
+      <resource>
+        <directory>../../docs</directory>
+        <targetPath>META-INF/logdrive/docs</targetPath>
+        <includes>
+          <include>configuration.md</include>
+          <include>migration.md</include>
+        </includes>
+      </resource>
     </resources>
     <plugins>
       <plugin>

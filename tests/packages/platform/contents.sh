@@ -89,5 +89,6 @@ else
     [[ $(sed -n '/^Description:/{n;p}' deb/DEBIAN/control) == ' logdrive '* ]] || refuse "the synopsis is split"
     grep -q '^Copyright: ' deb/usr/share/doc/logdrive/copyright || refuse "the .deb names no copyright holder"
     cmp deb/usr/bin/logdrive logdrive/bin/logdrive
+    for page in CHANGELOG.md docs bindings; do diff -r {deb/usr,logdrive}/share/doc/logdrive/$page; done
     check_legal deb/usr/share/doc
 fi
