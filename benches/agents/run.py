@@ -32,7 +32,7 @@ from table import Row, Sample, markdown
 
 # Each service, and the output with which it uses logdrive.
 PROGRAMS = [("spdlog", "logdrive"), ("Python", "logdrive"), ("Python", "accelerated")]
-RATES = [100, 10_000]
+RATES = [10, 100, 10_000]
 
 
 def arguments() -> argparse.Namespace:
