@@ -47,7 +47,7 @@ codes! {
     /// Success.
     Ok = 0, "OK", "success";
     /// The arena has no room left for this severity (policy `ring.full=refuse`).
-    RingFull = 1, "RING_FULL", "the ring arena is full: raise ring.bytes_max, log less, or set ring.full=block";
+    RingFull = 1, "RING_FULL", "the rings are full: raise ring.bytes_max, log less, or set ring.full=block";
     /// The record is larger than `record.bytes_max`.
     RecordTooLarge = 2, "RECORD_TOO_LARGE", "the record is larger than record.bytes_max";
     /// The client was closed.

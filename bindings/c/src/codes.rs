@@ -146,7 +146,7 @@ const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "\0");
 /// The description of each [`Code`], in numeric order, as C strings.
 static TEXTS: [&CStr; 15] = [
     c"success",
-    c"the ring arena is full: raise ring.bytes_max, log less, or set ring.full=block",
+    c"the rings are full: raise ring.bytes_max, log less, or set ring.full=block",
     c"the record is larger than record.bytes_max",
     c"the client is closed",
     c"log call refused: this thread is already inside a log call",

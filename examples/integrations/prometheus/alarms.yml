@@ -56,7 +56,7 @@ groups:
         expr: logdrive_left_records > 0
         for: 15m
         annotations:
-          summary: "{{ $labels.name }} on {{ $labels.instance }} exited and left undelivered records"
+          summary: "{{ $labels.name }} on {{ $labels.instance }} exited and left waiting records"
       - alert: LogSpoolNearlyFull
         expr: logdrive_spool_bytes > 0.8 * logdrive_spool_limit_bytes
         for: 1m

@@ -99,7 +99,7 @@ tests:
         exp_alerts:
           - exp_labels: {instance: web1, name: batch}
             exp_annotations:
-              summary: "batch on web1 exited and left undelivered records"
+              summary: "batch on web1 exited and left waiting records"
       - eval_time: 25m
         alertname: LogRecordsLeft
       - eval_time: 15m

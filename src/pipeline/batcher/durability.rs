@@ -74,7 +74,7 @@ impl DurabilityWarnings {
 
     fn warn_ephemeral_dir(&self) {
         self.warn(format!(
-            "undelivered records are lost when this service stops, because systemd deletes the \
+            "waiting records are lost when this service stops, because systemd deletes the \
              files of dynamic user {} in /dev/shm; set StateDirectory= in the unit and point \
              spool.dir into it",
             file::effective_user()

@@ -60,7 +60,7 @@ pub(crate) fn lost_rings_sent_to(lost: &[&FoundSlot], to: Option<&Destination>) 
     };
     if lost.iter().any(|slot| slot.has_lost_spool()) {
         return Some(format!(
-            "the spool of {runs} of {service} is gone, as after a reboot, so any undelivered \
+            "the spool of {runs} of {service} is gone, as after a reboot, so any waiting \
              records are lost; to keep them next time, set spool.dir and spool.sync; {check}"
         ));
     }

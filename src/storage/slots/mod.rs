@@ -64,7 +64,7 @@ pub(crate) use stats_file::{StatsFileReader, StatsFileWriter};
 #[derive(Debug, Error)]
 pub enum SlotError {
     /// An operation on one of the slot's files or directories failed.
-    #[error("cannot make the slot {}: {source}", path.display())]
+    #[error("cannot create the directory {}: {source}", path.display())]
     Io {
         /// The file or directory.
         path: PathBuf,

@@ -200,7 +200,7 @@ impl Delivery {
             self.warn(&format!(
                 "still waiting for {cause}. A failed record is retried until the server accepts \
                  it, or shows that it is at fault by accepting later ones. Fix the cause, or end \
-                 the wait with Ctrl-C or --deadline; spooled records are kept for the next run."
+                 the wait with Ctrl-C or --deadline; waiting records are kept for the next run."
             ));
         }
     }

@@ -237,7 +237,7 @@ impl Exporter {
             let value = left.map(|one| one.waiting.records).sum::<u64>() as f64;
             Sample { labels: vec![("name", *name)], value }
         });
-        let help = "Undelivered records in orphaned spools.";
+        let help = "Waiting records in orphaned spools.";
         page.add("left_records", Gauge, help, left);
         add_sites(&mut page, &by_name);
         add_clients(&mut page, self.clients(&processes, &exiting));

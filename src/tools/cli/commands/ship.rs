@@ -52,14 +52,14 @@ const STANDARD_INPUT: &str = "-";
 pub(crate) struct Arguments {
     #[command(flatten)]
     target: Target,
-    /// Spool directory for undelivered records [default: shared memory].
+    /// Spool directory for waiting records [default: shared memory].
     #[arg(long, value_name = "DIR")]
     spool: Option<PathBuf>,
     /// Print the summary as JSON on standard output.
     #[arg(long)]
     json: bool,
     /// Give up after this time without an acknowledgement, such as 30s, at the end of the input or
-    /// with a full spool. Undelivered records stay in the spool [default: no limit].
+    /// with a full spool. Waiting records stay in the spool [default: no limit].
     #[arg(long, value_name = "DURATION", value_parser = delivery::parse_duration)]
     deadline: Option<Duration>,
     /// Input files, or - for standard input [default: -].

@@ -70,7 +70,7 @@ pub(crate) struct Arguments {
     /// Set a client option; see docs/configuration.md. May be repeated.
     #[arg(long = "set", value_name = "NAME=VALUE")]
     set: Vec<String>,
-    /// Stop after this time, such as 30s. Undelivered records stay spooled [default: no limit].
+    /// Stop after this time, such as 30s. Waiting records stay in the spool [default: no limit].
     #[arg(long, value_name = "DURATION", value_parser = delivery::parse_duration)]
     deadline: Option<Duration>,
     /// Print the summary as JSON on standard output.

@@ -56,7 +56,7 @@ pub(crate) struct Arguments {
     /// Serve /metrics, /live, /ready and a status page on IP:PORT.
     #[arg(long, value_name = "ADDRESS")]
     pub metrics: Option<SocketAddr>,
-    /// Directory for checkpoints and undelivered records [default: $STATE_DIRECTORY, else
+    /// Directory for checkpoints and waiting records [default: $STATE_DIRECTORY, else
     /// /var/lib/logdrive for root and ~/.local/state/logdrive for other users].
     #[arg(long, value_name = "DIR")]
     pub spool: Option<PathBuf>,

@@ -29,7 +29,7 @@ impl StrandedSpool {
         let slot = slots.into_iter().find(|slot| slot.instance == instance)?;
         let records = inspect::spool::read(&slot.spool_dir, slot.instance).ok()?.records;
         let message = format!(
-            "{records} records of run {instance} are still spooled for the previous destination \
+            "{records} records of run {instance} are still waiting for the previous destination \
              {}; deliver them with `{}`",
             slot.destination_name()?,
             advice::drain_from(&slot, to)

@@ -82,7 +82,7 @@ pub(super) fn page(sidecar: &SidecarView) -> Page {
         labels: vec![one.label()],
         value: spools.iter().map(|spool| spool.records).sum::<u64>() as f64,
     });
-    page.add("left_records", Kind::Gauge, "Undelivered records in orphaned spools.", left);
+    page.add("left_records", Kind::Gauge, "Waiting records in orphaned spools.", left);
     let unread = views.iter().map(|one| (one.label(), one.files.unread()));
     prometheus::add_unread(&mut page, &unread.collect::<Vec<_>>());
     add_file_metrics(&mut page, views);

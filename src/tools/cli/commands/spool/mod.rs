@@ -29,9 +29,9 @@ use crate::tools::cli::target::Target;
 use crate::tools::cli::{Outcome, dead_letters, finder, json};
 use crate::tools::stdio;
 
-/// Show undelivered records, or list and replay dead letters.
+/// Show waiting records, or list and replay dead letters.
 ///
-/// Finds the spools on this host as "top" does. Shows each one's owner, destination and undelivered
+/// Finds the spools on this host as "top" does. Shows each one's owner, destination and waiting
 /// records, and those that a dead owner has left in its rings and flight recorder. Read-only unless
 /// --to is given, and safe while applications run.
 ///
@@ -48,7 +48,7 @@ pub(crate) struct Arguments {
     /// Show only the service with this name option, with all its destinations.
     #[arg(long, conflicts_with = "dead_letters")]
     name: Option<String>,
-    /// Print the undelivered records as "cat" does, without removing them.
+    /// Print the waiting records as "cat" does, without removing them.
     #[arg(long, conflicts_with = "dead_letters")]
     records: bool,
     /// Format of the records [default: line on a terminal, otherwise text].

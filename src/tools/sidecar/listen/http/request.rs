@@ -148,7 +148,7 @@ async fn admit(
     };
     timeout(ACK_TIMEOUT, listener.confirmation_of(last)).await.map_err(|_| {
         let state = if context.queue.committed() >= last {
-            "spooled, but the destination has not acknowledged them"
+            "the records are waiting: the destination has not acknowledged them"
         } else {
             "queued, but could not be written to the spool"
         };
