@@ -17,7 +17,7 @@ import flask
 
 import logdrive
 
-client = logdrive.Client(os.environ.get("LOGDRIVE_URL", "receivers://127.0.0.1:9092/httpd"), linger="5ms")
+client = logdrive.Client(os.environ.get("LOGDRIVE_URL", "receivers://127.0.0.1:9092/httpd?name=httpd"), linger="5ms")
 access = client.stream("httpd-access")
 
 # What Flask and the application log through the standard library goes the same way.

@@ -1,7 +1,7 @@
 //! A small HTTP server that logs its requests through `tracing`: `httpd URL [PORT]`.
 //!
 //! Try it: `logdrive receive --listen 127.0.0.1:9092 --dir /tmp/received`, then `cargo run
-//! --features tracing --example httpd -- receivers://127.0.0.1:9092/httpd 8080`, then
+//! --features tracing --example httpd -- 'receivers://127.0.0.1:9092/httpd?name=httpd' 8080`, then
 //! `curl http://127.0.0.1:8080/`, `curl -X POST http://127.0.0.1:8080/stop`, and
 //! `logdrive cat /tmp/received`.
 

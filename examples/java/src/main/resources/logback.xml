@@ -1,6 +1,6 @@
 <configuration>
   <appender name="logdrive" class="io.logdrive.logback.LogdriveAppender">
-    <url>${shop.log:-receivers://127.0.0.1:9092/shop}</url>
+    <url>${shop.log:-receivers://127.0.0.1:9092/shop?name=shop}</url>
     <option>linger=20ms</option>
   </appender>
 

@@ -17,8 +17,9 @@ import org.slf4j.MDC;
  * logdrive is known to logback.xml alone.
  *
  * <pre>
- *   mvn -f examples/java package java -Dshop.log=receivers://127.0.0.1:9092/shop -cp
- *   'examples/java/target/classes:examples/java/target/libs/*' \
+ *   mvn -f examples/java package
+ *   java -Dshop.log='receivers://127.0.0.1:9092/shop?name=shop' \
+ *       -cp 'examples/java/target/classes:examples/java/target/libs/*' \
  *       shop.Server 8080
  * </pre>
  *
