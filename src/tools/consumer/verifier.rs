@@ -140,7 +140,12 @@ impl Verifier {
         let removed_ms = expected.filter_map(Partition::removed_until_ms).max()?;
         let since_ms = removed_ms.saturating_add(DISORDER_MS_MAX);
         let fits = !period.is_all_time() && (period.since_ms..period.until_ms).contains(&since_ms);
-        (fits && self.judge().instances().any(|(of, _)| of.deleted > 0)).then_some(since_ms)
+        let judgement = self.judge();
+        let has_removals = judgement.instances().any(|(of, _)| of.deleted > 0);
+        // A later start would hide them.
+        let has_losses =
+            judgement.instances().any(|(of, it)| of.lost > 0 || it.refused_total() > 0);
+        (fits && has_removals && !has_losses).then_some(since_ms)
     }
 
     /// Returns the time before which some records were not read.

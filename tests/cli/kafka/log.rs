@@ -52,6 +52,21 @@ impl Batch {
         Self::decode(&spec.seal(builder))
     }
 
+    /// Record `number` of run 1, which reports at `minute` that `total` calls were refused.
+    pub fn refusal_report(number: u64, minute: u64, total: u64) -> Self {
+        let no_range = [&[0; 19][..], &[17], &[1; 16]].concat();
+        let refused = format!("{} spool_full {total}", "01".repeat(16));
+        let headers = [("logdrive.loss", &no_range[..]), ("logdrive.refused", refused.as_bytes())];
+        let mut builder = Builder::with_capacity(0);
+        builder.push(&Record {
+            timestamp_ms: time_ms(minute),
+            key: None,
+            value: Some(b"calls were refused"),
+            headers: headers.map(|(name, value)| (name.as_bytes(), Some(value))).into_iter(),
+        });
+        Self::decode(&BatchSpec::of(number, 1).seal(builder))
+    }
+
     pub fn decode(bytes: &[u8]) -> Self {
         Self { header: Header::decode(bytes).unwrap(), body: bytes[HEADER_BYTES..].to_vec() }
     }

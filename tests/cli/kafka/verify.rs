@@ -57,6 +57,31 @@ fn a_gap_is_missing_until_a_report_or_another_topic_explains_it() {
 }
 
 #[test]
+fn calls_that_were_refused_in_an_outage_count_before_their_report() {
+    let cluster = Cluster::start(vec![vec![
+        Batch::of(0..2),
+        Batch::refusal_report(2, 30, 7),
+        Batch::refusal_report(3, 40, 9),
+        Batch::new(BatchSpec::of(4, 2), None, [50, 60]),
+    ]]);
+    for period in [[0, 10], [10, 20]] {
+        check_period(&cluster, period, "lost", &json!({"refused": {"spool_full": 7}}));
+    }
+    check_period(&cluster, [32, 38], "lost", &json!({"refused": {"spool_full": 2}}));
+    check_period(&cluster, [45, 55], "complete", &json!({"refused": {}}));
+}
+
+#[test]
+fn compaction_hides_no_reported_loss() {
+    let loss = Batch::decode(&BatchSpec::of(2, 1).loss_report(0, 2));
+    for report in [loss, Batch::refusal_report(2, 2, 7)] {
+        let batches =
+            vec![report, Batch::compacted(3..8, &[3, 7]), Batch::of(8..10), Batch::of(10..20)];
+        check_period(&Cluster::start(vec![batches]), [0, 15], "lost", &json!({"missing": 0}));
+    }
+}
+
+#[test]
 fn the_search_widens_to_tell_a_quiet_run_from_a_lost_beginning() {
     let start = |first| {
         let others = (1..9).map(|minute| Batch::foreign(10 * minute, 0));

@@ -14,6 +14,9 @@ struct Totals {
     stated: u64,
     /// The highest that a record has reported in the period. Only a new refusal causes a report.
     reported: u64,
+    /// The lowest that a record has reported after the period. An outage delays a report, which
+    /// does not say when the calls were refused.
+    reported_after: Option<u64>,
 }
 
 /// The totals of all reasons at one time.
@@ -69,6 +72,8 @@ impl Refusals {
             totals.before = totals.before.max(total);
         } else if time_ms <= period.until_ms {
             totals.reported = totals.reported.max(total);
+        } else if totals.reported_after.is_none_or(|lowest| total < lowest) {
+            totals.reported_after = Some(total);
         }
     }
 
@@ -76,7 +81,8 @@ impl Refusals {
     pub(super) fn counts(&self) -> Vec<(String, u64)> {
         let mut counts = Vec::new();
         for (reason, totals) in &self.by_reason {
-            let after = self.after.as_ref().map_or(0, |after| after.total(reason));
+            let counted_after = self.after.as_ref().map(|after| after.total(reason));
+            let after = counted_after.or(totals.reported_after).unwrap_or(0);
             let baseline = self.baseline.as_ref().map_or(0, |baseline| baseline.total(reason));
             let stated = totals.stated.max(after).saturating_sub(totals.before.max(baseline));
             let count = stated.max(totals.reported.saturating_sub(totals.before));

@@ -33,6 +33,8 @@ const WHY_MISSING_IN_KAFKA: &str = "A run numbers the records of all its topics 
     the URL of each.\nMissing records may also be waiting: run `logdrive spool` on their host.";
 const WHY_UNCHECKED: &str = "Absent records may be much older than the period, if their run was \
     idle.\nAn earlier --since finds them, unless retention has deleted them.";
+const WHY_REFUSED_IN_KAFKA: &str = "Kafka is not told when a call was refused, so the count includes \
+    the first report after the period.";
 const WHY_UNKNOWN_IN_KAFKA: &str = "Kafka is not told when a run ends or is idle, so a loss after \
     its last record leaves no gap.";
 
@@ -250,6 +252,9 @@ fn write_advice(out: &mut String, findings: &Findings) -> fmt::Result {
 fn write_kafka_advice(out: &mut String, findings: &Findings) -> fmt::Result {
     if findings.account.missing() > 0 {
         writeln!(out, "\n{WHY_MISSING_IN_KAFKA}")?;
+    }
+    if findings.refused() > 0 && !findings.period.is_all_time() {
+        writeln!(out, "\n{WHY_REFUSED_IN_KAFKA}")?;
     }
     if findings.unchecked() > 0 && findings.expired_ms.is_none() {
         writeln!(out, "\n{WHY_UNCHECKED}")?;
